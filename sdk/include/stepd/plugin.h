@@ -357,9 +357,10 @@ typedef struct stepd_plugin {
   /* end of 1.0 */
 } stepd_plugin;
 
-/* What stepd_plugin.extension offers by this name when the step types of a plugin follow from its
- * configuration. A plugin that has none without it needs the minor version 1. */
+/* The name of an extension: the step types of the plugin follow from its configuration. A plugin
+ * that has none without it needs the minor version 1. */
 #define STEPD_BY_CONFIGURATION "stepd.by_configuration/1"
+/* What stepd_plugin.extension gives for STEPD_BY_CONFIGURATION. */
 typedef struct stepd_by_configuration {
   uint32_t struct_size; /* its size where it was filled */
   uint32_t reserved;    /* 0 */
