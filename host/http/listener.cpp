@@ -86,6 +86,23 @@ void make_place(const fs::path& path) {
   fs::remove(path);
 }
 
+ListenError untaken(const ListenAddress& address, const Poco::Exception& error) {
+  const std::string where = address.is_unix()
+                                ? address.path.string()
+                                : address.host + " port " + std::to_string(address.port);
+  return ListenError("cannot listen on " + where + ": " + error.displayText(),
+                     error.code() == EADDRINUSE);
+}
+
+void bind_port(Poco::Net::ServerSocket& socket, const ListenAddress& address) {
+  const SocketAddress wanted(Poco::Net::IPAddress(address.host), address.port);
+  if (wanted.family() == SocketAddress::IPv6) {
+    socket.bind6(wanted, true, true);
+  } else {
+    socket.bind(wanted, true, false);
+  }
+}
+
 }  // namespace
 
 ListenAddress parse_listen_address(std::string_view text) {
@@ -98,7 +115,13 @@ ListenAddress parse_listen_address(std::string_view text) {
 
 void try_listen_address(const ListenAddress& address) {
   if (address.is_unix()) return require_free(address.path);
-  const Listener let_go_at_once(address);
+  try {
+    // Bound alone it answers nobody, and keeps nobody else from the port.
+    Poco::Net::ServerSocket let_go_at_once;
+    bind_port(let_go_at_once, address);
+  } catch (const Poco::Exception& error) {
+    throw untaken(address, error);
+  }
 }
 
 Listener::Listener(const ListenAddress& address) {
@@ -111,11 +134,7 @@ Listener::Listener(const ListenAddress& address) {
       listen_on_port(address);
     }
   } catch (const Poco::Exception& error) {
-    const std::string where = address.is_unix()
-                                  ? address.path.string()
-                                  : address.host + " port " + std::to_string(address.port);
-    throw ListenError("cannot listen on " + where + ": " + error.displayText(),
-                      error.code() == EADDRINUSE);
+    throw untaken(address, error);
   } catch (const fs::filesystem_error& error) {
     throw ListenError("cannot make the socket " + address.path.string() + ": " + error.what());
   }
@@ -129,12 +148,7 @@ void Listener::listen_on_path() {
 }
 
 void Listener::listen_on_port(const ListenAddress& address) {
-  const SocketAddress wanted(Poco::Net::IPAddress(address.host), address.port);
-  if (wanted.family() == SocketAddress::IPv6) {
-    socket_.bind6(wanted, true, true);
-  } else {
-    socket_.bind(wanted, true, false);
-  }
+  bind_port(socket_, address);
   socket_.listen(backlog);
   port_ = socket_.address().port();
   text_ = "tcp:" + socket_.address().toString();
