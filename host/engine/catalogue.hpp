@@ -13,6 +13,7 @@
 #include "host/engine/id.hpp"
 #include "host/engine/message.hpp"
 #include "host/engine/retry_policy.hpp"
+#include "host/engine/secret.hpp"
 #include "host/text/json_text.hpp"
 #include "host/text/step_schema.hpp"
 
@@ -51,12 +52,13 @@ struct EarlierBuild {
   friend bool operator==(const EarlierBuild&, const EarlierBuild&) = default;
 };
 
-/// What jobs can be made of: the step types that can run now, and databases. A value: a change of
-/// plugins makes another one.
+/// What jobs can be made of: the step types that can run now, databases and secrets. A value: a
+/// change of plugins makes another one.
 struct Catalogue {
   std::map<std::string, StepType, std::less<>> types{};
   std::map<std::string, std::vector<EarlierBuild>, std::less<>> earlier{};  // the latest first
-  std::vector<Database> databases{};  // of applications, that jobs may name
+  std::vector<Database> databases{};                          // of applications, that jobs may name
+  std::map<std::string, SecretGrant, std::less<>> secrets{};  // likewise
 
   [[nodiscard]] const StepType* find(std::string_view name) const {
     const auto found = types.find(name);

@@ -29,7 +29,7 @@ namespace stepd::engine::codec {
 /// The newest versions, and the highest ones read. What an older version can hold is written in it,
 /// so that an older stepd still reads it.
 inline constexpr std::uint64_t entries_version = 6;
-inline constexpr std::uint64_t definition_version = 5;
+inline constexpr std::uint64_t definition_version = 6;
 
 class Writer {
  public:

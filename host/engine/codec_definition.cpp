@@ -18,19 +18,25 @@ void check_predecessors(const JobDefinition& definition, const codec::Reader& re
   }
 }
 
+std::uint64_t lowest_version_for(const JobDefinition& job) {
+  if (!job.submitter.empty() || job.trace || !job.secrets.empty()) return 6;
+  if (job.transaction) return 5;
+  if (job.message) return 4;
+  if (job.pin != Pin::compatible) return 3;
+  return job.priority != 0 || job.origin || job.parent ? 2 : 1;
+}
+
 }  // namespace
 
 std::string encode(const JobDefinition& definition) {
-  const bool plain = definition.priority == 0 && !definition.origin && !definition.parent;
-  const bool pinned = definition.pin != Pin::compatible;
   codec::Writer writer;
-  const std::uint64_t known = definition.message ? 4 : pinned ? 3 : plain ? 1 : 2;
-  writer.version(definition.transaction ? 5 : known);
+  writer.version(lowest_version_for(definition));
   writer(definition);
   writer.since(2, definition.priority, definition.origin, definition.parent);
   writer.since(3, definition.pin);
   writer.since(4, definition.message);
   writer.since(5, definition.transaction);
+  writer.since(6, definition.submitter, definition.trace, definition.secrets);
   return writer.take();
 }
 
@@ -43,6 +49,7 @@ JobDefinition decode_definition(std::string_view bytes) {
   reader.since(3, definition.pin);
   reader.since(4, definition.message);
   reader.since(5, definition.transaction);
+  reader.since(6, definition.submitter, definition.trace, definition.secrets);
   reader.end();
   check_predecessors(definition, reader);
   return definition;

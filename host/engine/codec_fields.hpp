@@ -77,8 +77,21 @@ template <class A>
 void fields(A& archive, typename A::template Field<JobDefinition> job) {
   // What later versions add stands behind the rest, where decode_definition looks for it.
   auto& [name, tenant, key, args, output, deadline, steps, priority, origin, parent, pin, message,
-         transaction] = job;
+         transaction, submitter, trace, secrets] = job;
   archive(name, tenant, key, args, output, deadline, steps);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<TraceLink> link) {
+  auto& [trace_high, trace_low, span, sampled] = link;
+  archive(trace_high, trace_low, span);
+  archive.flags(sampled);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<SecretUse> use) {
+  auto& [step, pointer, name] = use;
+  archive(step, pointer, name);
 }
 
 template <class A>

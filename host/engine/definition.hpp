@@ -11,6 +11,7 @@
 #include "host/engine/message.hpp"
 #include "host/engine/origin.hpp"
 #include "host/engine/retry_policy.hpp"
+#include "host/engine/trace.hpp"
 #include "host/text/json_text.hpp"
 
 namespace stepd::engine {
@@ -80,6 +81,9 @@ struct JobDefinition {
   Pin pin = Pin::compatible;
   std::optional<MessageLink> message{};  // of a job that a message has made
   std::optional<TransactionLink> transaction{};
+  std::string submitter{};           // as the door knew it; empty: it came from within
+  std::optional<TraceLink> trace{};  // of whoever has started it
+  std::vector<SecretUse> secrets{};
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 

@@ -31,6 +31,8 @@ class Deriving {
     // more, and which part of its own was inherited is not known.
     if (made_.definition.parent) made_.definition.deadline.reset();
     made_.definition.parent.reset();
+    made_.definition.submitter.clear();
+    made_.definition.trace.reset();
     made_.definition.priority = origin.priority;
     made_.definition.origin = Origin{.kind = kind, .job = origin.id, .from = verb.step};
     made_.derivation = {

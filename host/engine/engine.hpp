@@ -20,6 +20,7 @@
 #include "host/engine/step_state.hpp"
 #include "host/engine/step_trouble.hpp"
 #include "host/engine/time.hpp"
+#include "host/engine/trace_span.hpp"
 
 /// The engine as one passive object: events in, records and effects out. It knows no clock, thread,
 /// file or lock; the daemon, the simulation and the crash enumeration drive it alike.
@@ -185,6 +186,8 @@ struct CallRequest {
   // The job whose execute this call is to undo or to ask about, when it is another one (J5).
   std::optional<JobId> executed_in{};
   StoreName store{};  // that of the store when it accepted `executed_in`, or else this job
+  std::optional<TraceLink> trace{};  // the call's own span; none: traces are off
+  std::vector<SecretUse> secrets{};  // that are still to be put into `args`
 };
 
 /// `<job id>~<store name>/<step>/<phase>`, one word without blanks: the same for every call of one
@@ -260,9 +263,12 @@ struct AnswerDerived {
 struct TellTrouble {
   std::unique_ptr<StepTrouble> trouble{};  // boxed, because it is rare
 };
+struct TellSpan {
+  std::unique_ptr<TraceSpan> span{};  // likewise
+};
 
 using EffectAction = std::variant<StartCall, StopCall, AnswerSubmit, AnswerVerb, AnswerBlob,
-                                  AnswerEvent, AnswerDerived, TellTrouble>;
+                                  AnswerEvent, AnswerDerived, TellTrouble, TellSpan>;
 
 /// An effect, and the record it must not precede.
 struct CommitEffect {
@@ -331,6 +337,7 @@ struct EngineSettings {
   std::vector<Subscription> subscriptions{};  // on record
   // Calls that are proven to have crashed the host before this one (A7).
   std::set<CallId> crashed{};
+  std::optional<double> trace_ratio{};  // see JobTrace; none: traces are off
 };
 
 class Engine {

@@ -24,6 +24,7 @@ NewJob Engine::State::child_of(const JobState& job, StepIndex step, const Spawn&
   const std::vector<Entry> first{Submitted{}};
   JobDefinition definition = *spawn.definition;
   definition.parent = ParentLink{job.id, step, spawn.key};
+  if (const auto trace = trace_of(job)) definition.trace = trace->call(job.steps[step].last_call);
   if (job.definition->deadline && !job.past_pivot) {
     const Duration left = end_of_deadline(job) - now.wall;
     definition.deadline = std::max(Duration(1), std::min(left, definition.deadline.value_or(left)));
@@ -43,6 +44,7 @@ NewJob Engine::State::undo_of_child(const JobState& job, StepIndex step, const S
   const JobId id = ids.next(now.wall);
   auto definition = std::make_shared<JobDefinition>(spawn.undo->definition);
   definition->parent = ParentLink{job.id, step, spawn.key};
+  if (const auto trace = trace_of(job)) definition->trace = trace->call(job.steps[step].last_call);
   JobState state = fresh(id, definition);
   apply(state, JournalRow{1, now.wall, spawn.undo->first_row});
   return {.id = id,

@@ -267,6 +267,7 @@ Decision Engine::State::take(ActiveJob& active, const JobEvent& event) {
   Decision decision = decide(active.state(), event, rulebook());
   if (auto* entries = std::get_if<Entries>(&decision)) {
     heed_letters(active, *entries);
+    add_spans(active, *entries);
     active.write(std::move(*entries), now.wall);
     touch(active);
   }
@@ -304,6 +305,7 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
     note_observed(active, *outcome.checkpoint);
   }
   heed_letters(active, *entries);
+  add_spans(active, *entries);
   active.write(std::move(*entries), now.wall);
   if (spawning) spawn(active, *spawning, outcome.spawns);
 }

@@ -127,7 +127,9 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, settings.epoch));
   if (request->deadline) request->deadline = end_of_deadline(active.state());
   request->store = name_at(settings.eras, request->executed_in.value_or(request->id.job));
-  request->quick = lanes.is_quick(request->type);
+  // Quick calls are sent ahead as they are, before anybody could put a secret in.
+  request->quick = request->secrets.empty() && lanes.is_quick(request->type);
+  if (const auto trace = trace_of(active.state())) request->trace = trace->call(request->id.number);
   // The wall clock may have been set back since.
   const Duration waited = now.wall - active.state().steps[step].ready_since;
   request->ready_since = now.steady - std::max(waited, Duration::zero());
@@ -163,6 +165,7 @@ void Engine::State::record(ActiveJob& active) {
   for (const Entry& entry : active.draft().entries) {
     add_stop(active, entry);
     add_trouble(active, entry);
+    if (std::holds_alternative<Settled>(entry)) add_span_of_job(active);
   }
   const bool nothing = active.draft().empty() && !release && !removed && !write_head;
   if (nothing) {

@@ -138,6 +138,11 @@ struct Engine::State {
   void add_effects(CommitEffect::On on, std::size_t item, std::vector<EffectAction> actions);
   static void add_stop(ActiveJob& active, const Entry& entry);
   static void add_trouble(ActiveJob& active, const Entry& entry);
+  /// None: traces are off.
+  [[nodiscard]] std::optional<JobTrace> trace_of(const JobState& job) const;
+  /// Of the calls that end by these entries, before they are written; and of a job that settles.
+  void add_spans(ActiveJob& active, const Entries& entries) const;
+  void add_span_of_job(ActiveJob& active) const;
   JobHead head_of(const ActiveJob& active) const;
 
   /// Heads are not rewritten for steps, but for what an operator looks for in a list.

@@ -252,6 +252,9 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
   if (!job.backward) request.deadline = deadline_of(job);
   request.executed_in = undone;
   for (const Timeout& each : state.timeouts) request.timeouts.push_back(each.name);
+  for (const SecretUse& use : definition.secrets) {
+    if (use.step == step) request.secrets.push_back(use);
+  }
   return request;
 }
 

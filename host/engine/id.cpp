@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "host/engine/bits.hpp"
 #include "host/engine/engine.hpp"
 #include "host/engine/names.hpp"
 
@@ -19,13 +20,6 @@ struct Bits {
   friend bool operator==(const Bits&, const Bits&) = default;
 };
 
-/// Spreads every bit over all others; the finaliser of MurmurHash3.
-std::uint64_t mixed(std::uint64_t bits) {
-  bits = (bits ^ (bits >> 33U)) * 0xff51afd7ed558ccdULL;
-  bits = (bits ^ (bits >> 33U)) * 0xc4ceb9fe1a85ec53ULL;
-  return bits ^ (bits >> 33U);
-}
-
 /// RFC 9562, 5.7: 48 bits of milliseconds, version 7, 12 bits, variant 2, 62 bits. The ordinal
 /// takes the 12 bits and the next 9, so that texts sort like the ids; 53 check bits are left.
 Bits bits_of(JobId id) {
@@ -33,7 +27,7 @@ Bits bits_of(JobId id) {
   const std::uint64_t milliseconds = value >> ordinal_bits;
   const std::uint64_t ordinal = value & ((1U << ordinal_bits) - 1);
   return {.high = (milliseconds << 16U) | 0x7000U | (ordinal >> 9U),
-          .low = (std::uint64_t{2} << 62U) | ((ordinal & 0x1ffU) << 53U) | (mixed(value) >> 11U)};
+          .low = (std::uint64_t{2} << 62U) | ((ordinal & 0x1ffU) << 53U) | (spread(value) >> 11U)};
 }
 
 JobId id_of(Bits bits) {
@@ -57,12 +51,6 @@ std::optional<std::uint64_t> digit_of(char letter) {
 
 constexpr std::string_view digits = "0123456789abcdef";
 constexpr std::size_t digits_of_half = 16;
-
-void append_digits(std::string& text, std::uint64_t half) {
-  for (std::size_t digit = 0; digit < digits_of_half; ++digit, half <<= 4U) {
-    text += digits[half >> 60U];
-  }
-}
 
 void append_text(std::string& text, JobId id) {
   const Bits bits = bits_of(id);

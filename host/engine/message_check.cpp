@@ -15,7 +15,7 @@ namespace {
 constexpr std::string_view fault_prefix = "fault:";
 
 /// Words of lower case letters, digits and underscores, each beginning with a letter.
-bool is_word(std::string_view word) {
+bool is_part_of_type(std::string_view word) {
   const auto is_letter = [](char c) { return c >= 'a' && c <= 'z'; };
   return !word.empty() && is_letter(word.front()) && std::ranges::all_of(word, [&](char c) {
     return is_letter(c) || (c >= '0' && c <= '9') || c == '_';
@@ -108,7 +108,7 @@ bool is_dotted_name(std::string_view name) {
   }
   while (true) {
     const std::size_t dot = name.find('.');
-    if (!is_word(name.substr(0, dot))) return false;
+    if (!is_part_of_type(name.substr(0, dot))) return false;
     if (dot == std::string_view::npos) return true;
     name.remove_prefix(dot + 1);
   }

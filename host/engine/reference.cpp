@@ -18,6 +18,7 @@
 #include "host/text/json_pointer.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"
+#include "host/text/secret_name.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -49,6 +50,9 @@ class ReferenceSearch {
     if (object.contains("$literal")) {
       if (object.size() != 1) refuse(pointer, "\"$literal\" must be the only member of its object");
       return;
+    }
+    if (const auto name = text::named_secret(object)) {
+      references_.secrets.push_back({pointer, std::string(*name)});
     }
     for (const auto& [key, member] : object) {
       if (!member.is_structured()) continue;
@@ -239,10 +243,11 @@ Error bad_arguments(const std::vector<text::Problem>& problems) {
 }
 
 /// Checked against the schema, and completed from it.
-Resolution fitted(text::JsonText args, const text::StepSchema& schema) {
+Resolution fitted(text::JsonText args, const text::StepSchema& schema,
+                  const text::SchemaCheck& how) {
   json::monotonic_resource memory;
   json::value value = text::value_of(args.view(), &memory);
-  const text::SchemaVerdict verdict = text::check_and_complete(value, schema, {});
+  const text::SchemaVerdict verdict = text::check_and_complete(value, schema, how);
   if (!verdict.problems.empty()) return bad_arguments(verdict.problems);
   return verdict.completed ? text::JsonText(text::completed(args.view(), value)) : std::move(args);
 }
@@ -267,7 +272,9 @@ Resolution resolve_args(const JobState& job, StepIndex step, const text::StepSch
           ? resolve(definition.args, job, bytes_max)
           : Resolution(definition.args.empty() ? text::JsonText("{}") : definition.args);
   if (args_schema.empty() || std::holds_alternative<Error>(args)) return args;
-  return fitted(std::get<text::JsonText>(std::move(args)), args_schema);
+  const bool has_secrets = std::ranges::count(job.definition->secrets, step, &SecretUse::step) > 0;
+  return fitted(std::get<text::JsonText>(std::move(args)), args_schema,
+                {.secrets_fit = has_secrets});
 }
 
 Resolution job_output(const JobState& job, std::size_t bytes_max) {

@@ -29,6 +29,7 @@ struct Reference {
 /// the object's only member, is no string, or is no JSON pointer).
 struct References {
   std::vector<Reference> found{};
+  std::vector<Reference> secrets{};  // the target is the name
   std::vector<text::Problem> problems{};
 };
 [[nodiscard]] References references_in(const boost::json::value& value);

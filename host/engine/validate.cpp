@@ -16,7 +16,9 @@
 
 #include "host/engine/job_state.hpp"
 #include "host/engine/lint.hpp"
+#include "host/engine/name_check.hpp"
 #include "host/engine/reference.hpp"
+#include "host/engine/secret_check.hpp"
 #include "host/engine/step_graph.hpp"
 #include "host/engine/step_snapshot.hpp"
 #include "host/engine/transaction_check.hpp"
@@ -46,20 +48,6 @@ namespace json = boost::json;
 constexpr text::Place root;
 
 constexpr StepIndex no_step = std::numeric_limits<StepIndex>::max();
-
-bool is_word(std::string_view text) {
-  return !text.empty() && std::ranges::all_of(text, [](char letter) {
-    return (letter >= 'a' && letter <= 'z') || (letter >= 'A' && letter <= 'Z') ||
-           (letter >= '0' && letter <= '9') || letter == '_' || letter == '-' || letter == '.';
-  });
-}
-
-bool is_printable(std::string_view text) {
-  return std::ranges::none_of(text, [](char letter) {
-    const auto byte = static_cast<unsigned char>(letter);
-    return byte < 0x20U || byte == 0x7fU;
-  });
-}
 
 /// A text without a dollar, or an escape that could be one, holds neither references nor literals.
 bool may_hold_references(std::string_view text) {
@@ -143,6 +131,7 @@ class Judge {
 };
 
 Validated Judge::validated() && {
+  job_.secrets.clear();
   if (job_.transaction) {
     span(job_.transaction->check_after, root.at("transaction").at("check_after"));
     if (auto problem = complete_transaction(job_, catalogue_)) add(*std::move(problem));
@@ -373,6 +362,9 @@ void Judge::args(StepIndex index, const StepGraph& graph, const text::Place& pla
   if (may_refer) {
     References found = references_in(value);
     step.args_have_references = !found.found.empty() || holds_literal(value);
+    SecretVerdict secrets = take_secrets(job_, index, found.secrets, catalogue_, here.pointer());
+    append(std::move(secrets.warnings));
+    for (text::Problem& problem : secrets.problems) add(std::move(problem));
     for (text::Problem& problem : found.problems) {
       problem.pointer.insert(0, here.pointer());
       add(std::move(problem));
@@ -381,9 +373,11 @@ void Judge::args(StepIndex index, const StepGraph& graph, const text::Place& pla
     if (problems_.size() != before) return;
   }
   if (!has_schema) return;
-  text::SchemaVerdict verdict = text::check_and_complete(
-      value, type->args_schema,
-      {.pointer = here.pointer(), .references_fit = step.args_have_references});
+  text::SchemaVerdict verdict =
+      text::check_and_complete(value, type->args_schema,
+                               {.pointer = here.pointer(),
+                                .references_fit = step.args_have_references,
+                                .secrets_fit = !job_.secrets.empty()});
   for (text::Problem& problem : verdict.problems) add(std::move(problem));
   if (verdict.completed && !step.args_have_references)
     step.args = text::JsonText(text::completed(step.args.view(), value));

@@ -89,6 +89,10 @@ class StepReason {
                         in_words(state_.last_error) + "); it is asked again",
                     retrying.due.at);
     }
+    if (state_.last_error.code == secret_missing_code) {
+      return reason("waiting_for_secret", state_.last_error.message + "; it is looked for again",
+                    retrying.due.at);
+    }
     const StepTypeSnapshot& type = known_snapshot(job_, index_);
     const RetryPolicy& policy = policy_of(type, state_.phase);
     const std::string of = policy.ends() ? " of " + std::to_string(policy.attempts_max) : "";

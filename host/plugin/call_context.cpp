@@ -99,6 +99,8 @@ void CallContext::fill_facts() {
   }
   facts_.idempotency_key = lend(idempotency_key_);
   facts_.execute_key = executes ? facts_.idempotency_key : lend(execute_key_);
+  if (request.trace) traceparent_ = engine::traceparent_of(*request.trace);
+  facts_.traceparent = lend(traceparent_);
 }
 
 std::int64_t CallContext::milliseconds_left() {

@@ -68,6 +68,7 @@ class CallContext final {
   std::string job_id_;
   std::string idempotency_key_;
   std::string execute_key_;  // empty: it is the same
+  std::string traceparent_;
   stepd_call facts_{};
   CallHandle* handle_ = nullptr;  // taken last, so that nobody comes in before all is there
 };

@@ -59,8 +59,7 @@ PluginRegistry::PluginRegistry(RegistrySettings settings)
       records_(records_in(folder_)),
       began_(settings_->now()),
       oldest_job_(settings_->oldest_job),
-      catalogue_(std::make_shared<const engine::Catalogue>(
-          engine::Catalogue{.databases = settings_->databases})) {
+      catalogue_(std::make_shared<const engine::Catalogue>(settings_->configured())) {
   for (const ModuleRecord& record : records_) {
     if (!record.taken_back.empty()) back_.emplace(record.module.hash, record.taken_back);
   }

@@ -220,8 +220,7 @@ bool PluginRegistry::let_go_of_unreferred() {
 
 /// What others see of all this, at once.
 void PluginRegistry::publish(Loading& loading) {
-  auto next = std::make_shared<engine::Catalogue>();
-  next->databases = settings_->databases;
+  auto next = std::make_shared<engine::Catalogue>(settings_->configured());
   decltype(steps_) steps;
   const auto offer = [&steps](const Build& build) {
     for (const StepModule& step : build->steps) {

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "host/engine/database.hpp"
+#include "host/engine/catalogue.hpp"
 #include "host/engine/id.hpp"
 #include "host/engine/time.hpp"
 #include "host/plugin/containment.hpp"
@@ -27,7 +27,7 @@ struct RegistrySettings {
   ProbeCommand probe;
   // By plugin id. A plugin that is not named gets {}.
   std::map<std::string, boost::json::object, std::less<>> configuration;
-  SecretPlaces secrets{};                   // that these name
+  SecretPlaces secrets{};                   // that these name, and jobs
   std::vector<engine::Database> databases;  // for the catalogue
   std::string host_version;
   std::chrono::milliseconds init_limit = std::chrono::seconds(10);  // a plugin's init
@@ -48,6 +48,13 @@ struct RegistrySettings {
   std::function<engine::TimePoint()> now = [] { return engine::TimePoint{}; };  // any thread
   // Asks that load() be called with this file again, on any thread but the caller's.
   std::function<void(const std::filesystem::path& file)> look_again;
+
+  /// What a catalogue has before any plugin is loaded.
+  [[nodiscard]] engine::Catalogue configured() const {
+    engine::Catalogue catalogue{.databases = databases};
+    for (const auto& [name, place] : secrets) catalogue.secrets.emplace(name, place.grant);
+    return catalogue;
+  }
 };
 
 }  // namespace stepd::plugin

@@ -7,6 +7,9 @@
 #include <iterator>
 #include <system_error>
 
+#include "host/text/secret_name.hpp"
+#include "host/text/utf8.hpp"
+
 namespace stepd::plugin {
 namespace {
 
@@ -44,12 +47,21 @@ std::string text_in(const std::filesystem::path& file, const std::string& name) 
   return text;
 }
 
-std::string secret_at(const SecretPlace& place, const std::string& name) {
+std::string text_at(const SecretPlace& place, const std::string& name) {
   if (place.variable.empty()) return text_in(place.file, name);
   const char* const value = std::getenv(place.variable.c_str());  // NOLINT(concurrency-mt-unsafe)
   if (value != nullptr && *value != '\0') return value;
   throw Missing{"needs the secret " + name + ", and the variable " + place.variable +
                 " is not set where stepd was started"};
+}
+
+std::string secret_at(const SecretPlace& place, const std::string& name) {
+  std::string secret = text_at(place, name);
+  if (text::utf8_prefix(secret) != secret.size()) {
+    throw Missing{"needs the secret " + name + ", and that is no text (UTF-8): encode it"};
+  }
+  if (place.on_read) place.on_read(secret);
+  return secret;
 }
 
 void fill_in(json::value& value, const SecretPlaces& places) {
@@ -69,10 +81,17 @@ void fill_in(json::value& value, const SecretPlaces& places) {
 }  // namespace
 
 std::optional<std::string> named_secret(const json::value& value) {
-  const auto* object = value.if_object();
-  if (object == nullptr || object->size() != 1 || object->begin()->key() != "$secret") return {};
-  const auto* name = object->begin()->value().if_string();
-  return name == nullptr ? std::nullopt : std::optional<std::string>(*name);
+  const auto name = value.is_object() ? text::named_secret(value.get_object()) : std::nullopt;
+  return name ? std::optional<std::string>(*name) : std::nullopt;
+}
+
+std::variant<std::string, MissingSecret> read_secret(const std::string& name,
+                                                     const SecretPlace& place) {
+  try {
+    return secret_at(place, name);
+  } catch (const Missing& missing) {
+    return MissingSecret{missing.fact};
+  }
 }
 
 std::variant<json::object, MissingSecret> with_secrets(json::object configuration,

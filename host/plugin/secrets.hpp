@@ -3,10 +3,13 @@
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
 #include <filesystem>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 #include <variant>
+
+#include "host/engine/secret.hpp"
 
 namespace stepd::plugin {
 
@@ -14,7 +17,8 @@ namespace stepd::plugin {
 struct SecretPlace {
   std::filesystem::path file;  // either this
   std::string variable;        // or this one of the host's environment
-  friend bool operator==(const SecretPlace&, const SecretPlace&) = default;
+  engine::SecretGrant grant{};
+  std::function<void(const std::string& secret)> on_read{};  // any thread; may be absent
 };
 using SecretPlaces = std::map<std::string, SecretPlace, std::less<>>;
 
@@ -25,6 +29,10 @@ using SecretPlaces = std::map<std::string, SecretPlace, std::less<>>;
 struct MissingSecret {
   std::string fact;
 };
+
+/// As it is at this moment.
+[[nodiscard]] std::variant<std::string, MissingSecret> read_secret(const std::string& name,
+                                                                   const SecretPlace& place);
 
 /// A plugin's configuration with the secrets themselves in it, as they are at this moment: to be
 /// handed to the plugin and kept nowhere.

@@ -24,6 +24,7 @@ struct Consequences {
   std::vector<engine::Event> events;  // for the engine: what is new for its jobs
   std::vector<engine::StoreRequest> requests;
   std::vector<engine::StepTrouble> troubles;
+  std::vector<engine::TraceSpan> spans;
 };
 
 /// Several turns of the engine on their way into one transaction. The committer's thread.

@@ -175,6 +175,7 @@ void Committer::carry_out(Consequences consequences) {
   for (const auto& stop : consequences.stops) at_.runner.stop(stop.call, stop.cause);
   if (!consequences.replies.empty()) at_.desk.deliver(std::move(consequences.replies));
   if (!consequences.rows.empty()) at_.feed.publish(std::move(consequences.rows));
+  if (!consequences.spans.empty()) listeners_.on_spans(std::move(consequences.spans));
   if (listeners_.on_step_trouble) {
     for (const auto& trouble : consequences.troubles) listeners_.on_step_trouble(trouble);
   }

@@ -75,6 +75,7 @@ class Committer {
     // The disk is full, and how; or empty: it has room again. May be absent.
     std::function<void(const std::string&)> on_trouble;
     std::function<void(const engine::StepTrouble&)> on_step_trouble{};  // may be absent
+    std::function<void(std::vector<engine::TraceSpan>)> on_spans{};  // needed where traces are on
   };
   Committer(Surroundings surroundings, CommitterSettings settings, Listeners listeners);
   ~Committer();

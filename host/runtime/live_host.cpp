@@ -54,7 +54,8 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
                                       message);
                                },
                            .on_trouble = listeners_.on_trouble,
-                           .on_step_trouble = listeners_.on_step_trouble});
+                           .on_step_trouble = listeners_.on_step_trouble,
+                           .on_spans = listeners_.on_spans});
   engine_ = std::make_unique<EngineThread>(
       std::move(engine),
       EngineThread::Surroundings{

@@ -58,6 +58,7 @@ class LiveHost final : public Host, public AttemptSink {
     // The disk is full, and how; or empty: it has room again. May be absent.
     std::function<void(const std::string&)> on_trouble{};
     std::function<void(const engine::StepTrouble&)> on_step_trouble{};  // may be absent
+    std::function<void(std::vector<engine::TraceSpan>)> on_spans{};  // needed where traces are on
   };
   /// Takes over the jobs of the store and begins. Throws StoreError. The runner is borrowed and
   /// outlives `stop`.

@@ -17,6 +17,7 @@
 #include "host/text/json_value.hpp"
 #include "host/text/patterns.hpp"
 #include "host/text/schema_keywords.hpp"
+#include "host/text/secret_name.hpp"
 #include "host/text/spelling.hpp"
 #include "host/text/text_format.hpp"
 
@@ -67,8 +68,11 @@ std::string shortened(std::string text) {
 
 class Check {
  public:
-  Check(const json::value& root, const Patterns& patterns, bool references_fit)
-      : root_(root), patterns_(patterns), references_fit_(references_fit) {}
+  Check(const json::value& root, const Patterns& patterns, const SchemaCheck& how)
+      : root_(root),
+        patterns_(patterns),
+        references_fit_(how.references_fit),
+        secrets_fit_(how.secrets_fit) {}
 
   void value(json::value& value, const json::value& schema, const Place& place);
 
@@ -110,6 +114,7 @@ class Check {
   const json::value& root_;
   const Patterns& patterns_;
   bool references_fit_;
+  bool secrets_fit_;
   std::size_t nesting_ = 0;
   std::optional<Problem> loop_;  // ends the check: a schema may refer to itself in several ways
   SchemaVerdict verdict_;
@@ -121,11 +126,14 @@ void Check::value(json::value& value, const json::value& schema, const Place& pl
   }
   const json::object* keywords = schema.if_object();
   if (keywords == nullptr || loop_) return;
+  if (secrets_fit_ && value.is_object() && named_secret(value.get_object())) return;
   if (json::object* object = references_fit_ ? value.if_object() : nullptr) {
     if (object->contains("$ref")) return;
     if (json::value* literal = object->if_contains("$literal")) {
       references_fit_ = false;  // what it holds is not searched
+      const bool secrets_fit = std::exchange(secrets_fit_, false);
       this->value(*literal, schema, place.at("$literal"));
+      secrets_fit_ = secrets_fit;
       references_fit_ = true;
       return;
     }
@@ -386,7 +394,7 @@ SchemaVerdict Check::tried(json::value& value, const json::value& schema, const 
 
 SchemaVerdict check_and_complete(json::value& value, const StepSchema& schema,
                                  const SchemaCheck& how) {
-  Check check(schema.value(), schema.patterns(), how.references_fit);
+  Check check(schema.value(), schema.patterns(), how);
   check.value(value, schema.value(), {.key = how.pointer});
   return std::move(check).verdict();
 }
@@ -394,7 +402,7 @@ SchemaVerdict check_and_complete(json::value& value, const StepSchema& schema,
 SchemaVerdict check_and_complete(json::value& value, const json::value& schema,
                                  const SchemaCheck& how) {
   const Patterns patterns(schema);
-  Check check(schema, patterns, how.references_fit);
+  Check check(schema, patterns, how);
   check.value(value, schema, {.key = how.pointer});
   return std::move(check).verdict();
 }

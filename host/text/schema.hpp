@@ -18,6 +18,7 @@ namespace stepd::text {
 struct SchemaCheck {
   std::string pointer{};
   bool references_fit = false;
+  bool secrets_fit = false;  // likewise a `{"$secret": NAME}`
 };
 struct SchemaVerdict {
   std::vector<Problem> problems{};

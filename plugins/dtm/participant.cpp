@@ -31,7 +31,7 @@ constexpr std::size_t shown_bytes_max = 500;
 }
 
 /// Path and query are sent as they came: Poco::URI would decode them.
-[[nodiscard]] http::Outgoing outgoing_of(const Sent& sent, std::string_view key) {
+[[nodiscard]] http::Outgoing outgoing_of(const Sent& sent, const stepd::Context& context) {
   const auto path = sent.url.find_first_of("/?", sent.url.find("://") + 3);
   std::string target = path == std::string::npos ? "" : sent.url.substr(path);
   if (!target.starts_with('/')) target.insert(0, "/");
@@ -42,7 +42,8 @@ constexpr std::size_t shown_bytes_max = 500;
                           .headers = sent.headers,
                           .body = sent.body};
   outgoing.headers.emplace("Content-Type", "application/json");
-  outgoing.headers.emplace("Idempotency-Key", key);
+  outgoing.headers.emplace("Idempotency-Key", context.idempotency_key());
+  context.facts().add_traceparent(outgoing.headers);
   return outgoing;
 }
 
@@ -90,7 +91,7 @@ Heard send(const stepd::Context& context, const Sent& sent) {
   };
   try {
     auto [head, body, is_cut] = http::exchange(
-        outgoing_of(sent, context.idempotency_key()),
+        outgoing_of(sent, context),
         {.timeout = sent.timeout, .body_bytes_max = body_bytes_max, .stop_fd = context.stop_fd()},
         surroundings());
     std::string words =

@@ -92,7 +92,8 @@ stepd::JsonText CallMethod::execute(stepd::Context& context, const CallArguments
   context.throw_if_stop_requested();
   try {
     const auto [client, token] = (*servers_)->reach(arguments.server);
-    const auto call = call_of(arguments, token, context.idempotency_key(), (*servers_)->timeout());
+    auto call = call_of(arguments, token, context.idempotency_key(), (*servers_)->timeout());
+    context.facts().add_traceparent(call.metadata);
     stepd::JsonText answer{client->call(call, context.stop_fd())};
     if (context.takes_output(answer)) return answer;
   } catch (const CallFailed& failed) {

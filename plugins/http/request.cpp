@@ -270,6 +270,9 @@ Response Request::execute(stepd::Context& context, const RequestArguments& argum
     refuse("bad_timeout", "/timeout: must be above zero");
   }
   auto outgoing = outgoing_of(arguments, context.idempotency_key());
+  if (!context.facts().traceparent().empty()) {
+    set_unless_given(outgoing.headers, "traceparent", std::string{context.facts().traceparent()});
+  }
   if (arguments.sign) sign(outgoing, *arguments.sign, **client_);
   const auto request = shown(outgoing);
   context.throw_if_stop_requested();

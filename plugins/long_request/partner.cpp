@@ -46,6 +46,7 @@ namespace {
   outgoing.method = message.method;
   outgoing.headers = {{"Content-Type", "application/json"},
                       {"Idempotency-Key", std::string{context.idempotency_key()}}};
+  context.facts().add_traceparent(outgoing.headers);
   outgoing.body = message.body;
   const http::Bounds bounds{.timeout = timeout,
                             .body_bytes_max = Answer::body_bytes_max,

@@ -20,6 +20,8 @@ void add_facts(std::map<std::string, std::string>& environment, const stepd::Con
   environment["STEPD_JOB"] = context.job_id();
   environment["STEPD_STEP"] = context.step_id();
   environment["STEPD_ATTEMPT"] = std::to_string(context.attempt());
+  if (!context.facts().traceparent().empty())
+    environment["TRACEPARENT"] = context.facts().traceparent();
 }
 
 [[nodiscard]] Verdict verdict_on(int status, const ExitCodes& codes) {

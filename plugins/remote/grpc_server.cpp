@@ -113,6 +113,7 @@ class GrpcServer final : public Server {
                    .message = {},
                    .metadata = {{"idempotency-key", std::string{context.idempotency_key()}}},
                    .timeout = question.time_left};
+    context.facts().add_traceparent(call.metadata);
     call.message = message_of(std::move(question));
     if (!token_.empty()) call.metadata["authorization"] = "Bearer " + token_;
     context.throw_if_stop_requested();

@@ -86,6 +86,7 @@ class HttpServer final : public Server {
     const auto left = question.time_left;
     auto outgoing = to_;
     outgoing.headers["Idempotency-Key"] = context.idempotency_key();
+    context.facts().add_traceparent(outgoing.headers);
     outgoing.body = body_of(std::move(question));
     context.throw_if_stop_requested();
     http::Incoming incoming;

@@ -9,6 +9,7 @@ namespace stepd::storage::sqlite {
 namespace {
 
 constexpr std::int64_t application_id = 0x73746570;  // "step"
+constexpr std::int64_t backup_id = 0x73746550;       // "steP"
 
 // Of a job, what was accepted stands in its own row, the first journal row included: accepting it
 // is one insert. Words are numbers because they are in constraints and indexes of the hot path;
@@ -336,9 +337,13 @@ CREATE TABLE subscription (
 // tables are as before.
 constexpr const char* version_9 = "";
 
-constexpr std::array all{Migration{1, version_1}, Migration{2, version_2}, Migration{3, version_3},
-                         Migration{4, version_4}, Migration{5, version_5}, Migration{6, version_6},
-                         Migration{7, version_7}, Migration{8, version_8}, Migration{9, version_9}};
+// Likewise of who has submitted a job, of its trace and of its secrets.
+constexpr const char* version_10 = "";
+
+constexpr std::array all{Migration{1, version_1},  Migration{2, version_2}, Migration{3, version_3},
+                         Migration{4, version_4},  Migration{5, version_5}, Migration{6, version_6},
+                         Migration{7, version_7},  Migration{8, version_8}, Migration{9, version_9},
+                         Migration{10, version_10}};
 
 [[noreturn]] void refuse(const Database& database, const std::string& fact) {
   throw StoreError{StoreError::Kind::broken, database.file().string() + " " + fact};
@@ -352,6 +357,11 @@ void require_ours(Database& database, std::span<const Migration> known) {
   const std::int64_t owner = database.number("PRAGMA application_id");
   const std::int64_t version = database.number("PRAGMA user_version");
   const std::int64_t tables = database.number("SELECT count(*) FROM sqlite_schema");
+  if (owner == backup_id) {
+    refuse(database,
+           "is a backup: move it out of the state folder, and have it put back by `stepd --restore "
+           "FILE`");
+  }
   if (owner != application_id && (owner != 0 || version != 0 || tables != 0)) {
     refuse(database,
            "is another program's database: move it away, or choose another state folder "
@@ -364,6 +374,10 @@ void require_ours(Database& database, std::span<const Migration> known) {
                          std::to_string(newest) +
                          ": start the newer stepd again, or put back the backup made before it");
   }
+}
+
+void mark_as_backup(Database& database, bool is_backup) {
+  database.run("PRAGMA application_id = " + std::to_string(is_backup ? backup_id : application_id));
 }
 
 void migrate(Database& database, std::span<const Migration> known) {

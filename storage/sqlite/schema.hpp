@@ -20,6 +20,9 @@ struct Migration {
 /// only reads, so that a file of somebody else's stays as it is.
 void require_ours(Database& database, std::span<const Migration> known);
 
+/// A file that is marked so is refused until it has been unpacked.
+void mark_as_backup(Database& database, bool is_backup);
+
 /// Brings the file to the newest version in one transaction.
 void migrate(Database& database, std::span<const Migration> known);
 

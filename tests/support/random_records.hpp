@@ -37,6 +37,11 @@ class RandomRecords {
     if (chance_.coin()) job.origin = origin(steps);
     if (chance_.coin()) job.message = {text(), text(), text(), text(), small(), chance_.coin()};
     if (chance_.coin()) job.transaction = {text(), engine::Duration(small())};
+    if (chance_.coin()) job.submitter = text();
+    if (chance_.coin()) {
+      job.trace = {chance_.number(), chance_.number(), chance_.number(), chance_.coin()};
+    }
+    if (chance_.coin()) job.secrets = {{small(), text(), text()}};
     return job;
   }
 

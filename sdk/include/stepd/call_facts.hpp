@@ -62,6 +62,16 @@ class CallFacts {
   [[nodiscard]] std::string_view execute_key() const noexcept {
     return text_of(facts_->execute_key);
   }
+  /// This call's place in its trace, to be sent on as the header of that name (W3C Trace Context);
+  /// empty where traces are off.
+  [[nodiscard]] std::string_view traceparent() const noexcept {
+    return STEPD_HAS(facts_, traceparent) ? text_of(facts_->traceparent) : std::string_view{};
+  }
+  /// Adds it to a map of headers, unless traces are off or the map has one.
+  template <class Headers>
+  void add_traceparent(Headers& headers) const {
+    if (!traceparent().empty()) headers.emplace("traceparent", traceparent());
+  }
 
  private:
   const stepd_call* facts_;

@@ -115,6 +115,9 @@ typedef struct stepd_call {
   int64_t deadline_unix_ms;  /* 0: none */
   stepd_str idempotency_key; /* the same for every call of this phase of this step */
   stepd_str execute_key;     /* the idempotency key of the execute phase */
+  /* end of 1.0 */
+
+  stepd_str traceparent; /* W3C Trace Context, of this call's span; empty: traces are off */
 } stepd_call;
 
 /* Why a step did not succeed; built by the plugin, copied by the host. */

@@ -1,0 +1,135 @@
+#include "host/runtime/call_secrets.hpp"
+
+#include <utility>
+
+#include "host/text/json_cursor.hpp"
+#include "host/text/json_pointer.hpp"
+
+namespace stepd::runtime {
+namespace {
+
+/// Whatever a call wants recorded or shown while it runs.
+class BlottingPorts final : public plugin::CallPorts {
+ public:
+  BlottingPorts(plugin::CallPorts& ports, const text::Blotter& blotter)
+      : ports_(ports), blotter_(blotter) {}
+
+  plugin::HostAnswer answer(plugin::CallQuestion question) override {
+    if (auto* record = std::get_if<plugin::SaveRecord>(&question)) {
+      record->bytes = blotter_.blotted(std::move(record->bytes));
+    } else if (auto* event = std::get_if<plugin::SendEvent>(&question)) {
+      event->id = blotter_.blotted(std::move(event->id));
+      event->key = blotter_.blotted(std::move(event->key));
+      event->data = blotter_.blotted(event->data);
+    } else if (auto* job = std::get_if<plugin::CheckJob>(&question)) {
+      job->json = blotter_.blotted(std::move(job->json));
+    }
+    return ports_.answer(std::move(question));
+  }
+  void progress(std::uint32_t permille, std::string note) override {
+    ports_.progress(permille, blotter_.blotted(std::move(note)));
+  }
+  void log(std::int32_t level, std::string_view message, std::string_view fields_json) override {
+    ports_.log(level, blotter_.blotted(std::string(message)),
+               blotter_.blotted(text::JsonText(std::string(fields_json))).view());
+  }
+  void heartbeat() override { ports_.heartbeat(); }
+  void begins(const std::function<plugin::CpuClock()>& clock) override { ports_.begins(clock); }
+  engine::Now now() override { return ports_.now(); }
+
+ private:
+  plugin::CallPorts& ports_;
+  const text::Blotter& blotter_;
+};
+
+void put_in(std::string& args, const engine::SecretUse& use, const std::string& secret) {
+  const auto tokens = text::pointer_tokens(use.pointer).value_or(std::vector<std::string>{});
+  std::string_view part = args;
+  for (const std::string& token : tokens) part = text::child(part, token);
+  if (part.empty()) return;
+  args.replace(static_cast<std::size_t>(part.data() - args.data()), part.size(),
+               text::in_quotes(secret));
+}
+
+engine::Outcome waits_for(const plugin::MissingSecret& missing) {
+  return {.kind = engine::OutcomeKind::not_started,
+          .error = {.code = std::string(engine::secret_missing_code),
+                    .message = "the step " + missing.fact},
+          .retry_after = std::chrono::seconds(10)};
+}
+
+}  // namespace
+
+CallSecrets::CallSecrets(plugin::SecretPlaces places, OnMissing on_missing)
+    : places_(std::move(places)), on_missing_(std::move(on_missing)) {
+  for (auto& [name, place] : places_) {
+    place.on_read = [this](const std::string& secret) {
+      const std::scoped_lock lock(mutex_);
+      known_.add(secret);
+    };
+  }
+}
+
+engine::Outcome CallSecrets::run(const engine::CallRequest& request, plugin::CallPorts& ports,
+                                 const Call& call) {
+  std::string args = request.args.text();
+  text::Blotter given;
+  for (const engine::SecretUse& use : request.secrets) {
+    const auto secret = read_for(request, use.name);
+    const auto* missing = std::get_if<plugin::MissingSecret>(&secret);
+    if (note_missed(use.name, missing != nullptr)) on_missing_(request, use.name);
+    if (missing != nullptr) return waits_for(*missing);
+    put_in(args, use, std::get<std::string>(secret));
+    given.add(std::get<std::string>(secret));
+  }
+  engine::CallRequest whole = request;
+  whole.args = text::JsonText(std::move(args));
+  whole.secrets.clear();
+  BlottingPorts blotting(ports, given);
+  engine::Outcome outcome = call(whole, blotting);
+  outcome.output = given.blotted(outcome.output);
+  if (outcome.checkpoint) outcome.checkpoint = given.blotted(*std::move(outcome.checkpoint));
+  for (engine::Publish& message : outcome.messages) {
+    message.id = given.blotted(std::move(message.id));
+    message.correlation = given.blotted(std::move(message.correlation));
+    message.body = given.blotted(message.body);
+  }
+  return outcome;
+}
+
+/// The configuration may be another than when the job was accepted.
+std::variant<std::string, plugin::MissingSecret> CallSecrets::read_for(
+    const engine::CallRequest& request, const std::string& name) {
+  const auto place = places_.find(name);
+  if (place == places_.end() || !place->second.grant.is_for_step(request.type) ||
+      !place->second.grant.is_for_tenant(request.tenant)) {
+    return plugin::MissingSecret{"needs the secret " + name + ", and there is no [secret." + name +
+                                 "] for its type and its tenant"};
+  }
+  auto secret = plugin::read_secret(name, place->second);
+  if (std::holds_alternative<std::string>(secret)) return secret;
+  // Where it lies is not for whoever may read the job.
+  return plugin::MissingSecret{"needs the secret " + name +
+                               ", which cannot be read (see: stepctl doctor)"};
+}
+
+bool CallSecrets::note_missed(const std::string& name, bool is_missing) {
+  const std::scoped_lock lock(mutex_);
+  if (!is_missing) missed_.erase(name);
+  return is_missing && missed_.insert(name).second;
+}
+
+std::string CallSecrets::blotted(std::string words) {
+  const std::scoped_lock lock(mutex_);
+  return known_.blotted(std::move(words));
+}
+
+void CallSecrets::blot(engine::Error& error) {
+  if (places_.empty() || error == engine::Error{}) return;
+  const std::scoped_lock lock(mutex_);
+  error.code = known_.blotted(std::move(error.code));
+  error.message = known_.blotted(std::move(error.message));
+  error.details = known_.blotted(error.details);
+}
+
+}  // namespace stepd::runtime

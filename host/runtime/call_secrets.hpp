@@ -1,0 +1,48 @@
+#pragma once
+
+#include <functional>
+#include <mutex>
+#include <set>
+#include <string>
+
+#include "host/engine/engine.hpp"
+#include "host/plugin/secrets.hpp"
+#include "host/plugin/step_call.hpp"
+#include "host/text/blotter.hpp"
+
+namespace stepd::runtime {
+
+/// Puts secrets into the arguments of a call as it begins, and takes them out of all that it hands
+/// back (X34, X35). Any thread.
+class CallSecrets {
+ public:
+  /// Told of the first call that does not begin for want of a secret, until that is back.
+  using OnMissing = std::function<void(const engine::CallRequest&, const std::string& name)>;
+  CallSecrets(plugin::SecretPlaces places, OnMissing on_missing);
+
+  /// For whoever else reads secrets while this lives, so that they are known here.
+  [[nodiscard]] const plugin::SecretPlaces& places() const { return places_; }
+
+  using Call = std::function<engine::Outcome(const engine::CallRequest&, plugin::CallPorts&)>;
+  [[nodiscard]] engine::Outcome run(const engine::CallRequest& request, plugin::CallPorts& ports,
+                                    const Call& call);
+
+  /// Without any secret that has been read. It is for words for people, of whatever call: a
+  /// plugin has secrets from its configuration, too, and its calls share a process.
+  [[nodiscard]] std::string blotted(std::string words);
+  void blot(engine::Error& error);
+
+ private:
+  [[nodiscard]] std::variant<std::string, plugin::MissingSecret> read_for(
+      const engine::CallRequest& request, const std::string& name);
+  /// True: it was not missed before.
+  bool note_missed(const std::string& name, bool is_missing);
+
+  plugin::SecretPlaces places_;
+  const OnMissing on_missing_;
+  std::mutex mutex_;  // guards what follows
+  text::Blotter known_;
+  std::set<std::string> missed_;
+};
+
+}  // namespace stepd::runtime
