@@ -308,6 +308,7 @@ struct EventFilter {
   std::string tenant;
   std::string key;         // empty: all
   bool kept_only = false;  // those that nobody has taken
+  TimePoint since{};       // those that arrived before have outlived their retention (E11)
 };
 
 struct MessageFilter {

@@ -35,13 +35,17 @@ MAY_INCLUDE = {
         "host/rehearsal", "host/runtime", "host/contained", "host/plugin", "host/engine",
         "host/text", "sdk",
     ),
+    "host/access": (
+        "host/operations", "host/runtime", "host/plugin", "host/engine", "host/text", "storage",
+    ),
     "host/http": (
-        "host/operations", "host/rehearsal", "host/runtime", "host/plugin", "host/engine",
-        "host/text", "storage",
+        "host/access", "host/operations", "host/rehearsal", "host/runtime", "host/plugin",
+        "host/engine", "host/text", "storage",
     ),
     "host/daemon": (
-        "host/http", "host/workshop", "host/rehearsal", "host/runtime", "host/contained",
-        "host/plugin", "host/engine", "host/text", "storage", "storage/memory", "storage/sqlite",
+        "host/http", "host/access", "host/workshop", "host/rehearsal", "host/runtime",
+        "host/contained", "host/plugin", "host/engine", "host/text", "storage", "storage/memory",
+        "storage/sqlite",
     ),
     "plugins": ("sdk",),
     "plugins/dtm": ("sdk", "plugins/http"),

@@ -18,12 +18,12 @@ SELECT number, id, key, data, at, job, given_to FROM event WHERE tenant = ? AND 
 
 constexpr std::string_view select_events = R"sql(
 SELECT number, id, key, data, at, job, given_to FROM event
-WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL)
+WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5
 ORDER BY number DESC LIMIT ?4)sql";
 
 constexpr std::string_view select_events_of_key = R"sql(
 SELECT number, id, key, data, at, job, given_to FROM event
-WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND key = ?5
+WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5 AND key = ?6
 ORDER BY number DESC LIMIT ?4)sql";
 
 // Those for any job and those for this one, each with one look into the index.
@@ -128,10 +128,12 @@ std::vector<EventLine> EventLines::page(const EventFilter& filter,
   constexpr std::int64_t beyond = std::numeric_limits<std::int64_t>::max();
   const std::int64_t below = before ? static_cast<std::int64_t>(before->value) : beyond;
   const std::int64_t kept_only = filter.kept_only ? 1 : 0;
+  const std::int64_t since = column(filter.since);
   std::vector<EventLine> lines;
-  Rows found = filter.key.empty()
-                   ? all_.query(filter.tenant, below, kept_only, row_limit(limit))
-                   : of_key_.query(filter.tenant, below, kept_only, row_limit(limit), filter.key);
+  Rows found =
+      filter.key.empty()
+          ? all_.query(filter.tenant, below, kept_only, row_limit(limit), since)
+          : of_key_.query(filter.tenant, below, kept_only, row_limit(limit), since, filter.key);
   while (found.next()) lines.push_back(line_in(found));
   return lines;
 }

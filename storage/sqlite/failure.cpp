@@ -44,6 +44,8 @@ const char* remedy(const Failure& failure, Kind kind) {
     case SQLITE_BUSY:
     case SQLITE_LOCKED:
       return "another program holds the file: end it (see: fuser -v FILE)";
+    case SQLITE_INTERRUPT:
+      return "stepd is ending: ask again once it is back";
     case SQLITE_NOTADB:
     case SQLITE_CORRUPT:
       return "the file is damaged: stop stepd, keep a copy of it, and put back a backup or what "

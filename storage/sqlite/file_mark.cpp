@@ -28,7 +28,8 @@ std::optional<FileMark> noted_mark(Database& database) {
 
 bool is_same_file(const FileMark& before, const FileMark& now) {
   const bool both_tell = before.born != 0 && now.born != 0;
-  return !both_tell || before.born == now.born;
+  const bool is_restored = before.born < 0;
+  return !is_restored && (!both_tell || before.born == now.born);
 }
 
 [[noreturn]] void refuse_copy(const Database& database, std::int64_t unsettled) {

@@ -1,0 +1,52 @@
+#include "host/access/access.hpp"
+
+#include <utility>
+
+#include "host/access/secret_text.hpp"
+
+namespace stepd::access {
+
+Access::Access(storage::AccessStore& kept, const runtime::Clock& clock, std::string file_token,
+               Audit::Report report)
+    : store(kept),
+      tokens(kept, clock),
+      sessions(clock),
+      audit(kept, clock, report),
+      clock_(clock),
+      file_token_(std::move(file_token)),
+      report_(std::move(report)) {}
+
+std::variant<Caller, Denial> Access::identify(std::string_view secret) {
+  if (!file_token_.empty() && same_secret(secret, file_token_)) {
+    return Caller{.actor = "token_file", .role = Role::administer};
+  }
+  if (auto token = tokens.shown(secret)) {
+    std::string actor = "token:" + token->name;
+    const TokenState state = state_of(*token, clock_.now().wall);
+    if (state != TokenState::active) return Denial{actor, "token_" + std::string(name_of(state))};
+    return Caller{.actor = std::move(actor),
+                  .role = operations::parse_role(token->role).value_or(Role::none),
+                  .tenants = std::move(token->tenants),
+                  .token = std::move(token->id)};
+  }
+  auto caller = sessions.shown(secret);
+  if (!caller) return Denial{.why = "token_unknown"};
+  if (!still_admits(*caller)) return Denial{caller->actor, "session_ended"};
+  return *std::move(caller);
+}
+
+bool Access::still_admits(const Caller& caller) {
+  return (caller.token.empty() || tokens.is_active(caller.token)) &&
+         (caller.session.empty() || sessions.goes_on(caller));
+}
+
+bool Access::turned_away(Deed deed) {
+  constexpr std::size_t a_minute_max = 10;
+  const std::size_t count = turned_away_.add(deed.door, clock_.steady());
+  if (count == a_minute_max + 1) report_("turned away again and again address=" + deed.door);
+  const bool too_often = count > a_minute_max;
+  too_often ? audit.count_refusal() : audit.note_refusal(std::move(deed));
+  return too_often;
+}
+
+}  // namespace stepd::access

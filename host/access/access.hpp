@@ -1,0 +1,46 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <variant>
+
+#include "host/access/audit.hpp"
+#include "host/access/sessions.hpp"
+#include "host/access/tokens.hpp"
+
+namespace stepd::access {
+
+/// Why a secret lets nobody in. It is for the audit: whoever has shown it is not told.
+struct Denial {
+  std::string actor{};  // whose it was; empty: nobody's
+  std::string why{};
+};
+
+/// Who may ask, and who has. Any thread.
+class Access {
+ public:
+  /// Store and clock are borrowed and outlive it. `file_token`, unless empty, administers.
+  Access(storage::AccessStore& kept, const runtime::Clock& clock, std::string file_token,
+         Audit::Report report);
+
+  /// By a token, a session or an invitation to one; its door is not filled in.
+  [[nodiscard]] std::variant<Caller, Denial> identify(std::string_view secret);
+  /// Whether what has let it in still would.
+  [[nodiscard]] bool still_admits(const Caller& caller);
+
+  /// Notes that somebody was turned away at the door. True: too often from that address (X8).
+  [[nodiscard]] bool turned_away(Deed deed);
+
+  storage::AccessStore& store;
+  Tokens tokens;
+  Sessions sessions;
+  Audit audit;
+
+ private:
+  const runtime::Clock& clock_;
+  const std::string file_token_;
+  const Audit::Report report_;
+  MinuteCounts turned_away_;  // by address
+};
+
+}  // namespace stepd::access

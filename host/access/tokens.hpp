@@ -1,0 +1,52 @@
+#pragma once
+
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "host/runtime/clock.hpp"
+#include "storage/access_store.hpp"
+
+namespace stepd::access {
+
+enum class TokenState : std::uint8_t { active, expired, revoked };
+[[nodiscard]] TokenState state_of(const storage::TokenRow& token, engine::TimePoint now);
+[[nodiscard]] std::string_view name_of(TokenState state);
+
+[[nodiscard]] bool is_shaped_as_token(std::string_view text);
+/// Of what is shaped so; any other text is taken for an id itself.
+[[nodiscard]] std::string_view id_of_token(std::string_view text);
+
+/// All tokens there are; one reads `stepd_ID_SECRET` (X7). Any thread. What changes one throws
+/// StoreError, and has changed nothing then.
+class Tokens {
+ public:
+  /// Both are borrowed and outlive it.
+  Tokens(storage::AccessStore& store, const runtime::Clock& clock);
+
+  struct Made {
+    storage::TokenRow row;
+    std::string token;  // nobody keeps it
+  };
+  /// Of `wanted` its name, role, tenants and end count.
+  [[nodiscard]] Made add(storage::TokenRow wanted);
+  /// Nothing: there is none of this id.
+  std::optional<storage::TokenRow> revoke(std::string_view id);
+  /// The oldest first.
+  [[nodiscard]] std::vector<storage::TokenRow> all();
+
+  /// The one that this is the text of, in whatever state; an active one counts as used.
+  [[nodiscard]] std::optional<storage::TokenRow> shown(std::string_view token);
+  [[nodiscard]] bool is_active(std::string_view id);
+
+ private:
+  storage::AccessStore& store_;
+  const runtime::Clock& clock_;
+  std::mutex mutex_;  // guards by_id_, and is held until a change is on disk
+  std::map<std::string, storage::TokenRow, std::less<>> by_id_;
+};
+
+}  // namespace stepd::access

@@ -1,0 +1,81 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "host/engine/time.hpp"
+
+/// The port to who may ask and who has: kept apart from the jobs, and for longer.
+namespace stepd::storage {
+
+/// A token without its secret.
+struct TokenRow {
+  std::string id{};
+  std::string name{};
+  std::string hash{};  // of the whole token
+  std::string role{};
+  std::vector<std::string> tenants{};  // none: all
+  engine::TimePoint made_at{};
+  std::optional<engine::TimePoint> expires_at{};
+  std::optional<engine::TimePoint> revoked_at{};
+  std::optional<engine::TimePoint> used_on{};  // the day
+  friend bool operator==(const TokenRow&, const TokenRow&) = default;
+};
+
+/// What somebody has asked for. What does not apply is empty.
+struct Deed {
+  std::string actor{};         // as the door knows it
+  std::string on_behalf_of{};  // as the request claims
+  std::string door{};          // "unix", or the client's address
+  std::string tenant{};
+  std::string verb{};
+  std::string object{};
+  std::string details{};
+  std::string request{};
+  std::string reason{};
+  std::string outcome{};  // empty: a later row tells it
+  friend bool operator==(const Deed&, const Deed&) = default;
+};
+
+struct AuditRow {
+  std::int64_t number = 0;  // from 1, without gaps
+  engine::TimePoint at{};
+  Deed deed{};
+  std::int64_t answers = 0;  // the row whose outcome this one tells; 0: none
+  std::string previous{};    // the hash of the row before
+  std::string hash{};
+  friend bool operator==(const AuditRow&, const AuditRow&) = default;
+};
+
+struct AuditFilter {
+  std::string actor{};  // empty: all; likewise below
+  std::string verb{};
+  std::string object{};
+  std::string outcome{};
+  engine::TimePoint since{};
+  std::optional<std::int64_t> before{};  // a number
+};
+
+/// Any thread. What is written is on disk when it returns; failures are StoreErrors.
+class AccessStore {
+ public:
+  virtual ~AccessStore() = default;
+
+  [[nodiscard]] virtual std::vector<TokenRow> tokens() = 0;
+  /// In place of the one of its id.
+  virtual void keep(const TokenRow& token) = 0;
+
+  virtual void append(const AuditRow& row) = 0;
+  [[nodiscard]] virtual std::optional<AuditRow> last() = 0;
+  /// As they were appended, from the one behind `after` on.
+  [[nodiscard]] virtual std::vector<AuditRow> rows(std::int64_t after, std::size_t limit) = 0;
+  /// Newest first, each deed once: completed by the row that answers it.
+  [[nodiscard]] virtual std::vector<AuditRow> deeds(const AuditFilter& filter,
+                                                    std::size_t limit) = 0;
+  /// All before the first row that is no older; nothing where there is none such.
+  virtual void remove_before(engine::TimePoint time) = 0;
+};
+
+}  // namespace stepd::storage

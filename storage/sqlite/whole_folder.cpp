@@ -1,0 +1,161 @@
+#include "storage/sqlite/whole_folder.hpp"
+
+#include <sqlite3.h>
+
+#include <cerrno>
+#include <fstream>
+#include <map>
+#include <system_error>
+
+#include "storage/sqlite/job_columns.hpp"
+#include "storage/sqlite/schema.hpp"
+#include "storage/sqlite/sqlite_access.hpp"
+#include "storage/sqlite/sqlite_store.hpp"
+
+namespace stepd::storage {
+namespace {
+
+namespace fs = std::filesystem;
+using sqlite::Database;
+using sqlite::Rows;
+using sqlite::Statement;
+
+constexpr const char* create_pieces = R"sql(
+PRAGMA journal_mode = OFF;
+PRAGMA synchronous = OFF;
+CREATE TABLE backup_piece (
+  number INTEGER PRIMARY KEY, file TEXT NOT NULL, bytes BLOB NOT NULL))sql";
+
+// No file system has this birth time.
+constexpr const char* become_a_copy = R"sql(
+DROP TABLE backup_piece;
+UPDATE host SET epoch = epoch + 1000000, born = -1)sql";
+
+// Whether a job reads as queued or as running its journal says, and not its row.
+constexpr std::string_view select_miscounted = R"sql(
+SELECT printf('%d jobs are counted as %s, and %d are there', sum(counted), max(name), sum(there))
+FROM (SELECT code, name, jobs AS counted, 0 AS there FROM word
+      UNION ALL SELECT word, '', 0, count(*) FROM job INDEXED BY job_word
+        WHERE word <> 1 AND word <> 2 GROUP BY word
+      UNION ALL SELECT 2, '', 0, count(*) FROM job INDEXED BY job_open
+        WHERE settled_at IS NULL AND word IN (1, 2))
+GROUP BY iif(code = 1, 2, code) HAVING sum(counted) <> sum(there))sql";
+
+constexpr std::string_view select_awaited = R"sql(
+SELECT DISTINCT needs FROM job INDEXED BY job_flagged
+WHERE (attention = 1 OR needs <> '') AND needs <> '' LIMIT 20)sql";
+
+/// A connection that reads for as long as it is told to go on.
+class LongRead {
+ public:
+  LongRead(const fs::path& file, GoesOn goes_on)
+      : goes_on_(std::move(goes_on)), database_(file, Database::Access::read) {
+    constexpr int instructions = 10'000;
+    sqlite3_progress_handler(
+        database_.handle(), instructions,
+        [](void* asked) { return (*static_cast<GoesOn*>(asked))() ? 0 : 1; }, &goes_on_);
+  }
+
+  /// Without what lies in free pages, as removed jobs do.
+  void copy_to(const fs::path& file) {
+    database_.run("PRAGMA query_only = OFF; PRAGMA synchronous = OFF");
+    Statement(database_, "VACUUM INTO ?").run(file.string());
+  }
+  [[nodiscard]] std::vector<std::string> texts(std::string_view sql) {
+    std::vector<std::string> all;
+    Statement select(database_, sql);
+    for (Rows found = select.query(); found.next();) all.push_back(found.bytes(0));
+    return all;
+  }
+  [[nodiscard]] Database& database() { return database_; }
+
+ private:
+  GoesOn goes_on_;
+  Database database_;
+};
+
+[[noreturn]] void fail_at(const fs::path& file) {
+  const int error = errno;
+  throw StoreError{error == ENOSPC ? StoreError::Kind::full : StoreError::Kind::broken,
+                   file.string() + ": " + std::generic_category().message(error)};
+}
+
+using OpenFiles = std::map<std::string, std::ifstream>;
+
+void open_modules(const fs::path& folder, OpenFiles& files) {
+  std::error_code absent;
+  for (const auto& entry : fs::directory_iterator(folder / "modules", absent)) {
+    if (!entry.is_regular_file(absent)) continue;
+    std::ifstream file(entry.path(), std::ios::binary);
+    if (!file && errno != ENOENT) fail_at(entry.path());
+    if (file) files["modules/" + entry.path().filename().string()] = std::move(file);
+  }
+}
+
+void pack(OpenFiles& files, Database& backup) {
+  Statement insert(backup, "INSERT INTO backup_piece (file, bytes) VALUES (?, ?)");
+  std::string piece(std::size_t{1} << 20U, '\0');
+  for (auto& [name, file] : files) {
+    while (!file.eof()) {
+      file.read(piece.data(), static_cast<std::streamsize>(piece.size()));
+      if (!file && !file.eof()) fail_at(name);
+      insert.run(name, sqlite::Bytes{{piece.data(), static_cast<std::size_t>(file.gcount())}});
+    }
+  }
+}
+
+void unpack(Database& backup, const fs::path& folder) {
+  fs::create_directory(folder / "modules");
+  Statement select(backup, "SELECT file, bytes FROM backup_piece ORDER BY number");
+  for (Rows found = select.query(); found.next();) {
+    const fs::path name(found.bytes(0));
+    if (name != access_file({}) && name.parent_path() != "modules") {
+      throw StoreError{StoreError::Kind::damaged,
+                       "the backup holds " + name.string() + ", which no stepd has put there"};
+    }
+    std::ofstream file(folder / name, std::ios::binary | std::ios::app);
+    if (!(file << found.view(1)).flush()) fail_at(folder / name);
+  }
+}
+
+}  // namespace
+
+fs::path pack_backup(const fs::path& folder, const fs::path& place, const GoesOn& goes_on) {
+  // Before and after: builds come and go while the jobs are copied.
+  OpenFiles files;
+  open_modules(folder, files);
+  LongRead(sqlite_file(folder), goes_on).copy_to(sqlite_file(place));
+  open_modules(folder, files);
+  // After the jobs, so that it has every change that they have.
+  LongRead(access_file(folder), goes_on).copy_to(access_file(place));
+  files[access_file({}).string()].open(access_file(place), std::ios::binary);
+  Database backup(sqlite_file(place), Database::Access::write);
+  backup.run(create_pieces);
+  pack(files, backup);
+  sqlite::mark_as_backup(backup, true);
+  return backup.file();
+}
+
+void unpack_backup(const fs::path& folder) {
+  Database backup(sqlite_file(folder), Database::Access::write);
+  sqlite::mark_as_backup(backup, false);
+  sqlite::require_ours(backup, sqlite::migrations());
+  unpack(backup, folder);
+  backup.run(become_a_copy);
+}
+
+Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on) {
+  LongRead jobs(sqlite_file(folder), goes_on);
+  sqlite::require_ours(jobs.database(), sqlite::migrations());
+  Examined examined{.damage = jobs.texts("PRAGMA quick_check(5)")};
+  std::erase(examined.damage, "ok");
+  if (!examined.damage.empty()) return examined;
+  examined.damage = jobs.texts(select_miscounted);
+  examined.awaited_types = jobs.texts(select_awaited);
+  const auto newest =
+      jobs.database().number("SELECT accepted_at FROM job ORDER BY id DESC LIMIT 1");
+  if (newest != 0) examined.newest_job = sqlite::time_of(newest);
+  return examined;
+}
+
+}  // namespace stepd::storage
