@@ -2,7 +2,7 @@ include(GNUInstallDirs)
 
 # All but main: the tests link it too.
 stepd_add_room(stepd_daemon LIBRARIES stepd_http stepd_workshop stepd_contained
-  stepd_storage_sqlite spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11)
+  stepd_storage_sqlite spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 target_compile_definitions(stepd_daemon PRIVATE
   STEPD_VERSION="${PROJECT_VERSION}"
   STEPD_PLUGINS_FROM_PROGRAM="../${CMAKE_INSTALL_LIBDIR}/stepd/plugins")
@@ -23,3 +23,5 @@ install(CODE "set(bin_folder \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR})
 configure_file(${CMAKE_CURRENT_SOURCE_DIR}/stepd.service.in
   ${CMAKE_CURRENT_BINARY_DIR}/stepd.service @ONLY)")
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/stepd.service DESTINATION lib/systemd/system)
+install(FILES monitoring/alerts.yml monitoring/grafana.json
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/stepd)

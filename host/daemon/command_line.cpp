@@ -49,6 +49,24 @@ Command say(const CLI::App& app, const CLI::ParseError& error) {
   return Say{.text = "stepd: " + err.str(), .exit_code = exit_usage};
 }
 
+/// What is done in place of running; one at a time.
+void add_errands(CLI::App& app, Run& run) {
+  CLI::Option* check =
+      app.add_flag("--check-config", run.check_config,
+                   "Print the configuration in effect, or what is wrong with it, and end");
+  CLI::Option* moved =
+      app.add_flag("--moved", run.moved,
+                   "Note that the original of a copied state folder will never run again, and end");
+  CLI::Option* doctor = app.add_flag("--doctor", run.doctor,
+                                     "Examine the state folder as `stepctl doctor` does, and end")
+                            ->excludes(check, moved);
+  app.add_option("--restore", run.restore,
+                 "Fill a state folder without jobs from a file of `stepctl backup`, and end")
+      ->check(CLI::ExistingFile)
+      ->type_name("")
+      ->excludes(check, moved, doctor);
+}
+
 }  // namespace
 
 Command parse_command_line(int argc, const char* const* argv) {
@@ -73,15 +91,11 @@ Command parse_command_line(int argc, const char* const* argv) {
                  "installed ones)")
       ->allow_extra_args(false);
   app.add_option("--listen", to.listen,
-                 "unix:PATH or tcp:HOST:PORT; may be given more than once "
-                 "(unix:<state>/stepd.sock). tcp is for this machine only and needs a token file: "
-                 "<state>/token, or token_file in the configuration")
+                 "unix:PATH, tcp:HOST:PORT (for this machine only) or tls:HOST:PORT; may be given "
+                 "more than once (unix:<state>/stepd.sock). At a port every request needs a token")
       ->allow_extra_args(false);
   app.add_option("--config", config_file, "The configuration file");
-  app.add_flag("--check-config", run.check_config,
-               "Print the configuration in effect, or what is wrong with it, and end");
-  app.add_flag("--moved", run.moved,
-               "Note that the original of a copied state folder will never run again, and end");
+  add_errands(app, run);
   app.add_option("--workers", to.workers, "How many calls may run at a time (64)")
       ->check(CLI::Range(std::size_t{1}, workers_max));
   app.add_option("--log-level", to.log_level, "debug, info, warn, error or off (info)")

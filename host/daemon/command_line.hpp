@@ -13,7 +13,9 @@ namespace stepd::daemon {
 struct Run {
   Overrides overrides;
   bool check_config = false;
-  bool moved = false;  // take the state folder over and end
+  bool moved = false;   // take the state folder over and end
+  bool doctor = false;  // examine it and end
+  std::string restore;  // fill it from this backup and end
   std::size_t restarts = 0;
 };
 /// Judge one module in place of running (see plugin::probe_main).

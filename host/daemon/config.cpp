@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <boost/json/serialize.hpp>
-#include <charconv>
 #include <cstdlib>
 #include <limits>
 #include <stdexcept>
@@ -14,11 +13,11 @@
 
 #include "host/daemon/broker_config.hpp"
 #include "host/daemon/database_config.hpp"
-#include "host/daemon/listen_check.hpp"
+#include "host/daemon/door_config.hpp"
 #include "host/daemon/process_config.hpp"
 #include "host/daemon/secret_config.hpp"
-#include "host/daemon/token_file.hpp"
 #include "host/daemon/toml_reader.hpp"
+#include "host/daemon/traces_config.hpp"
 #include "host/http/text.hpp"
 
 namespace stepd::daemon {
@@ -171,6 +170,10 @@ void read_all(TomlReader& at, Config& config, const fs::path& base) {
     config.log_level = *level;
     if (!is_log_level(*level)) at.note("log_level", "must be debug, info, warn, error or off");
   }
+  if (const auto format = at.text("log_format")) {
+    config.log_format = *format;
+    if (*format != "text" && *format != "json") at.note("log_format", "must be text or json");
+  }
   config.stop_grace = at.span("stop_grace").value_or(config.stop_grace);
   config.kill_after = at.span("kill_after").value_or(config.kill_after);
   if (const auto ids = at.texts("in_process")) take_in_process(config, *ids);
@@ -183,12 +186,8 @@ void read_all(TomlReader& at, Config& config, const fs::path& base) {
     retry.table("compensate",
                 [&](TomlReader& table) { read_retry(table, config.retry.compensate, true); });
   });
-  at.table("dtm", [&](TomlReader& table) {
-    config.listen_dtm = table.text("listen").value_or(config.listen_dtm);
-    for (std::string& type : table.texts("steps").value_or(std::vector<std::string>{})) {
-      config.dtm_steps.insert(std::move(type));
-    }
-  });
+  read_doors(at, config, base);
+  at.table("traces", [&](TomlReader& table) { read_traces(table, config.traces); });
   at.table("rehearsal", [&](TomlReader& table) {
     config.real_steps = table.truth("real_steps").value_or(config.real_steps);
   });
@@ -225,44 +224,6 @@ void read_file(LoadedConfig& loaded) {
   }
 }
 
-void check_listen(LoadedConfig& loaded) {
-  auto& config = loaded.config;
-  bool over_tcp = false;
-  std::set<std::string> named;
-  for (const auto& address : config.listen) {
-    auto checked = check_listen_address(address);
-    over_tcp = over_tcp || checked.over_tcp;
-    if (!checked.place.empty() && !named.insert(checked.place).second) {
-      checked.problem = address + " is there twice: leave one of the two out";
-    }
-    if (checked.problem.empty()) continue;
-    loaded.problems.push_back({.place = "listen", .key = {}, .message = checked.problem});
-  }
-  if (!config.listen_dtm.empty()) {
-    auto checked = check_listen_address(config.listen_dtm);
-    if (checked.problem.empty() && !checked.over_tcp) {
-      checked.problem =
-          config.listen_dtm + " is no address for clients of DTM: they speak over tcp";
-    } else if (!checked.place.empty() && !named.insert(checked.place).second) {
-      checked.problem = config.listen_dtm + " is there twice: give clients of DTM a port of theirs";
-    }
-    if (!checked.problem.empty()) {
-      loaded.problems.push_back({.place = "dtm", .key = "listen", .message = checked.problem});
-    }
-  }
-  if (!over_tcp) return;
-  // Not everybody on this machine may give orders.
-  if (config.token_file.empty()) config.token_file = config.state_dir / "token";
-  try {
-    (void)read_token(config.token_file);
-  } catch (const std::runtime_error& error) {
-    loaded.problems.push_back(
-        {.place = "listen",
-         .key = "token_file",
-         .message = std::string("a tcp address needs a token: ") + error.what()});
-  }
-}
-
 /// The same folder has the same path, whether it was given with a slash at its end or not.
 fs::path full_path(const fs::path& folder) {
   const fs::path full = fs::absolute(folder).lexically_normal();
@@ -287,25 +248,10 @@ void complete(LoadedConfig& loaded, const Surroundings& at) {
   if (config.listen.empty()) {
     config.listen.push_back("unix:" + (config.state_dir / "stepd.sock").string());
   }
-  check_listen(loaded);
+  check_doors(loaded);
   check_fences(loaded);
   check_passwords(loaded);
   check_secrets(loaded);
-}
-
-std::string text_list(const std::vector<std::string>& texts) {
-  std::string list = "[";
-  for (const auto& text : texts) list += (list.size() > 1 ? ", " : "") + in_quotes(text);
-  return list + "]";
-}
-
-/// The shortest text that reads back as the same number, and as a fraction.
-std::string decimal(double value) {
-  std::array<char, 32> text{};
-  const auto end = std::to_chars(text.data(), text.data() + text.size(), value).ptr;
-  const std::string_view digits(text.data(), static_cast<std::size_t>(end - text.data()));
-  const bool whole = digits.find_first_not_of("-0123456789") == std::string_view::npos;
-  return std::string(digits) + (whole ? ".0" : "");
 }
 
 std::string retry_table(std::string_view name, const engine::RetryPolicy& policy) {
@@ -446,6 +392,7 @@ std::string to_toml(const Config& config) {
   std::string text = places(config);
   text += "workers = " + std::to_string(config.workers) + "\n";
   text += "log_level = " + in_quotes(config.log_level) + "\n";
+  text += "log_format = " + in_quotes(config.log_format) + "\n";
   text += "stop_grace = " + in_quotes(http::to_text(config.stop_grace)) + "\n";
   std::vector<std::string> in_process(config.in_process.begin(), config.in_process.end());
   if (config.all_in_process) in_process.emplace_back("*");
@@ -465,9 +412,8 @@ std::string to_toml(const Config& config) {
   text += retry_table("plain", config.retry.plain);
   text += retry_table("saga", config.retry.saga);
   text += retry_table("compensate", config.retry.compensate);
-  text += "\n[dtm]\n";
-  if (!config.listen_dtm.empty()) text += "listen = " + in_quotes(config.listen_dtm) + "\n";
-  text += "steps = " + text_list({config.dtm_steps.begin(), config.dtm_steps.end()}) + "\n";
+  text += door_tables(config);
+  text += traces_table(config.traces);
   text +=
       std::string("\n[rehearsal]\nreal_steps = ") + (config.real_steps ? "true" : "false") + "\n";
   const auto put_table = [&text](const std::string& name, const boost::json::object& values) {

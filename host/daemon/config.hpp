@@ -14,6 +14,7 @@
 #include "host/contained/process_limits.hpp"
 #include "host/engine/definition.hpp"
 #include "host/engine/time.hpp"
+#include "host/http/certificate.hpp"
 #include "host/plugin/plugin_line.hpp"
 #include "host/plugin/plugin_trust.hpp"
 #include "host/plugin/secrets.hpp"
@@ -47,6 +48,17 @@ struct BrokerConfig {
   std::map<std::string, std::string> receive{};  // the type of the messages, by their source
 };
 
+struct AuditConfig {
+  engine::Duration kept = std::chrono::days(400);
+  bool submits = false;  // with each job, event and message of a program's
+};
+
+struct TracesConfig {
+  std::string endpoint;  // of OTLP over HTTP, with its path; empty: traces are off
+  double ratio = 1;      // of the jobs that come without a trace
+  std::string service = "stepd";
+};
+
 /// All that can be set. What a source leaves out keeps what the one before it said: defaults, then
 /// the configuration file, then the command line.
 struct Config {
@@ -55,9 +67,13 @@ struct Config {
   std::vector<std::string> listen;
   std::string listen_dtm;                        // for clients of DTM, over tcp; empty: nowhere
   std::set<std::string, std::less<>> dtm_steps;  // types that DTM servers may call
-  std::filesystem::path token_file;              // for tcp addresses; <state>/token unless set
-  std::size_t workers = 64;                      // calls at a time
+  std::filesystem::path token_file;              // of an administrator; empty: there is none
+  http::CertificateFiles tls;                    // empty: none
+  AuditConfig audit;
+  TracesConfig traces;
+  std::size_t workers = 64;  // calls at a time
   std::string log_level = "info";
+  std::string log_format = "text";
   engine::Duration stop_grace = std::chrono::seconds(10);
   std::set<std::string, std::less<>> in_process;          // ids of plugins that run in this process
   bool all_in_process = false;                            // "*" among them
@@ -74,7 +90,7 @@ struct Config {
   bool dev = false;         // other bytes may come under the version of a build that has run
   std::map<std::string, boost::json::object, std::less<>> plugin;  // by plugin id
   std::vector<DatabaseConfig> databases;
-  plugin::SecretPlaces secrets;  // that the tables of plugins name
+  plugin::SecretPlaces secrets;  // that jobs and the tables of plugins name
   std::vector<BrokerConfig> brokers;
 };
 

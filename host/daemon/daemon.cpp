@@ -10,14 +10,14 @@
 #include <utility>
 #include <vector>
 
-#include "host/contained/plugin_program.hpp"
+#include "host/access/secret_text.hpp"
 #include "host/contained/process_containment.hpp"
-#include "host/daemon/database_config.hpp"
 #include "host/daemon/end_watch.hpp"
 #include "host/daemon/exit_codes.hpp"
-#include "host/daemon/listen_check.hpp"
+#include "host/daemon/live_upkeep.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/open_files.hpp"
+#include "host/daemon/settings.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/trouble_log.hpp"
@@ -30,7 +30,9 @@
 #include "host/runtime/crash_mark.hpp"
 #include "host/runtime/live_host.hpp"
 #include "host/runtime/module_caller.hpp"
+#include "host/runtime/secret_caller.hpp"
 #include "host/runtime/store_name.hpp"
+#include "storage/sqlite/sqlite_access.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 
@@ -39,89 +41,13 @@ namespace stepd::daemon {
 namespace {
 
 constexpr std::chrono::seconds plugins_end_within{5};
-constexpr std::chrono::minutes builds_are_forgotten_every{10};
+constexpr std::chrono::minutes house_is_kept_every{10};
 
-std::string field(std::string_view name, std::string_view value) {
-  return " " + std::string(name) + "=" + log::quoted(value);
-}
-
-void log_call(const runtime::CallLogLine& line) {
-  const auto& request = line.request;
-  std::string text = "step says job=" + engine::to_text(request.id.job) +
-                     field("step", request.step) + " attempt=" + std::to_string(request.attempt) +
-                     field("text", line.message);
-  if (!line.fields_json.empty()) text += " fields=" + log::on_one_line(line.fields_json);
-  log::at_level(line.level, text);
-}
-
-void log_plugin(std::string_view id, std::int32_t level, std::string_view message) {
-  log::at_level(level, "plugin says" + field("plugin", id) + field("text", message));
-}
-
-contained::ProcessSettings process_settings(const Config& config, std::uint64_t files) {
-  contained::ProcessSettings settings;
-  settings.command = {
-      contained::plugin_program(std::filesystem::read_symlink("/proc/self/exe")).string()};
-  settings.record = config.state_dir / "processes";
-  settings.scratch = config.state_dir / "scratch";
-  settings.environment = config.environment;
-  settings.secrets = config.secrets;
-  settings.files = files;
-  settings.process = config.process;
-  settings.process_of = config.process_of;
-  settings.stop_grace = std::chrono::ceil<std::chrono::milliseconds>(config.kill_after);
-  settings.host_version = STEPD_VERSION;
-  settings.limits = config.limits;
-  settings.log = log_plugin;
-  return settings;
-}
+using log::field;
 
 std::optional<engine::TimePoint> oldest_job(storage::Reader& reader) {
   const auto id = reader.oldest_unsettled();
   return id ? std::optional(engine::created_at(*id)) : std::nullopt;
-}
-
-plugin::RegistrySettings registry_settings(const Config& config, plugin::Containment& containment) {
-  plugin::RegistrySettings settings;
-  settings.dev = config.dev;
-  settings.containment = &containment;
-  settings.in_process = config.in_process;
-  settings.all_in_process = config.all_in_process;
-  settings.modules = config.state_dir / "modules";
-  settings.probe.command = {"/proc/self/exe", "--probe-plugin"};
-  settings.configuration = plugin_tables(config);
-  settings.secrets = config.secrets;
-  settings.databases = known_databases(config);
-  settings.host_version = STEPD_VERSION;
-  settings.trust = config.trust;
-  settings.log = log_plugin;
-  return settings;
-}
-
-void log_doubt(const plugin::PluginLine& line) {
-  if (line.warning.empty()) return;
-  log::warn("plugin doubted plugin=" + line.id + field("reason", line.warning));
-}
-
-void log_line(const plugin::PluginLine& line) {
-  const std::string build = " plugin=" + line.id + " version=" + line.version;
-  switch (line.standing) {
-    case plugin::Standing::loaded:
-      log::info("plugin loaded" + build + " step_types=" + std::to_string(line.step_types.size()) +
-                field("file", line.file));
-      return log_doubt(line);
-    case plugin::Standing::refused:
-      return log::warn("plugin refused" + field("file", line.file) + field("reason", line.refused));
-    case plugin::Standing::replaced:
-      return log::info("plugin replaced" + build);
-    case plugin::Standing::withdrawn:
-      return log::warn("plugin withdrawn" + build + field("file", line.file));
-  }
-}
-
-void log_loading(const plugin::PluginRegistry::Loading& loading) {
-  for (const auto& line : loading.lines) log_line(line);
-  for (const auto& line : loading.doubted) log_doubt(line);
 }
 
 void log_trouble(const std::string& trouble) {
@@ -133,74 +59,13 @@ void log_troubles(const std::vector<std::string>& troubles) {
   for (const auto& trouble : troubles) log::warn("plugins not watched" + field("reason", trouble));
 }
 
-void log_unclaimed(const Config& config, const std::vector<plugin::PluginLine>& lines) {
-  std::string loaded;
-  for (const auto& line : lines) {
-    if (line.standing == plugin::Standing::loaded) loaded += (loaded.empty() ? "" : " ") + line.id;
-  }
-  for (const auto& table : unclaimed(config, lines)) {
-    log::warn("configuration of no plugin" + field("table", table) + field("loaded", loaded));
-  }
-}
-
-void log_budgets_of_none(const Config& config, const engine::Catalogue& catalogue) {
-  for (const auto& [type, budget] : config.budgets) {
-    if (catalogue.find(type) != nullptr) continue;
-    log::warn("budget of a step type that no loaded plugin offers" +
-              field("table", "step." + type) + field("see", "stepctl step list"));
-  }
-}
-
-void log_no_plugins(const Config& config) {
-  std::string folders;
-  for (const auto& folder : config.plugins) {
-    folders += (folders.empty() ? "" : " ") + folder.string();
-  }
-  log::warn("no plugin is loaded, and jobs wait until one is put there" +
-            field("folders", folders));
-}
-
-runtime::LiveHost::Plugins plugins_of(const plugin::PluginRegistry& registry) {
-  return {.catalogue = registry.catalogue(), .lines = registry.lines()};
-}
-
-runtime::HostSettings host_settings(const Config& config,
-                                    const std::optional<engine::CallId>& crashed) {
-  runtime::HostSettings settings;
-  settings.engine.calls_max = config.workers;
-  settings.engine.limits = config.limits;
-  settings.engine.defaults = config.retry;
-  settings.committer.retention = config.retention;
-  if (crashed) {
-    settings.engine.crashed.insert(*crashed);
-    log::warn("call crashed the host before this one job=" + engine::to_text(crashed->job) +
-              " call=" + std::to_string(crashed->number));
-  }
-  return settings;
-}
-
-http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& code) {
-  http::HttpSettings settings;
-  settings.listen = config.listen;
-  settings.listen_dtm = config.listen_dtm;
-  settings.api = http::settings_within(config.limits);
-  settings.api.version = STEPD_VERSION;
-  settings.api.defaults = config.retry;
-  settings.api.dtm_steps = config.dtm_steps;
-  if (config.real_steps) settings.api.real_steps = &code;
-  settings.api.note = [](const std::string& line) { log::info(line); };
-  settings.report = [](const std::string& line) { log::warn(line); };
-  for (const auto& address : config.listen) {
-    if (check_listen_address(address).over_tcp) settings.token = read_token(config.token_file);
-  }
-  return settings;
-}
-
-/// The job file, as it is written and as it is read.
+/// The job file, as it is written and as it is read; and that of tokens and audit.
 struct Storage {
-  explicit Storage(const std::filesystem::path& folder) : store(folder), reader(folder) {}
+  explicit Storage(const std::filesystem::path& folder)
+      : store(folder), reader(folder), access(folder, storage::sqlite::Database::Access::write) {}
   storage::SqliteStore store;
   storage::SqliteReader reader;
+  storage::SqliteAccess access;
 };
 
 bool is_for_want_of_room(const std::error_code& code) {
@@ -238,6 +103,32 @@ std::vector<std::filesystem::path> plugins_folders(const Config& config) {
   return config.plugins;
 }
 
+SharedSecrets secrets_of(const Config& config, access::Audit& audit) {
+  return std::make_shared<runtime::CallSecrets>(
+      config.secrets, [&audit](const engine::CallRequest& call, const std::string& name) {
+        audit.note({.actor = "stepd",
+                    .tenant = call.tenant,
+                    .verb = "read_secret",
+                    .object = engine::to_text(call.id.job),
+                    .details = "step=" + call.step + " secret=" + name,
+                    .outcome = std::string(engine::secret_missing_code)});
+      });
+}
+
+std::unique_ptr<http::Certificate> certificate_of(const Config& config, access::Audit& audit) {
+  if (config.tls.key.empty()) return nullptr;
+  return std::make_unique<http::Certificate>(
+      config.tls, [&audit, file = config.tls.certificate.string()](const std::string& fault) {
+        audit.note({.actor = "stepd",
+                    .verb = "certificate",
+                    .object = file,
+                    .reason = fault,
+                    .outcome = fault.empty() ? "loaded" : "refused"});
+        if (fault.empty()) return log::info("certificate loaded" + field("file", file));
+        log::warn("certificate refused, the one before stays" + field("reason", fault));
+      });
+}
+
 /// All of it, in the order it depends on each other; taken down in the reverse order.
 class Daemon {
  public:
@@ -246,8 +137,14 @@ class Daemon {
         files_(files),
         ends_(ends),
         reader_(storage.reader),
+        access_(storage.access, clock_,
+                config.token_file.empty() ? "" : read_token(config.token_file), log::warn),
+        secrets_(secrets_of(config, access_.audit)),
+        certificate_(certificate_of(config, access_.audit)),
+        builds_(access_, *secrets_),
+        spans_(config.traces),
         mark_(config.state_dir / "crash"),
-        containment_(process_settings(config, files.before())),
+        containment_(process_settings(config, files.before(), secrets_)),
         folders_(plugins_folders(config)),
         registry_(registry_settings()),
         host_({.store = storage.store,
@@ -255,22 +152,28 @@ class Daemon {
                .clock = clock_,
                .counters = counters_},
               host_settings(config, mark_.found().call), load_plugins()),
-        caller_(registry_, config.limits),
+        modules_(registry_, config.limits),
+        caller_(modules_, *secrets_),
         runner_({.caller = caller_,
                  .sink = host_,
                  .clock = clock_,
                  .counters = counters_,
-                 .log = log_call},
+                 .log = log_of_calls(secrets_)},
                 {.workers = config.workers, .quick = {}, .budgets = config.budgets}),
         tested_(caller_, {.store = runtime::random_store_name()}),
-        server_(host_, http_settings(config, tested_)) {}
+        upkeep_({config, host_, storage.access, spans_, certificate_.get()}),
+        server_(host_, access_, http_settings(config, tested_, upkeep_, certificate_.get())) {}
 
   Ended run();
 
  private:
   plugin::RegistrySettings registry_settings();
   runtime::LiveHost::Plugins load_plugins();
+  runtime::LiveHost::Plugins plugins() {
+    return {.catalogue = registry_.catalogue(), .lines = builds_.blotted(registry_.lines())};
+  }
   void forget_builds();
+  void keep_audit();
   void on_trouble(const std::string& trouble);
   void on_plugin_files(const plugin::FolderWatch::News& news);
   void log_listening();
@@ -281,6 +184,11 @@ class Daemon {
   EndWatch& ends_;
   storage::Reader& reader_;
   const runtime::SystemClock clock_;
+  access::Access access_;
+  const SharedSecrets secrets_;
+  const std::unique_ptr<http::Certificate> certificate_;
+  BuildLog builds_;
+  SpanExport spans_;
   runtime::CrashMark mark_;  // the store has made sure that the folder is ours
   contained::ProcessContainment containment_;
   plugin::FolderWatch folders_;
@@ -289,14 +197,17 @@ class Daemon {
   runtime::StepCounters counters_;
   TroubleLog troubles_;  // the host's to write
   runtime::LiveHost host_;
-  runtime::ModuleCaller caller_;
+  runtime::ModuleCaller modules_;
+  runtime::SecretCaller caller_;
   runtime::CallRunner runner_;
   rehearsal::CalledCode tested_;
+  LiveUpkeep upkeep_;
   http::HttpServer server_;
+  std::string audit_head_;  // as the log has it
 };
 
 plugin::RegistrySettings Daemon::registry_settings() {
-  auto settings = daemon::registry_settings(config_, containment_);
+  auto settings = daemon::registry_settings(config_, containment_, secrets_);
   settings.oldest_job = oldest_job(reader_);
   settings.oldest_job_now = [this]() -> std::optional<engine::TimePoint> {
     try {
@@ -315,23 +226,21 @@ runtime::LiveHost::Plugins Daemon::load_plugins() {
   if (!config_.trust.lock.empty()) folders_.watch_lock(config_.trust.lock);
   const auto listing = folders_.list();
   log_troubles(listing.troubles);
-  log_loading(registry_.load(listing.files));
-  log_loading(registry_.restore());
+  builds_.tell(registry_.load(listing.files));
+  builds_.tell(registry_.restore());
   registry_.retire_replaced();
-  log_unclaimed(config_, registry_.lines());
-  log_budgets_of_none(config_, *registry_.catalogue());
-  if (registry_.catalogue()->types.empty()) log_no_plugins(config_);
+  log_what_lacks(config_, registry_);
   const auto few = too_few_files(files_.now(), files_at_most(config_, registry_.lines().size()));
   if (!few.empty()) log::warn("open files may run out" + field("reason", few));
-  return plugins_of(registry_);
+  return plugins();
 }
 
 void Daemon::on_plugin_files(const plugin::FolderWatch::News& news) {
   log_troubles(news.troubles);
   {
     const std::lock_guard one_after_the_other(offering_);
-    log_loading(registry_.load(news.files));
-    host_.offer(plugins_of(registry_));
+    builds_.tell(registry_.load(news.files));
+    host_.offer(plugins());
     registry_.retire_replaced();
   }
   forget_builds();
@@ -343,9 +252,22 @@ void Daemon::forget_builds() {
   try {
     const auto oldest = std::min(oldest_job(reader_).value_or(now), now);
     const std::lock_guard one_after_the_other(offering_);
-    if (registry_.forget_builds(oldest)) host_.offer(plugins_of(registry_));
+    if (registry_.forget_builds(oldest)) host_.offer(plugins());
   } catch (const std::exception& error) {
     log::warn("replaced builds not looked at" + field("reason", error.what()));
+  }
+}
+
+/// Whoever can write the audit can compute its hashes anew: only one that was kept elsewhere proves
+/// anything (X13).
+void Daemon::keep_audit() {
+  try {
+    access_.store.remove_before(clock_.now().wall - config_.audit.kept);
+    const auto last = access_.store.last();
+    if (!last || std::exchange(audit_head_, last->hash) == last->hash) return;
+    log::info("audit head row=" + std::to_string(last->number) + field("hash", last->hash));
+  } catch (const storage::StoreError& error) {
+    log::warn("audit not looked at" + field("reason", error.what()));
   }
 }
 
@@ -379,9 +301,16 @@ Ended Daemon::run() {
                  .on_step_trouble =
                      [this](const engine::StepTrouble& trouble) {
                        troubles_.tell(trouble, clock_.steady());
-                     }});
+                     },
+                 .on_spans = [this](auto spans) { spans_.add(std::move(spans)); }});
   });
   if (asked) return end(*asked);
+  access_.audit.note(
+      {.actor = "stepd",
+       .verb = "start",
+       .details = "version=" STEPD_VERSION " configuration=" + access::hash_of(to_toml(config_)),
+       .outcome = access::outcome_done});
+  keep_audit();
   folders_.start([this](const plugin::FolderWatch::News& news) { on_plugin_files(news); });
   keep_standing_jobs(config_, host_);
   try {
@@ -394,8 +323,9 @@ Ended Daemon::run() {
   log_listening();
   std::optional<End> asked_to_end;
   while (!asked_to_end) {
-    asked_to_end = ends_.wait(builds_are_forgotten_every);
+    asked_to_end = ends_.wait(house_is_kept_every);
     if (asked_to_end) break;
+    keep_audit();
     forget_builds();
     keep_standing_jobs(config_, host_);
   }
@@ -412,7 +342,9 @@ Ended Daemon::end(const End& end) {
   ends_.let_signals_kill();
   folders_.stop();
   const bool tests_over = tested_.end(config_.stop_grace);
+  upkeep_.stop();
   server_.stop();
+  keep_audit();
   const bool all_over = host_.stop(config_.stop_grace) && tests_over;
   if (!asked) return end.why == End::Why::storage_broken ? Ended::storage_broken : Ended::failed;
   if (!all_over) {
@@ -462,15 +394,6 @@ Ended run_daemon(const Config& config, const RaisedFileLimit& files) {
     (void)ends.release();
   }
   return ended;
-}
-
-void take_over_moved(const std::filesystem::path& state_dir) {
-  if (!std::filesystem::exists(storage::sqlite_file(state_dir))) {
-    throw std::runtime_error("there are no jobs in " + state_dir.string() +
-                             "; name the copied folder (--state-dir)");
-  }
-  const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
-  log::info("jobs go on here once stepd is started" + field("state_dir", state_dir.string()));
 }
 
 }  // namespace stepd::daemon

@@ -17,8 +17,4 @@ enum class Ended : std::uint8_t {
 /// the process exits from in here: their threads cannot be taken down.
 [[nodiscard]] Ended run_daemon(const Config& config, const RaisedFileLimit& files);
 
-/// The state folder was moved from elsewhere, and nobody else goes on with its jobs. Throws
-/// StoreError.
-void take_over_moved(const std::filesystem::path& state_dir);
-
 }  // namespace stepd::daemon

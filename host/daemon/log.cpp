@@ -1,17 +1,55 @@
 #include "host/daemon/log.hpp"
 
+#include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 
-namespace stepd::daemon::log {
+#include "host/text/json_check.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/utf8.hpp"
 
-void set_up(std::string_view level) {
+namespace stepd::daemon::log {
+namespace {
+
+class Members final : public spdlog::custom_flag_formatter {
+ public:
+  void format(const spdlog::details::log_msg& said, const std::tm&,
+              spdlog::memory_buf_t& out) override {
+    out.append(as_members({said.payload.data(), said.payload.size()}));
+  }
+  [[nodiscard]] std::unique_ptr<custom_flag_formatter> clone() const override {
+    return std::make_unique<Members>();
+  }
+};
+
+/// A value is JSON, or else a word.
+std::string_view value_at(std::string_view rest) {
+  const bool is_json = rest.starts_with('"') || rest.starts_with('{');
+  return is_json ? text::JsonCursor(rest).take() : rest.substr(0, rest.find(' '));
+}
+
+std::string as_json(std::string_view value) {
+  constexpr std::size_t depth_max = 100;
+  // A version such as 1.10 is no number.
+  const bool may_be_json = value.starts_with('"') || value.starts_with('{') ||
+                           value.find_first_not_of("0123456789") == std::string_view::npos;
+  return may_be_json && !text::find_syntax_fault(value, depth_max) ? std::string(value)
+                                                                   : log::quoted(value);
+}
+
+}  // namespace
+
+void set_up(const Style& style) {
+  auto formatter = std::make_unique<spdlog::pattern_formatter>(spdlog::pattern_time_type::utc);
+  formatter->add_flag<Members>('*').set_pattern(
+      style.format == "json" ? R"({"time":"%Y-%m-%dT%H:%M:%S.%eZ","level":"%l",%*})"
+                             : "%Y-%m-%dT%H:%M:%S.%eZ %l %v");
   auto logger = spdlog::stderr_logger_mt("stepd");
-  logger->set_pattern("%Y-%m-%dT%H:%M:%S.%eZ %l %v", spdlog::pattern_time_type::utc);
-  logger->set_level(spdlog::level::from_str(std::string(level)));
+  logger->set_formatter(std::move(formatter));
+  logger->set_level(spdlog::level::from_str(std::string(style.level)));
   logger->flush_on(spdlog::level::debug);
   spdlog::set_default_logger(std::move(logger));
 }
@@ -32,6 +70,27 @@ void at_level(std::int32_t level, const std::string& line) {
 
 std::string quoted(std::string_view text) {
   return boost::json::serialize(boost::json::value(boost::json::string_view(text)));
+}
+
+std::string field(std::string_view name, std::string_view value) {
+  return " " + std::string(name) + "=" + log::quoted(value);
+}
+
+std::string as_members(std::string_view line) {
+  const std::string well_formed = text::readable(line, 4 * line.size() + 4);
+  std::string_view rest = well_formed;
+  const std::size_t first_sign = rest.find('=');
+  const std::string_view event =
+      first_sign == std::string_view::npos ? rest : rest.substr(0, rest.rfind(' ', first_sign));
+  std::string members = "\"event\":" + log::quoted(event);
+  rest.remove_prefix(event.size());
+  for (auto sign = rest.find('='); sign != std::string_view::npos; sign = rest.find('=')) {
+    const std::size_t name = rest.rfind(' ', sign) + 1;
+    const std::string_view value = value_at(rest.substr(sign + 1));
+    members += ',' + log::quoted(rest.substr(name, sign - name)) + ':' + as_json(value);
+    rest.remove_prefix(sign + 1 + value.size());
+  }
+  return members;
 }
 
 std::string on_one_line(std::string_view json) {

@@ -7,8 +7,13 @@
 /// Lines to stderr: the event first, then its fields in a fixed order. Any thread.
 namespace stepd::daemon::log {
 
-/// Before anything is logged. The level is one of the configuration's words.
-void set_up(std::string_view level);
+/// Both are words of the configuration.
+struct Style {
+  std::string_view level;
+  std::string_view format;
+};
+/// Before anything is logged.
+void set_up(const Style& style);
 /// What has been logged is written.
 void flush();
 
@@ -21,7 +26,12 @@ void at_level(std::int32_t level, const std::string& line);
 
 /// Text as a field's value: in quotes, on one line.
 [[nodiscard]] std::string quoted(std::string_view text);
+/// ` name="value"`.
+[[nodiscard]] std::string field(std::string_view name, std::string_view value);
 /// JSON as a field's value: the line ends that may stand between its tokens become blanks.
 [[nodiscard]] std::string on_one_line(std::string_view json);
+
+/// The event and the fields of a line as members of a JSON object, without its braces.
+[[nodiscard]] std::string as_members(std::string_view line);
 
 }  // namespace stepd::daemon::log

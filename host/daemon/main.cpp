@@ -14,6 +14,7 @@
 #include "host/daemon/command_line.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/daemon.hpp"
+#include "host/daemon/errands.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/open_files.hpp"
@@ -66,18 +67,31 @@ int print(const LoadedConfig& loaded) {
   return exit_ok;
 }
 
+/// Also where no daemon could start.
+int examine_or_restore(const Run& command, const Config& config) {
+  try {
+    if (command.doctor) return print_findings(config) ? exit_ok : exit_failed;
+    restore(config, command.restore);
+    return exit_ok;
+  } catch (const std::runtime_error& error) {
+    std::cerr << "stepd: " << error.what() << "\n";
+    return exit_failed;
+  }
+}
+
 int run(const Run& command, int argc, char** argv) {
   const auto loaded = load_config(command.overrides, surroundings_of_process());
   tell(loaded.problems);
   if (!loaded.problems.empty()) return exit_usage;
+  // What stepd makes is its own: jobs carry what others may not read.
+  ::umask(077);
+  log::set_up({.level = loaded.config.log_level, .format = loaded.config.log_format});
+  if (command.doctor || !command.restore.empty()) return examine_or_restore(command, loaded.config);
   const auto in_the_way = obstacles(loaded.config, command.moved);
   tell(in_the_way);
   if (!in_the_way.empty()) return exit_failed;
   if (command.check_config) return print(loaded);
 
-  // What stepd makes is its own: jobs carry what others may not read.
-  ::umask(077);
-  log::set_up(loaded.config.log_level);
   const auto began = std::chrono::steady_clock::now();
   try {
     if (command.moved) {

@@ -14,7 +14,7 @@ namespace json = boost::json;
 /// Where systemd puts what LoadCredential= names.
 constexpr const char* credentials_variable = "CREDENTIALS_DIRECTORY";
 
-plugin::SecretPlace read_secret(TomlReader& at, const std::filesystem::path& base) {
+plugin::SecretPlace read_place(TomlReader& at, const std::filesystem::path& base) {
   const auto file = at.text("file");
   const auto variable = at.text("env");
   const auto credential = at.text("credential");
@@ -52,8 +52,11 @@ void look_for_unknown(const json::value& value, const std::string& place, Loaded
 
 void read_secrets(TomlReader& at, Config& config, const std::filesystem::path& base) {
   at.each_table([&](const std::string& name, const toml::table&) {
-    at.table(name,
-             [&](TomlReader& table) { config.secrets.emplace(name, read_secret(table, base)); });
+    at.table(name, [&](TomlReader& table) {
+      engine::SecretGrant& grant = (config.secrets[name] = read_place(table, base)).grant;
+      grant.steps = table.texts("steps").value_or(grant.steps);
+      grant.tenants = table.texts("tenants").value_or(grant.tenants);
+    });
   });
 }
 
@@ -68,7 +71,8 @@ std::string secret_tables(const Config& config) {
     text += "\n[secret." + in_quotes(name) + "]\n";
     text += place.variable.empty() ? "file = " + in_quotes(place.file.string())
                                    : "env = " + in_quotes(place.variable);
-    text += "\n";
+    text += "\nsteps = " + text_list(place.grant.steps) +
+            "\ntenants = " + text_list(place.grant.tenants) + "\n";
   }
   return text;
 }

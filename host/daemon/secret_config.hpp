@@ -5,7 +5,7 @@
 
 #include "host/daemon/config.hpp"
 
-/// The tables [secret.NAME]: where the secrets are that the tables of plugins name.
+/// The tables [secret.NAME]: where the secrets are that jobs and the tables of plugins name.
 namespace stepd::daemon {
 
 class TomlReader;

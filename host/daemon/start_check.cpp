@@ -9,6 +9,7 @@
 #include "host/contained/plugin_program.hpp"
 #include "host/http/listener.hpp"
 #include "storage/sqlite/folder_lock.hpp"
+#include "storage/sqlite/sqlite_access.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 #include "storage/store.hpp"
 
@@ -37,7 +38,7 @@ void look_at_state(const Config& config, bool is_moved, std::vector<ConfigProble
     return note("the state folder " + folder.string() + " cannot be written (" + fault +
                 "); make it, or choose another (--state-dir)");
   }
-  for (const char* name : {"stepd.lock", "stepd.db", "crash"}) {
+  for (const char* name : {"stepd.lock", "stepd.db", "access.db", "crash"}) {
     const auto file = folder / name;
     std::error_code absent;
     if (!fs::exists(file, absent)) continue;
@@ -50,6 +51,9 @@ void look_at_state(const Config& config, bool is_moved, std::vector<ConfigProble
   }
   try {
     storage::require_usable(folder, is_moved);
+    if (fs::exists(storage::access_file(folder))) {
+      const storage::SqliteAccess opened(folder, storage::sqlite::Database::Access::read);
+    }
   } catch (const storage::StoreError& error) {
     // Without room the daemon starts all the same, and waits.
     if (error.kind != storage::StoreError::Kind::full) note(error.what());
@@ -63,7 +67,7 @@ void look_at_addresses(const Config& config, std::vector<ConfigProblem>& problem
   std::vector<std::string> addresses = config.listen;
   if (!config.listen_dtm.empty()) addresses.push_back(config.listen_dtm);
   for (const auto& text : addresses) {
-    const auto address = http::parse_listen_address(text);
+    const auto address = http::parse_listen_address(text, http::Carries::no_tokens);
     if (address.is_unix()) {
       const auto fault = fault_of_folder(fs::absolute(address.path).parent_path());
       if (!fault.empty()) note("cannot listen on " + text + ": " + fault);

@@ -1,6 +1,8 @@
 #include "host/daemon/toml_reader.hpp"
 
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <fstream>
 #include <sstream>
 #include <utility>
@@ -38,6 +40,20 @@ std::string_view trimmed(std::string_view text) {
 }
 
 }  // namespace
+
+std::string text_list(const std::vector<std::string>& texts) {
+  std::string list = "[";
+  for (const auto& text : texts) list += (list.size() > 1 ? ", " : "") + in_quotes(text);
+  return list + "]";
+}
+
+std::string decimal(double value) {
+  std::array<char, 32> text{};
+  const auto end = std::to_chars(text.data(), text.data() + text.size(), value).ptr;
+  const std::string_view digits(text.data(), static_cast<std::size_t>(end - text.data()));
+  const bool whole = digits.find_first_not_of("-0123456789") == std::string_view::npos;
+  return std::string(digits) + (whole ? ".0" : "");
+}
 
 std::string remedy_for(const std::filesystem::path& file, std::size_t line) {
   std::ifstream stream(file);

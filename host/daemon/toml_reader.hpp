@@ -65,6 +65,9 @@ class TomlReader {
 
 /// As TOML writes a text, too.
 using text::in_quotes;
+[[nodiscard]] std::string text_list(const std::vector<std::string>& texts);
+/// The shortest text that reads back as the same number, and as a fraction.
+[[nodiscard]] std::string decimal(double value);
 
 /// What a person most likely meant by a line that is no TOML, to be put behind what is wrong with
 /// it; empty: nobody knows.

@@ -1,8 +1,7 @@
 include(GNUInstallDirs)
 
 stepd_add_room(stepd_http
-  LIBRARIES stepd_operations stepd_rehearsal stepd_runtime Poco::Net Poco::Foundation
-            OpenSSL::Crypto)
+  LIBRARIES stepd_access stepd_rehearsal Poco::Net Poco::Crypto Poco::Foundation OpenSSL::SSL)
 
 # An entry of the table of operations is served by the function of its name, or by the one it names.
 file(READ ${PROJECT_SOURCE_DIR}/host/operations/operations.json table)
@@ -12,6 +11,7 @@ set(declarations)
 set(rows)
 foreach(number RANGE ${last})
   string(JSON id MEMBER "${table}" ${number})
+  string(JSON role GET "${table}" ${id} role)  # without one the build ends here
   string(JSON like ERROR_VARIABLE none GET "${table}" ${id} like)
   string(JSON function ERROR_VARIABLE none GET "${table}" ${id} function)
   if(none)

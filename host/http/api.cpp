@@ -4,7 +4,11 @@
 #include <optional>
 #include <utility>
 
+#include "host/engine/name_check.hpp"
+#include "host/http/admitted_port.hpp"
+#include "host/http/audited.hpp"
 #include "host/http/dtm.hpp"
+#include "host/http/dtm_transaction.hpp"
 #include "host/http/functions.hpp"
 #include "host/http/page.hpp"
 #include "storage/store.hpp"
@@ -46,16 +50,12 @@ Reply not_served(const Head& head) {
 }
 
 /// Tenants are plain words, so that they can stand in a path or a metric as they are.
-std::string tenant_of(const Head& head, std::size_t bytes_max) {
+/// A token of a single tenant needs not name it.
+std::string tenant_of(const Scope& scope, const Head& head) {
   const auto value = head.field("X-Stepd-Tenant");
-  if (!value) return "default";
-  constexpr std::string_view marks = "._-";
-  const bool plain = std::all_of(value->begin(), value->end(), [&](char character) {
-    return (character >= 'a' && character <= 'z') || (character >= 'A' && character <= 'Z') ||
-           (character >= '0' && character <= '9') ||
-           marks.find(character) != std::string_view::npos;
-  });
-  if (value->empty() || value->size() > bytes_max || !plain) {
+  if (!value) return scope.caller.tenants.size() == 1 ? scope.caller.tenants.front() : "default";
+  const std::size_t bytes_max = scope.settings.limits.name_bytes_max;
+  if (value->size() > bytes_max || !engine::is_word(*value)) {
     refuse(400, "bad_tenant",
            "X-Stepd-Tenant is no tenant: 1 to " + std::to_string(bytes_max) +
                " letters, digits, dots, dashes and underscores");
@@ -71,6 +71,81 @@ auto telling_of_damage(runtime::Host& host, const Work& work) {
     if (error.kind == storage::StoreError::Kind::damaged) host.found_damage(error.what());
     throw;
   }
+}
+
+void authorize(const Scope& scope, const Request& request) {
+  const operations::Operation& operation = request.operation;
+  if (scope.caller.role >= operation.role && scope.caller.tenants.empty()) return;
+  const access::Deed deed{.tenant = operation.of_a_tenant ? request.tenant : "",
+                          .verb = operation.id,
+                          .object = request.subject};
+  demand(scope, operation.role, deed);
+  if (!operation.of_all_tenants) return;
+  deny(scope, deed,
+       {403, "all_tenants_needed",
+        "this tells of all tenants, and the token is for some: ask an administrator for another"});
+}
+
+/// What programs submit, send and publish comes by the thousand a second; what a person does in a
+/// browser does not.
+bool is_audited(const Scope& scope, const operations::Operation& operation) {
+  return operation.audited && (operation.role > access::Role::submit ||
+                               scope.settings.audits_submits || !scope.caller.session.empty());
+}
+
+Answer carry_out(const Scope& scope, const Route& route, Request& request) {
+  const auto work = [&] {
+    // Damage that these meet is not of the jobs' store.
+    if (route.operation.role == access::Role::administer) return route.answer(scope, request);
+    return telling_of_damage(scope.host, [&] { return route.answer(scope, request); });
+  };
+  if (!is_audited(scope, route.operation)) return work();
+  Announced announced(scope, deed_of(scope, request));
+  Answer answer = announced.unless_refused(work);
+  announced.conclude_by(std::get<Reply>(answer));
+  return answer;
+}
+
+Stream while_admitted(const Scope& scope, Stream stream) {
+  return [&host = scope.host, &access = scope.access, caller = scope.caller,
+          stream = std::move(stream)](StreamPort& port) {
+    AdmittedPort admitted(port, access, caller);
+    telling_of_damage(host, [&] { stream(admitted); });
+  };
+}
+
+Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body& body) {
+  Request request{.operation = route.operation,
+                  .head = head,
+                  .body = body,
+                  .query = Query(head.query, route.operation),
+                  .tenant = tenant_of(scope, head),
+                  .subject = percent_decoded(*operations::subject_in(head.path, route.operation))};
+  // Who finds a token lying about revokes it whole, and the audit is not to have it.
+  if (route.operation.id == "revoke_token") {
+    request.subject = std::string(access::id_of_token(request.subject));
+  }
+  authorize(scope, request);
+  Answer answer = carry_out(scope, route, request);
+  auto* const download = std::get_if<Download>(&answer);
+  Stream* const stream = download != nullptr ? &download->content : std::get_if<Stream>(&answer);
+  if (stream != nullptr) *stream = while_admitted(scope, std::move(*stream));
+  return answer;
+}
+
+Reply answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
+  const access::Deed deed{
+      .tenant = std::string(dtm_tenant), .verb = "dtm", .details = std::string(head.path)};
+  demand(scope, access::Role::submit, deed);
+  const auto work = [&] {
+    return telling_of_damage(scope.host, [&] { return answer_dtm(scope, head, body); });
+  };
+  if (!scope.settings.audits_submits || head.method != "POST") return work();
+  Announced announced(scope, deed);
+  Reply reply = announced.unless_refused(work);
+  announced.conclude({.outcome = reply.status == 200 ? access::outcome_done
+                                                     : "status_" + std::to_string(reply.status)});
+  return reply;
 }
 
 }  // namespace
@@ -97,33 +172,30 @@ const std::vector<Route>& routes() {
   return all;
 }
 
-Answer Api::answer(const Head& head, Body& body, Caller caller) const {
-  if (is_of_dtm(head.path)) {
-    return telling_of_damage(
-        host_, [&] { return answer_dtm({.host = host_, .settings = settings_}, head, body); });
-  }
+Answer Api::answer(const Head& head, Body& body, const access::Caller& caller) const {
+  Scope scope{host_, access_, settings_, requests_, caller, std::nullopt};
+  if (settings_.traces)
+    scope.trace = engine::parse_traceparent(head.field("traceparent").value_or(""));
+  if (is_of_dtm(head.path)) return answer_as_dtm(scope, head, body);
   if (const PageFile* file = page_file_at(head.path)) return page_reply(*file, head);
-  for (const Route& route : routes()) {
-    if (!serves(route, head.method)) continue;
-    const auto subject = operations::subject_in(head.path, route.operation);
-    if (!subject) continue;
-    Request request{.operation = route.operation,
-                    .head = head,
-                    .body = body,
-                    .caller = caller,
-                    .query = Query(head.query, route.operation),
-                    .tenant = tenant_of(head, settings_.limits.name_bytes_max),
-                    .subject = percent_decoded(*subject)};
-    Answer answer = telling_of_damage(
-        host_, [&] { return route.answer({.host = host_, .settings = settings_}, request); });
-    if (auto* stream = std::get_if<Stream>(&answer)) {
-      return Stream([&host = host_, stream = std::move(*stream)](StreamPort& port) {
-        telling_of_damage(host, [&] { stream(port); });
-      });
-    }
+  const auto route = std::ranges::find_if(routes(), [&head](const Route& each) {
+    return serves(each, head.method) && operations::subject_in(head.path, each.operation);
+  });
+  if (route == routes().end()) return not_served(head);
+  const auto count =
+      [&counts = requests_[static_cast<std::size_t>(route - routes().begin())]](int status) {
+        counts.at(static_cast<std::size_t>(status / 100)).fetch_add(1, std::memory_order_relaxed);
+      };
+  try {
+    Answer answer = answer_by(scope, *route, head, body);
+    const auto* reply = std::get_if<Reply>(&answer);
+    count(reply == nullptr ? 200 : reply->status);
     return answer;
+  } catch (const std::exception& error) {
+    const auto* refusal = dynamic_cast<const Refusal*>(&error);
+    count(refusal == nullptr ? 500 : refusal->problem.status);
+    throw;
   }
-  return not_served(head);
 }
 
 }  // namespace stepd::http

@@ -39,14 +39,16 @@ void Body::limit(std::uint64_t bytes_max) {
 
 std::string_view Body::all(std::uint64_t bytes_max) {
   limit(bytes_max);
+  if (bytes_ > bytes_max) too_large(bytes_max, true, bytes_max);
+  if (all_) return *all_;
   const std::string_view first = piece();
-  if (finished_) return text::without_mark(first);
+  if (finished_) return all_.emplace(text::without_mark(first));
   whole_.clear();
   if (!chunked_) whole_.reserve(declared_);
   for (auto next = first; !next.empty(); next = piece()) {
     whole_ += next;
   }
-  return text::without_mark(whole_);
+  return all_.emplace(text::without_mark(whole_));
 }
 
 std::string_view Body::piece() {

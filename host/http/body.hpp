@@ -17,7 +17,7 @@ class Body {
   Body(Wire& wire, const Head& head);
 
   /// The whole body, without a byte-order mark; refused when it has more than `bytes_max` bytes.
-  /// Valid until the next call.
+  /// May be asked for again; valid until `let_go`.
   [[nodiscard]] std::string_view all(std::uint64_t bytes_max);
 
   /// From here on a body of more bytes is refused: at once when it says its length, else as soon as
@@ -53,6 +53,7 @@ class Body {
   std::uint64_t bytes_ = 0;  // handed out so far
   std::size_t given_ = 0;    // bytes of the wire's buffer that were handed out last
   std::string whole_;
+  std::optional<std::string_view> all_;  // once it has been asked for
 };
 
 /// The client closed the connection in the middle of a request.

@@ -52,7 +52,7 @@ Problem broken(const storage::StoreError& error) {
   const bool full = error.kind == storage::StoreError::Kind::full;
   return {.status = full ? 507 : 503,
           .code = full ? "storage_full" : "storage",
-          .detail = std::string("the storage cannot be read now: ") + error.what()};
+          .detail = std::string("the storage cannot be used now: ") + error.what()};
 }
 
 Problem unreadable(const engine::UnreadableRecord& error) {
@@ -69,17 +69,10 @@ std::string failure(const Head& head, const std::exception& error) {
 }  // namespace
 
 void Connection::serve() {
-  for (;;) {
-    switch (serve_one()) {
-      case After::next:
-        break;
-      case After::close:
-        return;
-      case After::close_gently:
-        wire_.close_gently();
-        return;
-    }
-  }
+  After after = After::next;
+  while (after == After::next) after = serve_one();
+  wire_.say_goodbye();
+  if (after == After::close_gently) wire_.close_gently();
 }
 
 Connection::After Connection::serve_one() {
@@ -96,6 +89,10 @@ Connection::After Connection::serve_one() {
     if (const auto* events = std::get_if<Stream>(&given)) {
       if (head.method != "HEAD") return stream(*events);
       given = Reply{.content_type = "text/event-stream", .is_endless = true};
+    }
+    if (const auto* download = std::get_if<Download>(&given)) {
+      return run(download->content, "Content-Type: application/octet-stream\r\nContent-Length: " +
+                                        std::to_string(download->bytes) + "\r\n");
     }
     body.let_go();
     const bool keeps_alive = head.keeps_alive && body.finished() && !scope_.ending;
@@ -149,8 +146,7 @@ bool Connection::read_head() {
 /// Every trouble of a request ends here as a problem document.
 Answer Connection::answer(const Head& head, Body& body) {
   try {
-    const Caller caller = guard_ == nullptr ? Caller::known : guard_->admit(head);
-    return scope_.api.answer(head, body, caller);
+    return scope_.api.answer(head, body, guard_.admit(head));
   } catch (const Refusal& refusal) {
     Reply reply = reply_to(refusal.problem);
     if (reply.status == 401) reply.fields = "WWW-Authenticate: Bearer\r\n";
@@ -176,10 +172,13 @@ Connection::After Connection::stream(const Stream& stream) {
                        .detail = "too many event streams are open: close one, or try again later"};
     return send(reply_to(full), "", false) ? After::close_gently : After::close;
   }
+  return run(stream, "Content-Type: text/event-stream\r\n");
+}
+
+Connection::After Connection::run(const Stream& stream, const std::string& fields) {
   WirePort port(wire_);
-  const bool sent = port.send(
-      "HTTP/1.1 200 OK\r\n" + date_field() +
-      "Content-Type: text/event-stream\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n");
+  const bool sent = port.send("HTTP/1.1 200 OK\r\n" + date_field() + fields +
+                              "Cache-Control: no-store\r\nConnection: close\r\n\r\n");
   if (!sent) return After::close;
   try {
     stream(port);

@@ -26,8 +26,7 @@ struct ConnectionScope {
 /// goes, keeps us waiting, or sends what cannot be told apart from the next request any more.
 class Connection {
  public:
-  /// `guard` null: whoever can connect may speak.
-  Connection(Wire wire, const ConnectionScope& scope, const TcpGuard* guard)
+  Connection(Wire wire, const ConnectionScope& scope, const Guard& guard)
       : wire_(std::move(wire)), scope_(scope), guard_(guard) {}
 
   void serve();
@@ -40,12 +39,13 @@ class Connection {
   [[nodiscard]] bool read_head();
   [[nodiscard]] Answer answer(const Head& head, Body& body);
   [[nodiscard]] After stream(const Stream& stream);
+  [[nodiscard]] After run(const Stream& stream, const std::string& fields);
   [[nodiscard]] const std::string& date_field();
   [[nodiscard]] bool send(const Reply& reply, std::string_view method, bool keeps_alive);
 
   Wire wire_;
   const ConnectionScope& scope_;
-  const TcpGuard* guard_;
+  const Guard& guard_;
   std::string head_text_;
   std::string out_;
   std::string date_field_;

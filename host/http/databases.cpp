@@ -82,13 +82,16 @@ Answer list_databases(const Scope& scope, Request&) {
   json.begin_array();
   const auto catalogue = scope.host.catalogue();
   for (const engine::Database& database : catalogue->databases) {
+    std::vector<std::string> tenants = database.tenants;
+    std::erase_if(tenants, [&](const std::string& each) { return !scope.caller.has_tenant(each); });
+    if (tenants.empty() && !database.tenants.empty()) continue;
     json.begin_object();
     json.member("name", database.name);
     json.member("driver", database.driver);
     json.member("loaded", catalogue->find(database.driver + ".committed") != nullptr);
     json.key("tenants");
     json.begin_array();
-    for (const std::string& tenant : database.tenants) json.text(tenant);
+    for (const std::string& tenant : tenants) json.text(tenant);
     json.end_array();
     json.end_object();
   }

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <utility>
 
+#include "host/http/audited.hpp"
 #include "host/http/posting.hpp"
 #include "host/http/subscription_body.hpp"
 
@@ -33,6 +34,17 @@ std::vector<engine::Subscription> subscriptions_to(const Scope& scope, const std
   return all;
 }
 
+void edit_topic(const Scope& scope, const engine::SubscriptionEdit& change) {
+  const access::Deed deed{.tenant = change.subscription.tenant,
+                          .verb = change.ends ? "end_subscription" : "add_subscription",
+                          .object = change.subscription.hears.type,
+                          .details = "subscriber=" + change.subscription.subscriber};
+  demand(scope, access::Role::operate, deed);
+  Announced announced(scope, deed);
+  announced.unless_refused([&] { refuse_unrecorded(scope.host, scope.host.edit(change)); });
+  announced.conclude({.outcome = access::outcome_done});
+}
+
 }  // namespace
 
 void subscribe_to_topic(const Scope& scope, const std::string& topic, const std::string& url) {
@@ -44,14 +56,14 @@ void subscribe_to_topic(const Scope& scope, const std::string& topic, const std:
   if (std::ranges::find(known, url, &engine::Subscription::subscriber) != known.end()) {
     refuse(409, "url_exists", "this url exists");
   }
-  refuse_unrecorded(scope.host, scope.host.edit({.subscription = made.subscription}));
+  edit_topic(scope, {.subscription = made.subscription});
 }
 
 bool end_subscriptions(const Scope& scope, const std::string& topic, const std::string& url) {
   bool has_ended = false;
   for (const engine::Subscription& each : subscriptions_to(scope, topic)) {
     if (!url.empty() && each.subscriber != url) continue;
-    refuse_unrecorded(scope.host, scope.host.edit({.subscription = each, .ends = true}));
+    edit_topic(scope, {.subscription = each, .ends = true});
     has_ended = true;
   }
   return has_ended;

@@ -1,33 +1,40 @@
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 
+#include "host/access/access.hpp"
 #include "host/http/head.hpp"
+#include "host/http/listener.hpp"
+#include "host/http/problem.hpp"
 
 namespace stepd::http {
 
-/// Who may speak on a TCP port: whoever knows the token, from a program and not from a web page. A
-/// page elsewhere can make a browser send requests here (CSRF), also under a name of its own that
-/// it lets point here (DNS rebinding); Origin and Host give both away.
-class TcpGuard {
+/// Finds out who speaks on one connection. At the unix socket the kernel tells (X3); at a port a
+/// token does, shown by a program or by our own page (X4). A page elsewhere can make a browser send
+/// requests here (CSRF), also under a name of its own that it lets point here (DNS rebinding);
+/// Origin and Host give both away. The connection's thread.
+class Guard {
  public:
-  /// Without a token whoever reaches the port may speak, and ask what DTM's clients do, no more.
-  TcpGuard(std::string token, std::uint16_t port);
+  /// Where no tokens are carried, whoever reaches the port may ask what DTM's clients do, no more.
+  /// Access and address are borrowed and outlive it.
+  Guard(access::Access& access, const ListenAddress& address, Carries carries,
+        const Poco::Net::StreamSocket& socket);
 
-  /// Throws Refusal (400, 401, 403). Whether the host is well may be asked without a token, as a
-  /// probe needs no secret, and so may the files of the dashboard, which have to ask for one.
-  [[nodiscard]] Caller admit(const Head& head) const;
+  /// Throws Refusal (400, 401, 403, 429). Whether the host is well may be asked without a token, as
+  /// a probe needs no secret, and so may the files of the dashboard, which have to ask for one.
+  [[nodiscard]] access::Caller admit(const Head& head) const;
 
  private:
   [[nodiscard]] bool is_ours(std::string_view authority) const;
+  void keep_pages_out(const Head& head) const;
+  [[nodiscard]] access::Caller by_token(const Head& head) const;
+  [[noreturn]] void turn_away(const Head& head, const access::Denial& denial, Problem told) const;
 
-  std::string token_;
-  std::string port_;
+  access::Access& access_;
+  const ListenAddress& address_;
+  const Carries carries_;
+  access::Caller peer_;  // before it has shown anything
 };
-
-/// Takes as long for every wrong text of one length.
-[[nodiscard]] bool same_secret(std::string_view one, std::string_view other);
 
 }  // namespace stepd::http

@@ -30,9 +30,6 @@ struct Head {
   [[nodiscard]] std::optional<std::string_view> field(std::string_view name) const;
 };
 
-/// Who speaks, as far as the door knows: whoever has nothing to show may ask for little.
-enum class Caller : std::uint8_t { known, anybody };
-
 /// How much of a head is taken before it is refused.
 struct HeadLimits {
   std::size_t bytes_max = 32 * 1024;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "host/engine/codec.hpp"
+#include "host/http/audited.hpp"
 #include "host/http/content_hash.hpp"
 
 namespace stepd::http {
@@ -19,6 +20,15 @@ std::vector<text::Problem> unknown_types(const std::vector<text::Problem>& warni
   return unknown;
 }
 
+void note_secret_refused(const std::vector<text::Problem>& problems, const Rules& rules) {
+  const auto found = std::ranges::find(problems, engine::unknown_secret_code, &text::Problem::code);
+  if (found == problems.end()) return;
+  rules.scope.access.audit.note_refusal(by_caller(rules.scope, {.tenant = rules.tenant,
+                                                                .verb = "submit_job",
+                                                                .details = found->message,
+                                                                .outcome = found->code}));
+}
+
 }  // namespace
 
 Judged judge(std::string_view text, const Rules& rules) {
@@ -29,8 +39,11 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
   const ApiSettings& settings = rules.scope.settings;
   if (!parsed.problems.empty()) return {job_refused(std::move(parsed.problems))};
   parsed.definition.tenant = rules.tenant;
+  parsed.definition.submitter = rules.scope.caller.actor;
+  parsed.definition.trace = rules.scope.trace;
   engine::Validated validated = engine::validate(std::move(parsed.definition), *rules.catalogue,
                                                  settings.defaults, settings.limits);
+  note_secret_refused(validated.problems, rules);
   if (!validated.problems.empty()) return {job_refused(std::move(validated.problems))};
   if (rules.strict) {
     std::vector<text::Problem> unknown = unknown_types(validated.warnings);

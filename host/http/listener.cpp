@@ -4,6 +4,7 @@
 #include <Poco/Net/IPAddress.h>
 #include <Poco/Net/SocketAddress.h>
 #include <Poco/Net/SocketImpl.h>
+#include <arpa/inet.h>
 #include <poll.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -32,12 +33,14 @@ ListenAddress parse_path(std::string_view text) {
   return {.path = fs::path(text)};
 }
 
-ListenAddress parse_port(std::string_view text) {
+ListenAddress parse_port(std::string_view whole, Carries carries) {
+  const std::string scheme(whole.substr(0, 4));
+  const std::string_view text = whole.substr(4);
   const auto refused = [&](const std::string& why) {
-    return ListenError("cannot listen on tcp:" + std::string(text) + ": " + why);
+    return ListenError("cannot listen on " + std::string(whole) + ": " + why);
   };
   const auto colon = text.rfind(':');
-  if (colon == std::string_view::npos) throw refused("it is tcp:HOST:PORT");
+  if (colon == std::string_view::npos) throw refused("it is " + scheme + "HOST:PORT");
   std::string host(text.substr(0, colon));
   const std::string_view digits = text.substr(colon + 1);
   std::uint16_t port = 0;
@@ -47,12 +50,18 @@ ListenAddress parse_port(std::string_view text) {
   }
   if (host == "localhost") host = "127.0.0.1";
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  if (host != "127.0.0.1" && host != "::1") {
+  ListenAddress address{.host = std::move(host), .port = port, .has_tls = scheme == "tls:"};
+  if (carries == Carries::tokens && !address.has_tls && !address.is_loopback()) {
     throw refused(
-        "only 127.0.0.1, [::1] and localhost are listened on; put a proxy with TLS in "
-        "front for others");
+        "without TLS only 127.0.0.1, [::1] and localhost are listened on; for others write "
+        "tls:HOST:PORT");
   }
-  return {.host = std::move(host), .port = port};
+  in6_addr parsed{};
+  if (::inet_pton(AF_INET, address.host.c_str(), &parsed) != 1 &&
+      ::inet_pton(AF_INET6, address.host.c_str(), &parsed) != 1) {
+    throw refused("the host is no IP address: write one of this machine's, or 0.0.0.0 for all");
+  }
+  return address;
 }
 
 /// Someone answers on the socket file; a file that nobody answers on is what a killed host left.
@@ -105,12 +114,11 @@ void bind_port(Poco::Net::ServerSocket& socket, const ListenAddress& address) {
 
 }  // namespace
 
-ListenAddress parse_listen_address(std::string_view text) {
-  constexpr std::string_view unix_scheme = "unix:";
-  constexpr std::string_view tcp_scheme = "tcp:";
-  if (text.starts_with(unix_scheme)) return parse_path(text.substr(unix_scheme.size()));
-  if (text.starts_with(tcp_scheme)) return parse_port(text.substr(tcp_scheme.size()));
-  throw ListenError("cannot listen on " + std::string(text) + ": it is unix:PATH or tcp:HOST:PORT");
+ListenAddress parse_listen_address(std::string_view text, Carries carries) {
+  if (text.starts_with("unix:")) return parse_path(text.substr(5));
+  if (text.starts_with("tcp:") || text.starts_with("tls:")) return parse_port(text, carries);
+  throw ListenError("cannot listen on \"" + std::string(text) +
+                    "\": an address is unix:PATH, tcp:HOST:PORT or tls:HOST:PORT");
 }
 
 void try_listen_address(const ListenAddress& address) {
@@ -151,7 +159,7 @@ void Listener::listen_on_port(const ListenAddress& address) {
   bind_port(socket_, address);
   socket_.listen(backlog);
   port_ = socket_.address().port();
-  text_ = "tcp:" + socket_.address().toString();
+  text_ = (address.has_tls ? "tls:" : "tcp:") + socket_.address().toString();
 }
 
 Listener::~Listener() {

@@ -19,16 +19,21 @@ struct ListenError : std::runtime_error {
   bool is_taken;  // another process listens there
 };
 
-/// Where to listen: `unix:PATH` or `tcp:HOST:PORT`, HOST being of this machine alone.
+/// Where to listen: `unix:PATH`, `tcp:HOST:PORT` or `tls:HOST:PORT`.
 struct ListenAddress {
   std::filesystem::path path{};  // unix; else empty
-  std::string host{};            // tcp: "127.0.0.1" or "::1"
-  std::uint16_t port = 0;        // tcp; 0: any free one
+  std::string host{};            // tcp and tls: an IP address
+  std::uint16_t port = 0;        // likewise; 0: any free one
+  bool has_tls = false;
+  [[nodiscard]] bool is_loopback() const { return host == "127.0.0.1" || host == "::1"; }
   [[nodiscard]] bool is_unix() const { return !path.empty(); }
 };
 
+/// Whether an address is one where tokens are shown: those leave the machine by TLS alone (X4).
+enum class Carries : std::uint8_t { tokens, no_tokens };
+
 /// Throws ListenError.
-[[nodiscard]] ListenAddress parse_listen_address(std::string_view text);
+[[nodiscard]] ListenAddress parse_listen_address(std::string_view text, Carries carries);
 
 /// Throws the ListenError that a Listener would and leaves no trace. The folder of a unix socket,
 /// which that makes, is not looked at.

@@ -15,6 +15,7 @@
 
 #include "host/engine/names.hpp"
 #include "host/http/routes.hpp"
+#include "host/http/upkeep.hpp"
 
 /// The daemon's numbers in Prometheus' text format. Labels have few values: none says whose a job
 /// is or which.
@@ -109,8 +110,11 @@ void write_jobs(Page& page, runtime::Host& host) {
   const runtime::HostHealth health = host.health();
   const storage::Facts facts = host.reader().facts();
   page.family("jobs", "gauge", "Jobs on record, by state.");
-  for (const storage::Count& count : host.reader().counts()) {
-    page.sample(count.jobs, {{"state", engine::name_of(count.word)}});
+  std::array<std::uint64_t, static_cast<std::size_t>(engine::JobWord::discarded) + 1> jobs{};
+  for (const auto& [word, count] : host.reader().counts())
+    jobs.at(static_cast<std::size_t>(word)) = count;
+  for (std::size_t word = 0; word < jobs.size(); ++word) {
+    page.sample(jobs.at(word), {{"state", engine::name_of(static_cast<engine::JobWord>(word))}});
   }
   page.gauge("jobs_attention", "Jobs that need a person.", facts.attention);
   page.gauge("dead_letters", "Messages that no subscriber could take.", facts.dead_letters);
@@ -139,6 +143,7 @@ std::uint64_t ended(const runtime::StepCount& count) {
 std::vector<runtime::StepLoad> busiest(std::vector<runtime::StepLoad> loads) {
   std::ranges::stable_sort(loads, std::greater{},
                            [](const runtime::StepLoad& load) { return load.count.begun; });
+  std::erase_if(loads, [](const auto& load) { return load.count.begun == 0 && load.ready == 0; });
   if (loads.size() > types_max) loads.resize(types_max);
   return loads;
 }
@@ -170,6 +175,32 @@ void write_calls(Page& page, const std::vector<runtime::StepLoad>& loads) {
   for (const auto& load : loads) page.histogram(load.count.waited, {"type", load.type});
 }
 
+void write_requests(Page& page, const Scope& scope) {
+  page.family("http_requests_total", "counter", "Requests, by operation and class of status.");
+  for (std::size_t route = 0; route < routes().size(); ++route) {
+    for (std::size_t digit = 2; digit < scope.requests[route].size(); ++digit) {
+      const std::uint64_t count = scope.requests[route].at(digit);
+      const std::string code = std::to_string(digit) + "xx";
+      if (count != 0) page.sample(count, {{"route", routes()[route].operation.id}, {"code", code}});
+    }
+  }
+  page.family("access_refused_total", "counter", "Refusals for a token, role, tenant or secret.");
+  page.sample(scope.access.audit.refusals());
+}
+
+void write_upkeep(Page& page, const Upkeep::Figures& figures) {
+  const auto seconds = [](engine::TimePoint time) {
+    return std::chrono::floor<std::chrono::seconds>(time.time_since_epoch()).count();
+  };
+  page.gauge("store_free_bytes", "Room on the disk of the state folder.", figures.free_bytes);
+  page.gauge("backup_last_success_timestamp_seconds", "When the last backup began; 0: never.",
+             seconds(figures.last_backup.value_or(engine::TimePoint{})));
+  page.family("certificate_expiry_timestamp_seconds", "gauge", "When the one in force ends.");
+  if (figures.certificate_ends) page.sample(seconds(*figures.certificate_ends));
+  page.family("spans_dropped_total", "counter", "Spans that no collector has taken.");
+  page.sample(figures.spans_dropped);
+}
+
 void write_process(Page& page, const runtime::HostHealth& health, engine::TimePoint now) {
   rusage used{};
   ::getrusage(RUSAGE_SELF, &used);
@@ -199,6 +230,8 @@ Answer show_metrics(const Scope& scope, Request&) {
   write_jobs(page, scope.host);
   write_plugins(page, scope.host.plugins());
   write_calls(page, busiest(scope.host.step_loads()));
+  write_requests(page, scope);
+  write_upkeep(page, scope.settings.upkeep->figures());
   write_process(page, scope.host.health(), scope.host.now().wall);
   return Reply{.body = std::move(page).text(),
                .content_type = "text/plain; version=0.0.4; charset=utf-8"};

@@ -4,6 +4,7 @@
 
 #include "host/engine/job_parser.hpp"
 #include "host/engine/names.hpp"
+#include "host/http/audited.hpp"
 #include "host/http/render.hpp"
 #include "host/http/routes.hpp"
 #include "host/http/text.hpp"
@@ -239,9 +240,14 @@ Rehearsed rehearse_as_asked(const Scope& scope, const Asked& asked, RehearsalSet
   }
   if (asked.real) make_real(scope, asked, setting);
   if (!asked.real || asked.only_count) return rehearse(setting, asked.path);
+  const access::Deed deed{
+      .tenant = setting.job->tenant, .verb = "test_job", .object = setting.job->name};
+  demand(scope, access::Role::operate, deed);
   const Entered entered(*scope.settings.real_steps);
+  Announced announced(scope, deed);
   setting.code = scope.settings.real_steps;
-  Rehearsed rehearsed = rehearse(setting, asked.path);
+  Rehearsed rehearsed = announced.unless_refused([&] { return rehearse(setting, asked.path); });
+  announced.conclude({.outcome = access::outcome_done});
   scope.settings.note("steps called in a test job=" + in_quotes(setting.job->name) +
                       " paths=" + std::to_string(rehearsed.results.size()) +
                       " calls=" + std::to_string(code_calls_in(rehearsed)));

@@ -259,6 +259,7 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
   json.member("name", definition.name);
   json.member_or_null("key", definition.key);
   json.member("tenant", definition.tenant);
+  json.member_or_null("submitted_by", definition.submitter);
   json.member("state", engine::name_of(state));
   json.member_or_null("reason", reason_of(job));
   json.member("attention", std::ranges::any_of(job.steps, engine::wants_attention));

@@ -39,6 +39,12 @@ class StreamPort {
 /// An answer that goes on for as long as it likes: run once, after the head has been sent.
 using Stream = std::function<void(StreamPort&)>;
 
-using Answer = std::variant<Reply, Stream>;
+/// An answer too large for memory, whose length is known.
+struct Download {
+  std::uint64_t bytes = 0;
+  Stream content;
+};
+
+using Answer = std::variant<Reply, Stream, Download>;
 
 }  // namespace stepd::http

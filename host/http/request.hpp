@@ -46,7 +46,6 @@ struct Request {
   const operations::Operation& operation;
   const Head& head;
   Body& body;
-  Caller caller;
   Query query;
   std::string tenant;
   std::string subject;  // what stands for the {…} of the operation's path

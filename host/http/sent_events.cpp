@@ -84,9 +84,10 @@ Answer send_event(const Scope& scope, Request& request) {
 
 Answer list_events(const Scope& scope, Request& request) {
   const std::size_t limit = request.query.limit();
-  const storage::EventFilter filter{.tenant = request.tenant,
-                                    .key = request.query.one("key").value_or(""),
-                                    .kept_only = request.query.truth("kept").value_or(false)};
+  storage::EventFilter filter{.tenant = request.tenant,
+                              .key = request.query.one("key").value_or(""),
+                              .kept_only = request.query.truth("kept").value_or(false)};
+  if (const auto kept = scope.settings.events_kept) filter.since = scope.host.now().wall - *kept;
   auto lines = scope.host.reader().events(filter, before_in(request.query), limit + 1);
   const bool more = cut_to(limit, lines);
   Reply reply;

@@ -1,7 +1,7 @@
 #include "host/http/server.hpp"
 
+#include <Poco/Environment.h>
 #include <Poco/Exception.h>
-#include <Poco/URI.h>
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -55,11 +55,13 @@ std::string words_of(const std::exception& error) {
 
 /// One address, its acceptor's thread, and who may speak there.
 struct Door {
-  explicit Door(const ListenAddress& address, const std::string& token) : listener(address) {
-    if (listener.port()) guard.emplace(token, *listener.port());
+  Door(const std::string& text, Carries carries_)
+      : address(parse_listen_address(text, carries_)), carries(carries_), listener(address) {
+    address.port = listener.port().value_or(0);
   }
+  ListenAddress address;
+  Carries carries;
   Listener listener;
-  std::optional<TcpGuard> guard;
   std::thread acceptor;
 };
 
@@ -75,30 +77,34 @@ void turn_away(const Poco::Net::StreamSocket& socket) {
   ::send(socket.impl()->sockfd(), reply.data(), reply.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-/// The token stands behind the #: the page takes it from there, and browsers send it to nobody.
-std::string dashboard_at(const Listener& listener, const std::string& token) {
-  constexpr std::string_view scheme = "tcp:";
-  std::string address = "http://" + listener.text().substr(scheme.size()) + "/#token=";
-  Poco::URI::encode(token, "!#$&'()*+,/:;=?@[]", address);
-  return address;
+std::string dashboard_at(const Door& door) {
+  const std::string scheme = door.address.has_tls ? "https://" : "http://";
+  if (!Poco::Net::IPAddress(door.address.host).isWildcard()) {
+    return scheme + door.listener.text().substr(4);
+  }
+  return scheme + Poco::Environment::nodeName() + ":" + std::to_string(door.address.port);
 }
 
 }  // namespace
 
 struct HttpServer::State {
-  State(runtime::Host& host_, HttpSettings settings_)
+  State(runtime::Host& host_, access::Access& access_, HttpSettings settings_)
       : host(host_),
+        access(access_),
         settings(std::move(settings_)),
-        api(host, with_own(settings.api)),
-        connections({settings.connections_max, settings.streams_max}) {}
+        api(host, access, with_own(settings.api)),
+        connections({settings.connections_max, settings.streams_max}),
+        from_afar({settings.connections_max, settings.streams_max}) {}
 
   runtime::Host& host;
+  access::Access& access;
   HttpSettings settings;
   Api api;
   std::atomic<bool> ending = false;
   StopSignal stop_signal;
   std::deque<Door> doors;  // their acceptors refer to them
   Connections connections;
+  Connections from_afar;  // strangers on the network cannot keep this machine's own users out
   std::string dashboard;  // set before anybody can ask
 
   RecentCalls recent_calls;
@@ -118,16 +124,10 @@ struct HttpServer::State {
 
 void HttpServer::State::listen() {
   for (const std::string& text : settings.listen) {
-    const ListenAddress address = parse_listen_address(text);
-    if (!address.is_unix() && settings.token.empty()) {
-      throw ListenError("cannot listen on " + text + " without a token: give a token file");
-    }
-    const Door& door = doors.emplace_back(address, settings.token);
-    if (door.guard && dashboard.empty()) dashboard = dashboard_at(door.listener, settings.token);
+    const Door& door = doors.emplace_back(text, Carries::tokens);
+    if (!door.address.is_unix() && dashboard.empty()) dashboard = dashboard_at(door);
   }
-  if (!settings.listen_dtm.empty()) {
-    doors.emplace_back(parse_listen_address(settings.listen_dtm), std::string());
-  }
+  if (!settings.listen_dtm.empty()) doors.emplace_back(settings.listen_dtm, Carries::no_tokens);
 }
 
 void HttpServer::State::count_calls() {
@@ -142,11 +142,12 @@ void HttpServer::State::accept_from(Door& door) {
     try {
       auto socket = door.listener.accept(stop_signal.descriptor());
       if (!socket) return;
-      const bool admitted = connections.admit(
-          socket, [this, &door](const Poco::Net::StreamSocket& own, Connections::Place& place) {
-            serve(own, place, door);
-          });
-      if (!admitted) turn_away(*socket);
+      const bool is_near = door.address.is_unix() || door.address.is_loopback();
+      const bool admitted =
+          (is_near ? connections : from_afar)
+              .admit(socket, [this, &door](const Poco::Net::StreamSocket& own,
+                                           Connections::Place& place) { serve(own, place, door); });
+      if (!admitted && !door.address.has_tls) turn_away(*socket);
     } catch (const std::exception& error) {
       // No descriptors are left, most likely; connections that end give some back.
       settings.report("connection not accepted address=" + door.listener.text() +
@@ -164,14 +165,17 @@ void HttpServer::State::serve(const Poco::Net::StreamSocket& socket, Connections
                               .report = settings.report,
                               .ending = ending};
   try {
-    Connection(Wire(socket, settings.patience), scope, door.guard ? &*door.guard : nullptr).serve();
+    std::optional<TlsLine> tls;
+    if (door.address.has_tls) tls.emplace(*settings.certificate->in_force().context);
+    const Guard guard(access, door.address, door.carries, socket);
+    Connection(Wire(socket, settings.patience, std::move(tls)), scope, guard).serve();
   } catch (const std::exception& error) {
     settings.report("connection failed reason=" + in_quotes(words_of(error)));
   }
 }
 
-HttpServer::HttpServer(runtime::Host& host, HttpSettings settings)
-    : state_(std::make_unique<State>(host, std::move(settings))) {}
+HttpServer::HttpServer(runtime::Host& host, access::Access& access, HttpSettings settings)
+    : state_(std::make_unique<State>(host, access, std::move(settings))) {}
 
 HttpServer::~HttpServer() { stop(); }
 
@@ -196,6 +200,7 @@ void HttpServer::stop() {
   }
   if (state_->counter.joinable()) state_->counter.join();
   state_->connections.stop();
+  state_->from_afar.stop();
   state_->doors.clear();
 }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "host/http/api.hpp"
+#include "host/http/certificate.hpp"
 #include "host/http/head.hpp"
 #include "host/http/wire.hpp"
 #include "host/runtime/host.hpp"
@@ -13,9 +14,9 @@
 namespace stepd::http {
 
 struct HttpSettings {
-  std::vector<std::string> listen{};  // "unix:PATH", "tcp:HOST:PORT"
-  std::string token{};                // what clients over TCP must know; needed for any tcp address
-  std::string listen_dtm{};           // "tcp:HOST:PORT", where DTM's clients speak without a token
+  std::vector<std::string> listen{};   // "unix:PATH", "tcp:HOST:PORT", "tls:HOST:PORT"
+  Certificate* certificate = nullptr;  // borrowed; needed for any tls address
+  std::string listen_dtm{};            // "tcp:HOST:PORT", where DTM's clients speak without a token
   ApiSettings api{};
   Patience patience{};
   HeadLimits head_limits{};
@@ -29,7 +30,8 @@ struct HttpSettings {
 /// connections' budget for one of its own, so that watchers never keep requests out.
 class HttpServer {
  public:
-  HttpServer(runtime::Host& host, HttpSettings settings);
+  /// Host and access are borrowed and outlive it.
+  HttpServer(runtime::Host& host, access::Access& access, HttpSettings settings);
   ~HttpServer();
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;

@@ -36,12 +36,12 @@ void write_warnings(JsonWriter& json, const std::vector<plugin::PluginLine>& lin
   json.end_array();
 }
 
-Reply unhealthy(std::string_view status, const std::string& detail, Caller caller) {
+Reply unhealthy(std::string_view status, const std::string& detail, const access::Caller& caller) {
   Reply reply{.status = 503};
   JsonWriter json(reply.body);
   json.begin_object();
   json.member("status", status);
-  if (caller == Caller::known) json.member("detail", detail);
+  if (caller.role != access::Role::none && caller.tenants.empty()) json.member("detail", detail);
   json.end_object();
   return reply;
 }
@@ -74,29 +74,13 @@ Answer show_status(const Scope& scope, Request&) {
   return reply;
 }
 
-Answer show_health(const Scope& scope, Request& request) {
+Answer show_health(const Scope& scope, Request&) {
   const runtime::HostHealth health = scope.host.health();
   if (!health.storage_trouble.empty())
-    return unhealthy("storage", health.storage_trouble, request.caller);
+    return unhealthy("storage", health.storage_trouble, scope.caller);
   if (health.ending)
-    return unhealthy("ending", "the host is ending and takes no jobs", request.caller);
+    return unhealthy("ending", "the host is ending and takes no jobs", scope.caller);
   return Reply{.body = R"({"status":"ok"})"};
-}
-
-Answer show_dashboard(const Scope& scope, Request&) {
-  const std::string address = scope.settings.dashboard();
-  if (address.empty()) {
-    refuse(409, "no_tcp_address",
-           "a browser cannot reach this stepd, which listens on no TCP address: put listen = "
-           "[\"unix:PATH\", \"tcp:127.0.0.1:7711\"] into its configuration and start it again (it "
-           "says then how to make its token file, if there is none)");
-  }
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("address", address);
-  json.end_object();
-  return reply;
 }
 
 Answer show_openapi(const Scope& scope, Request&) {

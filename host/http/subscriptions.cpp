@@ -69,7 +69,6 @@ void write_subscription(JsonWriter& json, const Subscription& subscription) {
   json.end_object();
 }
 
-/// Only the log tells who asked.
 void edit(const Scope& scope, const engine::SubscriptionEdit& edit, const std::string& actor) {
   refuse_unrecorded(scope.host, scope.host.edit(edit));
   const Subscription& subscription = edit.subscription;

@@ -27,7 +27,7 @@ engine::Duration wait_in(const JsonBody& body) {
 /// Who has committed may go on at once: a submit that is lost is found out from the database.
 Answer submit_transaction(const Scope& scope, Request& request) {
   const JsonBody body = json_body_of(scope, request, engine::transaction_output_bytes_max);
-  const engine::Verb verb = verb_in(body, engine::Verb::Kind::submit);
+  const engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::submit);
   if (body.member("confirm") != "false") return act_on_job(scope, request, verb);
   const engine::JobId id = job_id_in(request);
   scope.host.tell(id, verb, request.tenant);

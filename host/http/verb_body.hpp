@@ -6,6 +6,7 @@
 namespace stepd::http {
 
 /// The verb that a body asks for that is as the verb's operation takes it.
-[[nodiscard]] engine::Verb verb_in(const JsonBody& body, engine::Verb::Kind kind);
+[[nodiscard]] engine::Verb verb_in(const Scope& scope, const JsonBody& body,
+                                   engine::Verb::Kind kind);
 
 }  // namespace stepd::http

@@ -87,7 +87,7 @@ std::string actor_of(const Scope& scope, const Request& request) {
 Answer act_on_job(const Scope& scope, Request& request) {
   const std::string_view path = request.operation.path;
   const auto kind = engine::parse_verb(path.substr(path.rfind(':') + 1));
-  return act_on_job(scope, request, verb_in(json_body_of(scope, request), kind.value()));
+  return act_on_job(scope, request, verb_in(scope, json_body_of(scope, request), kind.value()));
 }
 
 Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {

@@ -29,10 +29,10 @@ const boost::json::value& body_schema_of(std::string_view verb) {
   return own == all.end() ? operations::operation("cancel_job").body : own->body;
 }
 
-Verb verb_of(const JsonBody& body) {
+Verb verb_of(const Scope& scope, const JsonBody& body) {
   const std::string name = body.name("verb");
   body.check(body_schema_of(name), {"verb", "filter", "expect"});
-  return verb_in(body, engine::parse_verb(name).value());
+  return verb_in(scope, body, engine::parse_verb(name).value());
 }
 
 std::optional<bool> truth_in(const JsonBody& members, std::string_view name) {
@@ -173,7 +173,7 @@ void require_expected(std::size_t matched, std::int64_t expected) {
 
 Answer act_on_jobs(const Scope& scope, Request& request) {
   const JsonBody body = json_body_of(scope, request);
-  const Verb verb = verb_of(body);
+  const Verb verb = verb_of(scope, body);
   const auto expected = body.whole_number("expect");
   auto filter = filter_in(JsonBody(body.member("filter"), scope.settings.limits), request.tenant);
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made

@@ -13,6 +13,7 @@
 namespace stepd::http {
 namespace {
 
+constexpr std::size_t mebibyte = 1U << 20U;
 constexpr std::size_t room_bytes = 16 * 1024;
 constexpr std::size_t buffer_bytes_max = 256 * 1024;
 
@@ -22,8 +23,8 @@ Poco::Timespan timespan(std::chrono::milliseconds value) {
 
 }  // namespace
 
-Wire::Wire(Poco::Net::StreamSocket socket, Patience patience)
-    : socket_(std::move(socket)), patience_(patience) {
+Wire::Wire(Poco::Net::StreamSocket socket, Patience patience, std::optional<TlsLine> tls)
+    : socket_(std::move(socket)), patience_(patience), tls_(std::move(tls)) {
   socket_.setReceiveTimeout(timespan(patience.idle));
 }
 
@@ -45,8 +46,7 @@ Wire::Arrival Wire::receive() {
     const int room = static_cast<int>(buffer_.size() - end_);
     const int received = socket_.receiveBytes(buffer_.data() + end_, room);
     waited_ += std::chrono::steady_clock::now() - began;
-    if (received <= 0) return Arrival::closed;
-    end_ += static_cast<std::size_t>(received);
+    if (received <= 0 || !take_in(static_cast<std::size_t>(received))) return Arrival::closed;
     return waited_ > patience_.request ? Arrival::slow : Arrival::bytes;
   } catch (const Poco::TimeoutException&) {
     return Arrival::slow;
@@ -55,10 +55,37 @@ Wire::Arrival Wire::receive() {
   }
 }
 
+/// So many bytes have been put behind the end.
+bool Wire::take_in(std::size_t received) {
+  if (!tls_) {
+    end_ += received;
+    return true;
+  }
+  const auto plain = tls_->opened(std::string_view(buffer_).substr(end_, received));
+  if (!send_raw(tls_->to_send()) || !plain) return false;
+  buffer_.replace(end_, plain->size(), *plain);
+  end_ += plain->size();
+  return true;
+}
+
+bool Wire::send(std::string_view bytes) {
+  if (!tls_) return send_raw(bytes);
+  for (std::size_t at = 0; at < bytes.size(); at += mebibyte) {
+    if (!tls_->seal(bytes.substr(at, mebibyte)) || !send_raw(tls_->to_send())) return false;
+  }
+  return true;
+}
+
+void Wire::say_goodbye() {
+  if (!tls_) return;
+  tls_->say_goodbye();
+  const std::string words = tls_->to_send();
+  ::send(descriptor(), words.data(), words.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
 /// Each piece that the client takes in would begin the socket's own time-out anew; a limit on the
 /// whole needs calls that do not block.
-bool Wire::send(std::string_view bytes) {
-  constexpr std::size_t mebibyte = 1U << 20U;
+bool Wire::send_raw(std::string_view bytes) {
   const auto begun = static_cast<std::int64_t>(bytes.size() / mebibyte + 1);
   const auto until = std::chrono::steady_clock::now() + begun * patience_.reply;
   while (!bytes.empty()) {

@@ -6,6 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "host/http/tls_line.hpp"
+
 namespace stepd::http {
 
 /// How long a client may take.
@@ -19,11 +21,12 @@ struct Patience {
 /// The bytes of one client, buffered. One thread, the connection's.
 class Wire {
  public:
-  Wire(Poco::Net::StreamSocket socket, Patience patience);
+  Wire(Poco::Net::StreamSocket socket, Patience patience, std::optional<TlsLine> tls);
 
   /// `slow`: it kept us waiting too long, in one go or over the whole request.
   enum class Arrival { bytes, closed, slow };
-  /// Waits for more bytes; views into the buffer are void afterwards.
+  /// Waits for more bytes, of which TLS may keep all to itself; views into the buffer are void
+  /// afterwards.
   [[nodiscard]] Arrival receive();
   [[nodiscard]] std::string_view buffered() const {
     return std::string_view(buffer_).substr(begin_, end_ - begin_);
@@ -35,6 +38,9 @@ class Wire {
   /// False: the client is gone, or takes it in too slowly.
   [[nodiscard]] bool send(std::string_view bytes);
 
+  /// Nothing more is sent; by that a client over TLS knows that nothing was cut off.
+  void say_goodbye();
+
   /// Lets the client read the last reply before the connection goes away under it: what it still
   /// sends is read and dropped, for a while.
   void close_gently();
@@ -44,10 +50,13 @@ class Wire {
 
  private:
   void make_room();
+  [[nodiscard]] bool take_in(std::size_t received);
+  [[nodiscard]] bool send_raw(std::string_view bytes);
   [[nodiscard]] bool writable(std::chrono::steady_clock::time_point until) const;
 
   Poco::Net::StreamSocket socket_;
   Patience patience_;
+  std::optional<TlsLine> tls_;
   std::chrono::steady_clock::duration waited_{};
   std::string buffer_;
   std::size_t begin_ = 0;

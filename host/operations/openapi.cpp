@@ -42,7 +42,8 @@ json::array parameters_of(const json::object& entry, std::string_view path) {
     parameters.push_back(component("parameters", name));
   }
   const std::string_view tag = entry.at("tag").get_string();
-  if (tag != "plugins" && tag != "host") parameters.push_back(component("parameters", "tenant"));
+  const bool is_of_tenant = tag != "plugins" && tag != "access" && tag != "host";
+  if (is_of_tenant) parameters.push_back(component("parameters", "tenant"));
   const json::value* own = entry.if_contains("parameters");
   if (own == nullptr) return parameters;
   for (const json::value& parameter : own->get_array()) {
@@ -91,6 +92,7 @@ json::object operation_of(std::string_view id, const json::object& entry, std::s
                           const json::object& frame) {
   json::object operation{
       {"operationId", id}, {"summary", entry.at("summary")}, {"tags", {entry.at("tag")}}};
+  operation["x-role"] = entry.at("role");
   if (const json::value* more = entry.if_contains("description")) operation["description"] = *more;
   json::array parameters = parameters_of(entry, path);
   if (!parameters.empty()) operation["parameters"] = std::move(parameters);

@@ -103,11 +103,15 @@ std::vector<Operation> read_table() {
     Operation operation{.id = id,
                         .method = at.substr(0, blank),
                         .path = at.substr(blank + 1),
-                        .summary = text_at(entry, "summary")};
+                        .summary = text_at(entry, "summary"),
+                        .role = parse_role(text_at(entry, "role")).value(),
+                        .of_all_tenants = entry.contains("all_tenants"),
+                        .audited = !at.starts_with("GET") && !entry.contains("audited")};
     for (const auto& [method, described] : document.at("paths").at(operation.path).as_object()) {
       if (described.at("operationId") != id) continue;
       read_members(operation, without_references(described, document).as_object());
     }
+    operation.of_a_tenant = operation.find("X-Stepd-Tenant") != nullptr;
     operation.command = command_of(entry, operation);
     operations.push_back(std::move(operation));
   }

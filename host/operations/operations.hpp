@@ -7,6 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include "host/operations/role.hpp"
+
 /// The daemon's interface as one table, operations.json: what the routes answer to, what they
 /// check, what the OpenAPI document says and what `stepctl` calls it all follow from it.
 namespace stepd::operations {
@@ -44,6 +46,10 @@ struct Operation {
   std::string method;  // "POST"
   std::string path;    // "/v1/events"; at most one {name}, which stands for no slash and no colon
   std::string summary;
+  Role role = Role::administer;  // the least that may ask for it
+  bool of_a_tenant = false;      // it is about the one that the request names
+  bool of_all_tenants = false;   // it tells of all, so it is not for who has some
+  bool audited = false;          // it is a change, and its function leaves the audit to the door
   std::vector<Member> members;
   boost::json::value body;  // its schema, whole; null: none, or that of a job
   Command command;

@@ -35,17 +35,36 @@ TEST_CASE("a secret without a place is named with the value that needs it") {
   CHECK_THAT(both.problems.front().message, Catch::Contains("one of file, env and credential"));
 }
 
+TEST_CASE("traces and audit and who may have a secret can be read again") {
+  Files files;
+  const auto loaded = files.load(
+      "log_format = \"json\"\n[traces]\nendpoint = \"http://localhost:4318\"\nratio = 0.25\n"
+      "[audit]\nkept = \"30d\"\nsubmits = true\n"
+      "[secret.a]\nenv = \"A\"\nsteps = [\"a.b\"]\ntenants = [\"acme\"]\n");
+
+  const Config again = files.load(to_toml(loaded.config)).config;
+
+  CHECK(again.log_format == "json");
+  CHECK(again.traces.endpoint == "http://localhost:4318/v1/traces");
+  CHECK(again.traces.ratio == 0.25);
+  CHECK(again.audit.kept == std::chrono::days(30));
+  CHECK(again.audit.submits);
+  CHECK(again.secrets.at("a").grant == engine::SecretGrant{{"a.b"}, {"acme"}});
+  CHECK(files.load("[traces]\nendpoint = \"localhost:4317\"\n").problems.at(0).key ==
+        "traces.endpoint");
+}
+
 TEST_CASE("clients of DTM get a port of their own") {
   Files files;
-  const auto loaded =
-      files.load("[dtm]\nlisten = \"tcp:127.0.0.1:36789\"\nsteps = [\"bank.open\"]\n");
+  const auto loaded = files.load(
+      "[dtm]\nlisten_without_token = \"tcp:127.0.0.1:36789\"\nsteps = [\"bank.open\"]\n");
   CHECK(texts_of(loaded.problems) == std::vector<std::string>{});
   CHECK(loaded.config.listen_dtm == "tcp:127.0.0.1:36789");
   const auto again = files.load(to_toml(loaded.config));
   CHECK(again.config.listen_dtm == loaded.config.listen_dtm);
   CHECK(again.config.dtm_steps == std::set<std::string, std::less<>>{"bank.open"});
 
-  const auto on_disk = files.load("[dtm]\nlisten = \"unix:/run/dtm.sock\"\n");
+  const auto on_disk = files.load("[dtm]\nlisten_without_token = \"unix:/run/dtm.sock\"\n");
   REQUIRE(on_disk.problems.size() == 1);
   CHECK_THAT(on_disk.problems.front().message, Catch::Contains("they speak over tcp"));
 }

@@ -33,7 +33,8 @@ class Browser:
             os.dup2(high[1], 4)
 
         self._process = subprocess.Popen(
-            [program, "--headless", "--no-sandbox", "--disable-gpu", "--hide-scrollbars",
+            [program, "--headless", "--disable-gpu", "--hide-scrollbars",
+             "--disable-background-networking", *(["--no-sandbox"] if os.geteuid() == 0 else []),
              "--remote-debugging-pipe", f"--user-data-dir={self._profile}", "about:blank"],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
             close_fds=False, preexec_fn=begin, start_new_session=True)

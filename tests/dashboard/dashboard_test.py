@@ -8,12 +8,11 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
 from case import (  # noqa: E402
-    case, main, require, shown, step, submit, wait_for_state, wait_for_step,
+    case, listen_on_port, main, require, shown, step, submit, wait_for_state, wait_for_step,
 )
 
 from browser import Browser, Page  # noqa: E402
 
-TOKEN = "0123456789abcdef & 0123456789abcdef"
 LONG = 600_000  # milliseconds: longer than any test
 HOSTILE = "<img src=x onerror=\"window.harmed=1\"><script>window.harmed=1</script>'\"&lt;"
 PATIENT = {"initial": "10m", "max": "10m"}
@@ -21,20 +20,9 @@ SHOWN = ("document.querySelector('main section, main h1')"
          " && !document.querySelector('.notice:not([hidden])')")
 
 
-def opened(daemon):
-    """Starts the daemon with a TCP address; the answer is what `stepctl dashboard` prints."""
-    daemon.state.mkdir(mode=0o700)
-    token = daemon.state / "token"
-    token.write_text(TOKEN + "\n", encoding="utf-8")
-    token.chmod(0o600)
-    daemon.command += ["--listen", daemon.server, "--listen", "tcp:127.0.0.1:0"]
-    daemon.start()
-    return daemon.stepctl("dashboard").stdout.strip()
-
-
-def at(address, path):
-    """The same page at another of its addresses, let in likewise."""
-    return address.replace("/#", f"{path}#")
+def at(daemon, path):
+    """An address of this page that logs in, as `stepctl dashboard` prints one."""
+    return daemon.stepctl("dashboard").stdout.strip().replace("/#", f"{path}#")
 
 
 def require_calm(page):
@@ -53,9 +41,10 @@ def parked_job(daemon, name="invoice", **more):
 SMALL_OUTPUT = "[limits]\noutput_bytes_max = 150\n"
 
 
-@case("the address that stepctl prints opens the dashboard and loses its token")
+@case("X9 X16: the address that stepctl prints opens the dashboard once")
 def _(daemon):
-    address = opened(daemon)
+    listen_on_port(daemon)
+    address = at(daemon, "/")
     port = int(address.split(":")[2].split("/")[0])
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     for path, status in (("/", 200), ("/jobs/any", 200), ("/dashboard/page.js", 200),
@@ -68,26 +57,51 @@ def _(daemon):
         require(status != 200 or "default-src 'none'; script-src 'self'" in policy,
                 f"{path} has the policy {policy}")
     with Browser() as browser:
-        stranger = Page(browser)
-        stranger.open(address.split("#")[0])
-        stranger.write("#token input", TOKEN[::-1])
-        stranger.click("#token button")
-        stranger.wait_for_text(".notice", "not that of the host's token file")
-        stranger.write("#token input", TOKEN)
-        stranger.click("#token button")
-        stranger.wait_for_text("#needs", "Nothing needs attention")
-
         page = Page(browser)
         page.open(address)
         page.wait_for_text("#needs", "Nothing needs attention")
-        require(page.value("location.href") == address.split("#")[0], "the token is still there")
+        require(page.value("location.href") == address.split("#")[0], "the code is still there")
         require_calm(page)
 
+        other_tab = Page(browser)
+        other_tab.open(address.split("#")[0])
+        other_tab.wait_for_text("#needs", "Nothing needs attention")
+        other_tab.click("#leave")
+        other_tab.wait("document.querySelector('#token')")
+        other_tab.open(address)
+        other_tab.wait_for_text(".notice", "has been used")
 
-@case("what jobs and messages say stays text on every page", config=SMALL_OUTPUT)
+
+@case("X9: a token logs in with its role and tenant until it is revoked", plugins=("demo", "wait"))
+def _(daemon):
+    listen_on_port(daemon)
+    job = submit(daemon, ("wait.event", {"key": "case/4711"}), "--tenant", "acme")
+    token = daemon.stepctl("token", "add", "ann", "--role", "read", "--tenant", "acme").stdout
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, "/").split("#")[0])
+        page.write("#token input", token[:-3])
+        page.click("#token button")
+        page.wait_for_text(".notice", "is wrong, has expired or was revoked")
+        page.write("#token input", token)
+        page.click("#token button")
+
+        page.click(f"a[href='/jobs/{job}']")
+        page.wait_for_text("#why", "case/4711")
+        titles = page.value("[...document.querySelectorAll('#verbs button')].map("
+                            "(each) => each.disabled && each.title)")
+        require(set(titles) == {"The role of this session does not allow it."}, f"verbs: {titles}")
+        kept = page.value("JSON.stringify([localStorage, sessionStorage, document.cookie])")
+        require(token.strip() not in kept, "the token is kept")
+
+        daemon.stepctl("token", "revoke", token.split("_")[1])
+        page.wait_for_text(".notice", "The session has ended")
+
+
+@case("X16: what jobs and messages say stays text on every page", config=SMALL_OUTPUT)
 def _(daemon):
     (daemon.place / "plugins" / "<img src=x onerror='harmed=1'>.so").write_bytes(b"no plugin")
-    address = opened(daemon)
+    listen_on_port(daemon)
     refused = submit(daemon, {"name": HOSTILE, "key": HOSTILE, "args": {HOSTILE: HOSTILE},
                               "steps": [
         step("told", "demo.undoable", {"note": HOSTILE}),
@@ -107,12 +121,12 @@ def _(daemon):
                            (f"/jobs/{greeted}?step=it", HOSTILE[:60]), (f"/jobs/{parked}", HOSTILE),
                            ("/messages", HOSTILE), ("/plugins", "<img src=x onerror='harmed=1'>")):
             page.open("about:blank")
-            page.open(at(address, path))
+            page.open(at(daemon, path))
             page.wait_for_text("main", part)
             page.value("document.querySelector('#journal button')?.click()")
             found = page.value("document.querySelectorAll('main img, main script').length")
             require(found == 0, f"{path} has made elements of text")
-        page.open(at(address, f"/jobs/{parked}"))
+        page.open(at(daemon, f"/jobs/{parked}"))
         page.click("#verbs button", "Retry")
         page.write("dialog #field-reason", HOSTILE)
         page.wait_for_text("dialog .typed", "<img")
@@ -123,7 +137,7 @@ def _(daemon):
 @case("every page is whole in both languages and themes on a desk and on a phone",
       plugins=("demo", "wait"), config=SMALL_OUTPUT)
 def _(daemon):
-    address = opened(daemon)
+    listen_on_port(daemon)
     parked = parked_job(daemon, key="invoice-2207")
     report = submit(daemon, {"name": "nightly_report", "steps": [
         step("open", "demo.noop"),
@@ -147,7 +161,7 @@ def _(daemon):
             page = Page(browser, width, dark, language)
             for name, path in views.items():
                 page.open("about:blank")
-                page.open(at(address, path))
+                page.open(at(daemon, path))
                 page.wait(SHOWN)
                 look = f"{name}-{language[:2]}-{'dark' if dark else 'light'}-{width}"
                 page.picture(results / f"{look}.png")
@@ -183,11 +197,11 @@ def verbs_in(daemon, job):
 @case("every verb asks first and has its effect once however often it is clicked",
       plugins=("demo", "wait"), config=SMALL_OUTPUT)
 def _(daemon):
-    address = opened(daemon)
+    listen_on_port(daemon)
     parked = parked_job(daemon)
     with Browser() as browser:
         page = Page(browser)
-        page.open(at(address, f"/jobs/{parked}"))
+        page.open(at(daemon, f"/jobs/{parked}"))
         for verb, fields in (("Pause", {}), ("Resume", {}), ("Set priority", {"priority": "7"})):
             page.click("#verbs button", verb)
             confirm(page, **fields)
@@ -205,7 +219,7 @@ def _(daemon):
         require(output == {"text": "on paper"}, f"the output is {output}")
 
         for verb, kind in (("Run again", "rerun"), ("Undo", "undo")):
-            page.open(at(address, f"/jobs/{parked}"))
+            page.open(at(daemon, f"/jobs/{parked}"))
             page.click("#verbs button", verb)
             confirm(page)
             page.wait(f"location.pathname !== '/jobs/{parked}'")
@@ -225,7 +239,7 @@ def _(daemon):
 @case("verbs of steps and of many jobs do what they say", plugins=("demo", "wait"),
       config=SMALL_OUTPUT)
 def _(daemon):
-    address = opened(daemon)
+    listen_on_port(daemon)
     skipped, abandoned = parked_job(daemon), parked_job(daemon)
     waiting = submit(daemon, {"name": "approval", "steps": [
         step("ask", "wait.event", {"key": "case/4711"})]})
@@ -237,7 +251,7 @@ def _(daemon):
                 (abandoned, "Abandon", {"reason": "no paper"}, "compensated"),
                 (f"{waiting}?step=ask", "Send event", {"event": '{"by": "ann"}'}, "succeeded")):
             page.open("about:blank")
-            page.open(at(address, f"/jobs/{job}"))
+            page.open(at(daemon, f"/jobs/{job}"))
             page.click(".details button", verb)
             confirm(page, **fields)
             page.wait_for_text("h1", state)
@@ -247,7 +261,7 @@ def _(daemon):
         many = [submit(daemon, ("demo.suspend", {"milliseconds": LONG})) for _ in range(3)]
         for job in many:
             wait_for_step(daemon, job, "it", "suspended")
-        page.open(at(address, "/jobs?name=one&state=waiting"))
+        page.open(at(daemon, "/jobs?name=one&state=waiting"))
         page.click("#jobs button", "Cancel")
         page.wait_for_text("dialog", "stepctl job cancel --state waiting --name one")
         page.click("dialog .confirm", "Cancel: 3 jobs")
@@ -256,7 +270,7 @@ def _(daemon):
             wait_for_state(daemon, job, "cancelled")
 
         daemon.stepctl("message", "publish", "shop.ordered", "{}", "--to", "shop.nobody")
-        page.open(at(address, "/messages"))
+        page.open(at(daemon, "/messages"))
         page.click("#dead button", "Discard")
         confirm(page)
         page.wait_for_text("#dead", "All messages found their subscribers")
@@ -266,13 +280,13 @@ def _(daemon):
 @case("pages follow what happens and the keyboard reaches every job",
       plugins=("demo", "wait"))
 def _(daemon):
-    address = opened(daemon)
+    listen_on_port(daemon)
     job = submit(daemon, {"name": "approval", "steps": [
         step("ask", "wait.event", {"key": "case/4711"}), step("book", "demo.noop")]})
     wait_for_step(daemon, job, "ask", "suspended")
     with Browser() as browser:
         page = Page(browser)
-        page.open(address)
+        page.open(at(daemon, "/"))
         page.wait_for_text("#counts", "waiting")
         page.press("2")
         page.wait("document.querySelector('tr.row a')")
@@ -293,7 +307,7 @@ def _(daemon):
         page.wait(f"location.pathname === '/jobs/{job}'")
         require_calm(page)
 
-        page.open(at(address, "/"))
+        page.open(at(daemon, "/"))
         page.wait_for_text(".live", "live")
         daemon.kill()
         page.wait_for_text(".live", "not live since")

@@ -13,8 +13,10 @@ import sys
 
 sys.dont_write_bytecode = True
 
+import contextlib
 import json
 import shutil
+import subprocess
 import tempfile
 import traceback
 from pathlib import Path
@@ -83,6 +85,40 @@ def wait_for_step(daemon, job, name, state):
         return found if found["state"] == state else None
 
     return wait_for(f"step {name} of job {job} is {state}", in_state)
+
+
+@contextlib.contextmanager
+def small_disk(daemon, folder, size="64m"):
+    """A file system of its own at a new folder; the daemon ends with it."""
+    folder.mkdir()
+    mount = subprocess.run(
+        ["mount", "-t", "tmpfs", "-o", f"size={size},mode=700", "tmpfs", str(folder)],
+        capture_output=True, text=True, check=False)
+    if mount.returncode != 0:
+        raise Skip(f"this user may mount nothing here: {mount.stderr.strip()}")
+    try:
+        yield
+    finally:
+        daemon.kill()
+        subprocess.run(["umount", str(folder)], check=True)
+
+
+def deeds(daemon, verb):
+    """What the audit has of this verb, the newest first."""
+    return daemon.get(f"/v1/audit?verb={verb}")["audit"]
+
+
+def listen_on_port(daemon, kind="tcp"):
+    """Starts it with a port beside its socket, and answers that."""
+    daemon.command += ["--listen", daemon.server, "--listen", f"{kind}:127.0.0.1:0"]
+    daemon.start()
+    return int(daemon.stepctl("dashboard").stdout.split(":")[2].split("/")[0])
+
+
+def run_stepd(daemon, *flags):
+    """What stepd does in place of running; code, stdout and stderr are in the answer."""
+    return subprocess.run([*daemon.command, *map(str, flags)], capture_output=True, text=True,
+                          check=False, timeout=60)
 
 
 def children_of(process):

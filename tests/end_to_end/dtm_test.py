@@ -277,7 +277,7 @@ def handed_over(daemon):
     # It is its own DTM server: what that asks for is all the same to both sides.
     (daemon.place / "stepd.toml").write_text(f"""
 [dtm]
-listen = "tcp:127.0.0.1:{port}"
+listen_without_token = "tcp:127.0.0.1:{port}"
 steps = ["bank.open", "bank.transfer_out", "bank.transfer_in"]
 [plugin.dtm]
 server = "http://127.0.0.1:{port}{BASE}"
@@ -354,7 +354,7 @@ def refusals(daemon):
 
 
 @case("DTM clients need no token at a port of theirs", plugins=("dtm",),
-      config='[dtm]\nlisten = "tcp:127.0.0.1:0"\n')
+      config='[dtm]\nlisten_without_token = "tcp:127.0.0.1:0"\n')
 def own_port(daemon):
     daemon.start()
     log = Path(daemon.log).read_text(encoding="utf-8")

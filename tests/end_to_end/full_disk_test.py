@@ -1,32 +1,15 @@
 #!/usr/bin/env python3
 """The disk is full for a while: a small file system of its own holds the state folder."""
 
-import contextlib
 import errno
 import json
 import os
-import subprocess
 import sys
 
-from case import SETTLED, Skip, case, main, require, require_in, shown, step, submit, wait_for
+from case import (SETTLED, Skip, case, main, require, require_in, shown, small_disk, step, submit,
+                  wait_for)
 
 BALLAST = "A" * 900_000
-
-
-@contextlib.contextmanager
-def small_disk(daemon):
-    """A file system of 64 MiB at the state folder."""
-    daemon.state.mkdir()
-    mount = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", "size=64m,mode=700", "tmpfs", str(daemon.state)],
-        capture_output=True, text=True, check=False)
-    if mount.returncode != 0:
-        raise Skip(f"this user may mount nothing here: {mount.stderr.strip()}")
-    try:
-        yield
-    finally:
-        daemon.kill()
-        subprocess.run(["umount", str(daemon.state)], check=True)
 
 
 def fill(file):
@@ -54,7 +37,7 @@ def submit_ballast(daemon, number, answers):
 def _(daemon):
     if os.geteuid() != 0:
         raise Skip("only root may mount a file system")
-    with small_disk(daemon):
+    with small_disk(daemon, daemon.state):
         daemon.start()
         acknowledged = {}
         require(submit_ballast(daemon, 0, acknowledged)[0] == 201, "refused while there is room")
@@ -97,7 +80,7 @@ def _(daemon):
 def _(daemon):
     if os.geteuid() != 0:
         raise Skip("only root may mount a file system")
-    with small_disk(daemon):
+    with small_disk(daemon, daemon.state):
         filler = daemon.state / "filler"
         fill(filler)
         daemon.launch()
@@ -112,7 +95,7 @@ def _(daemon):
 def _(daemon):
     if os.geteuid() != 0:
         raise Skip("only root may mount a file system")
-    with small_disk(daemon):
+    with small_disk(daemon, daemon.state):
         daemon.start()
         job = submit(daemon, ("demo.noop",), "--wait")
         fill(daemon.state / "filler")
@@ -130,7 +113,7 @@ def _(daemon):
 def _(daemon):
     if os.geteuid() != 0:
         raise Skip("only root may mount a file system")
-    with small_disk(daemon):
+    with small_disk(daemon, daemon.state):
         fill(daemon.state / "filler")
         daemon.launch()
         wait_for("it says what it waits for",

@@ -48,7 +48,7 @@ def _(daemon):
     require_in("--token-file", refused.stderr)
     other = daemon.place / "other"
     other.write_text(TOKEN[::-1] + "\n", encoding="utf-8")
-    require_in("is not that of the host's token file",
+    require_in("is wrong, has expired or was revoked",
                daemon.stepctl("--token-file", other, "status", check=False).stderr)
     daemon.stepctl("--token-file", token, "status")
 

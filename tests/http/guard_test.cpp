@@ -2,11 +2,13 @@
 
 #include <catch2/catch.hpp>
 
+#include "host/access/secret_text.hpp"
 #include "tests/http/served.hpp"
 
 namespace stepd::http {
 namespace {
 
+using access::same_secret;
 using testing::RawClient;
 using testing::Response;
 using testing::Served;
@@ -28,7 +30,7 @@ TEST_CASE("over TCP a request with the token is answered") {
   CHECK(ask(served, "Host: " + name + ":" + port + "\r\n" + token).status == 200);
 }
 
-TEST_CASE("over TCP a request without the right token is refused") {
+TEST_CASE("X4: over TCP a request without the right token is refused") {
   const Served served;
   const std::string host = "Host: 127.0.0.1:" + std::to_string(served.port()) + "\r\n";
   const std::string credentials = GENERATE(
@@ -120,16 +122,6 @@ TEST_CASE("the dashboard is served to anybody here and lets the browser run noth
   CHECK(ask_for("GET /jobs/any/more", host).status == 401);
   CHECK(ask_for("POST " + view, host).fields.at("allow") == "GET, HEAD");
   CHECK(ask_for("GET " + view, "Host: rebound.example\r\n").status == 403);
-}
-
-TEST_CASE("the address of the dashboard lets a browser in") {
-  const Served served;
-
-  const auto told = served.get("/v1/dashboard").json();
-
-  const std::string port = std::to_string(served.port());
-  CHECK(std::string(told.at("address").as_string()) ==
-        "http://127.0.0.1:" + port + "/#token=secret");
 }
 
 TEST_CASE("the unix socket needs no token") {

@@ -10,12 +10,12 @@
 namespace stepd::http {
 namespace {
 
-using testing::FakeHost;
+using testing::Behind;
 using testing::TemporaryFolder;
 
-std::string refusal_of(const std::string& address, const std::string& token = "secret") {
-  FakeHost host;
-  HttpServer server(host, {.listen = {address}, .token = token});
+std::string refusal_of(const std::string& address) {
+  Behind behind;
+  HttpServer server(behind.host, behind.access, {.listen = {address}});
   try {
     server.start();
     return {};
@@ -33,8 +33,8 @@ unsigned mode_of(const std::filesystem::path& path) {
 TEST_CASE("a unix socket and a folder made for it are their owner's alone") {
   const TemporaryFolder folder;
   const auto path = folder.path() / "made" / "socket";
-  FakeHost host;
-  HttpServer server(host, {.listen = {"unix:" + path.string()}});
+  Behind behind;
+  HttpServer server(behind.host, behind.access, {.listen = {"unix:" + path.string()}});
 
   server.start();
 
@@ -46,8 +46,8 @@ TEST_CASE("a unix socket and a folder made for it are their owner's alone") {
 TEST_CASE("the file of a unix socket is gone after the stop") {
   const TemporaryFolder folder;
   const auto path = folder.path() / "socket";
-  FakeHost host;
-  HttpServer server(host, {.listen = {"unix:" + path.string()}});
+  Behind behind;
+  HttpServer server(behind.host, behind.access, {.listen = {"unix:" + path.string()}});
   server.start();
 
   server.stop();
@@ -57,8 +57,8 @@ TEST_CASE("the file of a unix socket is gone after the stop") {
 }
 
 TEST_CASE("a server that was never started can be stopped") {
-  FakeHost host;
-  HttpServer server(host, {.listen = {"unix:/nowhere"}});
+  Behind behind;
+  HttpServer server(behind.host, behind.access, {.listen = {"unix:/nowhere"}});
 
   server.stop();
 
@@ -107,7 +107,7 @@ TEST_CASE("a socket path that the system does not take is refused with its lengt
   CHECK(refusal.find("107") != std::string::npos);
 }
 
-TEST_CASE("an address that is not of this machine alone is refused") {
+TEST_CASE("X4: without TLS an address that is not of this machine alone is refused") {
   const std::string address =
       GENERATE(as<std::string>{}, "tcp:0.0.0.0:0", "tcp:[::]:0", "tcp:192.168.0.1:0",
                "tcp:example.org:0", "tcp:127.0.0.1", "tcp:127.0.0.1:70000", "tcp:127.0.0.1:x",
@@ -115,10 +115,6 @@ TEST_CASE("an address that is not of this machine alone is refused") {
 
   CAPTURE(address);
   CHECK_FALSE(refusal_of(address).empty());
-}
-
-TEST_CASE("a TCP address without a token is refused") {
-  CHECK(refusal_of("tcp:127.0.0.1:0", "").find("token") != std::string::npos);
 }
 
 TEST_CASE("a port that is taken is refused and named") {

@@ -317,6 +317,29 @@ TEST_CASE("every answer about messages is as the OpenAPI document says") {
   }
 }
 
+TEST_CASE("every answer about access is as the OpenAPI document says") {
+  const Served served;
+  const Response token =
+      served.post("/v1/tokens", R"({"name":"a","role":"read","tenants":["b"],"expires":"1d"})");
+  const std::string id(token.json().at("id").as_string());
+  const std::vector<std::pair<Operation, Response>> answers{
+      {{"/v1/tokens", "post"}, token},
+      {{"/v1/tokens", "get"}, served.get("/v1/tokens")},
+      {{"/v1/tokens/{token}", "delete"}, served.remove("/v1/tokens/" + id)},
+      {{"/v1/dashboard", "post"}, served.post("/v1/dashboard", "")},
+      {{"/v1/session", "post"}, served.post("/v1/session", "")},
+      {{"/v1/session", "get"}, served.get("/v1/session")},
+      {{"/v1/audit", "get"}, served.get("/v1/audit?limit=3")},
+      {{"/v1/audit:verify", "get"}, served.get("/v1/audit:verify")},
+      {{"/v1/doctor", "get"}, served.get("/v1/doctor")}};
+
+  for (const auto& [operation, response] : answers) {
+    CAPTURE(operation, response.body);
+    CHECK(response.status / 100 == 2);
+    CHECK(undocumented(operation, response) == std::vector<std::string>{});
+  }
+}
+
 TEST_CASE("every answer is as the OpenAPI document says") {
   Served served;
   set_up(served);
@@ -351,7 +374,6 @@ TEST_CASE("every answer is as the OpenAPI document says") {
       {{"/v1/step-types/{type}", "get"}, served.get("/v1/step-types/demo.nothing")},
       {{"/v1/step-types:usage", "get"}, served.get("/v1/step-types:usage")},
       {{"/v1/status", "get"}, served.get("/v1/status")},
-      {{"/v1/dashboard", "get"}, served.get("/v1/dashboard")},
       {{"/v1/step-types:recent", "get"}, served.get("/v1/step-types:recent")},
       {{"/v1/health", "get"}, served.get("/v1/health")}};
 

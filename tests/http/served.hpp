@@ -14,6 +14,8 @@
 #include <string_view>
 
 #include "host/http/server.hpp"
+#include "host/http/upkeep.hpp"
+#include "storage/sqlite/sqlite_access.hpp"
 #include "tests/http/fake_host.hpp"
 
 namespace stepd::http::testing {
@@ -139,14 +141,39 @@ class RawClient {
   std::string buffer_;
 };
 
-/// A server before a fake host, on a unix socket and a TCP port.
-class Served {
+/// All that stands behind a server. Tokens and audit are real, and go by the host's time and what
+/// the test lets pass.
+class Behind final : public Upkeep, public runtime::Clock {
  public:
-  explicit Served(HttpSettings settings = {}) : server(host, with_addresses(std::move(settings))) {
-    server.start();
+  Backup back_up() override {
+    std::ofstream(folder.path() / "backup") << "abc";
+    return {std::ifstream(folder.path() / "backup"), 3};
+  }
+  std::vector<Finding> examine() override {
+    return {{"disk", Finding::State::warning, "is full", "empty it"}};
+  }
+  Figures figures() override { return {}; }
+  [[nodiscard]] engine::Now now() const override {
+    return {host.now().wall + passed.load(), host.now().steady + passed.load()};
   }
 
   FakeHost host;
+  std::atomic<engine::Duration> passed{};
+  TemporaryFolder folder;
+  storage::SqliteAccess kept{folder.path(), storage::sqlite::Database::Access::write};
+  access::Access access{kept, *this, "secret", [](const std::string&) {}};
+};
+
+/// A server before a fake host, on a unix socket and a TCP port.
+class Served {
+ public:
+  explicit Served(HttpSettings settings = {})
+      : server(host, behind.access, with_addresses(std::move(settings))) {
+    server.start();
+  }
+
+  Behind behind;
+  FakeHost& host = behind.host;
 
   [[nodiscard]] Poco::Net::SocketAddress unix_address() const {
     return {Poco::Net::SocketAddress::UNIX_LOCAL, socket_path().string()};
@@ -156,7 +183,7 @@ class Served {
     return static_cast<std::uint16_t>(std::stoi(text.substr(text.rfind(':') + 1)));
   }
   [[nodiscard]] Poco::Net::SocketAddress tcp_address() const { return {"127.0.0.1", port()}; }
-  [[nodiscard]] fs::path socket_path() const { return folder_.path() / "s"; }
+  [[nodiscard]] fs::path socket_path() const { return behind.folder.path() / "s"; }
 
   [[nodiscard]] RawClient client() const { return RawClient(unix_address()); }
 
@@ -179,14 +206,12 @@ class Served {
   }
 
  private:
-  HttpSettings with_addresses(HttpSettings settings) const {
+  HttpSettings with_addresses(HttpSettings settings) {
     settings.listen = {"unix:" + socket_path().string(), "tcp:127.0.0.1:0"};
-    settings.token = "secret";
+    settings.api.upkeep = &behind;
     settings.api.version = "1.2.3";
     return settings;
   }
-
-  TemporaryFolder folder_;
 
  public:
   HttpServer server;

@@ -235,7 +235,7 @@ TEST_CASE("a user without a daemon of their own is led to the one of root") {
 TEST_CASE("an address that is none is refused with the forms there are") {
   Surroundings surroundings = user_surroundings();
   for (const char* wrong : {"localhost", "tcp:localhost", "tcp::80", "tcp:h:0", "tcp:h:65536",
-                            "tcp:h:8x", "http://h", "https://h:1", "unix:"}) {
+                            "tcp:h:8x", "http://h", "https://h", "unix:"}) {
     CAPTURE(wrong);
     surroundings.server_flag = wrong;
     const auto answer = find_server(surroundings);

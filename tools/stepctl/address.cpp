@@ -6,7 +6,7 @@ namespace stepd::stepctl {
 namespace {
 
 constexpr std::string_view forms =
-    "give unix:PATH, tcp:HOST:PORT or http://HOST:PORT (for example "
+    "give unix:PATH, tcp:HOST:PORT, tls:HOST:PORT or http(s)://HOST:PORT (for example "
     "unix:/var/lib/stepd/stepd.sock)";
 constexpr std::size_t socket_path_max = 107;  // sockaddr_un, less its final zero
 constexpr std::string_view root_socket = "/var/lib/stepd/stepd.sock";
@@ -47,28 +47,22 @@ std::variant<Address, std::string> tcp_address(std::string_view place, std::stri
   address.kind = Address::Kind::tcp;
   address.host = std::string(host);
   address.port = port;
+  address.has_tls = given.starts_with("tls:") || given.starts_with("https:");
   address.origin = std::move(origin);
   return address;
 }
 
 std::variant<Address, std::string> parse(std::string_view text, std::string origin) {
   constexpr std::string_view unix_prefix = "unix:";
-  constexpr std::string_view tcp_prefix = "tcp:";
-  constexpr std::string_view http_prefix = "http://";
   if (text.starts_with(unix_prefix)) {
     return unix_address(std::string(text.substr(unix_prefix.size())), std::move(origin));
   }
   if (text.starts_with('/')) return unix_address(std::string(text), std::move(origin));
-  if (text.starts_with(tcp_prefix)) {
-    return tcp_address(text.substr(tcp_prefix.size()), text, std::move(origin));
+  for (const std::string_view prefix : {"tcp:", "tls:", "http://", "https://"}) {
+    if (text.starts_with(prefix))
+      return tcp_address(text.substr(prefix.size()), text, std::move(origin));
   }
-  if (text.starts_with(http_prefix)) {
-    return tcp_address(text.substr(http_prefix.size()), text, std::move(origin));
-  }
-  if (text.starts_with("https://")) {
-    return wrong(text, origin, "stepd does not speak TLS itself, so go through a tunnel");
-  }
-  return wrong(text, origin, "it begins with none of unix:, tcp: and http://");
+  return wrong(text, origin, "it begins with none of unix:, tcp:, tls:, http:// and https://");
 }
 
 }  // namespace
@@ -77,7 +71,7 @@ std::string to_text(const Address& address) {
   if (address.kind == Address::Kind::unix_socket) return "unix:" + address.path;
   const bool ipv6 = address.host.find(':') != std::string::npos;
   const std::string host = ipv6 ? "[" + address.host + "]" : address.host;
-  return "tcp:" + host + ":" + std::to_string(address.port);
+  return (address.has_tls ? "tls:" : "tcp:") + host + ":" + std::to_string(address.port);
 }
 
 std::variant<Address, std::string> find_server(const Surroundings& surroundings) {

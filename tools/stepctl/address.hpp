@@ -16,6 +16,7 @@ struct Address {
   std::string path;  // unix_socket
   std::string host;  // tcp
   std::uint16_t port = 0;
+  bool has_tls = false;
   std::string origin;  // "--server", "$STEPD_SERVER", "the default for root"
 };
 

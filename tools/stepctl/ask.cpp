@@ -49,7 +49,13 @@ ExitCode run(const Session& session, const Ask& command) {
                                                       {"list_step_types", view_step_types},
                                                       {"show_step_type", view_step_type},
                                                       {"show_status", view_status},
-                                                      {"show_dashboard", view_dashboard}};
+                                                      {"show_dashboard", view_dashboard},
+                                                      {"add_token", view_new_token},
+                                                      {"list_tokens", view_tokens},
+                                                      {"revoke_token", view_revoked},
+                                                      {"list_audit", view_audit},
+                                                      {"verify_audit", view_audit_verdict},
+                                                      {"examine_host", view_findings}};
   Asked asked = command.asked;
   read_files(session, asked);
   sign(asked);
@@ -61,7 +67,7 @@ ExitCode run(const Session& session, const Ask& command) {
     return view->second(session, {asked, answer, *document});
   }
   session.output.print(indented(answer.body));
-  return ExitCode::done;
+  return tells_of_fault(*document) ? ExitCode::refused : ExitCode::done;
 }
 
 }  // namespace stepd::stepctl

@@ -51,6 +51,8 @@ std::string repeat_of(const Asked& asked) {
            asked.text(flag.member) + " (it has its effect once)";
   }
   const std::string& path = asked.operation->path;
+  if (path.starts_with("/v1/tokens")) return "see: stepctl token list";
+  if (path == "/v1/dashboard") return "repeat the command";
   if (path == "/v1/subscriptions") {
     return "repeat the command (that there is one already then means that it is done)";
   }
@@ -117,6 +119,9 @@ void sign(Asked& asked) {
 Answer send(const Client& client, const Asked& asked, const Asked& typed) {
   const std::string target = target_of(asked);
   const std::string& method = asked.operation->method;
+  const bool reads_all =
+      asked.operation->id == "examine_host" || asked.operation->id == "verify_audit";
+  if (reads_all) return client.get_patiently(target);
   if (method == "GET") return client.get(target);
   try {
     return method == "DELETE" ? client.remove(target) : client.post(target, body_of(asked));

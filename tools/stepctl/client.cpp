@@ -5,12 +5,14 @@
 #include <Poco/Net/HTTPRequest.h>
 #include <Poco/Net/HTTPResponse.h>
 #include <Poco/Net/NetException.h>
+#include <Poco/Net/SecureStreamSocket.h>
 #include <Poco/Net/SocketAddress.h>
 #include <Poco/Net/StreamSocket.h>
 #include <Poco/Timespan.h>
 #include <Poco/Timestamp.h>
 #include <Poco/URI.h>
 #include <Poco/UUIDGenerator.h>
+#include <sys/socket.h>
 
 #include <array>
 #include <cerrno>
@@ -31,7 +33,26 @@ const Poco::Timespan connect_time(5, 0);
 const Poco::Timespan answer_time(120, 0);
 const Poco::Timespan without_end(0);
 
-net::StreamSocket connect(const Address& address) {
+net::StreamSocket secured(net::StreamSocket socket, const Address& address,
+                          const std::string& ca_file) {
+  constexpr int chain_max = 9;
+  try {
+    // Strictly: else Poco asks no name of a server on this machine.
+    const net::Context::Ptr context(new net::Context(net::Context::TLS_CLIENT_USE, ca_file,
+                                                     net::Context::VERIFY_STRICT, chain_max,
+                                                     ca_file.empty()));
+    socket.setReceiveTimeout(connect_time);
+    auto secure = net::SecureStreamSocket::attach(socket, address.host, context);
+    secure.verifyPeerCertificate(address.host);
+    return secure;
+  } catch (const Poco::Exception& trouble) {
+    throw Untrusted("no TLS with " + to_text(address) + ": " + trouble.displayText() +
+                    "; it must listen with tls:, and have a certificate for " + address.host +
+                    " from an authority that the system or --ca-file names");
+  }
+}
+
+net::StreamSocket connect(const Address& address, const std::string& ca_file) {
   try {
     net::StreamSocket socket;
     if (address.kind == Address::Kind::unix_socket) {
@@ -40,7 +61,7 @@ net::StreamSocket connect(const Address& address) {
       socket.connect(net::SocketAddress(address.host, address.port), connect_time);
       socket.setNoDelay(true);
     }
-    return socket;
+    return address.has_tls ? secured(socket, address, ca_file) : socket;
   } catch (const net::ConnectionRefusedException&) {
     throw Unreachable("nobody listens there (any more)");
   } catch (const Poco::IOException& trouble) {
@@ -79,21 +100,25 @@ Instant date_of(const net::HTTPResponse& response) {
   return Instant(std::chrono::microseconds(date.epochMicroseconds()));
 }
 
-std::string body_of(std::istream& stream, const net::HTTPResponse& response) {
-  std::string body;
-  std::array<char, 16384> piece{};
-  while (body.size() < answer_bytes_max) {
-    stream.read(piece.data(), piece.size());
-    const std::streamsize count = stream.gcount();
-    if (count <= 0) break;
-    body.append(piece.data(), static_cast<std::size_t>(count));
+void read_body(std::istream& stream, const net::HTTPResponse& response, const Client::Take& take) {
+  std::array<char, 65536> piece{};
+  Poco::Int64 bytes = 0;
+  for (; stream.read(piece.data(), piece.size()).gcount() > 0; bytes += stream.gcount()) {
+    take({piece.data(), static_cast<std::size_t>(stream.gcount())});
   }
   const auto promised = response.getContentLength64();
-  if (promised != HTTPMessage::UNKNOWN_CONTENT_LENGTH &&
-      body.size() != static_cast<std::size_t>(promised)) {
-    throw ConnectionLost("the answer ended after " + std::to_string(body.size()) + " of " +
+  if (promised != HTTPMessage::UNKNOWN_CONTENT_LENGTH && bytes != promised) {
+    throw ConnectionLost("the answer ended after " + std::to_string(bytes) + " of " +
                          std::to_string(promised) + " bytes");
   }
+}
+
+std::string body_of(std::istream& stream, const net::HTTPResponse& response) {
+  std::string body;
+  read_body(stream, response, [&body](std::string_view piece) {
+    if (body.size() >= answer_bytes_max) throw ConnectionLost("the answer has more than 1 GiB");
+    body += piece;
+  });
   return body;
 }
 
@@ -106,9 +131,8 @@ void send(net::HTTPClientSession& session, HTTPRequest& request, const std::stri
   out.flush();
 }
 
-Answer exchange(const Address& address, HTTPRequest request, const std::string& body,
-                const Poco::Timespan& patience = answer_time) {
-  net::StreamSocket socket = connect(address);
+Answer exchange(net::StreamSocket socket, HTTPRequest request, const std::string& body,
+                const Poco::Timespan& patience = answer_time, const Client::Take& take = {}) {
   socket.setReceiveTimeout(patience);
   socket.setSendTimeout(answer_time);
   net::HTTPClientSession session(socket);
@@ -123,7 +147,11 @@ Answer exchange(const Address& address, HTTPRequest request, const std::string& 
     Answer answer;
     answer.status = response.getStatus();
     answer.at = date_of(response);
-    answer.body = body_of(stream, response);
+    if (take && answer.is_good()) {
+      read_body(stream, response, take);
+    } else {
+      answer.body = body_of(stream, response);
+    }
     return answer;
   } catch (const Poco::Exception& trouble) {
     throw ConnectionLost(trouble.displayText());
@@ -138,11 +166,8 @@ class SocketFeed final : public EventFeed {
   ~SocketFeed() override {
     reader_.request_stop();
     room_.notify_all();
-    try {
-      socket_.shutdown();
-    } catch (const Poco::Exception&) {
-      // The other side was faster; the reader has seen it too.
-    }
+    // Past TLS, whose state is the reader's.
+    ::shutdown(socket_.impl()->sockfd(), SHUT_RDWR);
   }
 
   /// The answer's head; a body only when it is no stream.
@@ -211,31 +236,44 @@ class SocketFeed final : public EventFeed {
 }  // namespace
 
 Answer Client::get(const std::string& path) const {
-  return exchange(address_, request_for(HTTPRequest::HTTP_GET, path, address_, credentials_), "");
+  return exchange(connect(address_, credentials_.ca_file),
+                  request_for(HTTPRequest::HTTP_GET, path, address_, credentials_), "");
 }
 
 Answer Client::post(const std::string& path, const std::string& body,
                     const std::string& content_type) const {
   HTTPRequest request = request_for(HTTPRequest::HTTP_POST, path, address_, credentials_);
   request.setContentType(content_type);
-  return exchange(address_, std::move(request), body);
+  return exchange(connect(address_, credentials_.ca_file), std::move(request), body);
 }
 
 Answer Client::post_patiently(const std::string& path, const std::string& body) const {
   HTTPRequest request = request_for(HTTPRequest::HTTP_POST, path, address_, credentials_);
   request.setContentType("application/json");
-  return exchange(address_, std::move(request), body, without_end);
+  return exchange(connect(address_, credentials_.ca_file), std::move(request), body, without_end);
+}
+
+Answer Client::get_patiently(const std::string& path) const {
+  return exchange(connect(address_, credentials_.ca_file),
+                  request_for(HTTPRequest::HTTP_GET, path, address_, credentials_), "",
+                  without_end);
+}
+
+Answer Client::download(const std::string& path, const Take& take) const {
+  return exchange(connect(address_, credentials_.ca_file),
+                  request_for(HTTPRequest::HTTP_POST, path, address_, credentials_), "",
+                  without_end, take);
 }
 
 Answer Client::remove(const std::string& path) const {
-  return exchange(address_, request_for(HTTPRequest::HTTP_DELETE, path, address_, credentials_),
-                  "");
+  return exchange(connect(address_, credentials_.ca_file),
+                  request_for(HTTPRequest::HTTP_DELETE, path, address_, credentials_), "");
 }
 
 Client::Opened Client::open_events(const std::string& path) const {
   HTTPRequest request = request_for(HTTPRequest::HTTP_GET, path, address_, credentials_);
   request.set("Accept", "text/event-stream");
-  net::StreamSocket socket = connect(address_);
+  net::StreamSocket socket = connect(address_, credentials_.ca_file);
   socket.setReceiveTimeout(answer_time);
   auto feed = std::make_unique<SocketFeed>(std::move(socket));
   Answer answer = feed->open(std::move(request));

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -25,6 +26,11 @@ class Unreachable : public std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
+/// Somebody answers, and has not proven over TLS to be who was meant. Nothing was sent.
+class Untrusted : public std::runtime_error {
+  using std::runtime_error::runtime_error;
+};
+
 /// The daemon was there and the connection ended before the answer was complete; what became of
 /// the request is not known.
 class ConnectionLost : public std::runtime_error {
@@ -37,6 +43,8 @@ class Client final {
   struct Credentials {
     std::string token;   // empty: none
     std::string tenant;  // empty: the default one
+    std::string
+        ca_file{};  // whom the certificate of a daemon must come from; empty: the system says
   };
   Client(Address address, Credentials credentials)
       : address_(std::move(address)), credentials_(std::move(credentials)) {}
@@ -47,6 +55,10 @@ class Client final {
                             const std::string& content_type = "application/json") const;
   /// For what may take minutes: waits for the answer as long as the daemon is there.
   [[nodiscard]] Answer post_patiently(const std::string& path, const std::string& body) const;
+  [[nodiscard]] Answer get_patiently(const std::string& path) const;
+  /// Likewise; the body of a good answer goes to `take`, piece by piece.
+  using Take = std::function<void(std::string_view)>;
+  [[nodiscard]] Answer download(const std::string& path, const Take& take) const;
   [[nodiscard]] Answer remove(const std::string& path) const;
 
   /// An open event stream, or the answer that came instead of one.

@@ -54,6 +54,7 @@ struct Parser {
   void add_flags_of(CLI::App* app, TestJob& test);
   void add_flags_of(CLI::App* app, ListJobs& list);
   void add_flags_of(CLI::App* app, ShowJob& show);
+  void add_flags_of(CLI::App* app, WriteBackup& backup);
   void add_flags_of(CLI::App* app, WatchStepTypes& watch) { add_options(app, watch); }
   template <class Kind>
   void add_flags_of(CLI::App* app, Kind& kind) {
@@ -97,10 +98,13 @@ Parser::Parser() {
 
 void Parser::add_globals() {
   root.add_option("--server", global.server,
-                  "unix:PATH, tcp:HOST:PORT or http://HOST:PORT [$STEPD_SERVER]")
+                  "unix:PATH, tcp:HOST:PORT or tls:HOST:PORT [$STEPD_SERVER]")
       ->type_name("ADDR");
   root.add_option("--token-file", global.token_file,
-                  "A file with the token, for TCP [$STEPD_TOKEN_FILE]")
+                  "A file with the token, for TCP and TLS [$STEPD_TOKEN_FILE]")
+      ->type_name("FILE");
+  root.add_option("--ca-file", global.ca_file,
+                  "Whose certificates to trust, for TLS [$STEPD_CA_FILE]")
       ->type_name("FILE");
   root.add_option("--tenant", global.tenant, "Whose jobs (default: default)")->type_name("NAME");
   root.add_option("--output", output_format, "For people, or for programs (stable)")
@@ -119,6 +123,9 @@ CLI::App* Parser::group(const std::string& name) {
       {"message", "Publish messages, see who got them, replay what nobody could take"},
       {"saga", "See the instances of message sagas"},
       {"subscription", "Say who hears of which messages"},
+      {"database", "See and try the databases of applications"},
+      {"token", "Say who may ask over the network, and for what"},
+      {"audit", "See who did what"},
       {"plugin", "See what plugins are loaded or refused; write, check and sign them"},
       {"step", "The step types jobs can be made of"}};
   const auto about = abouts.find(name);
@@ -139,6 +146,7 @@ void Parser::add(const operations::Operation& operation) {
       {"show_job", &Parser::add_own<ShowJob>},
       {"watch_job", &Parser::add_own<WatchJob>},
       {"list_children", &Parser::add_own<ListChildren>},
+      {"back_up", &Parser::add_own<WriteBackup>},
       {"show_step_usage", &Parser::add_own<WatchStepTypes>}};
   const std::string& name = operation.command.name;
   const auto blank = name.find(' ');
@@ -192,6 +200,12 @@ void Parser::add_flags_of(CLI::App* app, ListJobs& list) {
 void Parser::add_flags_of(CLI::App* app, ShowJob& show) {
   add_options(app, show.asked);
   app->add_flag("--journal", show.journal, "With everything that happened");
+}
+
+void Parser::add_flags_of(CLI::App* app, WriteBackup& backup) {
+  app->add_option("FILE", backup.file, "One that is not there yet; - is stdout")
+      ->required()
+      ->type_name("");
 }
 
 /// What is done with files, or with what another command asks for.

@@ -16,6 +16,7 @@ namespace stepd::stepctl {
 struct Global {
   std::string server;  // empty: not given; likewise below
   std::string token_file;
+  std::string ca_file;
   std::string tenant;
   bool json = false;
   bool quiet = false;
@@ -128,12 +129,16 @@ struct WatchStepTypes {
   Span interval = std::chrono::seconds(2);
   bool once = false;
 };
+struct WriteBackup {
+  std::string file;  // "-": stdout
+};
 struct WriteCompletion {
   std::string shell;
 };
-using Command = std::variant<Ask, SubmitJobs, PlanJob, TestJob, ListJobs, ShowJob, WatchJob,
-                             ListChildren, ActOnJob, WatchStepTypes, ShowPlugin, MakeKeys,
-                             SignPlugin, LockPlugins, NewPlugin, WorkHere, WriteCompletion>;
+using Command =
+    std::variant<Ask, SubmitJobs, PlanJob, TestJob, ListJobs, ShowJob, WatchJob, ListChildren,
+                 ActOnJob, WatchStepTypes, ShowPlugin, MakeKeys, SignPlugin, LockPlugins, NewPlugin,
+                 WorkHere, WriteBackup, WriteCompletion>;
 
 struct Invocation {
   Global global;

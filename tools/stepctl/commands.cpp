@@ -9,8 +9,7 @@ ExitCode refuse(const Session& session, const Answer& answer, const std::string&
   session.output.say(refusal_text(answer.status, answer.body, place, session.output.err()));
   constexpr int no_token = 401;
   if (answer.status == no_token) {
-    session.output.say(
-        "  give the file with the daemon's own token: --token-file FILE or $STEPD_TOKEN_FILE\n");
+    session.output.say("  give a file with a token: --token-file FILE or $STEPD_TOKEN_FILE\n");
   }
   return ExitCode::refused;
 }

@@ -2,17 +2,14 @@
 #include "tools/stepctl/views.hpp"
 
 namespace stepd::stepctl {
-namespace {
 
-std::string tenants_text(const json::object& database) {
+std::string tenants_text(const json::object& holder, const std::string& of_none) {
   std::string text;
-  for (const json::value& tenant : list_at(database, "tenants")) {
+  for (const json::value& tenant : list_at(holder, "tenants")) {
     if (tenant.is_string()) text += (text.empty() ? "" : ", ") + std::string(tenant.get_string());
   }
-  return text.empty() ? "each has its own" : text;
+  return text.empty() ? of_none : text;
 }
-
-}  // namespace
 
 ExitCode view_databases(const Session& session, const Answered& answered) {
   Table table({"DATABASE", "DRIVER", "TENANTS"});
@@ -25,7 +22,7 @@ ExitCode view_databases(const Session& session, const Answered& answered) {
     table.add({{text_at(database, "name")},
                {text_at(database, "driver") + (loaded ? "" : " (not loaded)"),
                 loaded ? Tone::plain : Tone::bad},
-               {tenants_text(database)}});
+               {tenants_text(database, "each has its own")}});
   }
   if (session.output.quiet()) {
     session.output.print(names);

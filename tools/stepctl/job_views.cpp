@@ -82,6 +82,7 @@ void print_head(const Session& session, const json::object& job, std::optional<I
   add_line(table, "name", text_at(job, "name"));
   add_line(table, "key", text_at(job, "key"));
   if (tenant != "default") add_line(table, "tenant", tenant);
+  add_line(table, "by", text_at(job, "submitted_by"));
   add_line(table, "state", state, tone_of_state(state));
   add_line(table, "reason", text_at(job, "reason"));
   if (true_at(job, "attention")) add_line(table, "attention", "wanted", Tone::bad);

@@ -45,11 +45,12 @@ std::variant<Address, std::string> server(const Global& global) {
 std::variant<Client::Credentials, std::string> credentials(const Global& global) {
   Client::Credentials result;
   result.tenant = global.tenant;
+  result.ca_file = global.ca_file.empty() ? variable("STEPD_CA_FILE") : global.ca_file;
   const std::string file =
       global.token_file.empty() ? variable("STEPD_TOKEN_FILE") : global.token_file;
   if (file.empty()) return result;
   std::ifstream in(file);
-  const std::string cure = " (give the file stepd was started with)";
+  const std::string cure = " (see: stepctl token add)";
   if (!in) return "the token file " + file + " cannot be read: " + std::strerror(errno) + cure;
   std::string line;
   std::getline(in, line);
@@ -90,6 +91,9 @@ ExitCode ask_daemon(const Invocation& invocation, Output& output) {
   } catch (const CannotRead& trouble) {
     output.say(error_line(trouble.what(), output.err()));
     return ExitCode::usage;
+  } catch (const Untrusted& stranger) {
+    output.say(error_line(stranger.what(), output.err()));
+    return ExitCode::unreachable;
   } catch (const Unreachable& gone) {
     output.clear_status();
     say_unreachable(output, client.address(), gone.what());

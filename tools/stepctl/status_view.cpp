@@ -90,6 +90,33 @@ ExitCode view_status(const Session& session, const Answered& answered) {
   return trouble.empty() ? ExitCode::done : ExitCode::refused;
 }
 
+bool tells_of_fault(const json::object& document) {
+  return member(document, "fault") != nullptr ||
+         std::ranges::any_of(list_at(document, "findings"), [](const json::value& finding) {
+           return finding.is_object() && text_at(finding.get_object(), "state") == "fault";
+         });
+}
+
+ExitCode view_findings(const Session& session, const Answered& answered) {
+  Table table({});
+  for (const json::value& entry : list_at(answered.document, "findings")) {
+    if (!entry.is_object()) continue;
+    const json::object& finding = entry.get_object();
+    const std::string state = text_at(finding, "state");
+    const std::string remedy = text_at(finding, "remedy");
+    if (state == "ok" && session.output.quiet()) continue;
+    const Tone unwell = state == "fault" ? Tone::bad : Tone::warn;
+    table.add({{state, state == "ok" ? Tone::good : unwell},
+               {text_at(finding, "check")},
+               {text_at(finding, "fact")}});
+    if (!remedy.empty()) table.add({{" "}, {" "}, {"-> " + remedy}});
+  }
+  Screen without_edge = session.output.out();
+  without_edge.columns = 0;
+  session.output.print(table.text(without_edge));
+  return tells_of_fault(answered.document) ? ExitCode::refused : ExitCode::done;
+}
+
 /// Alone on its line, to be handed to a browser.
 ExitCode view_dashboard(const Session& session, const Answered& answered) {
   session.output.print(printable(text_at(answered.document, "address")) + "\n");

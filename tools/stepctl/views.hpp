@@ -21,6 +21,9 @@ struct Answered {
 [[nodiscard]] std::string reasons_text(const json::object& answer, std::optional<Instant> now,
                                        const Screen& screen);
 
+/// Those of a database or a token, one after the other.
+[[nodiscard]] std::string tenants_text(const json::object& holder, const std::string& of_none);
+
 /// The state of a letter as a cell, and why it is dead; empty where it is not.
 [[nodiscard]] Cell letter_state(const json::object& letter);
 [[nodiscard]] std::string why_dead(const json::object& letter);
@@ -47,5 +50,14 @@ struct Answered {
 [[nodiscard]] ExitCode view_step_type(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_status(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_dashboard(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_new_token(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_tokens(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_revoked(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_audit(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_audit_verdict(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_findings(const Session& session, const Answered& answered);
+
+/// Whether the doctor, or a look at the audit, has found one: that shows in the exit code.
+[[nodiscard]] bool tells_of_fault(const json::object& document);
 
 }  // namespace stepd::stepctl

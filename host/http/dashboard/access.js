@@ -1,7 +1,8 @@
-// How the page asks the daemon. The token is in no address and no cookie: it stands in a header of
-// each request, and is forgotten with the tab.
+// How the page asks the daemon. It keeps no token, but a session that all its tabs share. That
+// stands in a header: a cookie the browser would send by itself, and to every port of the host.
 
-const TOKEN = "stepd.token";
+const SESSION = "stepd.session";
+const ROLES = ["observe", "read", "submit", "operate", "administer"];
 const TENANT = "stepd.tenant";
 const PATIENCE = 20_000; // milliseconds
 
@@ -17,28 +18,46 @@ export class Refused extends Error {
   }
 }
 
-export function keepToken(token) {
-  sessionStorage.setItem(TOKEN, token);
+/** {actor, role, tenants, secret}; null: nobody has logged in. */
+export function session() {
+  return JSON.parse(localStorage.getItem(SESSION));
 }
 
-export function hasToken() {
-  return sessionStorage.getItem(TOKEN) !== null;
+export function forgetSession() {
+  localStorage.removeItem(SESSION);
 }
 
-/** From an address that `stepctl dashboard` has printed. It is gone from there at once. */
-export function takeToken() {
-  const match = /^#token=(.+)$/.exec(location.hash);
-  if (!match) return;
-  history.replaceState(null, "", location.pathname + location.search);
-  try {
-    keepToken(decodeURIComponent(match[1]));
-  } catch (error) {
-    if (!(error instanceof URIError)) throw error;
-  }
+/** With a token, or the code in an address that `stepctl dashboard` has printed. */
+export async function logIn(secret) {
+  const begun = await documentOf("/v1/session",
+    { method: "POST", headers: { Authorization: `Bearer ${secret}` } });
+  localStorage.setItem(SESSION, JSON.stringify(begun));
+}
+
+export async function logOut() {
+  await Promise.allSettled([change("DELETE", "/v1/session")]);
+  forgetSession();
+}
+
+/** It is gone from the address at once. */
+export function takeCode() {
+  const code = /^#code=(\w+)$/.exec(location.hash)?.[1];
+  if (code) history.replaceState(null, "", location.pathname + location.search);
+  return code;
+}
+
+export function hasRole(role) {
+  return ROLES.indexOf(session()?.role) >= ROLES.indexOf(role);
+}
+
+export function hasAllTenants() {
+  return !session()?.tenants;
 }
 
 export function tenant() {
-  return sessionStorage.getItem(TENANT) ?? "default";
+  const chosen = sessionStorage.getItem(TENANT) ?? "default";
+  const own = session()?.tenants;
+  return !own || own.includes(chosen) ? chosen : own[0];
 }
 
 export function chooseTenant(name) {
@@ -46,10 +65,7 @@ export function chooseTenant(name) {
 }
 
 function headers() {
-  const own = { "X-Stepd-Tenant": tenant() };
-  const token = sessionStorage.getItem(TOKEN);
-  if (token) own.Authorization = `Bearer ${token}`;
-  return own;
+  return { "X-Stepd-Tenant": tenant(), Authorization: `Bearer ${session()?.secret}` };
 }
 
 async function answerOf(path, options) {

@@ -3,11 +3,11 @@
 import { address, read } from "./access.js";
 import { make } from "./dom.js";
 import { childrenList, factsList, journalTable, valueBlock } from "./job_facts.js";
-import { stepsTable, verbButton } from "./job_steps.js";
+import { stepsTable } from "./job_steps.js";
 import { say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { reasonsList } from "./reasons.js";
-import { askAboutJob } from "./verb_dialog.js";
+import { askAboutJob, verbButton } from "./verb_dialog.js";
 import { isSettled, JOB_VERBS, PREPARED_VERBS } from "./verbs.js";
 
 const ROWS_AT_ONCE = 1000;
@@ -35,7 +35,7 @@ class Journal {
 function verbs(job, page) {
   const offered = job.state === "prepared" ? { ...PREPARED_VERBS, ...JOB_VERBS } : JOB_VERBS;
   return make("div", { class: "verbs", id: "verbs" }, Object.entries(offered).map(
-    ([verb, { obstacle }]) => verbButton(say(`verb.${verb}`), obstacle(job),
+    ([verb, { obstacle }]) => verbButton("verb", verb, obstacle(job),
       () => askAboutJob(verb, job, page))));
 }
 

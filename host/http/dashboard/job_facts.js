@@ -41,6 +41,7 @@ export function factsList(job) {
   const facts = [
     ["id", make("code", { class: "id" }, job.id)],
     job.key !== null && ["key", make("code", {}, job.key)],
+    job.submitted_by !== null && ["by", job.submitted_by],
     ["submitted", moment(job.created_at), " · ", distance(job.created_at)],
     job.settled_at && ["settled", moment(job.settled_at), " · ", say("job.took", { span: took })],
     job.deadline && ["deadline", moment(job.deadline), " · ", distance(job.deadline)],

@@ -8,7 +8,7 @@ import { inOrder, railsBelow, railsOf, railsPicture, widthOf } from "./rails.js"
 import { errorText } from "./reasons.js";
 import { axisPicture, barsPicture, callsIn, scaleOf } from "./timeline.js";
 import { distance } from "./times.js";
-import { askAboutStep } from "./verb_dialog.js";
+import { askAboutStep, verbButton } from "./verb_dialog.js";
 import { isSettled, STEP_VERBS } from "./verbs.js";
 
 const DRAWN_MAX = 200; // steps; more of them are lines without a graph
@@ -16,16 +16,10 @@ const DRAWN_MAX = 200; // steps; more of them are lines without a graph
 const URGENCY = [
   "parked", "retrying", "stopping", "running", "abandoned", "suspended", "left", "ready"];
 
-/** The button of a verb; what the state forbids cannot be pressed, and says why. */
-export function verbButton(text, obstacle, act) {
-  return make("button", { disabled: obstacle !== null, title: obstacle && say(obstacle),
-    onclick: act }, text);
-}
-
 function stepVerbs(job, step, page) {
   return make("div", { class: "verbs" }, Object.entries(STEP_VERBS)
     .filter(([verb]) => (verb === "rerun") === isSettled(job))
-    .map(([verb, { obstacle }]) => verbButton(say(`step_verb.${verb}`), obstacle(job, step),
+    .map(([verb, { obstacle }]) => verbButton("step_verb", verb, obstacle(job, step),
       () => askAboutStep(verb, job, step, page))));
 }
 

@@ -5,7 +5,7 @@ import { make } from "./dom.js";
 import { say } from "./language.js";
 import { OPEN_STATES, SETTLED_STATES, stateMark } from "./marks.js";
 import { distance, span } from "./times.js";
-import { askAboutMany } from "./verb_dialog.js";
+import { askAboutMany, verbButton } from "./verb_dialog.js";
 import { verbsForMany } from "./verbs.js";
 
 const LINES = 50;
@@ -78,8 +78,8 @@ function pages(query, given) {
 
 function forAll(filter, look) {
   return make("div", { class: "verbs" }, make("span", {}, say("many.title")),
-    verbsForMany(filter.state).map((verb) => make("button", { "data-id": verb,
-      onclick: () => askAboutMany(verb, filter, look) }, say(`verb.${verb}`))));
+    verbsForMany(filter.state).map((verb) => verbButton("verb", verb, null,
+      () => askAboutMany(verb, filter, look))));
 }
 
 export function jobs({ query, go, look }) {

@@ -6,7 +6,7 @@ import { say, word } from "./language.js";
 import { stateMark } from "./marks.js";
 import { errorText } from "./reasons.js";
 import { distance } from "./times.js";
-import { askAboutLetter } from "./verb_dialog.js";
+import { askAboutLetter, verbButton } from "./verb_dialog.js";
 
 const LINES = 50;
 
@@ -20,8 +20,8 @@ function jobOf(id, text = id) {
 }
 
 function letterLine(letter, page) {
-  const act = (verb) => make("button", { onclick: () => askAboutLetter(verb, letter, page) },
-    say(`letter_verb.${verb}`));
+  const act = (verb) => verbButton("letter_verb", verb, null,
+    () => askAboutLetter(verb, letter, page));
   return make("tr", { class: "row", "data-id": letter.number },
     make("td", {}, letter.subscriber), make("td", {}, letter.type),
     make("td", { class: "key" }, letter.correlation),

@@ -2,7 +2,8 @@
 // is on the screen is still true.
 
 import {
-  address, chooseTenant, follow, hasToken, keepToken, read, takeToken, tenant,
+  address, chooseTenant, follow, forgetSession, hasAllTenants, logIn, logOut, read, session,
+  takeCode, tenant,
 } from "./access.js";
 import { fit, make } from "./dom.js";
 import { listen, showKeys } from "./keys.js";
@@ -30,8 +31,8 @@ function navigation() {
   const link = (path, key) => make("a", {
     href: path, "aria-current": (path === "/" ? location.pathname === path
       : location.pathname.startsWith(path)) && "page" }, say(key));
-  return make("nav", {}, link("/", "nav.status"), link("/jobs", "nav.jobs"),
-    link("/plugins", "nav.plugins"), link("/messages", "nav.messages"));
+  return make("nav", {}, hasAllTenants() && link("/", "nav.status"), link("/jobs", "nav.jobs"),
+    hasAllTenants() && link("/plugins", "nav.plugins"), link("/messages", "nav.messages"));
 }
 
 function liveness() {
@@ -67,7 +68,9 @@ function drawHeader() {
       tenant()),
     make("button", { class: "plain", lang: other === "zh" ? "zh-CN" : "en",
       onclick: () => { speak(other); drawAll(); } }, other === "zh" ? "中文" : "English"),
-    make("button", { class: "plain", onclick: showKeys, title: say("keys.title") }, "?")));
+    make("button", { class: "plain", onclick: showKeys, title: say("keys.title") }, "?"),
+    session() && make("button", { class: "plain", id: "leave", onclick: () => logOut().then(arrive),
+      title: `${session().actor} · ${session().role}` }, say("token.leave"))));
 }
 
 function drawAll() {
@@ -80,9 +83,9 @@ function drawAll() {
 /** One field to fill in before anything can be shown; `take` gets what was entered. */
 function askFor(key, value, take) {
   visit?.end();
-  const submit = (event) => {
+  const submit = async (event) => {
     event.preventDefault();
-    take(event.target.elements.entered.value.trim());
+    await take(event.target.elements.entered.value.trim());
     arrive();
   };
   fit(main, make("main", {}, make("form", { class: "entry", id: key, onsubmit: submit },
@@ -97,12 +100,20 @@ function askForTenant() {
   askFor("tenant", tenant(), (name) => chooseTenant(name || "default"));
 }
 
+/** `why` is empty at a first visit, which has made no mistake. */
+function askForToken(why) {
+  notice.hidden = !why;
+  notice.textContent = why;
+  askFor("token", "", logIn);
+  visit = null;
+  drawHeader();
+}
+
 function showFault(own, fault) {
   own.fault = fault;
   if (fault.status === 401) {
-    notice.hidden = !hasToken(); // a first visit has made no mistake
-    notice.textContent = fault.message;
-    askFor("token", "", keepToken);
+    forgetSession();
+    askForToken(say("token.ended"));
     return;
   }
   notice.hidden = fault.status === 0 && Boolean(own.given);
@@ -181,6 +192,15 @@ async function attend(own) {
 async function arrive() {
   visit?.end();
   notice.hidden = true;
+  const code = takeCode();
+  if (code) await Promise.allSettled([logIn(code)]);
+  if (!session()) {
+    askForToken(code ? say("token.used") : "");
+    return;
+  }
+  if (!hasAllTenants() && ["/", "/plugins"].includes(location.pathname)) {
+    history.replaceState(null, "", "/jobs");
+  }
   const [pattern, readView] = VIEWS.find(([each]) => each.test(location.pathname)) ?? VIEWS[0];
   const own = { view: null, given: null, end: null, took: 0 };
   const redraw = () => own === visit && drawAll();
@@ -242,5 +262,4 @@ addEventListener("popstate", () => {
   arrive();
 });
 listen(go);
-takeToken();
 arrive();

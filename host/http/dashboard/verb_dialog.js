@@ -1,10 +1,19 @@
 // Asks before anything is changed: what will happen, why, and how the same is typed. However often
 // it is confirmed, the request keeps one id and has its effect once.
 
+import { hasRole } from "./access.js";
 import { make } from "./dom.js";
 import { jobCommand, letterCommand, manyCommand, stepCommand } from "./commands.js";
 import { number, say } from "./language.js";
 import { JOB_VERBS, PREPARED_VERBS, STEP_VERBS } from "./verbs.js";
+
+/** The button of a verb; what role or state forbid cannot be pressed, and says why. */
+export function verbButton(words, verb, obstacle, act) {
+  const role = ["event", "check", "submit"].includes(verb) ? "submit" : "operate";
+  const against = hasRole(role) ? obstacle : "no.role";
+  return make("button", { "data-id": verb, disabled: against !== null,
+    title: against && say(against), onclick: act }, say(`${words}.${verb}`));
+}
 
 function freshId() {
   const bytes = crypto.getRandomValues(new Uint8Array(16));

@@ -8,8 +8,11 @@ export default {
   "tenant.title": "Tenant", "tenant.go": "Show",
   "tenant.how": "Jobs and messages belong to a tenant; only those of one are shown.",
   "token.title": "Token", "token.go": "Open",
-  "token.how": "What “stepctl dashboard” prints opens this page. Or enter the token of the " +
-    "daemon's token file; it is kept until this tab is closed.",
+  "token.how": "What “stepctl dashboard” prints opens this page. Or enter a token: it is " +
+    "traded for a session of twelve hours, and not kept.",
+  "token.leave": "Log out", "token.ended": "The session has ended.",
+  "token.used": "This address has been used, or is older than a minute.",
+  "no.role": "The role of this session does not allow it.", "job.by": "submitted by",
 
   "need.title": "Needs attention", "need.nothing": "Nothing needs attention.",
   "need.jobs": ["{n} job needs a person", "{n} jobs need a person"],

@@ -5,7 +5,9 @@ export default {
   "find.hint": "查找作业：ID、键或名称", "live.on": "实时", "live.as_of": "截至 {time}",
   "live.lost": "自 {time} 起未更新", "live.unreachable": "守护进程没有响应，本页会继续重试。", "tenant.title": "租户",
   "tenant.go": "显示", "tenant.how": "作业和消息都属于某个租户；这里只显示一个租户的内容。", "token.title": "令牌",
-  "token.go": "打开", "token.how": "用 stepctl dashboard 输出的地址即可打开本页；也可以输入守护进程令牌文件中的令牌，它只保留到此标签页关闭为止。",
+  "token.go": "打开", "token.how": "用 stepctl dashboard 输出的地址即可打开本页；也可以输入令牌，它将换取 12 小时的会话，令牌本身不会被保存。",
+  "token.leave": "退出", "token.ended": "会话已结束。", "token.used": "此地址已被使用，或已超过一分钟。",
+  "no.role": "当前会话的角色无权执行此操作。", "job.by": "提交者",
 
   "need.title": "需要处理", "need.nothing": "没有需要处理的事项。", "need.jobs": "{n} 个作业需要人工处理",
   "need.elsewhere": "未列出的作业属于其他租户。", "need.storage": "存储出现故障", "need.plugin": "插件被拒绝：{file}",

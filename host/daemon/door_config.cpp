@@ -1,0 +1,123 @@
+#include "host/daemon/door_config.hpp"
+
+#include <algorithm>
+
+#include "host/daemon/token_file.hpp"
+#include "host/daemon/toml_reader.hpp"
+#include "host/http/listener.hpp"
+#include "host/text/span.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+using http::ListenAddress;
+
+bool is_same_place(const ListenAddress& one, const ListenAddress& other) {
+  if (!one.is_unix() || !other.is_unix()) {
+    return one.port != 0 && one.port == other.port && one.host == other.host;
+  }
+  return absolute(one.path).lexically_normal() == absolute(other.path).lexically_normal();
+}
+
+/// Throws ListenError.
+ListenAddress another_address(const std::string& text, http::Carries carries,
+                              const std::vector<ListenAddress>& before) {
+  ListenAddress address = http::parse_listen_address(text, carries);
+  if (std::ranges::any_of(before, [&](const auto& each) { return is_same_place(each, address); })) {
+    throw http::ListenError(text + " is there twice: leave one of the two out");
+  }
+  if (carries == http::Carries::no_tokens && (address.is_unix() || address.has_tls)) {
+    throw http::ListenError(text + " is no address for clients of DTM: they speak over tcp");
+  }
+  return address;
+}
+
+/// Tokens are made at the unix socket; without one the first has to come from a file.
+void check_token(LoadedConfig& loaded, const std::vector<ListenAddress>& addresses) {
+  auto& file = loaded.config.token_file;
+  if (std::ranges::all_of(addresses, &ListenAddress::is_unix)) return file.clear();
+  const auto usual = loaded.config.state_dir / "token";
+  std::error_code unseen;
+  if (file.empty() &&
+      (exists(usual, unseen) || std::ranges::none_of(addresses, &ListenAddress::is_unix))) {
+    file = usual;
+  }
+  try {
+    if (!file.empty()) (void)read_token(file);
+  } catch (const std::runtime_error& error) {
+    loaded.problems.push_back(
+        {.place = "listen",
+         .key = "token_file",
+         .message = std::string("a tcp address needs a token: ") + error.what()});
+  }
+}
+
+void check_certificate(LoadedConfig& loaded, bool is_needed) {
+  const http::CertificateFiles& files = loaded.config.tls;
+  if (!is_needed && files.certificate.empty() && files.key.empty()) return;
+  const auto note = [&loaded](const std::string& message) {
+    loaded.problems.push_back({.place = "tls", .key = {}, .message = message});
+  };
+  if (files.certificate.empty() || files.key.empty()) {
+    return note("a tls address needs the table [tls] with both certificate and key, files in PEM");
+  }
+  try {
+    const http::Certificate tried(files, {});
+  } catch (const std::runtime_error& error) {
+    note(error.what());
+  }
+}
+
+}  // namespace
+
+void read_doors(TomlReader& at, Config& config, const std::filesystem::path& base) {
+  at.table("tls", [&](TomlReader& table) {
+    if (const auto file = table.text("certificate")) config.tls.certificate = base / *file;
+    if (const auto file = table.text("key")) config.tls.key = base / *file;
+  });
+  at.table("audit", [&](TomlReader& table) {
+    config.audit.kept = table.span("kept", std::chrono::seconds(1)).value_or(config.audit.kept);
+    config.audit.submits = table.truth("submits").value_or(config.audit.submits);
+  });
+  at.table("dtm", [&](TomlReader& table) {
+    config.listen_dtm = table.text("listen_without_token").value_or(config.listen_dtm);
+    for (std::string& type : table.texts("steps").value_or(std::vector<std::string>{})) {
+      config.dtm_steps.insert(std::move(type));
+    }
+  });
+}
+
+void check_doors(LoadedConfig& loaded) {
+  std::vector<ListenAddress> addresses;
+  for (const std::string& text : loaded.config.listen) {
+    try {
+      addresses.push_back(another_address(text, http::Carries::tokens, addresses));
+    } catch (const http::ListenError& error) {
+      loaded.problems.push_back({.place = "listen", .key = {}, .message = error.what()});
+    }
+  }
+  try {
+    const std::string& text = loaded.config.listen_dtm;
+    if (!text.empty()) another_address(text, http::Carries::no_tokens, addresses);
+  } catch (const http::ListenError& error) {
+    loaded.problems.push_back(
+        {.place = "dtm", .key = "listen_without_token", .message = error.what()});
+  }
+  check_token(loaded, addresses);
+  check_certificate(loaded, std::ranges::any_of(addresses, &ListenAddress::has_tls));
+}
+
+std::string door_tables(const Config& config) {
+  std::string said;
+  if (!config.tls.key.empty()) {
+    said += "\n[tls]\ncertificate = " + in_quotes(config.tls.certificate.string()) +
+            "\nkey = " + in_quotes(config.tls.key.string()) + "\n";
+  }
+  said += "\n[audit]\nkept = " + in_quotes(text::to_text(config.audit.kept)) +
+          "\nsubmits = " + (config.audit.submits ? "true" : "false") + "\n\n[dtm]\n";
+  if (!config.listen_dtm.empty())
+    said += "listen_without_token = " + in_quotes(config.listen_dtm) + "\n";
+  return said + "steps = " + text_list({config.dtm_steps.begin(), config.dtm_steps.end()}) + "\n";
+}
+
+}  // namespace stepd::daemon

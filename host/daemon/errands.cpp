@@ -1,0 +1,128 @@
+#include "host/daemon/errands.hpp"
+
+#include <Poco/Crypto/DigestEngine.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <fstream>
+#include <iomanip>
+#include <iostream>
+
+#include "host/access/access.hpp"
+#include "host/daemon/doctor.hpp"
+#include "host/daemon/log.hpp"
+#include "host/daemon/work_folder.hpp"
+#include "host/plugin/file_descriptor.hpp"
+#include "host/text/instant.hpp"
+#include "storage/sqlite/sqlite_access.hpp"
+#include "storage/sqlite/sqlite_store.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+namespace fs = std::filesystem;
+
+void require_jobs(const fs::path& state_dir) {
+  if (fs::exists(storage::sqlite_file(state_dir))) return;
+  throw std::runtime_error("there are no jobs in " + state_dir.string() +
+                           "; name the folder that has them (--state-dir)");
+}
+
+[[noreturn]] void fail_with_errno(const std::string& what) {
+  throw std::system_error(errno, std::generic_category(), what);
+}
+
+void sync_to_disk(const fs::path& path) {
+  const plugin::FileDescriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (::fsync(file.number()) != 0) fail_with_errno(path.string() + " cannot be synced");
+}
+
+/// Copies all but the digits at its end, and answers with those. It may be a pipe.
+std::string copy_checked(const fs::path& backup, const fs::path& to) {
+  std::ifstream in(backup, std::ios::binary);
+  if (!in) fail_with_errno(backup.string() + " cannot be read");
+  std::ofstream out(to, std::ios::binary);
+  Poco::Crypto::DigestEngine hash("SHA256");
+  std::string piece(std::size_t{1} << 20U, '\0');
+  std::string held;
+  while (in.read(piece.data(), static_cast<std::streamsize>(piece.size())).gcount() > 0) {
+    held.append(piece, 0, static_cast<std::size_t>(in.gcount()));
+    const std::size_t content = held.size() - std::min(held.size(), http::backup_digits);
+    hash.update(held.data(), content);
+    out.write(held.data(), static_cast<std::streamsize>(content)).flush();
+    if (!out) fail_with_errno(to.string() + " cannot be written");
+    held.erase(0, content);
+  }
+  if (held == Poco::DigestEngine::digestToHex(hash.digest())) return held;
+  throw std::runtime_error(
+      backup.string() +
+      " is cut off, damaged or no backup, for it does not end with its SHA-256: "
+      "take another file that `stepctl backup` has written");
+}
+
+/// Tokens that were revoked since would be good again. Answers with the time of the backup.
+engine::TimePoint revoke_all(const fs::path& folder, const std::string& digits) {
+  const runtime::SystemClock clock;
+  storage::SqliteAccess kept(folder, storage::sqlite::Database::Access::write);
+  const engine::TimePoint made_at = kept.last().value_or(storage::AuditRow{}).at;
+  access::Access access(kept, clock, {}, log::warn);
+  for (const storage::TokenRow& token : access.tokens.all()) access.tokens.revoke(token.id);
+  access.audit.note({.actor = "uid:" + std::to_string(::getuid()),
+                     .verb = "restore",
+                     .object = digits,
+                     .outcome = access::outcome_done});
+  return made_at;
+}
+
+}  // namespace
+
+void take_over_moved(const fs::path& state_dir) {
+  require_jobs(state_dir);
+  const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
+  log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
+}
+
+void restore(const Config& config, const fs::path& backup) {
+  const fs::path& folder = config.state_dir;
+  const storage::sqlite::FolderLock lock(folder);
+  for (const char* name : {"stepd.db", "stepd.db-wal", "access.db", "access.db-wal", "modules"}) {
+    if (!fs::exists(folder / name)) continue;
+    throw std::runtime_error((folder / name).string() +
+                             " is there, and a backup is put over nothing: move the state folder "
+                             "away, or name another (--state-dir)");
+  }
+  const WorkFolder work(folder);
+  const std::string digits = copy_checked(backup, storage::sqlite_file(work.path()));
+  storage::unpack_backup(work.path());
+  const engine::TimePoint made_at = revoke_all(work.path(), digits);
+  for (const auto& entry : fs::recursive_directory_iterator(work.path())) sync_to_disk(entry);
+  // The jobs last: they are never there without the rest.
+  for (const char* name : {"modules", "access.db", "stepd.db"}) {
+    fs::rename(work.path() / name, folder / name);
+    sync_to_disk(folder);
+  }
+  std::cout
+      << "The backup of " << text::to_text(made_at) << " is in " << folder.string()
+      << ". Its tokens are revoked.\nJobs that had not settled then go on from there, and "
+         "repeat what they have done since.\nIf the original will never run again, let them:\n"
+         "  stepd --moved --state-dir "
+      << folder.string() << "\n";
+}
+
+bool print_findings(const Config& config) {
+  require_jobs(config.state_dir);
+  Patient patient{.config = config, .now = runtime::SystemClock().now().wall};
+  if (!config.tls.key.empty())
+    patient.certificate = http::Certificate(config.tls, log::warn).in_force();
+  const std::vector<http::Finding> findings = examine(patient);
+  for (const auto& [check, state, fact, remedy] : findings) {
+    std::cout << std::left << std::setw(9) << name_of(state) << std::setw(13) << check << fact
+              << "\n";
+    if (!remedy.empty())
+      std::cout << std::setw(22) << ""
+                << "-> " << remedy << "\n";
+  }
+  return std::ranges::count(findings, http::Finding::State::fault, &http::Finding::state) == 0;
+}
+
+}  // namespace stepd::daemon

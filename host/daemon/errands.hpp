@@ -1,0 +1,19 @@
+#pragma once
+
+#include <filesystem>
+
+#include "host/daemon/config.hpp"
+
+/// What stepd does to a state folder in place of running. All throw std::runtime_error.
+namespace stepd::daemon {
+
+/// The state folder was moved from elsewhere, and nobody else goes on with its jobs.
+void take_over_moved(const std::filesystem::path& state_dir);
+
+/// Fills a state folder that has no jobs from a backup (X38).
+void restore(const Config& config, const std::filesystem::path& backup);
+
+/// Prints what the doctor finds. False: a fault is among it.
+[[nodiscard]] bool print_findings(const Config& config);
+
+}  // namespace stepd::daemon

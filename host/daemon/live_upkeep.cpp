@@ -1,0 +1,58 @@
+#include "host/daemon/live_upkeep.hpp"
+
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "host/daemon/doctor.hpp"
+#include "host/daemon/work_folder.hpp"
+#include "host/http/problem.hpp"
+
+namespace stepd::daemon {
+
+LiveUpkeep::LiveUpkeep(Parts parts) : at_(parts) { WorkFolder::clear(at_.config.state_dir); }
+
+LiveUpkeep::Backup LiveUpkeep::back_up() {
+  const std::unique_lock alone(backing_up_, std::try_to_lock);
+  if (!alone)
+    http::refuse(409, "backup_under_way", "another backup is being made: ask again once it is");
+  const std::filesystem::path& folder = at_.config.state_dir;
+  // Once for the copy, and once for the log, which grows for as long as that is made.
+  const std::uint64_t wanted = 2 * at_.host.reader().facts().bytes;
+  if (const std::uint64_t room = std::filesystem::space(folder).available; room < wanted) {
+    http::refuse(507, "no_room_for_backup",
+                 "a backup is put together in " + folder.string() + " and needs " +
+                     std::to_string(wanted) + " bytes there; " + std::to_string(room) +
+                     " are free: make room");
+  }
+  // Jobs go first. The thread is its connection's, which ends with the backup.
+  constexpr int niceness = 19;
+  ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), niceness);
+  const WorkFolder place(folder);
+  const auto file = storage::pack_backup(folder, place.path(), [this] { return !ending_; });
+  return {.file = std::ifstream(file, std::ios::binary), .bytes = std::filesystem::file_size(file)};
+}
+
+std::vector<http::Finding> LiveUpkeep::examine() {
+  Patient patient{.config = at_.config,
+                  .now = at_.host.now().wall,
+                  .goes_on = [this] { return !ending_; },
+                  .plugins = at_.host.plugins(),
+                  .storage_trouble = at_.host.health().storage_trouble,
+                  .traces_trouble = at_.spans.trouble()};
+  if (at_.certificate != nullptr) patient.certificate = at_.certificate->in_force();
+  return daemon::examine(patient);
+}
+
+LiveUpkeep::Figures LiveUpkeep::figures() {
+  Figures figures{.free_bytes = std::filesystem::space(at_.config.state_dir).available,
+                  .spans_dropped = at_.spans.dropped()};
+  if (at_.certificate != nullptr) figures.certificate_ends = at_.certificate->in_force().ends_at;
+  try {
+    figures.last_backup = last_backup(at_.audit);
+  } catch (const storage::StoreError&) {
+    // None is known then, which raises an alert; the doctor says why.
+  }
+  return figures;
+}
+
+}  // namespace stepd::daemon

@@ -1,0 +1,40 @@
+#pragma once
+
+#include <atomic>
+#include <mutex>
+
+#include "host/daemon/config.hpp"
+#include "host/daemon/span_export.hpp"
+#include "host/http/upkeep.hpp"
+#include "host/runtime/host.hpp"
+#include "storage/access_store.hpp"
+
+namespace stepd::daemon {
+
+/// Backups and the doctor of a daemon that runs. Any thread.
+class LiveUpkeep final : public http::Upkeep {
+ public:
+  /// Borrowed; all outlive it.
+  struct Parts {
+    const Config& config;
+    runtime::Host& host;
+    storage::AccessStore& audit;
+    SpanExport& spans;
+    http::Certificate* certificate = nullptr;
+  };
+  explicit LiveUpkeep(Parts parts);
+
+  [[nodiscard]] Backup back_up() override;
+  [[nodiscard]] std::vector<http::Finding> examine() override;
+  [[nodiscard]] Figures figures() override;
+
+  /// What is under way is given up.
+  void stop() { ending_ = true; }
+
+ private:
+  const Parts at_;
+  std::atomic<bool> ending_ = false;
+  std::mutex backing_up_;  // held while the work folder is in use
+};
+
+}  // namespace stepd::daemon

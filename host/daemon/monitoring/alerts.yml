@@ -1,0 +1,76 @@
+# For rule_files of Prometheus, whose scrape job is called stepd.
+groups:
+  - name: stepd
+    rules:
+      - alert: StepdDown
+        expr: up{job="stepd"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "stepd does not answer: look at its log"
+      - alert: StepdStoreInTrouble
+        expr: stepd_store_trouble == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "no job is accepted: stepctl doctor"
+      - alert: StepdDiskFullSoon
+        expr: predict_linear(stepd_store_free_bytes[6h], 86400) < 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "the disk is full within a day: make room, or shorten [retention]"
+      - alert: StepdJobsNeedAPerson
+        expr: stepd_jobs_attention > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "jobs are parked or cannot be undone: stepctl job list --attention"
+      - alert: StepdDeadLetters
+        expr: stepd_dead_letters > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "messages could not be delivered: stepctl message dead"
+      - alert: StepdStepsWaitLong
+        expr: >-
+          rate(stepd_step_wait_duration_seconds_sum[10m])
+          / rate(stepd_step_wait_duration_seconds_count[10m]) > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "steps of {{ $labels.type }} wait more than five minutes for a worker: stepctl top"
+      - alert: StepdNothingMoves
+        expr: >-
+          sum without (state) (stepd_jobs{state="queued"}) > 0
+          unless sum without (type, outcome) (rate(stepd_step_calls_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "jobs are queued and no call ends: stepctl top"
+      - alert: StepdCallsFail
+        expr: >-
+          sum without (outcome) (rate(stepd_step_calls_total{outcome!~"succeeded|suspended|no_effect|cancelled"}[15m]))
+          / sum without (outcome) (rate(stepd_step_calls_total[15m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "more than half the calls of {{ $labels.type }} fail: the log says why"
+      - alert: StepdPluginRefused
+        expr: stepd_plugins{state="refused"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a plugin is refused: stepctl plugin list"
+      - alert: StepdCertificateEnds
+        expr: stepd_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the certificate ends within two weeks: write another in its place"
+      - alert: StepdNoBackup
+        expr: time() - stepd_backup_last_success_timestamp_seconds > 2 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "no backup was made for two days: stepctl backup FILE"

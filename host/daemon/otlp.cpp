@@ -1,0 +1,79 @@
+#include "host/daemon/otlp.hpp"
+
+#include "host/engine/names.hpp"
+#include "host/http/json_writer.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+struct Attribute {
+  std::string_view key;
+  std::string_view value;
+  std::string_view kind = "stringValue";
+};
+
+void write_attribute(http::JsonWriter& out, const Attribute& attribute) {
+  out.begin_object();
+  out.member("key", attribute.key);
+  out.key("value");
+  out.begin_object();
+  out.member(attribute.kind, attribute.value);
+  out.end_object();
+  out.end_object();
+}
+
+std::string nanoseconds_of(engine::TimePoint time) {
+  return std::to_string(std::chrono::nanoseconds(time.time_since_epoch()).count());
+}
+
+void write_attributes(http::JsonWriter& out, const engine::TraceSpan& span) {
+  out.key("attributes");
+  out.begin_array();
+  write_attribute(out, {"stepd.job", engine::to_text(span.job)});
+  write_attribute(out, {"stepd.tenant", span.tenant});
+  write_attribute(out, {"stepd.outcome", span.outcome});
+  if (!span.error_code.empty()) write_attribute(out, {"error.type", span.error_code});
+  if (span.call != 0) {
+    write_attribute(out, {"stepd.step", span.step});
+    write_attribute(out, {"stepd.phase", engine::name_of(span.phase)});
+    write_attribute(out, {"stepd.call", std::to_string(span.call), "intValue"});
+    write_attribute(out, {"stepd.attempt", std::to_string(span.attempt), "intValue"});
+  }
+  out.end_array();
+}
+
+void write_span(http::JsonWriter& out, const engine::TraceSpan& span) {
+  constexpr int kind_internal = 1;
+  constexpr int kind_consumer = 5;
+  constexpr int status_error = 2;
+  out.begin_object();
+  out.member("traceId", engine::trace_id_of(span.own));
+  out.member("spanId", engine::span_id_of(span.own));
+  if (span.parent.span != 0) out.member("parentSpanId", engine::span_id_of(span.parent));
+  out.member("name", span.name);
+  out.member("kind", span.call == 0 ? kind_consumer : kind_internal);
+  out.member("startTimeUnixNano", nanoseconds_of(span.began));
+  out.member("endTimeUnixNano", nanoseconds_of(span.ended));
+  write_attributes(out, span);
+  out.key("status");
+  out.begin_object();
+  if (span.failed) out.member("code", status_error);
+  out.end_object();
+  out.end_object();
+}
+
+}  // namespace
+
+std::string otlp_of(std::span<const engine::TraceSpan> spans, std::string_view service) {
+  std::string body = R"({"resourceSpans":[{"resource":{"attributes":[)";
+  http::JsonWriter resource(body);
+  write_attribute(resource, {"service.name", service});
+  write_attribute(resource, {"service.version", STEPD_VERSION});
+  body += R"(]},"scopeSpans":[{"scope":{"name":"stepd"},"spans":[)";
+  http::JsonWriter out(body);
+  for (const engine::TraceSpan& span : spans) write_span(out, span);
+  body += "]}]}]}";
+  return body;
+}
+
+}  // namespace stepd::daemon

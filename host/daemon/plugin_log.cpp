@@ -1,0 +1,132 @@
+#include "host/daemon/plugin_log.hpp"
+
+#include <array>
+
+#include "host/daemon/log.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+using log::field;
+
+constexpr const char* verb_of_builds = "plugin";
+
+void log_doubt(const plugin::PluginLine& line) {
+  if (line.warning.empty()) return;
+  log::warn("plugin doubted plugin=" + line.id + field("reason", line.warning));
+}
+
+void log_line(const plugin::PluginLine& line) {
+  const std::string build = " plugin=" + line.id + " version=" + line.version;
+  switch (line.standing) {
+    case plugin::Standing::loaded:
+      log::info("plugin loaded" + build + " step_types=" + std::to_string(line.step_types.size()) +
+                field("file", line.file));
+      return log_doubt(line);
+    case plugin::Standing::refused:
+      return log::warn("plugin refused" + field("file", line.file) + field("reason", line.refused));
+    case plugin::Standing::replaced:
+      return log::info("plugin replaced" + build);
+    case plugin::Standing::withdrawn:
+      return log::warn("plugin withdrawn" + build + field("file", line.file));
+  }
+}
+
+void log_unclaimed(const Config& config, const std::vector<plugin::PluginLine>& lines) {
+  std::string loaded;
+  for (const auto& line : lines) {
+    if (line.standing == plugin::Standing::loaded) loaded += (loaded.empty() ? "" : " ") + line.id;
+  }
+  for (const auto& table : unclaimed(config, lines)) {
+    log::warn("configuration of no plugin" + field("table", table) + field("loaded", loaded));
+  }
+}
+
+void log_budgets_of_none(const Config& config, const engine::Catalogue& catalogue) {
+  for (const auto& [type, budget] : config.budgets) {
+    if (catalogue.find(type) != nullptr) continue;
+    log::warn("budget of a step type that no loaded plugin offers" +
+              field("table", "step." + type) + field("see", "stepctl step list"));
+  }
+}
+
+void log_no_plugins(const Config& config) {
+  std::string folders;
+  for (const auto& folder : config.plugins) {
+    folders += (folders.empty() ? "" : " ") + folder.string();
+  }
+  log::warn("no plugin is loaded, and jobs wait until one is put there" +
+            field("folders", folders));
+}
+
+access::Deed deed_of(const plugin::PluginLine& line) {
+  constexpr std::array standings{"loaded", "refused", "replaced", "withdrawn"};
+  const std::string build =
+      line.id.empty() ? "" : " version=" + line.version + " sha256=" + line.sha256;
+  return {.actor = "stepd",
+          .verb = verb_of_builds,
+          .object = line.id,
+          .details = "file=" + line.file + build,
+          .reason = line.refused,
+          .outcome = standings.at(static_cast<std::size_t>(line.standing))};
+}
+
+/// A plugin, or a file that is none.
+const std::string& subject_of(const access::Deed& deed) {
+  return deed.object.empty() ? deed.details : deed.object;
+}
+
+}  // namespace
+
+decltype(plugin::RegistrySettings::log) log_of_plugins(const SharedSecrets& secrets) {
+  return [secrets](std::string_view id, std::int32_t level, std::string_view message) {
+    log::at_level(level, "plugin says" + field("plugin", id) +
+                             field("text", secrets->blotted(std::string(message))));
+  };
+}
+
+decltype(runtime::WorkFloor::log) log_of_calls(const SharedSecrets& secrets) {
+  return [secrets](const runtime::CallLogLine& line) {
+    const auto& request = line.request;
+    std::string said = "step says job=" + engine::to_text(request.id.job) +
+                       field("step", request.step) + " attempt=" + std::to_string(request.attempt) +
+                       field("text", secrets->blotted(std::string(line.message)));
+    if (!line.fields_json.empty())
+      said += " fields=" + secrets->blotted(log::on_one_line(line.fields_json));
+    said += " call=" + std::to_string(request.id.number);
+    if (request.trace) said += field("trace", engine::trace_id_of(*request.trace));
+    log::at_level(line.level, said);
+  };
+}
+
+void log_what_lacks(const Config& config, const plugin::PluginRegistry& registry) {
+  log_unclaimed(config, registry.lines());
+  log_budgets_of_none(config, *registry.catalogue());
+  if (registry.catalogue()->types.empty()) log_no_plugins(config);
+}
+
+BuildLog::BuildLog(access::Access& access, runtime::CallSecrets& secrets)
+    : audit_(access.audit), secrets_(secrets) {
+  for (const storage::AuditRow& row : access.store.deeds({.verb = verb_of_builds}, 1000)) {
+    last_.emplace(subject_of(row.deed), row.deed);
+  }
+}
+
+void BuildLog::tell(const plugin::PluginRegistry::Loading& loading) {
+  for (const auto& line : blotted(loading.lines)) {
+    log_line(line);
+    access::Deed deed = deed_of(line);
+    if (std::exchange(last_[subject_of(deed)], deed) != deed) audit_.note(std::move(deed));
+  }
+  for (const auto& line : blotted(loading.doubted)) log_doubt(line);
+}
+
+std::vector<plugin::PluginLine> BuildLog::blotted(std::vector<plugin::PluginLine> lines) {
+  for (plugin::PluginLine& line : lines) {
+    line.refused = secrets_.blotted(std::move(line.refused));
+    line.warning = secrets_.blotted(std::move(line.warning));
+  }
+  return lines;
+}
+
+}  // namespace stepd::daemon

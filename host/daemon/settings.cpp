@@ -1,0 +1,82 @@
+#include "host/daemon/settings.hpp"
+
+#include "host/contained/plugin_program.hpp"
+#include "host/daemon/database_config.hpp"
+#include "host/daemon/log.hpp"
+
+namespace stepd::daemon {
+
+contained::ProcessSettings process_settings(const Config& config, std::uint64_t files,
+                                            const SharedSecrets& secrets) {
+  contained::ProcessSettings settings;
+  settings.command = {
+      contained::plugin_program(std::filesystem::read_symlink("/proc/self/exe")).string()};
+  settings.record = config.state_dir / "processes";
+  settings.scratch = config.state_dir / "scratch";
+  settings.environment = config.environment;
+  settings.secrets = secrets->places();
+  settings.files = files;
+  settings.process = config.process;
+  settings.process_of = config.process_of;
+  settings.stop_grace = std::chrono::ceil<std::chrono::milliseconds>(config.kill_after);
+  settings.host_version = STEPD_VERSION;
+  settings.limits = config.limits;
+  settings.log = log_of_plugins(secrets);
+  return settings;
+}
+
+plugin::RegistrySettings registry_settings(const Config& config, plugin::Containment& containment,
+                                           const SharedSecrets& secrets) {
+  plugin::RegistrySettings settings;
+  settings.dev = config.dev;
+  settings.containment = &containment;
+  settings.in_process = config.in_process;
+  settings.all_in_process = config.all_in_process;
+  settings.modules = config.state_dir / "modules";
+  settings.probe.command = {"/proc/self/exe", "--probe-plugin"};
+  settings.configuration = plugin_tables(config);
+  settings.secrets = secrets->places();
+  settings.databases = known_databases(config);
+  settings.host_version = STEPD_VERSION;
+  settings.trust = config.trust;
+  settings.log = log_of_plugins(secrets);
+  return settings;
+}
+
+runtime::HostSettings host_settings(const Config& config,
+                                    const std::optional<engine::CallId>& crashed) {
+  runtime::HostSettings settings;
+  settings.engine.calls_max = config.workers;
+  settings.engine.limits = config.limits;
+  settings.engine.defaults = config.retry;
+  settings.committer.retention = config.retention;
+  if (!config.traces.endpoint.empty()) settings.engine.trace_ratio = config.traces.ratio;
+  if (crashed) {
+    settings.engine.crashed.insert(*crashed);
+    log::warn("call crashed the host before this one job=" + engine::to_text(crashed->job) +
+              " call=" + std::to_string(crashed->number));
+  }
+  return settings;
+}
+
+http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& code,
+                                 http::Upkeep& upkeep, http::Certificate* certificate) {
+  http::HttpSettings settings;
+  settings.listen = config.listen;
+  settings.listen_dtm = config.listen_dtm;
+  settings.certificate = certificate;
+  settings.api = http::settings_within(config.limits);
+  settings.api.version = STEPD_VERSION;
+  settings.api.defaults = config.retry;
+  settings.api.dtm_steps = config.dtm_steps;
+  settings.api.upkeep = &upkeep;
+  settings.api.traces = !config.traces.endpoint.empty();
+  settings.api.audits_submits = config.audit.submits;
+  settings.api.events_kept = config.retention.events;
+  if (config.real_steps) settings.api.real_steps = &code;
+  settings.api.note = [](const std::string& line) { log::info(line); };
+  settings.report = [](const std::string& line) { log::warn(line); };
+  return settings;
+}
+
+}  // namespace stepd::daemon

@@ -1,0 +1,23 @@
+#pragma once
+
+#include "host/contained/process_containment.hpp"
+#include "host/daemon/config.hpp"
+#include "host/daemon/plugin_log.hpp"
+#include "host/http/server.hpp"
+#include "host/runtime/live_host.hpp"
+
+/// The configuration in the words of each room. What is passed by reference is borrowed.
+namespace stepd::daemon {
+
+[[nodiscard]] contained::ProcessSettings process_settings(const Config& config, std::uint64_t files,
+                                                          const SharedSecrets& secrets);
+[[nodiscard]] plugin::RegistrySettings registry_settings(const Config& config,
+                                                         plugin::Containment& containment,
+                                                         const SharedSecrets& secrets);
+[[nodiscard]] runtime::HostSettings host_settings(const Config& config,
+                                                  const std::optional<engine::CallId>& crashed);
+[[nodiscard]] http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& code,
+                                               http::Upkeep& upkeep,
+                                               http::Certificate* certificate);
+
+}  // namespace stepd::daemon

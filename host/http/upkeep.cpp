@@ -1,0 +1,76 @@
+#include "host/http/upkeep.hpp"
+
+#include <Poco/Crypto/DigestEngine.h>
+
+#include <memory>
+
+#include "host/http/audited.hpp"
+#include "host/http/json_writer.hpp"
+#include "host/http/routes.hpp"
+
+namespace stepd::http {
+namespace {
+
+/// The SHA-256 that was sent behind it; empty: it did not get that far.
+std::string send_backup(Upkeep::Backup& backup, StreamPort& port) {
+  Poco::Crypto::DigestEngine hash("SHA256");
+  std::string piece;
+  for (std::uint64_t left = backup.bytes; left != 0; left -= piece.size()) {
+    piece.resize(std::min<std::uint64_t>(left, 1U << 20U));
+    if (!backup.file.read(piece.data(), static_cast<std::streamsize>(piece.size()))) return {};
+    hash.update(piece);
+    if (!port.send(piece)) return {};
+  }
+  const std::string digits = Poco::DigestEngine::digestToHex(hash.digest());
+  return port.send(digits) ? digits : "";
+}
+
+}  // namespace
+
+std::string_view name_of(Finding::State state) {
+  if (state == Finding::State::ok) return "ok";
+  return state == Finding::State::warning ? "warning" : "fault";
+}
+
+/// It is done once the client has all of it.
+Answer back_up(const Scope& scope, Request& request) {
+  static_cast<void>(request.body.all(1024));
+  // Both go with the stream, which has to be copyable.
+  const auto announced = std::make_shared<Announced>(scope, deed_of(scope, request));
+  const auto backup = announced->unless_refused([&] {
+    auto made = std::make_shared<Upkeep::Backup>(scope.settings.upkeep->back_up());
+    const auto room = request.query.number("room");
+    if (!room || *room >= made->bytes + backup_digits) return made;
+    refuse(507, "no_room_for_backup",
+           "the backup has " + std::to_string(made->bytes + backup_digits) +
+               " bytes, and where it is to go there is room for " + std::to_string(*room) +
+               ": make room there, or choose another place");
+  });
+  return Download{
+      backup->bytes + backup_digits, [announced, backup](StreamPort& port) {
+        const std::string digits = send_backup(*backup, port);
+        announced->conclude(
+            {.object = digits, .outcome = digits.empty() ? "cut_off" : access::outcome_done});
+      }};
+}
+
+Answer examine_host(const Scope& scope, Request&) {
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.key("findings");
+  json.begin_array();
+  for (const Finding& finding : scope.settings.upkeep->examine()) {
+    json.begin_object();
+    json.member("check", finding.check);
+    json.member("state", name_of(finding.state));
+    json.member("fact", finding.fact);
+    json.member_or_null("remedy", finding.remedy);
+    json.end_object();
+  }
+  json.end_array();
+  json.end_object();
+  return reply;
+}
+
+}  // namespace stepd::http

@@ -1,0 +1,144 @@
+#!/usr/bin/env python3
+"""Who may ask for what, as the table in host/access/README.md says, and what the audit keeps."""
+
+import http.client
+import json
+import re
+import sys
+from pathlib import Path
+
+from case import case, deeds, listen_on_port, main, require, require_in, shown, submit, wait_for
+
+GUIDE = Path(__file__).resolve().parents[2] / "host/access/README.md"
+ROLES = ["none", "observe", "read", "submit", "operate", "administer"]
+
+
+def table():
+    """(method, path) -> (role, whether a token of some tenants is refused)."""
+    routes = {}
+    for role, mark, cell in re.findall(r"^\| `(\w+)`(, all tenants)? \| (`[A-Z]+ .*) \|$",
+                                       GUIDE.read_text(encoding="utf-8"), re.MULTILINE):
+        method = base = None
+        for word in " ".join(re.findall("`(.*?)`", cell)).split():
+            if word.isupper():
+                method = word
+                continue
+            if not word.startswith(":"):
+                base = word if word.startswith("/") else f"/v1/{word}"
+            path = base.split(":")[0] + word if word.startswith(":") else base
+            routes[method, path] = (role, bool(mark))
+    return routes
+
+
+def ask(port, route, token, tenant=None):
+    """(status, the code of a refusal). No request is one that would change anything."""
+    method, path = route
+    needed = {"/v1/sagas/{saga}": "?correlation=1",
+              "/v1/subscriptions/{message_type}": "?subscriber=1"}.get(path, "")
+    fields = {"Authorization": f"Bearer {token}"} if token else {}
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+    try:
+        connection.request(method, re.sub("{.*}", "1", path) + needed,
+                           headers=fields | ({"X-Stepd-Tenant": tenant} if tenant else {}))
+        answer = connection.getresponse()
+        return answer.status, answer.status >= 400 and json.loads(answer.read()).get("code")
+    finally:
+        connection.close()
+
+
+def token_of(daemon, role, *flags):
+    return daemon.stepctl("token", "add", "ann", "--role", role, *flags).stdout.strip()
+
+
+def is_let_in(answer):
+    return answer[0] not in (401, 403, 429) and answer[1] not in ("no_such_tenant", "bad_parameter")
+
+
+@case("X6: every route answers every role and tenant as the table says")
+def _(daemon):
+    port = listen_on_port(daemon)
+    served = {(method.upper(), path): described
+              for path, methods in daemon.get("/v1/openapi.json")["paths"].items()
+              for method, described in methods.items()}
+    served["POST", "/api/dtmsvr/submit"] = "parameters/tenant"
+    require(set(table()) == set(served), f"table and daemon differ: {set(table()) ^ set(served)}")
+
+    for role in ROLES:
+        token = role != "none" and token_of(daemon, role)
+        of_some = role in ("read", "submit", "operate") and token_of(
+            daemon, role, "--tenant", "acme", "--tenant", "default")
+        of_other = of_some and token_of(daemon, role, "--tenant", "other")
+        for route, (needed, of_all) in table().items():
+            answer = ask(port, route, token)
+            if ROLES.index(role) < ROLES.index(needed):
+                refused = answer == (403, "role_needed") if token else answer[0] in (401, 429)
+                require(refused, f"{role} at {route}: {answer}")
+                require(not of_some or ask(port, route, of_some) == answer, f"{role} at {route}")
+                continue
+            require(is_let_in(answer), f"{role} at {route}: {answer}")
+            if not of_some:
+                continue
+            own = ask(port, route, of_some, "acme")
+            require(own == (403, "all_tenants_needed") if of_all else is_let_in(own),
+                    f"{role} of acme at {route}: {own}")
+            if "parameters/tenant" in json.dumps(served[route]):
+                foreign = ask(port, route, of_other, "acme")
+                require(foreign == (404, "no_such_tenant"), f"a stranger at {route}: {foreign}")
+
+
+@case("X6 X7 X12: tokens and what they did outlive a kill and the jobs", plugins=("demo", "wait"),
+      config='[retention]\nunsuccessful = "1s"\n[database.books]\ndriver = "sqlite"\nfile = "b"\n')
+def _(daemon):
+    daemon.start()
+    file = daemon.place / "ann.token"
+    file.write_text(token_of(daemon, "operate", "--tenant", "acme"), encoding="utf-8")
+    ann = ("--token-file", file)
+    foreign = submit(daemon, ("wait.event", {"key": "never"}))
+    daemon.kill()
+    daemon.start()
+
+    own = submit(daemon, ("wait.event", {"key": "never"}), *ann)
+    daemon.stepctl(*ann, "job", "pause", own)
+    told = daemon.stepctl(*ann, "--output", "json", "job", "show", own, "--journal").stdout
+    require_in(['"submitted_by": "token:ann"', '"actor": "token:ann"', '"tenant": "acme"'], told)
+    require(daemon.stepctl(*ann, "-q", "job", "list").stdout.split() == [own], "it sees others")
+    require(daemon.stepctl(*ann, "-q", "database", "list").stdout == "", "it sees a database")
+    for flags in ((), ("--tenant", "default")):
+        refused = daemon.stepctl(*ann, *flags, "job", "cancel", foreign, check=False)
+        require(refused.returncode == 1, "a job of another tenant is cancelled")
+    require(deeds(daemon, "cancel_job")[0]["outcome"] == "no_such_tenant", "no line in the audit")
+    require(shown(daemon, foreign)["state"] == "waiting", "the job of another tenant has changed")
+
+    daemon.stepctl("job", "cancel", foreign, "--reason", "ordered twice")
+    wait_for("the job is gone", lambda: daemon.ask("GET", f"/v1/jobs/{foreign}")[0] == 404)
+    daemon.stepctl("token", "revoke", daemon.stepctl("-q", "token", "list").stdout.strip())
+    daemon.kill()
+    daemon.start()
+
+    require_in(["cancel_job", "ordered twice", "token:ann"],
+               daemon.stepctl("audit", "list", "--job", foreign, "--since", "1h").stdout)
+    require("uid:" not in daemon.stepctl("audit", "list", "--actor", "token:ann").stdout, "others")
+    require_in("was revoked", daemon.stepctl(*ann, "job", "list", check=False).stderr)
+    require((len(deeds(daemon, "start")), len(deeds(daemon, "plugin"))) == (3, 2), "starts")
+    head = re.findall(r'audit head row=\d+ hash="(\w+)"', daemon.log.read_text())[-1]
+    daemon.stepctl("audit", "verify", "--head", head)
+    require(daemon.stepctl("audit", "verify", "--head", "0", check=False).returncode == 1, "holds")
+    secret = file.read_bytes().split(b"_")[2]
+    for each in [daemon.log, *daemon.state.glob("*.db*")]:
+        require(secret not in each.read_bytes(), f"the token stands in {each}")
+
+
+@case("X6: the code of steps is called in a test for operators alone",
+      config="[rehearsal]\nreal_steps = true\n")
+def _(daemon):
+    daemon.start()
+    file = daemon.place / "ann.token"
+    for role, outcome in (("submit", "role_needed"), ("operate", "done")):
+        file.write_text(token_of(daemon, role), encoding="utf-8")
+        daemon.stepctl("--token-file", file, "job", "test", "-", "--real", "--yes", check=False,
+                       given='{"steps": [{"id": "a", "step": "demo.noop"}]}')
+        require(deeds(daemon, "test_job")[0]["outcome"] == outcome, f"{role} is not {outcome}")
+
+
+if __name__ == "__main__":
+    sys.exit(main())

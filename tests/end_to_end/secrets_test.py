@@ -1,0 +1,126 @@
+#!/usr/bin/env python3
+"""Secrets that jobs name: who gets them, when, and where they never stand."""
+
+import json
+import sys
+
+from case import (case, deeds, main, require, require_in, shown, step, submit, wait_for,
+                  wait_for_state)
+from recorder import Recorder, collector_of
+
+SECRET = "open-sesame-4711"
+NAMED = {"$secret": "bank"}
+WITH = {"plugins": ("demo", "http", "message", "program"), "config": """
+log_level = "debug"
+[secret.bank]
+file = "bank.key"
+steps = ["http.request", "demo.undoable", "demo.undoable_many", "demo.refuse", "demo.greet",
+         "message.publish"]
+[secret.configured]
+file = "configured.key"
+[plugin.program.commands.careless]
+run = ["sh", "-c", "echo $KEY >&2; exit 1"]
+environment = {KEY = {"$secret" = "configured"}}
+"""}
+
+
+def start(daemon):
+    (daemon.place / "bank.key").write_text(SECRET + "\n")
+    (daemon.place / "configured.key").write_text("another-sesame\n")
+    daemon.start()
+
+
+def posting(partner, **more):
+    return step("post", "http.request", {"method": "POST", "url": partner.url, **more},
+                retry={"attempts_max": 1})
+
+
+@case("X35: whatever a step does with its secret it stands in no file or answer or trace", **WITH)
+def _(daemon):
+    collector, partner = collector_of(daemon), Recorder()
+    start(daemon)
+
+    job = submit(daemon, {"args": {"to": "ann"}, "steps": [
+        posting(partner, headers={"Key": NAMED}, json={"$ref": "/args"}),
+        step("logs", "demo.undoable", {"note": NAMED}),
+        step("starts", "demo.undoable_many", {"notes": [NAMED]}),
+        step("publishes", "message.publish", {"type": "a.b", "body": {"key": NAMED}}),
+        step("refuses", "demo.refuse", {"code": NAMED, "message": NAMED})]})
+    careless = submit(daemon, ("program.run", {"command": "careless"}))
+    first, *_, last = wait_for_state(daemon, job, "compensated")["steps"]
+    require_in("[secret]", json.dumps(wait_for_state(daemon, careless, "failed")))
+    wait_for("all spans", lambda: "compensated" in "".join(each[2] for each in collector.taken))
+
+    require(partner.taken[0][1]["Key"] == SECRET, "the partner did not get it")
+    require(first["output"]["json"]["Key"] == "[secret]", first)
+    require_in("[secret]", json.dumps(last))
+    require_in("undid [secret]", daemon.log.read_text())
+    told = [daemon.journal(job), daemon.get("/v1/messages"), [each[2] for each in collector.taken]]
+    require("sesame" not in json.dumps(told), f"it is told: {told}")
+    daemon.kill()
+    for file in [daemon.log, *daemon.state.rglob("*")]:
+        require(not file.is_file() or b"sesame" not in file.read_bytes(), f"it stands in {file}")
+
+
+@case("X33: a secret is for its step types and tenants and never for what data asks", **WITH)
+def _(daemon):
+    partner = Recorder()
+    start(daemon)
+
+    for kind, args, tenant, says in (
+            ("demo.greet", {"name": {"$secret": "none"}}, "default", "there is none of this name"),
+            ("demo.greet", {"name": {"$secret": "configured"}}, "default", "there is none of this"),
+            ("demo.greet", {"name": NAMED}, "acme", "there is none of this name"),
+            ("program.run", {"command": NAMED}, "default", "there is none of this name"),
+            ("demo.greet", {"name": "ann", "times": NAMED}, "default", "takes no text here")):
+        refused = daemon.stepctl("--tenant", tenant, "job", "submit", "-", check=False,
+                                 given=json.dumps({"steps": [step("it", kind, args)]}))
+        require_in(says, refused.stderr)
+    require([each["outcome"] for each in deeds(daemon, "submit_job")] == ["unknown_secret"] * 4,
+            "the audit has not all refusals")
+
+    workflow = {"name": "relay", "steps": [
+        posting(partner, json=[{"$ref": "/args/body"}, {"$literal": NAMED}, NAMED])]}
+    daemon.stepctl("subscription", "add", "a.b", "--workflow", "-", given=json.dumps(workflow))
+    daemon.stepctl("message", "publish", "a.b", json.dumps(NAMED))
+    sent = json.loads(wait_for("the request", lambda: partner.taken)[0][2])
+    require(sent == [NAMED, NAMED, SECRET], sent)
+
+
+@case("X33: where no secret is configured what looks like one is data", plugins=("http",))
+def _(daemon):
+    partner = Recorder()
+    daemon.start()
+
+    told = daemon.stepctl("job", "submit", "-", "--wait",
+                          given=json.dumps({"steps": [posting(partner, json=NAMED)]}))
+
+    require_in("the step gets this object as it is", told.stderr)
+    require(json.loads(partner.taken[0][2]) == NAMED, partner.taken)
+    require_in("unknown_secret", daemon.ask("POST", "/v1/jobs", json.dumps(
+        {"steps": [posting(partner, body=NAMED)]}))[1])
+
+
+@case("X34: a step waits for its secret without a charge and gets the one of its moment", **WITH)
+def _(daemon):
+    partner = Recorder()
+    start(daemon)
+    (daemon.place / "bank.key").unlink()
+
+    job = submit(daemon, {"steps": [posting(partner, body=NAMED)]})
+    wait_for("why names it",
+             lambda: "needs the secret bank" in daemon.stepctl("job", "why", job).stdout)
+    require(shown(daemon, job)["steps"][0]["attempts"] == 0, "it was charged")
+    require(deeds(daemon, "read_secret")[0]["object"] == job, "no line in the audit")
+    require_in("bank.key cannot be read", daemon.stepctl("doctor", check=False).stdout)
+
+    daemon.kill()
+    (daemon.place / "bank.key").write_text("the next one")
+    daemon.start()
+    daemon.stepctl("job", "retry", job, check=False)
+    wait_for_state(daemon, job, "succeeded")
+    require([each[2] for each in partner.taken] == ["the next one"], partner.taken)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""The daemon behind TLS, with certificates that change while it runs."""
+
+import http.client
+import json
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+
+from case import case, deeds, listen_on_port, main, require, require_in, run_stepd, step
+
+TLS = '[tls]\ncertificate = "shown.crt"\nkey = "shown.key"\n'
+
+
+def make_pair(daemon, name, valid_for="IP:127.0.0.1", days=30):
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
+                    "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}", "-days", str(days),
+                    "-addext", f"subjectAltName={valid_for}", "-keyout", f"{name}.key", "-out",
+                    f"{name}.crt"], cwd=daemon.place, check=True, capture_output=True)
+
+
+def show(daemon, *files):
+    for file in files:
+        shutil.copy(daemon.place / file, daemon.place / f"shown{file[-4:]}")
+
+
+def started(daemon):
+    """Its port, and stepctl at that port as a function of whom it trusts."""
+    make_pair(daemon, "first")
+    show(daemon, "first.crt", "first.key")
+    port = listen_on_port(daemon, "tls")
+    token = daemon.place / "token"
+    token.write_text(daemon.stepctl("token", "add", "ann", "--role", "administer").stdout)
+
+    def stepctl(trusted, *words, given=None):
+        return subprocess.run(
+            [daemon.build / "bin/stepctl", "--server", f"https://127.0.0.1:{port}", "--token-file",
+             token, *(["--ca-file", daemon.place / f"{trusted}.crt"] if trusted else []), *words],
+            input=given, capture_output=True, text=True, check=False, timeout=60)
+    return port, stepctl
+
+
+@case("X2: over TLS large jobs and streams and backups go and strangers do not", config=TLS)
+def _(daemon):
+    port, stepctl = started(daemon)
+    job = {"args": {"ballast": "A" * 900_000},
+           "steps": [step("it", "demo.suspend", {"milliseconds": 300})]}
+
+    waited = stepctl("first", "job", "submit", "-", "--wait", given=json.dumps(job))
+    require(waited.returncode == 0, waited.stderr)
+    backup = stepctl("first", "backup", daemon.place / "backup")
+    require(backup.returncode == 0, backup.stderr)
+    require_in("--ca-file", stepctl(None, "status").stderr)
+
+    trust = ssl.create_default_context(cafile=daemon.place / "first.crt")
+    connection = http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=30)
+    token = {"Authorization": "Bearer " + (daemon.place / "token").read_text().strip()}
+    named = token | {"Host": "jobs.example"}
+    for fields, status in (({}, 401), (named | {"Origin": "https://other.example"}, 403),
+                           (named | {"Origin": "https://jobs.example"}, 200)):
+        connection.request("GET", "/v1/status", headers=fields)
+        answer = connection.getresponse()
+        require(answer.status == status, f"{fields}: {answer.read()}")
+    with socket.create_connection(("127.0.0.1", port), timeout=30) as plain:
+        plain.sendall(b"GET /v1/health HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        require(b"200" not in plain.recv(100), "plain HTTP is answered")
+    with socket.create_connection(("127.0.0.1", port), timeout=30) as halted:
+        halted.sendall(b"\x16\x03\x01")
+        require(daemon.stop() == 0, "half a handshake keeps it from its end")
+
+
+@case("X11: a certificate is taken up while stepd runs once it fits its key", config=TLS)
+def _(daemon):
+    _, stepctl = started(daemon)
+    make_pair(daemon, "second", days=5)
+    make_pair(daemon, "foreign", valid_for="IP:127.0.0.9")
+
+    show(daemon, "second.crt")
+    require(stepctl("first", "status").returncode == 0, "the one before is not shown any more")
+    require_in("does not fit the key", deeds(daemon, "certificate")[0]["reason"])
+    require_in("does not fit the key", daemon.stepctl("doctor", check=False).stdout)
+    require_in("does not fit the key", run_stepd(daemon, "--check-config").stderr)
+
+    show(daemon, "second.key")
+    require(stepctl("second", "status").returncode == 0, "the new one is not shown")
+    require(stepctl("first", "status").returncode == 3, "stepctl trusts anybody")
+    require_in("write another to", daemon.stepctl("doctor").stdout)
+
+    show(daemon, "foreign.crt", "foreign.key")
+    require(stepctl("foreign", "status").returncode == 3, "stepctl takes another's name")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
