@@ -36,10 +36,10 @@ std::string readable_frame(const std::string& frame) {
   return text::readable(place + "(" + function + frame.substr(plus), words_bytes_max);
 }
 
+/// What it has told goes first: something else may have ended it while it spoke.
 int signal_of(const Death& death) {
-  if (!WIFSIGNALED(death.status)) return 0;
-  const bool told = death.told && death.signal != 0 && death.signal < NSIG;
-  return told ? static_cast<int>(death.signal) : WTERMSIG(death.status);
+  if (death.told && death.signal < NSIG) return static_cast<int>(death.signal);
+  return WIFSIGNALED(death.status) ? WTERMSIG(death.status) : 0;
 }
 
 engine::Usage told_usage(const LastWords& words) {
@@ -112,8 +112,9 @@ std::string in_words(const Death& death, std::string_view subject) {
     text += " crashed: signal " + std::to_string(signal) + ", " + (name ? name : "unknown");
     return text + in_place(death);
   }
-  return text + " ended itself: exit status " + std::to_string(WEXITSTATUS(death.status)) +
-         in_place(death);
+  const std::string status =
+      WIFEXITED(death.status) ? std::to_string(WEXITSTATUS(death.status)) : "unknown";
+  return text + " ended itself: exit status " + status + in_place(death);
 }
 
 std::string in_place(const Death& death) {
@@ -138,7 +139,7 @@ text::JsonText details_of(const Death& death) {
   if (death.by_host != Death::ByHost::overran) {
     const int signal = signal_of(death);
     if (signal != 0) details["signal"] = signal;
-    if (signal == 0) details["exit_status"] = WEXITSTATUS(death.status);
+    if (signal == 0 && WIFEXITED(death.status)) details["exit_status"] = WEXITSTATUS(death.status);
   }
   boost::json::array backtrace;
   for (const std::string& frame : death.backtrace) {

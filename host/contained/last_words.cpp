@@ -2,6 +2,7 @@
 
 #include <dlfcn.h>
 #include <execinfo.h>
+#include <poll.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -28,6 +29,7 @@ constexpr unsigned words_take_at_most_s = 2;
 // A signal handler can reach nothing but what has static storage.
 std::atomic<LastWords*> page_words{nullptr};
 std::atomic<pid_t> speaking_process{0};
+std::atomic<pid_t> speaking_thread{0};
 
 void append(LastWords& words, std::size_t frame, std::size_t& length, std::string_view text) {
   for (const char c : text) {
@@ -87,8 +89,13 @@ void limit_the_time_to_speak() {
 void speak(const Cause& cause) {
   // What a call has forked shares the page, and with vfork the memory, but not the end.
   if (speaking_process.load() != ::getpid()) return;
-  LastWords* words = page_words.exchange(nullptr);
-  if (words == nullptr) return;
+  pid_t first = 0;
+  if (!speaking_thread.compare_exchange_strong(first, ::gettid())) {
+    // The process is to end as the first has said, and not before that has said all.
+    if (first != ::gettid()) ::poll(nullptr, 0, 1000 * words_take_at_most_s);
+    return;
+  }
+  LastWords* words = page_words.load();
   words->signal = cause.signal;
   words->from_outside = cause.from_outside ? 1 : 0;
   words->line = plugin::current_call() == nullptr ? 0 : line_of_this_thread_plus_1();

@@ -49,3 +49,12 @@ TEST_CASE("a call that did not stop is not excused by a crash beside it") {
 
   CHECK(read_last_words(words, SIGKILL, ByHost::overran).by_host == ByHost::overran);
 }
+
+TEST_CASE("a death is what the process has told although something else ended it meanwhile") {
+  LastWords words;
+  words.whole = 1;
+  CHECK_THAT(in_words(read_last_words(words, SIGSEGV, ByHost::no), "it"), Contains("ended itself"));
+
+  words.signal = SIGSEGV;
+  CHECK_THAT(in_words(read_last_words(words, 0, ByHost::no), "it"), Contains("signal 11"));
+}

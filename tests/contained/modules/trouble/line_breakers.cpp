@@ -4,9 +4,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
-#include <cstring>
 #include <fstream>
 #include <string>
 #include <string_view>
@@ -51,18 +51,25 @@ stepd_outcome shuts_its_line(void*, stepd_context*) {
   return STEPD_SUCCEEDED;
 }
 
-/// Fills the page that tells stepd of threads, stops and last words.
-stepd_outcome scribbles(void*, stepd_context*) {
+/// That tells stepd of threads, stops and last words; empty: there is none.
+std::span<char> find_page() {
   std::ifstream maps("/proc/self/maps");
   for (std::string line; std::getline(maps, line);) {
     if (line.find("memfd:stepd-page") == std::string::npos) continue;
     std::size_t end_of_begin = 0;
     const std::uintptr_t begin = std::stoull(line, &end_of_begin, 16);
     const std::uintptr_t end = std::stoull(line.substr(end_of_begin + 1), nullptr, 16);
-    std::memset(reinterpret_cast<void*>(begin), '?', end - begin);
-    return STEPD_SUCCEEDED;
+    return {reinterpret_cast<char*>(begin), end - begin};
   }
-  return STEPD_FAILED;
+  return {};
+}
+
+// Before any step can have taken away the means to look.
+const std::span<char> shared_page = find_page();
+
+stepd_outcome scribbles(void*, stepd_context*) {
+  std::ranges::fill(shared_page, '?');
+  return shared_page.empty() ? STEPD_FAILED : STEPD_SUCCEEDED;
 }
 
 /// So that its last words are nonsense.
