@@ -53,6 +53,7 @@ struct AuditFilter {
   std::string actor{};  // empty: all; likewise below
   std::string verb{};
   std::string object{};
+  std::string tenant{};
   std::string outcome{};
   engine::TimePoint since{};
   std::optional<std::int64_t> before{};  // a number

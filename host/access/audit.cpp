@@ -66,9 +66,12 @@ void Audit::note_refusal(Deed deed) {
   constexpr std::size_t a_minute_max = 100;
   ++refused_;
   cut_short(deed, 200);
-  const std::size_t count = refusals_.add({}, clock_.steady());
+  const std::size_t count = refusals_.add(deed.actor, clock_.steady());
+  if (count == a_minute_max + 1) {
+    report_("further refusals of this minute are not in the audit actor=" +
+            text::in_quotes(deed.actor));
+  }
   if (count <= a_minute_max) note(std::move(deed));
-  if (count == a_minute_max + 1) report_("further refusals of this minute are not in the audit");
 }
 
 ChainVerdict verify_chain(storage::AccessStore& store, std::string_view known_head) {
@@ -89,9 +92,9 @@ ChainVerdict verify_chain(storage::AccessStore& store, std::string_view known_he
     }
   }
   if (!has_head) {
-    verdict.fault =
-        "no row has the hash " + std::string(known_head) +
-        ": the audit was cut off or written anew, or that row has outlived its retention";
+    verdict.fault = "no row has the hash " + std::string(known_head) +
+                    ": the audit was cut off, written anew or restored from a backup, or that row "
+                    "has outlived its retention";
   }
   return verdict;
 }

@@ -19,6 +19,8 @@ struct Caller {
   std::vector<std::string> tenants{};  // none: all
   std::string token{};                 // the id of the one that it stands or falls with
   std::string session{};               // likewise, of a browser
+  std::string origin{};     // by which it has reached a port: "https://jobs.example:7711"
+  bool is_invited = false;  // it has shown a code, which is good for logging in alone
 
   [[nodiscard]] bool has_tenant(std::string_view tenant) const {
     return tenants.empty() || std::ranges::find(tenants, tenant) != tenants.end();

@@ -44,7 +44,8 @@ std::optional<Caller> Sessions::shown(std::string_view secret) {
   const auto found = held_.find(hash);
   if (found == held_.end() || found->second.until <= clock_.steady()) return std::nullopt;
   Caller caller = found->second.caller;
-  if (caller.session.empty()) held_.erase(found);
+  caller.is_invited = caller.session.empty();
+  if (caller.is_invited) held_.erase(found);
   return caller;
 }
 

@@ -49,10 +49,10 @@ std::optional<storage::TokenRow> Tokens::revoke(std::string_view id) {
   const std::scoped_lock lock(mutex_);
   const auto found = by_id_.find(id);
   if (found == by_id_.end()) return std::nullopt;
-  storage::TokenRow row = found->second;
+  storage::TokenRow& row = found->second;
   if (!row.revoked_at) row.revoked_at = clock_.now().wall;
   store_.keep(row);
-  return found->second = row;
+  return row;
 }
 
 std::vector<storage::TokenRow> Tokens::all() {

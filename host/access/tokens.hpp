@@ -21,7 +21,7 @@ enum class TokenState : std::uint8_t { active, expired, revoked };
 [[nodiscard]] std::string_view id_of_token(std::string_view text);
 
 /// All tokens there are; one reads `stepd_ID_SECRET` (X7). Any thread. What changes one throws
-/// StoreError, and has changed nothing then.
+/// StoreError.
 class Tokens {
  public:
   /// Both are borrowed and outlive it.
@@ -33,7 +33,7 @@ class Tokens {
   };
   /// Of `wanted` its name, role, tenants and end count.
   [[nodiscard]] Made add(storage::TokenRow wanted);
-  /// Nothing: there is none of this id.
+  /// Nothing: there is none of this id. It is refused from here on even if that cannot be stored.
   std::optional<storage::TokenRow> revoke(std::string_view id);
   /// The oldest first.
   [[nodiscard]] std::vector<storage::TokenRow> all();

@@ -82,6 +82,7 @@ class Doctor {
     }
   }
   void note(State state, std::string fact, std::string remedy) {
+    if (std::ranges::count(findings_, fact, &http::Finding::fact) != 0) return;
     findings_.push_back({check_, state, std::move(fact), std::move(remedy)});
   }
 
@@ -110,9 +111,16 @@ class Doctor {
     return count;
   }
 
-  static void read_job(storage::Reader& reader, engine::JobId id) {
+  void read_job(storage::Reader& reader, engine::JobId id) {
     try {
-      if (const auto job = reader.find(id)) static_cast<void>(engine::fold(*job));
+      const auto job = reader.find(id);
+      if (!job) return;
+      const engine::JobState state = engine::fold(*job);
+      for (const engine::StepState& step : state.steps) {
+        if (step.attention && step.last_error.code == engine::secret_missing_code) {
+          lacking_secrets_.emplace(step.last_error.message, id);
+        }
+      }
     } catch (const engine::UnreadableRecord& error) {
       throw std::runtime_error("job " + engine::to_text(id) + " cannot be read: " + error.what());
     }
@@ -163,7 +171,7 @@ class Doctor {
       note(State::fault, now + ", and the newest job is of " + to_the_minute(*examined_.newest_job),
            "the clock is behind, or was ahead: have it set by NTP (timedatectl)");
     }
-    return now + ", and the newest job is not of later";
+    return now + ", and no job is dated in the future";
   }
 
   std::string folders() {
@@ -219,7 +227,12 @@ class Doctor {
   }
 
   std::string secrets() {
+    for (const auto& [fact, job] : lacking_secrets_) {
+      note(State::warning, "job " + engine::to_text(job) + " waits: " + fact,
+           "give it the secret, or cancel it; all such: stepctl job list --attention");
+    }
     for (const auto& [name, place] : patient_.config.secrets) {
+      if (place.file.empty() && !patient_.plugins) continue;  // only the daemon is handed those
       const auto secret = plugin::read_secret(name, place);
       if (const auto* missing = std::get_if<plugin::MissingSecret>(&secret)) {
         note(State::fault, "stepd " + missing->fact, "put it there, or mend [secret." + name + "]");
@@ -233,12 +246,16 @@ class Doctor {
   }
 
   std::string certificate() {
-    if (!patient_.certificate) return {};
-    const auto& [context, ends_at, fault] = *patient_.certificate;
+    if (patient_.config.tls.key.empty()) return {};
+    const auto [context, ends_at, fault] =
+        patient_.certificate
+            ? *patient_.certificate
+            : http::Certificate(patient_.config.tls, [](const auto&) {}).in_force();
     if (!fault.empty())
       note(State::fault, fault,
            "mend it before the next start; until then the one before is shown");
-    std::string end = "it is good until " + to_the_minute(ends_at);
+    std::string end = (ends_at < patient_.now ? "it has expired at " : "it is good until ") +
+                      to_the_minute(ends_at);
     if (ends_at < patient_.now + std::chrono::days(14)) {
       note(ends_at < patient_.now ? State::fault : State::warning, end,
            "write another to " + patient_.config.tls.certificate.string());
@@ -268,6 +285,7 @@ class Doctor {
   const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
   std::string check_;
   storage::Examined examined_;
+  std::map<std::string, engine::JobId> lacking_secrets_;  // a job for each complaint
   std::optional<engine::TimePoint> last_backup_;
   std::vector<http::Finding> findings_;
 };
@@ -277,7 +295,7 @@ class Doctor {
 std::vector<http::Finding> examine(const Patient& patient) { return Doctor(patient).findings(); }
 
 std::optional<engine::TimePoint> last_backup(storage::AccessStore& audit) {
-  const auto rows = audit.deeds({.verb = "back_up", .outcome = access::outcome_done}, 1);
+  const auto rows = audit.deeds({.verb = "confirm_backup", .outcome = access::outcome_done}, 1);
   return rows.empty() ? std::nullopt : std::optional(rows.front().at);
 }
 

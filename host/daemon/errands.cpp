@@ -39,7 +39,7 @@ void sync_to_disk(const fs::path& path) {
 
 /// Copies all but the digits at its end, and answers with those. It may be a pipe.
 std::string copy_checked(const fs::path& backup, const fs::path& to) {
-  std::ifstream in(backup, std::ios::binary);
+  std::ifstream in(backup == "-" ? "/dev/stdin" : backup, std::ios::binary);
   if (!in) fail_with_errno(backup.string() + " cannot be read");
   std::ofstream out(to, std::ios::binary);
   Poco::Crypto::DigestEngine hash("SHA256");
@@ -57,7 +57,7 @@ std::string copy_checked(const fs::path& backup, const fs::path& to) {
   throw std::runtime_error(
       backup.string() +
       " is cut off, damaged or no backup, for it does not end with its SHA-256: "
-      "take another file that `stepctl backup` has written");
+      "unpack it if it is compressed, or take another file that `stepctl backup` has written");
 }
 
 /// Tokens that were revoked since would be good again. Answers with the time of the backup.
@@ -88,13 +88,17 @@ void restore(const Config& config, const fs::path& backup) {
   for (const char* name : {"stepd.db", "stepd.db-wal", "access.db", "access.db-wal", "modules"}) {
     if (!fs::exists(folder / name)) continue;
     throw std::runtime_error((folder / name).string() +
-                             " is there, and a backup is put over nothing: move the state folder "
+                             " is there, and is not overwritten: move the state folder "
                              "away, or name another (--state-dir)");
   }
   const WorkFolder work(folder);
   const std::string digits = copy_checked(backup, storage::sqlite_file(work.path()));
   storage::unpack_backup(work.path());
   const engine::TimePoint made_at = revoke_all(work.path(), digits);
+  // SQLite leaves a log that it could not take in, and does not say so.
+  if (fs::exists(work.path() / "access.db-wal") && !fs::is_empty(work.path() / "access.db-wal")) {
+    throw std::runtime_error("the tokens cannot be revoked in " + folder.string() + ": make room");
+  }
   for (const auto& entry : fs::recursive_directory_iterator(work.path())) sync_to_disk(entry);
   // The jobs last: they are never there without the rest.
   for (const char* name : {"modules", "access.db", "stepd.db"}) {
@@ -111,10 +115,7 @@ void restore(const Config& config, const fs::path& backup) {
 
 bool print_findings(const Config& config) {
   require_jobs(config.state_dir);
-  Patient patient{.config = config, .now = runtime::SystemClock().now().wall};
-  if (!config.tls.key.empty())
-    patient.certificate = http::Certificate(config.tls, log::warn).in_force();
-  const std::vector<http::Finding> findings = examine(patient);
+  const auto findings = examine({.config = config, .now = runtime::SystemClock().now().wall});
   for (const auto& [check, state, fact, remedy] : findings) {
     std::cout << std::left << std::setw(9) << name_of(state) << std::setw(13) << check << fact
               << "\n";

@@ -67,6 +67,12 @@ int print(const LoadedConfig& loaded) {
   return exit_ok;
 }
 
+/// On a new machine, or outside of the unit, these files are not there.
+bool concerns_serving_alone(const ConfigProblem& problem) {
+  return problem.place == "tls" || (problem.place == "listen" && problem.key == "token_file") ||
+         problem.key.ends_with(".credential");
+}
+
 /// Also where no daemon could start.
 int examine_or_restore(const Run& command, const Config& config) {
   try {
@@ -80,7 +86,10 @@ int examine_or_restore(const Run& command, const Config& config) {
 }
 
 int run(const Run& command, int argc, char** argv) {
-  const auto loaded = load_config(command.overrides, surroundings_of_process());
+  auto loaded = load_config(command.overrides, surroundings_of_process());
+  if (command.doctor || command.moved || !command.restore.empty()) {
+    std::erase_if(loaded.problems, concerns_serving_alone);
+  }
   tell(loaded.problems);
   if (!loaded.problems.empty()) return exit_usage;
   // What stepd makes is its own: jobs carry what others may not read.

@@ -49,7 +49,7 @@ std::uint64_t files_at_most(const Config& config, std::size_t plugins) {
   constexpr std::uint64_t each_process = 8;
   constexpr std::uint64_t each_call = 2;  // a large message travels in a file
   const http::HttpSettings door;
-  const std::uint64_t budgets = config.tls.key.empty() && config.listen_dtm.empty() ? 1 : 2;
+  const std::uint64_t budgets = config.listen.size() <= 1 && config.listen_dtm.empty() ? 1 : 2;
   return always + budgets * (door.connections_max + each_stream * door.streams_max) +
          plugins * (each_process + config.workers) + each_call * config.workers;
 }

@@ -3,6 +3,7 @@
 #include <array>
 
 #include "host/daemon/log.hpp"
+#include "storage/store.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -107,8 +108,12 @@ void log_what_lacks(const Config& config, const plugin::PluginRegistry& registry
 
 BuildLog::BuildLog(access::Access& access, runtime::CallSecrets& secrets)
     : audit_(access.audit), secrets_(secrets) {
-  for (const storage::AuditRow& row : access.store.deeds({.verb = verb_of_builds}, 1000)) {
-    last_.emplace(subject_of(row.deed), row.deed);
+  try {
+    for (const storage::AuditRow& row : access.store.deeds({.verb = verb_of_builds}, 1000)) {
+      last_.emplace(subject_of(row.deed), row.deed);
+    }
+  } catch (const storage::StoreError& error) {
+    log::warn("audit not read; see: stepctl doctor" + field("reason", error.what()));
   }
 }
 

@@ -31,6 +31,13 @@ plugin::SecretPlace read_place(TomlReader& at, const std::filesystem::path& base
   return {};
 }
 
+void read_names(TomlReader& at, const char* key, std::vector<std::string>& names) {
+  names = at.texts(key).value_or(names);
+  for (const std::string& name : names) {
+    if (name.find('*') != std::string::npos) at.note(key, name + " is a pattern: name each");
+  }
+}
+
 /// `place` is what the value is called in messages.
 void look_for_unknown(const json::value& value, const std::string& place, LoadedConfig& loaded) {
   if (const auto name = plugin::named_secret(value)) {
@@ -54,8 +61,8 @@ void read_secrets(TomlReader& at, Config& config, const std::filesystem::path& b
   at.each_table([&](const std::string& name, const toml::table&) {
     at.table(name, [&](TomlReader& table) {
       engine::SecretGrant& grant = (config.secrets[name] = read_place(table, base)).grant;
-      grant.steps = table.texts("steps").value_or(grant.steps);
-      grant.tenants = table.texts("tenants").value_or(grant.tenants);
+      read_names(table, "steps", grant.steps);
+      read_names(table, "tenants", grant.tenants);
     });
   });
 }

@@ -9,6 +9,9 @@
 namespace stepd::engine {
 namespace {
 
+/// X34
+bool lacks_secret(const StepState& step) { return step.last_error.code == secret_missing_code; }
+
 template <typename... Alternatives>
 bool is_any_of(const StepCondition& condition) {
   return (std::holds_alternative<Alternatives>(condition) || ...);
@@ -60,6 +63,7 @@ class Fold {
   }
 
   void operator()(const CallEnded& entry) const {
+    if (lacks_secret(job_.steps[entry.step])) job_.steps[entry.step].attention = false;
     StepState& step = job_.steps[entry.step];
     if (entry.outcome == OutcomeKind::succeeded) {
       if (step.phase != Phase::compensate) step.output = entry.output;
@@ -82,6 +86,9 @@ class Fold {
     // An instance waits again: it is done with the letter in its hand.
     if (is_any_of<Suspended>(entry.to)) step.letter.reset();
     if (is_any_of<Succeeded, Compensated, Left>(entry.to)) step.attention = false;
+    if (lacks_secret(step) && !is_any_of<Ready>(entry.to)) {
+      step.attention = is_any_of<Retrying>(entry.to);
+    }
     if (is_any_of<Succeeded>(entry.to) && is_prepared(job_)) job_.begun_at = job_.last_at;
     move(entry.step, entry.to);
     if (is_any_of<Succeeded>(entry.to) && job_.definition->steps[entry.step].pivot) {

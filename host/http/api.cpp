@@ -8,6 +8,7 @@
 #include "host/http/admitted_port.hpp"
 #include "host/http/audited.hpp"
 #include "host/http/dtm.hpp"
+#include "host/http/dtm_steps.hpp"
 #include "host/http/dtm_transaction.hpp"
 #include "host/http/functions.hpp"
 #include "host/http/page.hpp"
@@ -136,11 +137,12 @@ Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body&
 Reply answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
   const access::Deed deed{
       .tenant = std::string(dtm_tenant), .verb = "dtm", .details = std::string(head.path)};
-  demand(scope, access::Role::submit, deed);
+  const bool may_undo = head.path.starts_with(dtm_steps_base);
+  demand(scope, may_undo ? access::Role::operate : access::Role::submit, deed);
   const auto work = [&] {
     return telling_of_damage(scope.host, [&] { return answer_dtm(scope, head, body); });
   };
-  if (!scope.settings.audits_submits || head.method != "POST") return work();
+  if (!scope.settings.audits_submits || (head.method != "POST" && !may_undo)) return work();
   Announced announced(scope, deed);
   Reply reply = announced.unless_refused(work);
   announced.conclude({.outcome = reply.status == 200 ? access::outcome_done

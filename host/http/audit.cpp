@@ -1,4 +1,6 @@
+#include "host/access/secret_text.hpp"
 #include "host/http/json_writer.hpp"
+#include "host/http/render_access.hpp"
 #include "host/http/routes.hpp"
 #include "host/http/text.hpp"
 
@@ -8,17 +10,20 @@ namespace {
 storage::AuditFilter audit_filter_in(const Query& query, engine::TimePoint now) {
   storage::AuditFilter filter{.actor = query.one("by").value_or(""),
                               .verb = query.one("verb").value_or(""),
-                              .object = query.one("object").value_or("")};
+                              .object = query.one("object").value_or(""),
+                              .tenant = query.one("of_tenant").value_or("")};
   if (const auto before = query.number("before"))
     filter.before = static_cast<std::int64_t>(*before);
   const auto since = query.one("since");
   if (!since) return filter;
   const auto span = text::parse_span(*since);
-  if (!span) {
-    refuse(400, "bad_parameter",
-           "the parameter since is " + in_quotes(*since) + ", no span such as 24h");
+  const auto begin = span ? now - *span : instant_or_date(*since);
+  if (!begin) {
+    refuse(
+        400, "bad_parameter",
+        "the parameter since is " + in_quotes(*since) + ", no span as 24h or date as 2030-12-31");
   }
-  filter.since = now - *span;
+  filter.since = *begin;
   return filter;
 }
 
@@ -61,8 +66,12 @@ Answer list_audit(const Scope& scope, Request& request) {
 }
 
 Answer verify_audit(const Scope& scope, Request& request) {
-  const access::ChainVerdict verdict =
-      access::verify_chain(scope.access.store, request.query.one("head").value_or(""));
+  const std::string head = request.query.one("head").value_or("");
+  if (!head.empty() && head.size() != access::hash_of({}).size()) {
+    refuse(400, "bad_parameter",
+           "the parameter head is no hash of 64 digits: take one from the log's line `audit head`");
+  }
+  const access::ChainVerdict verdict = access::verify_chain(scope.access.store, head);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();

@@ -1,5 +1,8 @@
 #include "host/http/audited.hpp"
 
+#include <Poco/Exception.h>
+#include <Poco/URI.h>
+
 #include <utility>
 
 #include "host/text/json_check.hpp"
@@ -24,6 +27,15 @@ std::string_view body_for_audit(const Scope& scope, Request& request) {
   return text::find_syntax_fault(body, limits.json_depth_max) ? "" : body;
 }
 
+/// The rest of an address may be a secret.
+std::string host_in(const std::string& address) {
+  try {
+    return Poco::URI(address).getHost();
+  } catch (const Poco::Exception&) {
+    return {};  // the operation will say so
+  }
+}
+
 }  // namespace
 
 access::Deed by_caller(const Scope& scope, access::Deed deed) {
@@ -37,8 +49,9 @@ access::Deed deed_of(const Scope& scope, Request& request) {
   const auto said = [&](std::string_view name) {
     return request.query.one(name).value_or(plain_member(body, name));
   };
+  const bool has_tenant = request.operation.of_a_tenant || request.head.field("X-Stepd-Tenant");
   access::Deed deed{.on_behalf_of = said("actor"),
-                    .tenant = request.operation.of_a_tenant ? request.tenant : "",
+                    .tenant = has_tenant ? request.tenant : "",
                     .verb = request.operation.id,
                     .object = request.subject.empty() ? said("job") : request.subject,
                     .request = said("request_id"),
@@ -48,7 +61,14 @@ access::Deed deed_of(const Scope& scope, Request& request) {
     const std::string value = said(name);
     if (!value.empty()) deed.details += (deed.details.empty() ? "" : " ") + (name + ('=' + value));
   }
+  if (const std::string to = host_in(said("post")); !to.empty()) deed.details += " post=" + to;
   return deed;
+}
+
+void note(const Scope& scope, Request& request, std::string outcome) {
+  access::Deed deed = by_caller(scope, deed_of(scope, request));
+  deed.outcome = std::move(outcome);
+  scope.access.audit.note(std::move(deed));
 }
 
 void deny(const Scope& scope, access::Deed deed, Problem problem) {

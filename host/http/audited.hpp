@@ -14,6 +14,9 @@ namespace stepd::http {
 /// What the request asks for, without any of the data that it carries. Reads its body.
 [[nodiscard]] access::Deed deed_of(const Scope& scope, Request& request);
 
+/// For what has to work on a full disk, too.
+void note(const Scope& scope, Request& request, std::string outcome);
+
 /// Refuses, with a line in the audit.
 [[noreturn]] void deny(const Scope& scope, access::Deed deed, Problem problem);
 

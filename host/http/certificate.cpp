@@ -69,7 +69,12 @@ Certificate::InForce Certificate::in_force() {
   const std::string stamp = stamp_of(files_);
   if (std::exchange(stamp_, stamp) == stamp) return in_force_;
   try {
-    in_force_ = read_pair(files_);
+    InForce next = read_pair(files_);
+    if (X509_cmp_current_time(X509_get0_notAfter(SSL_CTX_get0_certificate(next.context.get()))) <
+        0) {
+      unusable(files_.certificate, "has expired: put a newer one there");
+    }
+    in_force_ = std::move(next);
   } catch (const std::runtime_error& error) {
     in_force_.fault = error.what();
   }

@@ -177,9 +177,9 @@ Connection::After Connection::stream(const Stream& stream) {
 
 Connection::After Connection::run(const Stream& stream, const std::string& fields) {
   WirePort port(wire_);
-  const bool sent = port.send("HTTP/1.1 200 OK\r\n" + date_field() + fields +
-                              "Cache-Control: no-store\r\nConnection: close\r\n\r\n");
-  if (!sent) return After::close;
+  // The stream finds out itself that the client has gone, and may have something to conclude.
+  static_cast<void>(port.send("HTTP/1.1 200 OK\r\n" + date_field() + fields +
+                              "Cache-Control: no-store\r\nConnection: close\r\n\r\n"));
   try {
     stream(port);
   } catch (const std::exception& error) {

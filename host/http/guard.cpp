@@ -104,6 +104,10 @@ access::Caller Guard::by_token(const Head& head) const {
                "/v1/tokens)"});
   }
   auto found = access_.identify(token);
+  if (const auto* known = std::get_if<access::Caller>(&found);
+      known != nullptr && known->is_invited && head.path != "/v1/session") {
+    found = access::Denial{known->actor, "code_misused"};
+  }
   if (const auto* denial = std::get_if<access::Denial>(&found)) {
     turn_away(head, *denial,
               {401, "unauthorized",
@@ -112,6 +116,10 @@ access::Caller Guard::by_token(const Head& head) const {
   }
   access::Caller caller = std::get<access::Caller>(std::move(found));
   caller.door = peer_.door;
+  if (!address_.is_unix()) {
+    caller.origin =
+        (address_.has_tls ? "https://" : "http://") + std::string(head.host.value_or(""));
+  }
   return caller;
 }
 

@@ -3,7 +3,9 @@
 #include <string>
 #include <vector>
 
+#include "host/engine/time.hpp"
 #include "host/http/json_writer.hpp"
+#include "host/text/instant.hpp"
 
 namespace stepd::http {
 
@@ -14,6 +16,11 @@ inline void write_tenants(JsonWriter& json, const std::vector<std::string>& tena
   json.begin_array();
   for (const std::string& tenant : tenants) json.text(tenant);
   json.end_array();
+}
+
+/// A date stands for its begin, in UTC.
+[[nodiscard]] inline std::optional<engine::TimePoint> instant_or_date(const std::string& said) {
+  return text::parse_instant(said.ends_with('Z') ? said : said + "T00:00:00Z");
 }
 
 }  // namespace stepd::http

@@ -94,7 +94,7 @@ struct HttpServer::State {
         settings(std::move(settings_)),
         api(host, access, with_own(settings.api)),
         connections({settings.connections_max, settings.streams_max}),
-        from_afar({settings.connections_max, settings.streams_max}) {}
+        at_ports({settings.connections_max, settings.streams_max}) {}
 
   runtime::Host& host;
   access::Access& access;
@@ -104,7 +104,7 @@ struct HttpServer::State {
   StopSignal stop_signal;
   std::deque<Door> doors;  // their acceptors refer to them
   Connections connections;
-  Connections from_afar;  // strangers on the network cannot keep this machine's own users out
+  Connections at_ports;   // strangers there cannot keep anybody from the unix socket
   std::string dashboard;  // set before anybody can ask
 
   RecentCalls recent_calls;
@@ -142,9 +142,8 @@ void HttpServer::State::accept_from(Door& door) {
     try {
       auto socket = door.listener.accept(stop_signal.descriptor());
       if (!socket) return;
-      const bool is_near = door.address.is_unix() || door.address.is_loopback();
       const bool admitted =
-          (is_near ? connections : from_afar)
+          (door.address.is_unix() ? connections : at_ports)
               .admit(socket, [this, &door](const Poco::Net::StreamSocket& own,
                                            Connections::Place& place) { serve(own, place, door); });
       if (!admitted && !door.address.has_tls) turn_away(*socket);
@@ -200,7 +199,7 @@ void HttpServer::stop() {
   }
   if (state_->counter.joinable()) state_->counter.join();
   state_->connections.stop();
-  state_->from_afar.stop();
+  state_->at_ports.stop();
   state_->doors.clear();
 }
 

@@ -19,11 +19,6 @@ Reply caller_reply(const access::Caller& caller, const std::string& secret = {})
   return reply;
 }
 
-void note_done(const Scope& scope, const Request& request) {
-  scope.access.audit.note(
-      by_caller(scope, {.verb = request.operation.id, .outcome = access::outcome_done}));
-}
-
 /// Else one would last for ever.
 void refuse_session(const Scope& scope) {
   if (scope.caller.session.empty()) return;
@@ -35,13 +30,14 @@ void refuse_session(const Scope& scope) {
 /// The code stands behind the #: the page takes it from there, and browsers send it to nobody.
 Answer show_dashboard(const Scope& scope, Request& request) {
   refuse_session(scope);
-  const std::string address = scope.settings.dashboard();
+  const std::string address =
+      scope.caller.origin.empty() ? scope.settings.dashboard() : scope.caller.origin;
   if (address.empty()) {
     refuse(409, "no_tcp_address",
            "a browser cannot reach this stepd, which listens on no TCP address: put listen = "
            "[\"unix:PATH\", \"tcp:127.0.0.1:7711\"] into its configuration and start it again");
   }
-  note_done(scope, request);
+  note(scope, request, access::outcome_done);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
@@ -52,7 +48,7 @@ Answer show_dashboard(const Scope& scope, Request& request) {
 
 Answer log_in(const Scope& scope, Request& request) {
   refuse_session(scope);
-  note_done(scope, request);
+  note(scope, request, access::outcome_done);
   return caller_reply(scope.caller, scope.access.sessions.begin(scope.caller));
 }
 
@@ -60,7 +56,7 @@ Answer show_caller(const Scope& scope, Request&) { return caller_reply(scope.cal
 
 Answer log_out(const Scope& scope, Request& request) {
   scope.access.sessions.end(scope.caller);
-  note_done(scope, request);
+  note(scope, request, access::outcome_done);
   return caller_reply(scope.caller);
 }
 

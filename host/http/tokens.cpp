@@ -1,4 +1,5 @@
 #include "host/engine/name_check.hpp"
+#include "host/http/audited.hpp"
 #include "host/http/json_body.hpp"
 #include "host/http/render_access.hpp"
 #include "host/http/routes.hpp"
@@ -34,8 +35,7 @@ std::optional<engine::TimePoint> end_in(const JsonBody& body, engine::TimePoint 
   if (!body.member("expires").starts_with('"')) return std::nullopt;
   const std::string said = body.name("expires");
   const auto span = text::parse_span(said);
-  const auto end =
-      span ? now + *span : text::parse_instant(said.ends_with('Z') ? said : said + "T00:00:00Z");
+  const auto end = span ? now + *span : instant_or_date(said);
   if (end && *end > now) return end;
   invalid("wrong_value", "/expires",
           "must be a span, as \"90d\", or a date to come, as \"2030-12-31\", and is " +
@@ -90,8 +90,19 @@ Answer list_tokens(const Scope& scope, Request&) {
   return reply;
 }
 
+/// Noted, not announced: who fills the disk must not keep his token by that.
 Answer revoke_token(const Scope& scope, Request& request) {
-  const auto row = scope.access.tokens.revoke(request.subject);
+  std::optional<storage::TokenRow> row;
+  try {
+    row = scope.access.tokens.revoke(request.subject);
+  } catch (const storage::StoreError& error) {
+    note(scope, request, "until_restart");
+    refuse(507, "not_stored",
+           std::string("the token is refused only until stepd ends; revoke it again once this is "
+                       "mended: ") +
+               error.what());
+  }
+  note(scope, request, row ? access::outcome_done : "no_such_token");
   if (!row) {
     refuse(404, "no_such_token",
            "no token has the id " + in_quotes(request.subject) + " (see: GET /v1/tokens)");

@@ -11,7 +11,7 @@
 namespace stepd::http {
 namespace {
 
-/// The SHA-256 that was sent behind it; empty: it did not get that far.
+/// Answers with its SHA-256; empty: it was cut off.
 std::string send_backup(Upkeep::Backup& backup, StreamPort& port) {
   Poco::Crypto::DigestEngine hash("SHA256");
   std::string piece;
@@ -21,8 +21,7 @@ std::string send_backup(Upkeep::Backup& backup, StreamPort& port) {
     hash.update(piece);
     if (!port.send(piece)) return {};
   }
-  const std::string digits = Poco::DigestEngine::digestToHex(hash.digest());
-  return port.send(digits) ? digits : "";
+  return Poco::DigestEngine::digestToHex(hash.digest());
 }
 
 }  // namespace
@@ -32,7 +31,6 @@ std::string_view name_of(Finding::State state) {
   return state == Finding::State::warning ? "warning" : "fault";
 }
 
-/// It is done once the client has all of it.
 Answer back_up(const Scope& scope, Request& request) {
   static_cast<void>(request.body.all(1024));
   // Both go with the stream, which has to be copyable.
@@ -51,7 +49,16 @@ Answer back_up(const Scope& scope, Request& request) {
         const std::string digits = send_backup(*backup, port);
         announced->conclude(
             {.object = digits, .outcome = digits.empty() ? "cut_off" : access::outcome_done});
+        static_cast<void>(port.send(digits));  // last: whoever has them may confirm
       }};
+}
+
+Answer confirm_backup(const Scope& scope, Request& request) {
+  if (scope.access.store.deeds({.verb = "back_up", .object = request.subject}, 1).empty()) {
+    refuse(404, "no_such_backup",
+           "no backup of this stepd ends with these digits (see: POST /v1/backup)");
+  }
+  return Reply{.body = "{}"};
 }
 
 Answer examine_host(const Scope& scope, Request&) {

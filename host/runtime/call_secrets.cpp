@@ -1,5 +1,6 @@
 #include "host/runtime/call_secrets.hpp"
 
+#include <atomic>
 #include <utility>
 
 #include "host/text/json_cursor.hpp"
@@ -8,22 +9,23 @@
 namespace stepd::runtime {
 namespace {
 
-/// Whatever a call wants recorded or shown while it runs.
+/// All that a call with secrets wants recorded or shown. What it tells others is blotted. What it
+/// goes on from, or what names something, would be wrong with a blot: that parks the step.
 class BlottingPorts final : public plugin::CallPorts {
  public:
   BlottingPorts(plugin::CallPorts& ports, const text::Blotter& blotter)
       : ports_(ports), blotter_(blotter) {}
 
   plugin::HostAnswer answer(plugin::CallQuestion question) override {
-    if (auto* record = std::get_if<plugin::SaveRecord>(&question)) {
-      record->bytes = blotter_.blotted(std::move(record->bytes));
+    if (const auto* record = std::get_if<plugin::SaveRecord>(&question)) {
+      look_into("a checkpoint or memo", {record->key, record->bytes});
     } else if (auto* event = std::get_if<plugin::SendEvent>(&question)) {
-      event->id = blotter_.blotted(std::move(event->id));
-      event->key = blotter_.blotted(std::move(event->key));
+      look_into("the id or key of an event", {event->id, event->key});
       event->data = blotter_.blotted(event->data);
-    } else if (auto* job = std::get_if<plugin::CheckJob>(&question)) {
-      job->json = blotter_.blotted(std::move(job->json));
+    } else if (const auto* job = std::get_if<plugin::CheckJob>(&question)) {
+      look_into("a job that it starts", {job->json});
     }
+    if (found_in_ != nullptr) return plugin::answered_by(plugin::EmptyHost{}, question);
     return ports_.answer(std::move(question));
   }
   void progress(std::uint32_t permille, std::string note) override {
@@ -37,9 +39,34 @@ class BlottingPorts final : public plugin::CallPorts {
   void begins(const std::function<plugin::CpuClock()>& clock) override { ports_.begins(clock); }
   engine::Now now() override { return ports_.now(); }
 
+  engine::Outcome to_record(engine::Outcome outcome) {
+    outcome.output = blotter_.blotted(outcome.output);
+    if (outcome.checkpoint) look_into("its checkpoint", {*outcome.checkpoint});
+    if (outcome.wait) look_into("the key that it waits for", {outcome.wait->key});
+    for (const engine::Spawn& spawn : outcome.spawns) look_into("the key of a child", {spawn.key});
+    for (engine::Publish& each : outcome.messages) {
+      look_into("the head of a message",
+                {each.name, each.id, each.type, each.correlation, each.to});
+      each.body = blotter_.blotted(each.body);
+    }
+    if (found_in_ == nullptr) return outcome;
+    return {.kind = engine::OutcomeKind::bad_answer,
+            .error = {.code = "secret_handed_back",
+                      .message = std::string("the step has put a secret into ") + found_in_.load() +
+                                 ", which is not recorded; have it pass on the secret's name"},
+            .used = outcome.used};
+  }
+
  private:
+  void look_into(const char* what, std::initializer_list<std::string_view> texts) {
+    for (const std::string_view text : texts) {
+      if (blotter_.blotted(std::string(text)) != text) found_in_ = what;
+    }
+  }
+
   plugin::CallPorts& ports_;
   const text::Blotter& blotter_;
+  std::atomic<const char*> found_in_ = nullptr;
 };
 
 void put_in(std::string& args, const engine::SecretUse& use, const std::string& secret) {
@@ -86,15 +113,7 @@ engine::Outcome CallSecrets::run(const engine::CallRequest& request, plugin::Cal
   whole.args = text::JsonText(std::move(args));
   whole.secrets.clear();
   BlottingPorts blotting(ports, given);
-  engine::Outcome outcome = call(whole, blotting);
-  outcome.output = given.blotted(outcome.output);
-  if (outcome.checkpoint) outcome.checkpoint = given.blotted(*std::move(outcome.checkpoint));
-  for (engine::Publish& message : outcome.messages) {
-    message.id = given.blotted(std::move(message.id));
-    message.correlation = given.blotted(std::move(message.correlation));
-    message.body = given.blotted(message.body);
-  }
-  return outcome;
+  return blotting.to_record(call(whole, blotting));
 }
 
 /// The configuration may be another than when the job was accepted.

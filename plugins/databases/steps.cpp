@@ -93,6 +93,8 @@ Inspected Inspect::execute(stepd::Context& context, const Asked& asked) {
 }
 
 Tidied Tidy::execute(stepd::Context& context, const Tidying& tidying) {
+  // Whoever may submit can ask for this step, and younger rows may still decide a job (P12).
+  const auto latest = (context.now() - std::chrono::days(90)).time_since_epoch().count();
   try {
     Session session =
         databases_->pool.session(address_of(databases_->settings, context, tidying.database));
@@ -102,7 +104,7 @@ Tidied Tidy::execute(stepd::Context& context, const Tidying& tidying) {
             ->run(
                 "DELETE FROM stepd_once WHERE execute_key LIKE '%/transaction/execute' "
                 "AND at_unix_ms < " +
-                std::to_string(tidying.before_unix_ms))
+                std::to_string(std::min<std::int64_t>(tidying.before_unix_ms, latest)))
             .changed;
     session->commit();
     return {removed};

@@ -58,7 +58,7 @@ SELECT deed.number, deed.at, deed.actor, deed.on_behalf_of, deed.door, deed.tena
 FROM audit AS deed LEFT JOIN audit AS answer
   ON answer.answers = deed.number AND answer.answers <> 0
 WHERE deed.answers = 0 AND deed.number < ?1 AND deed.at >= ?2 AND ?3 IN ('', deed.actor)
-  AND ?4 IN ('', about) AND ?5 IN ('', ended) AND )sql";
+  AND ?4 IN ('', about) AND ?5 IN ('', ended) AND ?8 IN ('', deed.tenant) AND )sql";
 const std::string deed_order = " ORDER BY deed.number DESC LIMIT ?7";
 const std::string select_deeds = deed_columns + "?6 = ''" + deed_order;
 const std::string select_deeds_of_verb = deed_columns + "deed.verb = ?6" + deed_order;
@@ -157,7 +157,7 @@ std::vector<AuditRow> SqliteAccess::deeds(const AuditFilter& filter, std::size_t
   return audit_rows_in(
       select.query(filter.before.value_or(std::numeric_limits<std::int64_t>::max()),
                    sqlite::column(filter.since), filter.actor, filter.object, filter.outcome,
-                   filter.verb, sqlite::row_limit(limit)));
+                   filter.verb, sqlite::row_limit(limit), filter.tenant));
 }
 
 void SqliteAccess::remove_before(engine::TimePoint time) {

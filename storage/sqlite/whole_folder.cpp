@@ -26,10 +26,10 @@ PRAGMA synchronous = OFF;
 CREATE TABLE backup_piece (
   number INTEGER PRIMARY KEY, file TEXT NOT NULL, bytes BLOB NOT NULL))sql";
 
-// No file system has this birth time.
+// No file system has this birth time. The clock sets two restores of one backup apart.
 constexpr const char* become_a_copy = R"sql(
 DROP TABLE backup_piece;
-UPDATE host SET epoch = epoch + 1000000, born = -1)sql";
+UPDATE host SET epoch = max(epoch + 1000000, unixepoch()), born = -1)sql";
 
 // Whether a job reads as queued or as running its journal says, and not its row.
 constexpr std::string_view select_miscounted = R"sql(

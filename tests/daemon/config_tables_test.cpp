@@ -20,7 +20,7 @@ env = "MQ_PASSWORD"
   CHECK(loaded.config.secrets.at("mail").file == files.path() / "mail.password");
   CHECK(loaded.config.secrets.at("mq").variable == "MQ_PASSWORD");
   const auto again = files.load(to_toml(loaded.config));
-  CHECK(again.config.secrets == loaded.config.secrets);
+  CHECK(to_toml(again.config) == to_toml(loaded.config));
   CHECK(again.config.plugin == loaded.config.plugin);
 }
 

@@ -11,6 +11,8 @@ from case import case, deeds, listen_on_port, main, require, require_in, shown, 
 
 GUIDE = Path(__file__).resolve().parents[2] / "host/access/README.md"
 ROLES = ["none", "observe", "read", "submit", "operate", "administer"]
+OF_NO_TENANT = ["health", "session", "dashboard", "databases", "step-types", "step-types/{type}",
+                "openapi.json", "job.schema.json"]
 
 
 def table():
@@ -57,11 +59,11 @@ def is_let_in(answer):
 @case("X6: every route answers every role and tenant as the table says")
 def _(daemon):
     port = listen_on_port(daemon)
-    served = {(method.upper(), path): described
+    served = {(method.upper(), path)
               for path, methods in daemon.get("/v1/openapi.json")["paths"].items()
-              for method, described in methods.items()}
-    served["POST", "/api/dtmsvr/submit"] = "parameters/tenant"
-    require(set(table()) == set(served), f"table and daemon differ: {set(table()) ^ set(served)}")
+              for method in methods}
+    served |= {("POST", "/api/dtmsvr/submit"), ("POST", "/api/dtmsteps/{type}")}
+    require(set(table()) == served, f"table and daemon differ: {set(table()) ^ served}")
 
     for role in ROLES:
         token = role != "none" and token_of(daemon, role)
@@ -81,7 +83,7 @@ def _(daemon):
             own = ask(port, route, of_some, "acme")
             require(own == (403, "all_tenants_needed") if of_all else is_let_in(own),
                     f"{role} of acme at {route}: {own}")
-            if "parameters/tenant" in json.dumps(served[route]):
+            if not of_all and route[1].removeprefix("/v1/") not in OF_NO_TENANT:
                 foreign = ask(port, route, of_other, "acme")
                 require(foreign == (404, "no_such_tenant"), f"a stranger at {route}: {foreign}")
 
@@ -122,7 +124,9 @@ def _(daemon):
     require((len(deeds(daemon, "start")), len(deeds(daemon, "plugin"))) == (3, 2), "starts")
     head = re.findall(r'audit head row=\d+ hash="(\w+)"', daemon.log.read_text())[-1]
     daemon.stepctl("audit", "verify", "--head", head)
-    require(daemon.stepctl("audit", "verify", "--head", "0", check=False).returncode == 1, "holds")
+    require_in("no row has", daemon.stepctl("audit", "verify", "--head", "0" * 64, check=False).stderr)
+    of_acme = daemon.stepctl("audit", "list", "--tenant", "acme", "--since", "2020-01-01").stdout
+    require("pause_job" in of_acme and "ordered twice" not in of_acme, of_acme)
     secret = file.read_bytes().split(b"_")[2]
     for each in [daemon.log, *daemon.state.glob("*.db*")]:
         require(secret not in each.read_bytes(), f"the token stands in {each}")

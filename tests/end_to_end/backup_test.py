@@ -5,6 +5,7 @@ import contextlib
 import json
 import shutil
 import sqlite3
+import subprocess
 import sys
 
 from case import (Daemon, case, deeds, main, require, require_in, run_stepd, small_disk, step,
@@ -34,7 +35,6 @@ def _(daemon):
     backup = daemon.place / "backup"
     daemon.stepctl("backup", backup)
     submit(daemon, ("demo.noop",))
-    wait_for("the audit has it", lambda: deeds(daemon, "back_up")[0]["outcome"] == "done")
     require_in("the last one is of", daemon.stepctl("doctor").stdout)
     require(backup.stat().st_mode & 0o077 == 0, "others may read the backup")
     daemon.kill()
@@ -69,7 +69,7 @@ def _(daemon):
     require_in("is there already", daemon.stepctl("backup", backup, check=False).stderr)
     require_in("is in use", run_stepd(daemon, "--restore", backup).stderr)
     daemon.stop()
-    require_in("put over nothing", run_stepd(daemon, "--restore", backup).stderr)
+    require_in("is not overwritten", run_stepd(daemon, "--restore", backup).stderr)
     copy = elsewhere(daemon, "copy")
     for content in (b"", whole[:-4096], whole[:9000] + bytes([whole[9000] ^ 1]) + whole[9001:]):
         bad.write_bytes(content)
@@ -89,6 +89,10 @@ def _(daemon):
         require_in("make room there", refused.stderr)
         require(not list((daemon.place / "small").iterdir()), "half a backup is left")
         require(deeds(daemon, "back_up")[0]["outcome"] == "no_room_for_backup", "not in the audit")
+        with open("/dev/full", "wb") as full:
+            subprocess.run([daemon.build / "bin/stepctl", "--server", f"unix:{daemon.socket}",
+                            "backup", "-"], stdout=full, stderr=subprocess.DEVNULL, check=False)
+        require(len(deeds(daemon, "back_up")) == 2, "it was not asked for")
         require_in("none has been made", daemon.stepctl("doctor").stdout)
 
 

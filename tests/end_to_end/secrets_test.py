@@ -10,12 +10,12 @@ from recorder import Recorder, collector_of
 
 SECRET = "open-sesame-4711"
 NAMED = {"$secret": "bank"}
-WITH = {"plugins": ("demo", "http", "message", "program"), "config": """
+WITH = {"plugins": ("demo", "http", "message", "program", "wait"), "config": """
 log_level = "debug"
 [secret.bank]
 file = "bank.key"
 steps = ["http.request", "demo.undoable", "demo.undoable_many", "demo.refuse", "demo.greet",
-         "message.publish"]
+         "message.publish", "wait.event"]
 [secret.configured]
 file = "configured.key"
 [plugin.program.commands.careless]
@@ -43,9 +43,11 @@ def _(daemon):
     job = submit(daemon, {"args": {"to": "ann"}, "steps": [
         posting(partner, headers={"Key": NAMED}, json={"$ref": "/args"}),
         step("logs", "demo.undoable", {"note": NAMED}),
-        step("starts", "demo.undoable_many", {"notes": [NAMED]}),
         step("publishes", "message.publish", {"type": "a.b", "body": {"key": NAMED}}),
         step("refuses", "demo.refuse", {"code": NAMED, "message": NAMED})]})
+    for keeps in (("demo.undoable_many", {"notes": [NAMED]}), ("wait.event", {"key": NAMED})):
+        parked = wait_for_state(daemon, submit(daemon, keeps), "parked")
+        require_in("secret_handed_back", json.dumps(parked))
     careless = submit(daemon, ("program.run", {"command": "careless"}))
     first, *_, last = wait_for_state(daemon, job, "compensated")["steps"]
     require_in("[secret]", json.dumps(wait_for_state(daemon, careless, "failed")))
@@ -111,6 +113,7 @@ def _(daemon):
     wait_for("why names it",
              lambda: "needs the secret bank" in daemon.stepctl("job", "why", job).stdout)
     require(shown(daemon, job)["steps"][0]["attempts"] == 0, "it was charged")
+    require_in(job, daemon.stepctl("-q", "job", "list", "--attention").stdout)
     require(deeds(daemon, "read_secret")[0]["object"] == job, "no line in the audit")
     require_in("bank.key cannot be read", daemon.stepctl("doctor", check=False).stdout)
 
@@ -119,6 +122,7 @@ def _(daemon):
     daemon.start()
     daemon.stepctl("job", "retry", job, check=False)
     wait_for_state(daemon, job, "succeeded")
+    require(daemon.stepctl("-q", "job", "list", "--attention").stdout == "", "attention is left")
     require([each[2] for each in partner.taken] == ["the next one"], partner.taken)
 
 

@@ -82,11 +82,17 @@ def _(daemon):
     require_in("does not fit the key", deeds(daemon, "certificate")[0]["reason"])
     require_in("does not fit the key", daemon.stepctl("doctor", check=False).stdout)
     require_in("does not fit the key", run_stepd(daemon, "--check-config").stderr)
+    require_in("does not fit the key", run_stepd(daemon, "--doctor").stdout)
 
     show(daemon, "second.key")
     require(stepctl("second", "status").returncode == 0, "the new one is not shown")
     require(stepctl("first", "status").returncode == 3, "stepctl trusts anybody")
     require_in("write another to", daemon.stepctl("doctor").stdout)
+
+    subprocess.run("openssl x509 -in second.crt -key second.key -days -1 -out shown.crt".split(),
+                   cwd=daemon.place, check=True, capture_output=True)
+    require(stepctl("second", "status").returncode == 0, "one that has expired is shown")
+    require_in("has expired", deeds(daemon, "certificate")[0]["reason"])
 
     show(daemon, "foreign.crt", "foreign.key")
     require(stepctl("foreign", "status").returncode == 3, "stepctl takes another's name")

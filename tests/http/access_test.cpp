@@ -133,13 +133,14 @@ TEST_CASE("X9: a code is good once within a minute and its session for twelve ho
   const Visitor browser = code.logged_in();
   const Visitor left = invited(served).logged_in();
 
-  CHECK(code.status() == 401);
+  CHECK(code.ask("POST /v1/session").status == 401);
+  CHECK(invited(served).ask("GET /v1/jobs").status == 401);
   CHECK(left.ask("DELETE /v1/session").status == 200);
   CHECK(left.status() == 401);
   CHECK(browser.ask("POST /v1/session").code() == "logged_in");
   CHECK(browser.ask("POST /v1/dashboard").code() == "logged_in");
   served.behind.passed = std::chrono::minutes(1);
-  CHECK(late.status() == 401);
+  CHECK(late.ask("POST /v1/session").status == 401);
   CHECK(browser.status() == 200);
   served.behind.passed = std::chrono::hours(12);
   CHECK(browser.status() == 401);
@@ -189,6 +190,18 @@ TEST_CASE("X12: what the audit cannot take is not done and people can still look
 
   CHECK(served.behind.kept.tokens().size() == 1);
   CHECK(ann.logged_in().ask("GET /v1/jobs").status == 200);
+}
+
+TEST_CASE("X12: a token is revoked although nothing can be written") {
+  Served served;
+  const Visitor ann = with_token(served);
+  run_on_audit(served,
+               "CREATE TRIGGER a BEFORE INSERT ON audit BEGIN SELECT raise(FAIL, 'no'); END;"
+               "CREATE TRIGGER b BEFORE INSERT ON token BEGIN SELECT raise(FAIL, 'no'); END");
+
+  CHECK(served.remove("/v1/tokens/" + served.behind.kept.tokens().at(0).id).status == 507);
+
+  CHECK(ann.status() == 401);
 }
 
 TEST_CASE("X12: a change whose outcome was never told is listed as unknown") {

@@ -74,6 +74,10 @@ ExitCode view_revoked(const Session& session, const Answered& answered) {
 }
 
 ExitCode view_audit(const Session& session, const Answered& answered) {
+  if (list_at(answered.document, "audit").empty()) {
+    session.output.note("nothing of that in the audit (see: stepctl audit list --help)\n");
+    return ExitCode::done;
+  }
   Table table({"WHEN", "WHO", "VERB", "OUTCOME", "ABOUT"});
   for (const json::value& entry : list_at(answered.document, "audit")) {
     if (!entry.is_object()) continue;

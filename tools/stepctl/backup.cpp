@@ -17,13 +17,15 @@ namespace fs = std::filesystem;
 class WholeFile {
  public:
   explicit WholeFile(const fs::path& file)
-      : file_(fs::absolute(file)), part_(file_.string() + ".part-XXXXXX") {
+      : file_(fs::absolute(file)), part_(file_.string() + ".part-" + random_id()) {
     if (fs::exists(fs::symlink_status(file_))) {
-      throw std::runtime_error(
-          file.string() +
-          " is there already, and a backup is written over nothing: name another file");
+      throw std::runtime_error(file.string() +
+                               " is there already, and is not overwritten: name another file");
     }
-    descriptor_ = ::mkostemp(part_.data(), O_CLOEXEC);
+    // Without a name nothing is left of it when stepctl is killed; not every file system can.
+    descriptor_ = ::open(file_.parent_path().c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    if (descriptor_ < 0)
+      descriptor_ = ::open(part_.c_str(), O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0600);
     if (descriptor_ < 0) fail();
   }
   ~WholeFile() {
@@ -35,7 +37,7 @@ class WholeFile {
 
   /// Nothing: the file system does not tell.
   [[nodiscard]] std::optional<std::uint64_t> room() const {
-    const fs::space_info space = fs::space(part_);
+    const fs::space_info space = fs::space(file_.parent_path());
     return space.capacity == 0 ? std::nullopt : std::optional(space.available);
   }
 
@@ -53,7 +55,13 @@ class WholeFile {
   }
 
   void finish() {
-    if (::fsync(descriptor_) != 0 || ::rename(part_.c_str(), file_.c_str()) != 0) fail();
+    if (::fsync(descriptor_) != 0) fail();
+    const std::string open_file = "/proc/self/fd/" + std::to_string(descriptor_);
+    if (!fs::exists(part_) &&
+        ::linkat(AT_FDCWD, open_file.c_str(), AT_FDCWD, part_.c_str(), AT_SYMLINK_FOLLOW) != 0) {
+      fail();
+    }
+    if (::rename(part_.c_str(), file_.c_str()) != 0) fail();
     const int folder = ::open(file_.parent_path().c_str(), O_RDONLY | O_CLOEXEC);
     ::fsync(folder);  // not every file system can
     ::close(folder);
@@ -121,8 +129,13 @@ ExitCode run(const Session& session, const WriteBackup& command) {
   });
   if (!answer.is_good()) return refuse(session, answer);
   const std::string& hash = check.checked_hash();
+  if (file) file->finish();
+  Asked stored(operations::operation("confirm_backup"));
+  stored.set("backup", hash);
+  sign(stored);
+  if (const Answer told = send(session.client, stored); !told.is_good())
+    return refuse(session, told);
   if (!file) return ExitCode::done;
-  file->finish();
   if (session.json) {
     session.output.print(indented(json::serialize(
         json::object{{"file", command.file}, {"bytes", check.bytes()}, {"id", hash}})));

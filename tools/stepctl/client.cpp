@@ -47,8 +47,8 @@ net::StreamSocket secured(net::StreamSocket socket, const Address& address,
     return secure;
   } catch (const Poco::Exception& trouble) {
     throw Untrusted("no TLS with " + to_text(address) + ": " + trouble.displayText() +
-                    "; it must listen with tls:, and have a certificate for " + address.host +
-                    " from an authority that the system or --ca-file names");
+                    "; it must listen with tls:, and have an unexpired certificate for " +
+                    address.host + " from an authority that the system or --ca-file names");
   }
 }
 

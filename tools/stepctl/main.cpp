@@ -51,6 +51,9 @@ std::variant<Client::Credentials, std::string> credentials(const Global& global)
   if (file.empty()) return result;
   std::ifstream in(file);
   const std::string cure = " (see: stepctl token add)";
+  if (!in && file.starts_with("stepd_") && file.size() > 64) {
+    return "--token-file has been given a token: name a file that holds it";
+  }
   if (!in) return "the token file " + file + " cannot be read: " + std::strerror(errno) + cure;
   std::string line;
   std::getline(in, line);
@@ -103,6 +106,9 @@ ExitCode ask_daemon(const Invocation& invocation, Output& output) {
     output.say(error_line(
         "the connection to stepd at " + to_text(client.address()) + " broke: " + lost.what(),
         output.err()));
+    if (client.address().kind == Address::Kind::tcp && !client.address().has_tls) {
+      output.say("  if it listens with tls: there, --server has to say so\n");
+    }
     return ExitCode::unreachable;
   }
 }

@@ -25,7 +25,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "jobs are parked or cannot be undone: stepctl job list --attention"
+          summary: "jobs are parked, lack a secret or cannot be undone: stepctl job list --attention"
       - alert: StepdDeadLetters
         expr: stepd_dead_letters > 0
         for: 15m

@@ -46,7 +46,7 @@ function stepLine(step, given) {
   const { calls, scale, width, line, chosen, choose, progress } = given;
   const isChosen = chosen === step.id;
   const told = progress.get(step.id);
-  const attempts = step.attempts > 1 || step.error ? ` ×${number(step.attempts)}` : "";
+  const attempts = step.attempts > (step.error ? 0 : 1) ? ` ×${number(step.attempts)}` : "";
   return make("tr", { class: isChosen ? "row chosen" : "row", "data-id": step.id },
     width > 0 && make("td", { class: "graph" }, railsPicture(line, width, toneOf(step.state))),
     make("td", { class: "name" }, make("button", { class: "plain",

@@ -70,7 +70,7 @@ function drawHeader() {
       onclick: () => { speak(other); drawAll(); } }, other === "zh" ? "中文" : "English"),
     make("button", { class: "plain", onclick: showKeys, title: say("keys.title") }, "?"),
     session() && make("button", { class: "plain", id: "leave", onclick: () => logOut().then(arrive),
-      title: `${session().actor} · ${session().role}` }, say("token.leave"))));
+      title: session().actor }, `${say("token.leave")} (${session().role})`)));
 }
 
 function drawAll() {
