@@ -1,6 +1,7 @@
 #include "plugins/grpc/call.hpp"
 
 #include <algorithm>
+#include <mutex>
 #include <string_view>
 #include <utility>
 
@@ -20,15 +21,53 @@ bool is_metadata(const std::string& name, const std::string& value) {
 
 class Client::Parts final {
  public:
+  using SharedSchema = std::shared_ptr<const Schema>;  // by this and the calls that use it
+
   explicit Parts(const Endpoint& endpoint) : wire{endpoint} {
     if (endpoint.descriptors.empty()) return;
     ProtoFiles files;
     files.add_set(endpoint.descriptors);
-    schema = std::make_unique<Schema>(std::move(files));
+    described_ = std::make_shared<const Schema>(std::move(files));
+  }
+
+  /// Sets the message of the exchange, and answers by which schema. Only what the server says now
+  /// refuses a message: it may have changed.
+  [[nodiscard]] SharedSchema encode(const Call& call, Exchange& exchange, int stop_fd) {
+    if (auto known = described_ ? described_ : recent(call.method)) {
+      try {
+        exchange.message = known->message_for(call.method, call.message);
+        return known;
+      } catch (const CallFailed&) {
+        if (described_) throw;
+      }
+    }
+    auto asked = std::make_shared<const Schema>(reflected(wire, exchange, stop_fd));
+    exchange.message = asked->message_for(call.method, call.message);
+    const std::lock_guard lock{mutex_};
+    told_[call.method] = {asked, Clock::now() + told_for};
+    return asked;
   }
 
   Wire wire;
-  std::unique_ptr<Schema> schema;  // nullptr: the server is asked at each call, for it may change
+
+ private:
+  using Clock = std::chrono::steady_clock;
+  static constexpr std::chrono::seconds told_for{1};
+  struct Told {
+    SharedSchema schema;
+    Clock::time_point until;
+  };
+
+  [[nodiscard]] SharedSchema recent(const std::string& method) {
+    const std::lock_guard lock{mutex_};
+    const auto found = told_.find(method);
+    return found != told_.end() && found->second.until > Clock::now() ? found->second.schema
+                                                                      : nullptr;
+  }
+
+  SharedSchema described_;  // nullptr: the server is asked
+  std::mutex mutex_;
+  std::map<std::string, Told> told_;  // by method, of those that the server has
 };
 
 Client::Client(Endpoint endpoint)
@@ -40,13 +79,8 @@ std::string Client::call(const Call& call, int stop_fd) const {
                     .message = {},
                     .metadata = call.metadata,
                     .end = std::chrono::steady_clock::now() + call.timeout};
-  std::unique_ptr<Schema> asked;
-  if (!parts_->schema) {
-    asked = std::make_unique<Schema>(reflected(parts_->wire, exchange, stop_fd));
-  }
-  const Schema& schema = asked ? *asked : *parts_->schema;
-  exchange.message = schema.message_for(call.method, call.message);
-  return schema.json_of(call.method, parts_->wire.exchange(exchange, stop_fd));
+  const auto schema = parts_->encode(call, exchange, stop_fd);
+  return schema->json_of(call.method, parts_->wire.exchange(exchange, stop_fd));
 }
 
 }  // namespace rpc

@@ -4,12 +4,14 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <boost/json/value.hpp>
 #include <catch2/catch.hpp>
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <stepd/testing/rehearsal.hpp>
@@ -65,6 +67,10 @@ class Shop {
   void wait_until_it_says(const std::string& word) const {
     stepd::support::detail::wait_for_server(
         folder_ / "log", [&] { return text_in(folder_ / "log").find(word) != std::string::npos; });
+  }
+  [[nodiscard]] auto times_it_said(const std::string& word) const {
+    std::ifstream log{folder_ / "log"};
+    return std::count(std::istream_iterator<std::string>{log}, {}, word);
   }
   [[nodiscard]] const std::string& address() const { return address_; }
   [[nodiscard]] std::string port() const {
@@ -194,6 +200,20 @@ TEST_CASE("a server that heeds the idempotency key does the work once") {
 
   CHECK(first.output_as<value>().at("number") == 1);
   CHECK(second.output_as<value>().at("number") == 1);
+}
+
+TEST_CASE("a server is asked for its messages now and then and before one is refused") {
+  const Shop shop{{"--terse"}};
+  CallStep step{shop};
+
+  for (int call = 0; call < 20; ++call) REQUIRE(step.order("cup").outcome == Outcome::succeeded);
+  const auto asked = shop.times_it_said("reflection");
+  const auto unfit = step.execute(
+      {{"server", "shop"}, {"method", "shop.Orders/Place"}, {"message", {{"color", "red"}}}});
+
+  CHECK(asked < 20);
+  CHECK(unfit.code == "bad_message");
+  CHECK(shop.times_it_said("reflection") > asked);
 }
 
 TEST_CASE("a status means what gRPC says of it") {

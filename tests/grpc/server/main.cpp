@@ -89,6 +89,7 @@ class TerseAnswer final : public grpc::ServerGenericBidiReactor {
  public:
   explicit TerseAnswer(const std::string& method) {
     if (method == "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo") {
+      std::cout << "reflection" << std::endl;
       StartRead(&question_);
     } else {
       Finish({grpc::UNIMPLEMENTED, method});
@@ -143,6 +144,14 @@ class TerseReflection final : public grpc::CallbackGenericService {
   }
 };
 
+/// The library's own reflection is there as soon as it is linked.
+class WithoutPlugins final : public grpc::ServerBuilderOption {
+  void UpdateArguments(grpc::ChannelArguments*) override {}
+  void UpdatePlugins(std::vector<std::unique_ptr<grpc::ServerBuilderPlugin>>* plugins) override {
+    plugins->clear();
+  }
+};
+
 std::string text_in(const char* file) {
   std::ifstream stream{file};
   return {std::istreambuf_iterator<char>{stream}, {}};
@@ -163,6 +172,7 @@ int main(int count, char** arguments) {
     credentials = grpc::SslServerCredentials(tls);
   }
   if (options.size() > 1 && options[1] == "--terse") {
+    builder.SetOption(std::make_unique<WithoutPlugins>());
     builder.RegisterCallbackGenericService(&terse);
   } else {
     grpc::reflection::InitProtoReflectionServerBuilderPlugin();
