@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <array>
+#include <limits>
 #include <map>
+#include <memory>
 #include <utility>
 
 #include "plugins/brokers/line.hpp"
@@ -13,6 +15,9 @@ namespace {
 
 using std::chrono::milliseconds;
 using Clock = Line::Clock;
+
+constexpr std::size_t any_length = std::numeric_limits<std::size_t>::max();  // of entries
+constexpr std::size_t confirmation_bytes_max = std::size_t{1} << 20U;
 
 struct Free {
   void operator()(redisReader* reader) const { redisReaderFree(reader); }
@@ -49,8 +54,9 @@ class RedisConnection {
   }
   void send() { line_.write(std::exchange(unsent_, {})); }
   /// The next answer; null: `stop` can be read.
-  [[nodiscard]] Reply reply(Clock::time_point until, int stop = -1) {
-    while (true) {
+  [[nodiscard]] Reply reply(Clock::time_point until, int stop = -1,
+                            std::size_t bytes_max = any_length) {
+    for (std::size_t bytes = 0; bytes <= bytes_max;) {
       void* found = nullptr;
       if (redisReaderGetReply(reader_.get(), &found) != REDIS_OK) {
         throw BrokerError{Trouble::lost,
@@ -61,7 +67,9 @@ class RedisConnection {
       if (more.empty() && Clock::now() < until) return nullptr;
       if (more.empty()) throw BrokerError{Trouble::lost, "it has not answered in time"};
       redisReaderFeed(reader_.get(), more.data(), more.size());
+      bytes += more.size();
     }
+    throw BrokerError{Trouble::lost, "its answer is longer than any that Redis gives"};
   }
   [[nodiscard]] Reply ask(const Words& words) {
     add(words);
@@ -72,7 +80,9 @@ class RedisConnection {
 
  private:
   void log_in(const Words& words) {
-    const Reply answer = ask(words);
+    add(words);
+    send();
+    const Reply answer = reply(Clock::now() + answer_, -1, confirmation_bytes_max);
     if (!is_error(*answer)) return;
     throw BrokerError{Trouble::unreachable, "it does not let stepd in: " + text_of(*answer)};
   }
@@ -113,7 +123,7 @@ class RedisSender final : public Sender {
     const auto until = Clock::now() + answer_;
     std::vector<Refusal> refusals;
     while (refusals.size() < messages.size()) {
-      refusals.push_back(refusal_in(*connection_.reply(until)));
+      refusals.push_back(refusal_in(*connection_.reply(until, -1, confirmation_bytes_max)));
     }
     return refusals;
   }

@@ -1,12 +1,14 @@
 """Messages from a broker and to it, here Redis."""
 
+import contextlib
 import json
 import os
 import shutil
+import socket
 import subprocess
 import sys
 
-from case import Skip, case, main, require, step, wait_for
+from case import Skip, case, main, require, shown, step, submit, wait_for
 
 REDIS = """
 [broker.events]
@@ -72,6 +74,19 @@ def through(daemon):
                  lambda: json.loads(redis.ask("XPENDING", "orders", "stepd"))[0] == 0)
     jobs = daemon.get("/v1/jobs?name=relay&limit=1000")["jobs"]
     require(len(jobs) == len(bodies), f"{len(jobs)} messages have been published")
+
+
+@case("a confirmation of a gigabyte is not read to its end", ("redis",),
+      '[broker.events]\ndriver = "redis"\nurl = "redis://localhost?socket=PLACE/socket"\n')
+def endless_answer(daemon):
+    daemon.start()
+    with socket.create_server(str(daemon.place / "socket"), family=socket.AF_UNIX) as server:
+        server.settimeout(60)
+        job = submit(daemon, ("redis.publish", {"broker": "events", "stream": "out", "body": "a"}))
+        with server.accept()[0] as line, contextlib.suppress(ConnectionError):
+            line.sendall(b"$1000000000\r\n" + bytes(20_000_000))
+            require(False, "it goes on reading")
+        wait_for("the job says why", lambda: "not_confirmed" in json.dumps(shown(daemon, job)))
 
 
 if __name__ == "__main__":
