@@ -8,6 +8,8 @@
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
+#include <condition_variable>
+#include <mutex>
 #include <optional>
 #include <sstream>
 #include <utility>
@@ -70,6 +72,40 @@ std::string in_base64(const std::string& bytes) {
 
 /// A workflow's own notes wake nobody.
 std::string progress_key(const std::string& gid) { return dtm_key(gid) + "/progress"; }
+
+/// Hears that a job settles, and sleeps through all else that is recorded of it.
+class JobEnd {
+ public:
+  JobEnd(runtime::Host& host, engine::JobId job)
+      : subscription_(host.subscribe([this, job](const runtime::JobNews& news) {
+          if (news.job == job) hear(news);
+        })) {}
+
+  /// Nothing: no such news has come in that time.
+  [[nodiscard]] std::optional<engine::SettledState> wait(engine::Duration longest) {
+    std::unique_lock lock(mutex_);
+    heard_.wait_for(lock, longest, [this] { return state_.has_value(); });
+    return std::exchange(state_, std::nullopt);
+  }
+
+ private:
+  void hear(const runtime::JobNews& news) {
+    for (const engine::Entry& entry : news.entries) {
+      const auto* settled = std::get_if<engine::Settled>(&entry);
+      if (settled == nullptr) continue;
+      {
+        const std::scoped_lock lock(mutex_);
+        state_ = settled->state;
+      }
+      heard_.notify_one();
+    }
+  }
+
+  std::condition_variable heard_;
+  std::mutex mutex_;
+  std::optional<engine::SettledState> state_;
+  const std::unique_ptr<runtime::Host::Subscription> subscription_;  // ends before the others
+};
 
 /// One request; its functions are named as DTM's.
 class Desk {
@@ -295,11 +331,18 @@ class Desk {
 
   [[nodiscard]] Told outcome_of(engine::JobId id, const DtmTransaction& transaction) const {
     if (!transaction.wait_result) return done();
-    const auto job = wait_for_job(scope_.host, id, result_within,
-                                  [](const auto& state) { return state.settled.has_value(); });
-    if (!job || !job->settled) return ongoing("the transaction goes on");
-    if (state_of(id).status() == "succeed") return done();
-    return failure(job->cause ? job->cause->error.message : "the transaction has failed");
+    constexpr std::chrono::seconds looked_at_least{1};  // news may be dropped
+    const engine::SteadyPoint until = scope_.host.now().steady + result_within;
+    JobEnd end(scope_.host, id);
+    DtmState state = state_of(id);
+    while (!state.job.settled) {
+      if (scope_.host.now().steady >= until) return ongoing("the transaction goes on");
+      const bool has_succeeded = end.wait(looked_at_least) == engine::SettledState::succeeded;
+      if (has_succeeded && !state.waits_for_decision()) return done();
+      state = state_of(id);
+    }
+    if (state.status() == "succeed") return done();
+    return failure(state.job.cause ? state.job.cause->error.message : "the transaction has failed");
   }
 
   const Scope& scope_;

@@ -104,12 +104,18 @@ json::object manner_of(const DtmTransaction& transaction) {
   json::object manner{{"gid", transaction.gid}, {"headers", transaction.headers}};
   if (transaction.request_timeout > 0) manner["timeout"] = in_seconds(transaction.request_timeout);
   if (transaction.retry_interval > 0) manner["interval"] = in_seconds(transaction.retry_interval);
+  if (transaction.is_json_rpc) manner["json_rpc"] = true;
   return manner;
 }
 
-json::object retry_of(const DtmTransaction& transaction) {
+json::object backoff_of(const DtmTransaction& transaction) {
   json::object retry;
   if (transaction.retry_interval > 0) retry["initial"] = in_seconds(transaction.retry_interval);
+  return retry;
+}
+
+json::object retry_of(const DtmTransaction& transaction) {
+  json::object retry = backoff_of(transaction);
   if (transaction.trans_type == "saga" && transaction.retry_limit > 0) {
     retry["attempts_max"] = transaction.retry_limit + 1;
   }
@@ -122,6 +128,7 @@ std::optional<json::array> after_of(const DtmTransaction& transaction, std::size
       transaction.is_concurrent || Members(transaction.custom).truth("concurrent");
   if (!is_concurrent) return std::nullopt;
   json::array after;
+  if (Members(transaction.custom).number("delay") > 0) after.emplace_back("delay");
   const json::object orders = Members(transaction.custom).object("orders");
   const json::value* before = orders.if_contains(std::to_string(index));
   if (before == nullptr || !before->is_array()) return after;
@@ -148,6 +155,7 @@ json::object step_of(const DtmTransaction& transaction, std::size_t index) {
                     {"step", is_saga ? "dtm.branch" : "dtm.message"},
                     {"args", json::object{{"$literal", std::move(args)}}},
                     {"retry", retry_of(transaction)}};
+  if (is_saga && transaction.retry_interval > 0) made["compensate_retry"] = backoff_of(transaction);
   if (auto after = after_of(transaction, index)) made["after"] = *std::move(after);
   return made;
 }
@@ -162,6 +170,8 @@ json::object job_of(const DtmTransaction& transaction) {
   for (std::size_t index = 0; index < transaction.steps.size(); ++index) {
     steps.push_back(step_of(transaction, index));
   }
+  // A job needs a step, and a transaction does not.
+  if (steps.empty()) steps.push_back(json::object{{"id", "none"}, {"step", "dtm.void"}});
   json::object job{{"name", "dtm." + transaction.trans_type},
                    {"key", dtm_key(transaction.gid)},
                    {"steps", std::move(steps)}};
@@ -208,6 +218,7 @@ DtmTransaction dtm_transaction_in(std::string_view text) {
   transaction.retry_interval = body.number("retry_interval");
   transaction.retry_limit = body.number("retry_limit");
   transaction.is_concurrent = body.truth("concurrent");
+  transaction.is_json_rpc = body.text("protocol") == "json-rpc";
   transaction.wait_result = body.truth("wait_result");
   return transaction;
 }

@@ -36,6 +36,7 @@ struct DtmTransaction {
   std::int64_t retry_interval{};
   std::int64_t retry_limit{};
   bool is_concurrent = false;
+  bool is_json_rpc = false;
   bool wait_result = false;
 };
 

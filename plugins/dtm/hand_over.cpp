@@ -60,7 +60,9 @@ HandedOver HandOver::execute(stepd::Context& context, const HandedSaga& saga) {
   context.remember("submitted", [&] {
     const Heard heard = send(context, {.url = settings_->server + "/submit",
                                        .body = transaction_of(saga, gid, settings_->steps_at)});
-    if (heard.status != 200) throw stepd::Retry{"not_submitted", heard.words};
+    // 409: an earlier call has submitted it, and it is over or being undone.
+    if (heard.status != 200 && heard.status != 409)
+      throw stepd::Retry{"not_submitted", heard.words};
   });
   const Heard heard = send(context, {.url = settings_->server + "/query?gid=" + gid});
   const std::string status = heard.status == 200 ? status_in(heard.body) : "";
@@ -74,10 +76,12 @@ HandedOver HandOver::execute(stepd::Context& context, const HandedSaga& saga) {
 
 void HandOver::compensate(stepd::Context& context, const HandedSaga& saga,
                           const std::optional<HandedOver>& over) {
-  if (!over) return;  // the server has undone it, or never had it
+  // Without an output the server may still be at work: a branch that is taken back never begins.
+  const std::string gid = over ? over->gid : gid_of(context);
+  if (!over && settings_->steps_at.empty()) return;
   for (std::size_t index = saga.steps.size(); index-- > 0;) {
     const Reply reply = ask(context, {.url = settings_->steps_at + "/" + saga.steps[index].step,
-                                      .gid = over->gid,
+                                      .gid = gid,
                                       .trans_type = "saga",
                                       .branch_id = branch_id(index),
                                       .op = "compensate",

@@ -4,6 +4,8 @@
 #include <Poco/Net/SSLManager.h>
 #include <Poco/URI.h>
 
+#include <boost/json/parse.hpp>
+#include <boost/json/serialize.hpp>
 #include <stepd/outcome.hpp>
 #include <string_view>
 #include <utility>
@@ -12,6 +14,8 @@
 
 namespace dtm {
 namespace {
+
+namespace json = boost::json;
 
 constexpr std::size_t body_bytes_max = std::size_t{1} << 20U;
 constexpr std::size_t shown_bytes_max = 500;
@@ -56,7 +60,9 @@ constexpr std::size_t shown_bytes_max = 500;
     params.verificationMode = Poco::Net::Context::VERIFY_STRICT;
     Poco::Net::Context::Ptr tls{new Poco::Net::Context{Poco::Net::Context::TLS_CLIENT_USE, params}};
     tls->requireMinimumProtocol(Poco::Net::Context::PROTO_TLSV1_2);
-    return http::Surroundings{.tls = std::move(tls), .proxies = http::proxy_variables()};
+    static http::KeptConnections kept;  // made after TLS, so that it ends before
+    return http::Surroundings{
+        .tls = std::move(tls), .proxies = http::proxy_variables(), .kept = &kept};
   }();
   return shared;
 }
@@ -67,6 +73,48 @@ constexpr std::size_t shown_bytes_max = 500;
   if (status == 425 || says("ONGOING")) return Verdict::ongoing;
   if (status == 409 || says("FAILURE")) return Verdict::failure;
   return status == 200 ? Verdict::success : Verdict::error;
+}
+
+/// Empty: the participant is not asked by JSON-RPC.
+[[nodiscard]] std::string method_of(const Question& question) {
+  if (!question.is_json_rpc) return {};
+  try {
+    for (const auto& [name, value] : Poco::URI{question.url}.getQueryParameters()) {
+      if (name == "method") return value;
+    }
+  } catch (const Poco::SyntaxException&) {  // the request tells of it
+  }
+  return {};
+}
+
+/// The parameters are the members of the payload, to the last digit, and what others have in the
+/// URL.
+[[nodiscard]] std::string rpc_of(const Question& question, const std::string& method) {
+  std::string params = json::serialize(json::object{{"gid", question.gid},
+                                                    {"trans_type", question.trans_type},
+                                                    {"branch_id", question.branch_id},
+                                                    {"op", question.op}});
+  json::error_code error;
+  const json::value payload = json::parse(question.payload, error);
+  const bool has_members =
+      error ? !question.payload.empty() : payload.is_object() && !payload.get_object().empty();
+  if (has_members)
+    params.replace(0, 1, question.payload.substr(0, question.payload.rfind('}')) + ",");
+  return R"({"jsonrpc":"2.0","id":"1","method":)" + json::serialize(json::value(method)) +
+         R"(,"params":)" + params + "}";
+}
+
+[[nodiscard]] Verdict verdict_of_rpc(const std::string& body) {
+  constexpr int failed = -32901;
+  constexpr int under_way = -32902;
+  json::error_code error;
+  const json::value answer = json::parse(body, error);
+  if (!answer.is_object()) return Verdict::error;
+  const json::value* told = answer.get_object().if_contains("error");
+  if (told == nullptr || told->is_null()) return Verdict::success;
+  const json::value* code = told->find_pointer("/code", error);
+  if (code != nullptr && *code == failed) return Verdict::failure;
+  return code != nullptr && *code == under_way ? Verdict::ongoing : Verdict::error;
 }
 
 /// Without the query, which can hold secrets.
@@ -107,14 +155,18 @@ Heard send(const stepd::Context& context, const Sent& sent) {
 
 Reply ask(const stepd::Context& context, const Question& question) {
   if (question.url.empty()) return {.verdict = Verdict::success, .words = {}};
-  const Heard heard = send(context, {.url = url_of(question),
-                                     .body = question.payload,
+  const std::string method = method_of(question);
+  const bool is_rpc = !method.empty();
+  const Heard heard = send(context, {.url = is_rpc ? question.url : url_of(question),
+                                     .body = is_rpc ? rpc_of(question, method) : question.payload,
                                      .is_posted = question.trans_type == "xa",
                                      .headers = question.headers,
                                      .timeout = question.timeout});
   const std::string words = question.op + " of branch " + question.branch_id + ": " + heard.words;
   if (heard.status == 0) return {.verdict = Verdict::error, .words = words};
-  return {.verdict = verdict_of(heard.status, heard.body), .words = words};
+  Verdict verdict = verdict_of(heard.status, heard.body);
+  if (is_rpc && verdict == Verdict::success) verdict = verdict_of_rpc(heard.body);
+  return {.verdict = verdict, .words = words};
 }
 
 }  // namespace dtm

@@ -33,6 +33,7 @@ struct Question {
   std::string payload{};
   std::map<std::string, std::string> headers{};
   std::chrono::milliseconds timeout = std::chrono::seconds(3);
+  bool is_json_rpc = false;  // counts where the URL has a parameter `method`
 };
 
 /// `failure` counts where the protocol has a use for it; `error` is everything else, and no answer.

@@ -23,6 +23,7 @@ constexpr milliseconds longest = 5min;  // between two attempts
       .url = {}, .gid = manner.gid, .trans_type = std::move(trans_type), .branch_id = {}, .op = {}};
   question.headers = manner.headers;
   question.timeout = manner.timeout.value_or(question.timeout);
+  question.is_json_rpc = manner.json_rpc.value_or(false);
   return question;
 }
 

@@ -20,8 +20,9 @@ struct Manner {
   std::map<std::string, std::string> headers;
   std::optional<std::chrono::milliseconds> timeout;   // of a request: 3 s
   std::optional<std::chrono::milliseconds> interval;  // before one that is at work is asked again
+  std::optional<bool> json_rpc;
 };
-BOOST_DESCRIBE_STRUCT(Manner, (), (gid, headers, timeout, interval))
+BOOST_DESCRIBE_STRUCT(Manner, (), (gid, headers, timeout, interval, json_rpc))
 
 struct Branch {
   std::string branch_id;

@@ -8,6 +8,7 @@ import socket
 import sqlite3
 import sys
 import threading
+import time
 import urllib.parse
 from pathlib import Path
 
@@ -23,11 +24,15 @@ class Participant:
 
     def __init__(self, answers=None):
         self.calls = []
+        self.connections = set()
         self.answers = answers or {}
         self.lock = threading.Lock()
         participant = self
 
         class Service(http.server.BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True
+
             def serve(self):
                 url = urllib.parse.urlsplit(self.path)
                 length = int(self.headers.get("Content-Length", 0))
@@ -35,6 +40,7 @@ class Participant:
                 asked = dict(urllib.parse.parse_qsl(url.query))
                 with participant.lock:
                     participant.calls.append((url.path, asked, self.command, body))
+                    participant.connections.add(self.client_address)
                     left = participant.answers.get(url.path, [])
                     status, text = left.pop(0) if left else (200, '{"dtm_result":"SUCCESS"}')
                 self.send_response(status)
@@ -48,6 +54,7 @@ class Participant:
                 pass
 
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Service)
+        self.server.handle_error = lambda *_: None  # a daemon that is killed resets its lines
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
     def at(self, path):
@@ -160,6 +167,68 @@ def message_two_phases(daemon):
     require(ask(daemon, "POST", "abort", message("three"))[0] == 200, "not aborted")
     require(status_of(daemon, "three") == "failed", "its status is another")
     require(ask(daemon, "POST", "submit", message("three"))[0] == 409, "submitted when aborted")
+
+
+@case("branches of a DTM client share their connections", plugins=("dtm",))
+def connections_are_kept(daemon):
+    daemon.start()
+    bank = Participant()
+
+    answer = ask(daemon, "POST", "submit", saga(bank, "g", *["/in"] * 10, wait_result=True))
+
+    require(answer[0] == 200 and len(bank.connections) < 10, f"{answer} {bank.connections}")
+
+
+@case("a saga of a DTM client may have no branch or a long interval", plugins=("dtm",))
+def unusual_sagas(daemon):
+    daemon.start()
+    bank = Participant()
+
+    for each in (saga(bank, "empty"), saga(bank, "patient", "/in", retry_interval=600)):
+        answer = ask(daemon, "POST", "submit", each | {"wait_result": True})
+        require(answer[0] == 200, answer)
+
+
+@case("the interval of a DTM client holds for compensations", plugins=("dtm",))
+def compensation_interval(daemon):
+    daemon.start()
+    bank = Participant({"/in": [(409, "FAILURE")], "/in/undo": [(500, "not now")] * 3})
+
+    answer = ask(daemon, "POST", "submit", saga(
+        bank, "g", "/in", wait_result=True, retry_interval=1))
+
+    # By the default it would take 70 s, which is longer than a client is kept waiting.
+    require(answer[0] == 409, answer)
+
+
+@case("a concurrent message of a DTM client keeps its delay", plugins=("dtm", "wait"))
+def concurrent_delay(daemon):
+    daemon.start()
+    shop = Participant()
+    start = time.monotonic()
+
+    ask(daemon, "POST", "submit", saga(
+        shop, "g", "/mail", trans_type="msg", concurrent=True, custom_data='{"delay": 2}'))
+    wait_for("the message arrives", shop.heard)
+
+    require(time.monotonic() - start > 1.9, "it has come early")
+
+
+@case("participants of a DTM client are asked by JSON-RPC where it says so", plugins=("dtm",))
+def json_rpc_branches(daemon):
+    daemon.start()
+    bank = Participant({"/rpc": [(200, '{"error": {"code": -32902}}'), (200, "no JSON"),
+                                 (200, '{"error": {"code": -32901}}')]})
+    steps = [{"action": bank.at("/rpc?method=In"), "compensate": bank.at("/rpc?method=Undo")}]
+
+    answer = ask(daemon, "POST", "submit", saga(
+        bank, "g", "/rpc", steps=steps, protocol="json-rpc", wait_result=True, retry_interval=1))
+
+    require(answer[0] == 409, answer)
+    calls = [json.loads(body) for _, _, _, body in bank.calls]
+    require([call["method"] for call in calls] == ["In", "In", "In", "Undo"], calls)
+    require(calls[0]["params"] == {"amount": 0, "gid": "g", "trans_type": "saga",
+                                   "branch_id": "01", "op": "action"}, calls)
 
 
 def branch(bank, gid, number):
@@ -311,6 +380,39 @@ folder = "{daemon.place}/ledgers"
     status, answer = daemon.ask("POST", closing, "{}")
     require(status == 500, answer)
     require_in("may not call bank.close", answer)
+
+
+def hand_over_to(daemon, server):
+    """Starts the daemon and a job of two branches; the server also stands for stepd's steps."""
+    (daemon.place / "stepd.toml").write_text(
+        f'[plugin.dtm]\nserver = "{server.at("")}"\nsteps_at = "{server.at("")}"\n',
+        encoding="utf-8")
+    daemon.start()
+    return submit(daemon, ("dtm.saga", {"steps": [{"step": "a.out", "args": {}},
+                                                  {"step": "a.in", "args": {}}]}))
+
+
+@case("a saga that a DTM server has ended is found when its answer was lost", plugins=("dtm",))
+def handed_over_twice(daemon):
+    server = Participant({"/submit": [(502, "lost"), *[(409, "FAILURE")] * 100],
+                          "/query": [(200, '{"transaction": {"status": "succeed"}}')]})
+
+    wait_for_state(daemon, hand_over_to(daemon, server), "succeeded")
+
+
+@case("a job that is cancelled takes back what a DTM server is still running", plugins=("dtm",))
+def handed_over_and_cancelled(daemon):
+    server = Participant({"/query": [(200, '{"transaction": {"status": "submitted"}}')] * 100})
+    job = hand_over_to(daemon, server)
+    wait_for("the server has the saga", lambda: len(server.calls) > 1)
+
+    daemon.stepctl("job", "cancel", job)
+    wait_for_state(daemon, job, "cancelled", "compensated")
+
+    gid = json.loads(server.calls[0][3])["gid"]
+    undone = [(path, asked["gid"]) for path, asked, _, _ in server.calls
+              if asked.get("op") == "compensate"]
+    require(undone == [("/a.in", gid), ("/a.out", gid)], server.calls)
 
 
 @case("D2: no transaction of a DTM client is lost over kills", plugins=("dtm",))
