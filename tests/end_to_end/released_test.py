@@ -22,6 +22,11 @@ greeting = "hello"
 [database.shop]
 driver = "sqlite"
 file = "shop.db"
+[secret.name]
+file = "name.key"
+steps = ["demo.greet"]
+[audit]
+kept = "36500d"
 [retention]
 succeeded = "36500d"
 events = "36500d"
@@ -120,12 +125,24 @@ def check_transactions(daemon, jobs):
     require("ann" in greeted["output"]["text"], f"it greeted {greeted['output']}")
 
 
+def check_access(daemon, job, token):
+    (daemon.place / "ann.token").write_text(token)
+    (daemon.place / "name.key").write_text("Rumpelstiltskin")
+    send(daemon, "entrusted", "e-entrusted")
+    require("[secret]" in json.dumps(wait_for_state(daemon, job, "succeeded")), "it got no secret")
+    said = daemon.stepctl("--token-file", daemon.place / "ann.token", "job", "show", job).stdout
+    require("token:ann" in said, said)
+    require("add_token" in daemon.stepctl("audit", "list").stdout, "the audit is gone")
+    daemon.stepctl("audit", "verify")
+
+
 def open_whole(daemon, version):
     if platform.machine() != "x86_64":
         raise Skip("the plugin that undoes what it did is built for x86_64")
     shutil.copy(RELEASED.parent / "abi/1.0/plain_c.so", daemon.place / f"plugins/{FROZEN}.so")
     daemon.state.mkdir()
-    (daemon.state / "stepd.db").write_bytes(kept(f"{version}/stepd.db.xz"))
+    for file in RELEASED.glob(f"{version}/*.db.xz"):
+        (daemon.state / file.stem).write_bytes(kept(file))
     told = json.loads(kept(f"{version}/told.json.xz"))
     jobs = told["jobs"]
 
@@ -154,6 +171,8 @@ def open_whole(daemon, version):
         check_messages(daemon)
     if version >= 9:
         check_transactions(daemon, jobs)
+    if version >= 10:
+        check_access(daemon, jobs["entrusted"], told["token"])
 
 
 @case("a state folder of schema version 6 opens whole and what was open goes on", **WITH)
@@ -174,6 +193,11 @@ def _(daemon):
 @case("a state folder of schema version 9 opens whole and what was open goes on", **WITH)
 def _(daemon):
     open_whole(daemon, 9)
+
+
+@case("a state folder of schema version 10 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 10)
 
 
 @case("a program written for the routes of the released stepd works", plugins=("demo", "wait"))
