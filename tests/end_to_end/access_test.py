@@ -124,7 +124,8 @@ def _(daemon):
     require((len(deeds(daemon, "start")), len(deeds(daemon, "plugin"))) == (3, 2), "starts")
     head = re.findall(r'audit head row=\d+ hash="(\w+)"', daemon.log.read_text())[-1]
     daemon.stepctl("audit", "verify", "--head", head)
-    require_in("no row has", daemon.stepctl("audit", "verify", "--head", "0" * 64, check=False).stderr)
+    require_in("no row has",
+               daemon.stepctl("audit", "verify", "--head", "0" * 64, check=False).stderr)
     of_acme = daemon.stepctl("audit", "list", "--tenant", "acme", "--since", "2020-01-01").stdout
     require("pause_job" in of_acme and "ordered twice" not in of_acme, of_acme)
     secret = file.read_bytes().split(b"_")[2]

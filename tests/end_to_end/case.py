@@ -100,7 +100,8 @@ def small_disk(daemon, folder, size="64m"):
         yield
     finally:
         daemon.kill()
-        subprocess.run(["umount", str(folder)], check=True)
+        # The processes of its plugins outlive it by a moment.
+        subprocess.run(["umount", "--lazy", str(folder)], check=True)
 
 
 def deeds(daemon, verb):

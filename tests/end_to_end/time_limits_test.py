@@ -69,11 +69,12 @@ def _(daemon):
         step("paid", "demo.undoable", {"note": "paid"}),
         step("sent", "demo.sleep", {"milliseconds": LONG},
              retry={"attempts_max": 1, "initial": "10ms"})]})
-    for kill in range(3):
-        wait_for_step(daemon, job, "sent", "running")
+    wait_for_step(daemon, job, "sent", "running")
+    for call in (2, 3, 4):
         daemon.kill()
         daemon.start()
-    wait_for_step(daemon, job, "sent", "running")
+        # The call that was lost reads as running until the new daemon has looked at it.
+        wait_for(f"call {call}", lambda call=call: shown(daemon, job)["steps"][1]["calls"] == call)
 
     sent = shown(daemon, job)["steps"][1]
     require((sent["attempts"], sent["calls"]) == (0, 4), f"the step is {sent}")

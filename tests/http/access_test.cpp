@@ -104,7 +104,7 @@ TEST_CASE("X7: a token is never made for more than was asked for") {
       GENERATE(as<std::string>{}, R"("role":"none")", R"("role":"read","tenants":[])",
                R"("role":"read","tenants":[" "])", R"("role":"read","tenants":"a")",
                R"("role":"administer","tenants":["a"])", R"("role":"read","expires":"")",
-               R"("role":"read","expires":"soon")", R"("role":"read","expires":"1999-01-01")");
+               R"("role":"read","expires":"soon")", R"("role":"read","expires":"1970-01-01")");
   CAPTURE(members);
 
   CHECK(served.post("/v1/tokens", R"({"name":"ann",)" + members + "}").status == 422);

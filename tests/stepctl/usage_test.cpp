@@ -116,7 +116,7 @@ TEST_CASE("a daemon that wants a token is answered with where one is given") {
   CHECK(end.code == 1);
   CHECK(end.err ==
         "error: every request needs the token\n"
-        "  give the file with the daemon's own token: --token-file FILE or $STEPD_TOKEN_FILE\n");
+        "  give a file with a token: --token-file FILE or $STEPD_TOKEN_FILE\n");
 }
 
 TEST_CASE("a reader who has seen enough is no error") {
