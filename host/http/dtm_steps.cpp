@@ -107,6 +107,7 @@ class BranchJob {
   std::optional<engine::JobId> ask(engine::JobId id, engine::Verb::Kind kind) const {
     engine::Verb verb{.kind = kind, .request_id = key_ + "/" + std::string(engine::name_of(kind))};
     verb.reason = "asked by a DTM server";
+    verb.actor = scope_.caller.actor;
     const engine::Verdict verdict = scope_.host.act(id, verb);
     const auto* accepted = std::get_if<engine::Accepted>(&verdict);
     return accepted ? std::optional(accepted->job) : std::nullopt;
