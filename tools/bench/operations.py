@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+"""What it costs to watch and keep a daemon: the dashboard, metrics, traces and a backup.
+
+usage: tools/bench/operations.py BUILD [JOBS]     JOBS are stored beforehand; 1000000 if not given
+"""
+
+import json
+import shutil
+import statistics
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+TESTS = Path(__file__).resolve().parents[2] / "tests"
+sys.path[:0] = [str(TESTS / "end_to_end"), str(TESTS / "dashboard")]
+from browser import Browser, Page  # noqa: E402
+from case import Daemon, listen_on_port, step  # noqa: E402
+from recorder import Recorder  # noqa: E402
+
+JOB = json.dumps({"name": "bench", "args": {"note": "n" * 100},
+                  "steps": [step(name, "demo.noop") for name in "abc"]}) + "\n"
+ROUNDS = 5
+PAINTED = """new Promise((done) => {
+  const look = () => requestAnimationFrame(document.querySelector("#counts, tr.row")
+    ? () => done(performance.now()) : look);
+  look();
+})"""
+
+
+def tell(name, values, unit=""):
+    print(f"{name:52} {statistics.median(values):8.2f} {unit:3}"
+          f" ({min(values):.2f} to {max(values):.2f})", flush=True)
+
+
+def counts(daemon):
+    """(succeeded, others)"""
+    jobs = daemon.get("/v1/status")["jobs"]
+    return jobs.pop("succeeded", 0), sum(jobs.values())
+
+
+def fill(daemon, enough):
+    """Jobs are accepted faster than they run."""
+    while not enough(*counts(daemon)):
+        daemon.ask("POST", "/v1/jobs:batch", JOB * 20_000, "application/x-ndjson")
+
+
+def rate_during(daemon, work):
+    """Jobs a second, of a backlog that lasts."""
+    began, (before, _) = time.monotonic(), counts(daemon)
+    work()
+    after, left = counts(daemon)
+    if left == 0:
+        sys.exit("the backlog was too short: give more JOBS")
+    return (after - before) / (time.monotonic() - began)
+
+
+def first_picture(daemon, path):
+    """Milliseconds from the navigation, the log-in included, in a browser that has seen nothing."""
+    with Browser() as browser:
+        page = Page(browser)
+        time.sleep(1)  # until the browser has started
+        page.open(daemon.stepctl("dashboard").stdout.strip().replace("/#", f"{path}#"))
+        return page.value(PAINTED)
+
+
+def scrape(daemon):
+    began = time.monotonic()
+    daemon.ask("GET", "/metrics")
+    return (time.monotonic() - began) * 1000
+
+
+def with_backup(daemon):
+    """(its seconds, the rate of jobs meanwhile beside that before and after)."""
+    before = rate_during(daemon, lambda: time.sleep(2))
+    began = time.monotonic()
+    during = rate_during(daemon, lambda: daemon.stepctl("backup", daemon.place / "backup"))
+    took = time.monotonic() - began
+    after = rate_during(daemon, lambda: time.sleep(2))
+    (daemon.place / "backup").unlink()
+    return took, 2 * during / (before + after)
+
+
+def rate_with(daemon, config):
+    daemon.stop()
+    (daemon.state / "stepd.toml").write_text(config, encoding="utf-8")
+    daemon.start()
+    time.sleep(0.3)
+    return rate_during(daemon, lambda: time.sleep(1.5))
+
+
+def measure(daemon, jobs):
+    listen_on_port(daemon)
+    fill(daemon, lambda done, left: left >= jobs)
+    tell("a scrape of the metrics, amid the drain", [scrape(daemon) for _ in range(21)], "ms")
+    megabytes = daemon.get("/v1/status")["storage"]["bytes"] // 10**6
+    took, ratio = with_backup(daemon)
+    print(f"drain during a backup of {megabytes} MB in {took:.0f} s, of that without: {ratio:.2f}")
+    collector = Recorder()
+    for share in (0.01, 1.0):
+        fill(daemon, lambda done, left: left >= jobs)
+        traces = f'[traces]\nendpoint = "{collector.url}"\nratio = {share}\n'
+        tell(f"drain with traces of ratio {share}, of that without",
+             [rate_with(daemon, traces) / rate_with(daemon, "") for _ in range(ROUNDS)])
+        collector.taken.clear()
+    while counts(daemon)[1] > 0:
+        time.sleep(0.5)
+    for path in ("/", "/jobs"):
+        tell(f"first picture of {path} with {counts(daemon)[0]} jobs",
+             [first_picture(daemon, path) for _ in range(ROUNDS)], "ms")
+
+
+def main():
+    if not 2 <= len(sys.argv) <= 3:
+        sys.exit(__doc__)
+    with tempfile.TemporaryDirectory(prefix="stepd-bench-") as place:
+        build = Path(sys.argv[1]).resolve()
+        shutil.copy(build / "plugins/demo.so", place)
+        daemon = Daemon(build, place, plugins=place)
+        try:
+            measure(daemon, int(sys.argv[2]) if len(sys.argv) == 3 else 1_000_000)
+        finally:
+            daemon.kill()
+
+
+if __name__ == "__main__":
+    main()
