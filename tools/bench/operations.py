@@ -4,11 +4,13 @@
 usage: tools/bench/operations.py BUILD [JOBS]     JOBS are stored beforehand; 1000000 if not given
 """
 
+import contextlib
 import json
 import shutil
 import statistics
 import sys
 import tempfile
+import threading
 import time
 from pathlib import Path
 
@@ -21,7 +23,7 @@ from recorder import Recorder  # noqa: E402
 
 JOB = json.dumps({"name": "bench", "args": {"note": "n" * 100},
                   "steps": [step(name, "demo.noop") for name in "abc"]}) + "\n"
-ROUNDS = 5
+ROUNDS = 3
 PAINTED = """new Promise((done) => {
   const look = () => requestAnimationFrame(document.querySelector("#counts, tr.row")
     ? () => done(performance.now()) : look);
@@ -40,20 +42,30 @@ def counts(daemon):
     return jobs.pop("succeeded", 0), sum(jobs.values())
 
 
-def fill(daemon, enough):
-    """Jobs are accepted faster than they run."""
-    while not enough(*counts(daemon)):
-        daemon.ask("POST", "/v1/jobs:batch", JOB * 20_000, "application/x-ndjson")
+@contextlib.contextmanager
+def fed(daemon):
+    """It is never out of work meanwhile."""
+    enough = threading.Event()
+
+    def feed():
+        while not enough.is_set():
+            if counts(daemon)[1] > 20_000:
+                time.sleep(0.02)
+                continue
+            daemon.ask("POST", "/v1/jobs:batch", JOB * 5000, "application/x-ndjson")
+    feeder = threading.Thread(target=feed)
+    feeder.start()
+    try:
+        yield
+    finally:
+        enough.set()
+        feeder.join()
 
 
 def rate_during(daemon, work):
-    """Jobs a second, of a backlog that lasts."""
     began, (before, _) = time.monotonic(), counts(daemon)
     work()
-    after, left = counts(daemon)
-    if left == 0:
-        sys.exit("the backlog was too short: give more JOBS")
-    return (after - before) / (time.monotonic() - began)
+    return (counts(daemon)[0] - before) / (time.monotonic() - began)
 
 
 def first_picture(daemon, path):
@@ -73,11 +85,11 @@ def scrape(daemon):
 
 def with_backup(daemon):
     """(its seconds, the rate of jobs meanwhile beside that before and after)."""
-    before = rate_during(daemon, lambda: time.sleep(2))
+    before = rate_during(daemon, lambda: time.sleep(5))
     began = time.monotonic()
     during = rate_during(daemon, lambda: daemon.stepctl("backup", daemon.place / "backup"))
     took = time.monotonic() - began
-    after = rate_during(daemon, lambda: time.sleep(2))
+    after = rate_during(daemon, lambda: time.sleep(5))
     (daemon.place / "backup").unlink()
     return took, 2 * during / (before + after)
 
@@ -86,29 +98,28 @@ def rate_with(daemon, config):
     daemon.stop()
     (daemon.state / "stepd.toml").write_text(config, encoding="utf-8")
     daemon.start()
-    time.sleep(0.3)
-    return rate_during(daemon, lambda: time.sleep(1.5))
+    with fed(daemon):
+        time.sleep(0.5)
+        return rate_during(daemon, lambda: time.sleep(2))
 
 
 def measure(daemon, jobs):
     listen_on_port(daemon)
-    fill(daemon, lambda done, left: left >= jobs)
-    tell("a scrape of the metrics, amid the drain", [scrape(daemon) for _ in range(21)], "ms")
-    megabytes = daemon.get("/v1/status")["storage"]["bytes"] // 10**6
-    took, ratio = with_backup(daemon)
-    print(f"drain during a backup of {megabytes} MB in {took:.0f} s, of that without: {ratio:.2f}")
-    collector = Recorder()
-    for share in (0.01, 1.0):
-        fill(daemon, lambda done, left: left >= jobs)
-        traces = f'[traces]\nendpoint = "{collector.url}"\nratio = {share}\n'
-        tell(f"drain with traces of ratio {share}, of that without",
-             [rate_with(daemon, traces) / rate_with(daemon, "") for _ in range(ROUNDS)])
-        collector.taken.clear()
+    with fed(daemon):
+        while counts(daemon)[0] < jobs:
+            time.sleep(0.5)
+        tell("a scrape of the metrics, under full load", [scrape(daemon) for _ in range(21)], "ms")
+        megabytes = daemon.get("/v1/status")["storage"]["bytes"] // 10**6
+        took, ratio = with_backup(daemon)
+    tell(f"jobs during a backup ({megabytes} MB, {took:.0f} s), of those without", [ratio])
     while counts(daemon)[1] > 0:
         time.sleep(0.5)
     for path in ("/", "/jobs"):
         tell(f"first picture of {path} with {counts(daemon)[0]} jobs",
              [first_picture(daemon, path) for _ in range(ROUNDS)], "ms")
+    traces = f'[traces]\nendpoint = "{Recorder().url}"\nratio = 0.1\n'
+    tell("jobs with a tenth traced, of those without",
+         [rate_with(daemon, traces) / rate_with(daemon, "") for _ in range(ROUNDS)])
 
 
 def main():
