@@ -62,7 +62,7 @@ void add_errands(CLI::App& app, Run& run) {
                             ->excludes(check, moved);
   app.add_option("--restore", run.restore,
                  "Fill a state folder without jobs from a file of `stepctl backup`, and end")
-      ->check(CLI::ExistingFile)
+      ->check((CLI::ExistingFile | CLI::IsMember({"-"})).description("FILE or -"))
       ->type_name("")
       ->excludes(check, moved, doctor);
 }

@@ -79,6 +79,18 @@ def _(daemon):
     require_in("is a backup", run_stepd(copy).stderr)
 
 
+@case("X38: a backup is put back from a pipe")
+def _(daemon):
+    daemon.start()
+    submit(daemon, ("demo.noop",), "--wait")
+    backup, copy = daemon.place / "backup", elsewhere(daemon, "copy")
+    daemon.stepctl("backup", backup)
+
+    subprocess.run([*copy.command, "--restore", "-"], input=backup.read_bytes(), check=True)
+
+    require(change(copy.state / "stepd.db", "SELECT count(*) FROM job") == [(1,)], "no job")
+
+
 @case("X37: a backup to a full disk says so and leaves nothing but a line in the audit")
 def _(daemon):
     with small_disk(daemon, daemon.place / "small", "64k"):
