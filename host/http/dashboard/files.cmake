@@ -1,4 +1,4 @@
-# The files of the dashboard, as they are, become part of the executable.
+# The files of the dashboard become part of the executable; page.js with all that it imports.
 file(GLOB page_files CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/*)
 list(FILTER page_files INCLUDE REGEX "\\.(html|css|js|svg)$")
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${page_files})
@@ -11,6 +11,11 @@ foreach(page_file ${page_files})
   get_filename_component(page_name ${page_file} NAME)
   string(REGEX REPLACE ".*\\." "" page_suffix ${page_name})
   file(READ ${page_file} page_text)
+  if(page_name STREQUAL "page.js")
+    execute_process(
+      COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/cmake/join_modules.py ${page_file}
+      OUTPUT_VARIABLE page_text COMMAND_ERROR_IS_FATAL ANY)
+  endif()
   string(APPEND page_rows "PageFile{\"/dashboard/${page_name}\", "
     "\"${kind_${page_suffix}}; charset=utf-8\", R\"document(${page_text})document\"},\n")
 endforeach()

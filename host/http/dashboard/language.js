@@ -46,6 +46,7 @@ export function word(group, name) {
   return knows(`${group}.${name}`) ? say(`${group}.${name}`) : String(name).replaceAll("_", " ");
 }
 
+/** As both languages write it. toLocaleString has tables to load before its first number. */
 export function number(value) {
-  return value.toLocaleString(tags[chosen]);
+  return String(Number(value.toFixed(3))).replace(/\B(?=(\d{3})+\b)/g, ",");
 }

@@ -6,17 +6,17 @@ import {
   takeCode, tenant,
 } from "./access.js";
 import { fit, make } from "./dom.js";
+import { job } from "./job.js";
+import { jobs } from "./jobs.js";
 import { listen, showKeys } from "./keys.js";
 import { language, say, speak } from "./language.js";
+import { messages } from "./messages.js";
+import { overview } from "./overview.js";
+import { plugins } from "./plugins.js";
 import { clock } from "./times.js";
 
-/** Read when they are first shown, so that the first picture waits for its own view alone. */
-const VIEWS = [
-  [/^\/$/, () => import("./overview.js").then((found) => found.overview)],
-  [/^\/jobs$/, () => import("./jobs.js").then((found) => found.jobs)],
-  [/^\/jobs\/([^/]+)$/, () => import("./job.js").then((found) => found.job)],
-  [/^\/plugins$/, () => import("./plugins.js").then((found) => found.plugins)],
-  [/^\/messages$/, () => import("./messages.js").then((found) => found.messages)]];
+const VIEWS = [[/^\/$/, overview], [/^\/jobs$/, jobs], [/^\/jobs\/([^/]+)$/, job],
+  [/^\/plugins$/, plugins], [/^\/messages$/, messages]];
 const NEWS_BREATH = 250; // milliseconds between two looks, however much happens
 
 const header = make("header");
@@ -201,7 +201,7 @@ async function arrive() {
   if (!hasAllTenants() && ["/", "/plugins"].includes(location.pathname)) {
     history.replaceState(null, "", "/jobs");
   }
-  const [pattern, readView] = VIEWS.find(([each]) => each.test(location.pathname)) ?? VIEWS[0];
+  const [pattern, view] = VIEWS.find(([each]) => each.test(location.pathname)) ?? VIEWS[0];
   const own = { view: null, given: null, end: null, took: 0 };
   const redraw = () => own === visit && drawAll();
   const context = { query: new URLSearchParams(location.search), redraw, go,
@@ -212,20 +212,10 @@ async function arrive() {
     own.watching?.abort();
   };
   visit = own;
-  drawHeader();
-  const [{ value: view }] = await Promise.allSettled([readView()]);
-  if (own.hasEnded) return;
-  if (!view) { // the daemon is away, and has not sent this part of the page before
-    notice.hidden = false;
-    notice.textContent = say("live.unreachable");
-    own.timer = setTimeout(arrive, 2000);
-    return;
-  }
   own.view = view(context);
   attend(own);
-  await look(own);
-  // With the rest at hand, a view can be opened while the daemon is away, and say so.
-  Promise.allSettled(VIEWS.map(([, readOther]) => readOther()));
+  look(own);
+  drawHeader();
 }
 
 export function go(path) {
