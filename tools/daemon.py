@@ -142,12 +142,12 @@ class Daemon:
             after = page["next"]
         return entries
 
-    def stepctl(self, *arguments, check=True, given=None):
+    def stepctl(self, *arguments, check=True, given=None, timeout=60):
         """Runs one command with `given` as its input; code, stdout and stderr are in the answer."""
         answer = subprocess.run(
             [str(self.build / "bin/stepctl"), "--server", self.server, *map(str, arguments)],
             input=given, stdin=None if given is not None else subprocess.DEVNULL,
-            capture_output=True, text=True, check=False, timeout=60)
+            capture_output=True, text=True, check=False, timeout=timeout)
         if check and answer.returncode != 0:
             raise Trouble(f"`stepctl {shlex.join(map(str, arguments))}` ended with "
                           f"{answer.returncode}:\n{answer.stdout}{answer.stderr}")

@@ -1,11 +1,14 @@
 #include "host/daemon/live_upkeep.hpp"
 
+#include <poll.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "host/daemon/doctor.hpp"
+#include "host/daemon/modest_pace.hpp"
 #include "host/daemon/work_folder.hpp"
 #include "host/http/problem.hpp"
+#include "host/plugin/thread_clock.hpp"
 
 namespace stepd::daemon {
 
@@ -16,7 +19,7 @@ LiveUpkeep::Backup LiveUpkeep::back_up() {
   if (!alone)
     http::refuse(409, "backup_under_way", "another backup is being made: ask again once it is");
   const std::filesystem::path& folder = at_.config.state_dir;
-  // Once for the copy, and once for the log, which grows for as long as that is made.
+  // Once for the copy, and once for the backup that is made of it.
   const std::uint64_t wanted = 2 * at_.host.reader().facts().bytes;
   if (const std::uint64_t room = std::filesystem::space(folder).available; room < wanted) {
     http::refuse(507, "no_room_for_backup",
@@ -24,12 +27,29 @@ LiveUpkeep::Backup LiveUpkeep::back_up() {
                      std::to_string(wanted) + " bytes there; " + std::to_string(room) +
                      " are free: make room");
   }
-  // Jobs go first. The thread is its connection's, which ends with the backup.
+  const WorkFolder place(folder);
+  auto builds = storage::copy_jobs(folder, place.path(), [this] { return !ending_; });
+  // From here on jobs go first. The thread is its connection's, which ends with the backup.
   constexpr int niceness = 19;
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), niceness);
-  const WorkFolder place(folder);
-  const auto file = storage::pack_backup(folder, place.path(), [this] { return !ending_; });
-  return {.file = std::ifstream(file, std::ios::binary), .bytes = std::filesystem::file_size(file)};
+  const auto file = storage::pack_backup(folder, place.path(), std::move(builds), modestly());
+  return {.file = std::ifstream(file, std::ios::binary),
+          .bytes = std::filesystem::file_size(file),
+          .goes_on = modestly()};
+}
+
+std::function<bool()> LiveUpkeep::modestly() {
+  const auto clocks = [this] {
+    return ModestPace::Clocks{
+        .steady = at_.host.now().steady.time_since_epoch(),
+        .own_cpu = plugin::cpu_of_this_thread(),
+        .daemon_cpu = plugin::cpu_of(CLOCK_PROCESS_CPUTIME_ID).value_or(engine::Duration{})};
+  };
+  return [this, clocks, pace = ModestPace(clocks())]() mutable {
+    const auto rest = std::chrono::floor<std::chrono::milliseconds>(pace.rest(clocks()));
+    ::poll(nullptr, 0, static_cast<int>(rest.count()));
+    return !ending_;
+  };
 }
 
 std::vector<http::Finding> LiveUpkeep::examine() {

@@ -32,6 +32,9 @@ class LiveUpkeep final : public http::Upkeep {
   void stop() { ending_ = true; }
 
  private:
+  /// For this thread to ask between pieces of its work whether it goes on; it rests there.
+  [[nodiscard]] std::function<bool()> modestly();
+
   const Parts at_;
   std::atomic<bool> ending_ = false;
   std::mutex backing_up_;  // held while the work folder is in use

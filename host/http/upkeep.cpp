@@ -16,6 +16,7 @@ std::string send_backup(Upkeep::Backup& backup, StreamPort& port) {
   Poco::Crypto::DigestEngine hash("SHA256");
   std::string piece;
   for (std::uint64_t left = backup.bytes; left != 0; left -= piece.size()) {
+    if (!backup.goes_on()) return {};
     piece.resize(std::min<std::uint64_t>(left, 1U << 20U));
     if (!backup.file.read(piece.data(), static_cast<std::streamsize>(piece.size()))) return {};
     hash.update(piece);

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <fstream>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -30,6 +31,7 @@ class Upkeep {
   struct Backup {
     std::ifstream file;  // has no name: it is gone with this
     std::uint64_t bytes = 0;
+    std::function<bool()> goes_on;  // asked before each piece is sent; it takes its time
   };
   /// Throws Refusal and StoreError.
   [[nodiscard]] virtual Backup back_up() = 0;

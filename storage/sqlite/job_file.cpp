@@ -11,6 +11,7 @@ namespace stepd::storage::sqlite {
 namespace {
 
 constexpr std::uint64_t page_bytes = 4096;
+constexpr std::uint64_t wal_bytes_kept = 64 << 20;
 
 /// A host that was killed leaves a WAL of full size behind.
 std::uint64_t wal_bytes(const std::filesystem::path& file) {
@@ -36,6 +37,7 @@ void JobFile::set_up(const SqliteOptions& options) {
   database_.run("PRAGMA temp_store = MEMORY");
   database_.run("PRAGMA secure_delete = FAST");  // no page is written only to be wiped
   database_.run("PRAGMA cache_size = -" + std::to_string(options.cache_bytes / 1024));
+  database_.run("PRAGMA journal_size_limit = " + std::to_string(wal_bytes_kept));
   migrate(database_, migrations());
   is_another_ = take_over_file(database_, options.is_moved);
   if (options.prewrite_wal && wal_bytes(database_.file()) < wal_pages_max_ * page_bytes) fill_wal();

@@ -21,7 +21,8 @@ struct SqliteOptions {
 namespace sqlite {
 
 /// The one connection that writes and checkpoints, to a file that is ours, has the newest schema
-/// and a WAL. The WAL is never truncated while it is open: a commit writes over what is there.
+/// and a WAL. A commit writes over what is there in the WAL, which is truncated only where a long
+/// read has made it grow far beyond its usual size.
 class JobFile {
  public:
   JobFile(const std::filesystem::path& file, const SqliteOptions& options);

@@ -3,8 +3,6 @@
 #include <sqlite3.h>
 
 #include <cerrno>
-#include <fstream>
-#include <map>
 #include <system_error>
 
 #include "storage/sqlite/job_columns.hpp"
@@ -56,6 +54,21 @@ class LongRead {
         [](void* asked) { return (*static_cast<GoesOn*>(asked))() ? 0 : 1; }, &goes_on_);
   }
 
+  void copy_pages_to(const fs::path& file) {
+    constexpr int pages_at_a_time = 1024;
+    Database copy(file, Database::Access::write);
+    copy.run("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF");
+    // Outside a transaction it would begin anew after each commit of the host's.
+    database_.run("BEGIN; SELECT 1 FROM host");
+    sqlite3_backup* pages = sqlite3_backup_init(copy.handle(), "main", database_.handle(), "main");
+    if (pages == nullptr) copy.fail(sqlite3_errcode(copy.handle()));
+    int code = SQLITE_OK;
+    while (code == SQLITE_OK) {
+      code = goes_on_() ? sqlite3_backup_step(pages, pages_at_a_time) : SQLITE_INTERRUPT;
+    }
+    sqlite3_backup_finish(pages);
+    if (code != SQLITE_DONE) copy.fail(code);
+  }
   /// Without what lies in free pages, as removed jobs do.
   void copy_to(const fs::path& file) {
     database_.run("PRAGMA query_only = OFF; PRAGMA synchronous = OFF");
@@ -80,7 +93,7 @@ class LongRead {
                    file.string() + ": " + std::generic_category().message(error)};
 }
 
-using OpenFiles = std::map<std::string, std::ifstream>;
+fs::path pages_file(const fs::path& place) { return place / "pages.db"; }
 
 void open_modules(const fs::path& folder, OpenFiles& files) {
   std::error_code absent;
@@ -120,12 +133,19 @@ void unpack(Database& backup, const fs::path& folder) {
 
 }  // namespace
 
-fs::path pack_backup(const fs::path& folder, const fs::path& place, const GoesOn& goes_on) {
+OpenFiles copy_jobs(const fs::path& folder, const fs::path& place, const GoesOn& goes_on) {
   // Before and after: builds come and go while the jobs are copied.
   OpenFiles files;
   open_modules(folder, files);
-  LongRead(sqlite_file(folder), goes_on).copy_to(sqlite_file(place));
+  LongRead(sqlite_file(folder), goes_on).copy_pages_to(pages_file(place));
   open_modules(folder, files);
+  return files;
+}
+
+fs::path pack_backup(const fs::path& folder, const fs::path& place, OpenFiles files,
+                     const GoesOn& goes_on) {
+  LongRead(pages_file(place), goes_on).copy_to(sqlite_file(place));
+  fs::remove(pages_file(place));
   // After the jobs, so that it has every change that they have.
   LongRead(access_file(folder), goes_on).copy_to(access_file(place));
   files[access_file({}).string()].open(access_file(place), std::ios::binary);

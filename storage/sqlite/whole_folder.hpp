@@ -1,7 +1,9 @@
 #pragma once
 
 #include <filesystem>
+#include <fstream>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -15,10 +17,18 @@ namespace stepd::storage {
 /// Asked again and again during long work, which fails once it says no.
 using GoesOn = std::function<bool()>;
 
-/// Writes one SQLite file into `place`, an empty folder, and names it: the jobs as of one moment,
-/// and in a table the audit and the builds of plugins (X37). It is not synced.
+/// By their names in the state folder.
+using OpenFiles = std::map<std::string, std::ifstream>;
+
+/// Copies the jobs as of one moment into `place`, an empty folder, page by page: the log grows for
+/// as long as that takes. The builds of plugins that they may need are opened.
+[[nodiscard]] OpenFiles copy_jobs(const std::filesystem::path& folder,
+                                  const std::filesystem::path& place, const GoesOn& goes_on);
+
+/// Makes one SQLite file of that copy, and names it: the jobs, and in a table the audit and the
+/// builds (X37). It is not synced. `goes_on` may take its time.
 [[nodiscard]] std::filesystem::path pack_backup(const std::filesystem::path& folder,
-                                                const std::filesystem::path& place,
+                                                const std::filesystem::path& place, OpenFiles files,
                                                 const GoesOn& goes_on);
 
 /// Makes a state folder of one that holds nothing but a backup under the name of the jobs' file. It

@@ -91,6 +91,20 @@ def _(daemon):
     require(change(copy.state / "stepd.db", "SELECT count(*) FROM job") == [(1,)], "no job")
 
 
+@case("X37: a backup has nothing of a job that was removed")
+def _(daemon):
+    daemon.start()
+    job = submit(daemon, {"args": {"note": "forget me " * 9000}, "steps": [step("a", "demo.noop")]})
+    wait_for_state(daemon, job, "succeeded")
+    daemon.stepctl("backup", daemon.place / "with")
+    daemon.ask("DELETE", f"/v1/jobs/{job}")
+
+    daemon.stepctl("backup", daemon.place / "without")
+
+    require([b"forget me" in (daemon.place / name).read_bytes() for name in ("with", "without")]
+            == [True, False], "it is not in the first alone")
+
+
 @case("X37: a backup to a full disk says so and leaves nothing but a line in the audit")
 def _(daemon):
     with small_disk(daemon, daemon.place / "small", "64k"):

@@ -63,9 +63,11 @@ def fed(daemon):
 
 
 def rate_during(daemon, work):
-    began, (before, _) = time.monotonic(), counts(daemon)
+    def calls():
+        return sum(each["calls"] for each in daemon.get("/v1/step-types:usage")["step_types"])
+    began, before = time.monotonic(), calls()
     work()
-    return (counts(daemon)[0] - before) / (time.monotonic() - began)
+    return (calls() - before) / (time.monotonic() - began)
 
 
 def first_picture(daemon, path):
@@ -83,15 +85,19 @@ def scrape(daemon):
     return (time.monotonic() - began) * 1000
 
 
-def with_backup(daemon):
-    """(its seconds, the rate of jobs meanwhile beside that before and after)."""
-    before = rate_during(daemon, lambda: time.sleep(5))
-    began = time.monotonic()
-    during = rate_during(daemon, lambda: daemon.stepctl("backup", daemon.place / "backup"))
-    took = time.monotonic() - began
-    after = rate_during(daemon, lambda: time.sleep(5))
-    (daemon.place / "backup").unlink()
-    return took, 2 * during / (before + after)
+def with_backups(daemon, rounds):
+    """The rate of jobs during each, beside that before and after it."""
+    file = daemon.place / "backup"
+    ratios, before = [], rate_during(daemon, lambda: time.sleep(5))
+    for _ in range(rounds):
+        began = time.monotonic()
+        during = rate_during(daemon, lambda: daemon.stepctl("backup", file, timeout=None))
+        last = f"{file.stat().st_size // 10**6} MB, {time.monotonic() - began:.0f} s"
+        file.unlink()
+        after = rate_during(daemon, lambda: time.sleep(5))
+        ratios.append(2 * during / (before + after))
+        before = after
+    tell(f"jobs during a backup ({last}), of those without", ratios)
 
 
 def rate_with(daemon, config):
@@ -103,20 +109,31 @@ def rate_with(daemon, config):
         return rate_during(daemon, lambda: time.sleep(2))
 
 
+def small_backups(daemon):
+    """Of a store that keeps its size: in short turns the drift of the machine counts less."""
+    daemon.state.mkdir(mode=0o700)
+    (daemon.state / "stepd.toml").write_text('retention.succeeded = "5s"', encoding="utf-8")
+    daemon.start()
+    with fed(daemon):
+        time.sleep(7)
+        with_backups(daemon, 3 * ROUNDS)
+    daemon.stop()
+    shutil.rmtree(daemon.state)
+
+
 def measure(daemon, jobs):
+    small_backups(daemon)
     listen_on_port(daemon)
     with fed(daemon):
         while counts(daemon)[0] < jobs:
             time.sleep(0.5)
         tell("a scrape of the metrics, under full load", [scrape(daemon) for _ in range(21)], "ms")
-        megabytes = daemon.get("/v1/status")["storage"]["bytes"] // 10**6
-        took, ratio = with_backup(daemon)
-    tell(f"jobs during a backup ({megabytes} MB, {took:.0f} s), of those without", [ratio])
+        with_backups(daemon, 1)
     while counts(daemon)[1] > 0:
         time.sleep(0.5)
     for path in ("/", "/jobs"):
         tell(f"first picture of {path} with {counts(daemon)[0]} jobs",
-             [first_picture(daemon, path) for _ in range(ROUNDS)], "ms")
+             [first_picture(daemon, path) for _ in range(3 * ROUNDS)], "ms")
     traces = f'[traces]\nendpoint = "{Recorder().url}"\nratio = 0.1\n'
     tell("jobs with a tenth traced, of those without",
          [rate_with(daemon, traces) / rate_with(daemon, "") for _ in range(ROUNDS)])

@@ -111,6 +111,21 @@ void print_all(Output& output, std::string_view piece) {
   }
 }
 
+/// The backup is whole whatever comes of this.
+void confirm(const Session& session, const std::string& hash) {
+  Asked stored(operations::operation("confirm_backup"));
+  stored.set("backup", hash);
+  sign(stored);
+  try {
+    const Answer told = send(session.client, stored);
+    if (!told.is_good()) throw std::runtime_error("it answered " + std::to_string(told.status));
+  } catch (const std::runtime_error& error) {
+    session.output.note(
+        std::string("the backup is whole, but stepd's doctor and alerts will not know of it: ") +
+        error.what() + "\n");
+  }
+}
+
 }  // namespace
 
 ExitCode run(const Session& session, const WriteBackup& command) {
@@ -130,11 +145,7 @@ ExitCode run(const Session& session, const WriteBackup& command) {
   if (!answer.is_good()) return refuse(session, answer);
   const std::string& hash = check.checked_hash();
   if (file) file->finish();
-  Asked stored(operations::operation("confirm_backup"));
-  stored.set("backup", hash);
-  sign(stored);
-  if (const Answer told = send(session.client, stored); !told.is_good())
-    return refuse(session, told);
+  confirm(session, hash);
   if (!file) return ExitCode::done;
   if (session.json) {
     session.output.print(indented(json::serialize(
