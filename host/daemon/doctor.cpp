@@ -117,7 +117,7 @@ class Doctor {
       if (!job) return;
       const engine::JobState state = engine::fold(*job);
       for (const engine::StepState& step : state.steps) {
-        if (step.attention && step.last_error.code == engine::secret_missing_code) {
+        if (step.attention && step.lacks_secret) {
           lacking_secrets_.emplace(step.last_error.message, id);
         }
       }
@@ -231,8 +231,12 @@ class Doctor {
       note(State::warning, "job " + engine::to_text(job) + " waits: " + fact,
            "give it the secret, or cancel it; all such: stepctl job list --attention");
     }
+    std::string unseen;
     for (const auto& [name, place] : patient_.config.secrets) {
-      if (place.file.empty() && !patient_.plugins) continue;  // only the daemon is handed those
+      if (place.file.empty() && !patient_.plugins) {
+        unseen += " " + name;
+        continue;
+      }
       const auto secret = plugin::read_secret(name, place);
       if (const auto* missing = std::get_if<plugin::MissingSecret>(&secret)) {
         note(State::fault, "stepd " + missing->fact, "put it there, or mend [secret." + name + "]");
@@ -241,6 +245,9 @@ class Doctor {
              "the secret " + name + " is too short to be kept out of outputs and logs",
              "choose one of 8 bytes or more");
       }
+    }
+    if (!unseen.empty()) {
+      return "those in files can be read; only a running stepd can look at:" + unseen;
     }
     return patient_.config.secrets.empty() ? "" : "all can be read";
   }

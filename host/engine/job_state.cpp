@@ -9,9 +9,6 @@
 namespace stepd::engine {
 namespace {
 
-/// X34
-bool lacks_secret(const StepState& step) { return step.last_error.code == secret_missing_code; }
-
 template <typename... Alternatives>
 bool is_any_of(const StepCondition& condition) {
   return (std::holds_alternative<Alternatives>(condition) || ...);
@@ -63,8 +60,10 @@ class Fold {
   }
 
   void operator()(const CallEnded& entry) const {
-    if (lacks_secret(job_.steps[entry.step])) job_.steps[entry.step].attention = false;
     StepState& step = job_.steps[entry.step];
+    if (step.lacks_secret) step.attention = false;
+    step.lacks_secret =
+        entry.outcome == OutcomeKind::not_started && entry.error.code == secret_missing_code;
     if (entry.outcome == OutcomeKind::succeeded) {
       if (step.phase != Phase::compensate) step.output = entry.output;
       step.last_error = {};
@@ -86,7 +85,7 @@ class Fold {
     // An instance waits again: it is done with the letter in its hand.
     if (is_any_of<Suspended>(entry.to)) step.letter.reset();
     if (is_any_of<Succeeded, Compensated, Left>(entry.to)) step.attention = false;
-    if (lacks_secret(step) && !is_any_of<Ready>(entry.to)) {
+    if (step.lacks_secret && !is_any_of<Ready>(entry.to)) {
       step.attention = is_any_of<Retrying>(entry.to);
     }
     if (is_any_of<Succeeded>(entry.to) && is_prepared(job_)) job_.begun_at = job_.last_at;

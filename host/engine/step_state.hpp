@@ -154,6 +154,7 @@ struct StepState {
   bool in_doubt = false;                 // how its last call ended is not known
   bool resuming = false;  // its present or next call goes on where an earlier one suspended
   bool attention = false;
+  bool lacks_secret = false;  // its last call did not begin for want of one (X34)
   std::uint32_t crashes_in_row = 0;
   std::uint32_t lost_in_row = 0;
   TimePoint ready_since{};  // when it last became ready; what was due then may have come later

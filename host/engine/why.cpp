@@ -89,7 +89,7 @@ class StepReason {
                         in_words(state_.last_error) + "); it is asked again",
                     retrying.due.at);
     }
-    if (state_.last_error.code == secret_missing_code) {
+    if (state_.lacks_secret) {
       return reason("waiting_for_secret", state_.last_error.message + "; it is looked for again",
                     retrying.due.at);
     }

@@ -2,10 +2,11 @@
 """Secrets that jobs name: who gets them, when, and where they never stand."""
 
 import json
+import socket
 import sys
 
-from case import (case, deeds, main, require, require_in, shown, step, submit, wait_for,
-                  wait_for_state)
+from case import (case, deeds, main, require, require_in, run_stepd, shown, step, submit,
+                  wait_for, wait_for_state)
 from recorder import Recorder, collector_of
 
 SECRET = "open-sesame-4711"
@@ -116,6 +117,7 @@ def _(daemon):
     require_in(job, daemon.stepctl("-q", "job", "list", "--attention").stdout)
     require(deeds(daemon, "read_secret")[0]["object"] == job, "no line in the audit")
     require_in("bank.key cannot be read", daemon.stepctl("doctor", check=False).stdout)
+    require_in(f"job {job} waits", daemon.stepctl("doctor", check=False).stdout)
 
     daemon.kill()
     (daemon.place / "bank.key").write_text("the next one")
@@ -124,6 +126,36 @@ def _(daemon):
     wait_for_state(daemon, job, "succeeded")
     require(daemon.stepctl("-q", "job", "list", "--attention").stdout == "", "attention is left")
     require([each[2] for each in partner.taken] == ["the next one"], partner.taken)
+
+
+@case("X35: an address that is a secret is not told of when nobody answers there", **WITH)
+def _(daemon):
+    start(daemon)
+    with socket.socket() as silent:
+        silent.bind(("127.0.0.1", 0))
+        address = f"http://127.0.0.1:{silent.getsockname()[1]}/sesame?key=4711"
+        (daemon.place / "bank.key").write_text(address)
+
+        job = submit(daemon, {"steps": [
+            step("get", "http.request", {"url": NAMED}, retry={"attempts_max": 1})]})
+        told = json.dumps(wait_for_state(daemon, job, "failed")) + daemon.log.read_text()
+
+    require("sesame" not in told, told)
+
+
+@case("X39: the doctor says which secrets he has not seen", config='secret.bank.env = "BANK"')
+def _(daemon):
+    daemon.start()
+    daemon.stop()
+
+    require_in("only a running stepd can look at: bank", run_stepd(daemon, "--doctor").stdout)
+
+
+@case("X33: step types get a secret by name", config='secret.a = {env = "A", steps = ["demo.*"]}')
+def _(daemon):
+    refused = run_stepd(daemon, "--check-config")
+
+    require(refused.returncode != 0 and "steps" in refused.stderr, refused)
 
 
 if __name__ == "__main__":

@@ -246,6 +246,17 @@ TEST_CASE("A8: the way back waits for a call that has not returned", "[engine]")
   CHECK(course.settled() == "cancelled");
 }
 
+TEST_CASE("X34: a step waits for a secret when the host says so and not its own code", "[engine]") {
+  const auto kind = GENERATE(OutcomeKind::not_started, OutcomeKind::retry);
+  Course course({saga("a")});
+
+  course.run(
+      "a",
+      {.kind = kind, .error = {.code = "secret_missing"}, .retry_after = std::chrono::seconds(10)});
+
+  CHECK(course.state("a").attention == (kind == OutcomeKind::not_started));
+}
+
 TEST_CASE("C5: a compensation is retried without end and flagged after ten attempts", "[engine]") {
   Course course({saga("a"), plain("b")});
   course.run("a").run("b", ends(OutcomeKind::refused));
