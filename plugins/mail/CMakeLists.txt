@@ -5,7 +5,7 @@ target_link_libraries(stepd_mail_text PUBLIC stepd_build_options stepd::sdk Boos
 
 # All but the entry point, so that tests reach it without loading a module.
 add_library(stepd_mail STATIC
-  address.cpp compose.cpp header_text.cpp send.cpp servers.cpp smtp.cpp)
+  address.cpp compose.cpp header_text.cpp send.cpp servers.cpp sessions.cpp smtp.cpp)
 target_link_libraries(stepd_mail PUBLIC stepd_mail_text PRIVATE CURL::libcurl OpenSSL::Crypto)
 
 stepd_add_bundled_plugin(mail plugin.cpp)

@@ -5,10 +5,12 @@
 #include <cstdint>
 #include <filesystem>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 
 #include "plugins/mail/address.hpp"
+#include "plugins/mail/sessions.hpp"
 
 namespace mail {
 
@@ -46,6 +48,7 @@ struct Server {
   std::string password;
   std::optional<Mailbox> from;
   std::string ca_file;
+  std::unique_ptr<Sessions> sessions = std::make_unique<Sessions>();
 };
 
 /// What all mails of this plugin share. Any thread.
@@ -59,7 +62,7 @@ class Servers {
   /// A file that a job names. Throws stepd::Refused for one that is not there, or not in the
   /// folder.
   [[nodiscard]] std::filesystem::path file(const std::string& name, const std::string& where) const;
-  /// Of a whole session with a server.
+  /// Of one mail, with the greeting and the login that it may need.
   [[nodiscard]] std::chrono::milliseconds timeout() const { return timeout_; }
 
  private:

@@ -40,6 +40,7 @@ class Listener {
     line = line.substr(0, line.find_first_of("\r\n"));
     const auto verb = line.substr(0, line.find(' '));
     if (verb == "QUIT") left_at_ = Clock::now();
+    if (verb == "EHLO") left_at_.reset();  // libcurl has left a dead connection for a new one
     constexpr std::array<std::string_view, 7> verbs{"EHLO", "HELO", "STARTTLS", "AUTH",
                                                     "MAIL", "RCPT", "DATA"};
     if (left_at_ || std::find(verbs.begin(), verbs.end(), verb) == verbs.end()) return;
@@ -110,11 +111,9 @@ int on_progress(void* listener, curl_off_t, curl_off_t, curl_off_t, curl_off_t) 
 }
 
 struct Free {
-  void operator()(CURL* session) const { curl_easy_cleanup(session); }
   void operator()(curl_mime* mime) const { curl_mime_free(mime); }
   void operator()(curl_slist* lines) const { curl_slist_free_all(lines); }
 };
-using Session = std::unique_ptr<CURL, Free>;
 using Mime = std::unique_ptr<curl_mime, Free>;
 using Lines = std::unique_ptr<curl_slist, Free>;
 
@@ -238,8 +237,7 @@ void set_bounds(const Session& session, const Bounds& bounds, Listener& listener
   // Of each answer, which otherwise has two minutes.
   set(session, CURLOPT_SERVER_RESPONSE_TIMEOUT, static_cast<long>(timeout / 1000 + 1));
   set(session, CURLOPT_NOSIGNAL, 1L);
-  set(session, CURLOPT_QUICK_EXIT, 1L);    // no wait for a resolver that does not answer
-  set(session, CURLOPT_FORBID_REUSE, 1L);  // the farewell comes before the end
+  set(session, CURLOPT_QUICK_EXIT, 1L);  // no wait for a resolver that does not answer
   set(session, CURLOPT_VERBOSE, 1L);
   set(session, CURLOPT_DEBUGFUNCTION, &on_line);
   set(session, CURLOPT_DEBUGDATA, static_cast<void*>(&listener));
@@ -271,11 +269,8 @@ void set_bounds(const Session& session, const Bounds& bounds, Listener& listener
   }
 }
 
-}  // namespace
-
-Course deliver(const Server& server, const Envelope& envelope, const Message& message,
-               const Bounds& bounds) {
-  const Session session{curl_easy_init()};
+Course deliver_in(const Session& session, const Server& server, const Envelope& envelope,
+                  const Message& message, const Bounds& bounds) {
   demand(session != nullptr);
   Listener listener{bounds.stop_fd};
   std::array<char, CURL_ERROR_SIZE> reason{};
@@ -296,6 +291,24 @@ Course deliver(const Server& server, const Envelope& envelope, const Message& me
   course.trouble = listener.is_stopped() ? Trouble::stopped : trouble_of(ended);
   course.reason = reason.front() != '\0' ? reason.data() : curl_easy_strerror(ended);
   return course;
+}
+
+}  // namespace
+
+Course deliver(const Server& server, const Envelope& envelope, const Message& message,
+               const Bounds& bounds) {
+  Sessions::Turn turn{*server.sessions};
+  const auto attempt = [&](Session session) {
+    Course course = deliver_in(session, server, envelope, message, bounds);
+    if (course.is_accepted()) turn.session = std::move(session);
+    return course;
+  };
+  if (turn.session) {
+    // Servers take only so much in one session: what they say to the envelope counts in a new one.
+    Course course = attempt(std::move(turn.session));
+    if (course.is_message_sent() || course.trouble != Trouble::broken) return course;
+  }
+  return attempt(Session{curl_easy_init()});
 }
 
 }  // namespace mail

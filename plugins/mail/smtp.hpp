@@ -48,7 +48,7 @@ struct Bounds {
   int stop_fd = -1;  // once readable, the session ends within a second; -1: none
 };
 
-/// Hands one message to a server, in a session of its own (RFC 5321). Any thread.
+/// Hands one message to a server (RFC 5321). Any thread.
 [[nodiscard]] Course deliver(const Server& server, const Envelope& envelope, const Message& message,
                              const Bounds& bounds);
 

@@ -14,7 +14,8 @@
 #include <system_error>
 #include <thread>
 
-/// A server that answers as no mail server should. It takes one connection, which ends with `play`.
+/// A server that answers as no mail server should. It takes connections one after the other,
+/// each of which ends with `play`.
 class PlayedServer {
  public:
   class Line {
@@ -61,10 +62,11 @@ class PlayedServer {
         ::getsockname(listening_, reinterpret_cast<sockaddr*>(&place_), &size) == 0;
     if (!is_listening) throw std::system_error{errno, std::generic_category(), "no port is free"};
     thread_ = std::jthread{[this, play = std::move(play)] {
-      const int connection = ::accept4(listening_, nullptr, nullptr, SOCK_CLOEXEC);
-      if (connection < 0) return;
-      play(Line{connection});
-      ::close(connection);
+      for (int connection = 0;
+           (connection = ::accept4(listening_, nullptr, nullptr, SOCK_CLOEXEC)) >= 0;) {
+        play(Line{connection});
+        ::close(connection);
+      }
     }};
   }
   ~PlayedServer() {
