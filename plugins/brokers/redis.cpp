@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "plugins/brokers/line.hpp"
+#include "plugins/brokers/redis_sieve.hpp"
 #include "plugins/brokers/steps.hpp"
 
 namespace brokers {
@@ -27,6 +28,10 @@ using Reply = std::unique_ptr<redisReply, Free>;
 
 [[nodiscard]] std::string text_of(const redisReply& reply) {
   return reply.str == nullptr ? std::string{} : std::string{reply.str, reply.len};
+}
+/// Where a string should be: how much of it the sieve has kept back.
+[[nodiscard]] std::size_t dropped_of(const redisReply& reply) {
+  return reply.type == REDIS_REPLY_INTEGER ? static_cast<std::size_t>(reply.integer) : 0;
 }
 [[nodiscard]] bool is_error(const redisReply& reply) { return reply.type == REDIS_REPLY_ERROR; }
 
@@ -66,7 +71,10 @@ class RedisConnection {
       const std::string more = line_.read(until, stop);
       if (more.empty() && Clock::now() < until) return nullptr;
       if (more.empty()) throw BrokerError{Trouble::lost, "it has not answered in time"};
-      redisReaderFeed(reader_.get(), more.data(), more.size());
+      const std::string kept = sieve_.passed(more);
+      redisReaderFeed(reader_.get(), kept.data(), kept.size());
+      // Given up, it would come again and hold up the stream for good.
+      if (sieve_.is_dropping() && stop >= 0) until = Clock::now() + answer_;
       bytes += more.size();
     }
     throw BrokerError{Trouble::lost, "its answer is longer than any that Redis gives"};
@@ -90,6 +98,7 @@ class RedisConnection {
   Url url_;
   Line line_;
   milliseconds answer_;
+  RedisSieve sieve_{body_bytes_max};
   std::unique_ptr<redisReader, Free> reader_{redisReaderCreate()};
   std::string unsent_;
 };
@@ -199,6 +208,7 @@ class RedisReceiver final : public Receiver {
   [[nodiscard]] static Incoming message_in(const std::string& id, const redisReply& fields) {
     Incoming message{.mark = id, .left_where = "it stays in the stream, with the id " + id};
     std::string all;
+    std::size_t all_dropped = 0;
     bool has_body = false;
     for (std::size_t at = 0; at + 1 < fields.elements; at += 2) {
       const std::string name = text_of(*fields.element[at]);
@@ -208,11 +218,16 @@ class RedisReceiver final : public Receiver {
       all += ":";
       stepd::detail::append_string(all, value);
       if (name == "correlation") message.correlation = value;
-      if (name == "body") message.body = std::move(value);
-      has_body = has_body || name == "body";
+      const std::size_t dropped = dropped_of(*fields.element[at + 1]);
+      all_dropped += dropped_of(*fields.element[at]) + dropped;
+      if (name != "body") continue;
+      message.bytes = value.size() + dropped;
+      message.body = std::move(value);
+      has_body = true;
     }
-    if (!has_body) message.body = all + "}";
-    message.bytes = message.body.size();
+    if (has_body) return message;
+    message.body = all + "}";
+    message.bytes = message.body.size() + all_dropped;
     return message;
   }
 
