@@ -78,7 +78,9 @@ std::optional<std::uint64_t> PeakMemory::call_ends(steady_clock::duration ran) {
   // One of those that find it old looks.
   const bool looks =
       now.count() >= look_at && look_again_at_.compare_exchange_strong(look_at, next);
-  if (looks || is_long) {
+  const bool is_stale = now.count() >= fresh_until_.load(std::memory_order_relaxed);
+  if (looks || (is_long && (is_alone || is_stale))) {
+    fresh_until_.store((now + worth_a_look).count(), std::memory_order_relaxed);
     // Without a descriptor to be had what was known stays known.
     if (const auto kib = peak_memory_of(0)) kib_.store(*kib, std::memory_order_relaxed);
   }

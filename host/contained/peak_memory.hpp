@@ -16,7 +16,7 @@ namespace stepd::contained {
 
 /// Of this process, for all its lines. After a call that took its time the peak is forgotten,
 /// unless others run; short ones look after 100 ms only, because that takes as long as two of them.
-/// Any thread.
+/// Those that end within a millisecond beside others share a look. Any thread.
 class PeakMemory final {
  public:
   void call_begins() { calls_.fetch_add(1, std::memory_order_relaxed); }
@@ -26,6 +26,7 @@ class PeakMemory final {
  private:
   std::atomic<std::uint32_t> calls_{0};
   std::atomic<std::chrono::steady_clock::rep> look_again_at_{0};
+  std::atomic<std::chrono::steady_clock::rep> fresh_until_{0};
   std::atomic<std::uint64_t> kib_{0};  // 0: not known
 };
 

@@ -21,7 +21,10 @@ Reply excuse(Question kind, const std::string& message) {
 }  // namespace
 
 std::vector<Reply> ReplyWait::wait() {
-  done_.wait(false, std::memory_order_acquire);
+  for (auto round = rounds_.load(); !done_.load(std::memory_order_acquire);
+       round = rounds_.load()) {
+    rounds_.wait(round);
+  }
   std::vector<Reply> replies;
   replies.reserve(replies_.size());
   for (auto& reply : replies_) replies.push_back(std::move(*reply));
@@ -29,7 +32,7 @@ std::vector<Reply> ReplyWait::wait() {
 }
 
 ReplyDesk::Ticket ReplyDesk::open(Question kind, std::size_t questions) {
-  auto wait = std::make_shared<ReplyWait>(kind, questions);
+  auto wait = std::make_shared<ReplyWait>(kind, questions, rounds_);
   if (questions == 0) {
     wait->done_.store(true, std::memory_order_release);
     return {.first = 0, .wait = std::move(wait)};
@@ -47,7 +50,7 @@ void ReplyDesk::withdraw(const Ticket& ticket) {
 }
 
 void ReplyDesk::deliver(std::vector<Delivery> deliveries) {
-  const std::scoped_lock lock(mutex_);
+  std::unique_lock lock(mutex_);
   for (auto& [token, reply] : deliveries) {
     auto found = waits_.upper_bound(token);
     if (found == waits_.begin()) continue;
@@ -58,10 +61,11 @@ void ReplyDesk::deliver(std::vector<Delivery> deliveries) {
     put_reply(wait, index, std::move(reply));
     if (wait.open_ == 0) waits_.erase(found);
   }
+  end_round(std::move(lock));
 }
 
 void ReplyDesk::give_up(Question kind, const std::string& message) {
-  const std::scoped_lock lock(mutex_);
+  std::unique_lock lock(mutex_);
   for (auto at = waits_.begin(); at != waits_.end();) {
     ReplyWait& wait = *at->second;
     if (wait.kind_ != kind) {
@@ -73,13 +77,19 @@ void ReplyDesk::give_up(Question kind, const std::string& message) {
     }
     at = waits_.erase(at);
   }
+  end_round(std::move(lock));
+}
+
+void ReplyDesk::end_round(std::unique_lock<std::mutex> lock) {
+  lock.unlock();
+  ++rounds_;
+  rounds_.notify_all();
 }
 
 void ReplyDesk::put_reply(ReplyWait& wait, std::size_t index, Reply reply) {
   wait.replies_[index] = std::move(reply);
   if (--wait.open_ != 0) return;
   wait.done_.store(true, std::memory_order_release);
-  wait.done_.notify_one();
 }
 
 }  // namespace stepd::runtime

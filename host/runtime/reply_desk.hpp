@@ -20,11 +20,11 @@ namespace stepd::runtime {
 using Reply = std::variant<SubmitAnswer, engine::Verdict, engine::BlobStatus, EventAnswer>;
 enum class Question : std::uint8_t { submit, verb, blob, event };
 
-/// What one thread waits for: as many replies as it asked questions, woken once when all are there.
+/// What one thread waits for: as many replies as it asked questions.
 class ReplyWait {
  public:
-  ReplyWait(Question kind, std::size_t questions)
-      : kind_(kind), replies_(questions), open_(questions) {}
+  ReplyWait(Question kind, std::size_t questions, const std::atomic<std::uint32_t>& rounds)
+      : kind_(kind), rounds_(rounds), replies_(questions), open_(questions) {}
 
   /// The thread that asked, once. Blocks until every reply is there.
   [[nodiscard]] std::vector<Reply> wait();
@@ -32,6 +32,7 @@ class ReplyWait {
  private:
   friend class ReplyDesk;
   const Question kind_;
+  const std::atomic<std::uint32_t>& rounds_;  // the desk's
   // Written under the desk's lock until `done_`, read by the waiting thread afterwards.
   std::vector<std::optional<Reply>> replies_;
   std::size_t open_;
@@ -60,7 +61,10 @@ class ReplyDesk {
 
  private:
   static void put_reply(ReplyWait& wait, std::size_t index, Reply reply);
+  void end_round(std::unique_lock<std::mutex> lock);
 
+  // Of replies. All sleep on this one word, so that one call wakes those of a whole batch.
+  std::atomic<std::uint32_t> rounds_{0};
   std::mutex mutex_;
   engine::ReplyToken next_ = 1;
   std::map<engine::ReplyToken, std::shared_ptr<ReplyWait>> waits_;  // by first token

@@ -143,8 +143,11 @@ engine::CallReported WorkPlace::run(const engine::CallRequest& request, plugin::
   if (ahead && !outcome && stop_.stop_requested()) outcome = stopped_before_it_began();
   if (!outcome) outcome = run_now(request, ports);
   const auto took = told.value_or(floor_.clock.steady() - began_);
+  // Without the way to its process and back, which is long under load: a type that had lost the
+  // quick lane by it would never get back there.
+  const auto in_its_code = std::min(took, outcome->used.ran.value_or(took));
   complete(*outcome, request, took);
-  return {.call = request.id, .outcome = *std::move(outcome), .took = took};
+  return {.call = request.id, .outcome = *std::move(outcome), .took = in_its_code};
 }
 
 engine::Outcome WorkPlace::run_now(const engine::CallRequest& request, plugin::CallPorts& ports) {
