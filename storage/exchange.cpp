@@ -14,11 +14,21 @@ using engine::StepIndex;
 using engine::StepWait;
 using engine::TakenEvent;
 
+namespace {
+
+/// An instance that begins to wait, or takes the one letter that has ended its wait, has neither a
+/// wait nor another letter given on record.
+bool has_no_wait(const Change& change, const StepWait& said) {
+  return change.hears_letters && (said.is_new || !change.taken.empty());
+}
+
+}  // namespace
+
 bool Exchange::allows(const Change& change) {
   given_.clear();
   const bool letters = change.hears_letters;
-  const auto is_old = [](const StepWait& said) { return !said.is_new; };
-  if (change.waits.empty() || (letters && std::ranges::none_of(change.waits, is_old))) return true;
+  const auto had_none = [&](const StepWait& said) { return has_no_wait(change, said); };
+  if (std::ranges::all_of(change.waits, had_none)) return true;
   for (GivenEvent& post : letters ? letters_.given_letters(change.job) : rows_.given(change.job)) {
     const auto said = std::ranges::find(change.waits, post.step, &StepWait::step);
     const bool is_taken = std::ranges::find(change.taken, post.event.number) != change.taken.end();
@@ -52,7 +62,7 @@ void Exchange::apply(const Change& change) {
 void Exchange::listen_for_event(const Change& change, const StepWait& said) {
   const auto given = std::ranges::find(given_, said.step, &GivenEvent::step);
   if (given != given_.end()) return send({.job = change.job, .posts = {*given}}, change.at);
-  const bool had_none = change.hears_letters && said.is_new;
+  const bool had_none = has_no_wait(change, said);
   const auto call = had_none ? std::nullopt : rows_.call_waiting(change.job, said.step);
   if (call == said.call && !said.key.empty()) return;
   if (call) rows_.end_wait(change.job, said.step);

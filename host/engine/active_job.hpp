@@ -191,6 +191,7 @@ class ActiveJob {
   bool leaving = false;                  // leaves memory once its last batch is on disk
   bool says_more_later = false;          // its head waits until its batches are on disk
   JobHead head_on_record{};
+  std::string state_on_record{};  // of an instance, as it came with its letter: for the next call
   std::optional<Acceptance> acceptance{};  // of this turn
   // Asked before with the same request id; answered once that one's record is on disk.
   std::vector<VerbRequested> repeated{};

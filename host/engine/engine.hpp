@@ -188,6 +188,7 @@ struct CallRequest {
   StoreName store{};  // that of the store when it accepted `executed_in`, or else this job
   std::optional<TraceLink> trace{};  // the call's own span; none: traces are off
   std::vector<SecretUse> secrets{};  // that are still to be put into `args`
+  std::string checkpoint{};  // of execute, as it is on record; empty: it has to be asked for
 };
 
 /// `<job id>~<store name>/<step>/<phase>`, one word without blanks: the same for every call of one

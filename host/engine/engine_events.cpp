@@ -197,9 +197,11 @@ void Engine::State::read(ActiveJob& active, Mail& mail) {
 /// The job is loaded anew then, and the event comes with it.
 void Engine::State::give(ActiveJob& active, GivenEvent post) {
   const EventNumber number = post.event.number;
+  std::string state = std::move(post.state);
   const Decision decision = take(active, EventArrived{std::move(post)});
   const auto* ignored = std::get_if<Ignored>(&decision);
   if (ignored && ignored->why != Ignored::Why::repeated_request) return;
+  if (!ignored) active.state_on_record = std::move(state);
   touch(active);
   active.draft().taken.push_back(number);
 }

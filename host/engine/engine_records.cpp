@@ -18,6 +18,11 @@ bool is_in_call(const StepState& step) {
          std::holds_alternative<Stopping>(step.condition);
 }
 
+bool starts_quick_call(const EffectAction& effect) {
+  const auto* start = std::get_if<StartCall>(&effect);
+  return start != nullptr && start->request->quick;
+}
+
 }  // namespace
 
 bool Engine::State::heed_clock() {
@@ -127,6 +132,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, settings.epoch));
   if (request->deadline) request->deadline = end_of_deadline(active.state());
   request->store = name_at(settings.eras, request->executed_in.value_or(request->id.job));
+  request->checkpoint = std::exchange(active.state_on_record, {});
   // Quick calls are sent ahead as they are, before anybody could put a secret in.
   request->quick = request->secrets.empty() && lanes.is_quick(request->type);
   if (const auto trace = trace_of(active.state())) request->trace = trace->call(request->id.number);
@@ -289,7 +295,10 @@ bool Engine::State::needs_to_be_seen(const ActiveJob& active, const JobHead& hea
   const bool needs_others = known.needs != head.needs || known.also_needs != head.also_needs;
   if (!known.due && needs_others) return true;
   const bool waited = known.word == JobWord::waiting || known.word == JobWord::prepared;
-  if (waited && head.word != known.word) return true;  // it goes on
+  // It goes on; but a saga's instance waits again before anybody could see that.
+  const bool is_brief = is_instance(active.state()) && head.word == JobWord::running &&
+                        std::ranges::any_of(active.draft().effects, starts_quick_call);
+  if (waited && head.word != known.word && !is_brief) return true;
   if (head.word == JobWord::waiting && !head.needs.empty() && known.word != head.word) return true;
   return known.word != head.word && (stands_out(head.word) || stands_out(known.word));
 }

@@ -145,6 +145,8 @@ struct GivenEvent {
   TakenEvent event{};
   std::string correlation{};  // of a letter, likewise the next
   std::uint32_t chain = 0;
+  std::string state{};  // of the instance that gets it, where that is no longer than this:
+  static constexpr std::size_t state_bytes_max = 2048;
   friend bool operator==(const GivenEvent&, const GivenEvent&) = default;
 };
 

@@ -38,6 +38,10 @@ void CallRecords::read_once() {
 stepd_status CallRecords::load_checkpoint(std::int32_t phase, stepd_str* bytes) {
   if (bytes == nullptr || !may_read(phase)) return STEPD_INVALID;
   const std::lock_guard lock(mutex_);
+  if (!read_ && phase == STEPD_PHASE_EXECUTE && !request_.checkpoint.empty()) {
+    *bytes = lend(request_.checkpoint);
+    return STEPD_OK;
+  }
   read_once();
   Checkpoint& checkpoint = checkpoints_[static_cast<std::size_t>(phase)];
   if (!checkpoint.bytes) return STEPD_NONE;

@@ -38,13 +38,23 @@ std::vector<LetterRow> letters_that(const MemoryRecord& record, const Fits& fits
   return found;
 }
 
+std::string small_state_of(const MemoryRecord& record, JobId instance) {
+  for (const engine::StepBlob& blob : record.jobs.at(instance)->blobs) {
+    const bool is_state =
+        blob.kind == engine::StepBlob::Kind::checkpoint && blob.phase == engine::Phase::execute;
+    if (is_state && blob.bytes.size() <= GivenEvent::state_bytes_max) return blob.bytes;
+  }
+  return {};
+}
+
 GivenEvent as_heard(const MemoryRecord& record, const LetterRow& letter) {
   const MessageRow& message = record.messages.at(letter.message);
   const MessageLine& line = message.line;
   return {.call = letter.given_call.value_or(0),
           .event = {letter.number, line.id, line.type, line.body, line.at},
           .correlation = line.correlation,
-          .chain = message.chain};
+          .chain = message.chain,
+          .state = small_state_of(record, *letter.job)};
 }
 
 MessageLine line_of(const MemoryRecord& record, const MessageRow& row) {

@@ -105,6 +105,10 @@ std::uint64_t Database::rows_changed() const {
   return static_cast<std::uint64_t>(sqlite3_total_changes64(handle()));
 }
 
+std::uint64_t Database::last_row_inserted() const {
+  return static_cast<std::uint64_t>(sqlite3_last_insert_rowid(handle()));
+}
+
 std::uint64_t Database::checkpoint() {
   errno = 0;
   int in_wal = 0;

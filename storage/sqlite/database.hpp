@@ -34,6 +34,8 @@ class Database {
 
   [[nodiscard]] bool in_transaction() const;
   [[nodiscard]] std::uint64_t rows_changed() const;
+  /// Its number. RETURNING would make a temporary table to say so.
+  [[nodiscard]] std::uint64_t last_row_inserted() const;
 
   /// Pages in the WAL as of the last commit here.
   [[nodiscard]] std::uint64_t wal_pages() const { return wal_.pages; }

@@ -18,7 +18,7 @@ constexpr std::string_view select_addressee =
     "SELECT settled_at IS NOT NULL FROM job WHERE id = ? AND tenant = ?";
 
 constexpr std::string_view insert_event = R"sql(
-INSERT INTO event (tenant, id, key, job, data, at) VALUES (?, ?, ?, ?, ?, ?) RETURNING number)sql";
+INSERT INTO event (tenant, id, key, job, data, at) VALUES (?, ?, ?, ?, ?, ?))sql";
 
 constexpr std::string_view remove_event =
     "DELETE FROM event WHERE number = ? AND (given_to IS NULL OR recorded = 1)";
@@ -38,8 +38,14 @@ constexpr std::string_view select_call_waiting = "SELECT call FROM wait WHERE jo
 
 // In place of what the step waited for before.
 constexpr std::string_view insert_wait = R"sql(
-REPLACE INTO wait (job, step, call, tenant, key)
-SELECT id, ?2, ?3, tenant, ?4 FROM job WHERE id = ?1)sql";
+REPLACE INTO wait (job, step, call, tenant, key, number)
+VALUES (?1, ?2, ?3, (SELECT tenant FROM job WHERE id = ?1), ?4, (
+  SELECT coalesce(max(number), 0) + 1 FROM wait
+  WHERE tenant = (SELECT tenant FROM job WHERE id = ?1) AND key = ?4)))sql";
+
+// Likewise. REPLACE would have SQLite copy each page first, to be able to take the statement back.
+constexpr std::string_view insert_wait_for_letter = R"sql(
+INSERT INTO wait (job, step, call) VALUES (?1, ?2, ?3) ON CONFLICT DO UPDATE SET call = ?3)sql";
 
 constexpr std::string_view delete_wait = "DELETE FROM wait WHERE job = ? AND step = ?";
 
@@ -91,9 +97,9 @@ class Written final : public ExchangeRows {
 
   EventNumber insert(const SentEvent& event) override {
     const auto job = event.job ? std::optional(event.job->value) : std::nullopt;
-    Rows added = insert_event_.query(event.tenant, event.id, event.key, job, event.data.view(),
-                                     sqlite::column(event.at));
-    return {added.next() ? static_cast<std::uint64_t>(added.integer(0)) : 0};
+    insert_event_.run(event.tenant, event.id, event.key, job, event.data.view(),
+                      sqlite::column(event.at));
+    return {database_.last_row_inserted()};
   }
 
   bool remove(EventNumber event) override { return remove_event_.run(column(event)); }
@@ -127,8 +133,12 @@ class Written final : public ExchangeRows {
   }
 
   void begin_wait(const EventWait& wait, const std::string& key) override {
-    insert_wait_.run(wait.job.value, std::int64_t{wait.step}, static_cast<std::int64_t>(wait.call),
-                     key);
+    const auto call = static_cast<std::int64_t>(wait.call);
+    if (key.empty()) {
+      insert_wait_for_letter_.run(wait.job.value, std::int64_t{wait.step}, call);
+    } else {
+      insert_wait_.run(wait.job.value, std::int64_t{wait.step}, call, key);
+    }
   }
 
   void end_wait(JobId job, StepIndex step) override {
@@ -179,6 +189,7 @@ class Written final : public ExchangeRows {
   Statement first_wait_of_job_{database_, select_first_wait_of_job};
   Statement call_waiting_{database_, select_call_waiting};
   Statement insert_wait_{database_, insert_wait};
+  Statement insert_wait_for_letter_{database_, insert_wait_for_letter};
   Statement delete_wait_{database_, delete_wait};
   Statement write_brood_{database_, write_brood};
   Statement insert_child_{database_, insert_child};

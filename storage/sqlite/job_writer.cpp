@@ -42,6 +42,9 @@ WHERE id = ?)sql";
 constexpr std::string_view update_plain_head =
     "UPDATE job SET word = ?, due = ?, wait = ?, priority = ?, settled_at = ? WHERE id = ?";
 
+constexpr std::string_view update_due =
+    "UPDATE job SET due = ?, wait = ?, priority = ? WHERE id = ?";
+
 constexpr std::string_view settle_plain_head = R"sql(
 UPDATE job SET word = ?, due = ?, wait = ?, priority = ?, settled_at = ?, last_rows = ?
 WHERE id = ?)sql";
@@ -152,6 +155,7 @@ JobWriter::JobWriter(Database& database)
       standing_(database, select_standing),
       update_head_(database, update_head),
       update_plain_head_(database, update_plain_head),
+      update_due_(database, update_due),
       settle_plain_head_(database, settle_plain_head),
       replace_checkpoint_(database, replace_checkpoint),
       insert_memo_(database, insert_memo),
@@ -323,11 +327,16 @@ void JobWriter::write_record(const Change& change, const Standing& before) {
   } else {
     journal_.add(change, is_claimed && !settles && !change.release);
   }
-  if (change.head) write_head(change.job, *change.head, before.stands_out);
+  if (change.head) write_head(change.job, *change.head, before);
 }
 
-void JobWriter::write_head(JobId id, const engine::JobHead& head, bool stood_out) {
-  if (!stood_out && !stands_out(head)) {
+void JobWriter::write_head(JobId id, const engine::JobHead& head, const Standing& before) {
+  const bool is_plain = !before.stands_out && !stands_out(head);
+  if (is_plain && head.word == before.word && !head.settled_at) {
+    update_due_.run(column(head.due), head.wait.count(), std::int64_t{head.priority}, id.value);
+    return;
+  }
+  if (is_plain) {
     update_plain_head_.run(code_of(head.word), column(head.due), head.wait.count(),
                            std::int64_t{head.priority}, column(head.settled_at), id.value);
     return;

@@ -46,7 +46,7 @@ class JobWriter {
   [[nodiscard]] bool is_there(JobId id);
   [[nodiscard]] std::optional<JobId> referring(JobId job);
   void write_record(const Change& change, const Standing& before);
-  void write_head(JobId id, const engine::JobHead& head, bool stood_out);
+  void write_head(JobId id, const engine::JobHead& head, const Standing& before);
   void write_settled_head(JobId id, const engine::JobHead& head, const std::string& last_rows);
   void write_blob(JobId id, const engine::StepBlob& blob);
   void remove(JobId id, engine::JobWord shown, TimePoint at);
@@ -69,6 +69,7 @@ class JobWriter {
   Statement standing_;
   Statement update_head_;
   Statement update_plain_head_;
+  Statement update_due_;
   Statement settle_plain_head_;
   Statement replace_checkpoint_;
   Statement insert_memo_;

@@ -18,8 +18,9 @@ SELECT message.number, message.id, message.type, message.correlation, message.bo
 
 const std::string select_message = message_columns + " FROM message WHERE tenant = ? AND id = ?";
 
+// From the newest on: by the index of ids all of the tenant would be read and sorted.
 const std::string select_messages = message_columns + R"sql(
-FROM message
+FROM message NOT INDEXED
 WHERE tenant = ?1 AND number < ?2 AND (?3 = '' OR type = ?3) AND (?4 = '' OR correlation = ?4)
 ORDER BY number DESC LIMIT ?5)sql";
 
@@ -35,8 +36,9 @@ constexpr std::string_view of_letters =
     " FROM letter CROSS JOIN message ON message.number = letter.message ";
 
 const std::string select_dead = letter_columns + std::string(of_letters) + R"sql(
-WHERE letter.state = 3 AND letter.number < ?2 AND message.tenant = ?1
-  AND (?3 = '' OR letter.subscriber = ?3) AND (?4 = '' OR message.type = ?4)
+WHERE letter.number IN (
+    SELECT number FROM letter INDEXED BY letter_dead WHERE state = 3 AND number < ?2)
+  AND message.tenant = ?1 AND (?3 = '' OR letter.subscriber = ?3) AND (?4 = '' OR message.type = ?4)
 ORDER BY letter.number DESC LIMIT ?5)sql";
 
 const std::string select_dead_one =
@@ -67,14 +69,21 @@ FROM subscription ORDER BY number)sql";
 
 const std::string heard_columns = R"sql(
 SELECT letter.number, message.id, message.type, message.body, message.at, letter.given_call,
-  message.correlation, message.chain)sql" +
+  message.correlation, message.chain, (
+    SELECT bytes FROM step_blob WHERE step_blob.job = letter.job AND step = 0 AND phase = 0
+      AND kind = 0 AND key = '' AND length(bytes) <= )sql" +
+                                  std::to_string(GivenEvent::state_bytes_max) + ")" +
                                   std::string(of_letters);
 
+// Ranges in the order of the index. Asked for one state, SQLite 3.40 goes through all letters that
+// wait for the instance, and sorts them.
 const std::string select_first = heard_columns + R"sql(
-WHERE letter.job = ? AND letter.state < 2 AND letter.state = 0 ORDER BY letter.number LIMIT 1)sql";
+WHERE letter.job = ? AND letter.state < 2 AND letter.state <> 1
+ORDER BY letter.state, letter.number LIMIT 1)sql";
 
 const std::string select_given = heard_columns + R"sql(
-WHERE letter.job = ? AND letter.state < 2 AND letter.state = 1 ORDER BY letter.number)sql";
+WHERE letter.job = ? AND letter.state < 2 AND letter.state > 0
+ORDER BY letter.state, letter.number)sql";
 
 std::optional<JobId> job_in(const Rows& found, int place) {
   const auto id = found.maybe_integer(place);
@@ -121,7 +130,8 @@ GivenEvent heard_in(const Rows& found) {
                     .data = text::JsonText(found.bytes(3)),
                     .at = time_of(found.integer(4))},
           .correlation = found.bytes(6),
-          .chain = static_cast<std::uint32_t>(found.integer(7))};
+          .chain = static_cast<std::uint32_t>(found.integer(7)),
+          .state = found.bytes(8)};
 }
 
 InstanceLine instance_in(const Rows& found) {

@@ -10,7 +10,7 @@ using engine::Subscription;
 
 constexpr std::string_view insert_message = R"sql(
 INSERT INTO message (tenant, id, type, correlation, addressee, body, at, chain, by_job)
-VALUES (?, ?, ?, ?, nullif(?, ''), ?, ?, ?, ?) ON CONFLICT DO NOTHING RETURNING number)sql";
+VALUES (?, ?, ?, ?, nullif(?, ''), ?, ?, ?, ?) ON CONFLICT DO NOTHING)sql";
 
 constexpr std::string_view restore_message = R"sql(
 INSERT INTO message (tenant, id, type, correlation, body, at, chain) VALUES (?, ?, ?, ?, ?, ?, ?)
@@ -55,7 +55,8 @@ constexpr std::string_view give_letter =
 constexpr std::string_view take_letter = "UPDATE letter SET state = 2 WHERE number = ?";
 
 constexpr std::string_view write_instance = R"sql(
-REPLACE INTO instance (tenant, saga, correlation, job, ended_at) VALUES (?, ?, ?, ?, ?))sql";
+INSERT INTO instance (tenant, saga, correlation, job, ended_at) VALUES (?, ?, ?, ?, ?)
+ON CONFLICT DO UPDATE SET job = excluded.job, ended_at = excluded.ended_at)sql";
 
 constexpr std::string_view delete_instance =
     "DELETE FROM instance WHERE tenant = ? AND saga = ? AND correlation = ?";
@@ -122,12 +123,12 @@ class Written final : public LetterRows {
   }
 
   std::optional<EventNumber> insert(const SentMessage& message) override {
-    Rows added =
-        insert_message_.query(message.tenant, message.id, message.type, message.correlation,
-                              message.to, message.body.view(), sqlite::column(message.at),
-                              std::int64_t{message.chain}, column(message.by));
-    if (!added.next()) return std::nullopt;
-    return EventNumber{static_cast<std::uint64_t>(added.integer(0))};
+    const bool is_new =
+        insert_message_.run(message.tenant, message.id, message.type, message.correlation,
+                            message.to, message.body.view(), sqlite::column(message.at),
+                            std::int64_t{message.chain}, column(message.by));
+    if (!is_new) return std::nullopt;
+    return EventNumber{database_.last_row_inserted()};
   }
 
   EventNumber restore(const engine::GivenUp& given_up) override {

@@ -340,10 +340,30 @@ constexpr const char* version_9 = "";
 // Likewise of who has submitted a job, of its trace and of its secrets.
 constexpr const char* version_10 = "";
 
-constexpr std::array all{Migration{1, version_1},  Migration{2, version_2}, Migration{3, version_3},
-                         Migration{4, version_4},  Migration{5, version_5}, Migration{6, version_6},
-                         Migration{7, version_7},  Migration{8, version_8}, Migration{9, version_9},
-                         Migration{10, version_10}};
+// A saga's instance waits anew for each letter, without a key: that is one entry to write, and no
+// index. The number tells which of two waits on one key is the older.
+constexpr const char* version_11 = R"sql(
+ALTER TABLE wait RENAME TO wait_before;
+CREATE TABLE wait (
+  job INTEGER NOT NULL,
+  step INTEGER NOT NULL CHECK (step >= 0),
+  call INTEGER NOT NULL,
+  tenant TEXT,
+  key TEXT CHECK ((key IS NULL) = (tenant IS NULL)),
+  number INTEGER CHECK ((number IS NULL) = (tenant IS NULL)),
+  PRIMARY KEY (job, step)
+) STRICT, WITHOUT ROWID;
+INSERT INTO wait SELECT job, step, call, tenant, key, number FROM wait_before WHERE key <> '';
+INSERT INTO wait (job, step, call) SELECT job, step, call FROM wait_before WHERE key = '';
+DROP TABLE wait_before;
+CREATE INDEX wait_key ON wait (tenant, key, number) WHERE key IS NOT NULL;
+)sql";
+
+constexpr std::array all{
+    Migration{1, version_1},   Migration{2, version_2},  Migration{3, version_3},
+    Migration{4, version_4},   Migration{5, version_5},  Migration{6, version_6},
+    Migration{7, version_7},   Migration{8, version_8},  Migration{9, version_9},
+    Migration{10, version_10}, Migration{11, version_11}};
 
 [[noreturn]] void refuse(const Database& database, const std::string& fact) {
   throw StoreError{StoreError::Kind::broken, database.file().string() + " " + fact};

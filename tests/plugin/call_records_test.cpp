@@ -27,6 +27,23 @@ TEST_CASE("a call that asks for no record costs no read") {
   CHECK(rehearsal.ports.saves == 1);
 }
 
+TEST_CASE("a checkpoint that comes with the call costs no read and gives way to a newer one") {
+  Rehearsal rehearsal;
+  rehearsal.request.has_blobs = true;
+  rehearsal.request.checkpoint = "old";
+
+  static_cast<void>(rehearsal.run([&](stepd_context* context) {
+    stepd_str bytes{};
+    CHECK(context->host->checkpoint_load(context, STEPD_PHASE_EXECUTE, &bytes) == STEPD_OK);
+    CHECK(view(bytes) == "old");
+    CHECK(rehearsal.ports.reads == 0);
+    CHECK(context->host->checkpoint_save(context, lend("new")) == STEPD_OK);
+    CHECK(context->host->checkpoint_load(context, STEPD_PHASE_EXECUTE, &bytes) == STEPD_OK);
+    CHECK(view(bytes) == "new");
+    return STEPD_SUCCEEDED;
+  }));
+}
+
 TEST_CASE("A10: what is on record is read once and the first write of a memo wins") {
   using Kind = engine::StepBlob::Kind;
   Rehearsal rehearsal;

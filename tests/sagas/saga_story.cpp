@@ -96,7 +96,7 @@ class SagaStory {
   void end_a_call(bool in_peace) {
     if (next_ == host_.started.size()) return host_.settle();
     const CallRequest call = host_.started[next_++];
-    const std::string before = state_of(call.id.job);
+    const std::string before = call.checkpoint.empty() ? state_of(call.id.job) : call.checkpoint;
     const bool is_timeout = is_timeout_letter(call);
     judge_call(call, lines_in(before), is_timeout);
     const std::string name = is_timeout ? "timeout" : call.letter->id;

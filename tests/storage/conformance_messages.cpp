@@ -137,6 +137,23 @@ STORE_TEST_CASE("M8: a letter for an instance that waits makes it due") {
   CHECK(claimed[0].mail.posts.at(0).event.id == "next");
 }
 
+STORE_TEST_CASE("M10: a letter brings the state that the one before left unless that is large") {
+  const std::size_t beyond = GENERATE(0U, 1U);
+  const std::string state(GivenEvent::state_bytes_max + beyond, 's');
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  post(store, epoch, message("start", {to_saga(1)}));
+  post(store, epoch, message("next", {to_saga(2, false, true)}));
+  Change handled = next_letter(1, 2, {given_to(store, epoch, 1).at(0).event.number});
+  handled.blobs = {{.kind = stepd::engine::StepBlob::Kind::checkpoint, .bytes = state}};
+
+  const auto told = change(store, epoch, {handled}).mail.at(0).posts;
+
+  CHECK(told.at(0).state == (beyond == 0 ? state : ""));
+  CHECK(given_to(store, epoch, 1) == told);
+}
+
 STORE_TEST_CASE("M11 M15: what an instance leaves at its end is dead or begins the next one") {
   const bool restarts = GENERATE(false, true);
   TestType backend;

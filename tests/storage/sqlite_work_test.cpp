@@ -1,0 +1,41 @@
+#include <sqlite3.h>
+
+#include <catch2/catch.hpp>
+
+#include "storage/sqlite/exchange_lines.hpp"
+#include "storage/sqlite/letter_lines.hpp"
+#include "storage/sqlite/schema.hpp"
+
+using namespace stepd::storage;
+
+namespace {
+
+// The first letter is dead, the second is given, and all others wait for the same instance.
+constexpr const char* many_posts = R"sql(
+WITH RECURSIVE each (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM each WHERE n < 5000)
+INSERT INTO message (tenant, id, type, correlation, body, at, chain)
+SELECT 'default', n, 'a.b', 'c', '{}', 1, 0 FROM each;
+INSERT INTO event (tenant, id, key, data, at) SELECT tenant, id, 'k', body, at FROM message;
+INSERT INTO letter (number, message, subscriber, starts, state, job)
+SELECT number, number, 's', 0, number = 2, 1 FROM message;
+UPDATE letter SET state = 3, reason = 1, died_at = 1 WHERE number = 1)sql";
+
+}  // namespace
+
+TEST_CASE("the next letter and the first page of a list are found without a look at all others") {
+  sqlite::Database database(":memory:", sqlite::Database::Access::write);
+  sqlite::migrate(database, sqlite::migrations());
+  database.run(many_posts);
+  sqlite::LetterLines letters(database);
+  sqlite::EventLines events(database);
+  constexpr int instructions_max = 1000;  // a statement that takes more is broken off
+  sqlite3_progress_handler(
+      database.handle(), instructions_max, [](void*) { return 1; }, nullptr);
+
+  CHECK(letters.given({1}).at(0).event.id == "2");
+  CHECK(letters.first({1}).value().event.id == "3");
+  CHECK(letters.messages({.tenant = "default"}, {}, 5).at(0).id == "5000");
+  CHECK(letters.dead({.tenant = "default"}, {}, 5).at(0).message.id == "1");
+  CHECK(events.page({.tenant = "default"}, {}, 5).size() == 5);
+  CHECK(events.page({.tenant = "default", .key = "k"}, {}, 5).size() == 5);
+}
