@@ -217,12 +217,13 @@ BOOST_DESCRIBE_STRUCT(Counter, (), (total))
 struct Ticks {
   std::int64_t first = 0;
   std::int64_t count = 1;
+  std::int64_t apart = 1;
 };
-BOOST_DESCRIBE_STRUCT(Ticks, (), (first, count))
+BOOST_DESCRIBE_STRUCT(Ticks, (), (first, count, apart))
 
 void tick(stepd::Context& context, const Ticks& ticks) {
-  for (std::int64_t number = ticks.first; number < ticks.first + ticks.count; ++number) {
-    context.publish(Tick{}, {.correlation = std::to_string(number)});
+  for (std::int64_t place = 0; place < ticks.count; ++place) {
+    context.publish(Tick{}, {.correlation = std::to_string(ticks.first + place * ticks.apart)});
   }
 }
 
@@ -271,5 +272,6 @@ STEPD_PLUGIN("demo", "1.0.0", plugin) {
   plugin.step<tick>("demo.tick_all")
       .title("Let counters tick")
       .description("Publishes a demo.tick for each of so many counters, from the first on.")
-      .default_value(&Ticks::first, 0);
+      .default_value(&Ticks::first, 0)
+      .default_value(&Ticks::apart, 1);
 }

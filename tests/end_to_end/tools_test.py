@@ -23,12 +23,13 @@ COMPARED = {"drain", "drain, in process", "contained call, p50",
             "subtasks of one task", "messages that begin a saga, contained",
             "messages that begin a saga, in process", "messages to sagas, contained",
             "messages to sagas, in process", "letters among 2000 sagas",
+            "one letter among 2000 sagas", "a message to 1,000 subscribers",
             "order and job in a transaction", "other jobs meanwhile"}
 FIGURES = {"floor", "call in the daemon's process, p50", "alone, p99", "idle, resident",
            "idle, of it not of files",
            "resident with it, at most",
            "start after a kill, first job done", "resident with the timers",
-           "resident with its subtasks, at most", "letters among 1,000 sagas",
+           "resident with its subtasks, at most",
            "resident with them", "jobs left prepared, decided", *COMPARED, *MAY_BE_NOUGHT}
 GAVE_UP_AFTER = 60_000  # milliseconds
 

@@ -104,12 +104,6 @@ Figure submit(const Plan& plan, std::size_t together) {
   return figure;
 }
 
-double at_percent(std::vector<double>& values, double percent) {
-  std::ranges::sort(values);
-  const auto last = static_cast<double>(values.size() - 1);
-  return values[static_cast<std::size_t>(last * percent / 100)];
-}
-
 /// One job at a time: from the submit until the stream says that it has settled.
 std::vector<Figure> alone(const Plan& plan, std::chrono::microseconds four_commits) {
   const std::filesystem::path state = fresh_state(plan.folder, "alone");

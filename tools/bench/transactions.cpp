@@ -11,6 +11,7 @@
 #include <stepd/client/sqlite.hpp>
 #include <stepd/once.hpp>
 
+#include "tools/bench/in_turns.hpp"
 #include "tools/bench/measured_daemon.hpp"
 #include "tools/bench/trial.hpp"
 
@@ -19,6 +20,7 @@ namespace {
 
 constexpr std::size_t applications = 8;  // at once, each with a database of its own
 constexpr std::size_t lines_together = 1000;
+constexpr std::size_t rounds = 5;
 
 std::string name_of(std::size_t application) { return "orders" + std::to_string(application); }
 
@@ -95,13 +97,10 @@ Figure with_its_transaction(const Plan& plan) {
   const std::filesystem::path state = state_with_databases(plan, "orders");
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
   const std::string server = "unix:" + daemon.socket().string();
-  const double apart = order_microseconds(state, server, plan.orders, false);
-  const double together = order_microseconds(state, server, plan.orders, true);
-  return {.name = "order and job in a transaction",
-          .value = together,
-          .unit = "us",
-          .floor = apart,
-          .ratio = together / apart};
+  return in_turns({.name = "order and job in a transaction", .unit = "us"}, rounds,
+                  [&](std::size_t, bool is_apart) {
+                    return order_microseconds(state, server, plan.orders, !is_apart);
+                  });
 }
 
 void submit(SocketClient& client, const std::string& job, std::size_t jobs) {
@@ -120,11 +119,15 @@ void submit(SocketClient& client, const std::string& job, std::size_t jobs) {
 double drain_rate(SocketClient& client, std::size_t jobs) {
   const std::string job =
       R"({"name":"other","steps":[{"id":"a","step":"demo.noop"},{"id":"b","step":"demo.noop"}]})";
-  const std::size_t before = count_of(client, "succeeded");
-  const auto begin = Clock::now();
-  submit(client, job, jobs);
-  wait_until_succeeded(client, before + jobs);
-  return static_cast<double>(jobs) / seconds_since(begin);
+  std::vector<double> rates(rounds);
+  for (double& rate : rates) {
+    const std::size_t before = count_of(client, "succeeded");
+    const auto begin = Clock::now();
+    submit(client, job, jobs);
+    wait_until_succeeded(client, before + jobs);
+    rate = static_cast<double>(jobs) / seconds_since(begin);
+  }
+  return at_percent(rates, 50);
 }
 
 /// Prepared and forgotten: each is decided by its database alone.
@@ -133,7 +136,6 @@ std::vector<Figure> left_prepared(const Plan& plan) {
   for (std::size_t each = 0; each < applications; ++each) Orders(state, name_of(each));
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
   SocketClient client(daemon.socket());
-  static_cast<void>(drain_rate(client, plan.jobs));
   const double alone = drain_rate(client, plan.jobs);
   for (std::size_t each = 0; each < applications; ++each) {
     submit(client,
@@ -159,7 +161,7 @@ std::vector<Figure> left_prepared(const Plan& plan) {
 }  // namespace
 
 std::vector<Figure> measure_transactions(const Plan& plan, void (*say)(const std::string&)) {
-  say("transactions: " + std::to_string(plan.orders) + " orders with a job, twice");
+  say("transactions: " + std::to_string(plan.orders) + " orders with a job, in turns");
   std::vector<Figure> figures{with_its_transaction(plan)};
   say("transactions: " + std::to_string(plan.prepared) + " jobs left prepared");
   for (Figure& figure : left_prepared(plan)) figures.push_back(std::move(figure));

@@ -1,5 +1,6 @@
 #include "tools/bench/trial.hpp"
 
+#include <algorithm>
 #include <stdexcept>
 #include <thread>
 #include <utility>
@@ -17,6 +18,12 @@ constexpr std::chrono::milliseconds between_looks(20);
 
 double seconds_since(Clock::time_point begin) {
   return std::chrono::duration<double>(Clock::now() - begin).count();
+}
+
+double at_percent(std::vector<double> values, double percent) {
+  std::ranges::sort(values);
+  const auto last = static_cast<double>(values.size() - 1);
+  return values[static_cast<std::size_t>(last * percent / 100)];
 }
 
 std::filesystem::path fresh_state(const std::filesystem::path& parent, const std::string& name) {

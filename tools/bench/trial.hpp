@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "host/engine/definition.hpp"
 #include "tools/bench/socket_client.hpp"
@@ -13,9 +14,10 @@
 namespace stepd::bench {
 
 using Clock = std::chrono::steady_clock;
-inline constexpr std::chrono::minutes patience(10);
+inline constexpr std::chrono::minutes patience(20);
 
 [[nodiscard]] double seconds_since(Clock::time_point begin);
+[[nodiscard]] double at_percent(std::vector<double> values, double percent);
 
 /// A folder for a daemon's state, below `parent`.
 [[nodiscard]] std::filesystem::path fresh_state(const std::filesystem::path& parent,
