@@ -73,3 +73,8 @@ function(stepd_add_room name)
   target_precompile_headers(${name} REUSE_FROM stepd_pch)
   stepd_group_sources(${name})
 endfunction()
+
+# Of code that no job passes through: it is compiled in half the time.
+function(stepd_optimise_lightly target)
+  target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
+endfunction()

@@ -9,6 +9,7 @@ target_link_libraries(stepd_stepctl PUBLIC stepd_operations stepd_text Threads::
   PRIVATE Poco::NetSSL CLI11::CLI11 OpenSSL::Crypto)
 target_precompile_headers(stepd_stepctl REUSE_FROM stepd_pch)
 stepd_group_sources(stepd_stepctl)
+stepd_optimise_lightly(stepd_stepctl)
 
 # What `plugin new` writes is part of the program.
 set(template_folder ${PROJECT_SOURCE_DIR}/sdk/template)
