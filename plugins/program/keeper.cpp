@@ -55,14 +55,6 @@ void take_descriptors(const Launch& launch) {
   ::_exit(127);
 }
 
-/// Without copying the memory once more. The keeper has no other thread and no signal handler.
-[[gnu::noinline]] pid_t start_program(const Launch& launch) {
-  const pid_t keeper = ::getpid();
-  const pid_t program = ::vfork();  // NOLINT(clang-analyzer-security.insecureAPI.vfork)
-  if (program == 0) become_program(launch, keeper);  // NOLINT(clang-analyzer-unix.Vfork)
-  return program;
-}
-
 /// False: nobody can tell who they are.
 bool kill_children() {
   const int list = ::open("/proc/thread-self/children", O_RDONLY | O_CLOEXEC);
@@ -121,7 +113,9 @@ void await_end(pid_t program, const sigset_t& awaited) {
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
   if (::getppid() != parent) ::_exit(127);
   take_descriptors(launch);
-  const pid_t program = start_program(launch);
+  const pid_t keeper = ::getpid();
+  const pid_t program = ::fork();
+  if (program == 0) become_program(launch, keeper);
   if (program < 0) {
     tell({Report::Of::no_program, errno});
     tell({Report::Of::ended, 127 << 8});
