@@ -48,8 +48,9 @@ Address address_of(const Settings& settings, const stepd::Context& context,
   } catch (const std::invalid_argument& error) {
     throw Complaint{"bad_tenant", error.what()};
   }
-  throw Complaint{"no_such_database", "no database " + database + " is configured for the tenant " +
-                                          tenant + ": see stepctl database list"};
+  throw Complaint{"no_such_database",
+                  "no database " + database + " is configured for the tenant " + tenant +
+                      " and the driver of this step: see stepctl database list"};
 }
 
 }  // namespace databases

@@ -1,5 +1,6 @@
 #include "plugins/databases/once_table.hpp"
 
+#include <array>
 #include <stepd/outcome.hpp>
 
 namespace databases {
@@ -24,11 +25,26 @@ std::string row_insert(const stepd::Context& context, std::string_view state,
   return stepd::once_insert(row, database);
 }
 
+void require_key(Session& session) {
+  constexpr std::array by_dialect{
+      "SELECT 1 FROM pragma_index_list('stepd_once') WHERE \"unique\" = 1",
+      "SELECT 1 FROM pg_index WHERE indrelid = 'stepd_once'::regclass AND indisunique",
+      "SHOW INDEX FROM stepd_once WHERE Non_unique = 0"};
+  const auto dialect = static_cast<std::size_t>(session.driver().dialect);
+  if (!session->run(by_dialect.at(dialect)).rows.empty()) return;
+  throw SqlError{Trouble::failed,
+                 "its table stepd_once has no key, and would take a row twice: give it PRIMARY KEY "
+                 "(execute_key, part)"};
+}
+
 bool OnceTable::insert(std::string_view state) {
   const std::string insert = row_insert(context_, state, session_.address().name);
   session_.begin();
   try {
-    if (session_->run(insert).changed == 1) return true;
+    if (session_->run(insert).changed == 1) {
+      require_key(session_);
+      return true;
+    }
   } catch (const SqlError& error) {
     session_->roll_back();
     if (error.trouble() == Trouble::duplicate) return false;
@@ -121,8 +137,13 @@ std::string problem_of(const Inspection& inspection, const std::string& database
     case Standing::other_name:
       break;
   }
-  return named + " says in its table stepd_once that it is " +
-         (inspection.names.empty() ? "none" : inspection.names) +
+  if (inspection.names.empty()) {
+    return named +
+           " has no name in its table stepd_once: run there what this prints: stepctl database "
+           "table " +
+           database;
+  }
+  return named + " says in its table stepd_once that it is " + inspection.names +
          ": correct its address in the configuration, or, where it is the right one, the name: "
          "UPDATE stepd_once SET part = '" +
          database + "' WHERE execute_key = 'database'";

@@ -22,6 +22,10 @@ struct Inspection {
 [[nodiscard]] std::string row_insert(const stepd::Context& context, std::string_view state,
                                      const std::string& database);
 
+/// Without its key the table would take `void` beside `done`. For the transaction that has written
+/// a row; throws SqlError.
+void require_key(Session& session);
+
 /// The table `stepd_once` of one database, as a step uses it: see <stepd/once.hpp>. Throws
 /// SqlError, and stepd::Retry for a table that is not this database's.
 class OnceTable {

@@ -2,6 +2,8 @@
 
 #include <chrono>
 
+#include "plugins/databases/once_table.hpp"
+
 namespace databases {
 namespace {
 
@@ -16,6 +18,7 @@ void VoidRows::write_all(Pool& pool, const Address& address, Group& group) {
     for (const std::string& insert : group.inserts) {
       if (session->run(insert).changed != 1) return;
     }
+    require_key(session);
     session->commit();
     group.is_written = true;
   } catch (const SqlError& error) {

@@ -39,6 +39,24 @@ void set_isolation(databases::Connection& connection, const databases::Driver& d
 
 }  // namespace
 
+TEST_CASE("P7: a table that has lost its key decides nothing") {
+  const auto* driver = GENERATE(from_range(every_database()));
+  CAPTURE(driver->plugin);
+  const Shop shop{*driver};
+  const auto connection = shop.connect();
+  connection->run("ALTER TABLE stepd_once RENAME TO with_key");
+  connection->run("CREATE TABLE stepd_once AS SELECT * FROM with_key");
+  const boost::json::value asked{{"database", "orders"}};
+
+  const Ending ending = shop.rehearse("committed").execute(asked);
+
+  CHECK(ending.outcome == Outcome::retry);
+  CHECK_THAT(ending.message, Catch::Contains("has no key"));
+  CHECK_THAT(shop.rehearse("inspect").execute(asked).output.value_or(""),
+             Catch::Contains("has no key"));
+  CHECK(connection->run("SELECT 1 FROM stepd_once WHERE state = 'void'").rows.empty());
+}
+
 TEST_CASE("P2: a committed row answers a check-back with its output") {
   const auto* driver = GENERATE(from_range(every_database()));
   CAPTURE(driver->plugin);
