@@ -31,6 +31,9 @@ class CheckPace {
   /// One was submitted and need not be asked about.
   void spare_one() { all_asked_ -= interval; }
 
+  /// The host has its hands full with other jobs: for a moment check-backs go slower.
+  void give_way(SteadyPoint now) { slow_until_ = now + std::chrono::seconds(1); }
+
   /// How long the job is to wait for its turn; nothing: it has it. One that has waited has a place.
   /// Zero: nobody knows, for its database is slow to answer.
   [[nodiscard]] std::optional<Duration> wait_of(JobId job, const std::string& database,
@@ -41,11 +44,12 @@ class CheckPace {
       placed_.insert(job.value);
       return Duration::zero();
     }
-    last_ = std::max(now, last_ + interval);
+    const int slower = now < slow_until_ ? 4 : 1;
+    last_ = std::max(now, last_ + interval * slower);
     const Duration wait = last_ - now;
     if (wait <= at_once) return std::nullopt;
     placed_.insert(job.value);
-    return std::max(together(wait, now), at_once);
+    return std::max(together(wait, now, slower), at_once);
   }
   /// Its transaction is decided.
   void forget(JobId job) { placed_.erase(job.value); }
@@ -71,8 +75,8 @@ class CheckPace {
   };
 
   /// With its neighbours: a database writes many answers as fast as one.
-  [[nodiscard]] static Duration together(Duration wait, SteadyPoint now) {
-    return wait - (now + wait).time_since_epoch() % at_once;
+  [[nodiscard]] static Duration together(Duration wait, SteadyPoint now, int slower = 1) {
+    return wait - (now + wait).time_since_epoch() % (at_once * slower);
   }
 
   [[nodiscard]] bool has_room_for(const std::string& database) const {
@@ -90,6 +94,7 @@ class CheckPace {
   std::size_t open_ = 0;
   std::map<std::string, Asked> databases_;  // that are asked, or were silent
   SteadyPoint last_{};
+  SteadyPoint slow_until_{};
   SteadyPoint all_asked_{};  // about jobs prepared so far, if none is submitted and all are due
   std::unordered_set<std::int64_t> placed_;  // jobs
 };

@@ -140,6 +140,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
   const Duration waited = now.wall - active.state().steps[step].ready_since;
   request->ready_since = now.steady - std::max(waited, Duration::zero());
   lanes.take(request->quick);
+  if (lanes.taken() > settings.calls_max) checks.give_way(now.steady);
   const JobDefinition& definition = *active.state().definition;
   const bool checks_back = transaction_of(definition) == step;
   if (checks_back) checks.begun(definition.transaction->database);
@@ -295,7 +296,7 @@ bool Engine::State::needs_to_be_seen(const ActiveJob& active, const JobHead& hea
   const bool needs_others = known.needs != head.needs || known.also_needs != head.also_needs;
   if (!known.due && needs_others) return true;
   const bool waited = known.word == JobWord::waiting || known.word == JobWord::prepared;
-  // It goes on; but a saga's instance waits again before anybody could see that.
+  // It goes on; but a saga's instance is likely to wait again within a moment.
   const bool is_brief = is_instance(active.state()) && head.word == JobWord::running &&
                         std::ranges::any_of(active.draft().effects, starts_quick_call);
   if (waited && head.word != known.word && !is_brief) return true;

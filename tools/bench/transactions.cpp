@@ -119,7 +119,7 @@ void submit(SocketClient& client, const std::string& job, std::size_t jobs) {
 double drain_rate(SocketClient& client, std::size_t jobs) {
   const std::string job =
       R"({"name":"other","steps":[{"id":"a","step":"demo.noop"},{"id":"b","step":"demo.noop"}]})";
-  std::vector<double> rates(rounds);
+  std::vector<double> rates(jobs < 10'000 ? 1 : 3 * rounds);  // a tiny run only shows that it works
   for (double& rate : rates) {
     const std::size_t before = count_of(client, "succeeded");
     const auto begin = Clock::now();
