@@ -41,10 +41,17 @@ Sessions::Turn::~Turn() {
   auto& kept = sessions_.kept_;
   const auto now = Clock::now();
   if (session) kept.push_back({std::move(session), now + kept_for});
-  const bool is_last = --sessions_.under_way_ == 0;
-  while (!kept.empty() && (is_last || kept.front().until < now)) {
+  const bool ends_all = --sessions_.under_way_ == 0 || now < sessions_.crowded_until_;
+  while (!kept.empty() && (ends_all || kept.front().until < now)) {
     ending.splice(ending.end(), kept, kept.begin());
   }
+}
+
+void Sessions::make_room() {
+  std::list<Kept> ending;  // once the lock is free
+  const std::scoped_lock lock{mutex_};
+  crowded_until_ = Clock::now() + std::chrono::minutes{1};
+  ending.swap(kept_);
 }
 
 }  // namespace mail

@@ -34,6 +34,10 @@ class Sessions {
     Sessions& sessions_;
   };
 
+  /// A new session waits for its greeting, perhaps for the place of one of these: they end, and for
+  /// a while none is kept.
+  void make_room();
+
  private:
   using Clock = std::chrono::steady_clock;
   struct Kept {
@@ -44,6 +48,7 @@ class Sessions {
   std::mutex mutex_;
   std::list<Kept> kept_;  // the latest last
   std::size_t under_way_ = 0;
+  Clock::time_point crowded_until_{};
 };
 
 }  // namespace mail

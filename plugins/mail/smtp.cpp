@@ -31,7 +31,7 @@ constexpr auto farewell_max = 2s;
 /// Hears what goes over the line, and writes down the course up to the farewell.
 class Listener {
  public:
-  explicit Listener(int stop_fd) : stop_fd_{stop_fd} {}
+  Listener(int stop_fd, Sessions& others) : stop_fd_{stop_fd}, others_{others} {}
 
   Course course;
 
@@ -67,6 +67,7 @@ class Listener {
   /// A server that does not answer the farewell is left without it.
   [[nodiscard]] bool is_over() {
     if (left_at_) return Clock::now() - *left_at_ > farewell_max;
+    if (heard_bytes_ == 0 && Clock::now() - began_ > 1s) others_.make_room();
     pollfd stop{.fd = stop_fd_, .events = POLLIN, .revents = 0};
     is_stopped_ = is_stopped_ || ::poll(&stop, 1, 0) == 1;
     return is_stopped_;
@@ -88,6 +89,8 @@ class Listener {
   }
 
   int stop_fd_;
+  Sessions& others_;
+  Clock::time_point began_ = Clock::now();
   std::string lines_;  // of an answer that is not whole yet
   std::size_t heard_bytes_ = 0;
   std::optional<Clock::time_point> left_at_;
@@ -272,7 +275,7 @@ void set_bounds(const Session& session, const Bounds& bounds, Listener& listener
 Course deliver_in(const Session& session, const Server& server, const Envelope& envelope,
                   const Message& message, const Bounds& bounds) {
   demand(session != nullptr);
-  Listener listener{bounds.stop_fd};
+  Listener listener{bounds.stop_fd, *server.sessions};
   std::array<char, CURL_ERROR_SIZE> reason{};
   set(session, CURLOPT_ERRORBUFFER, reason.data());
   set_server(session, server);
@@ -298,8 +301,11 @@ Course deliver_in(const Session& session, const Server& server, const Envelope& 
 Course deliver(const Server& server, const Envelope& envelope, const Message& message,
                const Bounds& bounds) {
   Sessions::Turn turn{*server.sessions};
+  const auto began = Clock::now();
   const auto attempt = [&](Session session) {
-    Course course = deliver_in(session, server, envelope, message, bounds);
+    Bounds left = bounds;
+    left.timeout -= std::chrono::floor<std::chrono::milliseconds>(Clock::now() - began);
+    Course course = deliver_in(session, server, envelope, message, left);
     if (course.is_accepted()) turn.session = std::move(session);
     return course;
   };

@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -76,6 +77,12 @@ class PlayedServer {
   }
   PlayedServer(const PlayedServer&) = delete;
   PlayedServer& operator=(const PlayedServer&) = delete;
+
+  /// Until a connection waits for its turn.
+  void wait_for_another() const {
+    pollfd waiting{listening_, POLLIN, 0};
+    ::poll(&waiting, 1, -1);
+  }
 
   /// Of a server in the plugin's configuration.
   [[nodiscard]] boost::json::object settings() const {
