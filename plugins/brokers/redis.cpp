@@ -73,8 +73,8 @@ class RedisConnection {
       if (more.empty()) throw BrokerError{Trouble::lost, "it has not answered in time"};
       const std::string kept = sieve_.passed(more);
       redisReaderFeed(reader_.get(), kept.data(), kept.size());
-      // Given up, it would come again and hold up the stream for good.
-      if (sieve_.is_dropping() && stop >= 0) until = Clock::now() + answer_;
+      // A large entry that is given up would come again and hold up the stream for good.
+      if (stop >= 0) until = Clock::now() + answer_;
       bytes += more.size();
     }
     throw BrokerError{Trouble::lost, "its answer is longer than any that Redis gives"};

@@ -35,11 +35,11 @@ class RedisSieve {
     }
     return kept;
   }
-  [[nodiscard]] bool is_dropping() const { return left_ != 0 && line_.starts_with(':'); }
 
  private:
   static constexpr std::size_t line_bytes_max = 4096;
 
+  [[nodiscard]] bool is_dropping() const { return left_ != 0 && line_.starts_with(':'); }
   void begin_string() {
     std::uint32_t length = 0;
     const auto read = std::from_chars(line_.data() + 1, line_.data() + line_.size(), length);
