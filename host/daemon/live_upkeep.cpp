@@ -32,10 +32,24 @@ LiveUpkeep::Backup LiveUpkeep::back_up() {
   // From here on jobs go first. The thread is its connection's, which ends with the backup.
   constexpr int niceness = 19;
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), niceness);
-  const auto file = storage::pack_backup(folder, place.path(), std::move(builds), modestly());
-  return {.file = std::ifstream(file, std::ios::binary),
-          .bytes = std::filesystem::file_size(file),
-          .goes_on = modestly()};
+  const std::uint64_t for_jobs = std::min<std::uint64_t>(wanted / 8, 64U << 20U);
+  bool has_room = true;
+  const auto goes_on = [&, rested = modestly()] {
+    std::error_code unknown;
+    has_room = has_room && std::filesystem::space(folder, unknown).available >= for_jobs;
+    return has_room && rested();
+  };
+  try {
+    const auto file = storage::pack_backup(folder, place.path(), std::move(builds), goes_on);
+    return {.file = std::ifstream(file, std::ios::binary),
+            .bytes = std::filesystem::file_size(file),
+            .goes_on = modestly()};
+  } catch (const storage::StoreError&) {
+    if (has_room) throw;
+  }
+  http::refuse(
+      507, "no_room_for_backup",
+      "the backup is given up, for jobs need the last room in " + folder.string() + ": make room");
 }
 
 std::function<bool()> LiveUpkeep::modestly() {

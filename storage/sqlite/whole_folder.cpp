@@ -5,6 +5,7 @@
 #include <cerrno>
 #include <system_error>
 
+#include "storage/sqlite/failure.hpp"
 #include "storage/sqlite/job_columns.hpp"
 #include "storage/sqlite/schema.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
@@ -67,7 +68,7 @@ class LongRead {
       code = goes_on_() ? sqlite3_backup_step(pages, pages_at_a_time) : SQLITE_INTERRUPT;
     }
     sqlite3_backup_finish(pages);
-    if (code != SQLITE_DONE) copy.fail(code);
+    if (code != SQLITE_DONE) throw sqlite::judge({code, 0, sqlite3_errstr(code)}, database_.file());
   }
   /// Without what lies in free pages, as removed jobs do.
   void copy_to(const fs::path& file) {
@@ -144,7 +145,12 @@ OpenFiles copy_jobs(const fs::path& folder, const fs::path& place, const GoesOn&
 
 fs::path pack_backup(const fs::path& folder, const fs::path& place, OpenFiles files,
                      const GoesOn& goes_on) {
-  LongRead(pages_file(place), goes_on).copy_to(sqlite_file(place));
+  try {
+    LongRead(pages_file(place), goes_on).copy_to(sqlite_file(place));
+  } catch (const StoreError& error) {
+    if (error.kind != StoreError::Kind::damaged) throw;
+    throw sqlite::judge({SQLITE_CORRUPT, 0, sqlite3_errstr(SQLITE_CORRUPT)}, sqlite_file(folder));
+  }
   fs::remove(pages_file(place));
   // After the jobs, so that it has every change that they have.
   LongRead(access_file(folder), goes_on).copy_to(access_file(place));
