@@ -23,7 +23,8 @@ bool CallRecords::may_read(std::int32_t phase) const {
 }
 
 void CallRecords::read_once() {
-  if (read_ || !request_.has_blobs) return;
+  read_ = read_ || !request_.has_blobs;
+  if (read_) return;
   for (engine::StepBlob& blob : ports_.ask(TellRecords{})) {
     const auto phase = static_cast<std::size_t>(blob.phase);
     if (blob.kind == Kind::memo) {

@@ -16,14 +16,13 @@ using engine::TakenEvent;
 constexpr std::string_view select_event = R"sql(
 SELECT number, id, key, data, at, job, given_to FROM event WHERE tenant = ? AND id = ?)sql";
 
-// From the newest on: by the index of ids all of the tenant would be read and sorted.
 constexpr std::string_view select_events = R"sql(
-SELECT number, id, key, data, at, job, given_to FROM event NOT INDEXED
+SELECT number, id, key, data, at, job, given_to FROM event
 WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5
 ORDER BY number DESC LIMIT ?4)sql";
 
 constexpr std::string_view select_events_of_key = R"sql(
-SELECT number, id, key, data, at, job, given_to FROM event NOT INDEXED
+SELECT number, id, key, data, at, job, given_to FROM event
 WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5 AND key = ?6
 ORDER BY number DESC LIMIT ?4)sql";
 

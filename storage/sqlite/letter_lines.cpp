@@ -18,9 +18,8 @@ SELECT message.number, message.id, message.type, message.correlation, message.bo
 
 const std::string select_message = message_columns + " FROM message WHERE tenant = ? AND id = ?";
 
-// From the newest on: by the index of ids all of the tenant would be read and sorted.
 const std::string select_messages = message_columns + R"sql(
-FROM message NOT INDEXED
+FROM message
 WHERE tenant = ?1 AND number < ?2 AND (?3 = '' OR type = ?3) AND (?4 = '' OR correlation = ?4)
 ORDER BY number DESC LIMIT ?5)sql";
 

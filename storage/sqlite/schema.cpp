@@ -357,6 +357,10 @@ INSERT INTO wait SELECT job, step, call, tenant, key, number FROM wait_before WH
 INSERT INTO wait (job, step, call) SELECT job, step, call FROM wait_before WHERE key = '';
 DROP TABLE wait_before;
 CREATE INDEX wait_key ON wait (tenant, key, number) WHERE key IS NOT NULL;
+
+-- For lists, which go from the newest on.
+CREATE INDEX message_tenant ON message (tenant);
+CREATE INDEX event_tenant ON event (tenant);
 )sql";
 
 constexpr std::array all{

@@ -35,6 +35,7 @@ TEST_CASE("the next letter and the first page of a list are found without a look
   CHECK(letters.given({1}).at(0).event.id == "2");
   CHECK(letters.first({1}).value().event.id == "3");
   CHECK(letters.messages({.tenant = "default"}, {}, 5).at(0).id == "5000");
+  CHECK(letters.messages({.tenant = "other"}, {}, 5).empty());
   CHECK(letters.dead({.tenant = "default"}, {}, 5).at(0).message.id == "1");
   CHECK(events.page({.tenant = "default"}, {}, 5).size() == 5);
   CHECK(events.page({.tenant = "default", .key = "k"}, {}, 5).size() == 5);
