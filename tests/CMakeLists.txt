@@ -125,6 +125,9 @@ endforeach()
 add_test(NAME ledger_audit
   COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/audit_ledgers.py --self-test)
 add_test(NAME format COMMAND ${PROJECT_SOURCE_DIR}/tools/check_format)
+add_test(NAME tidy
+  COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/check_tidy.py ${CMAKE_BINARY_DIR})
+set_tests_properties(tidy PROPERTIES TIMEOUT 1800 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 
 add_subdirectory(model)
 
