@@ -33,3 +33,20 @@ TEST_CASE("P12: tidying removes old rows and neither the name nor what is younge
   CHECK(left[1].at("execute_key") == "database");
   CHECK(left[0].at("execute_key") == "2000/transaction/execute");
 }
+
+TEST_CASE("P12: rows of the last 90 days stay whatever is asked for") {
+  const Shop shop{databases::sqlite};
+  auto tidy = shop.rehearse("tidy");
+  constexpr std::int64_t now = 1'700'000'000'000;  // of a rehearsal
+  for (const std::int64_t days : {89, 91}) {
+    shop.connect()->run(
+        stepd::once_insert({.execute_key = std::to_string(days) + "/transaction/execute",
+                            .state = "void",
+                            .at_unix_ms = now - days * 86'400'000},
+                           "orders"));
+  }
+
+  const auto ending = tidy.execute(value{{"database", "orders"}, {"before_unix_ms", now}});
+
+  CHECK(ending.output_as<Tidied>().removed == 1);
+}

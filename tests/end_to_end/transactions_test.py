@@ -204,6 +204,13 @@ def outbox(daemon):
         wait_for(f"all that {kind} has to say", lambda: outputs(daemon, kind) == said)
     wait_for("the outbox is empty", lambda: left() == 0)
     require_in("sqlite.start", daemon.stepctl("message", "dead").stdout)
+    dead, = daemon.get("/v1/dead-letters")["letters"]
+    told = daemon.stepctl("--output", "json", "message", "show", dead["message"]).stdout
+    refused = json.loads(told)["body"]["job"]
+    refused["steps"][0]["args"] = {"name": "mended"}
+    daemon.stepctl("job", "submit", "-", "--wait", given=json.dumps(refused))
+    daemon.stepctl("message", "discard", dead["number"])
+    require(daemon.get("/v1/status")["dead_letters"] == 0, "it still asks for attention")
 
 
 if __name__ == "__main__":
