@@ -54,7 +54,7 @@ GivenEvent as_heard(const MemoryRecord& record, const LetterRow& letter) {
           .event = {letter.number, line.id, line.type, line.body, line.at},
           .correlation = line.correlation,
           .chain = message.chain,
-          .state = small_state_of(record, *letter.job)};
+          .state = letter.job ? small_state_of(record, *letter.job) : ""};
 }
 
 MessageLine line_of(const MemoryRecord& record, const MessageRow& row) {

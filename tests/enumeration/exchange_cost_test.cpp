@@ -19,6 +19,7 @@ int note(unsigned /*kind*/, void* connection, void* statement, void* /*text*/) {
   const std::string sql = sqlite3_sql(static_cast<sqlite3_stmt*>(statement));
   const bool writes = sqlite3_db_readonly(static_cast<sqlite3*>(connection), "main") == 0;
   if (writes && std::regex_search(sql, about)) statements.push_back(sql);
+  if (sql.starts_with("PRAGMA application_id =")) statements.clear();  // the migrations are over
   return 0;
 }
 
