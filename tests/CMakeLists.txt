@@ -30,7 +30,7 @@ function(stepd_add_test folder)
   target_link_libraries(${folder}_test PRIVATE ${arg_LIBRARIES} stepd_build_options Boost::json
     Catch2::Catch2WithMain)
   target_precompile_headers(${folder}_test REUSE_FROM stepd_test_pch)
-  stepd_group_sources(${folder}_test)
+  stepd_group_sources(${folder}_test 10)
   set(properties)
   if(arg_THREADS)
     add_dependencies(threaded_tests ${folder}_test)

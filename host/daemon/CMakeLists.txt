@@ -16,6 +16,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release")
   target_link_libraries(stepd PRIVATE PkgConfig::jemalloc)
 endif()
 target_link_libraries(stepd PRIVATE stepd_daemon)
+stepd_optimise_lightly(stepd)
 add_dependencies(stepd stepd-plugin)  # what it runs plugins in
 install(TARGETS stepd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 # The unit names the program where it is installed, and that is known only then. systemd looks into

@@ -9,9 +9,9 @@ namespace {
 
 constexpr std::size_t traceparent_bytes = 55;
 
-std::uint64_t hexadecimal_in(std::string_view digits) {
+std::uint64_t hexadecimal_in(std::string_view text) {
   std::uint64_t number = 0;
-  std::from_chars(digits.data(), digits.data() + digits.size(), number, 16);
+  std::from_chars(text.data(), text.data() + text.size(), number, 16);
   return number;
 }
 

@@ -29,7 +29,7 @@ target_precompile_headers(stepd_pch PRIVATE
 # runs, so after "redefinition of" something in another file run it again.
 option(STEPD_GROUP_SOURCES "Compile several source files as one: faster, unless one is worked on"
   ON)
-function(stepd_group_sources target)
+function(stepd_group_sources target files_max)
   if(NOT STEPD_GROUP_SOURCES)
     return()
   endif()
@@ -40,7 +40,8 @@ function(stepd_group_sources target)
     return()
   endif()
   execute_process(
-    COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/cmake/source_groups.py 10 ${sources}
+    COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/cmake/source_groups.py ${files_max}
+            ${sources}
     OUTPUT_VARIABLE groups OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
   string(REPLACE ";" "|" groups "${groups}")
   string(REPLACE "\n" ";" groups "${groups}")
@@ -71,10 +72,10 @@ function(stepd_add_room name)
   add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC stepd_build_options Boost::json ${arg_LIBRARIES})
   target_precompile_headers(${name} REUSE_FROM stepd_pch)
-  stepd_group_sources(${name})
+  stepd_group_sources(${name} 30)
 endfunction()
 
-# Of code that no job passes through: it is compiled in half the time.
+# Of code that no job passes through: it is compiled sooner.
 function(stepd_optimise_lightly target)
   target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
 endfunction()

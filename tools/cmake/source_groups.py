@@ -8,6 +8,7 @@ What a file says in an unnamed namespace or defines for the preprocessor would b
 after it. Those that take in whole namespaces stand with others that take in the same ones, and
 those that need OpenSSL, themselves or by what they include, with their like: a program that needs
 one file of a group gets all of it, and each start of a plugin's process would pay for the library.
+Those that include CLI11 stand together, too, so that it is compiled once.
 """
 
 import re
@@ -20,6 +21,7 @@ _NAMES = (
     re.compile(r"(\w+)\("),
     re.compile(r"(\w+)(?:\[\w*\])*(?: =|\{|;)"),
 )
+_RAW_TEXT = re.compile(r'R"(\w*)\(.*?\)\1"', re.DOTALL)
 _USING = re.compile(r"^using ([\w:]+)::(\w+);")
 _MACROS = re.compile(r"^#define (\w+)", re.MULTILINE)
 _TAKES_IN = re.compile(r"^using namespace .*", re.MULTILINE)
@@ -35,7 +37,7 @@ def names_in(text):
         taken = _USING.match(line)
         if taken:
             names[taken[2]] = taken[1]
-    for block in _UNNAMED.findall(text):
+    for block in _UNNAMED.findall(_RAW_TEXT.sub('""', text)):
         for line in block.splitlines():
             if not re.match(r"[\w[]", line) or _USING.match(line):
                 continue
@@ -72,7 +74,7 @@ def groups_of(files, most):
     for file in files:
         text = Path(file).read_text(encoding="utf-8")
         names = names_in(text)
-        kind = (set(_TAKES_IN.findall(text)), needs_openssl(file))
+        kind = (set(_TAKES_IN.findall(text)), needs_openssl(file), "#include <CLI/" in text)
         for group in groups:
             if (len(group["files"]) < most and group["kind"] == kind
                     and get_on(names, group["names"])):

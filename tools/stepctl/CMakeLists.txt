@@ -8,7 +8,7 @@ add_library(stepd_stepctl STATIC ${sources})
 target_link_libraries(stepd_stepctl PUBLIC stepd_operations stepd_text Threads::Threads
   PRIVATE Poco::NetSSL CLI11::CLI11 OpenSSL::Crypto)
 target_precompile_headers(stepd_stepctl REUSE_FROM stepd_pch)
-stepd_group_sources(stepd_stepctl)
+stepd_group_sources(stepd_stepctl 30)
 stepd_optimise_lightly(stepd_stepctl)
 
 # What `plugin new` writes is part of the program.
@@ -25,11 +25,11 @@ foreach(kind plain saga)
 endforeach()
 configure_file(plugin_template.cpp.in plugin_template.cpp @ONLY)
 target_sources(stepd_stepctl PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/plugin_template.cpp)
-set_source_files_properties(command_line.cpp PROPERTIES
-  COMPILE_DEFINITIONS STEPD_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(stepd_stepctl PRIVATE STEPD_VERSION="${PROJECT_VERSION}")
 
 add_executable(stepctl main.cpp)
 target_link_libraries(stepctl PRIVATE stepd_stepctl)
+stepd_optimise_lightly(stepctl)
 install(TARGETS stepctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
 # stepctl writes its own completion scripts: they know every flag it has.

@@ -5,7 +5,7 @@ file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tests/simulation/*.cpp
 list(FILTER sources EXCLUDE REGEX "_test\\.cpp$")
 add_executable(simulate simulate.cpp ${sources})
 target_link_libraries(simulate PRIVATE stepd_planted)
-stepd_group_sources(simulate)
+stepd_group_sources(simulate 10)
 
 add_test(NAME "simulation/D2: no story of the seeds 1 to 10000 breaks a promise"
   COMMAND simulate --from 1 --seeds 10000)
