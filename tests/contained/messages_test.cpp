@@ -174,8 +174,15 @@ TEST_CASE("what a contained step type hears is judged once more by the one that 
 }
 
 TEST_CASE("a message saga and a consumer run in a process of their own") {
-  const auto& [file, id] = GENERATE(table<std::string, std::string>(
-      {{STEPD_TODAYS_PLUGIN, "today"}, {STEPD_TODAYS_PLUGIN_IN_C, "today_c"}}));
+  const std::vector<std::pair<std::string, std::string>> plugins{
+      {STEPD_TODAYS_PLUGIN, "today"},
+      {STEPD_TODAYS_PLUGIN_IN_C, "today_c"},
+#ifdef __x86_64__
+      {STEPD_FROZEN_PLUGINS "/1.1/clang.so", "v1_1.clang"},
+      {STEPD_FROZEN_PLUGINS "/1.1/plain_c.so", "v1_1.plain_c"},
+#endif
+  };
+  const auto& [file, id] = GENERATE_REF(from_range(plugins));
   Hosted hosted({.file = file, .id = id});
   const auto run = [&hosted](const engine::CallRequest& request) {
     plugin::KeptPorts ports;
