@@ -325,7 +325,7 @@ struct EngineSettings {
   Epoch epoch{};
   JobId highest_id{};
   std::vector<Era> eras{};     // of the store, by first job
-  std::size_t window = 1024;   // jobs in memory at most
+  std::size_t window = 1024;   // jobs of a backlog in memory; without one, half as many again
   std::size_t calls_max = 64;  // calls under way at most, quick ones apart
   std::size_t quick_calls_max = 1024;
   Duration set_aside_after = std::chrono::seconds(5);  // a job idle for longer leaves memory

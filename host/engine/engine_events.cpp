@@ -97,7 +97,8 @@ void Engine::State::on(BlobOffered& event) {
 
 void Engine::State::on(JobsClaimed& event) {
   claim_pending = false;
-  store_has_more = store_grew || event.jobs.size() >= claim_limit;
+  is_behind = event.jobs.size() >= claim_limit;
+  store_has_more = store_grew || is_behind;
   store_grew = false;
   for (LoadedJob& job : event.jobs) take_in(std::move(job));
   if (event.next_due) note_due_in_store(*event.next_due);
@@ -212,7 +213,7 @@ void Engine::State::accept(Acceptance accepted) {
   const JobDefinition& definition = *accepted.submission.definition;
   const bool is_of_message = definition.message.has_value();
   const bool is_to_wait = accepted.first_check && !is_nearly_empty();
-  if (!has_room() || store_has_more || ending || is_of_message || is_to_wait) {
+  if (!has_room(1) || is_behind || ending || is_of_message || is_to_wait) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
@@ -242,7 +243,9 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   effects.push_back({CommitEffect::On::submit, item, answer_to(accepted, item)});
   std::string first_row = encode(accepted.first_row);
   submits.push_back(new_job(id, std::move(accepted), std::move(first_row), std::move(head)));
-  is_to_wait ? note_due_in_store(due) : note_store_grew();
+  if (is_to_wait) return note_due_in_store(due);
+  is_behind = true;
+  note_store_grew();
 }
 
 NewJob Engine::State::new_job(JobId id, Acceptance accepted, std::string first_row,

@@ -316,7 +316,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   }
   const auto look_at = active.look_at();
   if (!look_at) return true;
-  if (is_prepared(job) && job.calls == 0 && is_nearly_empty()) return false;
+  if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;
   const bool crowded = jobs.size() * 2 > settings.window && store_has_more;
   return *look_at - now.steady > (crowded ? set_aside_when_crowded : settings.set_aside_after);
 }
@@ -346,9 +346,13 @@ void Engine::State::ask_store() {
     note_store_grew();
   }
   const bool wanted = store_has_more && !claim_pending && !ending;
-  if (!wanted || jobs.size() * 4 >= settings.window * 3) return;
+  if (!wanted) return;
+  // For a few that have become due a part of the room will do, and new jobs have the rest.
+  const std::size_t few = std::max<std::size_t>(1, settings.window / 16);
+  is_behind = is_behind || !has_room(few);
+  if (is_behind && jobs.size() * 4 >= settings.window * 3) return;
   claim_pending = true;
-  claim_limit = settings.window - jobs.size();
+  claim_limit = is_behind ? settings.window - jobs.size() : few;
   requests.push_back(ClaimJobs{claim_limit});
 }
 

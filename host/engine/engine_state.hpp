@@ -193,7 +193,11 @@ struct Engine::State {
   [[nodiscard]] TimePoint end_of_deadline(const JobState& job) const {
     return leaps.end_of({*deadline_of(job), *job.definition->deadline});
   }
-  [[nodiscard]] bool has_room() const { return jobs.size() < settings.window; }
+  /// Beyond the window, so that a few jobs which wait or have become due do not send a stream of
+  /// new ones by way of the store, where each costs a claim.
+  [[nodiscard]] bool has_room(std::size_t more) const {
+    return jobs.size() + (claim_pending ? claim_limit : 0) + more <= settings.window * 3 / 2;
+  }
   /// Then prepared jobs stay, for most are submitted within milliseconds.
   [[nodiscard]] bool is_nearly_empty() const { return jobs.size() * 4 < settings.window; }
   ActiveJob* find(JobId id) {
@@ -237,6 +241,7 @@ struct Engine::State {
 
   // The store as far as is known
   bool store_has_more = true;
+  bool is_behind = true;    // more is due there than fits into memory: new jobs queue behind that
   bool store_grew = false;  // since the claim now pending was asked for
   bool claim_pending = false;
   std::size_t claim_limit = 0;

@@ -249,6 +249,32 @@ TEST_CASE("D1: a verb for a job whose record cannot be read says so", "[runtime]
   CHECK(host.verdict(cancel).find("cannot be read") != std::string::npos);
 }
 
+TEST_CASE("a new job starts with its first commit while one that has become due is claimed",
+          "[runtime]") {
+  TurnByTurn host({plain("a")});
+  const JobId waiting = host.submit();
+  host.end_call(host.started[0].id, awaits("k", 1h));
+  host.settle();
+  host.skip(1h);
+  host.turn();  // asks for the claim
+
+  host.offer(std::make_shared<const JobDefinition>(host.definition()));
+  host.commit();
+
+  CHECK(host.started.size() == 2);
+  host.settle();
+  CHECK(host.started.at(2).id.job == waiting);
+}
+
+TEST_CASE("a flood of new jobs is left to the store once memory is full", "[runtime]") {
+  TurnByTurn host({plain("a")});
+  const auto definition = std::make_shared<const JobDefinition>(host.definition());
+
+  for (int each = 0; each < 2000; ++each) host.offer(definition);
+
+  CHECK(host.load().jobs == 1536);
+}
+
 TEST_CASE("W2: an event reaches a job in memory and one that was set aside", "[runtime]") {
   const bool aside = GENERATE(false, true);
   TurnByTurn host({plain("a"), plain("b")});
