@@ -26,10 +26,23 @@ std::string row_insert(const stepd::Context& context, std::string_view state,
 }
 
 void require_key(Session& session) {
+  // An index that is unique over all rows, and has these two columns and no other.
   constexpr std::array by_dialect{
-      "SELECT 1 FROM pragma_index_list('stepd_once') WHERE \"unique\" = 1",
-      "SELECT 1 FROM pg_index WHERE indrelid = 'stepd_once'::regclass AND indisunique",
-      "SHOW INDEX FROM stepd_once WHERE Non_unique = 0"};
+      R"sql(
+SELECT 1 FROM pragma_index_list('stepd_once') AS one, pragma_index_info(one.name) AS col
+WHERE one."unique" AND NOT one.partial GROUP BY one.name
+HAVING count(*) = 2 AND sum(lower(col.name) IN ('execute_key', 'part')) = 2)sql",
+      R"sql(
+SELECT 1 FROM pg_index
+WHERE indrelid = 'stepd_once'::regclass AND indisunique AND indisvalid AND indpred IS NULL
+  AND indnkeyatts = 2 AND 2 = (
+    SELECT count(*) FROM pg_attribute WHERE attrelid = indrelid
+      AND attnum IN (indkey[0], indkey[1]) AND attname IN ('execute_key', 'part')))sql",
+      R"sql(
+SELECT 1 FROM information_schema.statistics
+WHERE table_schema = database() AND table_name = 'stepd_once' AND non_unique = 0
+GROUP BY index_name
+HAVING count(*) = 2 AND sum(column_name IN ('execute_key', 'part') AND sub_part IS NULL) = 2)sql"};
   const auto dialect = static_cast<std::size_t>(session.driver().dialect);
   if (!session->run(by_dialect.at(dialect)).rows.empty()) return;
   throw SqlError{Trouble::failed,

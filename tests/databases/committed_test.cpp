@@ -46,6 +46,8 @@ TEST_CASE("P7: a table that has lost its key decides nothing") {
   const auto connection = shop.connect();
   connection->run("ALTER TABLE stepd_once RENAME TO with_key");
   connection->run("CREATE TABLE stepd_once AS SELECT * FROM with_key");
+  connection->run("CREATE UNIQUE INDEX other ON stepd_once (execute_key, state)");
+  connection->run("CREATE UNIQUE INDEX wider ON stepd_once (execute_key, part, state)");
   const boost::json::value asked{{"database", "orders"}};
 
   const Ending ending = shop.rehearse("committed").execute(asked);
