@@ -172,6 +172,7 @@ void Exchange::send(Mail mail, TimePoint now) {
 
 void Exchange::tell(BatchResult& result) {
   result.woke = result.woke || made_jobs_;
+  result.bundled = bundled_;
   for (Mail& mail : mail_) {
     if (rows_.is_held(mail.job)) {
       result.mail.push_back(std::move(mail));

@@ -85,6 +85,9 @@ class Exchange {
   /// Of a change that was just allowed, once its row and head are written.
   void apply(const Change& change);
   [[nodiscard]] EventResult post(const Posting& posting);
+  /// See Store::open_bundle.
+  bool open_bundle(engine::EventNumber up_to);
+  void open_all_bundles();
   /// What has come of all that, for the end of the commit.
   void tell(BatchResult& result);
 
@@ -98,6 +101,8 @@ class Exchange {
   [[nodiscard]] EventResult record(const SentMessage& sent);
   [[nodiscard]] EventResult record(const engine::Redelivery& asked);
   [[nodiscard]] EventResult record(const engine::SubscriptionEdit& edit);
+  /// How many of its letters: all that fit a bundle, or none where they are few.
+  [[nodiscard]] std::uint32_t bundle(engine::EventNumber message, const SentMessage& sent);
   struct Address {
     std::string tenant;
     TimePoint now{};
@@ -127,6 +132,7 @@ class Exchange {
   std::vector<engine::GivenEvent> given_;  // of the change: those whose wait it says again
   std::vector<Mail> mail_;
   bool made_jobs_ = false;  // that nobody has in memory
+  std::optional<engine::EventNumber> bundled_;
 };
 
 }  // namespace stepd::storage

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "storage/bundle.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::storage {
@@ -60,6 +61,10 @@ class LetterRows {
   [[nodiscard]] virtual std::vector<engine::GivenEvent> given_letters(JobId instance) = 0;
   virtual void give_letter(engine::EventNumber letter, std::uint64_t call) = 0;
   virtual void take_letter(engine::EventNumber letter) = 0;
+
+  virtual void write(const Bundle& bundle) = 0;
+  /// Out of the record: the oldest, unless that is of a later message than this.
+  [[nodiscard]] virtual std::optional<Bundle> take_bundle(engine::EventNumber up_to) = 0;
 
   [[nodiscard]] virtual std::optional<InstanceLine> instance(const InstanceName& name) = 0;
   /// Puts it in place of an earlier one of this name.

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "storage/exchange.hpp"
@@ -38,11 +39,14 @@ void queue(LetterRow& letter, JobId instance) {
 EventResult Exchange::record(const SentMessage& sent) {
   const auto number = letters_.insert(sent);
   if (!number) return MessageRepeated{*letters_.message(sent.tenant, sent.id)};
-  MessageStored stored;
+  const std::uint32_t bundled = bundle(*number, sent);
+  MessageStored stored{.letters = bundled};
   for (const Delivery& to : sent.deliveries) {
-    const engine::Subscription once{
-        .tenant = sent.tenant, .subscriber = to.subscriber, .hears = to.hears};
-    if (to.once && !letters_.remove(once)) continue;
+    if (bundled != 0 && fits_bundle(to)) continue;
+    const bool has_ended =
+        to.once && !letters_.remove(engine::Subscription{
+                       .tenant = sent.tenant, .subscriber = to.subscriber, .hears = to.hears});
+    if (has_ended) continue;
     LetterRow letter{.message = *number, .subscriber = to.subscriber, .starts = to.hears.starts};
     const Address address{sent.tenant, sent.at};
     if (!to.hears.observed_in.empty()) {
@@ -54,6 +58,36 @@ EventResult Exchange::record(const SentMessage& sent) {
     if (letter.state == LetterState::dead) ++stored.dead;
   }
   return stored;
+}
+
+std::uint32_t Exchange::bundle(engine::EventNumber message, const SentMessage& sent) {
+  std::vector<const Delivery*> fitting;
+  for (const Delivery& to : sent.deliveries) {
+    if (fits_bundle(to)) fitting.push_back(&to);
+  }
+  if (fitting.size() <= Bundle::letters_max) return 0;
+  for (std::size_t first = 0; first < fitting.size(); first += Bundle::letters_max) {
+    const std::size_t letters = std::min(Bundle::letters_max, fitting.size() - first);
+    letters_.write(bundle_of(message, sent, std::span(fitting).subspan(first, letters)));
+  }
+  made_jobs_ = true;
+  bundled_ = message;
+  return static_cast<std::uint32_t>(fitting.size());
+}
+
+bool Exchange::open_bundle(engine::EventNumber up_to) {
+  const auto taken = letters_.take_bundle(up_to);
+  if (!taken) return false;
+  for (const Delivery& to : deliveries_in(*taken)) {
+    LetterRow letter{.message = taken->message, .subscriber = to.subscriber};
+    deliver(letter, to, {});
+  }
+  return true;
+}
+
+void Exchange::open_all_bundles() {
+  while (open_bundle({std::numeric_limits<std::int64_t>::max()})) {
+  }
 }
 
 EventResult Exchange::record(const engine::Redelivery& asked) {

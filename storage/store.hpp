@@ -189,6 +189,7 @@ struct BatchResult {
   std::vector<EventResult> postings;
   std::vector<Mail> mail;  // what is new for jobs that this host has, in the order in which it came
   bool woke = false;       // there is some for others, too: they are due
+  std::optional<engine::EventNumber> bundled;  // the last message whose letters lie in bundles
 };
 
 struct Claim {
@@ -218,7 +219,7 @@ class Store {
 
   /// Takes over all jobs as the only host and fences whoever held them before. The store has this
   /// name for all jobs that come from here on; `name` is random, so that a copy of the store, or
-  /// one put back from a backup, shares it with nobody.
+  /// one put back from a backup, shares it with nobody. Opens the bundles that are left.
   [[nodiscard]] virtual Epoch acquire(engine::StoreName name) = 0;
   [[nodiscard]] Epoch acquire() { return acquire({}); }
 
@@ -236,6 +237,10 @@ class Store {
                                    std::span<const Change> changes) {
     return commit(epoch, submits, changes, {});
   }
+
+  /// Makes the letters and jobs of the oldest bundle (`bundle.hpp`); until then they are on disk,
+  /// but neither listed nor claimed. False: none is left of the messages up to this one.
+  virtual bool open_bundle(Epoch epoch, engine::EventNumber up_to) = 0;
 
   /// Up to `limit` jobs that are due and that this host is not already at work on, those with the
   /// earliest turn (`engine::turn_of`) first. They stay claimed until a change releases, settles or

@@ -95,6 +95,11 @@ Stage::Advance Stage::advance() {
   append(replies_, std::move(consequences.replies));
   for (const BatchOutcome& outcome : consequences.outcomes) engine_->settled(outcome);
   for (Event& event : consequences.events) post(std::move(event));
+  if (auto& unbundling = consequences.unbundling) {
+    while (store_->open_bundle(epoch_, unbundling->up_to)) {
+    }
+    append(replies_, std::move(unbundling->replies));
+  }
   for (const StoreRequest& request : consequences.requests) std::visit(Serve{*this}, request);
   return Advance::busy;
 }

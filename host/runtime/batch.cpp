@@ -215,6 +215,7 @@ void Batch::take_over(const storage::BatchResult& result, std::size_t end) {
   std::size_t posting = 0;
   mail_.insert(mail_.end(), result.mail.begin(), result.mail.end());
   woke_ = woke_ || result.woke;
+  if (result.bundled) bundled_ = result.bundled;
   for (; next_ < end; ++next_) {
     if (next_ < submits_.size()) {
       const auto& said = result.submits.at(submit++);
@@ -257,6 +258,7 @@ void Batch::give_up_submits(const std::string& message) {
 
 Consequences Batch::conclude(bool with_rows) {
   Consequences to;
+  if (bundled_) to.unbundling = {.up_to = *bundled_};
   std::size_t effects = 0;
   for (const Part& part : parts_) effects += part.effects.size();
   to.starts.reserve(effects);
@@ -314,7 +316,8 @@ void Batch::carry_out(Part& part, engine::CommitEffect& effect, Consequences& to
     } else if (!answer->refusal.empty()) {
       said = NotPossible{answer->refusal};
     }
-    to.replies.emplace_back(answer->reply, std::move(said));
+    const bool waits = to.unbundling && std::holds_alternative<MessageAccepted>(said);
+    (waits ? to.unbundling->replies : to.replies).emplace_back(answer->reply, std::move(said));
     return;
   }
   if (const auto* derived = std::get_if<engine::AnswerDerived>(&effect.action)) {

@@ -14,6 +14,13 @@
 
 namespace stepd::runtime {
 
+/// The bundles of the messages up to this one are to be opened. Their publishers are answered then,
+/// and find all letters listed (M1).
+struct Unbundling {
+  engine::EventNumber up_to;
+  std::vector<ReplyDesk::Delivery> replies;
+};
+
 /// What has to happen once a batch is on disk, in this order.
 struct Consequences {
   std::vector<engine::BatchOutcome> outcomes;
@@ -22,6 +29,7 @@ struct Consequences {
   std::vector<ReplyDesk::Delivery> replies;
   std::vector<NewsFeed::Row> rows;
   std::vector<engine::Event> events;  // for the engine: what is new for its jobs
+  std::optional<Unbundling> unbundling;
   std::vector<engine::StoreRequest> requests;
   std::vector<engine::StepTrouble> troubles;
   std::vector<engine::TraceSpan> spans;
@@ -86,6 +94,7 @@ class Batch {
   std::vector<EventAnswer> posting_answers_;  // by posting, likewise
   std::vector<engine::Event> mail_;
   bool woke_ = false;
+  std::optional<engine::EventNumber> bundled_;
   std::vector<Fate> submit_fates_;
   std::vector<Fate> change_fates_;
   std::map<std::size_t, storage::Underivable> underivable_;  // by submit

@@ -5,6 +5,8 @@
 #include <iterator>
 #include <utility>
 
+#include "storage/bundle.hpp"
+
 namespace stepd::runtime {
 
 namespace {
@@ -179,12 +181,14 @@ void Committer::carry_out(Consequences consequences) {
   if (listeners_.on_step_trouble) {
     for (const auto& trouble : consequences.troubles) listeners_.on_step_trouble(trouble);
   }
+  if (consequences.unbundling) requests_.emplace_back(*std::move(consequences.unbundling));
   std::move(consequences.requests.begin(), consequences.requests.end(),
             std::back_inserter(requests_));
 }
 
 void Committer::serve_requests() {
-  while (!requests_.empty() && serve(requests_.front())) requests_.pop_front();
+  const auto is_served = [this](auto& request) { return serve(request); };
+  while (!requests_.empty() && std::visit(is_served, requests_.front())) requests_.pop_front();
 }
 
 /// False: there is more to do for it, after whatever else has collected meanwhile.
@@ -204,6 +208,16 @@ bool Committer::serve(const engine::StoreRequest& request) {
     return at_.store.offer(settings_.epoch, offer->types, now, settings_.offer_max) <
            settings_.offer_max;
   }
+  return true;
+}
+
+bool Committer::serve(Unbundling& unbundling) {
+  if (at_.store.open_bundle(settings_.epoch, unbundling.up_to)) {
+    expiry_.recorded(storage::Bundle::letters_max);
+    tidy_soon();
+    return false;
+  }
+  at_.desk.deliver(std::move(unbundling.replies));
   return true;
 }
 

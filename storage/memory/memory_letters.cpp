@@ -57,12 +57,21 @@ GivenEvent as_heard(const MemoryRecord& record, const LetterRow& letter) {
           .state = letter.job ? small_state_of(record, *letter.job) : ""};
 }
 
+std::uint32_t bundled_of(const MemoryRecord& record, EventNumber message) {
+  std::uint32_t letters = 0;
+  for (const Bundle& bundle : record.bundles) {
+    if (bundle.message == message) letters += bundle.letters;
+  }
+  return letters;
+}
+
 MessageLine line_of(const MemoryRecord& record, const MessageRow& row) {
   MessageLine line = row.line;
   if (line.body.empty()) return line;
   line.letters = static_cast<std::uint32_t>(letters_that(record, [&](const LetterRow& letter) {
                                               return letter.message == line.number;
                                             }).size());
+  line.letters += bundled_of(record, line.number);
   return line;
 }
 
@@ -177,6 +186,15 @@ class EditedLetters final : public LetterRows {
     if (row != record_.letters.end()) row->second.state = LetterState::taken;
   }
 
+  void write(const Bundle& bundle) override { record_.bundles.push_back(bundle); }
+
+  std::optional<Bundle> take_bundle(EventNumber up_to) override {
+    if (record_.bundles.empty() || record_.bundles.front().message > up_to) return std::nullopt;
+    Bundle oldest = std::move(record_.bundles.front());
+    record_.bundles.erase(record_.bundles.begin());
+    return oldest;
+  }
+
   std::optional<InstanceLine> instance(const InstanceName& name) override {
     const auto found = record_.instances.find({name.tenant, name.saga, name.correlation});
     return found == record_.instances.end() ? std::nullopt : std::optional(found->second);
@@ -281,6 +299,7 @@ std::size_t expire_messages(MemoryRecord& record, const Expiry& expiry, std::siz
                               return letter.message == number && !has_ended(letter);
                             }).empty();
     if (row.line.body.empty() || row.line.at >= expiry.messages_before || is_needed) continue;
+    if (bundled_of(record, number) != 0) continue;
     ++count;
     row.line = line_of(record, row);  // with the count of its letters
     row.line.body = {};

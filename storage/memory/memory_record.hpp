@@ -74,6 +74,7 @@ struct MemoryRecord {
   using InstanceKey = std::tuple<std::string, std::string, std::string>;  // as InstanceName has it
   std::map<engine::EventNumber, MessageRow> messages;
   std::map<engine::EventNumber, LetterRow> letters;
+  std::vector<Bundle> bundles;  // oldest first
   std::map<InstanceKey, InstanceLine> instances;
   std::map<JobId, engine::Observations> observed;  // by instance
   std::vector<engine::Subscription> subscriptions;

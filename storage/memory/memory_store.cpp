@@ -61,6 +61,9 @@ MemoryRecord MemoryStore::snapshot() const {
 
 Epoch MemoryStore::acquire(engine::StoreName name) {
   const std::lock_guard lock{mutex_};
+  MemoryEdit edit{record_, {}};
+  Exchange{*exchange_rows(edit), *letter_rows(edit)}.open_all_bundles();
+  record_ = std::move(edit.record());
   const engine::Era begun{{record_.highest_id.value + 1}, name};
   std::erase_if(record_.eras, [&](const auto& era) { return era.first_job == begun.first_job; });
   record_.eras.push_back(begun);
@@ -91,6 +94,15 @@ BatchResult MemoryStore::commit(Epoch epoch, std::span<const NewJob> submits,
   record_ = std::move(edit.record());
   claimed_ = std::move(edit.claimed());
   return result;
+}
+
+bool MemoryStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
+  const std::lock_guard lock{mutex_};
+  require_current(epoch);
+  MemoryEdit edit{record_, claimed_};
+  const bool found = Exchange{*exchange_rows(edit), *letter_rows(edit)}.open_bundle(up_to);
+  record_ = std::move(edit.record());
+  return found;
 }
 
 Claim MemoryStore::claim(Epoch epoch, TimePoint now, std::size_t limit) {
@@ -270,6 +282,7 @@ std::optional<JobId> MemoryStore::oldest_unsettled() {
   for (const auto& [id, job] : record_.jobs) {
     if (!job->kept.head.settled_at) live.insert(id);
   }
+  for (const Bundle& bundle : record_.bundles) live.insert(bundle.first_job);
   for (std::size_t known = 0; known != live.size();) {
     known = live.size();
     for (const auto& [name, row] : record_.derived) {

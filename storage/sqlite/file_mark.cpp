@@ -17,7 +17,8 @@ constexpr std::string_view select_mark = "SELECT born FROM host";
 
 constexpr std::string_view update_mark = "UPDATE host SET born = ?";
 
-constexpr const char* count_unsettled = "SELECT coalesce(sum(jobs), 0) FROM word WHERE code < 7";
+constexpr const char* count_unsettled = R"sql(
+SELECT sum(jobs) + (SELECT coalesce(sum(letters), 0) FROM bundle) FROM word WHERE code < 7)sql";
 
 std::optional<FileMark> noted_mark(Database& database) {
   Statement select{database, select_mark};

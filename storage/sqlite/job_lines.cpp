@@ -57,6 +57,7 @@ WITH RECURSIVE above(id) AS (
   UNION SELECT origin FROM derived_job JOIN above ON derived_job.job = above.id)
 SELECT min(id) FROM (
   SELECT min(id) AS id FROM job INDEXED BY job_open WHERE settled_at IS NULL
+  UNION ALL SELECT min(first_job) FROM bundle
   UNION ALL SELECT min(id) FROM above))sql";
 
 constexpr std::string_view select_attention = R"sql(

@@ -14,7 +14,8 @@ using engine::Subscription;
 const std::string message_columns = R"sql(
 SELECT message.number, message.id, message.type, message.correlation, message.body, message.at,
   message.by_job, message.addressee, coalesce(message.letters,
-    (SELECT count(*) FROM letter AS each WHERE each.message = message.number)))sql";
+    (SELECT count(*) FROM letter AS each WHERE each.message = message.number) +
+    (SELECT coalesce(sum(letters), 0) FROM bundle WHERE bundle.message = message.number)))sql";
 
 const std::string select_message = message_columns + " FROM message WHERE tenant = ? AND id = ?";
 

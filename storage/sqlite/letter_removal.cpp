@@ -20,6 +20,7 @@ WHERE number IN (
     SELECT 1 FROM letter WHERE letter.message = message.number AND (letter.state <> 2
       OR (letter.given_call IS NULL AND EXISTS (
         SELECT 1 FROM job WHERE job.id = letter.job AND job.settled_at IS NULL))))
+    AND number NOT IN (SELECT message FROM bundle)
   LIMIT ?)
 RETURNING number)sql";
 

@@ -54,6 +54,13 @@ constexpr std::string_view give_letter =
 
 constexpr std::string_view take_letter = "UPDATE letter SET state = 2 WHERE number = ?";
 
+constexpr std::string_view insert_bundle =
+    "INSERT INTO bundle (message, first_job, letters, bytes) VALUES (?, ?, ?, ?)";
+
+constexpr std::string_view delete_bundle = R"sql(
+DELETE FROM bundle WHERE number = (SELECT min(number) FROM bundle) AND message <= ?
+RETURNING message, first_job, letters, bytes)sql";
+
 constexpr std::string_view write_instance = R"sql(
 INSERT INTO instance (tenant, saga, correlation, job, ended_at) VALUES (?, ?, ?, ?, ?)
 ON CONFLICT DO UPDATE SET job = excluded.job, ended_at = excluded.ended_at)sql";
@@ -187,6 +194,20 @@ class Written final : public LetterRows {
 
   void take_letter(EventNumber letter) override { take_.run(column(letter)); }
 
+  void write(const Bundle& bundle) override {
+    insert_bundle_.run(column(bundle.message), bundle.first_job.value, std::int64_t{bundle.letters},
+                       Bytes{bundle.bytes});
+  }
+
+  std::optional<Bundle> take_bundle(EventNumber up_to) override {
+    Rows gone = delete_bundle_.query(column(up_to));
+    if (!gone.next()) return std::nullopt;
+    return Bundle{.message = {static_cast<std::uint64_t>(gone.integer(0))},
+                  .first_job = {gone.integer(1)},
+                  .letters = static_cast<std::uint32_t>(gone.integer(2)),
+                  .bytes = gone.bytes(3)};
+  }
+
   std::optional<InstanceLine> instance(const InstanceName& name) override {
     return lines_.instance(name.tenant, {name.saga, name.correlation});
   }
@@ -244,6 +265,8 @@ class Written final : public LetterRows {
   Statement early_{database_, select_early};
   Statement give_{database_, sqlite::give_letter};
   Statement take_{database_, sqlite::take_letter};
+  Statement insert_bundle_{database_, insert_bundle};
+  Statement delete_bundle_{database_, delete_bundle};
   Statement write_instance_{database_, write_instance};
   Statement delete_instance_{database_, delete_instance};
   Statement delete_observed_{database_, delete_observed};

@@ -363,11 +363,22 @@ CREATE INDEX message_tenant ON message (tenant);
 CREATE INDEX event_tenant ON event (tenant);
 )sql";
 
+// The letters of a message to very many, until they have rows of their own.
+constexpr const char* version_12 = R"sql(
+CREATE TABLE bundle (
+  number INTEGER PRIMARY KEY,
+  message INTEGER NOT NULL,
+  first_job INTEGER NOT NULL,
+  letters INTEGER NOT NULL CHECK (letters > 0),
+  bytes BLOB NOT NULL
+) STRICT;
+)sql";
+
 constexpr std::array all{
-    Migration{1, version_1},   Migration{2, version_2},  Migration{3, version_3},
-    Migration{4, version_4},   Migration{5, version_5},  Migration{6, version_6},
-    Migration{7, version_7},   Migration{8, version_8},  Migration{9, version_9},
-    Migration{10, version_10}, Migration{11, version_11}};
+    Migration{1, version_1},   Migration{2, version_2},   Migration{3, version_3},
+    Migration{4, version_4},   Migration{5, version_5},   Migration{6, version_6},
+    Migration{7, version_7},   Migration{8, version_8},   Migration{9, version_9},
+    Migration{10, version_10}, Migration{11, version_11}, Migration{12, version_12}};
 
 [[noreturn]] void refuse(const Database& database, const std::string& fact) {
   throw StoreError{StoreError::Kind::broken, database.file().string() + " " + fact};

@@ -151,9 +151,11 @@ Epoch SqliteStore::acquire(engine::StoreName name) {
       Rows raised = raise_epoch_.query();
       if (raised.next()) epoch.value = raised.integer(0);
     }
+    Exchange{*exchange_, *letters_}.open_all_bundles();  // their jobs are of the era that ends
     sqlite::Statement{file_.database(), begin_era}.run(static_cast<std::int64_t>(name.value));
     sqlite::Statement{file_.database(), drop_eras}.run();
     jobs_.journal().file_all();
+    jobs_.write_counts();
     transaction.commit();
     jobs_.keep();
     jobs_.claimed().clear();
@@ -189,6 +191,10 @@ BatchResult SqliteStore::commit(Epoch epoch, std::span<const NewJob> submits,
     exchange.tell(result);
     return result;
   });
+}
+
+bool SqliteStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
+  return write(epoch, [&] { return Exchange{*exchange_, *letters_}.open_bundle(up_to); });
 }
 
 Claim SqliteStore::claim(Epoch epoch, TimePoint now, std::size_t limit) {

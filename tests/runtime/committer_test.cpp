@@ -6,6 +6,7 @@
 
 #include "host/engine/codec.hpp"
 #include "storage/memory/memory_store.hpp"
+#include "tests/support/crowd_message.hpp"
 #include "tests/support/faulty_store.hpp"
 #include "tests/support/watched.hpp"
 
@@ -419,6 +420,27 @@ TEST_CASE(
   CHECK(expiry_interval({.succeeded = seconds(1)}) == seconds(1));
   CHECK(expiry_interval({.events = seconds(80)}) == seconds(10));
   CHECK(expiry_interval({.succeeded = days(7)}) == std::chrono::minutes(30));
+}
+
+TEST_CASE(
+    "M1 D4: a claim finds all jobs of a message to a crowd though the disk was full between") {
+  Fixture at;
+  at.store.plant(GENERATE(2U, 3U, 4U, 5U), GENERATE(Fault::fails, Fault::kept_but_unknown));
+  engine::Turn turn{.batch = 1};
+  turn.postings.emplace_back(storage::testing::to_crowd());
+  for (auto& to : std::get<engine::SentMessage>(turn.postings.front()).deliveries) {
+    to.job.value().head.due = engine::TimePoint{};
+  }
+  turn.requests.emplace_back(engine::ClaimJobs{1000});
+
+  at.committer().post(std::move(turn));
+
+  EngineMail mail;
+  while (mail.events.empty()) {
+    mail.clear();
+    at.inbox.take(mail, std::nullopt);
+  }
+  CHECK(std::get<engine::JobsClaimed>(mail.events.front()).jobs.size() == storage::testing::crowd);
 }
 
 TEST_CASE("whoever watches hears of rows once they are on disk") {

@@ -1,6 +1,7 @@
 #include <catch2/catch.hpp>
 
 #include "tests/storage/backends.hpp"
+#include "tests/support/crowd_message.hpp"
 
 using namespace stepd::storage;
 using namespace stepd::storage::testing;
@@ -278,4 +279,59 @@ STORE_TEST_CASE("M2 M16: a message outlives its retention by its id and not befo
   }
   CHECK_FALSE(reader.message("default", "unheard"));
   CHECK_FALSE(reader.message("default", "open"));
+}
+
+STORE_TEST_CASE("M1: each of a crowd gets its job once wherever the host dies between bundles") {
+  const std::size_t opened = GENERATE(0U, 1U, 2U, 3U);
+  TestType backend;
+  const auto epoch = backend.store().acquire();
+  const SentMessage sent = to_crowd();
+  const auto stored = backend.store().commit(epoch, {}, {}, std::vector<Posting>{sent});
+  CHECK(stored.postings.at(0) == EventResult{MessageStored{.letters = crowd}});
+  CHECK(stored.woke);
+  for (std::size_t each = 0; each < opened; ++each) {
+    CHECK(backend.store().open_bundle(epoch, stored.bundled.value()));
+  }
+  CHECK(backend.reader().letters("default", "news", 1000).size() ==
+        std::min<std::size_t>(crowd, opened * Bundle::letters_max));
+
+  backend.restart();
+  Store& store = backend.store();
+  CHECK_FALSE(store.open_bundle(store.acquire(), stored.bundled.value()));
+
+  CHECK(store.eras().back().first_job > id_of(crowd));
+  CHECK(backend.reader().counts().at(0).jobs == crowd);
+  const auto letters = backend.reader().letters("default", "news", 1000);
+  REQUIRE(letters.size() == crowd);
+  for (std::size_t each = 0; each < crowd; ++each) {
+    const NewJob& made = sent.deliveries[each].job.value();
+    const LoadedJob kept = backend.reader().find(letters[each].job.value()).value();
+    CHECK(letters[each].subscriber == sent.deliveries[each].subscriber);
+    CHECK((std::tie(kept.id, kept.tenant, kept.name, kept.head, kept.definition) ==
+           std::tie(made.id, made.tenant, made.name, made.head, made.definition)));
+    CHECK(kept.rows == std::vector<StoredRow>{{1, noon, "accepted"}});
+  }
+}
+
+STORE_TEST_CASE("M2 M5 M16: letters in bundles count as letters and hold up no saga") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  SentMessage sent = to_crowd();
+  sent.deliveries.push_back(to_saga(900));
+  post(store, epoch, sent);
+  change(store, epoch, {next_letter(900, 2, {given_to(store, epoch, 900).at(0).event.number})});
+
+  CHECK(std::get<MessageRepeated>(post(store, epoch, sent)).first.letters == crowd + 1);
+  CHECK(store.expire(epoch, {.messages_before = noon + 1h}, 10) == 0);
+  CHECK(backend.reader().oldest_unsettled() == id_of(1));
+  CHECK_FALSE(store.open_bundle(epoch, {}));
+}
+
+TEST_CASE("a bundle that is cut short is damage", "[storage]") {
+  const SentMessage sent = to_crowd();
+  Bundle bundle = bundle_of({1}, sent, std::vector{sent.deliveries.data()});
+  bundle.bytes.pop_back();
+
+  CHECK_THROWS_AS(deliveries_in(bundle), StoreError);
 }

@@ -5,6 +5,7 @@
 #include "storage/sqlite/schema.hpp"
 #include "tests/storage/backends.hpp"
 #include "tests/storage/sqlite_file.hpp"
+#include "tests/support/crowd_message.hpp"
 
 /// Files that lie elsewhere than they did, and files of the released schema.
 using namespace stepd::storage;
@@ -57,6 +58,17 @@ TEST_CASE("D7: a copy with unsettled jobs is refused until it is said to be the 
   SqliteStore store{copy, quick_start};
   CHECK_FALSE(store.is_another_file());
   CHECK(numbers_of(store.claim(store.acquire(), noon, 10).jobs) == std::vector<std::int64_t>{1});
+}
+
+TEST_CASE("D7: a copy is refused whose only unsettled jobs lie in bundles", "[storage]") {
+  const TemporaryFolder folder;
+  const auto original = folder.path() / "original";
+  {
+    SqliteStore store{original, quick_start};
+    REQUIRE(store.commit(store.acquire(), {}, {}, std::vector<Posting>{to_crowd()}).bundled);
+  }
+
+  CHECK_THROWS_WITH(SqliteStore(copy_of(original), quick_start), Catch::Contains("is a copy"));
 }
 
 TEST_CASE("D7: a copy without unsettled jobs goes on and says that it is one", "[storage]") {

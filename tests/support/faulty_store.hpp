@@ -62,6 +62,15 @@ class FaultyStore final : public storage::Store {
     return result;
   }
 
+  /// Counts as a commit.
+  bool open_bundle(storage::Epoch epoch, engine::EventNumber up_to) override {
+    const auto planted = planted_.find(++commits_);
+    if (planted != planted_.end()) before_commit(planted->second);
+    const bool found = store_.open_bundle(epoch, up_to);
+    if (planted != planted_.end()) after_commit(planted->second);
+    return found;
+  }
+
   using Store::acquire;
   [[nodiscard]] storage::Epoch acquire(engine::StoreName name) override {
     return store_.acquire(name);

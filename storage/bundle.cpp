@@ -1,0 +1,93 @@
+#include "storage/bundle.hpp"
+
+#include <optional>
+#include <string_view>
+
+#include "host/engine/codec_bytes.hpp"
+#include "storage/storable.hpp"
+
+namespace stepd::storage {
+namespace {
+
+constexpr std::uint64_t bundle_version = 1;
+
+template <class Archive, class Job>
+void common_fields(Archive& archive, Job& job) {
+  archive(job.tenant, job.at, job.first_row, job.head.word, job.head.due);
+}
+
+template <class Archive, class Job>
+void own_fields(Archive& archive, Job& job) {
+  archive(job.id, job.name, job.head.priority);
+}
+
+/// What stands before each of the parts, or nothing where that is not found; then the rest.
+void write_without(engine::codec::Writer& writer, std::string_view definition,
+                   const std::vector<std::string_view>& parts) {
+  for (const std::string_view part : parts) {
+    const std::size_t place = definition.find(part);
+    const bool is_found = place != std::string_view::npos;
+    writer(is_found ? std::optional(definition.substr(0, place)) : std::nullopt);
+    if (is_found) definition.remove_prefix(place + part.size());
+  }
+  writer(definition);
+}
+
+std::string read_with(engine::codec::Reader& reader, const std::vector<std::string>& parts) {
+  std::string definition;
+  for (const std::string& part : parts) {
+    std::optional<std::string> before;
+    reader(before);
+    if (before) definition.append(*before).append(part);
+  }
+  std::string rest;
+  reader(rest);
+  return definition + rest;
+}
+
+}  // namespace
+
+Bundle bundle_of(engine::EventNumber message, const SentMessage& sent,
+                 std::span<const engine::Delivery* const> deliveries) {
+  const NewJob& first = deliveries.front()->job.value();
+  const std::vector<std::string_view> parts{sent.body.view(), sent.id, sent.type, sent.correlation};
+  engine::codec::Writer writer;
+  writer.version(bundle_version);
+  writer(parts);
+  common_fields(writer, first);
+  for (const engine::Delivery* to : deliveries) {
+    const NewJob& job = to->job.value();
+    require_storable(job);
+    writer(to->subscriber);
+    own_fields(writer, job);
+    write_without(writer, job.definition, parts);
+  }
+  return {.message = message,
+          .first_job = first.id,
+          .letters = static_cast<std::uint32_t>(deliveries.size()),
+          .bytes = writer.take()};
+}
+
+std::vector<engine::Delivery> deliveries_in(const Bundle& bundle) try {
+  engine::codec::Reader reader("bundle of letters", bundle.bytes);
+  reader.version(bundle_version);
+  std::vector<std::string> parts;
+  reader(parts);
+  NewJob common;
+  common_fields(reader, common);
+  std::vector<engine::Delivery> deliveries;
+  deliveries.reserve(Bundle::letters_max);
+  while (deliveries.size() < bundle.letters) {
+    engine::Delivery& to = deliveries.emplace_back();
+    reader(to.subscriber);
+    NewJob& job = to.job.emplace(common);
+    own_fields(reader, job);
+    job.definition = read_with(reader, parts);
+  }
+  reader.end();
+  return deliveries;
+} catch (const engine::UnreadableRecord& error) {
+  throw StoreError{StoreError::Kind::damaged, std::string(error.what()) + "; put back a backup"};
+}
+
+}  // namespace stepd::storage
