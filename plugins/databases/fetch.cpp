@@ -8,6 +8,7 @@
 
 #include "plugins/databases/answers.hpp"
 #include "plugins/databases/outbox_rows.hpp"
+#include "plugins/databases/refused_job.hpp"
 
 namespace databases {
 namespace {
@@ -179,19 +180,13 @@ class FetchCall {
 };
 
 template <stepd::SqlDialect dialect>
-void start(stepd::Context& context, const Written<dialect>& written) {
-  if (written.problem) throw stepd::Refused{"bad_row", *written.problem};
-  if (!written.job) throw stepd::Refused{"no_job", "the message holds no job to start"};
-  try {
-    context.spawn("from the outbox", written.job->value());
-  } catch (const stepd::Failed& refused) {
-    throw stepd::Refused{refused.code, refused.message};
-  }
-}
-
-template <stepd::SqlDialect dialect>
-void describe_start(stepd::Plugin& plugin, const std::string& type) {
-  plugin.consumer<Written<dialect>>(type, &start<dialect>)
+void describe_start(stepd::Plugin& plugin, const std::string& name) {
+  const auto start = [name](stepd::Context& context, const Written<dialect>& written) {
+    if (written.problem) throw stepd::Refused{"bad_row", *written.problem};
+    if (!written.job) throw stepd::Refused{"no_job", "the message holds no job to start"};
+    start_or_park(context, name, *written.job);
+  };
+  plugin.consumer<Written<dialect>>(name + ".start", start)
       .title("Start a job that an application has written into its outbox");
 }
 
@@ -223,13 +218,14 @@ void describe_outbox(stepd::Plugin& plugin, const SharedDatabases& databases) {
       .description("stepd starts one each day where the configuration says outbox.")
       .retry({.initial = 1s, .max = 10s})
       .timeout(2min);
+  describe_mend(plugin, prefix);
   switch (driver.dialect) {
     case stepd::SqlDialect::sqlite:
-      return describe_start<stepd::SqlDialect::sqlite>(plugin, prefix + ".start");
+      return describe_start<stepd::SqlDialect::sqlite>(plugin, prefix);
     case stepd::SqlDialect::postgres:
-      return describe_start<stepd::SqlDialect::postgres>(plugin, prefix + ".start");
+      return describe_start<stepd::SqlDialect::postgres>(plugin, prefix);
     case stepd::SqlDialect::mariadb:
-      return describe_start<stepd::SqlDialect::mariadb>(plugin, prefix + ".start");
+      return describe_start<stepd::SqlDialect::mariadb>(plugin, prefix);
   }
 }
 

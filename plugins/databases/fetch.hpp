@@ -24,7 +24,7 @@ class Fetch : public stepd::Step<Fetching> {
   SharedDatabases databases_;
 };
 
-/// X.fetch, and X.start, which starts the jobs that it has found.
+/// X.fetch, and X.start and X.mend for the jobs that it has found.
 void describe_outbox(stepd::Plugin& plugin, const SharedDatabases& databases);
 
 }  // namespace databases

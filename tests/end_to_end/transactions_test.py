@@ -203,14 +203,48 @@ def outbox(daemon):
     for kind in ("mail", "demo.greet"):
         wait_for(f"all that {kind} has to say", lambda: outputs(daemon, kind) == said)
     wait_for("the outbox is empty", lambda: left() == 0)
-    require_in("sqlite.start", daemon.stepctl("message", "dead").stdout)
-    dead, = daemon.get("/v1/dead-letters")["letters"]
-    told = daemon.stepctl("--output", "json", "message", "show", dead["message"]).stdout
-    refused = json.loads(told)["body"]["job"]
-    refused["steps"][0]["args"] = {"name": "mended"}
-    daemon.stepctl("job", "submit", "-", "--wait", given=json.dumps(refused))
-    daemon.stepctl("message", "discard", dead["number"])
-    require(daemon.get("/v1/status")["dead_letters"] == 0, "it still asks for attention")
+    refused_job(daemon, "/key")
+
+
+def refused_job(daemon, reason):
+    """The only one in the attention list."""
+    job, = wait_for("attention", lambda: daemon.stepctl("-q", "job", "list",
+                                                        "--attention").stdout.split())
+    require_in([reason, "mended job"], daemon.stepctl("job", "why", job).stdout)
+    return job
+
+
+@case("P15: a refused job from the outbox waits for attention and is mended there",
+      ("demo", "sqlite"), OUTBOX)
+def mending(daemon):
+    def resolve(job, mended):
+        daemon.stepctl("job", "resolve", job, "job", "--reason", "mended", "--output",
+                       json.dumps(mended))
+
+    daemon.start()
+    shop = sqlite3.connect(daemon.place / "shop.db", isolation_level=None)
+    shop.executescript(daemon.stepctl("database", "table", "shop").stdout)
+    mail = {"name": "mail", "args": {"who": "ann"}, "steps": [
+        step("it", "demo.greet", {"name": {"$ref": "/args/who"}})]}
+    write_letter(shop, "job", mail | {"deadline": "soon"})
+    first = refused_job(daemon, "/deadline")
+    require_in(json.dumps(mail | {"deadline": "soon"}), json.dumps(shown(daemon, first)))
+    daemon.kill()
+    daemon.start()
+
+    daemon.stepctl("job", "retry", first)
+    require(refused_job(daemon, "/deadline") == first, "another job waits")
+    resolve(first, mail | {"priority": "high"})
+    resolve(refused_job(daemon, "/priority"), mail)
+    wait_for_state(daemon, first, "succeeded")
+
+    write_letter(shop, "job", {"name": "mail"})
+    dropped = refused_job(daemon, "/steps")
+    resolve(dropped, {})
+    wait_for_state(daemon, dropped, "succeeded")
+    require(outputs(daemon, "mail") == ["hello ann"], f"mailed: {outputs(daemon, 'mail')}")
+    status = daemon.get("/v1/status")
+    require(status["attention"] == status["dead_letters"] == 0, f"something is left: {status}")
 
 
 if __name__ == "__main__":

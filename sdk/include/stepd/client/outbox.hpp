@@ -34,7 +34,7 @@ class Outbox {
 
   /// Has the job started once stepd has fetched it, and returns the id of the message that brings
   /// it. It has no key: the transaction that writes it is what makes it one job. What stepd then
-  /// does not accept is among its dead letters (`stepctl message dead`).
+  /// does not accept waits to be mended (`stepctl job list --attention`).
   std::string submit(const Job& job) const {
     for (const char* const member : {"key", "on_settled", "transaction"}) {
       if (!job.json().contains(member)) continue;
