@@ -380,6 +380,7 @@ void write_step_type(JsonWriter& json, const engine::StepType& type, Detail deta
     write_span(json, "compensate_timeout", type.compensate_timeout);
     json.member("probe", type.offers_probe);
     json.member("not_repeatable", type.not_repeatable);
+    json.member("message_saga", type.message_saga);
   }
   json.end_object();
 }

@@ -43,6 +43,7 @@ def _(daemon):
     publish(daemon, "orders.place", "order-1", {"article": "cup", "cents": 1200})
     completed = body_of(daemon, "orders.completed", "order-1")
     require(completed == {"parcel": "a parcel with a cup"}, completed)
+    require_in("stepctl saga list", daemon.stepctl("step", "show", "orders.order").stdout)
 
 
 @case("M13: an order whose payment is given up is cancelled with the reason", plugins=("orders",))

@@ -167,6 +167,8 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, "about", text_at(type, "description"));
   add_line(table, "version", text_at(type, "version"));
   add_line(table, "kind", text_at(type, "kind"));
+  if (true_at(type, "message_saga"))
+    add_line(table, "message saga", "yes (see: stepctl saga list)");
   add_line(table, "plugin", text_at(type, "plugin"));
   add_line(table, "time-out", text_at(type, "timeout"));
   add_line(table, "heartbeat", text_at(type, "heartbeat"));
