@@ -19,10 +19,13 @@ struct FloorWork {
 };
 [[nodiscard]] Floor measure_floor(const std::filesystem::path& folder, const FloorWork& work);
 
-/// The same for messages to sagas that are there: a row for the message, found by its id, and one
-/// for its letter, which is marked once it is taken; then a row of the journal, and the saga's
-/// state in place of the one before, found by its name.
-[[nodiscard]] double measure_letter_floor(const std::filesystem::path& folder, std::size_t letters);
+/// Jobs a second that can be accepted at most from senders who each wait for their answer: a synced
+/// commit has one row of each, and nothing else takes any time.
+struct Senders {
+  std::size_t jobs = 0;
+  std::size_t connections = 0;
+};
+[[nodiscard]] double measure_accepting(const std::filesystem::path& folder, const Senders& senders);
 
 /// Half of all lone jobs take no longer: four synced commits, one after the other.
 [[nodiscard]] std::chrono::microseconds measure_four_commits(const std::filesystem::path& folder,

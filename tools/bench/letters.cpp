@@ -4,9 +4,10 @@
 #include <stdexcept>
 #include <thread>
 
+#include "host/engine/codec.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
-#include "tools/bench/floor.hpp"
 #include "tools/bench/in_turns.hpp"
+#include "tools/bench/letter_floor.hpp"
 #include "tools/bench/measured_daemon.hpp"
 #include "tools/bench/trial.hpp"
 
@@ -58,17 +59,21 @@ double letters_per_second(SocketClient& client, const Counters& to) {
   return static_cast<double>(messages) / seconds_since(begin);
 }
 
-std::vector<Figure> letters(const Plan& plan, bool in_process, double floor) {
+std::vector<Figure> letters(const Plan& plan, bool in_process, double least) {
   const std::string where = in_process ? ", in process" : ", contained";
+  const double same = measure_same_writes(fresh_state(plan.folder, "same" + where), plan.letters);
   const std::filesystem::path state = fresh_state(plan.folder, "letters" + where);
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, in_process});
   SocketClient client(daemon.socket());
-  const auto figure = [&](const std::string& name, double rate) {
+  const auto figure = [&](const std::string& name, double rate, double floor) {
     return Figure{
         .name = name + where, .value = rate, .unit = "/s", .floor = floor, .ratio = rate / floor};
   };
-  return {figure("messages that begin a saga", letters_per_second(client, {.count = plan.letters})),
-          figure("messages to sagas", letters_per_second(client, {.count = plan.letters}))};
+  const double first = letters_per_second(client, {.count = plan.letters});
+  const double second = letters_per_second(client, {.count = plan.letters});
+  return {figure("messages that begin a saga", first, least),
+          figure("messages to sagas", second, least),
+          figure("beside the same writes", second, same)};
 }
 
 /// Letters to a thousand sagas that are all there is, and to a thousand that lie scattered among
@@ -98,29 +103,52 @@ std::vector<Figure> among_many(const Plan& plan) {
           {.name = "resident with them", .value = large.resident_bytes() / 1e6, .unit = "MB"}};
 }
 
-/// How long the store takes over it, beside a full batch of jobs that are accepted.
+/// With a job for each of a thousand consumers, as the engine makes them.
+engine::SentMessage to_a_thousand(engine::NewJob job, engine::JobIdSource& ids) {
+  const std::string id = engine::to_text(ids.next(job.at));
+  engine::SentMessage message{
+      .id = id, .type = "shop.ordered", .correlation = id, .body = chain_of_noops().args};
+  while (message.deliveries.size() < 1000) {
+    job.id = ids.next(job.at);
+    job.name = "shop.consumer" + std::to_string(message.deliveries.size());
+    engine::JobDefinition definition{.name = job.name};
+    definition.steps = {{.id = "handle",
+                         .type = job.name,
+                         .args = message.body,
+                         .snapshot = engine::StepTypeSnapshot{}}};
+    definition.message = {
+        .id = id, .type = message.type, .correlation = id, .subscriber = job.name};
+    job.definition = engine::encode(definition);
+    message.deliveries.push_back({.subscriber = job.name, .job = job});
+  }
+  return message;
+}
+
+/// The longest of the transactions that it takes, beside a full batch of jobs that are accepted.
 Figure to_many_subscribers(const Plan& plan) {
   storage::SqliteStore store(fresh_state(plan.folder, "subscribers"));
   const engine::Epoch epoch = store.acquire();
-  engine::NewJob job{.tenant = "default",
-                     .name = "bench",
-                     .head = {.word = engine::JobWord::queued, .due = engine::TimePoint{}},
-                     .definition = std::string(200, 'd'),
-                     .first_row = "r"};
-  const auto commit = [&](std::size_t round, bool is_floor) {
-    std::vector<engine::NewJob> jobs(is_floor ? 256 : 1000, job);
-    for (engine::NewJob& each : jobs) each.id = {++job.id.value};
+  const auto now = std::chrono::time_point_cast<engine::Duration>(std::chrono::system_clock::now());
+  engine::JobIdSource ids(store.highest_id());
+  const engine::NewJob job{.tenant = "default",
+                           .name = "bench",
+                           .head = {.word = engine::JobWord::queued, .due = now},
+                           .at = now,
+                           .definition = engine::encode(chain_of_noops()),
+                           .first_row = "r"};
+  const auto commit = [&](std::size_t, bool is_floor) {
+    std::vector<engine::NewJob> jobs(is_floor ? 256 : 0, job);
+    for (engine::NewJob& each : jobs) each.id = ids.next(now);
     std::vector<engine::Posting> postings;
-    if (!is_floor) {
-      engine::SentMessage message{.id = std::to_string(round), .body = text::JsonText("{}")};
-      for (engine::NewJob& each : std::exchange(jobs, {})) {
-        message.deliveries.push_back({.subscriber = "subscriber", .job = std::move(each)});
-      }
-      postings.emplace_back(std::move(message));
+    if (!is_floor) postings.emplace_back(to_a_thousand(job, ids));
+    auto begin = Clock::now();
+    const auto bundled = store.commit(epoch, jobs, {}, postings).bundled;
+    double longest = seconds_since(begin);
+    for (begin = Clock::now(); bundled && store.open_bundle(epoch, *bundled);
+         begin = Clock::now()) {
+      longest = std::max(longest, seconds_since(begin));
     }
-    const auto begin = Clock::now();
-    static_cast<void>(store.commit(epoch, jobs, {}, postings));
-    return seconds_since(begin) * 1e6;
+    return longest * 1e6;
   };
   return in_turns({.name = "a message to 1,000 subscribers", .unit = "us"}, 15, commit);
 }
@@ -134,7 +162,7 @@ std::vector<Figure> measure_letters(const Plan& plan, void (*say)(const std::str
   };
   if (plan.wants("messages")) {
     say("messages: " + std::to_string(plan.letters) + " to sagas, twice");
-    const double floor = measure_letter_floor(plan.folder / "floor", plan.letters);
+    const double floor = measure_least_writes(plan.folder / "floor", plan.letters);
     if (!plan.in_process) add(letters(plan, false, floor));
     add(letters(plan, true, floor));
     figures.push_back(to_many_subscribers(plan));

@@ -226,6 +226,9 @@ std::vector<Figure> measure(const Plan& plan, void (*say)(const std::string&)) {
   if (plan.wants("submit")) {
     say("submit: one job a request, then a hundred");
     add({beside(floor, submit(plan, 1)), beside(floor, submit(plan, lines_together))});
+    add({{.name = "submit, what the disk allows",
+          .value = measure_accepting(floors, {.jobs = plan.jobs, .connections = connections}),
+          .unit = "jobs/s"}});
   }
   if (plan.wants("alone")) {
     say("alone: one job at a time");
@@ -245,7 +248,7 @@ std::vector<Figure> measure(const Plan& plan, void (*say)(const std::string&)) {
   }
   add(measure_shapes(plan, say));
   add(measure_letters(plan, say));
-  if (plan.wants("transactions")) add(measure_transactions(plan, say));
+  add(measure_transactions(plan, say));
   return figures;
 }
 

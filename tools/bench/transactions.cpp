@@ -119,52 +119,78 @@ void submit(SocketClient& client, const std::string& job, std::size_t jobs) {
 double drain_rate(SocketClient& client, std::size_t jobs) {
   const std::string job =
       R"({"name":"other","steps":[{"id":"a","step":"demo.noop"},{"id":"b","step":"demo.noop"}]})";
-  std::vector<double> rates(jobs < 10'000 ? 1 : 3 * rounds);  // a tiny run only shows that it works
-  for (double& rate : rates) {
-    const std::size_t before = count_of(client, "succeeded");
-    const auto begin = Clock::now();
-    submit(client, job, jobs);
-    wait_until_succeeded(client, before + jobs);
-    rate = static_cast<double>(jobs) / seconds_since(begin);
-  }
-  return at_percent(rates, 50);
+  const std::size_t before = count_of(client, "succeeded");
+  const auto begin = Clock::now();
+  submit(client, job, jobs);
+  wait_until_succeeded(client, before + jobs);
+  return static_cast<double>(jobs) / seconds_since(begin);
 }
 
-/// Prepared and forgotten: each is decided by its database alone.
-std::vector<Figure> left_prepared(const Plan& plan) {
-  const std::filesystem::path state = state_with_databases(plan, "prepared");
-  for (std::size_t each = 0; each < applications; ++each) Orders(state, name_of(each));
-  const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
-  SocketClient client(daemon.socket());
-  const double alone = drain_rate(client, plan.jobs);
-  for (std::size_t each = 0; each < applications; ++each) {
-    submit(client,
-           R"({"name":"left","transaction":{"database":")" + name_of(each) +
-               R"(","check_after":"1s"},"steps":[{"id":"a","step":"demo.noop"}]})",
-           plan.prepared / applications);
+/// A daemon with so many jobs that were prepared and forgotten: each is decided by its database
+/// alone, and the first one has been.
+class LeftPrepared {
+ public:
+  LeftPrepared(const Plan& plan, std::size_t jobs)
+      : daemon_({plan.stepd, state_for(plan), plan.plugins, plan.in_process}),
+        client_(daemon_.socket()) {
+    for (std::size_t each = 0; each < applications; ++each) {
+      submit(client_,
+             R"({"name":"left","transaction":{"database":")" + name_of(each) +
+                 R"(","check_after":"1s"},"steps":[{"id":"a","step":"demo.noop"}]})",
+             jobs / applications);
+    }
+    wait_until(client_, "discarded", 1);
   }
+  [[nodiscard]] SocketClient& client() { return client_; }
+
+ private:
+  static std::filesystem::path state_for(const Plan& plan) {
+    std::filesystem::remove_all(plan.folder / "prepared");
+    std::filesystem::path state = state_with_databases(plan, "prepared");
+    for (std::size_t each = 0; each < applications; ++each) Orders(state, name_of(each));
+    return state;
+  }
+
+  MeasuredDaemon daemon_;
+  SocketClient client_;
+};
+
+/// In turns with a daemon that has had one such job for each database.
+Figure other_jobs(const Plan& plan) {
+  const std::size_t turns = plan.jobs < 10'000 ? 1 : rounds;  // a tiny run only shows that it works
+  return in_turns({.name = "other jobs meanwhile", .unit = "jobs/s"}, turns,
+                  [&](std::size_t, bool is_floor) {
+                    LeftPrepared left(plan, is_floor ? applications : plan.prepared);
+                    return drain_rate(left.client(), plan.jobs);
+                  });
+}
+
+Figure all_decided(const Plan& plan) {
   const std::size_t all = plan.prepared / applications * applications;
-  wait_until(client, "discarded", 1);
   const auto begin = Clock::now();
-  const double beside = drain_rate(client, plan.jobs);
-  wait_until(client, "discarded", all);
-  return {{.name = "jobs left prepared, decided",
-           .value = static_cast<double>(all) / seconds_since(begin),
-           .unit = "/s"},
-          {.name = "other jobs meanwhile",
-           .value = beside,
-           .unit = "jobs/s",
-           .floor = alone,
-           .ratio = beside / alone}};
+  LeftPrepared left(plan, all);
+  wait_until(left.client(), "discarded", all);
+  return {.name = "jobs left prepared, decided",
+          .value = static_cast<double>(all) / seconds_since(begin),
+          .unit = "/s"};
 }
 
 }  // namespace
 
 std::vector<Figure> measure_transactions(const Plan& plan, void (*say)(const std::string&)) {
-  say("transactions: " + std::to_string(plan.orders) + " orders with a job, in turns");
-  std::vector<Figure> figures{with_its_transaction(plan)};
-  say("transactions: " + std::to_string(plan.prepared) + " jobs left prepared");
-  for (Figure& figure : left_prepared(plan)) figures.push_back(std::move(figure));
+  std::vector<Figure> figures;
+  if (plan.wants("transactions")) {
+    say("transactions: " + std::to_string(plan.orders) + " orders with a job, in turns");
+    figures.push_back(with_its_transaction(plan));
+  }
+  if (plan.wants("prepared")) {
+    say("prepared: other jobs beside " + std::to_string(plan.prepared) + " left so, in turns");
+    figures.push_back(other_jobs(plan));
+  }
+  if (plan.wants("check_backs")) {
+    say("check-backs: until " + std::to_string(plan.prepared) + " jobs left prepared are decided");
+    figures.push_back(all_decided(plan));
+  }
   return figures;
 }
 

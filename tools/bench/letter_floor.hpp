@@ -1,0 +1,17 @@
+#pragma once
+
+#include <cstddef>
+#include <filesystem>
+
+/// Messages a second to sagas that are there, as a bare SQLite writes them; it reads nothing.
+namespace stepd::bench {
+
+/// The rows that stepd writes for a letter, into stepd's own tables and indexes.
+[[nodiscard]] double measure_same_writes(const std::filesystem::path& folder, std::size_t letters);
+
+/// The least that any design would write: a row for the message, found by its id, and one for its
+/// letter, which is marked once it is taken; then a row of the journal, and the saga's state in
+/// place of the one before, found by its name.
+[[nodiscard]] double measure_least_writes(const std::filesystem::path& folder, std::size_t letters);
+
+}  // namespace stepd::bench
