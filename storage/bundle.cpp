@@ -1,6 +1,7 @@
 #include "storage/bundle.hpp"
 
 #include <optional>
+#include <stdexcept>
 #include <string_view>
 
 #include "host/engine/codec_bytes.hpp"
@@ -10,6 +11,11 @@ namespace stepd::storage {
 namespace {
 
 constexpr std::uint64_t bundle_version = 1;
+
+const NewJob& job_of(const engine::Delivery& to) {
+  if (!to.job) throw std::logic_error("a letter without a job fits no bundle");
+  return *to.job;
+}
 
 template <class Archive, class Job>
 void common_fields(Archive& archive, Job& job) {
@@ -49,14 +55,14 @@ std::string read_with(engine::codec::Reader& reader, const std::vector<std::stri
 
 Bundle bundle_of(engine::EventNumber message, const SentMessage& sent,
                  std::span<const engine::Delivery* const> deliveries) {
-  const NewJob& first = deliveries.front()->job.value();
+  const NewJob& first = job_of(*deliveries.front());
   const std::vector<std::string_view> parts{sent.body.view(), sent.id, sent.type, sent.correlation};
   engine::codec::Writer writer;
   writer.version(bundle_version);
   writer(parts);
   common_fields(writer, first);
   for (const engine::Delivery* to : deliveries) {
-    const NewJob& job = to->job.value();
+    const NewJob& job = job_of(*to);
     require_storable(job);
     writer(to->subscriber);
     own_fields(writer, job);

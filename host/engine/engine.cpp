@@ -7,11 +7,11 @@
 namespace stepd::engine {
 
 void Engine::State::batch_settled(const BatchOutcome& outcome) {
+  if (outcome.woke) note_store_grew();  // also of no batch: a bundle of letters was opened
   const auto open = std::ranges::find(batches, outcome.batch, &OpenBatch::id);
   if (open == batches.end()) return;
   OpenBatch closed = std::move(*open);
   batches.erase(open);
-  if (outcome.woke) note_store_grew();
   const std::set<JobId> failed(outcome.not_committed.begin(), outcome.not_committed.end());
   for (const JobId id : failed) lose(id, closed.id);
   if (outcome.refused) {

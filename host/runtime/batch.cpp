@@ -9,6 +9,7 @@
 #include "host/engine/request_id.hpp"
 #include "host/text/json_compare.hpp"
 #include "host/text/json_value.hpp"
+#include "storage/bundle.hpp"
 
 namespace stepd::runtime {
 
@@ -316,7 +317,9 @@ void Batch::carry_out(Part& part, engine::CommitEffect& effect, Consequences& to
     } else if (!answer->refusal.empty()) {
       said = NotPossible{answer->refusal};
     }
-    const bool waits = to.unbundling && std::holds_alternative<MessageAccepted>(said);
+    const auto* accepted = std::get_if<MessageAccepted>(&said);
+    const bool waits =
+        to.unbundling && accepted != nullptr && accepted->letters > storage::Bundle::letters_max;
     (waits ? to.unbundling->replies : to.replies).emplace_back(answer->reply, std::move(said));
     return;
   }

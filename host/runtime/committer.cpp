@@ -17,6 +17,9 @@ constexpr std::chrono::milliseconds quiet_after{250};
 // Mail to the committer is bounded by the engine's window, never by waiting.
 constexpr std::size_t mailbox_capacity = 1024;
 
+// With the bundles of so many batches unopened, nothing more is recorded until there are fewer.
+constexpr std::size_t unbundlings_max = 16;
+
 }  // namespace
 
 engine::Duration expiry_interval(const Retention& retention) {
@@ -70,9 +73,11 @@ void Committer::run() {
   }
 }
 
-bool Committer::busy() const {
-  return !lost_ && !blocked_ && (!turns_.empty() || !requests_.empty());
+bool Committer::has_work() const {
+  return !turns_.empty() || !requests_.empty() || !unbundlings_.empty();
 }
+
+bool Committer::busy() const { return !lost_ && !blocked_ && has_work(); }
 
 std::optional<engine::SteadyPoint> Committer::wake_at() const {
   if (lost_) return std::nullopt;
@@ -128,8 +133,9 @@ void Committer::work(bool last) {
   blocked_ = false;
   told_engine_ = false;
   try {
-    commit_next();
+    if (unbundlings_.size() < unbundlings_max) commit_next();
     serve_requests();
+    if (!unbundlings_.empty()) open_bundle();
     if (holding_.load()) recovered();
     if (told_engine_) at_.inbox.wake();
     if (!last) keep_house();
@@ -181,14 +187,13 @@ void Committer::carry_out(Consequences consequences) {
   if (listeners_.on_step_trouble) {
     for (const auto& trouble : consequences.troubles) listeners_.on_step_trouble(trouble);
   }
-  if (consequences.unbundling) requests_.emplace_back(*std::move(consequences.unbundling));
+  if (consequences.unbundling) unbundlings_.push_back(*std::move(consequences.unbundling));
   std::move(consequences.requests.begin(), consequences.requests.end(),
             std::back_inserter(requests_));
 }
 
 void Committer::serve_requests() {
-  const auto is_served = [this](auto& request) { return serve(request); };
-  while (!requests_.empty() && std::visit(is_served, requests_.front())) requests_.pop_front();
+  while (!requests_.empty() && serve(requests_.front())) requests_.pop_front();
 }
 
 /// False: there is more to do for it, after whatever else has collected meanwhile.
@@ -211,14 +216,22 @@ bool Committer::serve(const engine::StoreRequest& request) {
   return true;
 }
 
-bool Committer::serve(Unbundling& unbundling) {
-  if (at_.store.open_bundle(settings_.epoch, unbundling.up_to)) {
+/// One, and whatever else has collected has its turn again.
+void Committer::open_bundle() {
+  if (!at_.store.open_bundle(settings_.epoch, unbundlings_.front().up_to)) {
+    at_.desk.deliver(std::move(unbundlings_.front().replies));
+    unbundlings_.pop_front();
+  } else {
     expiry_.recorded(storage::Bundle::letters_max);
     tidy_soon();
-    return false;
   }
-  at_.desk.deliver(std::move(unbundling.replies));
-  return true;
+  told_engine_ = true;
+  at_.inbox.put_quietly([](EngineMail& mail) { mail.outcomes.push_back({.woke = true}); });
+}
+
+/// Their messages are on disk, however long the bundles stay unopened.
+void Committer::answer_publishers() {
+  for (Unbundling& each : unbundlings_) at_.desk.deliver(std::exchange(each.replies, {}));
 }
 
 void Committer::put_event(engine::Event event) {
@@ -230,7 +243,7 @@ void Committer::put_event(engine::Event event) {
 void Committer::keep_house() {
   const auto now = at_.clock.now();
   leaps_.look(now);
-  const bool idle = turns_.empty() && requests_.empty() && !mailbox_.stirred();
+  const bool idle = !has_work() && !mailbox_.stirred();
   if (expiry_.is_due(now.steady)) {
     const auto ago = [&](engine::Duration age) { return leaps_.ago(age, now.wall); };
     const storage::Expiry expiry{.succeeded_before = ago(settings_.retention.succeeded),
@@ -289,7 +302,8 @@ void Committer::hold(const std::string& message) {
     carry_out(std::exchange(batch_, Batch{}).conclude(at_.feed.heard()));
   }
   for (auto& waiting : turns_) refuse_submits(waiting);
-  blocked_ = !batch_.empty() || !turns_.empty() || !requests_.empty();
+  answer_publishers();
+  blocked_ = !batch_.empty() || has_work();
   holding_.store(blocked_);
   if (blocked_) {
     at_.desk.give_up(Question::verb,
@@ -329,6 +343,7 @@ void Committer::lose(StoreLoss loss, const std::string& message) {
   say_trouble(message);
   turns_.clear();
   requests_.clear();
+  answer_publishers();
   listeners_.on_loss(loss, message);
 }
 

@@ -9,7 +9,6 @@
 #include <optional>
 #include <string>
 #include <thread>
-#include <variant>
 #include <vector>
 
 #include "host/engine/clock_leaps.hpp"
@@ -111,7 +110,9 @@ class Committer {
   void carry_out(Consequences consequences);
   void serve_requests();
   [[nodiscard]] bool serve(const engine::StoreRequest& request);
-  [[nodiscard]] bool serve(Unbundling& unbundling);
+  void open_bundle();
+  void answer_publishers();
+  [[nodiscard]] bool has_work() const;
   void keep_house();
   void tidy_soon();
   void tidy(storage::Lull lull);
@@ -134,9 +135,8 @@ class Committer {
   // The committer's thread alone:
   std::deque<Waiting> turns_;
   Batch batch_;  // not empty while the disk is full: held
-  // In one order: a claim finds the jobs of all messages that were recorded before it was asked
-  // for.
-  std::deque<std::variant<engine::StoreRequest, Unbundling>> requests_;
+  std::deque<engine::StoreRequest> requests_;
+  std::deque<Unbundling> unbundlings_;
   bool blocked_ = false;  // something is held until `retry_at_`; a try at it is made unblocked
   std::optional<engine::SteadyPoint> retry_at_;
   std::chrono::milliseconds pause_;

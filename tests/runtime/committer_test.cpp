@@ -423,24 +423,26 @@ TEST_CASE(
 }
 
 TEST_CASE(
-    "M1 D4: a claim finds all jobs of a message to a crowd though the disk was full between") {
+    "M1 D4: who publishes to a crowd is told that it is recorded whatever the disk does then") {
   Fixture at;
-  at.store.plant(GENERATE(2U, 3U, 4U, 5U), GENERATE(Fault::fails, Fault::kept_but_unknown));
+  const auto kind = GENERATE(StoreError::Kind::full, StoreError::Kind::fenced);
+  at.store.plant(GENERATE(2U, 3U, 4U), GENERATE(Fault::fails, Fault::kept_but_unknown), kind);
+  const auto ticket = at.desk.open(Question::event, 1);
   engine::Turn turn{.batch = 1};
   turn.postings.emplace_back(storage::testing::to_crowd());
-  for (auto& to : std::get<engine::SentMessage>(turn.postings.front()).deliveries) {
-    to.job.value().head.due = engine::TimePoint{};
-  }
-  turn.requests.emplace_back(engine::ClaimJobs{1000});
+  turn.effects.push_back({.action = engine::AnswerEvent{ticket.first, 0, {}}});
+  turn.requests.emplace_back(engine::LoadJob{id_of(storage::testing::crowd)});
 
   at.committer().post(std::move(turn));
 
-  EngineMail mail;
-  while (mail.events.empty()) {
-    mail.clear();
-    at.inbox.take(mail, std::nullopt);
-  }
-  CHECK(std::get<engine::JobsClaimed>(mail.events.front()).jobs.size() == storage::testing::crowd);
+  const auto answer = std::get<EventAnswer>(ticket.wait->wait().at(0));
+  CHECK(std::get<MessageAccepted>(answer).letters == storage::testing::crowd);
+  if (kind == StoreError::Kind::fenced) return;
+  REQUIRE(at.troubles.wait_until([](const auto& all) { return all.size() == 2; }));
+  at.committer().stop();
+  CHECK(at.kept.letters("default", "news", 1000).size() == storage::testing::crowd);
+  CHECK(at.outcome(0).woke);
+  CHECK_FALSE(std::get<engine::JobLoaded>(at.events.at(0)).job);  // it has not waited for them
 }
 
 TEST_CASE("whoever watches hears of rows once they are on disk") {
