@@ -79,6 +79,7 @@ class CallLanes {
   void take(bool quick) { ++lane(quick).taken; }
   void give_back(bool quick) { --lane(quick).taken; }
   [[nodiscard]] std::size_t taken() const { return steady_.taken + quick_.taken; }
+  [[nodiscard]] std::size_t waiting_for_slow_calls() const { return steady_.waiting.size(); }
 
  private:
   using Place = std::tuple<bool, TimePoint, std::uint64_t>;

@@ -194,9 +194,12 @@ struct Engine::State {
     return leaps.end_of({*deadline_of(job), *job.definition->deadline});
   }
   /// Beyond the window, so that a few jobs which wait or have become due do not send a stream of
-  /// new ones by way of the store, where each costs a claim.
+  /// new ones by way of the store, where each costs a claim. Not where they would only queue here,
+  /// and keep out what is urgent.
   [[nodiscard]] bool has_room(std::size_t more) const {
-    return jobs.size() + (claim_pending ? claim_limit : 0) + more <= settings.window * 3 / 2;
+    const std::size_t half = settings.window / 2;
+    const std::size_t beyond = half - std::min(half, lanes.waiting_for_slow_calls());
+    return jobs.size() + (claim_pending ? claim_limit : 0) + more <= settings.window + beyond;
   }
   /// Then prepared jobs stay, for most are submitted within milliseconds.
   [[nodiscard]] bool is_nearly_empty() const { return jobs.size() * 4 < settings.window; }
@@ -241,7 +244,7 @@ struct Engine::State {
 
   // The store as far as is known
   bool store_has_more = true;
-  bool is_behind = true;    // more is due there than fits into memory: new jobs queue behind that
+  bool is_behind = true;    // more may be due there than a few: new jobs queue behind that
   bool store_grew = false;  // since the claim now pending was asked for
   bool claim_pending = false;
   std::size_t claim_limit = 0;

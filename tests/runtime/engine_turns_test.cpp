@@ -266,13 +266,13 @@ TEST_CASE("a new job starts with its first commit while one that has become due 
   CHECK(host.started.at(2).id.job == waiting);
 }
 
-TEST_CASE("a flood of new jobs is left to the store once memory is full", "[runtime]") {
+TEST_CASE("a flood of slow jobs is left to the store once the window is full", "[runtime]") {
   TurnByTurn host({plain("a")});
   const auto definition = std::make_shared<const JobDefinition>(host.definition());
 
   for (int each = 0; each < 2000; ++each) host.offer(definition);
 
-  CHECK(host.load().jobs == 1536);
+  CHECK(host.load().jobs == stepd::engine::EngineSettings{}.window);
 }
 
 TEST_CASE("W2: an event reaches a job in memory and one that was set aside", "[runtime]") {
