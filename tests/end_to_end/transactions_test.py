@@ -218,14 +218,15 @@ def refused_job(daemon, reason):
       ("demo", "sqlite"), OUTBOX)
 def mending(daemon):
     def resolve(job, mended):
-        daemon.stepctl("job", "resolve", job, "job", "--reason", "mended", "--output",
-                       json.dumps(mended))
+        file = daemon.place / "job.json"
+        file.write_text(json.dumps(mended, indent=2), encoding="utf-8-sig")
+        daemon.stepctl("job", "resolve", job, "job", "--reason", "mended", "--output", f"@{file}")
 
     daemon.start()
     shop = sqlite3.connect(daemon.place / "shop.db", isolation_level=None)
     shop.executescript(daemon.stepctl("database", "table", "shop").stdout)
-    mail = {"name": "mail", "args": {"who": "ann"}, "steps": [
-        step("it", "demo.greet", {"name": {"$ref": "/args/who"}})]}
+    mail = {"name": "mail", "args": {"who": "ann", "order": 2**53 + 1, "price": 500.38921469270235},
+            "steps": [step("it", "demo.greet", {"name": {"$ref": "/args/who"}})]}
     write_letter(shop, "job", mail | {"deadline": "soon"})
     first = refused_job(daemon, "/deadline")
     require_in(json.dumps(mail | {"deadline": "soon"}), json.dumps(shown(daemon, first)))
@@ -237,6 +238,8 @@ def mending(daemon):
     resolve(first, mail | {"priority": "high"})
     resolve(refused_job(daemon, "/priority"), mail)
     wait_for_state(daemon, first, "succeeded")
+    ran, = daemon.get("/v1/jobs?name=mail")["jobs"]
+    require(shown(daemon, ran["id"])["args"] == mail["args"], "its arguments have changed")
 
     write_letter(shop, "job", {"name": "mail"})
     dropped = refused_job(daemon, "/steps")

@@ -32,6 +32,7 @@ TEST_CASE("wrong usage gives 2 and says where to look") {
        {{"job", "abandon", "a", "b"}, "--reason is required"},
        {{"job", "resolve", "a", "b", "--reason", "r", "--none", "--undone"}, "--none"},
        {{"job", "resolve", "a", "b", "--reason", "r", "--output", "text"}, "needs its quotes"},
+       {{"job", "resolve", "a", "b", "--reason", "r", "--output", "@/none"}, "cannot read /none"},
        {{"job", "skip", "a", "b", "--reason", "r", "--output", "json"},
         "stepctl --output json job skip"},
        {{"status", "--output", "yaml"}, "yaml"},

@@ -3,8 +3,14 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <boost/json.hpp>
+#include <cerrno>
 #include <charconv>
+#include <fstream>
+#include <system_error>
 
+#include "host/text/utf8.hpp"
+#include "host/text/whole_text.hpp"
+#include "tools/stepctl/job_reader.hpp"
 #include "tools/stepctl/json_text.hpp"
 
 namespace stepd::stepctl {
@@ -34,6 +40,24 @@ std::string number_trouble(const Member& member, const std::string& text) {
          " is needed" + (text.empty() ? "" : ", and " + text + " is none");
 }
 
+bool takes_json(const Member& member) {
+  return member.type() == "object" || (member.type().empty() && !member.schema.contains("enum"));
+}
+
+/// As it is typed, or what stands in @FILE.
+std::string json_meant(const std::string& typed) try {
+  if (!typed.starts_with('@')) return typed;
+  constexpr std::size_t bytes_max = std::size_t{64} << 20U;
+  const std::string name = typed.substr(1);
+  std::ifstream file(name, std::ios::binary);
+  if (!file) throw std::system_error(errno, std::generic_category(), "cannot read " + name);
+  std::string whole(text::without_mark(text::whole_text(file, name, bytes_max)));
+  demand_json(whole, name);
+  return whole;
+} catch (const std::runtime_error& error) {
+  throw CLI::ValidationError(error.what());
+}
+
 CLI::Option* add_option(CLI::App* app, const Flag& flag, Asked& asked) {
   std::vector<std::string>& given = asked.given[flag.member];
   if (!flag.value.empty()) {
@@ -49,6 +73,9 @@ CLI::Option* add_option(CLI::App* app, const Flag& flag, Asked& asked) {
     option = app->add_option(name, asked.files[flag.member], flag.help);
   } else if (member.type() == "array") {
     option = app->add_option(name, given, flag.help)->take_all()->allow_extra_args(false);
+  } else if (takes_json(member)) {
+    option = app->add_option_function<std::string>(
+        name, [&given](const std::string& text) { given = {json_meant(text)}; }, flag.help);
   } else {
     option = app->add_option_function<std::string>(
         name, [&given](const std::string& text) { given = {text}; }, flag.help);
@@ -122,11 +149,10 @@ std::string trouble_in(const Asked& asked) {
   for (const Flag& flag : asked.operation->command.flags) {
     const std::string text = asked.text(flag.member);
     const Member& member = *asked.operation->find(flag.member);
-    const bool is_any = member.type().empty() && !member.schema.contains("enum");
     const bool is_object = member.type() == "object";
-    if ((!is_any && !is_object) || text.empty()) continue;
+    if (!takes_json(member) || text.empty()) continue;
     const std::optional<json::value> value = parse_json(text);
-    if (value && (is_any || value->is_object())) continue;
+    if (value && (!is_object || value->is_object())) continue;
     const std::string name = flag.words.substr(0, flag.words.find(' '));
     if (is_object) return name + " is a JSON object, and " + text + " is none";
     const bool meant_format = name == "--output" && (text == "json" || text == "table");
