@@ -14,7 +14,7 @@ from daemon import wait_for
 STORY = Path(__file__).resolve().parents[2] / "tools/quickstart_story.py"
 
 # Figures that may be nought where nothing happens in so short a time.
-MAY_BE_NOUGHT = {"idle, wake-ups of all threads"}
+MAY_BE_NOUGHT = {"idle, wake-ups of all threads", "check-backs beside them"}
 COMPARED = {"drain", "drain, in process", "contained call, p50",
             "start of a plugin's process, p50", "start with 3 new plugins",
             "start with 3 known plugins", "submit",
@@ -28,7 +28,7 @@ COMPARED = {"drain", "drain, in process", "contained call, p50",
             "order and job in a transaction", "other jobs meanwhile"}
 FIGURES = {"floor", "call in the daemon's process, p50", "alone, p99", "idle, resident",
            "idle, of it not of files", "submit, what the disk allows",
-           "resident with it, at most",
+           "resident with it, at most", "all its transactions",
            "start after a kill, first job done", "resident with the timers",
            "resident with its subtasks, at most",
            "resident with them", "jobs left prepared, decided", *COMPARED, *MAY_BE_NOUGHT}

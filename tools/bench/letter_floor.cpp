@@ -58,7 +58,8 @@ double measure_same_writes(const std::filesystem::path& folder, std::size_t lett
   file.run("PRAGMA secure_delete = FAST; PRAGMA cache_size = -" +
            std::to_string(options.cache_bytes / 1024));
   auto* const job = file.prepare(R"sql(
-    INSERT INTO job (id, word, wait, needs, attention, tenant, name, accepted_at, first_row, definition)
+    INSERT INTO job (id, word, wait, needs, attention, tenant, name, accepted_at, first_row,
+      definition)
     VALUES (?, 3, 0, '', 0, 'default', 'demo.counter', ?, zeroblob(15), zeroblob(89)))sql");
   auto* const message = file.prepare(R"sql(
     INSERT INTO message (tenant, id, type, correlation, body, at, chain, by_job)

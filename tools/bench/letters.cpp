@@ -125,7 +125,8 @@ engine::SentMessage to_a_thousand(engine::NewJob job, engine::JobIdSource& ids) 
 }
 
 /// The longest of the transactions that it takes, beside a full batch of jobs that are accepted.
-Figure to_many_subscribers(const Plan& plan) {
+std::vector<Figure> to_many_subscribers(const Plan& plan) {
+  std::vector<double> totals;
   storage::SqliteStore store(fresh_state(plan.folder, "subscribers"));
   const engine::Epoch epoch = store.acquire();
   const auto now = std::chrono::time_point_cast<engine::Duration>(std::chrono::system_clock::now());
@@ -141,16 +142,19 @@ Figure to_many_subscribers(const Plan& plan) {
     for (engine::NewJob& each : jobs) each.id = ids.next(now);
     std::vector<engine::Posting> postings;
     if (!is_floor) postings.emplace_back(to_a_thousand(job, ids));
-    auto begin = Clock::now();
+    const auto first = Clock::now();
     const auto bundled = store.commit(epoch, jobs, {}, postings).bundled;
-    double longest = seconds_since(begin);
-    for (begin = Clock::now(); bundled && store.open_bundle(epoch, *bundled);
+    double longest = seconds_since(first);
+    for (auto begin = Clock::now(); bundled && store.open_bundle(epoch, *bundled);
          begin = Clock::now()) {
       longest = std::max(longest, seconds_since(begin));
     }
+    if (!is_floor) totals.push_back(seconds_since(first) * 1e6);
     return longest * 1e6;
   };
-  return in_turns({.name = "a message to 1,000 subscribers", .unit = "us"}, 15, commit);
+  const Figure held =
+      in_turns({.name = "a message to 1,000 subscribers", .unit = "us"}, 15, commit);
+  return {held, {.name = "all its transactions", .value = at_percent(totals, 50), .unit = "us"}};
 }
 
 }  // namespace
@@ -165,7 +169,7 @@ std::vector<Figure> measure_letters(const Plan& plan, void (*say)(const std::str
     const double floor = measure_least_writes(plan.folder / "floor", plan.letters);
     if (!plan.in_process) add(letters(plan, false, floor));
     add(letters(plan, true, floor));
-    figures.push_back(to_many_subscribers(plan));
+    add(to_many_subscribers(plan));
   }
   if (plan.wants("sagas")) {
     say("sagas: " + std::to_string(plan.sagas) + " that wait");

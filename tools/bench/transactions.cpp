@@ -156,13 +156,22 @@ class LeftPrepared {
 };
 
 /// In turns with a daemon that has had one such job for each database.
-Figure other_jobs(const Plan& plan) {
+std::vector<Figure> other_jobs(const Plan& plan) {
   const std::size_t turns = plan.jobs < 10'000 ? 1 : rounds;  // a tiny run only shows that it works
-  return in_turns({.name = "other jobs meanwhile", .unit = "jobs/s"}, turns,
-                  [&](std::size_t, bool is_floor) {
-                    LeftPrepared left(plan, is_floor ? applications : plan.prepared);
-                    return drain_rate(left.client(), plan.jobs);
-                  });
+  std::vector<double> decided;
+  const auto measure = [&](std::size_t, bool is_floor) {
+    LeftPrepared left(plan, is_floor ? applications : plan.prepared);
+    const std::size_t before = count_of(left.client(), "discarded");
+    const auto begin = Clock::now();
+    const double rate = drain_rate(left.client(), plan.jobs);
+    const auto checks = static_cast<double>(count_of(left.client(), "discarded") - before);
+    if (!is_floor) decided.push_back(checks / seconds_since(begin));
+    return rate;
+  };
+  const Figure others =
+      in_turns({.name = "other jobs meanwhile", .unit = "jobs/s"}, turns, measure);
+  return {others,
+          {.name = "check-backs beside them", .value = at_percent(decided, 50), .unit = "/s"}};
 }
 
 Figure all_decided(const Plan& plan) {
@@ -185,7 +194,7 @@ std::vector<Figure> measure_transactions(const Plan& plan, void (*say)(const std
   }
   if (plan.wants("prepared")) {
     say("prepared: other jobs beside " + std::to_string(plan.prepared) + " left so, in turns");
-    figures.push_back(other_jobs(plan));
+    std::ranges::move(other_jobs(plan), std::back_inserter(figures));
   }
   if (plan.wants("check_backs")) {
     say("check-backs: until " + std::to_string(plan.prepared) + " jobs left prepared are decided");
