@@ -26,11 +26,15 @@ BOOST_DESCRIBE_STRUCT(Mending, (), (refused, mended))
   }
 }
 
+[[nodiscard]] std::string name_in(const json::value& job) {
+  const json::value* name = job.is_object() ? job.get_object().if_contains("name") : nullptr;
+  return name != nullptr && name->is_string() ? ": " + std::string{name->get_string()} : "";
+}
+
 [[nodiscard]] json::object holder_of(const json::value& job, const std::string& type) {
   const json::object refused{{"refused", json::object{{"$literal", job}}}};
   const json::object mended{{"mended", json::object{{"$ref", "/steps/job/output"}}}};
-  return {{"name", "refused from the outbox"},
-          {"steps", json::array{json::object{{"id", "committed"}, {"step", type}, {"pivot", true}},
+  return {{"steps", json::array{json::object{{"id", "committed"}, {"step", type}, {"pivot", true}},
                                 json::object{{"id", "job"}, {"step", type}, {"args", refused}},
                                 json::object{{"id", "mended"}, {"step", type}, {"args", mended}}}}};
 }
@@ -61,8 +65,14 @@ class Mend : public stepd::Step<Mending, json::object> {
 void start_or_park(stepd::Context& context, const std::string& plugin, const stepd::JsonText& job) {
   const json::value written = job.value();
   const auto refusal = try_start(context, written);
-  if (refusal && try_start(context, holder_of(written, plugin + ".mend")))
-    throw stepd::Refused{*refusal};
+  if (!refusal) return;
+  // Its name may be what is wrong with it.
+  for (const std::string& name : {name_in(written), std::string{}}) {
+    json::object holder = holder_of(written, plugin + ".mend");
+    holder["name"] = "refused from the outbox" + name;
+    if (!try_start(context, holder)) return;
+  }
+  throw stepd::Refused{*refusal};
 }
 
 void describe_mend(stepd::Plugin& plugin, const std::string& name) {

@@ -229,6 +229,7 @@ def mending(daemon):
             "steps": [step("it", "demo.greet", {"name": {"$ref": "/args/who"}})]}
     write_letter(shop, "job", mail | {"deadline": "soon"})
     first = refused_job(daemon, "/deadline")
+    require_in("refused from the outbox: mail", daemon.stepctl("job", "show", first).stdout)
     require_in(json.dumps(mail | {"deadline": "soon"}), json.dumps(shown(daemon, first)))
     daemon.kill()
     daemon.start()
@@ -241,8 +242,8 @@ def mending(daemon):
     ran, = daemon.get("/v1/jobs?name=mail")["jobs"]
     require(shown(daemon, ran["id"])["args"] == mail["args"], "its arguments have changed")
 
-    write_letter(shop, "job", {"name": "mail"})
-    dropped = refused_job(daemon, "/steps")
+    write_letter(shop, "job", mail | {"name": "m" * 300})
+    dropped = refused_job(daemon, "/name")
     resolve(dropped, {})
     wait_for_state(daemon, dropped, "succeeded")
     require(outputs(daemon, "mail") == ["hello ann"], f"mailed: {outputs(daemon, 'mail')}")
