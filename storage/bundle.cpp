@@ -70,6 +70,7 @@ Bundle bundle_of(engine::EventNumber message, const SentMessage& sent,
   }
   return {.message = message,
           .first_job = first.id,
+          .last_job = job_of(*deliveries.back()).id,
           .letters = static_cast<std::uint32_t>(deliveries.size()),
           .bytes = writer.take()};
 }

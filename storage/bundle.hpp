@@ -18,6 +18,7 @@ struct Bundle {
 
   engine::EventNumber message;
   JobId first_job;
+  JobId last_job;
   std::uint32_t letters = 0;
   std::string bytes;
 };
@@ -33,5 +34,10 @@ struct Bundle {
                                std::span<const engine::Delivery* const> deliveries);
 /// Throws StoreError where the bytes are damaged.
 [[nodiscard]] std::vector<engine::Delivery> deliveries_in(const Bundle& bundle);
+
+/// For a host that keeps nobody waiting.
+inline void open_all_bundles(Store& store, Epoch epoch) {
+  while (const auto last = store.last_bundled()) store.open_bundle(epoch, *last);
+}
 
 }  // namespace stepd::storage

@@ -87,7 +87,6 @@ class Exchange {
   [[nodiscard]] EventResult post(const Posting& posting);
   /// See Store::open_bundle.
   bool open_bundle(engine::EventNumber up_to);
-  void open_all_bundles();
   /// What has come of all that, for the end of the commit.
   void tell(BatchResult& result);
 

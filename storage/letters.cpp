@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <limits>
 #include <utility>
 
 #include "storage/exchange.hpp"
@@ -83,11 +82,6 @@ bool Exchange::open_bundle(engine::EventNumber up_to) {
     deliver(letter, to, {});
   }
   return true;
-}
-
-void Exchange::open_all_bundles() {
-  while (open_bundle({std::numeric_limits<std::int64_t>::max()})) {
-  }
 }
 
 EventResult Exchange::record(const engine::Redelivery& asked) {

@@ -219,7 +219,7 @@ class Store {
 
   /// Takes over all jobs as the only host and fences whoever held them before. The store has this
   /// name for all jobs that come from here on; `name` is random, so that a copy of the store, or
-  /// one put back from a backup, shares it with nobody. Opens the bundles that are left.
+  /// one put back from a backup, shares it with nobody.
   [[nodiscard]] virtual Epoch acquire(engine::StoreName name) = 0;
   [[nodiscard]] Epoch acquire() { return acquire({}); }
 
@@ -241,6 +241,8 @@ class Store {
   /// Makes the letters and jobs of the oldest bundle (`bundle.hpp`); until then they are on disk,
   /// but neither listed nor claimed. False: none is left of the messages up to this one.
   virtual bool open_bundle(Epoch epoch, engine::EventNumber up_to) = 0;
+  /// The last message that has unopened ones: a host that begins has to open what is left.
+  [[nodiscard]] virtual std::optional<engine::EventNumber> last_bundled() = 0;
 
   /// Up to `limit` jobs that are due and that this host is not already at work on, those with the
   /// earliest turn (`engine::turn_of`) first. They stay claimed until a change releases, settles or
@@ -268,7 +270,7 @@ class Store {
   /// do now. Costs nothing when nothing was committed since.
   virtual bool tidy(Lull lull) = 0;
 
-  /// Of all jobs ever recorded, removed ones included.
+  /// Of all jobs ever recorded, removed ones and those in bundles included.
   [[nodiscard]] virtual JobId highest_id() = 0;
 };
 

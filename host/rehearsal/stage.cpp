@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "storage/bundle.hpp"
+
 namespace stepd::rehearsal {
 
 using namespace engine;
@@ -53,6 +55,7 @@ void Stage::restart(storage::Store& store, std::set<CallId> crashed) {
   replies_.clear();
   epoch_ = store_->acquire();
   store_->move_waits(epoch_, now_.wall, Duration::zero());
+  storage::open_all_bundles(*store_, epoch_);
   EngineSettings settings{.epoch = epoch_,
                           .highest_id = std::max(setting_.ids_above, store_->highest_id())};
   settings.limits = setting_.limits;
@@ -96,8 +99,7 @@ Stage::Advance Stage::advance() {
   for (const BatchOutcome& outcome : consequences.outcomes) engine_->settled(outcome);
   for (Event& event : consequences.events) post(std::move(event));
   if (auto& unbundling = consequences.unbundling) {
-    while (store_->open_bundle(epoch_, unbundling->up_to)) {
-    }
+    storage::open_all_bundles(*store_, epoch_);
     append(replies_, std::move(unbundling->replies));
   }
   for (const StoreRequest& request : consequences.requests) std::visit(Serve{*this}, request);

@@ -17,9 +17,6 @@ constexpr std::chrono::milliseconds quiet_after{250};
 // Mail to the committer is bounded by the engine's window, never by waiting.
 constexpr std::size_t mailbox_capacity = 1024;
 
-// With the bundles of so many batches unopened, nothing more is recorded until there are fewer.
-constexpr std::size_t unbundlings_max = 16;
-
 }  // namespace
 
 engine::Duration expiry_interval(const Retention& retention) {
@@ -57,6 +54,7 @@ std::string Committer::trouble() const {
 }
 
 void Committer::run() {
+  if (settings_.bundled) open_later({.up_to = *settings_.bundled});
   std::vector<engine::Turn> turns;
   while (true) {
     turns.clear();
@@ -69,8 +67,10 @@ void Committer::run() {
     absorb(turns);
     if (last && blocked_) retry_at_.reset();
     work(last);
-    if (last && (lost_ || blocked_ || !busy())) return;
+    // Bundles are on disk, and can be left to the next host.
+    if (last && (lost_ || blocked_ || (turns_.empty() && requests_.empty()))) break;
   }
+  answer_publishers();
 }
 
 bool Committer::has_work() const {
@@ -133,7 +133,7 @@ void Committer::work(bool last) {
   blocked_ = false;
   told_engine_ = false;
   try {
-    if (unbundlings_.size() < unbundlings_max) commit_next();
+    commit_next();
     serve_requests();
     if (!unbundlings_.empty()) open_bundle();
     if (holding_.load()) recovered();
@@ -187,7 +187,7 @@ void Committer::carry_out(Consequences consequences) {
   if (listeners_.on_step_trouble) {
     for (const auto& trouble : consequences.troubles) listeners_.on_step_trouble(trouble);
   }
-  if (consequences.unbundling) unbundlings_.push_back(*std::move(consequences.unbundling));
+  if (consequences.unbundling) open_later(*std::move(consequences.unbundling));
   std::move(consequences.requests.begin(), consequences.requests.end(),
             std::back_inserter(requests_));
 }
@@ -214,6 +214,12 @@ bool Committer::serve(const engine::StoreRequest& request) {
            settings_.offer_max;
   }
   return true;
+}
+
+/// Those that nobody waits for are opened on the way to the next: only publishers take up room.
+void Committer::open_later(Unbundling bundles) {
+  if (!unbundlings_.empty() && unbundlings_.back().replies.empty()) unbundlings_.pop_back();
+  unbundlings_.push_back(std::move(bundles));
 }
 
 /// One, and whatever else has collected has its turn again.

@@ -40,6 +40,7 @@ struct Retention {
 
 struct CommitterSettings {
   engine::Epoch epoch;
+  std::optional<engine::EventNumber> bundled;  // see Store::last_bundled
   Retention retention;
   // In one transaction, unless a single turn brings more. So many jobs as the engine holds keep the
   // workers and the engine busy while this is written.
@@ -110,6 +111,7 @@ class Committer {
   void carry_out(Consequences consequences);
   void serve_requests();
   [[nodiscard]] bool serve(const engine::StoreRequest& request);
+  void open_later(Unbundling bundles);
   void open_bundle();
   void answer_publishers();
   [[nodiscard]] bool has_work() const;

@@ -38,6 +38,7 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
   settings_.engine.subscriptions = at_.reader.subscriptions();
   settings_.engine.events_kept = settings_.committer.retention.events;
   settings_.committer.epoch = epoch;
+  settings_.committer.bundled = at_.store.last_bundled();
   auto engine = std::make_unique<engine::Engine>(settings_.engine, catalogue());
   committer_ = std::make_unique<Committer>(
       Committer::Surroundings{.store = at_.store,

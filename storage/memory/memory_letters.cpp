@@ -186,7 +186,10 @@ class EditedLetters final : public LetterRows {
     if (row != record_.letters.end()) row->second.state = LetterState::taken;
   }
 
-  void write(const Bundle& bundle) override { record_.bundles.push_back(bundle); }
+  void write(const Bundle& bundle) override {
+    record_.bundles.push_back(bundle);
+    record_.highest_id = std::max(record_.highest_id, bundle.last_job);
+  }
 
   std::optional<Bundle> take_bundle(EventNumber up_to) override {
     if (record_.bundles.empty() || record_.bundles.front().message > up_to) return std::nullopt;

@@ -61,9 +61,6 @@ MemoryRecord MemoryStore::snapshot() const {
 
 Epoch MemoryStore::acquire(engine::StoreName name) {
   const std::lock_guard lock{mutex_};
-  MemoryEdit edit{record_, {}};
-  Exchange{*exchange_rows(edit), *letter_rows(edit)}.open_all_bundles();
-  record_ = std::move(edit.record());
   const engine::Era begun{{record_.highest_id.value + 1}, name};
   std::erase_if(record_.eras, [&](const auto& era) { return era.first_job == begun.first_job; });
   record_.eras.push_back(begun);
@@ -103,6 +100,12 @@ bool MemoryStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
   const bool found = Exchange{*exchange_rows(edit), *letter_rows(edit)}.open_bundle(up_to);
   record_ = std::move(edit.record());
   return found;
+}
+
+std::optional<engine::EventNumber> MemoryStore::last_bundled() {
+  const std::lock_guard lock{mutex_};
+  if (record_.bundles.empty()) return std::nullopt;
+  return record_.bundles.back().message;
 }
 
 Claim MemoryStore::claim(Epoch epoch, TimePoint now, std::size_t limit) {

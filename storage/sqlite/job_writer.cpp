@@ -427,10 +427,6 @@ std::size_t JobWriter::expire_jobs(Statement& query, TimePoint before, std::size
 
 void JobWriter::write_rest() {
   journal_.write();
-  write_counts();
-}
-
-void JobWriter::write_counts() {
   for (std::size_t code = 0; code < counts_.size(); ++code) {
     if (counts_[code] != 0) add_count_.run(counts_[code], static_cast<std::int64_t>(code));
   }

@@ -32,7 +32,6 @@ class JobWriter {
 
   /// The last thing written before the commit.
   void write_rest();
-  void write_counts();  // a part of that
   void keep();
   void undo();
 

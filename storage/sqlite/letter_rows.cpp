@@ -55,11 +55,11 @@ constexpr std::string_view give_letter =
 constexpr std::string_view take_letter = "UPDATE letter SET state = 2 WHERE number = ?";
 
 constexpr std::string_view insert_bundle =
-    "INSERT INTO bundle (message, first_job, letters, bytes) VALUES (?, ?, ?, ?)";
+    "INSERT INTO bundle (message, first_job, last_job, letters, bytes) VALUES (?, ?, ?, ?, ?)";
 
 constexpr std::string_view delete_bundle = R"sql(
 DELETE FROM bundle WHERE number = (SELECT min(number) FROM bundle) AND message <= ?
-RETURNING message, first_job, letters, bytes)sql";
+RETURNING message, first_job, last_job, letters, bytes)sql";
 
 constexpr std::string_view write_instance = R"sql(
 INSERT INTO instance (tenant, saga, correlation, job, ended_at) VALUES (?, ?, ?, ?, ?)
@@ -195,8 +195,8 @@ class Written final : public LetterRows {
   void take_letter(EventNumber letter) override { take_.run(column(letter)); }
 
   void write(const Bundle& bundle) override {
-    insert_bundle_.run(column(bundle.message), bundle.first_job.value, std::int64_t{bundle.letters},
-                       Bytes{bundle.bytes});
+    insert_bundle_.run(column(bundle.message), bundle.first_job.value, bundle.last_job.value,
+                       std::int64_t{bundle.letters}, Bytes{bundle.bytes});
   }
 
   std::optional<Bundle> take_bundle(EventNumber up_to) override {
@@ -204,8 +204,9 @@ class Written final : public LetterRows {
     if (!gone.next()) return std::nullopt;
     return Bundle{.message = {static_cast<std::uint64_t>(gone.integer(0))},
                   .first_job = {gone.integer(1)},
-                  .letters = static_cast<std::uint32_t>(gone.integer(2)),
-                  .bytes = gone.bytes(3)};
+                  .last_job = {gone.integer(2)},
+                  .letters = static_cast<std::uint32_t>(gone.integer(3)),
+                  .bytes = gone.bytes(4)};
   }
 
   std::optional<InstanceLine> instance(const InstanceName& name) override {

@@ -369,9 +369,11 @@ CREATE TABLE bundle (
   number INTEGER PRIMARY KEY,
   message INTEGER NOT NULL,
   first_job INTEGER NOT NULL,
+  last_job INTEGER NOT NULL CHECK (last_job >= first_job),
   letters INTEGER NOT NULL CHECK (letters > 0),
   bytes BLOB NOT NULL
 ) STRICT;
+CREATE INDEX bundle_message ON bundle (message);
 )sql";
 
 constexpr std::array all{

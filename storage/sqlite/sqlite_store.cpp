@@ -25,19 +25,22 @@ SELECT id, due FROM job INDEXED BY job_open
 WHERE settled_at IS NULL AND priority = ? AND due > ? ORDER BY due)sql";
 
 // One under which no job was accepted gives way to the next.
-constexpr std::string_view begin_era = R"sql(
-INSERT OR REPLACE INTO era (first_job, name)
-SELECT max(highest_removed, coalesce((SELECT max(id) FROM job), 0)) + 1, ? FROM host)sql";
+constexpr std::string_view begin_era = "INSERT OR REPLACE INTO era (first_job, name) VALUES (?, ?)";
 
 constexpr std::string_view drop_eras = R"sql(
 DELETE FROM era WHERE first_job < (
   SELECT max(first_job) FROM era
-  WHERE first_job <= (SELECT coalesce(min(id), 9223372036854775807) FROM job)))sql";
+  WHERE first_job <= (SELECT coalesce(min(id), 9223372036854775807) FROM job)
+    AND first_job <= (SELECT coalesce(min(first_job), 9223372036854775807) FROM bundle)))sql";
 
 constexpr std::string_view select_eras = "SELECT first_job, name FROM era ORDER BY first_job";
 
-constexpr std::string_view select_highest_id =
-    "SELECT max(highest_removed, coalesce((SELECT max(id) FROM job), 0)) FROM host";
+constexpr std::string_view select_highest_id = R"sql(
+SELECT max(highest_removed, coalesce((SELECT max(id) FROM job), 0),
+  coalesce((SELECT max(last_job) FROM bundle), 0))
+FROM host)sql";
+
+constexpr std::string_view select_last_bundled = "SELECT max(message) FROM bundle";
 
 /// Takes back what a failed transaction noted outside the file; nothing once that is kept.
 class UndoUnlessKept {
@@ -151,11 +154,10 @@ Epoch SqliteStore::acquire(engine::StoreName name) {
       Rows raised = raise_epoch_.query();
       if (raised.next()) epoch.value = raised.integer(0);
     }
-    Exchange{*exchange_, *letters_}.open_all_bundles();  // their jobs are of the era that ends
-    sqlite::Statement{file_.database(), begin_era}.run(static_cast<std::int64_t>(name.value));
+    sqlite::Statement{file_.database(), begin_era}.run(highest_id().value + 1,
+                                                       static_cast<std::int64_t>(name.value));
     sqlite::Statement{file_.database(), drop_eras}.run();
     jobs_.journal().file_all();
-    jobs_.write_counts();
     transaction.commit();
     jobs_.keep();
     jobs_.claimed().clear();
@@ -195,6 +197,13 @@ BatchResult SqliteStore::commit(Epoch epoch, std::span<const NewJob> submits,
 
 bool SqliteStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
   return write(epoch, [&] { return Exchange{*exchange_, *letters_}.open_bundle(up_to); });
+}
+
+std::optional<engine::EventNumber> SqliteStore::last_bundled() {
+  const std::int64_t last =
+      unless_broken([&] { return file_.database().number(select_last_bundled); });
+  if (last == 0) return std::nullopt;
+  return engine::EventNumber{static_cast<std::uint64_t>(last)};
 }
 
 Claim SqliteStore::claim(Epoch epoch, TimePoint now, std::size_t limit) {

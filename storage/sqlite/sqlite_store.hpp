@@ -36,6 +36,7 @@ class SqliteStore final : public Store {
                                    std::span<const Change> changes,
                                    std::span<const Posting> postings) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
+  [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
   [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, std::size_t limit) override;
   [[nodiscard]] std::optional<LoadedJob> load(Epoch epoch, JobId id) override;
   void move_waits(Epoch epoch, TimePoint now, engine::Duration leap) override;

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """The disk is full for a while: a small file system of its own holds the state folder."""
 
+import contextlib
 import errno
 import json
 import os
+import sqlite3
 import sys
 
 from case import (SETTLED, Skip, case, main, require, require_in, shown, small_disk, step, submit,
@@ -107,6 +109,56 @@ def _(daemon):
         (daemon.state / "filler").unlink()
         wait_for("submits are accepted again",
                  lambda: submit_ballast(daemon, 1, {})[0] in (200, 201))
+
+
+@case("M1 D4: letters that found no room keep no restart from answering and come when there is")
+def _(daemon):
+    if os.geteuid() != 0:
+        raise Skip("only root may mount a file system")
+    readers = 200
+    with small_disk(daemon, daemon.state, "400m"):
+        daemon.start()
+        for number in range(readers):
+            workflow = {"name": f"reader{number}", "steps": [step("it", "demo.noop")]}
+            daemon.ask("POST", "/v1/subscriptions",
+                       json.dumps({"type": "site.news", "workflow": workflow}))
+        filler = daemon.state / "filler"
+        fill(filler)
+        status, text = daemon.ask("POST", "/v1/messages", json.dumps(
+            {"type": "site.news", "id": "news", "body": {"ballast": BALLAST[:300_000]}}))
+        require(status == 201, f"{status}: {text}")
+        daemon.kill()
+
+        daemon.start()
+
+        require(len(daemon.get("/v1/messages/news")["letters"]) < readers, "there was room")
+        filler.unlink()
+        wait_for("each has read it",
+                 lambda: daemon.get("/v1/status")["jobs"].get("succeeded") == readers)
+
+
+@case("P7 D4: a database that is full decides nothing until it has room", ("demo", "sqlite"),
+      '[database.shop]\ndriver = "sqlite"\nfile = "disk/shop.db"\n')
+def _(daemon):
+    if os.geteuid() != 0:
+        raise Skip("only root may mount a file system")
+    disk = daemon.place / "disk"
+    with small_disk(daemon, disk, "1m"):
+        daemon.start()
+        sql = daemon.stepctl("database", "table", "shop").stdout
+        with contextlib.closing(sqlite3.connect(disk / "shop.db")) as shop:
+            shop.executescript(sql)
+        fill(disk / "filler")
+
+        job = submit(daemon, {"transaction": {"database": "shop", "check_after": "1ms"},
+                              "steps": [step("it", "demo.noop")]})
+
+        wait_for("it says why", lambda: "full" in daemon.stepctl("job", "why", job).stdout)
+        require(shown(daemon, job)["state"] == "prepared", "it is decided")
+        tested = daemon.stepctl("database", "test", "shop", check=False)
+        require(tested.returncode == 1 and "full" in tested.stderr, tested)
+        (disk / "filler").unlink()
+        require_in("discarded", daemon.stepctl("job", "check", job, "--wait", "20s").stdout)
 
 
 @case("D4: a start that waits for room can be ended")

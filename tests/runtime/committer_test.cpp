@@ -142,11 +142,20 @@ struct Fixture {
       for (const auto& seen : outcomes) {
         if (seen.batch == batch) return seen;
       }
-      EngineMail mail;
-      inbox.take(mail, std::nullopt);
-      outcomes.insert(outcomes.end(), mail.outcomes.begin(), mail.outcomes.end());
-      for (auto& event : mail.events) events.push_back(std::move(event));
+      take_mail();
     }
+  }
+
+  /// Until each has its letter; the engine is told of every bundle.
+  void wait_for_crowd() {
+    while (kept.letters("default", "news", 1000).size() < storage::testing::crowd) take_mail();
+  }
+
+  void take_mail() {
+    EngineMail mail;
+    inbox.take(mail, std::nullopt);
+    outcomes.insert(outcomes.end(), mail.outcomes.begin(), mail.outcomes.end());
+    for (auto& event : mail.events) events.push_back(std::move(event));
   }
 
   storage::MemoryStore kept;
@@ -439,10 +448,21 @@ TEST_CASE(
   CHECK(std::get<MessageAccepted>(answer).letters == storage::testing::crowd);
   if (kind == StoreError::Kind::fenced) return;
   REQUIRE(at.troubles.wait_until([](const auto& all) { return all.size() == 2; }));
-  at.committer().stop();
-  CHECK(at.kept.letters("default", "news", 1000).size() == storage::testing::crowd);
+  at.wait_for_crowd();
   CHECK(at.outcome(0).woke);
   CHECK_FALSE(std::get<engine::JobLoaded>(at.events.at(0)).job);  // it has not waited for them
+}
+
+TEST_CASE("M1: the bundles that a host has left are opened by the next one unasked") {
+  Fixture at;
+  const std::vector<engine::Posting> postings{storage::testing::to_crowd()};
+  at.settings.bundled = at.kept.commit(at.settings.epoch, {}, {}, postings).bundled;
+  at.settings.epoch = at.kept.acquire();
+
+  at.committer();
+
+  at.wait_for_crowd();
+  CHECK_FALSE(at.kept.last_bundled());
 }
 
 TEST_CASE("whoever watches hears of rows once they are on disk") {

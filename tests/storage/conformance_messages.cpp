@@ -284,7 +284,7 @@ STORE_TEST_CASE("M2 M16: a message outlives its retention by its id and not befo
 STORE_TEST_CASE("M1: each of a crowd gets its job once wherever the host dies between bundles") {
   const std::size_t opened = GENERATE(0U, 1U, 2U, 3U);
   TestType backend;
-  const auto epoch = backend.store().acquire();
+  const auto epoch = backend.store().acquire({5});
   const SentMessage sent = to_crowd();
   const auto stored = backend.store().commit(epoch, {}, {}, std::vector<Posting>{sent});
   CHECK(stored.postings.at(0) == EventResult{MessageStored{.letters = crowd}});
@@ -297,9 +297,14 @@ STORE_TEST_CASE("M1: each of a crowd gets its job once wherever the host dies be
 
   backend.restart();
   Store& store = backend.store();
-  CHECK_FALSE(store.open_bundle(store.acquire(), stored.bundled.value()));
+  const auto next = store.acquire({7});
+  CHECK(store.last_bundled() == (opened < 3 ? stored.bundled : std::nullopt));
+  CHECK(store.highest_id() == id_of(crowd));
+  open_all_bundles(store, next);
 
-  CHECK(store.eras().back().first_job > id_of(crowd));
+  CHECK_FALSE(store.open_bundle(next, stored.bundled.value()));
+  CHECK(stepd::engine::name_at(store.eras(), id_of(1)) == stepd::engine::StoreName{5});
+  CHECK(stepd::engine::name_at(store.eras(), id_of(crowd)) == stepd::engine::StoreName{5});
   CHECK(backend.reader().counts().at(0).jobs == crowd);
   const auto letters = backend.reader().letters("default", "news", 1000);
   REQUIRE(letters.size() == crowd);

@@ -100,6 +100,9 @@ class FaultyStore final : public storage::Store {
     if (!room_to_tidy_) throw storage::StoreError{storage::StoreError::Kind::full, "no room"};
     return store_.tidy(lull);
   }
+  [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override {
+    return store_.last_bundled();
+  }
   [[nodiscard]] storage::JobId highest_id() override { return store_.highest_id(); }
 
  private:
