@@ -43,20 +43,22 @@ const std::string by_word = line_columns +
                             "AND job.word = ?9 AND" +
                             line_filter;
 
-const std::string open =
-    line_columns + "job INDEXED BY job_open WHERE job.settled_at IS NULL AND" + line_filter;
+const std::string open = line_columns + open_jobs + "AND" + line_filter;
 
 constexpr std::string_view select_counts =
     "SELECT code, jobs FROM word WHERE jobs > 0 ORDER BY code";
 
 // What was made from a job runs on the builds that this one ran on.
-constexpr std::string_view select_oldest = R"sql(
+const std::string select_oldest = R"sql(
 WITH RECURSIVE above(id) AS (
   SELECT origin FROM derived_job
   WHERE EXISTS (SELECT 1 FROM job WHERE job.id = derived_job.job AND settled_at IS NULL)
   UNION SELECT origin FROM derived_job JOIN above ON derived_job.job = above.id)
 SELECT min(id) FROM (
-  SELECT min(id) AS id FROM job INDEXED BY job_open WHERE settled_at IS NULL
+  SELECT min(id) AS id FROM)sql" + open_jobs +
+                                  R"sql(
+  UNION ALL SELECT min(id) FROM job INDEXED BY job_word
+    WHERE word <> 1 AND word <> 2 AND word = 3 AND settled_at IS NULL
   UNION ALL SELECT min(first_job) FROM bundle
   UNION ALL SELECT min(id) FROM above))sql";
 

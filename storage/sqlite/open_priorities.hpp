@@ -4,14 +4,17 @@
 #include <vector>
 
 #include "storage/sqlite/database.hpp"
+#include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
 
-/// The priorities that unsettled jobs have, the highest first: a few, each found with one look into
+/// The priorities that open jobs have, the highest first: a few, each found with one look into
 /// the index, however many jobs there are.
 class OpenPriorities {
  public:
-  explicit OpenPriorities(Database& database) : next_(database, select_next) {}
+  explicit OpenPriorities(Database& database)
+      : next_(database, "SELECT priority FROM" + open_jobs +
+                            "AND priority < ? ORDER BY priority DESC LIMIT 1") {}
 
   [[nodiscard]] std::vector<std::int64_t> all() {
     std::vector<std::int64_t> priorities;
@@ -25,9 +28,6 @@ class OpenPriorities {
 
  private:
   static constexpr std::int64_t above_all = 1000;
-  static constexpr std::string_view select_next = R"sql(
-SELECT priority FROM job INDEXED BY job_open
-WHERE settled_at IS NULL AND priority < ? ORDER BY priority DESC LIMIT 1)sql";
 
   Statement next_;
 };

@@ -363,7 +363,9 @@ CREATE INDEX message_tenant ON message (tenant);
 CREATE INDEX event_tenant ON event (tenant);
 )sql";
 
-// The letters of a message to very many, until they have rows of their own.
+// The letters of a message to very many, until they have rows of their own. A job that waits for no
+// time is of no interest to a claim: among very many, its place in that index is one more page to
+// read and to write each time it is woken.
 constexpr const char* version_12 = R"sql(
 CREATE TABLE bundle (
   number INTEGER PRIMARY KEY,
@@ -374,6 +376,10 @@ CREATE TABLE bundle (
   bytes BLOB NOT NULL
 ) STRICT;
 CREATE INDEX bundle_message ON bundle (message);
+
+DROP INDEX job_open;
+CREATE INDEX job_open ON job (priority, due, settled_at)
+  WHERE settled_at IS NULL AND (due IS NOT NULL OR word <> 3);
 )sql";
 
 constexpr std::array all{

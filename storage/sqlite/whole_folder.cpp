@@ -31,13 +31,13 @@ DROP TABLE backup_piece;
 UPDATE host SET epoch = max(epoch + 1000000, unixepoch()), born = -1)sql";
 
 // Whether a job reads as queued or as running its journal says, and not its row.
-constexpr std::string_view select_miscounted = R"sql(
+const std::string select_miscounted = R"sql(
 SELECT printf('%d jobs are counted as %s, and %d are there', sum(counted), max(name), sum(there))
 FROM (SELECT code, name, jobs AS counted, 0 AS there FROM word
       UNION ALL SELECT word, '', 0, count(*) FROM job INDEXED BY job_word
         WHERE word <> 1 AND word <> 2 GROUP BY word
-      UNION ALL SELECT 2, '', 0, count(*) FROM job INDEXED BY job_open
-        WHERE settled_at IS NULL AND word IN (1, 2))
+      UNION ALL SELECT 2, '', 0, count(*) FROM)sql" +
+                                      sqlite::open_jobs + R"sql(AND word IN (1, 2))
 GROUP BY iif(code = 1, 2, code) HAVING sum(counted) <> sum(there))sql";
 
 constexpr std::string_view select_awaited = R"sql(

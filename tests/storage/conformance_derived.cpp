@@ -68,6 +68,9 @@ STORE_TEST_CASE("the oldest unsettled job is one or what one was made from") {
   submit(backend.store(), epoch, {job(7), job(8)});
   CHECK(backend.reader().oldest_unsettled() == id_of(7));
 
+  submit(backend.store(), epoch, {job(6, waiting(std::nullopt))});
+  CHECK(backend.reader().oldest_unsettled() == id_of(6));
+
   submit(backend.store(), epoch, {derived_job(9, 2, "r")});
   CHECK(backend.reader().oldest_unsettled() == id_of(2));
 
