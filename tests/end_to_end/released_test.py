@@ -132,8 +132,19 @@ def check_access(daemon, job, token):
     require("[secret]" in json.dumps(wait_for_state(daemon, job, "succeeded")), "it got no secret")
     said = daemon.stepctl("--token-file", daemon.place / "ann.token", "job", "show", job).stdout
     require("token:ann" in said, said)
-    require("add_token" in daemon.stepctl("audit", "list").stdout, "the audit is gone")
+    listed = daemon.stepctl("audit", "list", "--verb", "add_token").stdout
+    require("ann" in listed, f"the audit is gone: {listed}")
     daemon.stepctl("audit", "verify")
+
+
+def check_bundles(daemon):
+    """Each of the many who had subscribed gets its job, with the message in it."""
+    def letters():
+        found = daemon.get("/v1/messages/news")["letters"]
+        return found if len({letter["subscriber"] for letter in found}) == 300 else None
+
+    greeted = wait_for_state(daemon, wait_for("all letters", letters)[-1]["job"], "succeeded")
+    require((greeted["name"], greeted["output"]) == ("reader299", {"text": "hello all"}), greeted)
 
 
 def open_whole(daemon, version):
@@ -173,6 +184,8 @@ def open_whole(daemon, version):
         check_transactions(daemon, jobs)
     if version >= 10:
         check_access(daemon, jobs["entrusted"], told["token"])
+    if version >= 12:
+        check_bundles(daemon)
 
 
 @case("a state folder of schema version 6 opens whole and what was open goes on", **WITH)
