@@ -27,8 +27,8 @@ struct Draft {
   std::vector<StepIndex> cancelled_children;
   std::vector<GivenUp> given_up;
   std::vector<SentMessage> messages;
-  std::optional<Observations> observed;
-  std::optional<InstanceEnd> instance_end;
+  Rare<Observations> observed;
+  Rare<InstanceEnd> instance_end;
   bool remove = false;
 
   /// There is nothing of the job's own to record.

@@ -2,6 +2,11 @@
 
 namespace stepd::engine::codec {
 
+void Writer::grow(std::size_t bytes) {
+  constexpr std::size_t spare = 112;  // most rows and answers are shorter
+  bytes_.resize(2 * written_ + bytes + spare);
+}
+
 void Reader::refuse(std::string_view why) const {
   throw UnreadableRecord("a recorded " + std::string(what_) + " of " +
                          std::to_string(bytes_.size()) + " bytes cannot be read at byte " +
@@ -29,7 +34,7 @@ std::uint64_t Reader::mask(std::size_t bits) {
   return value;
 }
 
-std::uint64_t Reader::unsigned_number() {
+std::uint64_t Reader::longer_number() {
   std::uint64_t value = 0;
   for (unsigned shift = 0; shift < 64; shift += 7) {
     if (left() == 0) refuse("it ends inside a number");

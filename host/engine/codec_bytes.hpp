@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -78,20 +79,24 @@ class Writer {
     if (value) put(*value);
   }
 
-  [[nodiscard]] std::string take() { return std::move(bytes_); }
+  [[nodiscard]] std::string take() {
+    bytes_.resize(std::exchange(written_, 0));
+    return std::move(bytes_);
+  }
 
   void unsigned_number(std::uint64_t value) {
-    while (value >= 0x80U) {
-      bytes_.push_back(static_cast<char>((value & 0x7fU) | 0x80U));
-      value >>= 7U;
-    }
-    bytes_.push_back(static_cast<char>(value));
+    constexpr std::size_t bytes_max = 10;
+    char* const first = room_for(bytes_max);
+    char* next = first;
+    for (; value >= 0x80U; value >>= 7U) *next++ = static_cast<char>((value & 0x7fU) | 0x80U);
+    *next++ = static_cast<char>(value);
+    written_ += static_cast<std::size_t>(next - first);
   }
 
  private:
   void put(std::string_view text) {
     unsigned_number(text.size());
-    bytes_.append(text);
+    written_ += text.copy(room_for(text.size()), text.size());
   }
   void put(const std::string& text) { put(std::string_view(text)); }
   void put(const text::JsonText& text) { put(text.view()); }
@@ -130,12 +135,22 @@ class Writer {
     unsigned_number(value < 0 ? ~(bits << 1U) : bits << 1U);
   }
   void eight_bytes(std::uint64_t value) {
+    char* next = room_for(8);
     for (unsigned shift = 0; shift < 64; shift += 8) {
-      bytes_.push_back(static_cast<char>((value >> shift) & 0xffU));
+      *next++ = static_cast<char>((value >> shift) & 0xffU);
     }
+    written_ += 8;
   }
 
-  std::string bytes_;
+  /// Where the next bytes go.
+  [[nodiscard]] char* room_for(std::size_t bytes) {
+    if (bytes_.size() - written_ < bytes) grow(bytes);
+    return bytes_.data() + written_;
+  }
+  void grow(std::size_t bytes);
+
+  std::string bytes_;  // longer than what is written
+  std::size_t written_ = 0;
   std::uint64_t version_ = 0;
 };
 
@@ -238,7 +253,11 @@ class Reader {
 
   [[nodiscard]] std::size_t left() const { return bytes_.size() - place_; }
   [[nodiscard]] std::uint64_t mask(std::size_t bits);
-  [[nodiscard]] std::uint64_t unsigned_number();
+  [[nodiscard]] std::uint64_t unsigned_number() {
+    const bool is_one_byte = left() != 0 && static_cast<unsigned char>(bytes_[place_]) < 0x80U;
+    return is_one_byte ? static_cast<unsigned char>(bytes_[place_++]) : longer_number();
+  }
+  [[nodiscard]] std::uint64_t longer_number();
   [[nodiscard]] std::int64_t signed_number();
   [[nodiscard]] std::uint64_t eight_bytes();
   [[nodiscard]] std::string_view slice();

@@ -237,13 +237,12 @@ void Engine::State::note_observed(ActiveJob& active, const std::string& state) {
   const JobDefinition& definition = *active.state().definition;
   const auto hears = subscribers.observing(definition.message->subscriber);
   if (hears.empty()) return;
-  Observations& observed = active.draft().observed.emplace();
-  observed.tenant = definition.tenant;
-  observed.saga = definition.message->subscriber;
+  Observations observed{.tenant = definition.tenant, .saga = definition.message->subscriber};
   for (const Hears* each : hears) {
     std::string value = value_at(text::JsonText(state), each->observed_in);
     if (!value.empty()) observed.values.push_back({each->type, std::move(value)});
   }
+  active.draft().observed = std::move(observed);
 }
 
 /// The letter is dead, and a message tells those who want to know (M11, M13).

@@ -14,6 +14,7 @@
 #include "host/engine/message.hpp"
 #include "host/engine/origin.hpp"
 #include "host/engine/outcome.hpp"
+#include "host/engine/rare.hpp"
 #include "host/engine/time.hpp"
 #include "host/engine/wait.hpp"
 
@@ -271,12 +272,12 @@ struct Change {
   // settled at once, as failed.
   std::vector<NewJob> children{};
   std::vector<StepIndex> cancelled_children{};  // the children of these steps are to turn back
-  std::optional<ForParent> for_parent{};
+  Rare<ForParent> for_parent{};
   bool hears_letters = false;  // an instance of a saga: its waits and what it takes are letters'
   std::vector<GivenUp> given_up{};
   std::vector<SentMessage> messages{};  // published with the outcome of a call, or not at all (M9)
-  std::optional<Observations> observed{};  // by an instance, as its state says
-  std::optional<InstanceEnd> instance_end{};
+  Rare<Observations> observed{};        // by an instance, as its state says
+  Rare<InstanceEnd> instance_end{};
   bool release = false;  // the host sets the job aside: claimable again when head.due says so
   bool remove = false;   // the job and all that belongs to it but its key
 };

@@ -33,7 +33,8 @@ Change settles(std::int64_t number, std::int64_t parent, std::string key, JobWor
   Change change = row(number, 2, settled(word));
   ChildOutcome outcome{.word = word, .output = JsonText(std::move(output))};
   if (word != JobWord::succeeded) outcome.error = {"code", "message", {}};
-  change.for_parent = {{id_of(parent), 0, std::move(key)}, std::move(outcome)};
+  change.for_parent =
+      stepd::engine::ForParent{{id_of(parent), 0, std::move(key)}, std::move(outcome)};
   return change;
 }
 

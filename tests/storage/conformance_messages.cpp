@@ -215,7 +215,8 @@ STORE_TEST_CASE("M7: instances are found by what they observe") {
   post(store, epoch, message("start", {to_saga(1)}));
   const auto first = given_to(store, epoch, 1);
   Change observing = next_letter(1, 2, {first.at(0).event.number});
-  observing.observed = {"default", "shop.order", {{"mail.bounced", "ann"}}};
+  observing.observed =
+      stepd::engine::Observations{"default", "shop.order", {{"mail.bounced", "ann"}}};
   change(store, epoch, {observing});
   Delivery to_observers{.subscriber = "shop.order",
                         .to_instance = true,

@@ -475,7 +475,7 @@ TEST_CASE("D5: what is kept of many children goes bit by bit after their parent"
     child.parent = link;
     spawns.children.push_back(child);
     Change settle = row(number, 2, settled(JobWord::succeeded));
-    settle.for_parent = {link, stepd::engine::ChildOutcome{}};
+    settle.for_parent = stepd::engine::ForParent{link, stepd::engine::ChildOutcome{}};
     settles.push_back(settle);
   }
   static_cast<void>(change(store, epoch, {spawns}));
