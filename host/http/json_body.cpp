@@ -1,9 +1,8 @@
 #include "host/http/json_body.hpp"
 
-#include <Poco/UUID.h>
-#include <Poco/UUIDGenerator.h>
-
 #include <boost/json.hpp>
+#include <boost/uuid/random_generator.hpp>
+#include <boost/uuid/uuid_io.hpp>
 #include <charconv>
 
 #include "host/http/text.hpp"
@@ -118,6 +117,6 @@ JsonBody json_body_of(const Scope& scope, Request& request, std::size_t member_b
   return body;
 }
 
-std::string fresh_id() { return Poco::UUIDGenerator().createRandom().toString(); }
+std::string fresh_id() { return boost::uuids::to_string(boost::uuids::random_generator()()); }
 
 }  // namespace stepd::http

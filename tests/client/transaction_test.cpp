@@ -2,6 +2,7 @@
 #include <catch2/catch.hpp>
 #include <functional>
 #include <stepd/client/client.hpp>
+#include <stepd/client/sqlite.hpp>
 
 #include "tests/client/shop.hpp"
 
@@ -253,6 +254,31 @@ TEST_CASE("an application's own transaction takes the row by its raw handle") {
   CHECK(client.prepare("orders", mails()).committed());
   CHECK(shop.jobs().back().output == boost::json::value{{"order", 7}});
   CHECK(shop.orders() == 1);
+}
+
+TEST_CASE("a connection of SQLite whose commits a power cut may take back begins nothing") {
+  const auto [journal, syncs, is_durable] =
+      GENERATE(table<std::string, std::string, bool>({{"WAL", "OFF", false},
+                                                      {"WAL", "NORMAL", false},
+                                                      {"WAL", "FULL", true},
+                                                      {"DELETE", "OFF", false},
+                                                      {"DELETE", "NORMAL", true}}));
+  CAPTURE(journal, syncs);
+  const stepd::support::TemporaryFolder folder;
+  sqlite3* file = nullptr;
+  REQUIRE(sqlite3_open((folder.path() / "orders.db").c_str(), &file) == SQLITE_OK);
+  const std::unique_ptr<sqlite3, int (*)(sqlite3*)> closes(file, sqlite3_close);
+  const stepd::client::Sqlite orders(file, "orders");
+  orders.run("PRAGMA journal_mode = " + journal);
+  orders.run("PRAGMA synchronous = " + syncs);
+
+  if (is_durable) {
+    orders.begin();
+  } else {
+    CHECK_THROWS_WITH(orders.begin(), Catch::Contains("PRAGMA synchronous = FULL"));
+  }
+
+  CHECK(orders.in_transaction() == is_durable);
 }
 
 TEST_CASE("any other library runs the row's text by a function") {

@@ -26,8 +26,8 @@ class Sqlite final : public Database {
   /// Refuses a connection whose commits a power cut may take back: a job would be left without its
   /// order.
   void begin() const override {
-    const bool logs_ahead = pragma("journal_mode") == "wal";
-    if (pragma("synchronous") < (logs_ahead ? "2" : "1")) {
+    const std::string syncs = pragma("synchronous");
+    if (syncs < "1" || (syncs == "1" && pragma("journal_mode") == "wal")) {
       throw DatabaseFailed(Refusal::own(
           "not_durable",
           "a power cut may take back what this connection commits: run PRAGMA synchronous = FULL"));
