@@ -45,7 +45,7 @@ class Mend : public stepd::Step<Mending, json::object> {
 
   json::object execute(stepd::Context& context, const Mending& mending) const {
     if (mending.mended && mending.mended->value() != json::object{}) {
-      start_or_park(context, plugin_, *mending.mended);
+      start_mended(context, *mending.mended);
     }
     const auto refusal =
         mending.refused ? try_start(context, mending.refused->value()) : std::nullopt;
@@ -57,6 +57,14 @@ class Mend : public stepd::Step<Mending, json::object> {
   }
 
  private:
+  void start_mended(stepd::Context& context, const stepd::JsonText& job) const try {
+    start_or_park(context, plugin_, job);
+  } catch (const stepd::Refused& refusal) {
+    throw stepd::Refused{refusal.code, refusal.message +
+                                           "; no output of this step is started: submit the "
+                                           "mended job yourself, and resolve this step with {}"};
+  }
+
   std::string plugin_;
 };
 
