@@ -289,6 +289,7 @@ TEST_CASE("M6: a saga may find its instance by a member of the message", "[runti
   Publish first = message("shop.ordered", "m1", "else");
   first.body = JsonText(R"({"order":4711})");
   Publish nameless = message("shop.paid", "m2", "4711");
+  nameless.body = JsonText(GENERATE("{}", R"({"order":null})", R"({"order":[4711,4712]})"));
   tell(host, first);
   answer(host, next_letter({message("shop.mail", "mail", "")}));
   CHECK(host.reader().instance("default", {saga_type, "4711"}));

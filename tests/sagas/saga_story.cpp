@@ -14,6 +14,7 @@ namespace {
 using storage::DeadReason;
 
 constexpr const char* saga_type = "type.order";
+constexpr const char* auditor = "type.audit";
 constexpr const char* timer = "late";
 constexpr const char* parked = "parked";
 
@@ -47,6 +48,7 @@ class SagaStory {
   std::string complaint() {
     for (int act = 0; act < 40 && complaint_.empty(); ++act) do_something();
     wind_down();
+    if (complaint_.empty()) judge_audit();
     if (complaint_.empty()) judge();
     return complaint_;
   }
@@ -64,7 +66,7 @@ class SagaStory {
       case 5:
         return host_.pass(std::chrono::seconds(1 + chance_.below(6)));
       case 6:
-        return replay();
+        return chance_.below(3) == 0 ? toggle_subscription() : replay();
       default:
         return chance_.coin() ? die() : ask();
     }
@@ -78,8 +80,17 @@ class SagaStory {
                           .type = starts ? "shop.ordered" : "shop.paid",
                           .correlation = correlation,
                           .body = JsonText("{}")});
+    if (is_audited_ && !starts) audited_.insert(id);
     host_.publish(published_.back());
     if (chance_.below(3) != 0) host_.settle();
+  }
+
+  /// Of a consumer whose plugin is away: its letters wait.
+  void toggle_subscription() {
+    host_.edit({{.tenant = "default", .subscriber = auditor, .hears = {.type = "shop.paid"}},
+                is_audited_});
+    host_.settle();
+    is_audited_ = !is_audited_;
   }
 
   [[nodiscard]] std::string state_of(JobId job) {
@@ -204,7 +215,7 @@ class SagaStory {
     std::map<std::string, int> handled;
     std::map<std::string, int> live;
     std::set<std::string> cancelled;
-    for (const auto& line : host_.reader().page({}, {}, 1000)) {
+    for (const auto& line : host_.reader().page({.name = saga_type}, {}, 1000)) {
       const JobState job = host_.on_disk(line.id);
       const std::string state = state_of(line.id);
       judge_order(lines_in(state));
@@ -244,6 +255,14 @@ class SagaStory {
         complain("what the handling of " + letter + " published is there, and its state is not");
       }
     }
+  }
+
+  void judge_audit() {
+    std::multiset<std::string> heard;
+    for (const auto& line : host_.reader().page({.name = auditor}, {}, 1000)) {
+      heard.insert(host_.on_disk(line.id).definition->message.value().id);
+    }
+    if (heard != audited_) complain("a consumer has other letters than it had subscribed to");
   }
 
   void judge_fate(const std::string& id, int handled, std::map<std::string, int>& dead) {
@@ -288,6 +307,8 @@ class SagaStory {
   std::vector<Publish> published_;
   std::set<std::string> out_of_order_;  // replayed
   std::size_t next_ = 0;                // of host_.started: the first call that has not ended
+  bool is_audited_ = false;
+  std::multiset<std::string> audited_;  // messages that were published meanwhile
   int requests_ = 0;
   bool has_abandoned_ = false;  // perhaps a time-out, which the state goes on to name
   std::string complaint_;

@@ -25,7 +25,7 @@ struct Planted {
 
 }  // namespace
 
-TEST_CASE("M2 M6 M8 M9 M11 M14 M15 M16: a saga keeps its promises whatever happens",
+TEST_CASE("M2 M6 M8 M9 M11 M14 M15 M16 M17: a saga keeps its promises whatever happens",
           "[simulation]") {
   CHECK(first_complaint(1000) == "");
 }
