@@ -109,16 +109,18 @@ class Daemon:
                 self.kill()
         return self._process.returncode
 
-    def ask(self, method, path, body=None, kind="application/json", timeout=30):
+    def ask(self, method, path, body=None, kind="application/json", timeout=30, tenant=None):
         """(status, text); Unreachable when there is no whole answer."""
-        status, _, text = self.exchange(method, path, body, kind, timeout)
+        status, _, text = self.exchange(method, path, body, kind, timeout, tenant)
         return status, text
 
-    def exchange(self, method, path, body=None, kind="application/json", timeout=30):
+    def exchange(self, method, path, body=None, kind="application/json", timeout=30, tenant=None):
         """(status, content type, text) as `ask`."""
         connection = UnixConnection(self.socket, timeout)
         try:
             headers = {"Content-Type": kind} if body is not None else {}
+            if tenant:
+                headers["X-Stepd-Tenant"] = tenant
             connection.request(method, path, body=body, headers=headers)
             answer = connection.getresponse()
             return answer.status, answer.getheader("Content-Type", ""), answer.read().decode()

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from case import SETTLED, case, main, require, wait_for_state
+from case import SETTLED, case, main, require, submit, wait_for_state, wait_for_step
 
 TREE = Path(__file__).resolve().parents[2]
 CONFIG = '[database."orders-{tenant}"]\ndriver = "sqlite"\nfile = "orders-{tenant}.db"\n'
@@ -41,7 +41,7 @@ def first_program(daemon):
 
 
 @case("P2: an application that dies or fails has its order and its job or neither",
-      ("demo", "sqlite"), CONFIG)
+      ("demo", "sqlite", "wait"), CONFIG)
 def orders_and_jobs(daemon):
     place_order = compiled(daemon, TREE / "tests/end_to_end/client/place_order.cpp", "-lsqlite3")
     daemon.start()
@@ -65,6 +65,15 @@ def orders_and_jobs(daemon):
         require(job["output"] == {"text": f"hello {who}"}, job)
     left = daemon.get("/v1/jobs?key=order-of-Alan")["jobs"]
     require([job["state"] for job in left] in (["discarded"], ["prepared"]), left)
+
+    daemon.stepctl("subscription", "add", "shop.ordered", "--step", "demo.greet")
+    waits = submit(daemon, ("wait.event", {"key": "packed"}))
+    wait_for_step(daemon, waits, "it", "suspended")
+    told = run(daemon, place_order, file, "Ada", "announce").stdout.splitlines()
+    require(told[:2] == [f"cart-1 1 0 {waits} 0", f"cart-1 1 1 {waits} 1"], told)
+    require(wait_for_state(daemon, waits, *SETTLED)["output"]["data"] == {"by": "Ada"}, waits)
+    greets = daemon.get("/v1/messages/m-1")["letters"][0]["job"]
+    require(wait_for_state(daemon, greets, *SETTLED)["output"] == {"text": "hello Ada"}, greets)
 
 
 if __name__ == "__main__":

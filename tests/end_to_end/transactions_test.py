@@ -1,13 +1,15 @@
 """Jobs that belong to transactions of an application, here on SQLite."""
 
 import base64
+import contextlib
 import json
 import sqlite3
 import sys
 import uuid
+from pathlib import Path
 
-from case import (SETTLED, case, main, require, require_in, shown, step, submit, wait_for,
-                  wait_for_state)
+from case import (SETTLED, case, children_of, main, require, require_in, shown, step, submit,
+                  wait_for, wait_for_state)
 
 CONFIG = """
 [database."orders-{tenant}"]
@@ -39,13 +41,13 @@ def orders_of(daemon, ready=True):
     return orders
 
 
-def write_row(orders, prepared, output=None):
+def write_row(orders, prepared, output=None, database="orders-default"):
     """In the transaction that is open; how many rows went in."""
     said = output and base64.b64encode(json.dumps(output).encode()).decode()
     return orders.execute(
         "INSERT INTO stepd_once SELECT ?, '', 'done', ?, ?, 0, 0 FROM stepd_once AS b"
-        " WHERE b.execute_key = 'database' AND b.part = 'orders-default'",
-        (prepared["execute_key"], said, prepared["id"])).rowcount
+        " WHERE b.execute_key = 'database' AND b.part = ?",
+        (prepared["execute_key"], said, prepared["id"], database)).rowcount
 
 
 def place_order(orders, prepared, who):
@@ -151,6 +153,44 @@ def refused(daemon):
     require(shown(daemon, plain)["state"] != "discarded", "it runs by itself")
 
 
+def open_databases(daemon):
+    """How many files of tenants the processes of plugins have open."""
+    files = set()
+    for process in children_of(daemon.process_id()):
+        with contextlib.suppress(OSError):
+            for descriptor in Path(f"/proc/{process}/fd").iterdir():
+                with contextlib.suppress(OSError):
+                    files.add(descriptor.readlink())
+    return sum(file.match("orders-*.db") for file in files)
+
+
+@case("P13: a thousand tenants have a file each and no more than 64 are open", ("demo", "sqlite"),
+      CONFIG)
+def many_tenants(daemon):
+    names = [f"shop{number}" for number in range(1000)]
+    daemon.start()
+    sql = daemon.stepctl("database", "table", "orders-default").stdout
+    before = daemon.get("/v1/status")["jobs"]["succeeded"]
+    for name in names:
+        job = {**MAILS, "transaction": {"database": f"orders-{name}", "check_after": "1s"}}
+        with contextlib.closing(sqlite3.connect(daemon.place / f"orders-{name}.db",
+                                                isolation_level=None)) as orders:
+            orders.executescript("PRAGMA synchronous = OFF;" + sql.replace("default", name))
+            orders.execute("BEGIN EXCLUSIVE")  # a check-back waits for its end
+            status, text = daemon.ask("POST", "/v1/jobs", json.dumps(job), tenant=name)
+            require(status == 201, text)
+            write_row(orders, json.loads(text), {"who": name}, f"orders-{name}")
+            orders.execute("COMMIT")
+    most = []
+
+    def all_have_run():
+        most.append(open_databases(daemon))
+        return daemon.get("/v1/status")["jobs"]["succeeded"] == before + len(names)
+
+    wait_for("each has been asked, and its job has run", all_have_run, patience=180)
+    require(max(most) <= 64, f"{max(most)} files were open at once")
+
+
 OUTBOX = """
 [database.shop]
 driver = "sqlite"
@@ -230,7 +270,8 @@ def mending(daemon):
     write_letter(shop, "job", mail | {"deadline": "soon"})
     first = refused_job(daemon, "/deadline")
     require_in("refused from the outbox: mail", daemon.stepctl("job", "show", first).stdout)
-    require_in(json.dumps(mail | {"deadline": "soon"}), json.dumps(shown(daemon, first)))
+    kept = json.loads(daemon.stepctl("--output", "json", "job", "show", first).stdout)
+    require(kept["steps"][1]["args"]["refused"] == mail | {"deadline": "soon"}, kept)
     daemon.kill()
     daemon.start()
 

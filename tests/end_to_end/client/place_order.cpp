@@ -1,9 +1,10 @@
-// place_order DATABASE WHO [fail|die]: an application that greets each customer, by a job that
-// belongs to the order's transaction. Prints the job's id.
+// place_order DATABASE WHO [fail|die|announce]: an application that greets each customer, by a job
+// that belongs to the order's transaction. Prints the job's id.
 #include <sqlite3.h>
 #include <unistd.h>
 
 #include <cstdio>
+#include <iostream>
 #include <stdexcept>
 #include <stepd/client/client.hpp>
 #include <stepd/client/sqlite.hpp>
@@ -47,6 +48,16 @@ void place_and_die(stepd::client::Client& client, sqlite3* database, const std::
   ::_exit(0);
 }
 
+/// Each twice under one id; prints what it is told.
+void announce(stepd::client::Client& client, const std::string& who) {
+  for (int time = 0; time < 2; ++time) {
+    const auto message = client.publish("shop.ordered", {{"name", who}}, {"cart-1", "", "m-1"});
+    const auto event = client.send_event("packed", {{"by", who}}, {"", "e-1"});
+    std::cout << message.correlation << ' ' << message.letters << ' ' << message.repeated << ' '
+              << event.given_to << ' ' << event.repeated << '\n';
+  }
+}
+
 }  // namespace
 
 int main(int count, char** words) try {
@@ -56,6 +67,7 @@ int main(int count, char** words) try {
   sqlite3_open(words[1], &database);
   sqlite3_busy_timeout(database, 10'000);
   stepd::client::Client client;
+  if (how == "announce") announce(client, words[2]);
   if (how == "die") place_and_die(client, database, words[2]);
   std::puts(place(client, database, words[2], how == "fail").c_str());
   sqlite3_close(database);

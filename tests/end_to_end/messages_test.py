@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+"""Messages that go to an HTTP address, and those that nobody can take."""
+
+import hashlib
+import hmac
+import json
+import sys
+
+from case import case, main, require, require_in, wait_for, wait_for_state
+from recorder import Recorder
+
+SECRET = "a long random text"
+SIGNS = f'[plugin.http.secrets]\npartner = "{SECRET}"\n'
+
+
+def subscribed_partner(daemon, status):
+    partner = Recorder()
+    partner.status = status
+    daemon.start()
+    daemon.stepctl("subscription", "add", "shop.ordered", "--post", f"{partner.url}/orders",
+                   "--sign", "partner", "--name", "partner")
+    return partner
+
+
+def publish_order(daemon):
+    """Answers the job that posts it."""
+    daemon.stepctl("message", "publish", "shop.ordered", '{"cents":1200}', "--id", "order-1")
+    return daemon.get("/v1/messages/order-1")["letters"][0]["job"]
+
+
+def dead_letter(daemon):
+    letter, = wait_for("a dead letter", lambda: daemon.stepctl("-q", "message",
+                                                               "dead").stdout.split())
+    return letter
+
+
+@case("M17: an address that is down gets its message signed once it is back and after a kill",
+      ("http",), SIGNS)
+def _(daemon):
+    partner = subscribed_partner(daemon, 503)
+    job = publish_order(daemon)
+    wait_for("it says why it waits", lambda: "503" in daemon.stepctl("job", "why", job).stdout)
+    daemon.kill()
+    partner.status = 200
+
+    daemon.start()
+
+    wait_for_state(daemon, job, "succeeded")
+    path, fields, body = partner.taken[-1]
+    require((path, fields["Idempotency-Key"]) == ("/orders", "order-1"), (path, dict(fields)))
+    require(json.loads(body) == {"id": "order-1", "type": "shop.ordered", "correlation": "order-1",
+                                 "body": {"cents": 1200}}, body)
+    signature = hmac.new(SECRET.encode(), body.encode(), hashlib.sha256).hexdigest()
+    require(fields["X-Stepd-Signature"] == f"sha256={signature}", dict(fields))
+
+
+@case("M16: what an address refuses is dead with the reason until it is replayed", ("http",), SIGNS)
+def _(daemon):
+    partner = subscribed_partner(daemon, 403)
+    publish_order(daemon)
+    letter = dead_letter(daemon)
+    require_in(["partner", "403"], daemon.stepctl("message", "dead").stdout)
+    partner.status = 200
+
+    daemon.stepctl("message", "replay", letter)
+
+    (_, fields, _), = wait_for("it is posted again", lambda: partner.taken)
+    require(fields["Idempotency-Key"] == "order-1", dict(fields))
+    require(daemon.get("/v1/status")["dead_letters"] == 0, "it is still dead")
+
+
+@case("M16: a letter whose subscriber is gone stays dead and its replay says what to do")
+def _(daemon):
+    daemon.start()
+    daemon.stepctl("message", "publish", "shop.ordered", '{"name":"Ada"}', "--to", "demo.greet")
+    letter = dead_letter(daemon)
+
+    refused = daemon.stepctl("message", "replay", letter, check=False)
+
+    require(refused.returncode == 1, refused)
+    require_in(["demo.greet does not subscribe to shop.ordered", "make the subscription"],
+               refused.stderr)
+    daemon.stepctl("subscription", "add", "shop.ordered", "--step", "demo.greet")
+    job = daemon.stepctl("-q", "message", "replay", dead_letter(daemon)).stdout
+    wait_for(f"{job} greets", lambda: daemon.get("/v1/status")["jobs"].get("succeeded") == 1)
+
+
+@case("a message that does not fit what its subscriber declares is refused and not recorded")
+def _(daemon):
+    daemon.start()
+
+    refused = daemon.stepctl("message", "publish", "demo.tick", '{"by":"one"}', check=False)
+
+    require(refused.returncode == 1, refused)
+    require_in(["/body/by", "whole number", "demo.counter"], refused.stderr)
+    require(daemon.get("/v1/messages")["messages"] == [], "it is recorded")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
