@@ -50,7 +50,7 @@ double rate_of(BareSqlite& file, std::size_t letters, const Writes& writes) {
 
 }  // namespace
 
-// Values are as long as those of `demo.counter`, and a transaction has as many items as a batch.
+// Values are as long as those of `demo.counter`, and a transaction has all that one call publishes.
 double measure_same_writes(const std::filesystem::path& folder, std::size_t letters) {
   const storage::SqliteOptions options;
   static_cast<void>(storage::SqliteStore(folder, options));  // makes the tables
@@ -96,7 +96,7 @@ double measure_same_writes(const std::filesystem::path& folder, std::size_t lett
     file.step(state, id, std::string(one.is_first ? R"({"total":1})" : R"({"total":2})"));
     file.step(wait, id);
   };
-  return rate_of(file, letters, {.together = 128, .publish = publish, .answer = answer});
+  return rate_of(file, letters, {.together = 1000, .publish = publish, .answer = answer});
 }
 
 double measure_least_writes(const std::filesystem::path& folder, std::size_t letters) {
