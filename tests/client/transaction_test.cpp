@@ -160,6 +160,15 @@ TEST_CASE("a body that ends the transaction is found out") {
                   DatabaseFailed);
   CHECK(shop.jobs().back().state == "discarded");
 
+  const auto begins_anew = [&] {
+    database.roll_back();
+    database.begin();
+    database.run(insert_cup);
+  };
+  CHECK_THROWS_WITH(client.transaction(database, mails(), begins_anew),
+                    Catch::Contains("does not hold the job's row"));
+  CHECK(shop.orders() == 0);
+
   const auto commits = [&] {
     database.run(insert_cup);
     CHECK(database.commit());

@@ -114,7 +114,10 @@ inline constexpr std::size_t once_part_max = 255;
   };
   column("execute_key", word.key, " NOT NULL");
   column("part", word.part, " NOT NULL");
-  column("state", word.state, " NOT NULL CHECK (state IN ('name', 'done', 'void', 'undone'))");
+  // For a list behind IN, SQLite would make a temporary table at each insert.
+  column("state", word.state,
+         " NOT NULL\n    CHECK (state = 'name' OR state = 'done' OR state = 'void' OR state = "
+         "'undone')");
   column("output", word.text, "");
   column("job", word.job, " NOT NULL");
   column("call_number", word.number, " NOT NULL");
