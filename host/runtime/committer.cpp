@@ -74,7 +74,7 @@ void Committer::run() {
 }
 
 bool Committer::has_work() const {
-  return !turns_.empty() || !requests_.empty() || !unbundlings_.empty();
+  return !turns_.empty() || !requests_.empty() || (!unbundlings_.empty() && !unbundle_at_);
 }
 
 bool Committer::busy() const { return !lost_ && !blocked_ && has_work(); }
@@ -84,6 +84,7 @@ std::optional<engine::SteadyPoint> Committer::wake_at() const {
   if (blocked_) return retry_at_;
   engine::SteadyPoint earliest = expiry_.due();
   if (retry_at_) earliest = std::min(earliest, *retry_at_);
+  if (unbundle_at_) earliest = std::min(earliest, *unbundle_at_);
   if (tidy_at_) earliest = std::min(earliest, *tidy_at_);
   return earliest;
 }
@@ -127,7 +128,7 @@ void Committer::work(bool last) {
       if (blocked_) return;
     } else {
       retry_at_.reset();
-      if (!blocked_ && !lacks_room_to_tidy_) say_trouble({});
+      if (!blocked_ && !lacks_room_for_upkeep()) say_trouble({});
     }
   }
   blocked_ = false;
@@ -135,7 +136,7 @@ void Committer::work(bool last) {
   try {
     commit_next();
     serve_requests();
-    if (!unbundlings_.empty()) open_bundle();
+    if (!last && !unbundlings_.empty()) open_bundle();
     if (holding_.load()) recovered();
     if (told_engine_) at_.inbox.wake();
     if (!last) keep_house();
@@ -222,8 +223,10 @@ void Committer::open_later(Unbundling bundles) {
   unbundlings_.push_back(std::move(bundles));
 }
 
-/// One, and whatever else has collected has its turn again.
-void Committer::open_bundle() {
+/// One, and whatever else has collected has its turn again. One that finds no room holds nothing
+/// up: what is smaller may fit, and what expires makes room.
+void Committer::open_bundle() try {
+  if (unbundle_at_ && at_.clock.now().steady < *unbundle_at_) return;
   if (!at_.store.open_bundle(settings_.epoch, unbundlings_.front().up_to)) {
     at_.desk.deliver(std::move(unbundlings_.front().replies));
     unbundlings_.pop_front();
@@ -233,6 +236,12 @@ void Committer::open_bundle() {
   }
   told_engine_ = true;
   at_.inbox.put_quietly([](EngineMail& mail) { mail.outcomes.push_back({.woke = true}); });
+  if (std::exchange(unbundle_at_, std::nullopt)) recovered();
+} catch (const storage::StoreError& error) {
+  if (error.kind != storage::StoreError::Kind::full) throw;
+  unbundle_at_ = at_.clock.now().steady + settings_.pause_first;
+  say_full(error.what());
+  answer_publishers();
 }
 
 /// Their messages are on disk, however long the bundles stay unopened.
@@ -333,7 +342,7 @@ void Committer::recovered() {
   pause_ = settings_.pause_first;
   retry_at_.reset();
   holding_.store(false);
-  if (lacks_room_to_tidy_) return;
+  if (lacks_room_for_upkeep()) return;
   full_ = false;
   if (listeners_.on_trouble) listeners_.on_trouble({});
   say_trouble({});

@@ -114,6 +114,7 @@ class Committer {
   void open_later(Unbundling bundles);
   void open_bundle();
   void answer_publishers();
+  [[nodiscard]] bool lacks_room_for_upkeep() const { return lacks_room_to_tidy_ || unbundle_at_; }
   [[nodiscard]] bool has_work() const;
   void keep_house();
   void tidy_soon();
@@ -139,6 +140,7 @@ class Committer {
   Batch batch_;  // not empty while the disk is full: held
   std::deque<engine::StoreRequest> requests_;
   std::deque<Unbundling> unbundlings_;
+  std::optional<engine::SteadyPoint> unbundle_at_;  // the last try found no room
   bool blocked_ = false;  // something is held until `retry_at_`; a try at it is made unblocked
   std::optional<engine::SteadyPoint> retry_at_;
   std::chrono::milliseconds pause_;

@@ -465,6 +465,37 @@ TEST_CASE("M1: the bundles that a host has left are opened by the next one unask
   CHECK_FALSE(at.kept.last_bundled());
 }
 
+TEST_CASE("M1 D4: bundles that find no room hold up nothing and are opened once there is") {
+  Fixture at;
+  at.store.leave_room_for_bundles(false);
+  engine::SentMessage later = storage::testing::to_crowd();
+  later.id = "later";
+  for (auto& to : later.deliveries) to.job.value().id.value += 1;
+  for (const engine::SentMessage& message : {storage::testing::to_crowd(), later}) {
+    engine::Turn turn{.batch = at.outcomes.size() + 1};
+    turn.postings.emplace_back(message);
+    const engine::BatchId batch = turn.batch;
+    at.committer().post(std::move(turn));
+    static_cast<void>(at.outcome(batch));
+  }
+  REQUIRE(at.troubles.wait_until([](const auto& all) { return all.size() == 1; }));
+
+  const auto ticket = at.desk.open(Question::submit, 1);
+  at.committer().post(submitting(3, ticket.first, {5000}));
+
+  CHECK(std::holds_alternative<JobAccepted>(at.answers(ticket).at(0)));
+  CHECK_FALSE(at.committer().trouble().empty());
+  if (GENERATE(false, true)) {
+    at.committer().stop();
+    CHECK(at.kept.last_bundled());
+    return;
+  }
+  at.store.leave_room_for_bundles(true);
+  while (at.kept.last_bundled()) at.take_mail();
+  CHECK(at.kept.letters("default", "later", 1000).size() == storage::testing::crowd);
+  CHECK(at.troubles.wait_until([](const auto& all) { return all.size() == 2; }));
+}
+
 TEST_CASE("whoever watches hears of rows once they are on disk") {
   Fixture at;
   struct Row {

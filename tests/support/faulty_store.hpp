@@ -41,7 +41,8 @@ class FaultyStore final : public storage::Store {
 
   /// Whether `tidy` finds room, whatever commits find. Any thread, as `tidied`.
   void leave_room_to_tidy(bool some) { room_to_tidy_ = some; }
-  [[nodiscard]] std::uint64_t tidied() const { return tidied_; }  // or tried to
+  void leave_room_for_bundles(bool some) { room_for_bundles_ = some; }  // likewise
+  [[nodiscard]] std::uint64_t tidied() const { return tidied_; }        // or tried to
 
   [[nodiscard]] std::uint64_t commits() const { return commits_; }
 
@@ -64,6 +65,7 @@ class FaultyStore final : public storage::Store {
 
   /// Counts as a commit.
   bool open_bundle(storage::Epoch epoch, engine::EventNumber up_to) override {
+    if (!room_for_bundles_) throw storage::StoreError{storage::StoreError::Kind::full, "planted"};
     const auto planted = planted_.find(++commits_);
     if (planted != planted_.end()) before_commit(planted->second);
     const bool found = store_.open_bundle(epoch, up_to);
@@ -136,6 +138,7 @@ class FaultyStore final : public storage::Store {
   storage::Store& store_;
   std::uint64_t commits_ = 0;
   std::atomic<std::uint64_t> tidied_ = 0;
+  std::atomic<bool> room_for_bundles_{true};
   std::atomic<bool> room_to_tidy_ = true;
   std::map<std::uint64_t, Planted> planted_;
   std::set<storage::JobId> refused_;
