@@ -179,6 +179,8 @@ def many_tenants(daemon):
             orders.execute("BEGIN EXCLUSIVE")  # a check-back waits for its end
             status, text = daemon.ask("POST", "/v1/jobs", json.dumps(job), tenant=name)
             require(status == 201, text)
+            if name == names[0]:
+                wait_for("its file is seen to be open", lambda: open_databases(daemon))
             write_row(orders, json.loads(text), {"who": name}, f"orders-{name}")
             orders.execute("COMMIT")
     most = []
