@@ -326,6 +326,20 @@ TEST_CASE("no row goes into a database of another name") {
   CHECK(database.run("SELECT 1 FROM stepd_once") == 1);
 }
 
+TEST_CASE("a database without the table says how to get one") {
+  Shop shop(GENERATE(Kind::sqlite, Kind::postgres, Kind::mariadb));
+  Client client(shop.address());
+  const auto connection = shop.connect();
+  const Database& database = connection->database();
+  PreparedJob start = client.prepare("orders", mails());
+  shop.stop_stepd();  // it would look for the table, too
+  database.run("DROP TABLE stepd_once");
+
+  database.begin();
+  CHECK_THROWS_WITH(connection->write_row(start, nullptr),
+                    Catch::Contains("stepctl database table orders"));
+}
+
 TEST_CASE("a row that does not go in throws and has the job checked") {
   Shop shop(Kind::sqlite);
   Client client(shop.address());

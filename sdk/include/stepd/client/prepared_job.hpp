@@ -74,6 +74,8 @@ class PreparedJob {
  private:
   template <class Connection, class Statement>
   [[nodiscard]] std::int64_t run(Connection& connection, const Statement& statement) const;
+  template <class Connection>
+  [[nodiscard]] std::int64_t insert(Connection& connection, const OnceRow& once) const;
   [[nodiscard]] const std::string& text_of(const std::string& sql) const { return sql; }
   [[nodiscard]] std::string text_of(const OnceRow& row) const {
     return once_insert(row, database_);
@@ -153,7 +155,7 @@ inline PreparedJob::PreparedJob(detail::Requests& requests, const std::string& d
 template <class Connection>
 void PreparedJob::write_row(Connection&& connection, const boost::json::value& output) {
   try {
-    detail::require_row(run(connection, row(output)), database_);
+    detail::require_row(insert(connection, row(output)), database_);
     remember(output);
   } catch (...) {
     hurry();
@@ -194,6 +196,19 @@ std::int64_t PreparedJob::run(Connection& connection, const Statement& statement
         "the connection has no open transaction, and the row would be committed alone: begin one",
         id_));
   }
+}
+
+/// What a database says of the table knows nothing of where that comes from.
+template <class Connection>
+std::int64_t PreparedJob::insert(Connection& connection, const OnceRow& once) const try {
+  return run(connection, once);
+} catch (const RowTaken&) {
+  throw;
+} catch (const DatabaseFailed& failure) {
+  Refusal refusal = failure.refusal();
+  if (refusal.detail.find("stepd_once") == std::string::npos) throw;
+  refusal.detail += " (what the table must be: stepctl database table " + database_ + ")";
+  throw DatabaseFailed(std::move(refusal));
 }
 
 inline OnceRow PreparedJob::row(const boost::json::value& output) const {
