@@ -184,8 +184,8 @@ ExitCode view_letter_answer(const Session& session, const Answered& answered) {
   const std::string text = "letter " + text_at(letter, "number") + " to " +
                            text_at(letter, "subscriber") +
                            (discarded ? " is discarded"
-                            : dead ? " is dead once more, for what stands in: stepctl message dead"
-                                   : " goes out once more") +
+                            : dead    ? " is dead again (see why: stepctl message dead)"
+                                      : " goes out once more") +
                            (job.empty() ? "" : ", as job " + job);
   session.output.print(printable(text) + "\n");
   return ExitCode::done;
