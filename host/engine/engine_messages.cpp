@@ -235,6 +235,7 @@ CallRequest Engine::State::named_call(const JobState& job, StepIndex step) const
 /// By this value messages find it that it observes (M7).
 void Engine::State::note_observed(ActiveJob& active, const std::string& state) {
   const JobDefinition& definition = *active.state().definition;
+  if (!definition.message) return;
   const auto hears = subscribers.observing(definition.message->subscriber);
   if (hears.empty()) return;
   Observations observed{.tenant = definition.tenant, .saga = definition.message->subscriber};

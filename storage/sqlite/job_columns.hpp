@@ -27,8 +27,9 @@ static_assert(code_of(engine::JobWord::prepared) == 0 && code_of(engine::JobWord
 inline constexpr std::size_t word_count = 12;
 
 /// The unsettled jobs but those that wait for no time, to be followed by AND or the like.
-inline const std::string open_jobs =
-    " job INDEXED BY job_open WHERE settled_at IS NULL AND (due IS NOT NULL OR word <> 3) ";
+[[nodiscard]] inline std::string open_jobs() {
+  return " job INDEXED BY job_open WHERE settled_at IS NULL AND (due IS NOT NULL OR word <> 3) ";
+}
 
 [[nodiscard]] constexpr engine::JobWord word_of(std::int64_t code) {
   return static_cast<engine::JobWord>(code);

@@ -43,24 +43,27 @@ const std::string by_word = line_columns +
                             "AND job.word = ?9 AND" +
                             line_filter;
 
-const std::string open = line_columns + open_jobs + "AND" + line_filter;
+std::string select_open_jobs() { return line_columns + open_jobs() + "AND" + line_filter; }
 
 constexpr std::string_view select_counts =
     "SELECT code, jobs FROM word WHERE jobs > 0 ORDER BY code";
 
 // What was made from a job runs on the builds that this one ran on.
-const std::string select_oldest = R"sql(
+std::string select_oldest() {
+  return R"sql(
 WITH RECURSIVE above(id) AS (
   SELECT origin FROM derived_job
   WHERE EXISTS (SELECT 1 FROM job WHERE job.id = derived_job.job AND settled_at IS NULL)
   UNION SELECT origin FROM derived_job JOIN above ON derived_job.job = above.id)
 SELECT min(id) FROM (
-  SELECT min(id) AS id FROM)sql" + open_jobs +
-                                  R"sql(
+  SELECT min(id) AS id FROM)sql" +
+         open_jobs() +
+         R"sql(
   UNION ALL SELECT min(id) FROM job INDEXED BY job_word
     WHERE word <> 1 AND word <> 2 AND word = 3 AND settled_at IS NULL
   UNION ALL SELECT min(first_job) FROM bundle
   UNION ALL SELECT min(id) FROM above))sql";
+}
 
 constexpr std::string_view select_attention = R"sql(
 SELECT count(*) FROM job INDEXED BY job_flagged
@@ -110,10 +113,10 @@ JobLines::JobLines(Database& database)
       by_key_(database, by_key),
       by_attention_(database, by_attention),
       by_word_(database, by_word),
-      open_(database, open),
+      open_(database, select_open_jobs()),
       counts_(database, select_counts),
       attention_(database, select_attention),
-      oldest_(database, select_oldest) {}
+      oldest_(database, select_oldest()) {}
 
 std::vector<JobLine> JobLines::page(const JobFilter& filter, std::optional<JobId> before,
                                     std::size_t limit) {

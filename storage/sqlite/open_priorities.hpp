@@ -13,7 +13,7 @@ namespace stepd::storage::sqlite {
 class OpenPriorities {
  public:
   explicit OpenPriorities(Database& database)
-      : next_(database, "SELECT priority FROM" + open_jobs +
+      : next_(database, "SELECT priority FROM" + open_jobs() +
                             "AND priority < ? ORDER BY priority DESC LIMIT 1") {}
 
   [[nodiscard]] std::vector<std::int64_t> all() {

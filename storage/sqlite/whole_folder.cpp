@@ -31,14 +31,16 @@ DROP TABLE backup_piece;
 UPDATE host SET epoch = max(epoch + 1000000, unixepoch()), born = -1)sql";
 
 // Whether a job reads as queued or as running its journal says, and not its row.
-const std::string select_miscounted = R"sql(
+std::string select_miscounted() {
+  return R"sql(
 SELECT printf('%d jobs are counted as %s, and %d are there', sum(counted), max(name), sum(there))
 FROM (SELECT code, name, jobs AS counted, 0 AS there FROM word
       UNION ALL SELECT word, '', 0, count(*) FROM job INDEXED BY job_word
         WHERE word <> 1 AND word <> 2 GROUP BY word
       UNION ALL SELECT 2, '', 0, count(*) FROM)sql" +
-                                      sqlite::open_jobs + R"sql(AND word IN (1, 2))
+         sqlite::open_jobs() + R"sql(AND word IN (1, 2))
 GROUP BY iif(code = 1, 2, code) HAVING sum(counted) <> sum(there))sql";
+}
 
 constexpr std::string_view select_awaited = R"sql(
 SELECT DISTINCT needs FROM job INDEXED BY job_flagged
@@ -176,7 +178,7 @@ Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on) {
   Examined examined{.damage = jobs.texts("PRAGMA quick_check(5)")};
   std::erase(examined.damage, "ok");
   if (!examined.damage.empty()) return examined;
-  examined.damage = jobs.texts(select_miscounted);
+  examined.damage = jobs.texts(select_miscounted());
   examined.awaited_types = jobs.texts(select_awaited);
   const auto newest =
       jobs.database().number("SELECT accepted_at FROM job ORDER BY id DESC LIMIT 1");
