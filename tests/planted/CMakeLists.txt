@@ -1,10 +1,7 @@
 # The sources in which bugs are planted, as copies that have them. Linked as objects they come
-# before the sound ones of the libraries, which may lie in one object with others.
-execute_process(COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/plant.py --files
-  OUTPUT_VARIABLE files OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS plant.py)
+# before the sound ones of the libraries, and the link fails if one of those is needed all the same.
 set(copies)
-foreach(file IN LISTS files)
+foreach(file IN LISTS stepd_replaced_sources)
   set(copy ${CMAKE_CURRENT_BINARY_DIR}/${file})
   add_custom_command(OUTPUT ${copy} DEPENDS ${PROJECT_SOURCE_DIR}/${file} plant.py
     COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/plant.py ${PROJECT_SOURCE_DIR} ${file}
@@ -19,4 +16,3 @@ set_target_properties(stepd_planted_objects PROPERTIES POSITION_INDEPENDENT_CODE
 add_library(stepd_planted INTERFACE)
 target_link_libraries(stepd_planted INTERFACE $<TARGET_OBJECTS:stepd_planted_objects>
   stepd_rehearsal stepd_runtime stepd_storage)
-target_link_options(stepd_planted INTERFACE LINKER:--allow-multiple-definition)

@@ -24,6 +24,16 @@ target_precompile_headers(stepd_pch PRIVATE
   <map> <memory> <mutex> <optional> <set> <span> <sstream> <string> <string_view> <thread>
   <unordered_map> <utility> <variant> <vector> <boost/json.hpp>)
 
+# Some tests link copies of these in their place. A caller that was compiled together with one
+# would go on calling the original.
+set(stepd_plant ${PROJECT_SOURCE_DIR}/tests/planted/plant.py)
+execute_process(COMMAND ${Python3_EXECUTABLE} ${stepd_plant} --files
+  OUTPUT_VARIABLE stepd_replaced_sources
+  OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${stepd_plant})
+list(TRANSFORM stepd_replaced_sources PREPEND ${PROJECT_SOURCE_DIR}/
+  OUTPUT_VARIABLE stepd_replaced_paths)
+
 # Most of a file's compile time is spent on what it includes. Where STEPD_GROUP_SOURCES is on, files
 # that do not get in each other's way are compiled as one; which those are is found out when CMake
 # runs, so after "redefinition of" something in another file run it again.
@@ -41,7 +51,7 @@ function(stepd_group_sources target files_max)
   endif()
   execute_process(
     COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/cmake/source_groups.py ${files_max}
-            ${sources}
+            ${sources} --apart ${stepd_replaced_paths}
     OUTPUT_VARIABLE groups OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
   string(REPLACE ";" "|" groups "${groups}")
   string(REPLACE "\n" ";" groups "${groups}")

@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
 """Which source files the compiler can take as one: those in which no name is meant twice.
 
-usage: source_groups.py MOST FILE...
+usage: source_groups.py MOST FILE... [--apart FILE...]
 
 Prints a group a line, its files divided by semicolons; at most MOST of them, in the order given.
 What a file says in an unnamed namespace or defines for the preprocessor would be seen by the files
 after it. Those that take in whole namespaces stand with others that take in the same ones, and
 those that need OpenSSL, themselves or by what they include, with their like: a program that needs
 one file of a group gets all of it, and each start of a plugin's process would pay for the library.
-Those that include CLI11 stand together, too, so that it is compiled once.
+Those that include CLI11 stand together, too, so that it is compiled once. Those behind --apart
+stand only with each other.
 """
 
 import re
@@ -69,12 +70,13 @@ def needs_openssl(file):
     return False
 
 
-def groups_of(files, most):
+def groups_of(files, most, apart):
     groups = []
     for file in files:
         text = Path(file).read_text(encoding="utf-8")
         names = names_in(text)
-        kind = (set(_TAKES_IN.findall(text)), needs_openssl(file), "#include <CLI/" in text)
+        kind = (set(_TAKES_IN.findall(text)), needs_openssl(file), "#include <CLI/" in text,
+                file in apart)
         for group in groups:
             if (len(group["files"]) < most and group["kind"] == kind
                     and get_on(names, group["names"])):
@@ -91,7 +93,8 @@ def main(arguments):
     if len(arguments) < 2 or not arguments[0].isdigit():
         print(__doc__, file=sys.stderr)
         return 2
-    for group in groups_of(arguments[1:], int(arguments[0])):
+    end = arguments.index("--apart") if "--apart" in arguments else len(arguments)
+    for group in groups_of(arguments[1:end], int(arguments[0]), arguments[end + 1:]):
         print(";".join(group))
     return 0
 
