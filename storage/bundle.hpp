@@ -25,7 +25,8 @@ struct Bundle {
 
 /// What becomes of it depends on nothing in the record, so it is the same a moment later.
 [[nodiscard]] inline bool fits_bundle(const engine::Delivery& to) {
-  return to.job && !to.to_instance && !to.once && to.hears.observed_in.empty();
+  const bool starts_at_once = to.job && to.job->head.word == engine::JobWord::queued;
+  return starts_at_once && !to.to_instance && !to.once && to.hears.observed_in.empty();
 }
 
 /// Of some deliveries of a message, one at least. Their jobs were made at one moment, and what they

@@ -25,6 +25,7 @@ bool has_no_wait(const Change& change, const StepWait& said) {
 }  // namespace
 
 bool Exchange::allows(const Change& change) {
+  if (change.permits && !permits_.allows(change.job, *change.permits)) return false;
   given_.clear();
   const bool letters = change.hears_letters;
   const auto had_none = [&](const StepWait& said) { return has_no_wait(change, said); };
@@ -42,6 +43,10 @@ bool Exchange::allows(const Change& change) {
 }
 
 void Exchange::apply(const Change& change) {
+  if (change.permits) permits_.apply(change.job, *change.permits);
+  if (change.permits && change.head && !change.head->settled_at) {
+    permits_.remind(change.job, *change.permits);
+  }
   for (const engine::EventNumber event : change.taken) {
     change.hears_letters ? letters_.take_letter(event) : rows_.take(event);
   }
@@ -100,6 +105,17 @@ EventResult Exchange::record(const SentEvent& sent) {
   return EventStored{wait->job};
 }
 
+EventResult Exchange::record(const engine::AdmissionsDue& due) {
+  permits_.record(due);
+  return Committed{};
+}
+
+bool Exchange::make(const NewJob& job) {
+  const bool is_made = rows_.make(job);
+  if (is_made) accepted(job);
+  return is_made;
+}
+
 void Exchange::give(TakenEvent event, const EventWait& to, TimePoint now) {
   rows_.give(event.number, to);
   send({.job = to.job, .posts = {{to.step, to.call, std::move(event)}}}, now);
@@ -111,7 +127,7 @@ void Exchange::start(const NewJob& child) {
   if (!rows_.add(parent, child.id)) return;
   Brood brood = brood_of(parent.job, parent.step);
   ++brood.counts.spawned;
-  if (!rows_.make(child)) static_cast<void>(settle(brood, parent, outcome_of_unmade()));
+  if (!make(child)) static_cast<void>(settle(brood, parent, outcome_of_unmade()));
   rows_.write(parent.job, brood);
 }
 
@@ -171,7 +187,22 @@ void Exchange::send(Mail mail, TimePoint now) {
   mail_.push_back(std::move(mail));
 }
 
+/// A job that is granted a permit is due with the turn that it had (Q3).
+void Exchange::tell_of_permits(BatchResult& result) {
+  Permits::Result granted = permits_.finish();
+  result.admit_at = granted.admit_at;
+  for (engine::Permit& permit : granted.news) {
+    const bool wakes = !is_waiting(permit.state);
+    if (wakes) rows_.wake(permit.job, std::min(permit.since, granted.now));
+    if (!wakes && !rows_.is_held(permit.job)) continue;
+    Mail& mail = mail_.emplace_back();
+    mail.job = permit.job;
+    mail.permits.push_back(std::move(permit));
+  }
+}
+
 void Exchange::tell(BatchResult& result) {
+  tell_of_permits(result);
   result.woke = result.woke || made_jobs_;
   result.bundled = bundled_;
   for (Mail& mail : mail_) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "storage/letter_rows.hpp"
+#include "storage/permits.hpp"
 #include "storage/store.hpp"
 
 /// How a job hears of anything (E1 to E11). Who gets what is decided here, once for all backends; a
@@ -31,6 +32,8 @@ struct Brood {
 class ExchangeRows {
  public:
   virtual ~ExchangeRows() = default;
+
+  [[nodiscard]] virtual PermitRows& permits() = 0;
 
   // Jobs
   [[nodiscard]] virtual bool is_held(JobId job) = 0;  // by this host
@@ -94,9 +97,15 @@ class ExchangeRows {
 /// One for each commit. What asks nothing of it costs nothing.
 class Exchange {
  public:
-  Exchange(ExchangeRows& rows, LetterRows& letters) : rows_(rows), letters_(letters) {}
+  Exchange(ExchangeRows& rows, LetterRows& letters)
+      : rows_(rows), letters_(letters), permits_(rows.permits()) {}
 
-  /// False: the change ends a wait that has been given an event, and does not take that (E5).
+  /// Of a job that was just inserted.
+  void accepted(const NewJob& job) {
+    if (job.permits) permits_.apply(job.id, *job.permits);
+  }
+  /// False: the change ends a wait that has been given an event, and does not take that (E5); or
+  /// it uses a permit that it does not have.
   [[nodiscard]] bool allows(const Change& change);
   /// Of a change that was just allowed, once its row and head are written.
   void apply(const Change& change);
@@ -108,6 +117,10 @@ class Exchange {
 
  private:
   [[nodiscard]] EventResult record(const SentEvent& sent);
+  [[nodiscard]] EventResult record(const engine::AdmissionsDue& due);
+  /// False: the job is a duplicate, or must not come from its origin.
+  [[nodiscard]] bool make(const NewJob& job);
+  void tell_of_permits(BatchResult& result);
   void listen_for_event(const Change& change, const engine::StepWait& said);
   void listen_for_children(const Change& change, const engine::StepWait& said);
   void give(engine::TakenEvent event, const EventWait& to, TimePoint now);
@@ -151,6 +164,7 @@ class Exchange {
 
   ExchangeRows& rows_;
   LetterRows& letters_;
+  Permits permits_;
   std::vector<engine::GivenEvent> given_;  // of the change: those whose wait it says again
   std::vector<Mail> mail_;
   bool made_jobs_ = false;  // that nobody has in memory

@@ -152,6 +152,7 @@ EventResult Exchange::record(const engine::SubscriptionEdit& edit) {
 EventResult Exchange::record(const engine::DefinitionEdit& edit) {
   if (letters_.definitions_revision() != edit.revision) return NothingThere{};
   for (const engine::StoredDefinition& row : edit.rows) letters_.write(row, edit.revision + 1);
+  for (const engine::PolicyEdit& each : edit.policies) permits_.record(each);
   for (const engine::SubscriptionEdit& each : edit.subscriptions) static_cast<void>(record(each));
   return Committed{};
 }
@@ -165,7 +166,7 @@ bool Exchange::deliver(LetterRow& letter, const Delivery& to, const Address& add
   } else if (!to.job) {
     bury(letter, DeadReason::no_subscriber, address.now);
   } else {
-    made_jobs_ = rows_.make(*to.job) || made_jobs_;
+    made_jobs_ = make(*to.job) || made_jobs_;
     queue(letter, to.job->id);
     letter.state = LetterState::taken;
   }
@@ -215,7 +216,7 @@ std::uint32_t Exchange::tell_observers(LetterRow letter, const Delivery& to,
 
 /// The letter is in its hand from the first moment on; those that came too early follow (M6).
 void Exchange::begin_instance(LetterRow& letter, const InstanceName& name, const NewJob& job) {
-  made_jobs_ = rows_.make(job) || made_jobs_;
+  made_jobs_ = make(job) || made_jobs_;
   letters_.write(name, {name.saga, name.correlation, job.id, {}});
   queue(letter, job.id);
   letter.state = LetterState::given;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "host/model/record.hpp"
+#include "storage/semaphore.hpp"
 
 /// The port to what is kept. A store keeps and finds; it decides nothing.
 namespace stepd::storage {
@@ -208,6 +209,7 @@ struct BatchResult {
   std::vector<Mail> mail;  // what is new for jobs that this host has, in the order in which it came
   bool woke = false;       // there is some for others, too: they are due
   std::optional<engine::EventNumber> bundled;  // the last message whose letters lie in bundles
+  std::optional<TimePoint> admit_at;           // post `AdmissionsDue` by then
 };
 
 struct Claim {
@@ -402,10 +404,8 @@ struct TenantLine {
 };
 
 /// The reading side: committed data only, any thread.
-class Reader {
+class Reader : public PermitReader {
  public:
-  virtual ~Reader() = default;
-
   /// Newest first; those older than `before` when given.
   [[nodiscard]] virtual std::vector<JobLine> page(const JobFilter& filter,
                                                   std::optional<JobId> before,
@@ -462,6 +462,9 @@ class Reader {
   /// All versions, deleted ones too, by name and version, without their content.
   [[nodiscard]] virtual std::vector<engine::StoredDefinition> definitions(
       const std::string& tenant, engine::DefinitionKind kind) = 0;
+  /// Of all tenants and with their content, but not deleted ones; by tenant and name.
+  [[nodiscard]] virtual std::vector<engine::StoredDefinition> definitions_of_kind(
+      engine::DefinitionKind kind) = 0;
   /// Version 0 finds the highest version that is not deleted; any other finds a deleted one too.
   [[nodiscard]] virtual std::optional<engine::StoredDefinition> definition(
       const engine::DefinitionKey& key) = 0;

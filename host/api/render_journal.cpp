@@ -164,6 +164,12 @@ class EntryText {
     json_.end_array();
   }
 
+  void operator()(const engine::Admitted& entry) {
+    type("admitted");
+    json_.member("gate", engine::name_of(entry.gate));
+    if (entry.key) json_.member("key", *entry.key);
+  }
+
   void operator()(const engine::ConditionEvaluated& entry) {
     type("condition_evaluated");
     step(entry.step);

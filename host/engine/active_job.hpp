@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <set>
 #include <string>
@@ -9,8 +10,10 @@
 
 #include "host/engine/clock_leaps.hpp"
 #include "host/engine/engine.hpp"
+#include "host/engine/job_permits.hpp"
 #include "host/engine/job_timers.hpp"
 #include "host/model/origin.hpp"
+#include "host/rules/admission_rules.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/row_trim.hpp"
 
@@ -132,6 +135,9 @@ class ActiveJob {
         if (suspended->wait.due && timeouts.empty()) keep_or_set(step, *suspended->wait.due);
       }
     }
+    if (const auto start = state_.gate ? start_of(state_) : std::nullopt) {
+      keep_or_set(start_timer, *start);
+    }
     const auto deadline = deadline_of(state_);
     if (deadline && !state_.backward && !state_.deadline_passed && !state_.settled) {
       keep_or_set(std::nullopt, {*deadline, *state_.definition->deadline});
@@ -158,6 +164,8 @@ class ActiveJob {
       if (!timer.is_over(now)) continue;
       if (!timer.step) {
         passed.deadline = true;
+      } else if (timer.step == start_timer) {
+        passed.start = true;
       } else if (!is_instance(state_)) {
         passed.steps.push_back(*timer.step);
       } else if (!first || timer.at < *first) {  // of several time-outs one at a time
@@ -192,6 +200,7 @@ class ActiveJob {
   bool leaving = false;                  // leaves memory once its last batch is on disk
   bool says_more_later = false;          // its head waits until its batches are on disk
   JobHead head_on_record{};
+  JobPermits permits{};
   std::string state_on_record{};  // of an instance, as it came with its letter: for the next call
   std::optional<Acceptance> acceptance{};  // of this turn
   // Asked before with the same request id; answered once that one's record is on disk.
@@ -242,6 +251,8 @@ class ActiveJob {
 
   // From the end of one call to the start of the next.
   static constexpr std::size_t entries_usual = 6;
+  // In place of a step, the timer of the job's start time has this (K1).
+  static constexpr StepIndex start_timer = std::numeric_limits<StepIndex>::max();
 
   JobState state_;
   Draft draft_{};

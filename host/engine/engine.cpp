@@ -8,6 +8,7 @@ namespace stepd::engine {
 
 void Engine::State::batch_settled(const BatchOutcome& outcome) {
   if (outcome.woke) note_store_grew();  // also of no batch: a bundle of letters was opened
+  if (outcome.admit_at) note_admission(*outcome.admit_at);
   const auto open = std::ranges::find(batches, outcome.batch, &OpenBatch::id);
   if (open == batches.end()) return;
   OpenBatch closed = std::move(*open);
@@ -93,6 +94,7 @@ Turn Engine::turn(std::span<Event> events, Now now) {
     if (ActiveJob* active = state.find(id)) state.record(*active);
   }
   for (const JobId id : std::exchange(state.to_forget, {})) state.forget(id);
+  state.ask_for_admissions();
   state.ask_store();
 
   Turn turn{.submits = std::exchange(state.submits, {}),
@@ -114,6 +116,9 @@ std::optional<SteadyPoint> Engine::wake_at() const {
   std::optional<SteadyPoint> earliest = state_->timers.earliest();
   if (state_->store_due_at && (!earliest || state_->store_look_at < *earliest)) {
     earliest = state_->store_look_at;
+  }
+  if (state_->admit_at && (!earliest || state_->admit_look_at < *earliest)) {
+    earliest = state_->admit_look_at;
   }
   // What the end of a batch brought about goes out with the next turn.
   const bool has_more =

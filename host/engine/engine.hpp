@@ -231,6 +231,7 @@ struct BatchOutcome {
   std::vector<JobId> not_committed{};  // conflicts and duplicates
   std::optional<JobId> refused{};  // the job whose record the store will not take (D1): it parks
   bool woke = false;               // jobs are due that nobody has
+  std::optional<TimePoint> admit_at{};  // see storage::BatchResult
 };
 
 struct EngineSettings {
@@ -248,8 +249,10 @@ struct EngineSettings {
   Duration events_kept = std::chrono::days(7);  // from when they arrived
   Limits limits{};
   PolicyDefaults defaults;
-  std::vector<Subscription> subscriptions{};  // on record
-  std::uint64_t definitions_revision = 0;     // likewise
+  std::vector<Subscription> subscriptions{};          // on record
+  std::uint64_t definitions_revision = 0;             // likewise
+  std::vector<StoredDefinition> queues_and_limits{};  // likewise
+  bool has_due_semaphores = false;                    // now or later
   // Calls that are proven to have crashed the host before this one (A7).
   std::set<CallId> crashed{};
   std::optional<double> trace_ratio{};  // see JobTrace; none: traces are off

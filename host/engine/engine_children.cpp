@@ -4,6 +4,7 @@
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/tags.hpp"
+#include "host/rules/admission_rules.hpp"
 #include "host/rules/derived_job.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
@@ -15,6 +16,10 @@ namespace {
 
 std::optional<JobId> outermost_of(const JobDefinition& child) {
   return child.enclosure ? std::optional(child.enclosure->outermost) : std::nullopt;
+}
+
+void inherit_queue(JobDefinition& child, const JobState& parent) {
+  if (auto held = queue_held_by(parent)) child.admission.ensure().inherited = std::move(held);
 }
 
 }  // namespace
@@ -34,6 +39,7 @@ NewJob Engine::State::child_of(const JobState& job, StepIndex step, const Spawn&
   JobDefinition definition = *spawn.definition;
   definition.parent = ParentLink{job.id, step, spawn.key};
   definition.key_root = cause_digest({"child", key_of(job, step, Phase::execute), spawn.key});
+  inherit_queue(definition, job);
   definition.from_outbox = spawn.key == outbox_child_key;
   if (definition.enclosure) {
     definition.enclosure = enclosure_for(job, step, *std::move(definition.enclosure));
@@ -44,16 +50,18 @@ NewJob Engine::State::child_of(const JobState& job, StepIndex step, const Spawn&
     const Duration left = end_of_deadline(job) - now.wall;
     definition.deadline = std::max(Duration(1), std::min(left, definition.deadline.value_or(left)));
   }
-  return {.id = ids.next(now.wall),
-          .tenant = definition.tenant,
-          .name = definition.name,
-          .head = {.word = JobWord::queued, .due = now.wall, .priority = definition.priority},
-          .at = now.wall,
-          .definition = encode(definition),
-          .first_row = encode(first),
-          .parent = definition.parent,
-          .outermost = outermost_of(definition),
-          .tags = tags_of(definition)};
+  NewJob child{.id = ids.next(now.wall),
+               .tenant = definition.tenant,
+               .name = definition.name,
+               .head = {.word = JobWord::queued, .due = now.wall, .priority = definition.priority},
+               .at = now.wall,
+               .definition = encode(definition),
+               .first_row = encode(first),
+               .parent = definition.parent,
+               .outermost = outermost_of(definition),
+               .tags = tags_of(definition)};
+  hold_at_gate(child, definition);
+  return child;
 }
 
 /// Whether it may be undone, and is not already, the store says; the child is not in memory.
@@ -62,19 +70,22 @@ NewJob Engine::State::undo_of_child(const JobState& job, StepIndex step, const S
   auto definition = std::make_shared<JobDefinition>(spawn.undo->definition);
   definition->parent = ParentLink{job.id, step, spawn.key};
   if (const auto trace = trace_of(job)) definition->trace = trace->call(job.steps[step].last_call);
+  inherit_queue(*definition, job);
   JobState state = fresh(id, definition);
   apply(state, JournalRow{1, now.wall, spawn.undo->first_row});
-  return {.id = id,
-          .tenant = definition->tenant,
-          .name = definition->name,
-          .head = {.word = word_of(state), .due = now.wall, .priority = definition->priority},
-          .at = now.wall,
-          .definition = encode(*definition),
-          .first_row = encode(spawn.undo->first_row),
-          .parent = definition->parent,
-          .derivation = spawn.undo->derivation,
-          .outermost = outermost_of(*definition),
-          .tags = tags_of(*definition)};
+  NewJob undo{.id = id,
+              .tenant = definition->tenant,
+              .name = definition->name,
+              .head = {.word = word_of(state), .due = now.wall, .priority = definition->priority},
+              .at = now.wall,
+              .definition = encode(*definition),
+              .first_row = encode(spawn.undo->first_row),
+              .parent = definition->parent,
+              .derivation = spawn.undo->derivation,
+              .outermost = outermost_of(*definition),
+              .tags = tags_of(*definition)};
+  hold_at_gate(undo, *definition);
+  return undo;
 }
 
 std::optional<ForParent> Engine::State::for_parent(const JobState& job, bool says_head) const {

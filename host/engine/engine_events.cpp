@@ -200,6 +200,7 @@ void Engine::State::read(ActiveJob& active, Mail& mail) {
   for (GivenEvent& post : mail.posts) give(active, std::move(post));
   for (const ChildCounts& counts : mail.children) take(active, ChildrenCame{counts});
   if (mail.parent_turned_back) take(active, ParentTurnedBack{});
+  for (const Permit& news : mail.permits) hear_of_permit(active, news);
 }
 
 /// What has ended the wait here meanwhile will not be on disk: the store gave the event first (E5).
@@ -221,7 +222,8 @@ void Engine::State::accept(Acceptance accepted) {
   const JobDefinition& definition = *accepted.submission.definition;
   const bool is_of_message = definition.message.has_value();
   const bool is_to_wait = accepted.first_check && !is_nearly_empty();
-  if (!has_room(1) || is_behind || ending || is_of_message || is_to_wait) {
+  const bool has_gate = definition.admission && !accepted.first_check;
+  if (!has_room(1) || is_behind || ending || is_of_message || is_to_wait || has_gate) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
@@ -250,8 +252,10 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   const std::size_t item = submits.size();
   effects.push_back({CommitEffect::On::submit, item, answer_to(accepted, item)});
   std::string first_row = encode(accepted.first_row);
+  const std::shared_ptr<const JobDefinition> definition = accepted.submission.definition;
   submits.push_back(new_job(id, std::move(accepted), std::move(first_row), std::move(head)));
   if (is_to_wait) return note_due_in_store(due);
+  if (hold_at_gate(submits.back(), *definition)) return;
   is_behind = true;
   note_store_grew();
 }
@@ -439,6 +443,7 @@ void Engine::State::take_in(LoadedJob loaded) {
     active.was_set_aside(due, loaded.head.wait);
   }
   active.head_on_record = std::move(loaded.head);
+  active.permits.load(loaded.mail.permits);
   touch(active);
   settle_doubts(id, active.state().calls);
   if (active.state().settled) return;

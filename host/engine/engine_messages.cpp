@@ -161,6 +161,9 @@ void Engine::State::on(DefinitionsAsked& event) {
     return;
   }
   ++definition_edits;
+  for (const StoredDefinition& row : event.edit.rows) {
+    if (auto edit = semaphores.put(row, now.wall)) event.edit.policies.push_back(*std::move(edit));
+  }
   for (const SubscriptionEdit& each : event.edit.subscriptions) {
     if (each.ends) {
       subscribers.end(each.subscription);
@@ -268,17 +271,19 @@ JobDefinition Engine::State::job_for(const SentMessage& message, const Subscribe
 NewJob Engine::State::job_made(JobDefinition definition) {
   renew_snapshots(definition, *catalogue, settings.defaults);
   const bool waits = definition.message->instance;
-  return {.id = ids.next(now.wall),
-          .tenant = definition.tenant,
-          .name = definition.name,
-          .head = {.word = waits ? JobWord::waiting : JobWord::queued,
-                   .due = now.wall,
-                   .priority = definition.priority},
-          .at = now.wall,
-          .definition = encode(definition),
-          // NOLINTNEXTLINE(bugprone-unchecked-optional-access): every such job has a message
-          .first_row = encode(first_row_of(*definition.message)),
-          .tags = tags_of(definition)};
+  NewJob job{.id = ids.next(now.wall),
+             .tenant = definition.tenant,
+             .name = definition.name,
+             .head = {.word = waits ? JobWord::waiting : JobWord::queued,
+                      .due = now.wall,
+                      .priority = definition.priority},
+             .at = now.wall,
+             .definition = encode(definition),
+             // NOLINTNEXTLINE(bugprone-unchecked-optional-access): every such job has a message
+             .first_row = encode(first_row_of(*definition.message)),
+             .tags = tags_of(definition)};
+  hold_at_gate(job, definition);
+  return job;
 }
 
 /// A message's id is made of what its call is called by, so that a repeated call publishes nothing

@@ -14,11 +14,6 @@ namespace {
 /// With the window half full, a job that would idle longer than this makes room for another.
 constexpr Duration set_aside_when_crowded = std::chrono::milliseconds(50);
 
-bool is_in_call(const StepState& step) {
-  return std::holds_alternative<Running>(step.condition) ||
-         std::holds_alternative<Stopping>(step.condition);
-}
-
 bool starts_quick_call(const EffectAction& effect) {
   const auto* start = std::get_if<StartCall>(&effect);
   return start != nullptr && start->request->quick;
@@ -32,6 +27,7 @@ bool Engine::State::heed_clock() {
   requests.push_back(MoveWaits{leap});
   moves.push_back(leap);
   if (store_due_at && leap < Duration::zero()) *store_due_at += leap;
+  if (leap < Duration::zero() && (admit_at || !semaphores.empty())) doubts_admission_times = true;
   return true;
 }
 
@@ -94,11 +90,14 @@ void Engine::State::follow_up(ActiveJob& active) {
     const Decision decision = take(active, active.over(now));
     if (std::holds_alternative<Entries>(decision)) write_what_follows(active);
   }
+  if (!active.permits.empty()) return_permits(active);
+  if (active.state().gate) pass_gates(active);
   if (ending) return;
   for (const StepIndex step : active.state().progress.active) {
     const StepState& state = active.state().steps[step];
     if (!std::holds_alternative<Ready>(state.condition) || active.is_queued(step)) continue;
     if (obstacle(active.state(), step, *catalogue) != Obstacle::none) continue;
+    if (!may_call(active, step)) continue;
     active.queue(step);
     const bool quick = lanes.is_quick(active.state().definition->steps[step].type);
     const Duration waits_since = now.steady.time_since_epoch();
@@ -117,7 +116,8 @@ void Engine::State::start_calls() {
     touch(*active);
     const StepState& step = active->state().steps[next->step];
     if (!std::holds_alternative<Ready>(step.condition) ||
-        obstacle(active->state(), next->step, *catalogue) != Obstacle::none) {
+        obstacle(active->state(), next->step, *catalogue) != Obstacle::none ||
+        !may_call(*active, next->step)) {
       continue;
     }
     start_call(*active, next->step);
@@ -130,6 +130,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
     follow_up(active);
     return;
   }
+  if (active.permits.find(step) != nullptr) active.permits.use(step);
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, settings.epoch));
   if (request->deadline) request->deadline = end_of_deadline(active.state());
   name_call(*request, *active.state().definition);
@@ -157,6 +158,7 @@ void Engine::State::record(ActiveJob& active) {
   active.touched = false;
   const bool is_decided = active.state().definition->transaction && !is_prepared(active.state());
   if (is_decided) checks.forget(active.state().id);
+  if (!active.permits.empty() && !active.leaving) return_permits(active);
   active.reset_timers(now, leaps, false);
   note_timer(active);
   const bool removed = active.draft().remove;
@@ -175,7 +177,8 @@ void Engine::State::record(ActiveJob& active) {
     add_trouble(active, entry);
     if (std::holds_alternative<Settled>(entry)) add_span_of_job(active);
   }
-  const bool nothing = active.draft().empty() && !release && !removed && !write_head;
+  const bool nothing = active.draft().empty() && !active.permits.has_changes() && !release &&
+                       !removed && !write_head;
   if (nothing) {
     forget_if_settled(active);
     return;
@@ -199,6 +202,7 @@ void Engine::State::record_new(ActiveJob& active, JobHead head, bool claimed) {
   NewJob job = new_job(active.state().id, std::move(*active.acceptance), encode(draft.entries),
                        std::move(head));
   job.claimed = claimed;
+  job.permits = active.permits.take_changes(now.wall, false);
   for (std::string& tag : failure_tags(*active.state().definition, draft.entries)) {
     job.tags.push_back(std::move(tag));
   }
@@ -229,7 +233,8 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
                 .observed = std::move(draft.observed),
                 .instance_end = std::move(draft.instance_end),
                 .release = release,
-                .remove = draft.remove};
+                .remove = draft.remove,
+                .permits = active.permits.take_changes(now.wall, goes_on)};
   if (now.wall < change.at) change.clock = now.wall;
   if (!draft.entries.empty()) {
     change.row = active.state().rows;
@@ -269,14 +274,16 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     head.attention = settles_now ? failed_after_commit(job) : active.head_on_record.attention;
     return head;
   }
-  bool can_go_on = held.contains(job.id);  // once its call is over
+  bool can_go_on = held.contains(job.id) || active.permits.awaits_answer();  // in a moment
+  bool lacks_permit = false;
   std::set<std::string> also_needs;
   for (const StepIndex step : job.progress.active) {
     const StepState& state = job.steps[step];
     const bool ready = std::holds_alternative<Ready>(state.condition);
     const auto* parked = std::get_if<Parked>(&state.condition);
     const Obstacle hindered = ready ? obstacle(job, step, *catalogue) : Obstacle::none;
-    const bool lacks_build = hindered != Obstacle::none && hindered != Obstacle::paused;
+    const bool lacks_build =
+        hindered != Obstacle::none && hindered != Obstacle::paused && hindered != Obstacle::gate;
     const bool is_undecidable = lacks_build && is_prepared(job);   // (P7)
     const bool is_outdated = hindered == Obstacle::version_unfit;  // (M20)
     head.attention = head.attention || is_undecidable || is_outdated || wants_attention(state);
@@ -284,10 +291,13 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     const std::string& type = job.definition->steps[step].type;
     if (waits_for_type && head.needs.empty()) head.needs = type;
     if (waits_for_type && head.needs != type) also_needs.insert(type);
-    can_go_on = can_go_on || (ready && hindered == Obstacle::none) || is_in_call(state);
+    const bool waits_for_permit = active.permits.waits(step);
+    lacks_permit = lacks_permit || waits_for_permit;
+    can_go_on = can_go_on || (ready && hindered == Obstacle::none && !waits_for_permit) ||
+                is_in_call(state);
   }
   const bool is_idle = head.word == JobWord::queued || head.word == JobWord::running;
-  if (is_idle && !can_go_on && !head.needs.empty()) head.word = JobWord::waiting;
+  if (is_idle && !can_go_on && (!head.needs.empty() || lacks_permit)) head.word = JobWord::waiting;
   head.due = can_go_on ? std::optional(now.wall) : active.due();
   head.also_needs.assign(also_needs.begin(), also_needs.end());
   return head;
@@ -317,10 +327,11 @@ bool Engine::State::needs_to_be_seen(const ActiveJob& active, const JobHead& hea
 bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   const JobState& job = active.state();
   if (active.has_queued() || !moves.empty() || held.contains(job.id)) return false;
+  if (active.permits.awaits_answer()) return false;
   for (const StepIndex step : job.progress.active) {
     if (is_in_call(job.steps[step])) return false;
     if (std::holds_alternative<Ready>(job.steps[step].condition) &&
-        obstacle(job, step, *catalogue) == Obstacle::none) {
+        obstacle(job, step, *catalogue) == Obstacle::none && !active.permits.waits(step)) {
       return false;
     }
   }

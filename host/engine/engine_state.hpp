@@ -15,6 +15,7 @@
 #include "host/engine/call_table.hpp"
 #include "host/engine/check_pace.hpp"
 #include "host/engine/engine.hpp"
+#include "host/engine/queues_and_limits.hpp"
 #include "host/engine/subscribers.hpp"
 #include "host/rules/job_machine.hpp"
 
@@ -45,6 +46,7 @@ struct Engine::State {
     for (const auto& [name, type] : catalogue->types) types_to_offer.insert(name);
     for (const Subscription& each : settings.subscriptions) subscribers.put(each);
     subscribe_plugins();
+    for (const StoredDefinition& each : settings.queues_and_limits) semaphores.put(each, {});
   }
 
   // Events ----------------------------------------------------------------------------------------
@@ -111,6 +113,27 @@ struct Engine::State {
   /// Before they are applied: the letter is still in the step's hand.
   void heed_letters(ActiveJob& active, const Entries& entries);
   void end_for_message(ActiveJob& active);
+
+  // Delays, queues and limits (engine_permits.cpp)
+  using GateAnswer = std::variant<PermitRequest, Admitted, Error>;
+  [[nodiscard]] Permit new_permit(const JobState& job, PermitSlot slot, SemaphoreOwner owner);
+  /// Of a job that waits at the gate of its schedule or queue.
+  [[nodiscard]] GateAnswer ask_at_gate(const JobState& job);
+  /// Lets a new job that stays on disk wait for its start time or ask for its first permit. False:
+  /// it is left as it was.
+  bool hold_at_gate(NewJob& made, const JobDefinition& definition);
+  void pass_gates(ActiveJob& active);
+  /// The ready step has the permit for its call, or needs none. Otherwise it is asked for.
+  [[nodiscard]] bool may_call(ActiveJob& active, StepIndex step) {
+    return (!semaphores.has_limits() && active.permits.empty()) || obtain_call_permit(active, step);
+  }
+  [[nodiscard]] bool obtain_call_permit(ActiveJob& active, StepIndex step);
+  [[nodiscard]] bool needs(const JobState& job, const Permit& permit) const;
+  /// Gives back those that the job needs no longer, and lets the others follow its priority.
+  void return_permits(ActiveJob& active);
+  void hear_of_permit(ActiveJob& active, const Permit& news);
+  void note_admission(TimePoint due);
+  void ask_for_admissions();
 
   /// The store has more to claim than is known.
   void note_store_grew() {
@@ -265,6 +288,10 @@ struct Engine::State {
   SteadyPoint store_look_at{};
   std::set<std::string> types_to_offer;
   Subscribers subscribers;
+  QueuesAndLimits semaphores;
+  std::optional<TimePoint> admit_at;  // see storage::BatchResult
+  SteadyPoint admit_look_at{};
+  bool doubts_admission_times = settings.has_due_semaphores;  // the clock may have been set back
 
   // This turn
   BatchId batch = 1;

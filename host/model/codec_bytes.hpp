@@ -17,6 +17,7 @@
 
 #include "host/model/codec.hpp"
 #include "host/model/enumerators.hpp"
+#include "host/model/rare.hpp"
 
 /// Writing and reading the bytes of a record or a message; for the codecs. Writer and Reader take
 /// the same calls, so that one `fields` function per struct describes both ways and they cannot
@@ -29,8 +30,8 @@ namespace stepd::engine::codec {
 
 /// The newest versions, and the highest ones read. What an older version can hold is written in it,
 /// so that an older stepd still reads it.
-inline constexpr std::uint64_t entries_version = 8;
-inline constexpr std::uint64_t definition_version = 8;
+inline constexpr std::uint64_t entries_version = 9;
+inline constexpr std::uint64_t definition_version = 9;
 
 /// Bytes that name no version go between processes of one build, and have every field.
 inline constexpr std::uint64_t unversioned = std::numeric_limits<std::uint64_t>::max();
@@ -118,6 +119,11 @@ class Writer {
   template <class T>
   void put(const std::optional<T>& value) {
     optionals(value);
+  }
+  template <class T>
+  void put(const Rare<T>& value) {
+    flags(static_cast<bool>(value));
+    if (value) put(*value);
   }
   template <class... Ts>
   void put(const std::variant<Ts...>& value) {
@@ -224,6 +230,11 @@ class Reader {
   template <class T>
   void take(std::optional<T>& value) {
     optionals(value);
+  }
+  template <class T>
+  void take(Rare<T>& value) {
+    value = Rare<T>();
+    if (mask(1) != 0) take(value.ensure());
   }
   template <class... Ts>
   void take(std::variant<Ts...>& value) {

@@ -24,6 +24,7 @@ bool needs_version_8(const JobDefinition& job) {
 }
 
 std::uint64_t lowest_version_for(const JobDefinition& job) {
+  if (job.admission) return 9;
   if (needs_version_8(job)) return 8;
   const auto& message = job.message;
   if (!job.key_root.empty() || job.from_outbox) return 7;
@@ -50,6 +51,7 @@ std::string encode(const JobDefinition& definition) {
   writer.since(7, definition.key_root, definition.from_outbox);
   writer.since(8, definition.expressions, definition.workflow, definition.tags, definition.scope,
                definition.enclosure, definition.args_template, definition.message_body);
+  writer.since(9, definition.admission);
   return writer.take();
 }
 
@@ -66,6 +68,7 @@ JobDefinition decode_definition(std::string_view bytes) {
   reader.since(7, definition.key_root, definition.from_outbox);
   reader.since(8, definition.expressions, definition.workflow, definition.tags, definition.scope,
                definition.enclosure, definition.args_template, definition.message_body);
+  reader.since(9, definition.admission);
   reader.end();
   check_predecessors(definition, reader);
   return definition;

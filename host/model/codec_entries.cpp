@@ -177,6 +177,12 @@ void fields(A& archive, typename A::template Field<ConditionEvaluated> entry) {
   archive(step, branch, values);
 }
 
+template <class A>
+void fields(A& archive, typename A::template Field<Admitted> entry) {
+  auto& [gate, key] = entry;
+  archive(gate, key);
+}
+
 namespace {
 
 bool is_of_letters(const Entry& entry) {
@@ -206,6 +212,7 @@ bool needs_version_7(const Entry& entry) {
 
 /// The oldest version that can hold it.
 std::uint64_t version_of(const Entry& entry) {
+  if (std::holds_alternative<Admitted>(entry)) return 9;
   if (std::holds_alternative<ConditionEvaluated>(entry)) return 8;
   if (needs_version_7(entry)) return 7;
   if (is_of_transaction(entry)) return 6;

@@ -83,7 +83,7 @@ void fields(A& archive, typename A::template Field<JobDefinition> job) {
   // What later versions add stands behind the rest, where decode_definition looks for it.
   auto& [name, tenant, key, args, output, deadline, steps, priority, origin, parent, pin, message,
          transaction, submitter, trace, secrets, key_root, from_outbox, expressions, workflow, tags,
-         scope, enclosure, args_template, message_body] = job;
+         scope, enclosure, args_template, message_body, admission] = job;
   archive(name, tenant, key, args, output, deadline, steps);
 }
 
@@ -175,6 +175,25 @@ template <class A>
 void fields(A& archive, typename A::template Field<Enclosure> enclosure) {
   auto& [outermost, message, past_pivot, catches] = enclosure;
   archive(outermost, message, past_pivot, catches);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<ScheduleLink> link) {
+  auto& [name, scheduled_at, overlap, patient] = link;
+  archive(name, scheduled_at, overlap, patient);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<HeldQueue> queue) {
+  auto& [name, key] = queue;
+  archive(name, key);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<Admission> admission) {
+  auto& [run_at, delay, queue, schedule, inherited] = admission;
+  archive(queue);
+  archive.optionals(run_at, delay, schedule, inherited);
 }
 
 template <class A>

@@ -7,11 +7,13 @@
 #include <string_view>
 #include <vector>
 
+#include "host/model/admission.hpp"
 #include "host/model/catalogue.hpp"
 #include "host/model/child.hpp"
 #include "host/model/id.hpp"
 #include "host/model/message.hpp"
 #include "host/model/origin.hpp"
+#include "host/model/rare.hpp"
 #include "host/model/retry_policy.hpp"
 #include "host/model/trace.hpp"
 #include "host/text/json_text.hpp"
@@ -136,6 +138,7 @@ struct JobDefinition {
   std::optional<Enclosure> enclosure{};
   text::JsonText args_template{};  // in a subscription: makes the arguments from a message (V6)
   text::JsonText message_body{};   // of a job whose arguments were made that way (M13)
+  Rare<Admission> admission{};
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 

@@ -189,12 +189,19 @@ struct ConditionEvaluated {
   friend bool operator==(const ConditionEvaluated&, const ConditionEvaluated&) = default;
 };
 
+/// The job has passed a gate (K1, S1, Q1).
+struct Admitted {
+  Gate gate = Gate::queue;
+  std::optional<std::string> key{};  // of the queue's permit
+  friend bool operator==(const Admitted&, const Admitted&) = default;
+};
+
 /// The order is part of the journal's format: append only.
 using Entry = std::variant<Submitted, SnapshotCompleted, ArgumentsResolved, CallStarted, CallEnded,
                            StepMoved, AttentionRaised, TurnedBack, CancelNoted, DeadlinePassed,
                            Paused, Resumed, OperatorActed, Settled, WaitEnded, ChildrenSpawned,
                            ChildrenSettled, PriorityChanged, BuildBound, LetterTaken, LetterDropped,
-                           TimeoutsSet, ConditionEvaluated>;
+                           TimeoutsSet, ConditionEvaluated, Admitted>;
 
 /// What one commit adds to a job's journal. `number` counts rows of the job from 1; numbers of
 /// dropped rows are not used again (D6). Recorded time never decreases within a job.

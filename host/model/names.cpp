@@ -30,6 +30,9 @@ std::string_view name_of(Verb::Kind kind) {
 }
 std::string_view name_of(Cause::Kind kind) { return name(kind); }
 std::string_view name_of(Origin::Kind kind) { return name(kind); }
+std::string_view name_of(Gate gate) { return name(gate); }
+std::string_view name_of(Overlap overlap) { return name(overlap); }
+std::string_view name_of(PermitState state) { return name(state); }
 
 namespace {
 
@@ -65,6 +68,8 @@ std::string_view name_of(const StepCondition& condition) {
 }
 
 std::optional<JobWord> parse_job_word(std::string_view text) { return parsed<JobWord>(text); }
+
+std::optional<Overlap> parse_overlap(std::string_view text) { return parsed<Overlap>(text); }
 
 std::optional<Pin> parse_pin(std::string_view text) { return parsed<Pin>(text); }
 

@@ -24,9 +24,13 @@ namespace stepd::engine {
 [[nodiscard]] std::string_view name_of(Verb::Kind kind);
 [[nodiscard]] std::string_view name_of(Cause::Kind kind);
 [[nodiscard]] std::string_view name_of(Origin::Kind kind);
+[[nodiscard]] std::string_view name_of(Gate gate);
+[[nodiscard]] std::string_view name_of(Overlap overlap);
+[[nodiscard]] std::string_view name_of(PermitState state);
 [[nodiscard]] std::string_view name_of(const StepCondition& condition);
 
 [[nodiscard]] std::optional<JobWord> parse_job_word(std::string_view text);
+[[nodiscard]] std::optional<Overlap> parse_overlap(std::string_view text);
 [[nodiscard]] std::optional<Pin> parse_pin(std::string_view text);
 [[nodiscard]] std::optional<Verb::Kind> parse_verb(std::string_view text);
 

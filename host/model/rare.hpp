@@ -26,7 +26,16 @@ class Rare {
 
   explicit operator bool() const { return value_ != nullptr; }
   [[nodiscard]] const T& operator*() const { return *value_; }
+  [[nodiscard]] const T* operator->() const { return value_.get(); }
   [[nodiscard]] T* operator->() { return value_.get(); }
+  /// The value, which is made first if there is none.
+  T& ensure() {
+    if (!value_) value_ = std::make_unique<T>();
+    return *value_;
+  }
+  friend bool operator==(const Rare& left, const Rare& right) {
+    return left && right ? *left == *right : !left && !right;
+  }
 
  private:
   std::unique_ptr<T> value_;

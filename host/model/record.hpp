@@ -15,6 +15,7 @@
 #include "host/model/message.hpp"
 #include "host/model/origin.hpp"
 #include "host/model/outcome.hpp"
+#include "host/model/permit.hpp"
 #include "host/model/rare.hpp"
 #include "host/model/stored_definition.hpp"
 #include "host/model/time.hpp"
@@ -104,6 +105,7 @@ struct NewJob {
   /// kept as long as its parent (F7).
   std::optional<JobId> outermost{};
   std::vector<std::string> tags{};  // "name=value" (R1)
+  Rare<PermitChanges> permits{};    // requests only
 };
 
 /// A checkpoint (`key` empty) or a memo: rows outside the fold.
@@ -170,6 +172,7 @@ struct Mail {
   std::vector<GivenEvent> posts{};      // by number
   std::vector<ChildCounts> children{};  // of the steps that have some
   bool parent_turned_back = false;
+  std::vector<Permit> permits{};  // by slot. A request of a job in memory is always answered
   friend bool operator==(const Mail&, const Mail&) = default;
 };
 
@@ -280,11 +283,12 @@ struct DefinitionEdit {
   std::uint64_t revision = 0;
   std::vector<StoredDefinition> rows{};  // at least one; each replaces the row with its key
   std::vector<SubscriptionEdit> subscriptions{};
+  std::vector<PolicyEdit> policies{};  // the engine makes them from the rows
 };
 
 /// What is recorded by itself, and not for a job.
-using Posting =
-    std::variant<SentEvent, SentMessage, Redelivery, SubscriptionEdit, JobImport, DefinitionEdit>;
+using Posting = std::variant<SentEvent, SentMessage, Redelivery, SubscriptionEdit, JobImport,
+                             DefinitionEdit, AdmissionsDue>;
 
 /// A letter that its subscriber has given up. One of an instance is known by its number, that of a
 /// consumer or a workflow by its message; with all that it says, should its retention be over.
@@ -349,6 +353,9 @@ struct Change {
   bool remove = false;   // the job and all that belongs to it but its key
   std::optional<TimePoint> clock{};  // the wall clock, if it has been set back behind `at` (T1)
   std::vector<std::string> tags{};   // added to the job's; one that it has is left out (R1)
+  // A conflict when it uses a permit that is not granted, or no longer allowed (Q7). It is present
+  // with every head of a job that has permits, because a grant's due time is replaced (E9).
+  Rare<PermitChanges> permits{};
 
   /// From when the jobs are due that this change wakes.
   [[nodiscard]] TimePoint now() const { return clock.value_or(at); }

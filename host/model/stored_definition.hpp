@@ -5,20 +5,22 @@
 #include <string>
 #include <string_view>
 
+#include "host/model/enumerators.hpp"
 #include "host/model/time.hpp"
 #include "host/text/json_text.hpp"
 
 namespace stepd::engine {
 
-enum class DefinitionKind : std::uint8_t { workflow, subscription };
+/// The order is recorded: append only.
+enum class DefinitionKind : std::uint8_t { workflow, subscription, queue, limit, schedule };
 
 [[nodiscard]] constexpr std::string_view kind_name(DefinitionKind kind) {
-  return kind == DefinitionKind::workflow ? "workflow" : "subscription";
+  return enumerators<DefinitionKind>.at(static_cast<std::size_t>(kind));
 }
 
 /// Identifies one stored definition.
 struct DefinitionKey {
-  std::string tenant{};
+  std::string tenant{};  // empty for a limit, which belongs to the host
   DefinitionKind kind = DefinitionKind::workflow;
   std::string name{};
   std::uint32_t version = 0;  // from 1; kinds without versions always have 1
@@ -33,6 +35,7 @@ struct StoredDefinition {
   bool applied = true;  // stored by `apply`, so `--prune` may delete it
   TimePoint at{};
   std::optional<TimePoint> deleted_at{};
+  bool paused = false;  // of a queue, limit or schedule
   friend bool operator==(const StoredDefinition&, const StoredDefinition&) = default;
 };
 

@@ -42,6 +42,10 @@ std::vector<std::pair<std::string, std::string>> named_tags(const JobDefinition&
     }
   }
   if (job.workflow) tags.emplace_back(workflow_tag, job.workflow->name);
+  if (!job.admission) return tags;
+  const Admission& admission = *job.admission;
+  if (admission.schedule) tags.emplace_back(schedule_tag, admission.schedule->name);
+  if (!admission.queue.empty()) tags.emplace_back(queue_tag, admission.queue);
   return tags;
 }
 

@@ -13,12 +13,14 @@
 namespace stepd::engine {
 
 inline constexpr std::string_view workflow_tag = "workflow";
+inline constexpr std::string_view schedule_tag = "schedule";
+inline constexpr std::string_view queue_tag = "queue";
 inline constexpr std::string_view error_tag = "error";
 inline constexpr std::string_view failed_step_tag = "failed_step";
 
 [[nodiscard]] std::string tag_text(std::string_view name, std::string_view value);
 
-/// Names and values that are fixed at acceptance: the job's own, then `workflow`.
+/// Names and values that are fixed at acceptance: the job's own, then the host's.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> named_tags(const JobDefinition& job);
 
 /// The same, as the index has them.

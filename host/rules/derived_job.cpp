@@ -7,6 +7,7 @@
 
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/admission_rules.hpp"
 #include "host/rules/request_id.hpp"
 #include "host/rules/rules.hpp"
 
@@ -32,6 +33,7 @@ class Deriving {
     // more, and which part of its own was inherited is not known.
     if (made_.definition.parent) made_.definition.deadline.reset();
     made_.definition.parent.reset();
+    made_.definition.admission = admission_of_derived(old_);
     made_.definition.submitter.clear();
     made_.definition.trace.reset();
     made_.definition.priority = origin.priority;
@@ -112,6 +114,8 @@ class Deriving {
     job.output = latest.output;
     job.secrets = latest.secrets;
     job.expressions = latest.expressions;
+    if (job.admission) job.admission->queue.clear();
+    if (latest.admission) job.admission.ensure().queue = latest.admission->queue;
     if (latest.deadline) job.deadline = latest.deadline;
   }
 

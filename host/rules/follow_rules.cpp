@@ -149,11 +149,19 @@ bool needs_resolving(const JobState& job, StepIndex step) {
          (definition.args_have_references || !definition.snapshot);
 }
 
+Resolution resolved_for(const JobState& job, StepIndex step, const StepType& type,
+                        const Rulebook& rules) {
+  // A build that takes an earlier version over makes its own arguments of those that were sent.
+  const bool as_sent = type.version == known_snapshot(job, step).version;
+  const text::StepSchema anything;
+  return resolve_args(job, step, as_sent ? type.args_schema : anything, rules.args_bytes_max);
+}
+
 }  // namespace
 
 Entries follow(const JobState& job, const Rulebook& rules) {
   if (job.settled) return {};
-  Entries entries = evaluate_conditions(job);
+  Entries entries = job.gate ? Entries() : evaluate_conditions(job);
   if (!entries.empty()) return entries;
   complete_snapshots(entries, job, rules);
   for (const StepIndex step : job.progress.active) {
@@ -179,6 +187,7 @@ const StepType* build_for(const JobState& job, StepIndex step, const Catalogue& 
 
 Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   if (job.paused) return Obstacle::paused;
+  if (job.gate && transaction_of(*job.definition) != step) return Obstacle::gate;
   if (build_for(job, step, catalogue)) return Obstacle::none;
   const StepTypeSnapshot* recorded = snapshot(job, step);
   if (recorded && recorded->build) return Obstacle::build_missing;
@@ -186,16 +195,20 @@ Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogu
   return is_loaded && recorded ? Obstacle::version_unfit : Obstacle::type_missing;
 }
 
+std::optional<text::JsonText> next_args(const JobState& job, StepIndex step,
+                                        const Rulebook& rules) {
+  if (!needs_resolving(job, step)) return args_of(job, step);
+  Resolution resolution = resolved_for(job, step, *build_for(job, step, rules.catalogue), rules);
+  auto* args = std::get_if<text::JsonText>(&resolution);
+  return args != nullptr ? std::optional(std::move(*args)) : std::nullopt;
+}
+
 Entries start(const JobState& job, StepIndex step, const Rulebook& rules) {
   Entries entries;
   const StepState& state = job.steps[step];
   const StepType* type = build_for(job, step, rules.catalogue);
   if (needs_resolving(job, step)) {
-    // A build that takes an earlier version over makes its own arguments of those that were sent.
-    const bool as_sent = type->version == known_snapshot(job, step).version;
-    const text::StepSchema anything;
-    Resolution resolution =
-        resolve_args(job, step, as_sent ? type->args_schema : anything, rules.args_bytes_max);
+    Resolution resolution = resolved_for(job, step, *type, rules);
     if (auto* error = std::get_if<Error>(&resolution)) {
       if (state.phase != Phase::execute) {
         const ParkReason reason = state.phase == Phase::compensate ? ParkReason::compensation_ended

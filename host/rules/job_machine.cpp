@@ -45,6 +45,7 @@ struct Decide {
 
   Decision operator()(const TimePassed& event) const {
     Entries entries;
+    if (event.start && job.gate == Gate::start_time) return Entries{Admitted{Gate::start_time}};
     if (event.deadline && !job.deadline_passed && !job.backward) {
       deadline(entries);
     } else {
@@ -122,6 +123,8 @@ struct Decide {
     turn_back_once_decided(entries, job, cause);
     return entries;
   }
+
+  Decision operator()(const Overlapped&) const { return overlapped(job); }
 
   /// The wait is named by the call that asked for it; the first wake wins (W1).
   Decision operator()(const EventArrived& arrived) const {

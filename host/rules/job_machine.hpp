@@ -44,6 +44,7 @@ struct TimePassed {
   std::vector<StepIndex> steps;
   bool deadline = false;
   std::optional<Due> time_out{};  // of a saga's instance: the one that is over
+  bool start = false;             // the job's start time (K1)
 };
 /// The host that ran the job's calls is gone, `alive` ones apart; of some it is proven that they
 /// crashed it.
@@ -65,9 +66,11 @@ struct ChildrenCame {
 };
 /// The job that started this one has turned back.
 struct ParentTurnedBack {};
+/// An overlap policy drops or cancels the job (Q6).
+struct Overlapped {};
 
 using JobEvent = std::variant<CallTooLong, TimePassed, HostGone, RecordRefused, HostEnding, Verb,
-                              EventArrived, ChildrenCame, ParentTurnedBack>;
+                              EventArrived, ChildrenCame, ParentTurnedBack, Overlapped>;
 
 /// Changes nothing, and that is all right: late and repeated reports are normal life.
 struct Ignored {
@@ -92,8 +95,19 @@ using Decision = std::variant<Entries, Ignored, Refused>;
                                         const Catalogue& catalogue);
 
 /// Why a ready step cannot start now, though there may be a slot for it.
-enum class Obstacle : std::uint8_t { none, paused, type_missing, version_unfit, build_missing };
+enum class Obstacle : std::uint8_t {
+  none,
+  paused,
+  type_missing,
+  version_unfit,
+  build_missing,
+  gate
+};
 [[nodiscard]] Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogue);
+
+/// The arguments that the ready step's next call will get; absent if they cannot be resolved.
+[[nodiscard]] std::optional<text::JsonText> next_args(const JobState& job, StepIndex step,
+                                                      const Rulebook& rules);
 
 /// What starting the ready step takes: its arguments (J7) and a call, or giving it up because they
 /// cannot be resolved. The step must have no obstacle.

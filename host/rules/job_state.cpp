@@ -7,6 +7,7 @@
 #include "host/definition/step_graph.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/flow.hpp"
+#include "host/rules/admission_rules.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -175,6 +176,18 @@ class Fold {
     job_.steps[entry.step].choice = entry.choice;
   }
 
+  void operator()(const Admitted& entry) const {
+    if (job_.gate != entry.gate) {
+      throw UnreadableRecord("a journal entry names a gate that its job does not wait at");
+    }
+    if (const auto start = start_of(job_)) {
+      job_.begun_at = std::clamp(start->at, job_.begun_at, job_.last_at);
+    }
+    job_.gate = next_gate(*job_.definition, entry.gate);
+    job_.queue_key = entry.key;
+    for (const StepIndex step : progress_.active) job_.steps[step].ready_since = job_.last_at;
+  }
+
   void operator()(const WaitEnded& entry) const {
     job_.steps[entry.step].ended_waits.push_back(entry.as);
   }
@@ -330,6 +343,7 @@ JobState fresh(JobId id, std::shared_ptr<const JobDefinition> definition) {
   job.definition = std::move(definition);
   job.priority = job.definition->priority;
   job.past_pivot = job.definition->enclosure && job.definition->enclosure->past_pivot;
+  if (job.definition->admission) job.gate = next_gate(*job.definition, std::nullopt);
   const std::vector<StepDefinition>& steps = job.definition->steps;
   job.steps.resize(steps.size());
   job.progress.open = static_cast<std::uint32_t>(steps.size());
@@ -389,6 +403,7 @@ bool is_prepared(const JobState& job) {
 
 std::optional<TimePoint> deadline_of(const JobState& job) {
   if (!job.definition->deadline || is_prepared(job)) return std::nullopt;
+  if (job.gate == Gate::start_time) return std::nullopt;
   return job.begun_at + *job.definition->deadline;
 }
 

@@ -57,7 +57,9 @@ struct JobState {
   bool past_pivot = false;
   bool paused = false;
   bool deadline_passed = false;
-  bool chain_restarted = false;  // an operator has retried the message in hand (M18)
+  bool chain_restarted = false;   // an operator has retried the message in hand (M18)
+  std::optional<Gate> gate{};     // the next one that it has to pass before any step runs
+  Rare<std::string> queue_key{};  // of the queue's permit that it holds
   std::optional<Cause> cancel_wanted{};
   std::optional<Cause> cause{};  // why it turned back; the first one
   std::optional<SettledState> settled{};
@@ -68,7 +70,7 @@ struct JobState {
   std::uint64_t rows = 0;  // number of the last journal row
   std::int32_t priority = 0;
   TimePoint accepted_at{};
-  TimePoint begun_at{};  // likewise, or since its transaction is known to be committed
+  TimePoint begun_at{};  // likewise; or its transaction's commit, or its start time
   TimePoint last_at{};
   JobProgress progress;
 
@@ -98,7 +100,7 @@ using RowObserver = std::function<void(const JobState&, const JournalRow&)>;
 /// Its transaction is undecided, and nothing of it runs (P2).
 [[nodiscard]] bool is_prepared(const JobState& job);
 
-/// When the job turns back unless it has succeeded; absent: never, or not yet known (P10).
+/// When the job turns back unless it has succeeded; absent: never, or not yet known (P10, K1).
 [[nodiscard]] std::optional<TimePoint> deadline_of(const JobState& job);
 
 /// The job undoes another, whose effects are not its own: what execute left is that one's (J5).
@@ -122,6 +124,11 @@ using RowObserver = std::function<void(const JobState&, const JournalRow&)>;
 /// A replay of this job may use its idempotency keys again: it has failed, and has neither
 /// compensated a step nor started a job (A11).
 [[nodiscard]] bool can_reuse_keys(const JobState& job);
+
+[[nodiscard]] inline bool is_in_call(const StepState& step) {
+  return std::holds_alternative<Running>(step.condition) ||
+         std::holds_alternative<Stopping>(step.condition);
+}
 
 /// A person is to look at the step: it is parked, or its compensation has been tried for long (C5).
 [[nodiscard]] inline bool wants_attention(const StepState& step) {

@@ -53,6 +53,9 @@ void give_up(Entries& entries, const JobState& job, Surrender surrender);
 /// The built-in step type, which no catalogue lists.
 [[nodiscard]] const StepType& flow_type();
 
+/// Cancels the job for an overlap policy, as far as C4 allows (Q6; admission_rules.cpp).
+[[nodiscard]] Decision overlapped(const JobState& job);
+
 /// The job goes backward, or is to once its pivot is decided (C4).
 void turn_back_once_decided(Entries& entries, const JobState& job, Cause cause);
 

@@ -2,6 +2,7 @@
 
 #include "host/definition/reference.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/admission_rules.hpp"
 #include "host/rules/request_id.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
@@ -9,11 +10,6 @@
 
 namespace stepd::engine {
 namespace {
-
-bool is_in_call(const StepState& step) {
-  return std::holds_alternative<Running>(step.condition) ||
-         std::holds_alternative<Stopping>(step.condition);
-}
 
 /// An instance without a letter in its hand waits for others, and nothing can hurry it.
 bool waits_for_letter(const JobState& job, StepIndex step) {
@@ -140,7 +136,8 @@ class VerbRules {
   Decision retry() {
     if (!verb_.step.empty()) return on_step(&VerbRules::retry_step);
     act(std::nullopt);
-    bool found = false;
+    bool found = start_of(job_).has_value();
+    if (found) entries_.emplace_back(Admitted{Gate::start_time});
     for (const StepIndex step : job_.progress.active) {
       const bool parked = std::holds_alternative<Parked>(job_.steps[step].condition);
       if (!waits(job_.steps[step]) || (waits_for_letter(job_, step) && !parked)) continue;

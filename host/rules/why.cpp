@@ -4,6 +4,7 @@
 
 #include "host/model/flow.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/admission_rules.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/rules.hpp"
 #include "host/text/json_cursor.hpp"
@@ -68,6 +69,8 @@ class StepReason {
                           " that was loaded when the job was accepted (pin exact): it is no longer "
                           "loaded; put it into the plugins folder in place of the newer one, or "
                           "cancel the job and submit it again");
+      case Obstacle::gate:
+        return at_gate();
       case Obstacle::none:
         break;
     }
@@ -170,6 +173,20 @@ class StepReason {
     return job_.definition->transaction->database;
   }
   [[nodiscard]] bool undoes() const { return state_.phase == Phase::compensate; }
+
+  /// Only the store knows who holds the permit; the API adds that.
+  [[nodiscard]] Reason at_gate() const {
+    const Admission& admission = *job_.definition->admission;
+    if (const auto start = start_of(job_)) {
+      return reason("delayed", "waiting for the job's start time", start->at,
+                    {{"retry_job", to_text(job_.id)}});
+    }
+    if (job_.gate == Gate::schedule && admission.schedule) {
+      return reason("waiting_for_schedule", "waiting until the earlier jobs of schedule " +
+                                                admission.schedule->name + " have settled");
+    }
+    return reason("waiting_for_queue", "waiting for a permit of queue " + admission.queue);
+  }
 
   [[nodiscard]] Reason of_flow(const Wait& wait, std::optional<TimePoint> until) const {
     const Branch& branch = job_.definition->steps[index_].flow->branches[branch_of(job_, index_)];
@@ -381,6 +398,7 @@ JobWord word_of(const JobState& job) {
   if (parked && !moving && !waiting) return JobWord::parked;
   if (job.backward) return JobWord::compensating;
   waiting = waiting || job.progress.broods_open != 0;
+  if (moving && job.gate) return JobWord::waiting;
   if (moving) return job.calls == 0 ? JobWord::queued : JobWord::running;
   return waiting ? JobWord::waiting : JobWord::running;
 }
@@ -388,8 +406,8 @@ JobWord word_of(const JobState& job) {
 JobWord word_of(const JobState& job, const JobHead& head) {
   const JobWord word = word_of(job);
   const bool is_idle = word == JobWord::queued || word == JobWord::running;
-  const bool lacks_type = head.word == JobWord::waiting && !head.needs.empty();
-  return is_idle && lacks_type ? JobWord::waiting : word;
+  if (!is_idle || head.word != JobWord::waiting) return word;
+  return std::ranges::any_of(job.steps, is_in_call) ? word : JobWord::waiting;
 }
 
 }  // namespace stepd::engine

@@ -146,6 +146,8 @@ EventAnswer answer_of(const engine::DefinitionEdit&, const storage::EventResult&
   return NotPossible{"the definitions have changed"};
 }
 
+EventAnswer answer_of(const engine::AdmissionsDue&, const storage::EventResult&) { return Done{}; }
+
 /// The same event sent again is no other (W2): members in any order, numbers by value.
 EventAnswer answer_of(const engine::SentEvent& event, const storage::EventResult& result) {
   if (const auto* stored = std::get_if<storage::EventStored>(&result)) {
@@ -225,6 +227,7 @@ void Batch::take_over(const storage::BatchResult& result, std::size_t end) {
   std::size_t posting = 0;
   mail_.insert(mail_.end(), result.mail.begin(), result.mail.end());
   woke_ = woke_ || result.woke;
+  if (result.admit_at) admit_at_ = result.admit_at;
   if (result.bundled) bundled_ = result.bundled;
   for (; next_ < end; ++next_) {
     if (next_ < submits_.size()) {
@@ -295,8 +298,11 @@ Consequences Batch::conclude(bool with_rows) {
 }
 
 engine::BatchOutcome Batch::outcome_of(const Part& part) const {
-  engine::BatchOutcome outcome{
-      .batch = part.id, .not_committed = part.lost, .refused = std::nullopt, .woke = woke_};
+  engine::BatchOutcome outcome{.batch = part.id,
+                               .not_committed = part.lost,
+                               .refused = std::nullopt,
+                               .woke = woke_,
+                               .admit_at = admit_at_};
   for (auto at = part.first_submit; at < part.end_submit; ++at) {
     if (submit_fates_[at] != Fate::committed) outcome.not_committed.push_back(submits_[at].id);
   }

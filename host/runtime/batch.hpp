@@ -98,6 +98,7 @@ class Batch {
   std::vector<EventAnswer> posting_answers_;  // by posting, likewise
   std::vector<engine::Event> mail_;
   bool woke_ = false;
+  std::optional<engine::TimePoint> admit_at_;
   std::optional<engine::EventNumber> bundled_;
   std::vector<Fate> submit_fates_;
   std::vector<Fate> change_fates_;

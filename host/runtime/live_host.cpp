@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "host/runtime/recorded_settings.hpp"
 #include "host/runtime/store_name.hpp"
 
 namespace stepd::runtime {
@@ -38,6 +39,7 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
   settings_.engine.lineage = at_.store.lineage();
   settings_.engine.subscriptions = at_.reader.subscriptions();
   settings_.engine.definitions_revision = at_.reader.definitions_revision();
+  read_queues_and_limits(at_.reader, settings_.engine);
   settings_.engine.events_kept = settings_.committer.retention.events;
   settings_.committer.epoch = epoch;
   settings_.committer.bundled = at_.store.last_bundled();

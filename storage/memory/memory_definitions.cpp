@@ -19,6 +19,15 @@ std::vector<StoredDefinition> MemoryStore::definitions(const std::string& tenant
   return found;
 }
 
+std::vector<StoredDefinition> MemoryStore::definitions_of_kind(engine::DefinitionKind kind) {
+  const std::scoped_lock lock{mutex_};
+  std::vector<StoredDefinition> found;
+  for (const auto& [key, row] : record_.definitions) {
+    if (key.kind == kind && !row.deleted_at) found.push_back(row);
+  }
+  return found;
+}
+
 std::optional<StoredDefinition> MemoryStore::definition(const engine::DefinitionKey& key) {
   const std::scoped_lock lock{mutex_};
   std::optional<StoredDefinition> found;

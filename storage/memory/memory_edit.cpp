@@ -52,8 +52,13 @@ const std::string& definition_of(const MemoryRecord& record, const NewJob& job) 
 bool may_be_due_at_once(const MemoryRecord& record, JobId id) {
   const JobWord word = record.jobs.at(id)->kept.head.word;
   const Mail mail = mail_of(record, id);
-  return word == JobWord::queued || word == JobWord::running || word == JobWord::compensating ||
-         !mail.posts.empty() || !mail.children.empty() || mail.parent_turned_back;
+  const bool has_permit_news = std::ranges::any_of(mail.permits, [](const engine::Permit& permit) {
+    return permit.cancelled ||
+           (!is_waiting(permit.state) && permit.state != engine::PermitState::used);
+  });
+  return has_permit_news || word == JobWord::queued || word == JobWord::running ||
+         word == JobWord::compensating || !mail.posts.empty() || !mail.children.empty() ||
+         mail.parent_turned_back;
 }
 
 }  // namespace

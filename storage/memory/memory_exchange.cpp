@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "storage/memory/memory_edit.hpp"
+#include "storage/memory/memory_permits.hpp"
 #include "storage/memory/memory_store.hpp"
 
 /// Events, the waits for them and the jobs that steps have started, in a memory store.
@@ -35,7 +36,7 @@ std::uint64_t last_row_of(const MemoryRecord& record, JobId job) {
 }  // namespace
 
 Mail mail_of(const MemoryRecord& record, JobId job) {
-  Mail mail{.posts = given_to(record, job)};
+  Mail mail{.posts = given_to(record, job), .permits = permits_in(record, job)};
   for (GivenEvent& letter : letters_given(record, job)) mail.posts.push_back(std::move(letter));
   for (auto brood = record.broods.lower_bound({job, 0});
        brood != record.broods.end() && brood->first.first == job; ++brood) {
@@ -54,6 +55,8 @@ namespace {
 class Edited final : public ExchangeRows {
  public:
   explicit Edited(MemoryEdit& edit) : edit_(edit), record_(edit.record()) {}
+
+  PermitRows& permits() override { return permits_; }
 
   bool is_held(JobId job) override { return edit_.claimed().contains(job); }
 
@@ -252,6 +255,7 @@ class Edited final : public ExchangeRows {
 
   MemoryEdit& edit_;
   MemoryRecord& record_;
+  MemoryPermits permits_{record_};
 };
 
 }  // namespace

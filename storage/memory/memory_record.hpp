@@ -85,6 +85,9 @@ struct MemoryRecord {
   std::vector<engine::Subscription> subscriptions;
   std::map<engine::DefinitionKey, engine::StoredDefinition> definitions;
   std::uint64_t definitions_revision = 0;
+  std::map<engine::SemaphoreOwner, engine::SemaphorePolicy> policies;
+  std::map<SemaphoreName, Semaphore> semaphores;
+  std::map<std::pair<JobId, engine::PermitSlot>, engine::Permit> permits;
   std::map<DerivedName, DerivedRow> derived;
   Epoch epoch;
   JobId highest_id;

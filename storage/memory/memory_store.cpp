@@ -109,7 +109,10 @@ BatchResult MemoryStore::commit(Epoch epoch, std::span<const NewJob> submits,
   const auto letters = letter_rows(edit);
   Exchange exchange{*rows, *letters};
   BatchResult result;
-  for (const NewJob& submit : submits) result.submits.push_back(edit.insert(submit));
+  for (const NewJob& submit : submits) {
+    result.submits.push_back(edit.insert(submit));
+    if (std::holds_alternative<Committed>(result.submits.back())) exchange.accepted(submit);
+  }
   for (const Change& change : changes) result.changes.push_back(edit.apply(change, exchange));
   for (const Posting& posting : postings) result.postings.push_back(exchange.post(posting));
   exchange.tell(result);

@@ -91,6 +91,20 @@ class MemoryStore final : public Store, public Reader {
   [[nodiscard]] std::vector<TenantLine> tenants(const std::string& after,
                                                 std::size_t limit) override;
   [[nodiscard]] std::optional<JobId> oldest_unsettled() override;
+  [[nodiscard]] std::optional<engine::SemaphorePolicy> policy(
+      const engine::SemaphoreOwner& owner) override;
+  [[nodiscard]] std::optional<Semaphore> semaphore(const SemaphoreName& name) override;
+  [[nodiscard]] std::vector<Semaphore> key_semaphores(const engine::SemaphoreOwner& owner,
+                                                      const std::optional<std::string>& after,
+                                                      std::size_t limit) override;
+  [[nodiscard]] std::vector<Semaphore> open_breakers(std::size_t limit) override;
+  [[nodiscard]] std::vector<engine::Permit> waiters(const SemaphoreName& name,
+                                                    std::size_t limit) override;
+  [[nodiscard]] std::vector<engine::Permit> holders(const SemaphoreName& name,
+                                                    std::size_t limit) override;
+  [[nodiscard]] std::optional<TimePoint> next_admission() override;
+  [[nodiscard]] std::vector<engine::StoredDefinition> definitions_of_kind(
+      engine::DefinitionKind kind) override;
 
  private:
   void require_current(Epoch epoch) const;

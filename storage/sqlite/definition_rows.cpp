@@ -10,23 +10,29 @@ using engine::StoredDefinition;
 constexpr std::string_view select_revision = "SELECT coalesce(max(revision), 0) FROM definition";
 
 constexpr std::string_view select_definitions = R"sql(
-SELECT name, version, applied, at, deleted_at, '' FROM definition
+SELECT name, version, applied, at, deleted_at, '', paused FROM definition
 WHERE tenant = ? AND kind = ? ORDER BY name, version)sql";
 
+constexpr std::string_view select_of_kind = R"sql(
+SELECT name, version, applied, at, deleted_at, content, paused, tenant FROM definition
+WHERE kind = ? AND deleted_at IS NULL ORDER BY tenant, name, version)sql";
+
 constexpr std::string_view select_exact_version = R"sql(
-SELECT name, version, applied, at, deleted_at, content FROM definition
+SELECT name, version, applied, at, deleted_at, content, paused FROM definition
 WHERE tenant = ? AND kind = ? AND name = ? AND version = ?)sql";
 
 constexpr std::string_view select_latest_version = R"sql(
-SELECT name, version, applied, at, deleted_at, content FROM definition
+SELECT name, version, applied, at, deleted_at, content, paused FROM definition
 WHERE tenant = ? AND kind = ? AND name = ? AND deleted_at IS NULL
 ORDER BY version DESC LIMIT 1)sql";
 
 constexpr std::string_view write_definition = R"sql(
-INSERT INTO definition (tenant, kind, name, version, revision, applied, at, deleted_at, content)
-VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)
+INSERT INTO definition (tenant, kind, name, version, revision, applied, at, deleted_at, content,
+  paused)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
 ON CONFLICT DO UPDATE SET revision = excluded.revision, applied = excluded.applied,
-  at = excluded.at, deleted_at = excluded.deleted_at, content = excluded.content)sql";
+  at = excluded.at, deleted_at = excluded.deleted_at, content = excluded.content,
+  paused = excluded.paused)sql";
 
 StoredDefinition definition_in(const Rows& found, const std::string& tenant,
                                engine::DefinitionKind kind) {
@@ -34,7 +40,8 @@ StoredDefinition definition_in(const Rows& found, const std::string& tenant,
           .content = text::JsonText(found.bytes(5)),
           .applied = found.integer(2) != 0,
           .at = time_of(found.integer(3)),
-          .deleted_at = time_of(found.maybe_integer(4))};
+          .deleted_at = time_of(found.maybe_integer(4)),
+          .paused = found.integer(6) != 0};
 }
 
 }  // namespace
@@ -42,6 +49,7 @@ StoredDefinition definition_in(const Rows& found, const std::string& tenant,
 DefinitionRows::DefinitionRows(Database& database)
     : revision_(database, select_revision),
       all_(database, select_definitions),
+      of_kind_(database, select_of_kind),
       exact_(database, select_exact_version),
       latest_(database, select_latest_version),
       write_(database, write_definition) {}
@@ -60,6 +68,14 @@ std::vector<StoredDefinition> DefinitionRows::all(const std::string& tenant,
   return rows;
 }
 
+std::vector<StoredDefinition> DefinitionRows::of_kind(engine::DefinitionKind kind) {
+  std::vector<StoredDefinition> rows;
+  for (Rows found = of_kind_.query(kind_name(kind)); found.next();) {
+    rows.push_back(definition_in(found, found.bytes(7), kind));
+  }
+  return rows;
+}
+
 std::optional<StoredDefinition> DefinitionRows::find(const engine::DefinitionKey& key) {
   const std::string_view kind = kind_name(key.kind);
   Rows found = key.version == 0
@@ -74,7 +90,7 @@ void DefinitionRows::write(const StoredDefinition& definition, std::uint64_t rev
   write_.run(key.tenant, kind_name(key.kind), key.name, std::int64_t{key.version},
              static_cast<std::int64_t>(revision), std::int64_t{definition.applied},
              sqlite::column(definition.at), sqlite::column(definition.deleted_at),
-             definition.content.view());
+             definition.content.view(), std::int64_t{definition.paused});
 }
 
 }  // namespace stepd::storage::sqlite

@@ -18,12 +18,14 @@ class DefinitionRows {
   [[nodiscard]] std::uint64_t revision();
   [[nodiscard]] std::vector<engine::StoredDefinition> all(const std::string& tenant,
                                                           engine::DefinitionKind kind);
+  [[nodiscard]] std::vector<engine::StoredDefinition> of_kind(engine::DefinitionKind kind);
   [[nodiscard]] std::optional<engine::StoredDefinition> find(const engine::DefinitionKey& key);
   void write(const engine::StoredDefinition& definition, std::uint64_t revision);
 
  private:
   Statement revision_;
   Statement all_;
+  Statement of_kind_;
   Statement exact_;
   Statement latest_;
   Statement write_;

@@ -94,6 +94,8 @@ class Written final : public ExchangeRows {
   Written(Database& database, JobWriter& jobs, JobRows& rows)
       : database_(database), jobs_(jobs), rows_(rows) {}
 
+  PermitRows& permits() override { return rows_.permits(); }
+
   bool is_held(JobId job) override { return jobs_.claimed().find(job) != nullptr; }
 
   std::uint64_t last_row(JobId job) override {

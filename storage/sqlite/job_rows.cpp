@@ -45,9 +45,16 @@ JobRows::JobRows(Database& database, JournalEnds& ends)
       imported_at_(database, select_imported_at),
       events_(database),
       children_(database),
-      letters_(database) {}
+      letters_(database),
+      permits_(database) {}
 
 std::optional<LoadedJob> JobRows::load(JobId id) {
+  std::optional<LoadedJob> job = load_without_permits(id);
+  if (job && !job->head.settled_at) job->mail.permits = permits_.permits_of(id);
+  return job;
+}
+
+std::optional<LoadedJob> JobRows::load_without_permits(JobId id) {
   std::optional<Found> job;
   {
     Rows found = job_.query(id.value);
@@ -64,8 +71,10 @@ std::vector<LoadedJob> JobRows::due(TimePoint now, std::size_t limit,
     append_due(priority, now, limit, passes_over, places);
   }
   std::vector<LoadedJob> jobs;
+  const bool has_permits = permits_.has_any_permit();
   for (const Place& place : places) {
-    if (auto job = load(place.id)) jobs.push_back(*std::move(job));
+    auto job = has_permits ? load(place.id) : load_without_permits(place.id);
+    if (job) jobs.push_back(*std::move(job));
   }
   return jobs;
 }

@@ -11,6 +11,7 @@
 #include "storage/sqlite/exchange_lines.hpp"
 #include "storage/sqlite/letter_lines.hpp"
 #include "storage/sqlite/open_priorities.hpp"
+#include "storage/sqlite/permit_rows.hpp"
 #include "storage/sqlite/unfiled_rows.hpp"
 #include "storage/store.hpp"
 
@@ -31,6 +32,7 @@ class JobRows {
   [[nodiscard]] EventLines& events() { return events_; }
   [[nodiscard]] ChildLines& children() { return children_; }
   [[nodiscard]] LetterLines& letters() { return letters_; }
+  [[nodiscard]] SqlitePermits& permits() { return permits_; }
 
  private:
   struct Place {
@@ -47,6 +49,7 @@ class JobRows {
     engine::StepIndex parent_step = 0;
     bool is_kept = false;  // see kept_jobs.hpp
   };
+  [[nodiscard]] std::optional<LoadedJob> load_without_permits(JobId id);
   [[nodiscard]] static Found job_in(const Rows& found);
   [[nodiscard]] LoadedJob complete(Found found);
   void append_later(JobId id, std::uint64_t after, std::size_t limit,
@@ -66,6 +69,7 @@ class JobRows {
   EventLines events_;
   ChildLines children_;
   LetterLines letters_;
+  SqlitePermits permits_;
 };
 
 }  // namespace stepd::storage::sqlite

@@ -79,6 +79,8 @@ UPDATE job INDEXED BY job_open SET due = ?1
 WHERE settled_at IS NULL AND priority = ?2 AND due > ?1 AND wait = 0 AND (word IN (1, 2, 6)
   OR EXISTS (SELECT 1 FROM letter WHERE letter.job = job.id AND state < 2)
   OR EXISTS (SELECT 1 FROM event WHERE given_to = job.id AND given_to IS NOT NULL AND recorded = 0)
+  OR EXISTS (SELECT 1 FROM permit
+    WHERE permit.job = job.id AND stage >= 2 AND (used = 0 OR cancelled = 1))
   OR EXISTS (SELECT 1 FROM brood WHERE parent = job.id)
   OR EXISTS (SELECT 1 FROM brood WHERE brood.parent = job.parent AND cancelled = 1)))sql";
 

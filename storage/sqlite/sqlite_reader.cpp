@@ -239,6 +239,41 @@ std::optional<engine::StoredDefinition> SqliteReader::definition(const engine::D
   return Borrowed { *this } -> definitions.find(key);
 }
 
+std::vector<engine::StoredDefinition> SqliteReader::definitions_of_kind(
+    engine::DefinitionKind kind) {
+  return Borrowed { *this } -> definitions.of_kind(kind);
+}
+
+std::optional<engine::SemaphorePolicy> SqliteReader::policy(const engine::SemaphoreOwner& owner) {
+  return Borrowed { *this } -> rows.permits().policy(owner);
+}
+
+std::optional<Semaphore> SqliteReader::semaphore(const SemaphoreName& name) {
+  return Borrowed { *this } -> rows.permits().semaphore(name);
+}
+
+std::vector<Semaphore> SqliteReader::key_semaphores(const engine::SemaphoreOwner& owner,
+                                                    const std::optional<std::string>& after,
+                                                    std::size_t limit) {
+  return Borrowed { *this } -> rows.permits().key_semaphores(owner, after, limit);
+}
+
+std::vector<Semaphore> SqliteReader::open_breakers(std::size_t limit) {
+  return Borrowed { *this } -> rows.permits().open_breakers(limit);
+}
+
+std::vector<engine::Permit> SqliteReader::waiters(const SemaphoreName& name, std::size_t limit) {
+  return Borrowed { *this } -> rows.permits().waiters(name, limit);
+}
+
+std::vector<engine::Permit> SqliteReader::holders(const SemaphoreName& name, std::size_t limit) {
+  return Borrowed { *this } -> rows.permits().holders(name, limit);
+}
+
+std::optional<TimePoint> SqliteReader::next_admission() {
+  return Borrowed { *this } -> rows.permits().next_admission();
+}
+
 std::optional<Duplicate> SqliteReader::job_of_key(const std::string& tenant,
                                                   const engine::SubmitKey& key, TimePoint now) {
   const Borrowed connection{*this};

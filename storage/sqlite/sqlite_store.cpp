@@ -195,7 +195,10 @@ BatchResult SqliteStore::commit(Epoch epoch, std::span<const NewJob> submits,
     Exchange exchange{*exchange_, *letters_};
     result.submits.reserve(submits.size());
     result.changes.reserve(changes.size());
-    for (const NewJob& submit : submits) result.submits.push_back(jobs_.insert(submit));
+    for (const NewJob& submit : submits) {
+      result.submits.push_back(jobs_.insert(submit));
+      if (std::holds_alternative<Committed>(result.submits.back())) exchange.accepted(submit);
+    }
     for (const Change& change : changes) {
       result.changes.push_back(jobs_.apply(change, exchange));
     }

@@ -19,6 +19,26 @@ class ReaderWithoutDefinitions : public storage::Reader {
                                                engine::TimePoint) override {
     return {};
   }
+  std::vector<engine::StoredDefinition> definitions_of_kind(engine::DefinitionKind) override {
+    return {};
+  }
+  std::optional<engine::SemaphorePolicy> policy(const engine::SemaphoreOwner&) override {
+    return {};
+  }
+  std::optional<storage::Semaphore> semaphore(const storage::SemaphoreName&) override { return {}; }
+  std::vector<storage::Semaphore> key_semaphores(const engine::SemaphoreOwner&,
+                                                 const std::optional<std::string>&,
+                                                 std::size_t) override {
+    return {};
+  }
+  std::vector<storage::Semaphore> open_breakers(std::size_t) override { return {}; }
+  std::vector<engine::Permit> waiters(const storage::SemaphoreName&, std::size_t) override {
+    return {};
+  }
+  std::vector<engine::Permit> holders(const storage::SemaphoreName&, std::size_t) override {
+    return {};
+  }
+  std::optional<engine::TimePoint> next_admission() override { return {}; }
 };
 
 }  // namespace stepd::http::testing

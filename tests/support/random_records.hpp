@@ -196,6 +196,10 @@ class RandomRecords {
     }
   }
   void fill(engine::Settled& to) { to.state = any_of(engine::SettledState::discarded); }
+  void fill(engine::Admitted& to) {
+    to.gate = any_of(engine::Gate::queue);
+    if (chance_.coin()) to.key = json().text();
+  }
   void fill(engine::ConditionEvaluated& to) {
     to = {.step = small(), .choice = {.values = json()}};
     if (chance_.coin()) to.choice.branch = small();

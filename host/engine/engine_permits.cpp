@@ -1,0 +1,200 @@
+#include <algorithm>
+#include <ranges>
+#include <utility>
+#include <vector>
+
+#include "host/engine/engine_state.hpp"
+#include "host/model/codec.hpp"
+#include "host/rules/admission_rules.hpp"
+#include "host/text/json_cursor.hpp"
+
+/// Asking for permits, using them and giving them back (L1, Q1, K1, S1). The store grants them.
+namespace stepd::engine {
+namespace {
+
+PermitSlot slot_at(Gate gate) { return gate == Gate::schedule ? schedule_slot : queue_slot; }
+
+std::string queue_in_words(const HeldQueue& queue) {
+  return "queue " + queue.name + (queue.key ? " (key " + text::in_quotes(*queue.key) + ")" : "");
+}
+
+/// A descendant of a holder shares its permit, or fails (Q1).
+std::optional<Error> nesting_problem(const HeldQueue& held, const HeldQueue& wanted) {
+  const bool keys_differ = held.key && wanted.key && held.key != wanted.key;
+  if (held.name == wanted.name && !keys_differ) return std::nullopt;
+  return Error{"nested_queue",
+               "the job needs " + queue_in_words(wanted) + ", but a job above it holds " +
+                   queue_in_words(held) +
+                   "; queues do not nest, because that can deadlock: remove one of the queues, use "
+                   "a limit, or start this job with a message"};
+}
+
+CallHealth health_of_last_call(const Entries& entries, StepIndex step) {
+  for (const Entry& entry : std::views::reverse(entries)) {
+    const auto* ended = std::get_if<CallEnded>(&entry);
+    if (ended != nullptr && ended->step == step) return health_of(ended->outcome);
+  }
+  return CallHealth::unknown;
+}
+
+}  // namespace
+
+Permit Engine::State::new_permit(const JobState& job, PermitSlot slot, SemaphoreOwner owner) {
+  const bool is_of_call = slot < schedule_slot;
+  const TimePoint since = is_of_call ? job.steps[slot].ready_since : job.begun_at;
+  return {.job = job.id,
+          .slot = slot,
+          .ticket = ids.next(now.wall).value,
+          .owner = std::move(owner),
+          .since = since,
+          .turn = turn_of(since, job.priority),
+          .first = is_of_call ? job.steps[slot].phase == Phase::compensate : job.backward,
+          .patient = !is_of_call && job.past_pivot};  // it could not be dropped
+}
+
+Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
+  const JobDefinition& definition = *job.definition;
+  const Admission& admission = *definition.admission;
+  if (job.gate == Gate::schedule && admission.schedule) {
+    const ScheduleLink& link = *admission.schedule;
+    Permit permit =
+        new_permit(job, schedule_slot, {definition.tenant, DefinitionKind::schedule, link.name});
+    permit.patient = link.patient;
+    return PermitRequest{std::move(permit), link.overlap};
+  }
+  const SemaphoreDefinition* queue = semaphores.queue(definition.tenant, admission.queue);
+  if (queue == nullptr) return Admitted{};  // it has been deleted (Q7)
+  HeldQueue wanted{admission.queue};
+  if (queue->key) {
+    auto key = semaphore_key(*queue->key, {definition.tenant, definition.args.view()});
+    auto* error = std::get_if<Error>(&key);
+    if (error != nullptr && !job.backward) {
+      error->message = "the key of queue " + admission.queue + ": " + error->message;
+      return std::move(*error);
+    }
+    wanted.key = error != nullptr ? std::string() : std::get<std::string>(std::move(key));
+  }
+  if (admission.inherited) {
+    auto problem = nesting_problem(*admission.inherited, wanted);
+    if (problem && !job.backward) return *std::move(problem);
+    return Admitted{Gate::queue, admission.inherited->key};
+  }
+  Permit permit =
+      new_permit(job, queue_slot, {definition.tenant, DefinitionKind::queue, admission.queue});
+  permit.key = std::move(wanted.key);
+  return PermitRequest{std::move(permit), queue->overlap};
+}
+
+/// Jobs ask in the order in which they are accepted, and wait without ever being loaded (Q3).
+bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) {
+  if (!definition.admission) return false;
+  JobState job = fresh(made.id, {std::shared_ptr<void>(), &definition});
+  apply(job, JournalRow{1, made.at, decode_entries(made.first_row)});
+  if (!job.gate || is_prepared(job)) return false;
+  std::optional<Due> due = start_of(job);
+  if (!due) {
+    GateAnswer answer = ask_at_gate(job);
+    auto* request = std::get_if<PermitRequest>(&answer);
+    if (request == nullptr) return false;
+    made.permits = PermitChanges{.now = now.wall, .requests = {std::move(*request)}};
+    if (definition.deadline) due = Due{now.wall + *definition.deadline, *definition.deadline};
+  }
+  made.head.word = job.backward ? JobWord::compensating : JobWord::waiting;
+  made.head.due = due ? std::optional(std::max(due->at, now.wall)) : std::nullopt;
+  made.head.wait = due ? due->span : Duration::zero();
+  note_due_in_store(made.head.due);
+  return true;
+}
+
+void Engine::State::pass_gates(ActiveJob& active) {
+  const JobState& job = active.state();
+  while (job.gate) {
+    const Gate gate = *job.gate;
+    const auto step = step_at_gate(job);
+    if (!step || (gate == Gate::start_time && !job.backward)) return;
+    Entries entries{Admitted{gate}};
+    if (const auto* known = active.permits.find(slot_at(gate))) {
+      if (known->permit.state != PermitState::granted) return;
+      entries = {Admitted{gate, known->permit.key}};
+      active.permits.use(slot_at(gate));
+    } else if (gate != Gate::start_time) {
+      GateAnswer answer = ask_at_gate(job);
+      if (auto* request = std::get_if<PermitRequest>(&answer)) {
+        return active.permits.request(std::move(*request));
+      }
+      auto* error = std::get_if<Error>(&answer);
+      entries = error != nullptr ? refuse_at_gate(job, *step, std::move(*error))
+                                 : Entries{std::get<Admitted>(std::move(answer))};
+    }
+    active.write(std::move(entries), now.wall);
+    write_what_follows(active);
+  }
+}
+
+bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
+  if (const auto* known = active.permits.find(step)) {
+    return known->permit.state == PermitState::granted;
+  }
+  const JobState& job = active.state();
+  const JobDefinition& definition = *job.definition;
+  if (definition.steps[step].flow || transaction_of(definition) == step) return true;
+  auto limit = semaphores.limit_for(definition.steps[step].type, definition.tenant,
+                                    [&] { return next_args(job, step, rulebook()); });
+  if (!limit) return true;
+  Permit permit = new_permit(job, step, {{}, DefinitionKind::limit, std::move(limit->name)});
+  permit.key = std::move(limit->key);
+  active.permits.request({std::move(permit)});
+  return false;
+}
+
+bool Engine::State::needs(const JobState& job, const Permit& permit) const {
+  if (job.settled || permit.state == PermitState::dropped) return false;
+  const bool is_used = permit.state == PermitState::used;
+  if (permit.slot >= schedule_slot) {
+    return is_used || (step_at_gate(job) && permit.first == job.backward);
+  }
+  if (permit.slot >= job.steps.size()) return false;
+  const StepState& step = job.steps[permit.slot];
+  if (is_used) return is_in_call(step) || held.contains(job.id);
+  return std::holds_alternative<Ready>(step.condition) &&
+         obstacle(job, permit.slot, *catalogue) == Obstacle::none &&
+         permit.first == (step.phase == Phase::compensate);
+}
+
+void Engine::State::return_permits(ActiveJob& active) {
+  const JobState& job = active.state();
+  std::vector<PermitSlot> unneeded;
+  for (const auto& [slot, known] : active.permits.all()) {
+    const TimePoint turn = turn_of(known.permit.since, job.priority);
+    if (!needs(job, known.permit)) {
+      unneeded.push_back(slot);
+    } else if (known.permit.turn != turn && is_waiting(known.permit.state)) {
+      active.permits.reorder(slot, turn);
+    }
+  }
+  for (const PermitSlot slot : unneeded) {
+    active.permits.release(slot, health_of_last_call(active.draft().entries, slot));
+  }
+}
+
+void Engine::State::hear_of_permit(ActiveJob& active, const Permit& news) {
+  if (!active.permits.hear(news)) return;
+  touch(active);
+  if (news.cancelled || news.state == PermitState::dropped) take(active, Overlapped{});
+}
+
+void Engine::State::note_admission(TimePoint due) {
+  if (admit_at && *admit_at <= due) return;
+  admit_at = due;
+  admit_look_at = now.steady + std::max(Duration::zero(), due - now.wall);
+}
+
+void Engine::State::ask_for_admissions() {
+  const bool is_due = admit_at && (now.wall >= *admit_at || now.steady >= admit_look_at);
+  if (!is_due && !doubts_admission_times) return;
+  admit_at.reset();
+  const bool clock_set_back = std::exchange(doubts_admission_times, false);
+  if (!ending) postings.emplace_back(AdmissionsDue{now.wall, clock_set_back});
+}
+
+}  // namespace stepd::engine

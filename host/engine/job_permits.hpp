@@ -1,0 +1,92 @@
+#pragma once
+
+#include <algorithm>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "host/model/permit.hpp"
+#include "host/model/rare.hpp"
+
+namespace stepd::engine {
+
+/// What the engine knows of one job's permits, and what this turn does to them.
+class JobPermits {
+ public:
+  struct Known {
+    Permit permit;
+    bool is_answered = false;  // the store has told its state
+  };
+
+  [[nodiscard]] bool empty() const { return known_.empty(); }
+  [[nodiscard]] const std::map<PermitSlot, Known>& all() const { return known_; }
+  [[nodiscard]] bool has_changes() const { return static_cast<bool>(changes_); }
+
+  [[nodiscard]] const Known* find(PermitSlot slot) const {
+    const auto found = known_.find(slot);
+    return found == known_.end() ? nullptr : &found->second;
+  }
+  /// The store has said that the request has to wait.
+  [[nodiscard]] bool waits(PermitSlot slot) const {
+    const Known* known = find(slot);
+    return known != nullptr && known->is_answered && is_waiting(known->permit.state);
+  }
+  [[nodiscard]] bool awaits_answer() const {
+    return std::ranges::any_of(known_, [](const auto& one) { return !one.second.is_answered; });
+  }
+
+  void load(const std::vector<Permit>& permits) {
+    for (const Permit& permit : permits) known_.emplace(permit.slot, Known{permit, true});
+  }
+  /// False: it is about an earlier request.
+  bool hear(const Permit& news) {
+    const auto found = known_.find(news.slot);
+    if (found == known_.end() || found->second.permit.ticket != news.ticket) return false;
+    auto& [permit, is_answered] = found->second;
+    is_answered = true;
+    permit.cancelled = permit.cancelled || news.cancelled;
+    // A use may be on its way to the store, which refuses it if this news contradicts it.
+    if (permit.state != PermitState::used) permit.state = news.state;
+    return true;
+  }
+
+  void request(PermitRequest asked) {
+    known_.insert_or_assign(asked.permit.slot, Known{asked.permit});
+    changes_.ensure().requests.push_back(std::move(asked));
+  }
+  void use(PermitSlot slot) {
+    Permit& permit = known_.at(slot).permit;
+    permit.state = PermitState::used;
+    changes_.ensure().updates.push_back({PermitUpdate::Kind::use, slot, permit.ticket});
+  }
+  void reorder(PermitSlot slot, TimePoint turn) {
+    Permit& permit = known_.at(slot).permit;
+    permit.turn = turn;
+    changes_.ensure().updates.push_back(
+        {.kind = PermitUpdate::Kind::reorder, .slot = slot, .ticket = permit.ticket, .turn = turn});
+  }
+  void release(PermitSlot slot, CallHealth health) {
+    const std::int64_t ticket = known_.at(slot).permit.ticket;
+    known_.erase(slot);
+    PermitChanges& changes = changes_.ensure();
+    const auto is_it = [ticket](const PermitRequest& one) { return one.permit.ticket == ticket; };
+    if (std::erase_if(changes.requests, is_it) != 0) return;
+    changes.updates.push_back({PermitUpdate::Kind::release, slot, ticket, health});
+  }
+
+  /// Ends the turn; see Change::permits.
+  [[nodiscard]] Rare<PermitChanges> take_changes(TimePoint now, bool with_head) {
+    if (!changes_ && (!with_head || known_.empty())) return {};
+    PermitChanges& changes = changes_.ensure();
+    changes.now = now;
+    changes.knows_cancellation =
+        std::ranges::any_of(known_, [](const auto& one) { return one.second.permit.cancelled; });
+    return std::move(changes_);
+  }
+
+ private:
+  std::map<PermitSlot, Known> known_;
+  Rare<PermitChanges> changes_;
+};
+
+}  // namespace stepd::engine

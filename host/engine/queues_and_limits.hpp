@@ -1,0 +1,49 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "host/definition/semaphore_definition.hpp"
+#include "host/model/stored_definition.hpp"
+
+namespace stepd::engine {
+
+/// The queues and limits on record, as far as the engine needs them to ask for permits.
+class QueuesAndLimits {
+ public:
+  /// Takes in a new, changed or deleted definition; what the store is to know of it. Absent for the
+  /// other kinds.
+  std::optional<PolicyEdit> put(const StoredDefinition& row, TimePoint now);
+
+  [[nodiscard]] bool empty() const { return queues_.empty() && limits_.empty(); }
+  [[nodiscard]] bool has_limits() const { return !limits_.empty(); }
+
+  /// Null: there is none.
+  [[nodiscard]] const SemaphoreDefinition* queue(const std::string& tenant,
+                                                 const std::string& name) const;
+
+  struct Match {
+    std::string name;
+    std::optional<std::string> key;
+  };
+  /// The one limit that applies to a call (L1). `args` is asked at most once, and only if needed;
+  /// if it has no answer there will be no call.
+  [[nodiscard]] std::optional<Match> limit_for(
+      std::string_view step_type, std::string_view tenant,
+      const std::function<std::optional<text::JsonText>()>& args) const;
+
+ private:
+  struct Limit {
+    std::string name;
+    SemaphoreDefinition definition;
+  };
+  std::map<std::pair<std::string, std::string>, SemaphoreDefinition> queues_;  // by tenant and name
+  std::vector<Limit> limits_;                                                  // by precedence
+};
+
+}  // namespace stepd::engine

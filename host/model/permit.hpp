@@ -1,0 +1,113 @@
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "host/model/admission.hpp"
+#include "host/model/id.hpp"
+#include "host/model/stored_definition.hpp"
+#include "host/model/time.hpp"
+
+/// Permits of queues, limits and schedules, as the engine and the store exchange them (L1, Q1–Q7).
+namespace stepd::engine {
+
+/// The queue, limit or schedule that a permit belongs to. The tenant of a limit is empty.
+struct SemaphoreOwner {
+  std::string tenant{};
+  DefinitionKind kind = DefinitionKind::queue;
+  std::string name{};
+  friend auto operator<=>(const SemaphoreOwner&, const SemaphoreOwner&) = default;
+};
+
+/// The numbers of one semaphore. Zero means no concurrency limit, no rate and no breaker.
+struct SemaphoreLevel {
+  std::uint32_t concurrency = 0;
+  Duration interval{};      // between two permits at the full rate
+  std::uint32_t burst = 0;  // at least 1 with an interval; burst × interval is under 100 years
+  std::uint32_t breaker_failures = 0;
+  Duration breaker_pause{};
+  friend bool operator==(const SemaphoreLevel&, const SemaphoreLevel&) = default;
+};
+
+struct SemaphorePolicy {
+  SemaphoreLevel overall{};
+  SemaphoreLevel per_key{};
+  bool paused = false;
+  friend bool operator==(const SemaphorePolicy&, const SemaphorePolicy&) = default;
+};
+
+struct PolicyEdit {
+  SemaphoreOwner owner{};
+  std::optional<SemaphorePolicy> policy{};  // absent: deleted, which frees all waiters (Q7)
+  TimePoint at{};
+};
+
+/// What a job needs a permit for: the next call of the step with this index, or one of these two.
+using PermitSlot = std::uint32_t;
+inline constexpr PermitSlot queue_slot = std::numeric_limits<PermitSlot>::max();
+inline constexpr PermitSlot schedule_slot = queue_slot - 1;
+
+/// The order is recorded: append only.
+enum class PermitState : std::uint8_t {
+  waiting_for_key,
+  waiting,  // for the overall semaphore; it holds that of its key, if it has one
+  granted,
+  used,    // the call or the job has begun
+  dropped  // by an overlap policy; it holds nothing
+};
+[[nodiscard]] constexpr bool is_waiting(PermitState state) { return state <= PermitState::waiting; }
+
+/// A request for a permit, and later the permit.
+struct Permit {
+  JobId job{};
+  PermitSlot slot = 0;
+  std::int64_t ticket = 0;  // grows with each request, and tells two requests for one slot apart
+  SemaphoreOwner owner{};
+  std::optional<std::string> key{};  // absent: the owner has no `per_key`
+  PermitState state = PermitState::waiting;
+  TimePoint since{};  // a grant makes the job due from then on (Q3)
+  TimePoint turn{};
+  bool first = false;    // for a compensation or undo: it goes first, and ignores rates and overlap
+  bool patient = false;  // it ignores overlap and does not count for that of others (K4)
+  bool cancelled = false;  // it is used, and a newer job asks its holder to cancel (Q6)
+  friend bool operator==(const Permit&, const Permit&) = default;
+};
+
+/// The store sets the permit's state. It replaces any other permit of the same job and slot.
+struct PermitRequest {
+  Permit permit{};
+  Overlap overlap = Overlap::queue_all;
+};
+
+/// What the end of a call tells a circuit breaker (Q5).
+enum class CallHealth : std::uint8_t { unknown, healthy, failing };
+
+/// It is ignored if the slot has another ticket, except that a `use` is then a conflict.
+struct PermitUpdate {
+  enum class Kind : std::uint8_t { use, release, reorder };
+  Kind kind = Kind::use;
+  PermitSlot slot = 0;
+  std::int64_t ticket = 0;
+  CallHealth health = CallHealth::unknown;  // of a release
+  TimePoint turn{};                         // of a reorder
+};
+
+/// What one turn does to the permits of one job. The updates come before the requests.
+struct PermitChanges {
+  TimePoint now{};
+  std::vector<PermitUpdate> updates{};
+  std::vector<PermitRequest> requests{};
+  bool knows_cancellation = false;  // see Permit::cancelled
+};
+
+/// Asks the store to grant what rates and breakers allow by now, and what earlier batches left.
+struct AdmissionsDue {
+  TimePoint now{};
+  bool clock_set_back = false;  // possibly: no semaphore's due time can be trusted (T1)
+};
+
+}  // namespace stepd::engine

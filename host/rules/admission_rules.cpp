@@ -1,0 +1,90 @@
+#include "host/rules/admission_rules.hpp"
+
+#include <utility>
+
+#include "host/rules/rules.hpp"
+
+namespace stepd::engine {
+
+std::optional<Gate> next_gate(const JobDefinition& job, std::optional<Gate> passed) {
+  if (!job.admission) return std::nullopt;
+  const Admission& admission = *job.admission;
+  if (!passed && (admission.run_at || admission.delay)) return Gate::start_time;
+  const bool is_serial = admission.schedule && admission.schedule->overlap != Overlap::allow;
+  if (passed < Gate::schedule && is_serial) return Gate::schedule;
+  if (passed < Gate::queue && !admission.queue.empty()) return Gate::queue;
+  return std::nullopt;
+}
+
+std::optional<Due> start_of(const JobState& job) {
+  if (job.gate != Gate::start_time || job.settled || is_prepared(job)) return std::nullopt;
+  const Admission& admission = *job.definition->admission;
+  if (admission.run_at) return Due{*admission.run_at, Duration::zero()};
+  const Duration delay = admission.delay.value_or(Duration::zero());
+  return Due{job.begun_at + delay, delay};
+}
+
+std::optional<StepIndex> step_at_gate(const JobState& job) {
+  if (!job.gate || job.paused || job.settled || is_prepared(job)) return std::nullopt;
+  for (const StepIndex step : job.progress.active) {
+    if (std::holds_alternative<Ready>(job.steps[step].condition)) return step;
+  }
+  return std::nullopt;
+}
+
+std::optional<HeldQueue> queue_held_by(const JobState& job) {
+  if (!job.definition->admission) return std::nullopt;
+  const Admission& admission = *job.definition->admission;
+  if (admission.inherited || admission.queue.empty()) return admission.inherited;
+  return HeldQueue{admission.queue, job.queue_key ? std::optional(*job.queue_key) : std::nullopt};
+}
+
+Rare<Admission> admission_of_derived(const JobDefinition& origin) {
+  if (!origin.admission) return {};
+  Admission admission{.queue = origin.admission->queue, .schedule = origin.admission->schedule};
+  if (admission.schedule) admission.schedule->patient = true;
+  return admission == Admission{} ? Rare<Admission>() : Rare<Admission>(std::move(admission));
+}
+
+Entries refuse_at_gate(const JobState& job, StepIndex step, Error error) {
+  Entries entries;
+  give_up(entries, job,
+          {step, moved(job, step, Ready{}), AbandonReason::bad_arguments, std::move(error)});
+  return entries;
+}
+
+Decision overlapped(const JobState& job) {
+  if (!may_turn_back(job)) return Ignored{Ignored::Why::no_change};
+  const char* const message = job.gate
+                                  ? "another job had its key, and the overlap policy dropped it"
+                                  : "a newer job replaced it, as the overlap policy asks";
+  Entries entries;
+  if (job.paused) entries.emplace_back(Resumed{});
+  turn_back_once_decided(entries, job, {Cause::Kind::cancel, 0, {"overlap", message, {}}});
+  return entries;
+}
+
+CallHealth health_of(OutcomeKind outcome) {
+  switch (outcome) {
+    case OutcomeKind::succeeded:
+    case OutcomeKind::suspended:
+    case OutcomeKind::refused:
+    case OutcomeKind::no_effect:
+      return CallHealth::healthy;
+    case OutcomeKind::retry:
+    case OutcomeKind::effect_unknown:
+    case OutcomeKind::timed_out:
+    case OutcomeKind::crashed:
+      return CallHealth::failing;
+    case OutcomeKind::failed:
+    case OutcomeKind::lost:
+    case OutcomeKind::cancelled:
+    case OutcomeKind::bad_answer:
+    case OutcomeKind::not_started:
+    case OutcomeKind::interrupted:
+      break;
+  }
+  return CallHealth::unknown;
+}
+
+}  // namespace stepd::engine

@@ -1,0 +1,32 @@
+#pragma once
+
+#include <optional>
+
+#include "host/model/admission.hpp"
+#include "host/model/permit.hpp"
+#include "host/rules/job_machine.hpp"
+
+/// The rules of delays, queues and limits that depend on one job alone (K1, Q1, Q5, Q6).
+namespace stepd::engine {
+
+/// The job's first gate, or the one after `passed`.
+[[nodiscard]] std::optional<Gate> next_gate(const JobDefinition& job, std::optional<Gate> passed);
+
+/// When the job may start, while it waits for that. Absent while it is prepared.
+[[nodiscard]] std::optional<Due> start_of(const JobState& job);
+
+/// A ready step that only the job's gate keeps from running.
+[[nodiscard]] std::optional<StepIndex> step_at_gate(const JobState& job);
+
+/// The queue's permit that the job holds or shares, for its children.
+[[nodiscard]] std::optional<HeldQueue> queue_held_by(const JobState& job);
+
+/// What a rerun or an undo of the job waits for: its permits, but no time.
+[[nodiscard]] Rare<Admission> admission_of_derived(const JobDefinition& origin);
+
+/// Gives up the job's first step, because it cannot ask for its queue's permit.
+[[nodiscard]] Entries refuse_at_gate(const JobState& job, StepIndex step, Error error);
+
+[[nodiscard]] CallHealth health_of(OutcomeKind outcome);
+
+}  // namespace stepd::engine

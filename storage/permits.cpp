@@ -1,0 +1,331 @@
+#include "storage/permits.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <tuple>
+
+#include "storage/semaphore_rules.hpp"
+
+namespace stepd::storage {
+
+using engine::Overlap;
+using engine::Permit;
+using engine::PermitState;
+using engine::PermitUpdate;
+using engine::SemaphoreLevel;
+
+namespace {
+
+PermitState first_state(const Permit& permit) {
+  return permit.key ? PermitState::waiting_for_key : PermitState::waiting;
+}
+
+PermitState waiting_state_at(const SemaphoreName& name) {
+  return name.key ? PermitState::waiting_for_key : PermitState::waiting;
+}
+
+Permit in_state(Permit permit, PermitState state) {
+  permit.state = state;
+  return permit;
+}
+
+bool ignores_overlap(const Permit& permit) { return permit.first || permit.patient; }
+
+}  // namespace
+
+bool goes_before(const Permit& one, const Permit& other) {
+  return std::tuple(!one.first, one.turn, one.ticket) <
+         std::tuple(!other.first, other.turn, other.ticket);
+}
+
+template <class Visit>
+void Permits::for_semaphores(const Permit& permit, const Visit& visit) {
+  const engine::SemaphorePolicy& numbers = policy(permit.owner);
+  if (permit.key) visit(open({permit.owner, permit.key}).state, numbers.per_key);
+  visit(open({permit.owner}).state, numbers.overall);
+}
+
+bool Permits::allows(engine::JobId job, const engine::PermitChanges& changes) {
+  advance(changes.now);
+  std::map<const Semaphore*, std::int64_t> uses;
+  for (const PermitUpdate& wish : changes.updates) {
+    if (wish.kind != PermitUpdate::Kind::use) continue;
+    const auto permit = find({job, wish.slot});
+    if (!permit || permit->ticket != wish.ticket || permit->state != PermitState::granted) {
+      return false;
+    }
+    bool is_allowed = !policy(permit->owner).paused;
+    for_semaphores(*permit, [&](Semaphore& semaphore, const SemaphoreLevel& numbers) {
+      adapt(semaphore, numbers, changes.now);
+      const std::int64_t others = uses[&semaphore]++;
+      is_allowed = is_allowed && allows_use(semaphore, numbers, *permit, others, changes.now);
+    });
+    if (is_allowed) continue;
+    for_semaphores(*permit, [&](Semaphore& semaphore, const SemaphoreLevel&) {
+      if (semaphore.trial == wish.ticket) semaphore.trial = 0;
+    });
+    change(*permit, in_state(*permit, first_state(*permit)));
+    return false;
+  }
+  return true;
+}
+
+void Permits::apply(engine::JobId job, const engine::PermitChanges& changes) {
+  advance(changes.now);
+  for (const PermitUpdate& wish : changes.updates) {
+    const auto permit = find({job, wish.slot});
+    if (permit && permit->ticket == wish.ticket) update(*permit, wish, changes.now);
+  }
+  for (const engine::PermitRequest& asked : changes.requests) request(asked);
+}
+
+void Permits::update(const Permit& permit, const PermitUpdate& update, engine::TimePoint now) {
+  if (update.kind == PermitUpdate::Kind::reorder) {
+    Permit moved = permit;
+    moved.turn = update.turn;
+    return change(permit, moved);
+  }
+  const bool is_use = update.kind == PermitUpdate::Kind::use;
+  for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel& numbers) {
+    if (is_use && !permit.first) charge_rate(semaphore, numbers, now);
+    if (!is_use && permit.state == PermitState::used)
+      note_call_end(semaphore, numbers, update, now);
+  });
+  is_use ? change(permit, in_state(permit, PermitState::used)) : remove(permit);
+}
+
+void Permits::remove(const Permit& permit) {
+  count(permit, -1);
+  for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel&) {
+    if (semaphore.trial == permit.ticket) semaphore.trial = 0;
+  });
+  news_.erase({permit.job, permit.slot});
+  if (unwritten_.erase({permit.job, permit.slot}) == 0) rows_.remove(permit);
+}
+
+void Permits::request(const engine::PermitRequest& asked) {
+  const PermitId id{asked.permit.job, asked.permit.slot};
+  if (const auto replaced = find(id)) remove(*replaced);
+  const Permit permit =
+      in_state(asked.permit, drops(asked) ? PermitState::dropped : first_state(asked.permit));
+  unwritten_.emplace(id, permit);
+  news_.emplace(id, permit);
+  count(permit, 1);
+  if (is_waiting(permit.state)) open({permit.owner, permit.key}).new_waiters.push_back(id);
+}
+
+/// Applies the overlap policy (Q6).
+bool Permits::drops(const engine::PermitRequest& asked) {
+  if (asked.overlap == Overlap::queue_all || ignores_overlap(asked.permit)) return false;
+  const SemaphoreName name{asked.permit.owner, asked.permit.key};
+  const std::int64_t places = level(name).concurrency;
+  const std::int64_t beyond = open(name).state.counts.contending + 1 - places;
+  if (places == 0 || beyond <= 0) return false;
+  if (asked.overlap == Overlap::cancel) cancel_older(asked.permit, beyond);
+  return asked.overlap == Overlap::skip || (asked.overlap == Overlap::queue_one && beyond > 1);
+}
+
+void Permits::cancel_older(const Permit& newer, std::int64_t count) {
+  write_new_permits();
+  const SemaphoreName name{newer.owner, newer.key};
+  std::vector<Permit> older = rows_.holders(name, grants_max);
+  for (Permit& waiter : rows_.waiters(name, grants_max)) older.push_back(std::move(waiter));
+  const auto age = [](const Permit& permit) { return std::pair(permit.since, permit.job); };
+  std::erase_if(older, [&](const Permit& permit) {
+    return ignores_overlap(permit) || permit.cancelled || age(permit) > age(newer);
+  });
+  std::ranges::sort(older, {}, age);
+  older.resize(std::min(older.size(), static_cast<std::size_t>(count)));
+  for (const Permit& before : older) {
+    Permit after = before;
+    after.cancelled = before.state == PermitState::used;
+    if (!after.cancelled) after.state = PermitState::dropped;
+    change(before, after);
+    news_.insert_or_assign({after.job, after.slot}, after);
+  }
+}
+
+void Permits::remind(engine::JobId job, const engine::PermitChanges& changes) {
+  std::vector<Permit> permits = rows_.permits_of(job);
+  for (Permit& permit : permits) {
+    const bool is_unheeded = permit.state == PermitState::granted ||
+                             permit.state == PermitState::dropped ||
+                             (permit.cancelled && !changes.knows_cancellation);
+    if (!is_unheeded) continue;
+    const PermitId id{job, permit.slot};
+    news_.insert_or_assign(id, std::move(permit));
+  }
+}
+
+void Permits::record(const engine::PolicyEdit& edit) {
+  advance(edit.at);
+  rows_.write(edit);
+  policies_.erase(edit.owner);
+  for (auto& [name, semaphore] : semaphores_) {
+    if (name.owner == edit.owner && semaphore.stored) semaphore.stored->due = edit.at;
+  }
+  takes_due_ = true;
+}
+
+void Permits::record(const engine::AdmissionsDue& due) {
+  advance(due.now);
+  takes_due_ = true;
+  if (!due.clock_set_back) return;
+  now_ = due.now;
+  rows_.hurry_semaphores(now_);
+  for (auto& [name, semaphore] : semaphores_) {
+    if (semaphore.stored && semaphore.stored->due > now_) semaphore.stored->due = now_;
+  }
+}
+
+Permits::Result Permits::finish() {
+  if (!is_asked_) return {};
+  if (takes_due_) {
+    for (const Semaphore& due : rows_.due_semaphores(now_, grants_max)) {
+      semaphores_.try_emplace(due.name, OpenSemaphore{due, due});
+    }
+  }
+  // Keys first, so that the overall semaphore chooses among all that have passed theirs.
+  for (const bool of_keys : {true, false}) {
+    std::int64_t budget = grants_max;
+    for (auto& [name, semaphore] : semaphores_) {
+      if (name.key.has_value() == of_keys) budget -= admit(semaphore, budget);
+    }
+  }
+  for (auto& [name, semaphore] : semaphores_) write(semaphore);
+  write_new_permits();
+  Result result{.admit_at = rows_.next_admission(), .now = now_};
+  result.news.reserve(news_.size());
+  for (auto& [id, permit] : news_) result.news.push_back(std::move(permit));
+  return result;
+}
+
+std::int64_t Permits::admit(OpenSemaphore& semaphore, std::int64_t budget) {
+  Semaphore& state = semaphore.state;
+  const SemaphoreLevel& numbers = level(state.name);
+  adapt(state, numbers, now_);
+  const std::int64_t count = std::min(budget, grantable(state, numbers, now_));
+  if (count == 0 || is_paused(state.name)) return 0;
+  for (const Permit& waiter : first_waiters(semaphore, static_cast<std::size_t>(count))) {
+    const PermitId id{waiter.job, waiter.slot};
+    if (state.open) state.trial = waiter.ticket;
+    const Permit next =
+        in_state(waiter, state.name.key ? PermitState::waiting : PermitState::granted);
+    change(waiter, next);
+    if (!state.name.key) {
+      news_.insert_or_assign(id, next);
+    } else if (unwritten_.contains(id)) {
+      open({waiter.owner}).new_waiters.push_back(id);
+    }
+  }
+  return count;
+}
+
+std::vector<Permit> Permits::first_waiters(const OpenSemaphore& semaphore, std::size_t count) {
+  const SemaphoreName& name = semaphore.state.name;
+  std::vector<PermitId> ids = semaphore.new_waiters;
+  std::ranges::sort(ids);
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  std::vector<Permit> waiters;
+  for (const PermitId& id : ids) {
+    const auto found = unwritten_.find(id);
+    if (found == unwritten_.end()) continue;
+    const Permit& permit = found->second;
+    const bool is_here = permit.owner == name.owner && (!name.key || permit.key == name.key);
+    if (is_here && permit.state == waiting_state_at(name)) waiters.push_back(permit);
+  }
+  if (std::cmp_less(waiters.size(), semaphore.state.counts.waiting)) {
+    for (Permit& stored : rows_.waiters(name, count)) waiters.push_back(std::move(stored));
+  }
+  std::ranges::sort(waiters, goes_before);
+  waiters.resize(std::min(waiters.size(), count));
+  return waiters;
+}
+
+void Permits::write(OpenSemaphore& semaphore) {
+  Semaphore& state = semaphore.state;
+  const SemaphoreLevel& numbers = level(state.name);
+  state.due = is_paused(state.name) ? std::nullopt : next_grant(state, numbers);
+  if (state.due) state.due = std::max(*state.due, now_);
+  if (state.counts == PermitCounts{}) {
+    const engine::TimePoint over = forgettable_at(state, numbers);
+    if (over <= now_) {
+      if (semaphore.stored) rows_.remove(state.name);
+      return;
+    }
+    state.due = std::chrono::ceil<std::chrono::minutes>(over);  // many go in one commit
+  }
+  if (semaphore.stored != state) rows_.write(state);
+}
+
+void Permits::write_new_permits() {
+  for (const auto& [id, permit] : unwritten_) rows_.insert(permit);
+  unwritten_.clear();
+}
+
+std::optional<Permit> Permits::find(const PermitId& id) {
+  const auto found = unwritten_.find(id);
+  if (found != unwritten_.end()) return found->second;
+  return rows_.permit(id.first, id.second);
+}
+
+void Permits::change(const Permit& before, const Permit& after) {
+  count(before, -1);
+  count(after, 1);
+  const PermitId id{after.job, after.slot};
+  if (const auto told = news_.find(id); told != news_.end()) told->second = after;
+  const auto found = unwritten_.find(id);
+  if (found == unwritten_.end()) return rows_.update(before, after);
+  found->second = after;
+}
+
+/// The only place where counts change.
+void Permits::count(const Permit& permit, std::int64_t sign) {
+  if (permit.state == PermitState::dropped) return;
+  for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel&) {
+    PermitCounts& counts = semaphore.counts;
+    if (!permit.patient && !permit.cancelled) counts.contending += sign;
+    if (permit.state == waiting_state_at(semaphore.name)) {
+      counts.waiting += sign;
+      if (permit.first) counts.waiting_first += sign;
+    } else if (permit.state == PermitState::waiting_for_key) {
+      counts.waiting_for_keys += sign;
+    } else {
+      (permit.state == PermitState::used ? counts.used : counts.granted) += sign;
+    }
+  });
+}
+
+Permits::OpenSemaphore& Permits::open(const SemaphoreName& name) {
+  const auto found = semaphores_.find(name);
+  if (found != semaphores_.end()) return found->second;
+  std::optional<Semaphore> stored = rows_.semaphore(name);
+  Semaphore state = stored.value_or(Semaphore{.name = name});
+  return semaphores_.emplace(name, OpenSemaphore{std::move(state), std::move(stored)})
+      .first->second;
+}
+
+const engine::SemaphorePolicy& Permits::policy(const engine::SemaphoreOwner& owner) {
+  const auto found = policies_.find(owner);
+  if (found != policies_.end()) return found->second;
+  const engine::SemaphorePolicy numbers =
+      owner.kind == engine::DefinitionKind::schedule
+          ? engine::SemaphorePolicy{.overall = {.concurrency = 1}}
+          : rows_.policy(owner).value_or(engine::SemaphorePolicy{});
+  return policies_.emplace(owner, numbers).first->second;
+}
+
+const SemaphoreLevel& Permits::level(const SemaphoreName& name) {
+  return name.key ? policy(name.owner).per_key : policy(name.owner).overall;
+}
+
+bool Permits::is_paused(const SemaphoreName& name) {
+  return !name.key && policy(name.owner).paused;
+}
+
+void Permits::advance(engine::TimePoint now) {
+  is_asked_ = true;
+  now_ = std::max(now_, now);
+}
+
+}  // namespace stepd::storage

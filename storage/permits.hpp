@@ -1,0 +1,90 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "storage/semaphore.hpp"
+
+namespace stepd::storage {
+
+/// Those that wait at one semaphore are granted in this order (Q2).
+[[nodiscard]] bool goes_before(const engine::Permit& one, const engine::Permit& other);
+
+/// Decides who gets a permit, once for all backends (Q2 to Q7). One for each commit.
+///
+///   request ─▶ waiting_for_key ─▶ waiting ─▶ granted ─▶ used ─▶ released
+///                    ▲─────── no longer allowed ───┘
+///
+/// Semaphores and new permits are written once, by `finish`.
+class Permits {
+ public:
+  /// So many permits of each level are granted in one commit at most.
+  static constexpr std::int64_t grants_max = 1000;
+
+  explicit Permits(PermitRows& rows) : rows_(rows) {}
+
+  /// False: the change uses a permit that is not granted. One that a pause, a breaker or lower
+  /// numbers no longer allow goes back to waiting, and that stands although the change does not.
+  [[nodiscard]] bool allows(engine::JobId job, const engine::PermitChanges& changes);
+  void apply(engine::JobId job, const engine::PermitChanges& changes);
+  /// The job's head has replaced its due time: what it has not acted on is told again (E9).
+  void remind(engine::JobId job, const engine::PermitChanges& changes);
+  void record(const engine::PolicyEdit& edit);
+  void record(const engine::AdmissionsDue& due);
+
+  struct Result {
+    std::vector<engine::Permit> news;  // new ones, and those granted, dropped or cancelled
+    std::optional<engine::TimePoint> admit_at;
+    engine::TimePoint now{};
+  };
+  /// Grants what is free and writes what is left to write.
+  [[nodiscard]] Result finish();
+
+ private:
+  using Permit = engine::Permit;
+  using PermitId = std::pair<engine::JobId, engine::PermitSlot>;
+  struct OpenSemaphore {
+    Semaphore state;
+    std::optional<Semaphore> stored;
+    std::vector<PermitId> new_waiters{};  // of `unwritten_`; some may wait no longer
+  };
+
+  void request(const engine::PermitRequest& asked);
+  [[nodiscard]] bool drops(const engine::PermitRequest& asked);
+  void cancel_older(const Permit& newer, std::int64_t count);
+  void update(const Permit& permit, const engine::PermitUpdate& update, engine::TimePoint now);
+  void remove(const Permit& permit);
+  /// Grants up to `budget` permits; how many.
+  std::int64_t admit(OpenSemaphore& semaphore, std::int64_t budget);
+  [[nodiscard]] std::vector<Permit> first_waiters(const OpenSemaphore& semaphore,
+                                                  std::size_t count);
+  void write(OpenSemaphore& semaphore);
+  void write_new_permits();
+
+  [[nodiscard]] std::optional<Permit> find(const PermitId& id);
+  void change(const Permit& before, const Permit& after);
+  void count(const Permit& permit, std::int64_t sign);
+  /// Calls `visit(semaphore, level)` for that of its key, if any, and for the overall one.
+  template <class Visit>
+  void for_semaphores(const Permit& permit, const Visit& visit);
+  OpenSemaphore& open(const SemaphoreName& name);
+  const engine::SemaphorePolicy& policy(const engine::SemaphoreOwner& owner);
+  const engine::SemaphoreLevel& level(const SemaphoreName& name);
+  [[nodiscard]] bool is_paused(const SemaphoreName& name);
+  void advance(engine::TimePoint now);
+
+  PermitRows& rows_;
+  bool is_asked_ = false;
+  engine::TimePoint now_{};  // the latest that was told
+  bool takes_due_ = false;
+  std::map<engine::SemaphoreOwner, engine::SemaphorePolicy> policies_;
+  std::map<SemaphoreName, OpenSemaphore> semaphores_;
+  std::map<PermitId, Permit> unwritten_;
+  std::map<PermitId, Permit> news_;
+};
+
+}  // namespace stepd::storage

@@ -1,0 +1,97 @@
+#pragma once
+
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "host/model/permit.hpp"
+
+namespace stepd::storage {
+
+/// A queue, limit or schedule has one overall semaphore, and one for each key in use.
+struct SemaphoreName {
+  engine::SemaphoreOwner owner{};
+  std::optional<std::string> key{};  // absent: the overall one
+  friend auto operator<=>(const SemaphoreName&, const SemaphoreName&) = default;
+};
+
+/// Of a semaphore's permits. They change in the same transaction as the permits (Q2).
+struct PermitCounts {
+  std::int64_t waiting = 0;
+  std::int64_t waiting_first = 0;  // those among them with Permit::first
+  std::int64_t granted = 0;        // by this semaphore, and not used yet
+  std::int64_t used = 0;
+  std::int64_t waiting_for_keys = 0;  // of an overall semaphore: those that wait at its keys
+  std::int64_t contending = 0;        // all of the above that are neither patient nor cancelled
+  friend bool operator==(const PermitCounts&, const PermitCounts&) = default;
+};
+
+/// One without a row is in this default state.
+struct Semaphore {
+  SemaphoreName name{};
+  PermitCounts counts{};
+  engine::TimePoint full_at{};  // when the burst is whole again: GCRA's theoretical arrival time
+  std::uint32_t failures = 0;   // in a row
+  engine::TimePoint failed_at{};
+  bool open = false;       // its breaker; it admits one call at failed_at + breaker_pause
+  std::int64_t trial = 0;  // the ticket of that call; 0: none is admitted
+  std::optional<engine::TimePoint> due{};  // when time alone lets it grant, or lets it be deleted
+  friend bool operator==(const Semaphore&, const Semaphore&) = default;
+};
+
+/// When the rate allows the next grant. Absent: only after a granted permit is used or returned.
+[[nodiscard]] std::optional<engine::TimePoint> next_by_rate(const Semaphore& semaphore,
+                                                            const engine::SemaphoreLevel& level);
+
+/// Reads permits and semaphores: as committed, or within a commit as part of `PermitRows`.
+class PermitReader {
+ public:
+  virtual ~PermitReader() = default;
+
+  /// Absent for a deleted queue or limit, and for a schedule, whose policy is fixed.
+  [[nodiscard]] virtual std::optional<engine::SemaphorePolicy> policy(
+      const engine::SemaphoreOwner& owner) = 0;
+  [[nodiscard]] virtual std::optional<Semaphore> semaphore(const SemaphoreName& name) = 0;
+  /// The owner's semaphores of keys, by key; those after `after` when given.
+  [[nodiscard]] virtual std::vector<Semaphore> key_semaphores(
+      const engine::SemaphoreOwner& owner, const std::optional<std::string>& after,
+      std::size_t limit) = 0;
+  /// Of all owners, by name.
+  [[nodiscard]] virtual std::vector<Semaphore> open_breakers(std::size_t limit) = 0;
+  /// Those that wait at this semaphore: `first` ones first, then by turn and ticket.
+  [[nodiscard]] virtual std::vector<engine::Permit> waiters(const SemaphoreName& name,
+                                                            std::size_t limit) = 0;
+  /// Those that this semaphore has granted, used or not, in no particular order.
+  [[nodiscard]] virtual std::vector<engine::Permit> holders(const SemaphoreName& name,
+                                                            std::size_t limit) = 0;
+  /// The earliest `Semaphore::due`.
+  [[nodiscard]] virtual std::optional<engine::TimePoint> next_admission() = 0;
+};
+
+/// A backend's part of `Permits`: single finds and writes within one commit.
+class PermitRows : public PermitReader {
+ public:
+  [[nodiscard]] virtual std::optional<engine::Permit> permit(engine::JobId job,
+                                                             engine::PermitSlot slot) = 0;
+  /// By slot.
+  [[nodiscard]] virtual std::vector<engine::Permit> permits_of(engine::JobId job) = 0;
+  virtual void insert(const engine::Permit& permit) = 0;
+  /// Only the state, the turn and `cancelled` may differ.
+  virtual void update(const engine::Permit& before, const engine::Permit& after) = 0;
+  virtual void remove(const engine::Permit& permit) = 0;
+
+  virtual void write(const Semaphore& semaphore) = 0;
+  virtual void remove(const SemaphoreName& name) = 0;
+  /// The earliest first.
+  [[nodiscard]] virtual std::vector<Semaphore> due_semaphores(engine::TimePoint now,
+                                                              std::size_t limit) = 0;
+  /// Stores or deletes the policy, and makes all semaphores of its owner due at `edit.at`.
+  virtual void write(const engine::PolicyEdit& edit) = 0;
+  /// Makes those due now that are due later.
+  virtual void hurry_semaphores(engine::TimePoint now) = 0;
+};
+
+}  // namespace stepd::storage
