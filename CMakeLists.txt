@@ -36,6 +36,7 @@ pkg_check_modules(re2 REQUIRED IMPORTED_TARGET re2)
 find_library(re2_archive libre2.a REQUIRED)
 set_target_properties(PkgConfig::re2 PROPERTIES
   INTERFACE_COMPILE_OPTIONS "" INTERFACE_LINK_LIBRARIES "${re2_archive};Threads::Threads")
+find_library(cctz_library cctz REQUIRED)
 pkg_check_modules(seccomp REQUIRED IMPORTED_TARGET libseccomp)
 pkg_check_modules(yaml REQUIRED IMPORTED_TARGET yaml-0.1)
 find_package(CURL REQUIRED)

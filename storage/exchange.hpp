@@ -129,6 +129,11 @@ class Exchange {
   [[nodiscard]] EventResult record(const engine::JobImport& asked);
   [[nodiscard]] Imported store(const engine::ImportedJob& job, TimePoint now);
 
+  // Schedules (schedules.cpp)
+  [[nodiscard]] EventResult record(const engine::ScheduleFiring& firing);
+  /// The edited row of a schedule, with the progress that is on record.
+  [[nodiscard]] engine::StoredDefinition with_progress(engine::StoredDefinition edited);
+
   // Messages (letters.cpp)
   [[nodiscard]] EventResult record(const SentMessage& sent);
   [[nodiscard]] EventResult record(const engine::Redelivery& asked);

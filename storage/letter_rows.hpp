@@ -86,6 +86,12 @@ class LetterRows {
   [[nodiscard]] virtual std::uint64_t definitions_revision() = 0;
   /// Replaces the row with the same key, and makes `revision` the current one.
   virtual void write(const engine::StoredDefinition& definition, std::uint64_t revision) = 0;
+  /// Of exactly this version, deleted or not.
+  [[nodiscard]] virtual std::optional<engine::StoredDefinition> definition(
+      const engine::DefinitionKey& key) = 0;
+  /// Of a row that exists. The revision stays as it is.
+  virtual void write(const engine::DefinitionKey& schedule,
+                     const engine::ScheduleProgress& progress) = 0;
 };
 
 }  // namespace stepd::storage

@@ -151,7 +151,10 @@ EventResult Exchange::record(const engine::SubscriptionEdit& edit) {
 
 EventResult Exchange::record(const engine::DefinitionEdit& edit) {
   if (letters_.definitions_revision() != edit.revision) return NothingThere{};
-  for (const engine::StoredDefinition& row : edit.rows) letters_.write(row, edit.revision + 1);
+  for (const engine::StoredDefinition& row : edit.rows) {
+    const bool is_schedule = row.key.kind == engine::DefinitionKind::schedule;
+    letters_.write(is_schedule ? with_progress(row) : row, edit.revision + 1);
+  }
   for (const engine::PolicyEdit& each : edit.policies) permits_.record(each);
   for (const engine::SubscriptionEdit& each : edit.subscriptions) static_cast<void>(record(each));
   return Committed{};

@@ -180,8 +180,8 @@ struct MessageRepeated {
   MessageLine first;
   friend bool operator==(const MessageRepeated&, const MessageRepeated&) = default;
 };
-/// There is no dead letter of this number, no subscription of this name, or the definitions are no
-/// longer at this revision.
+/// There is no dead letter of this number or no subscription of this name, the definitions are no
+/// longer at this revision, or the schedule has changed.
 struct NothingThere {
   friend bool operator==(const NothingThere&, const NothingThere&) = default;
 };
@@ -465,6 +465,9 @@ class Reader : public PermitReader {
   /// Of all tenants and with their content, but not deleted ones; by tenant and name.
   [[nodiscard]] virtual std::vector<engine::StoredDefinition> definitions_of_kind(
       engine::DefinitionKind kind) = 0;
+  /// The schedules of all tenants that are due by `until`, the earliest first, with their content.
+  [[nodiscard]] virtual std::vector<engine::StoredDefinition> due_schedules(TimePoint until,
+                                                                            std::size_t limit) = 0;
   /// Version 0 finds the highest version that is not deleted; any other finds a deleted one too.
   [[nodiscard]] virtual std::optional<engine::StoredDefinition> definition(
       const engine::DefinitionKey& key) = 0;

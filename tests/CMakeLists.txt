@@ -86,6 +86,9 @@ stepd_add_test(engine LIBRARIES stepd_engine)
 set_source_files_properties(definition/job_schema_test.cpp rules/step_matrix_test.cpp
   rules/stories_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
+stepd_add_test(schedule LIBRARIES stepd_schedule)
+set_source_files_properties(schedule/reference_test.cpp
+  PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
 stepd_add_test(storage THREADS LIBRARIES stepd_storage)
 stepd_add_test(call THREADS LIBRARIES stepd_call Threads::Threads)
 stepd_add_test(plugin THREADS LIBRARIES stepd_plugin_host)

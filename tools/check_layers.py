@@ -22,7 +22,7 @@ MODEL = ("host/model", "host/text")
 RULES = ("host/rules", "host/definition", "host/expression", *MODEL)
 ENGINE = ("host/engine", *RULES)
 PLUGIN = ("host/plugin", "host/call", "host/system", *ENGINE)
-RUNTIME = ("host/runtime", "storage", *PLUGIN)
+RUNTIME = ("host/runtime", "host/schedule", "storage", *PLUGIN)
 API = ("host/http", "host/access", "host/operations", "host/rehearsal", *RUNTIME)
 MAY_INCLUDE = {
     "sdk": (),
@@ -36,13 +36,14 @@ MAY_INCLUDE = {
     "host/definition": ("host/expression", *MODEL),
     "host/rules": ("host/definition", "host/expression", *MODEL),
     "host/engine": RULES,
+    "host/schedule": ENGINE,
     "storage": MODEL,
     "storage/memory": ("storage", *MODEL),
     "storage/sqlite": ("storage", *MODEL),
     "host/call": ("sdk", "host/system", *ENGINE),
     "host/plugin": ("sdk", "host/call", "host/system", *ENGINE),
     "host/contained": ("sdk", *PLUGIN),
-    "host/runtime": ("storage", *PLUGIN),
+    "host/runtime": ("host/schedule", "storage", *PLUGIN),
     "host/rehearsal": ("storage/memory", *RUNTIME),
     "host/workshop": ("sdk", "host/rehearsal", "host/runtime", "host/contained", *PLUGIN),
     "host/access": ("host/operations", *RUNTIME),
@@ -79,6 +80,7 @@ CONFINED = {
     r"boost/dll": ("host/plugin", "tests"),
     r"boost/asio": ("host/contained", "tests"),
     r"re2/": ("host/text", "host/expression"),
+    r"cctz/": ("host/schedule",),
     r"seccomp\.h": ("host/contained",),
     r"spdlog/": ("host/daemon", "host/runtime", "host/api", "host/plugin", "tests"),
     r"CLI/": ("host/daemon", "tools/stepctl", "tools/bench", "tests"),
@@ -88,7 +90,7 @@ CONFINED = {
 }
 
 # These are functions of their arguments: nothing in them can wait, look or write.
-PURE = tuple(room + "/" for room in ENGINE)
+PURE = tuple(room + "/" for room in (*ENGINE, "host/schedule"))
 IMPURE = re.compile(
     r"thread|mutex|shared_mutex|condition_variable|atomic|future|semaphore|latch|barrier|stop_token"
     r"|fstream|iostream|cstdio|stdio\.h|filesystem|random|ctime|time\.h|unistd\.h|fcntl\.h|sys/.*"

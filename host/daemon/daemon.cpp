@@ -32,6 +32,7 @@
 #include "host/runtime/flow_caller.hpp"
 #include "host/runtime/live_host.hpp"
 #include "host/runtime/module_caller.hpp"
+#include "host/runtime/scheduler.hpp"
 #include "host/runtime/secret_caller.hpp"
 #include "host/runtime/store_name.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
@@ -59,6 +60,23 @@ void log_trouble(const std::string& trouble) {
 
 void log_troubles(const std::vector<std::string>& troubles) {
   for (const auto& trouble : troubles) log::warn("plugins not watched" + field("reason", trouble));
+}
+
+void log_missed_firings(const engine::StoredDefinition& schedule, std::uint64_t missed) {
+  const std::string& error = schedule.progress.error;
+  const std::string fields = " schedule=" + schedule.key.name + " tenant=" + schedule.key.tenant +
+                             " missed=" + std::to_string(missed);
+  if (error.empty()) return log::warn("firings missed" + fields);
+  log::error("firing refused" + fields + field("reason", error));
+}
+
+runtime::SchedulerSettings scheduler_settings(const Config& config) {
+  return {.limits = config.limits,
+          .defaults = config.retry,
+          .on_missed = log_missed_firings,
+          .on_failure = [](const std::string& reason) {
+            log::error("schedules not read" + field("reason", reason));
+          }};
 }
 
 /// The job file, as it is written and as it is read; and that of tokens and audit.
@@ -168,6 +186,7 @@ class Daemon {
         tested_(caller_, {.store = runtime::random_store_name()}),
         connections_(config, host_, caller_),
         standing_jobs_(config, host_),
+        scheduler_(host_, scheduler_settings(config)),
         upkeep_({config, host_, storage.access, spans_, connections_, certificate_.get()}),
         server_(host_, access_, http_settings(config, tested_, upkeep_, certificate_.get())) {}
 
@@ -214,6 +233,7 @@ class Daemon {
   rehearsal::CalledCode tested_;
   ConnectionCheck connections_;
   StandingJobs standing_jobs_;
+  runtime::Scheduler scheduler_;
   LiveUpkeep upkeep_;
   http::HttpServer server_;
   bool is_listening_ = false;
@@ -321,7 +341,8 @@ void Daemon::start_host() {
        .on_trouble = [this](const std::string& trouble) { on_trouble(trouble); },
        .on_step_trouble =
            [this](const engine::StepTrouble& trouble) { troubles_.tell(trouble, clock_.steady()); },
-       .on_spans = [this](auto spans) { spans_.add(std::move(spans)); }});
+       .on_spans = [this](auto spans) { spans_.add(std::move(spans)); },
+       .on_definitions = [this] { scheduler_.wake(); }});
 }
 
 Ended Daemon::run() {
@@ -331,6 +352,7 @@ Ended Daemon::run() {
     log::error("cannot listen" + field("reason", error.what()));
     host_.stop(config_.stop_grace);
     standing_jobs_.stop();
+    scheduler_.stop();
     return Ended::failed;
   }
 }
@@ -354,6 +376,7 @@ Ended Daemon::serve() {
   folders_.start([this](const plugin::FolderWatch::News& news) { on_plugin_files(news); });
   if (has_waited) on_trouble({});
   standing_jobs_.start();
+  scheduler_.start();
   listen();
   while (true) {
     if (const auto asked_to_end = ends_.wait(house_is_kept_every)) return end(*asked_to_end);
@@ -378,6 +401,7 @@ Ended Daemon::end(const End& end) {
   keep_audit();
   const bool calls_over = host_.stop(config_.stop_grace);
   standing_jobs_.stop();
+  scheduler_.stop();
   const bool all_over =
       calls_over && tests_over && connections_.wait_until_idle(config_.stop_grace);
   if (!asked) return end.why == End::Why::storage_broken ? Ended::storage_broken : Ended::failed;

@@ -106,6 +106,18 @@ struct DefinitionsAsked {
   DefinitionEdit edit{};
 };
 
+/// A schedule is to fire, unless its row has changed since it was read; see ScheduleFiring.
+struct FiringAsked {
+  struct Job {
+    JobDefinition definition{};  // validated. The engine adds the lineage to its `key_root` (A11)
+    SubmitKey key{};
+  };
+  ReplyToken reply{};
+  DefinitionKey schedule{};
+  ScheduleProgress progress{};
+  std::vector<Job> jobs{};
+};
+
 /// Answers to ClaimJobs and LoadJob.
 struct JobsClaimed {
   std::vector<LoadedJob> jobs{};
@@ -130,7 +142,7 @@ struct ShutdownAsked {};
 using Event =
     std::variant<Submission, VerbRequested, CallReported, CallOverran, BlobOffered, JobsClaimed,
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
-                 Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked>;
+                 Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked>;
 
 // Effects -----------------------------------------------------------------------------------------
 

@@ -286,9 +286,17 @@ struct DefinitionEdit {
   std::vector<PolicyEdit> policies{};  // the engine makes them from the rows
 };
 
+/// The jobs of a schedule's due instants and its new progress, stored together or not at all (S1).
+struct ScheduleFiring {
+  DefinitionKey schedule{};
+  /// Nothing is stored unless the row still has these `writes`. The store sets `last_job`.
+  ScheduleProgress progress{};
+  std::vector<NewJob> jobs{};  // one whose key is taken is left out
+};
+
 /// What is recorded by itself, and not for a job.
 using Posting = std::variant<SentEvent, SentMessage, Redelivery, SubscriptionEdit, JobImport,
-                             DefinitionEdit, AdmissionsDue>;
+                             DefinitionEdit, AdmissionsDue, ScheduleFiring>;
 
 /// A letter that its subscriber has given up. One of an instance is known by its number, that of a
 /// consumer or a workflow by its message; with all that it says, should its retention be over.

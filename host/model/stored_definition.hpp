@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "host/model/enumerators.hpp"
+#include "host/model/id.hpp"
 #include "host/model/time.hpp"
 #include "host/text/json_text.hpp"
 
@@ -27,6 +28,20 @@ struct DefinitionKey {
   friend auto operator<=>(const DefinitionKey&, const DefinitionKey&) = default;
 };
 
+/// How far a schedule has fired (S1). A `DefinitionEdit` sets only `due`: the store keeps the rest,
+/// so an edit that races with a firing loses nothing.
+struct ScheduleProgress {
+  std::uint64_t writes = 0;            // grows with every edit and firing of the row
+  std::optional<TimePoint> due{};      // the next instant; absent: paused, deleted or past its end
+  std::optional<TimePoint> last_at{};  // the instant of the last firing
+  std::optional<JobId> last_job{};
+  /// Every instant from this one to `last_at` has fired. It matters when the clock is set back.
+  std::optional<TimePoint> unbroken_since{};
+  std::uint64_t missed = 0;  // instants that were dropped or refused
+  std::string error{};       // why the last firing was refused; if set, it asks for attention
+  friend bool operator==(const ScheduleProgress&, const ScheduleProgress&) = default;
+};
+
 /// A document of a definition file (V1). A deleted one keeps its row, so that its version is never
 /// given to other content (V2).
 struct StoredDefinition {
@@ -35,7 +50,8 @@ struct StoredDefinition {
   bool applied = true;  // stored by `apply`, so `--prune` may delete it
   TimePoint at{};
   std::optional<TimePoint> deleted_at{};
-  bool paused = false;  // of a queue, limit or schedule
+  bool paused = false;          // of a queue, limit or schedule
+  ScheduleProgress progress{};  // of a schedule
   friend bool operator==(const StoredDefinition&, const StoredDefinition&) = default;
 };
 

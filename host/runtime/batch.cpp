@@ -146,6 +146,11 @@ EventAnswer answer_of(const engine::DefinitionEdit&, const storage::EventResult&
   return NotPossible{"the definitions have changed"};
 }
 
+EventAnswer answer_of(const engine::ScheduleFiring&, const storage::EventResult& result) {
+  if (!std::holds_alternative<storage::NothingThere>(result)) return Done{};
+  return NotPossible{"the schedule has changed", true};
+}
+
 EventAnswer answer_of(const engine::AdmissionsDue&, const storage::EventResult&) { return Done{}; }
 
 /// The same event sent again is no other (W2): members in any order, numbers by value.
@@ -255,7 +260,10 @@ void Batch::refuse_next(const std::string& message) {
     answers_[next_] = NotStorable{"the store does not take this job: " + message};
     submit_fates_[next_] = Fate::not_committed;
   } else if (const auto at = next_ - submits_.size(); at >= changes_.size()) {
-    posting_answers_[at - changes_.size()] = NotStored{"the store does not take it: " + message};
+    const std::size_t posting = at - changes_.size();
+    const std::string why = "the store does not take it: " + message;
+    const bool is_firing = std::holds_alternative<engine::ScheduleFiring>(postings_[posting]);
+    posting_answers_[posting] = is_firing ? EventAnswer(NotPossible{why}) : NotStored{why};
   } else {
     change_fates_[at] = Fate::refused;
   }

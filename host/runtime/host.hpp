@@ -137,6 +137,9 @@ class Host {
   /// NotPossible: the edit's revision is out of date, and nothing was stored.
   [[nodiscard]] virtual EventAnswer define(engine::DefinitionEdit definitions) = 0;
 
+  /// A settled job's key is kept at least so long (J3).
+  [[nodiscard]] virtual engine::Duration keys_kept() const = 0;
+
   /// The name that the store had when it accepted the job; it is part of its keys (P14).
   [[nodiscard]] virtual engine::StoreName store_of(engine::JobId job) const = 0;
 

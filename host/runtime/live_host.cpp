@@ -263,31 +263,54 @@ EventAnswer LiveHost::edit(engine::SubscriptionEdit subscription) {
 }
 
 EventAnswer LiveHost::define(engine::DefinitionEdit definitions) {
-  return record(engine::DefinitionsAsked{{}, std::move(definitions)}, false);
+  EventAnswer answer = record(engine::DefinitionsAsked{{}, std::move(definitions)}, false);
+  if (!waiting_.load() && listeners_.on_definitions) listeners_.on_definitions();
+  return answer;
+}
+
+std::vector<EventAnswer> LiveHost::fire(std::vector<engine::FiringAsked> firings) {
+  if (firings.empty()) return {};
+  return record_each(std::span(firings), false);
 }
 
 template <class Wish>
 EventAnswer LiveHost::record(Wish wish, bool by_call) {
+  return std::move(record_each(std::span(&wish, 1), by_call).front());
+}
+
+template <class Wish>
+std::vector<EventAnswer> LiveHost::record_each(std::span<Wish> wishes, bool by_call) {
+  const auto not_stored = [&wishes](const std::string& message) {
+    return std::vector<EventAnswer>(wishes.size(), NotStored{message});
+  };
   // The first calls may begin before `start` has returned.
   if (const auto obstacle = write_obstacle(); obstacle && (!by_call || damaged_.load())) {
-    return NotStored{"not recorded: " + *obstacle};
+    return not_stored("not recorded: " + *obstacle);
   }
-  const auto ticket = desk_.open(Question::event);
+  const auto ticket = desk_.open(Question::event, wishes.size());
   const bool refusing = by_call ? closed_.load() : refusing_.load();
   if (refusing || committer_->holding()) {
     desk_.withdraw(ticket);
-    if (refusing) return NotStored{refusal()};
-    return NotStored{"not recorded: " + committer_->trouble() +
-                     "; send it again once that is over"};
+    if (refusing) return not_stored(refusal());
+    return not_stored("not recorded: " + committer_->trouble() +
+                      "; send it again once that is over");
   }
-  wish.reply = ticket.first;
-  const bool put =
-      inbox_.put_when_room([&](EngineMail& mail) { mail.events.emplace_back(std::move(wish)); });
+  const bool put = inbox_.put_when_room([&](EngineMail& mail) {
+    auto token = ticket.first;
+    for (Wish& wish : wishes) {
+      wish.reply = token++;
+      mail.events.emplace_back(std::move(wish));
+    }
+  });
   if (!put) {
     desk_.withdraw(ticket);
-    return NotStored{refusal()};
+    return not_stored(refusal());
   }
-  return std::get<EventAnswer>(std::move(ticket.wait->wait().front()));
+  std::vector<EventAnswer> answers;
+  answers.reserve(wishes.size());
+  for (auto& reply : ticket.wait->wait())
+    answers.push_back(std::get<EventAnswer>(std::move(reply)));
+  return answers;
 }
 
 std::shared_ptr<const engine::Catalogue> LiveHost::catalogue() const {

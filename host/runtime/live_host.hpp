@@ -5,6 +5,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -60,6 +61,7 @@ class LiveHost final : public Host, public AttemptSink {
     std::function<void(const std::string&)> on_trouble{};
     std::function<void(const engine::StepTrouble&)> on_step_trouble{};  // may be absent
     std::function<void(std::vector<engine::TraceSpan>)> on_spans{};  // needed where traces are on
+    std::function<void()> on_definitions{};  // they may have changed. May be absent
   };
   /// Takes over the jobs of the store and begins. Throws StoreError. The runner is borrowed and
   /// outlives `stop`.
@@ -77,6 +79,13 @@ class LiveHost final : public Host, public AttemptSink {
   /// May be called twice, and before `start`.
   bool stop(engine::Duration grace);
 
+  /// One answer for each, in order; many of them cost few commits. NotPossible: the schedule has
+  /// changed (`not_found`), or the store refuses one of its jobs.
+  [[nodiscard]] std::vector<EventAnswer> fire(std::vector<engine::FiringAsked> firings);
+
+  [[nodiscard]] engine::Duration keys_kept() const override {
+    return settings_.committer.retention.keys;
+  }
   [[nodiscard]] std::vector<SubmitAnswer> submit(std::vector<JobOffer> offers) override;
   [[nodiscard]] std::vector<engine::Verdict> act_on_each(std::vector<engine::JobId> jobs,
                                                          const engine::Verb& verb) override;
@@ -114,6 +123,8 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] EventAnswer send_of_call(engine::EventSent event);
   template <class Wish>
   [[nodiscard]] EventAnswer record(Wish wish, bool by_call);
+  template <class Wish>
+  [[nodiscard]] std::vector<EventAnswer> record_each(std::span<Wish> wishes, bool by_call);
   void lose(HostLoss loss, const std::string& message);
   void close_doors(const std::string& why);
   [[nodiscard]] std::string refusal() const;

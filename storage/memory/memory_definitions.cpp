@@ -1,3 +1,5 @@
+#include <algorithm>
+
 #include "storage/memory/memory_store.hpp"
 
 namespace stepd::storage {
@@ -25,6 +27,17 @@ std::vector<StoredDefinition> MemoryStore::definitions_of_kind(engine::Definitio
   for (const auto& [key, row] : record_.definitions) {
     if (key.kind == kind && !row.deleted_at) found.push_back(row);
   }
+  return found;
+}
+
+std::vector<StoredDefinition> MemoryStore::due_schedules(TimePoint until, std::size_t limit) {
+  const std::scoped_lock lock{mutex_};
+  std::vector<StoredDefinition> found;
+  for (const auto& [key, row] : record_.definitions) {
+    if (row.progress.due && *row.progress.due <= until) found.push_back(row);
+  }
+  std::ranges::sort(found, {}, [](const StoredDefinition& row) { return row.progress.due; });
+  found.resize(std::min(found.size(), limit));
   return found;
 }
 

@@ -253,6 +253,16 @@ class EditedLetters final : public LetterRows {
     record_.definitions_revision = revision;
   }
 
+  std::optional<engine::StoredDefinition> definition(const engine::DefinitionKey& key) override {
+    const auto found = record_.definitions.find(key);
+    return found == record_.definitions.end() ? std::nullopt : std::optional(found->second);
+  }
+
+  void write(const engine::DefinitionKey& schedule,
+             const engine::ScheduleProgress& progress) override {
+    record_.definitions.at(schedule).progress = progress;
+  }
+
  private:
   MemoryRecord& record_;
 };

@@ -79,6 +79,8 @@ class MemoryStore final : public Store, public Reader {
   [[nodiscard]] std::uint64_t definitions_revision() override;
   [[nodiscard]] std::vector<engine::StoredDefinition> definitions(
       const std::string& tenant, engine::DefinitionKind kind) override;
+  [[nodiscard]] std::vector<engine::StoredDefinition> due_schedules(TimePoint until,
+                                                                    std::size_t limit) override;
   [[nodiscard]] std::optional<engine::StoredDefinition> definition(
       const engine::DefinitionKey& key) override;
   [[nodiscard]] std::optional<Duplicate> job_of_key(const std::string& tenant,

@@ -9,22 +9,30 @@ using engine::StoredDefinition;
 
 constexpr std::string_view select_revision = "SELECT coalesce(max(revision), 0) FROM definition";
 
-constexpr std::string_view select_definitions = R"sql(
-SELECT name, version, applied, at, deleted_at, '', paused FROM definition
-WHERE tenant = ? AND kind = ? ORDER BY name, version)sql";
+/// The columns that `definition_in` reads, and the rest of the statement.
+std::string select_definition(std::string_view content, std::string_view rest) {
+  return std::string("SELECT name, version, applied, at, deleted_at, ")
+      .append(content)
+      .append(
+          ", paused, tenant, writes, due, last_at, last_job, unbroken_since, missed, error "
+          "FROM definition ")
+      .append(rest);
+}
 
-constexpr std::string_view select_of_kind = R"sql(
-SELECT name, version, applied, at, deleted_at, content, paused, tenant FROM definition
-WHERE kind = ? AND deleted_at IS NULL ORDER BY tenant, name, version)sql";
-
-constexpr std::string_view select_exact_version = R"sql(
-SELECT name, version, applied, at, deleted_at, content, paused FROM definition
-WHERE tenant = ? AND kind = ? AND name = ? AND version = ?)sql";
-
-constexpr std::string_view select_latest_version = R"sql(
-SELECT name, version, applied, at, deleted_at, content, paused FROM definition
+constexpr std::string_view of_tenant = "WHERE tenant = ? AND kind = ? ORDER BY name, version";
+constexpr std::string_view of_all_tenants =
+    "WHERE kind = ? AND deleted_at IS NULL ORDER BY tenant, name, version";
+constexpr std::string_view exact_version =
+    "WHERE tenant = ? AND kind = ? AND name = ? AND version = ?";
+constexpr std::string_view latest_version = R"sql(
 WHERE tenant = ? AND kind = ? AND name = ? AND deleted_at IS NULL
 ORDER BY version DESC LIMIT 1)sql";
+constexpr std::string_view earliest_due = "WHERE due <= ? ORDER BY due LIMIT ?";
+
+constexpr std::string_view write_progress = R"sql(
+UPDATE definition
+SET writes = ?, due = ?, last_at = ?, last_job = ?, unbroken_since = ?, missed = ?, error = ?
+WHERE tenant = ? AND kind = ? AND name = ? AND version = ?)sql";
 
 constexpr std::string_view write_definition = R"sql(
 INSERT INTO definition (tenant, kind, name, version, revision, applied, at, deleted_at, content,
@@ -34,6 +42,17 @@ ON CONFLICT DO UPDATE SET revision = excluded.revision, applied = excluded.appli
   at = excluded.at, deleted_at = excluded.deleted_at, content = excluded.content,
   paused = excluded.paused)sql";
 
+engine::ScheduleProgress progress_in(const Rows& found) {
+  const auto last_job = found.maybe_integer(11);
+  return {.writes = static_cast<std::uint64_t>(found.integer(8)),
+          .due = time_of(found.maybe_integer(9)),
+          .last_at = time_of(found.maybe_integer(10)),
+          .last_job = last_job ? std::optional(JobId{*last_job}) : std::nullopt,
+          .unbroken_since = time_of(found.maybe_integer(12)),
+          .missed = static_cast<std::uint64_t>(found.integer(13)),
+          .error = found.bytes(14)};
+}
+
 StoredDefinition definition_in(const Rows& found, const std::string& tenant,
                                engine::DefinitionKind kind) {
   return {.key = {tenant, kind, found.bytes(0), static_cast<std::uint32_t>(found.integer(1))},
@@ -41,18 +60,21 @@ StoredDefinition definition_in(const Rows& found, const std::string& tenant,
           .applied = found.integer(2) != 0,
           .at = time_of(found.integer(3)),
           .deleted_at = time_of(found.maybe_integer(4)),
-          .paused = found.integer(6) != 0};
+          .paused = found.integer(6) != 0,
+          .progress = progress_in(found)};
 }
 
 }  // namespace
 
 DefinitionRows::DefinitionRows(Database& database)
     : revision_(database, select_revision),
-      all_(database, select_definitions),
-      of_kind_(database, select_of_kind),
-      exact_(database, select_exact_version),
-      latest_(database, select_latest_version),
-      write_(database, write_definition) {}
+      all_(database, select_definition("''", of_tenant)),
+      of_kind_(database, select_definition("content", of_all_tenants)),
+      exact_(database, select_definition("content", exact_version)),
+      latest_(database, select_definition("content", latest_version)),
+      write_(database, write_definition),
+      due_(database, select_definition("content", earliest_due)),
+      write_progress_(database, write_progress) {}
 
 std::uint64_t DefinitionRows::revision() {
   Rows found = revision_.query();
@@ -91,6 +113,25 @@ void DefinitionRows::write(const StoredDefinition& definition, std::uint64_t rev
              static_cast<std::int64_t>(revision), std::int64_t{definition.applied},
              sqlite::column(definition.at), sqlite::column(definition.deleted_at),
              definition.content.view(), std::int64_t{definition.paused});
+  if (key.kind == engine::DefinitionKind::schedule) write(key, definition.progress);
+}
+
+std::vector<StoredDefinition> DefinitionRows::due(TimePoint until, std::size_t limit) {
+  std::vector<StoredDefinition> rows;
+  for (Rows found = due_.query(sqlite::column(until), row_limit(limit)); found.next();) {
+    rows.push_back(definition_in(found, found.bytes(7), engine::DefinitionKind::schedule));
+  }
+  return rows;
+}
+
+void DefinitionRows::write(const engine::DefinitionKey& schedule,
+                           const engine::ScheduleProgress& progress) {
+  const auto last_job = progress.last_job ? std::optional(progress.last_job->value) : std::nullopt;
+  write_progress_.run(static_cast<std::int64_t>(progress.writes), sqlite::column(progress.due),
+                      sqlite::column(progress.last_at), last_job,
+                      sqlite::column(progress.unbroken_since),
+                      static_cast<std::int64_t>(progress.missed), progress.error, schedule.tenant,
+                      kind_name(schedule.kind), schedule.name, std::int64_t{schedule.version});
 }
 
 }  // namespace stepd::storage::sqlite

@@ -21,6 +21,9 @@ class DefinitionRows {
   [[nodiscard]] std::vector<engine::StoredDefinition> of_kind(engine::DefinitionKind kind);
   [[nodiscard]] std::optional<engine::StoredDefinition> find(const engine::DefinitionKey& key);
   void write(const engine::StoredDefinition& definition, std::uint64_t revision);
+  [[nodiscard]] std::vector<engine::StoredDefinition> due(engine::TimePoint until,
+                                                          std::size_t limit);
+  void write(const engine::DefinitionKey& schedule, const engine::ScheduleProgress& progress);
 
  private:
   Statement revision_;
@@ -29,6 +32,8 @@ class DefinitionRows {
   Statement exact_;
   Statement latest_;
   Statement write_;
+  Statement due_;
+  Statement write_progress_;
 };
 
 }  // namespace stepd::storage::sqlite

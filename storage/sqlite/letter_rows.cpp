@@ -268,6 +268,15 @@ class Written final : public LetterRows {
     definitions_.write(definition, revision);
   }
 
+  std::optional<engine::StoredDefinition> definition(const engine::DefinitionKey& key) override {
+    return definitions_.find(key);
+  }
+
+  void write(const engine::DefinitionKey& schedule,
+             const engine::ScheduleProgress& progress) override {
+    definitions_.write(schedule, progress);
+  }
+
  private:
   Database& database_;
   LetterLines& lines_;

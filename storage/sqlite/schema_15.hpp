@@ -4,6 +4,14 @@ namespace stepd::storage::sqlite {
 
 // Queues, limits, schedules and fairness among tenants.
 inline constexpr const char* version_15 = R"sql(
+-- The progress of a schedule, beside its due time.
+ALTER TABLE definition ADD COLUMN writes INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE definition ADD COLUMN last_at INTEGER;
+ALTER TABLE definition ADD COLUMN last_job INTEGER;
+ALTER TABLE definition ADD COLUMN unbroken_since INTEGER;
+ALTER TABLE definition ADD COLUMN missed INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE definition ADD COLUMN error TEXT NOT NULL DEFAULT '';
+
 -- In these three tables, kind is 2 for a queue, 3 for a limit and 4 for a schedule.
 CREATE TABLE semaphore_policy (
   tenant TEXT NOT NULL,

@@ -235,6 +235,11 @@ std::vector<engine::StoredDefinition> SqliteReader::definitions(const std::strin
   return Borrowed { *this } -> definitions.all(tenant, kind);
 }
 
+std::vector<engine::StoredDefinition> SqliteReader::due_schedules(TimePoint until,
+                                                                  std::size_t limit) {
+  return Borrowed { *this } -> definitions.due(until, limit);
+}
+
 std::optional<engine::StoredDefinition> SqliteReader::definition(const engine::DefinitionKey& key) {
   return Borrowed { *this } -> definitions.find(key);
 }

@@ -22,6 +22,9 @@ class ReaderWithoutDefinitions : public storage::Reader {
   std::vector<engine::StoredDefinition> definitions_of_kind(engine::DefinitionKind) override {
     return {};
   }
+  std::vector<engine::StoredDefinition> due_schedules(engine::TimePoint, std::size_t) override {
+    return {};
+  }
   std::optional<engine::SemaphorePolicy> policy(const engine::SemaphoreOwner&) override {
     return {};
   }

@@ -216,6 +216,7 @@ class FakeHost final : public runtime::Host, private ReaderWithoutDefinitions {
     return runtime::NotStored{"this host stores no definitions"};
   }
 
+  engine::Duration keys_kept() const override { return std::chrono::days(1); }
   engine::StoreName store_of(engine::JobId) const override { return {}; }
   std::shared_ptr<const engine::Catalogue> catalogue() const override {
     const std::lock_guard lock(mutex_);

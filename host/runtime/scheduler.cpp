@@ -1,0 +1,161 @@
+#include "host/runtime/scheduler.hpp"
+
+#include <algorithm>
+#include <map>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "host/runtime/stored_workflows.hpp"
+#include "host/schedule/firing.hpp"
+
+namespace stepd::runtime {
+namespace {
+
+constexpr std::size_t schedules_per_commit = 1000;
+constexpr std::size_t firings_per_commit = 1000;
+constexpr engine::Duration recheck_clock_after = std::chrono::seconds(60);
+constexpr engine::Duration retry_firing_after = std::chrono::seconds(2);
+constexpr engine::Duration retry_reading_after = std::chrono::seconds(10);
+
+/// Reads each workflow once for the firings of one commit.
+class WorkflowCache {
+ public:
+  explicit WorkflowCache(storage::Reader& reader) : reader_(reader) {}
+
+  [[nodiscard]] engine::WorkflowLookup of(const std::string& tenant) {
+    return [this, &tenant](const engine::WorkflowName& name) {
+      const auto [known, is_new] = found_.try_emplace({tenant, name.name, name.version});
+      if (is_new) known->second = find_workflow(reader_, tenant, name);
+      return known->second;
+    };
+  }
+
+ private:
+  storage::Reader& reader_;
+  std::map<std::tuple<std::string, std::string, std::uint32_t>, std::optional<engine::WorkflowText>>
+      found_;
+};
+
+/// What is recorded instead of a firing whose jobs the store refuses.
+engine::FiringAsked refused_firing(const engine::StoredDefinition& row,
+                                   engine::ScheduleProgress progress, std::size_t jobs,
+                                   const std::string& why) {
+  progress.last_at = row.progress.last_at;
+  progress.unbroken_since.reset();
+  progress.missed += jobs;
+  progress.error = why;
+  return {.schedule = row.key, .progress = std::move(progress)};
+}
+
+}  // namespace
+
+void Scheduler::start() {
+  thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
+}
+
+void Scheduler::wake() {
+  const std::scoped_lock lock(mutex_);
+  woken_ = true;
+  changed_.notify_all();
+}
+
+void Scheduler::run(const std::stop_token& stop) {
+  while (!stop.stop_requested()) {
+    std::optional<engine::Duration> pause = retry_reading_after;
+    try {
+      pause = look();
+    } catch (const std::runtime_error& error) {
+      settings_.on_failure(error.what());
+    }
+    // An edit that a full disk holds back is stored later, and then nobody calls `wake`.
+    const bool has_trouble = !host_.health().storage_trouble.empty();
+    if (std::exchange(had_trouble_, has_trouble) || has_trouble) {
+      pause = std::min(pause.value_or(retry_reading_after), retry_reading_after);
+    }
+    std::unique_lock lock(mutex_);
+    const auto is_woken = [this] { return woken_; };
+    if (pause) {
+      changed_.wait_for(lock, stop, *pause, is_woken);
+    } else {
+      changed_.wait(lock, stop, is_woken);
+    }
+    woken_ = false;
+  }
+}
+
+std::optional<engine::Duration> Scheduler::look() {
+  const engine::Now now = host_.now();
+  if (leaps_.look(now) < engine::Duration::zero()) doubts_due_times_ = true;
+  if (doubts_due_times_ && !correct_due_times()) return retry_firing_after;
+  doubts_due_times_ = false;
+  storage::Reader& reader = host_.reader();
+  if (!fire(reader.due_schedules(now.wall, schedules_per_commit))) return retry_firing_after;
+  const auto earliest = reader.due_schedules(engine::TimePoint::max(), 1);
+  if (earliest.empty()) return std::nullopt;
+  const engine::TimePoint due = earliest.front().progress.due.value_or(now.wall);
+  return std::clamp(due - host_.now().wall, engine::Duration::zero(), recheck_clock_after);
+}
+
+bool Scheduler::correct_due_times() {
+  const auto rows = host_.reader().definitions_of_kind(engine::DefinitionKind::schedule);
+  for (std::size_t at = 0; at < rows.size(); at += schedules_per_commit) {
+    const std::size_t count = std::min(schedules_per_commit, rows.size() - at);
+    if (!fire(std::span(rows).subspan(at, count))) return false;
+  }
+  return true;
+}
+
+bool Scheduler::fire(std::span<const engine::StoredDefinition> rows) {
+  if (rows.empty()) return true;
+  struct Sent {
+    const engine::StoredDefinition& row;
+    engine::ScheduleProgress progress;
+    std::size_t jobs = 0;
+  };
+  std::vector<Sent> sent;
+  std::vector<engine::FiringAsked> firings;
+  const auto catalogue = host_.catalogue();
+  WorkflowCache workflows(host_.reader());
+  // Each gets a share, so that one long catch-up does not hold up the others.
+  const std::size_t share = std::max<std::size_t>(1, firings_per_commit / rows.size());
+  const engine::TimePoint now = host_.now().wall;
+  for (const engine::StoredDefinition& row : rows) {
+    auto asked = schedule::fire(
+        row, now, {*catalogue, settings_.defaults, settings_.limits, workflows.of(row.key.tenant)},
+        share);
+    if (!asked) continue;
+    sent.push_back({row, asked->progress, asked->jobs.size()});
+    firings.push_back(*std::move(asked));
+  }
+  const std::vector<EventAnswer> answers = host_.fire(std::move(firings));
+  bool is_stored = true;
+  for (std::size_t at = 0; at < answers.size(); ++at) {
+    auto& [row, progress, jobs] = sent[at];
+    EventAnswer answer = answers[at];
+    if (const auto* refusal = std::get_if<NotPossible>(&answer)) {
+      if (refusal->not_found) continue;
+      const engine::FiringAsked instead = refused_firing(row, progress, jobs, refusal->message);
+      progress = instead.progress;
+      answer = host_.fire({instead}).front();
+    }
+    if (std::holds_alternative<Done>(answer)) {
+      report(row, progress);
+    } else {
+      is_stored = false;
+    }
+  }
+  return is_stored;
+}
+
+/// An error that stays the same is reported once.
+void Scheduler::report(const engine::StoredDefinition& before,
+                       const engine::ScheduleProgress& after) const {
+  const std::uint64_t missed = after.missed - before.progress.missed;
+  if (after.error.empty() ? missed == 0 : after.error == before.progress.error) return;
+  engine::StoredDefinition row = before;
+  row.progress = after;
+  settings_.on_missed(row, missed);
+}
+
+}  // namespace stepd::runtime

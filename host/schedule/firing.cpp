@@ -1,0 +1,107 @@
+#include "host/schedule/firing.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "host/model/cause_digest.hpp"
+
+namespace stepd::schedule {
+namespace {
+
+constexpr engine::Duration tick{1};
+constexpr engine::Duration late_after = std::chrono::minutes(1);
+
+/// When no instant is due. If the clock has been set back, the schedule goes on from the new time,
+/// unless every instant from there to the last firing has fired. Keys stop other repeats.
+std::optional<TimePoint> corrected_due(const Timetable& timetable,
+                                       const engine::ScheduleProgress& progress, TimePoint now) {
+  const auto next = timetable.next(now);
+  const bool has_fired = next && progress.unbroken_since && progress.last_at &&
+                         *next >= *progress.unbroken_since && *next <= *progress.last_at;
+  return has_fired ? timetable.next(*progress.last_at) : next;
+}
+
+std::string in_words(const text::Problem& problem) {
+  return problem.pointer + " " + problem.message;
+}
+
+/// What the idempotency keys of a firing are made of. After a restore they are the same only if the
+/// work is (A6, A11).
+std::string cause_of(const Schedule& schedule, const engine::FiringAsked::Job& job) {
+  const auto& workflow = job.definition.workflow;
+  return engine::cause_digest({job.definition.tenant, job.key.key, schedule.job.view(),
+                               job.definition.args.view(),
+                               std::to_string(workflow ? workflow->version : 0)});
+}
+
+void add_firing(engine::FiringAsked& asked, const Schedule& schedule, const Firing& firing,
+                const JobContext& context) {
+  engine::ScheduleProgress& progress = asked.progress;
+  engine::Validated validated = job_of(asked.schedule, schedule, firing, context);
+  if (!validated.problems.empty()) {
+    progress.error = in_words(validated.problems.front());
+    progress.unbroken_since.reset();
+    ++progress.missed;
+    return;
+  }
+  engine::FiringAsked::Job job{std::move(validated.definition),
+                               key_of_instant(asked.schedule.name, firing.scheduled_at)};
+  job.definition.key_root = cause_of(schedule, job);
+  asked.jobs.push_back(std::move(job));
+  progress.error.clear();
+  if (!progress.unbroken_since || progress.last_at >= firing.scheduled_at) {
+    progress.unbroken_since = firing.scheduled_at;
+  }
+  progress.last_at = firing.scheduled_at;
+}
+
+}  // namespace
+
+FiringPlan plan_firings(const Schedule& schedule, const engine::ScheduleProgress& progress,
+                        TimePoint now, std::size_t firings_max) {
+  const Timetable& timetable = schedule.timetable;
+  if (!progress.due || *progress.due > now) return {.due = corrected_due(timetable, progress, now)};
+  TimePoint from = *progress.due;
+  // An edit, or a clock that was behind for a while, may have moved the due time back.
+  if (progress.last_at && *progress.last_at <= now) from = std::max(from, *progress.last_at + tick);
+
+  TimePoint kept_from = std::max(from, now - schedule.catch_up_window);
+  if (schedule.catch_up == CatchUp::none) kept_from = std::max(kept_from, now - late_after + tick);
+  if (schedule.catch_up != CatchUp::all) {
+    kept_from = std::max(kept_from, timetable.previous(now + tick).value_or(kept_from));
+  }
+  FiringPlan plan{.missed = timetable.count(from, kept_from),
+                  .due = timetable.first_from(kept_from)};
+  while (plan.due && *plan.due <= now && plan.firings.size() < firings_max) {
+    const TimePoint instant = *plan.due;
+    plan.due = timetable.next(instant);
+    const bool is_overtaken = plan.due && *plan.due <= now;
+    plan.firings.push_back({instant, is_overtaken || now - instant >= late_after});
+  }
+  return plan;
+}
+
+std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, TimePoint now,
+                                        const JobContext& context, std::size_t firings_max) {
+  if (row.paused || row.deleted_at) return std::nullopt;
+  engine::FiringAsked asked{.schedule = row.key, .progress = row.progress};
+  engine::ScheduleProgress& progress = asked.progress;
+  const ParsedSchedule parsed = parse_schedule(row.content.view());
+  if (parsed.problems.empty()) {
+    const FiringPlan plan = plan_firings(parsed.schedule, progress, now, firings_max);
+    progress.due = plan.due;
+    progress.missed += plan.missed;
+    if (plan.missed != 0) progress.unbroken_since.reset();
+    for (const Firing& firing : plan.firings) add_firing(asked, parsed.schedule, firing, context);
+  } else {
+    // Its zone is missing on this machine. The next start or apply tries again.
+    progress.due.reset();
+    progress.unbroken_since.reset();
+    progress.error = in_words(parsed.problems.front());
+  }
+  if (asked.jobs.empty() && progress == row.progress) return std::nullopt;
+  return asked;
+}
+
+}  // namespace stepd::schedule

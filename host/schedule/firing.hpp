@@ -1,0 +1,33 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "host/engine/engine.hpp"
+#include "host/schedule/schedule.hpp"
+#include "host/schedule/scheduled_job.hpp"
+
+/// What a schedule does at a given time (S1, K4). These are functions of their arguments.
+namespace stepd::schedule {
+
+struct FiringPlan {
+  std::vector<Firing> firings{};   // the oldest first
+  std::uint64_t missed = 0;        // instants before them that are dropped
+  std::optional<TimePoint> due{};  // not after `now` if `firings_max` has cut the list
+};
+
+/// The instants from `progress.due` up to `now`, under the schedule's `catch_up`. A due time that a
+/// wrong clock has left in the future is computed again. `firings_max` is at least 1.
+[[nodiscard]] FiringPlan plan_firings(const Schedule& schedule,
+                                      const engine::ScheduleProgress& progress, TimePoint now,
+                                      std::size_t firings_max);
+
+/// The event that carries out the plan for a stored schedule. Absent: the row needs no change. An
+/// instant whose job is invalid counts as missed, and sets `progress.error`.
+[[nodiscard]] std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row,
+                                                      TimePoint now, const JobContext& context,
+                                                      std::size_t firings_max = 100);
+
+}  // namespace stepd::schedule

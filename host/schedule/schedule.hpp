@@ -1,0 +1,34 @@
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "host/model/admission.hpp"
+#include "host/schedule/timetable.hpp"
+#include "host/text/json_text.hpp"
+#include "host/text/problem.hpp"
+
+namespace stepd::schedule {
+
+/// Which instants fire after downtime (S1).
+enum class CatchUp : std::uint8_t { latest, all, none };
+
+/// A `kind: schedule` document (K2).
+struct Schedule {
+  Timetable timetable{};
+  engine::Overlap overlap = engine::Overlap::skip;
+  CatchUp catch_up = CatchUp::latest;
+  engine::Duration catch_up_window = std::chrono::days(1);
+  text::JsonText job{};  // as written
+};
+
+struct ParsedSchedule {
+  Schedule schedule{};
+  std::vector<text::Problem> problems{};  // if there are any, the schedule must not be used
+};
+
+/// `document` is a valid JSON object. Its job is checked by `job_of`, apart from its form.
+[[nodiscard]] ParsedSchedule parse_schedule(std::string_view document);
+
+}  // namespace stepd::schedule

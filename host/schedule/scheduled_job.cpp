@@ -1,0 +1,176 @@
+#include "host/schedule/scheduled_job.hpp"
+
+#include <array>
+#include <boost/json/value.hpp>
+#include <utility>
+
+#include "host/definition/document.hpp"
+#include "host/definition/reference.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/json_pointer.hpp"
+#include "host/text/json_value.hpp"
+
+namespace stepd::schedule {
+namespace {
+
+constexpr std::string_view tells_apart = "the schedule and the instant identify each job";
+constexpr std::string_view says_when = "the schedule says when the job starts";
+constexpr std::array<std::pair<std::string_view, std::string_view>, 5> refused_job_fields{{
+    {"key", tells_apart},
+    {"on_settled", tells_apart},
+    {"transaction", "no application would commit it"},
+    {"run_at", says_when},
+    {"delay", says_when},
+}};
+
+void append_member(std::string& object, std::string_view quoted_name, std::string_view json) {
+  object.append(object.size() > 1 ? "," : "").append(quoted_name).append(":").append(json);
+}
+
+/// Writes the job of one instant as a user would submit it.
+class JobText {
+ public:
+  JobText(const engine::DefinitionKey& key, const Timetable& timetable, TimePoint instant,
+          const engine::Limits& limits)
+      : name_(key.name),
+        limits_(limits),
+        scheduled_at_(text::in_quotes(timetable.zone.to_text(instant))),
+        previous_at_(
+            text::in_quotes(timetable.zone.to_text(timetable.previous(instant).value_or(instant)))),
+        scope_{.tenant = key.tenant, .expressions = true} {}
+
+  std::string of(std::string_view job) {
+    for (const auto& [field, why] : refused_job_fields) {
+      if (text::child(job, field).empty()) continue;
+      problems.push_back({"not_allowed", text::pointer_to("", field),
+                          std::string("must be left out: ").append(why)});
+    }
+    std::string made = "{";
+    if (const std::string_view args = text::child(job, "args"); !args.empty()) {
+      scope_.args = text::JsonText(resolved(args, "/args"));
+      append_member(made, R"("args")", scope_.args.view());
+    }
+    if (text::child(job, "workflow").empty()) {
+      if (text::child(job, "name").empty())
+        append_member(made, R"("name")", text::in_quotes(name_));
+      if (text::child(job, "expressions").empty()) append_member(made, R"("expressions")", "true");
+    }
+    text::JsonCursor cursor(job);
+    cursor.open();
+    while (cursor.more()) {
+      const std::string_view key = cursor.key();
+      const std::string_view value = cursor.take();
+      if (text::stands_for(key, "tags") && value.starts_with('{')) {
+        append_member(made, key, tags(value));
+      } else if (!text::stands_for(key, "args")) {
+        append_member(made, key, value);
+      }
+    }
+    return made + '}';
+  }
+
+  std::vector<text::Problem> problems;
+
+ private:
+  /// Tags that do not read the instants are left to `validate`, which knows a workflow's defaults.
+  std::string tags(std::string_view written) {
+    std::string made = "{";
+    text::JsonCursor cursor(written);
+    cursor.open();
+    while (cursor.more()) {
+      const std::string_view key = cursor.key();
+      const std::string_view value = cursor.take();
+      const bool reads_instant = value.find("scheduled_at") != std::string_view::npos ||
+                                 value.find("previous_at") != std::string_view::npos;
+      if (reads_instant && value.starts_with('{')) {
+        const std::string tag = resolved(value, text::pointer_to("/tags", text::unquoted(key)));
+        append_member(made, key, R"({"$literal":)" + tag + '}');
+      } else {
+        append_member(made, key, value);
+      }
+    }
+    return made + '}';
+  }
+
+  std::string resolved(std::string_view json, const std::string& pointer) {
+    engine::References found = engine::references_in(text::value_of(json), true);
+    for (const engine::Reference& secret : found.secrets) {
+      found.problems.push_back({"not_allowed", secret.pointer,
+                                "names a secret, which only the args of a step can do; name it in "
+                                "the step that uses it"});
+    }
+    for (text::Problem& problem : found.problems) {
+      problem.pointer.insert(0, pointer);
+      problems.push_back(std::move(problem));
+    }
+    if (!found.problems.empty()) return "{}";
+    const engine::Document document{
+        .job = scope_,
+        .variables = {{"scheduled_at", scheduled_at_}, {"previous_at", previous_at_}}};
+    engine::Resolution result = engine::resolve_template(json, document, limits_.args_bytes_max);
+    if (const auto* value = std::get_if<text::JsonText>(&result)) return value->text();
+    const engine::Error& error = std::get<engine::Error>(result);
+    problems.push_back(
+        {error.code, pointer + failing_part(found, document),
+         error.message +
+             "; a schedule's args and tags can read scheduled_at, previous_at and tenant"});
+    return "{}";
+  }
+
+  /// The pointer of the first expression that fails; empty if none does.
+  static std::string failing_part(const engine::References& found,
+                                  const engine::Document& document) {
+    for (const engine::EmbeddedExpression& each : found.expressions) {
+      const engine::Resolution result = each.is_text ? engine::evaluate_text(each.source, document)
+                                                     : engine::evaluate(each.source, document);
+      if (std::holds_alternative<engine::Error>(result)) return each.pointer;
+    }
+    return {};
+  }
+
+  const std::string& name_;
+  const engine::Limits& limits_;
+  std::string scheduled_at_;  // both as JSON
+  std::string previous_at_;
+  engine::JobDefinition scope_;  // what expressions read apart from these
+};
+
+engine::Validated placed_under_job(engine::Validated validated) {
+  for (auto* list : {&validated.problems, &validated.warnings}) {
+    for (text::Problem& problem : *list) problem.pointer.insert(0, "/job");
+  }
+  return validated;
+}
+
+/// The content hash is constant, so that a changed job does not make an instant a new one.
+engine::SubmitKey key_within(std::string_view schedule, std::string_view part) {
+  return {.key = std::string("\x1fschedule/").append(schedule).append("/").append(part),
+          .content = {std::string(32, '\0')}};
+}
+
+}  // namespace
+
+engine::Validated job_of(const engine::DefinitionKey& key, const Schedule& schedule,
+                         const Firing& firing, const JobContext& context) {
+  JobText writer(key, schedule.timetable, firing.scheduled_at, context.limits);
+  const std::string json = writer.of(schedule.job.view());
+  if (!writer.problems.empty()) return placed_under_job({.problems = std::move(writer.problems)});
+  engine::ParsedJob parsed = engine::parse_job(json, context.limits, context.workflows);
+  if (!parsed.problems.empty()) return placed_under_job({.problems = std::move(parsed.problems)});
+  parsed.definition.tenant = key.tenant;
+  parsed.definition.admission.ensure().schedule =
+      engine::ScheduleLink{key.name, firing.scheduled_at, schedule.overlap, firing.patient};
+  return placed_under_job(engine::validate(std::move(parsed.definition), context.catalogue,
+                                           context.defaults, context.limits));
+}
+
+engine::SubmitKey key_of_instant(std::string_view schedule, TimePoint instant) {
+  const auto second = std::chrono::floor<std::chrono::seconds>(instant).time_since_epoch();
+  return key_within(schedule, std::to_string(second.count()));
+}
+
+engine::SubmitKey key_of_request(std::string_view schedule, std::string_view request) {
+  return key_within(schedule, std::string("run/").append(request));
+}
+
+}  // namespace stepd::schedule

@@ -1,0 +1,37 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "host/definition/job_parser.hpp"
+#include "host/model/record.hpp"
+#include "host/schedule/schedule.hpp"
+
+namespace stepd::schedule {
+
+struct Firing {
+  TimePoint scheduled_at{};
+  bool patient = false;  // caught up or backfilled (K4)
+  friend bool operator==(const Firing&, const Firing&) = default;
+};
+
+/// What a job is validated against. The references are borrowed.
+struct JobContext {
+  const engine::Catalogue& catalogue;
+  const engine::PolicyDefaults& defaults;
+  const engine::Limits& limits;
+  engine::WorkflowLookup workflows{};  // of the schedule's tenant
+};
+
+/// The job of one firing, with `scheduled_at` and `previous_at` put into its arguments and tags
+/// (K2). Pointers of problems and warnings begin with /job.
+[[nodiscard]] engine::Validated job_of(const engine::DefinitionKey& key, const Schedule& schedule,
+                                       const Firing& firing, const JobContext& context);
+
+/// The submit key of an instant. No user can choose it, because it has a control character (S1).
+[[nodiscard]] engine::SubmitKey key_of_instant(std::string_view schedule, TimePoint instant);
+/// The same for a request to run the schedule now.
+[[nodiscard]] engine::SubmitKey key_of_request(std::string_view schedule, std::string_view request);
+
+}  // namespace stepd::schedule

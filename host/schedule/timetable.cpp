@@ -1,0 +1,177 @@
+#include "host/schedule/timetable.hpp"
+
+#include <cctz/civil_time.h>
+#include <cctz/time_zone.h>
+
+#include <algorithm>
+#include <array>
+
+namespace stepd::schedule {
+namespace {
+
+using std::chrono::ceil;
+using std::chrono::floor;
+using std::chrono::minutes;
+using std::chrono::seconds;
+using Second = std::chrono::sys_seconds;
+using LocalSecond = std::chrono::local_seconds;
+using Lookup = cctz::time_zone::civil_lookup;
+
+constexpr Second end_of_time{std::chrono::sys_days(std::chrono::year(9999) / 1 / 1)};
+
+/// A cron expression on the clock of a zone (K3).
+class ZonedCron {
+ public:
+  ZonedCron(const Cron& cron, const Zone& zone) : cron_(cron), zone_(zone.rules()) {}
+
+  [[nodiscard]] std::optional<Second> first_from(Second from) const {
+    // The second before a gap's end is the last whose local time lies before the gap.
+    const LocalSecond before = local(from - seconds(1));
+    std::optional<Second> best;
+    auto match = cron_.first_from(floor<minutes>(before - repeated_for(before)) + minutes(1));
+    for (; match; match = cron_.first_from(*match + minutes(1))) {
+      const auto instants = instants_of(*match);
+      if (!instants) continue;
+      const auto [first, last] = *instants;
+      if (first >= from) return std::min(first, best.value_or(first));
+      if (last >= from && !best) best = last;
+    }
+    return best;
+  }
+
+  [[nodiscard]] std::optional<Second> last_until(Second until) const {
+    const LocalSecond time = local(until);
+    std::optional<Second> best;
+    auto match = cron_.last_until(floor<minutes>(time + repeated_for(time)));
+    for (; match; match = cron_.last_until(*match - minutes(1))) {
+      const auto instants = instants_of(*match);
+      if (!instants) continue;
+      const auto [first, last] = *instants;
+      if (last <= until) return std::max(last, best.value_or(last));
+      if (first <= until && !best) best = first;
+    }
+    return best;
+  }
+
+  /// The rest of a day is counted at once, unless the offset changes in it.
+  [[nodiscard]] std::uint64_t count(Second from, Second to) const {
+    std::uint64_t found = 0;
+    for (auto at = first_from(from); at && *at < to; at = first_from(from)) {
+      const LocalSecond time = local(*at);
+      const seconds begin = time - floor<std::chrono::days>(time);
+      const seconds length = std::min<seconds>(to - *at, std::chrono::days(1) - begin);
+      const bool is_plain = repeated_for(time) == seconds(0) &&
+                            local(*at + length) - local(*at - seconds(1)) == length + seconds(1);
+      found += is_plain ? matches_before(begin + length) - matches_before(begin) : 1;
+      from = *at + (is_plain ? length : seconds(1));
+    }
+    return found;
+  }
+
+ private:
+  [[nodiscard]] LocalSecond local(Second instant) const {
+    return LocalSecond(instant.time_since_epoch() + seconds(zone_.lookup(instant).offset));
+  }
+
+  [[nodiscard]] Lookup look_up(LocalSecond time) const {
+    return zone_.lookup(cctz::civil_second(1970, 1, 1) + time.time_since_epoch().count());
+  }
+
+  /// How much later the local time comes again; zero if it comes only once.
+  [[nodiscard]] seconds repeated_for(LocalSecond time) const {
+    const Lookup found = look_up(time);
+    return found.kind == Lookup::REPEATED ? found.post - found.pre : seconds(0);
+  }
+
+  /// The first and the last firing of a local time, which mostly are the same.
+  [[nodiscard]] std::optional<std::array<Second, 2>> instants_of(LocalMinute time) const {
+    const Lookup found = look_up(time);
+    if (found.kind != Lookup::SKIPPED) {
+      return std::array{found.pre, cron_.follows_clock() ? found.post : found.pre};
+    }
+    if (cron_.follows_clock()) return std::nullopt;
+    return std::array{found.trans, found.trans};
+  }
+
+  [[nodiscard]] std::uint64_t matches_before(seconds time_of_day) const {
+    const auto whole = static_cast<int>(ceil<minutes>(time_of_day).count());
+    return static_cast<std::uint64_t>(cron_.matches_before(whole));
+  }
+
+  const Cron& cron_;
+  cctz::time_zone zone_;
+};
+
+/// The last instant of an interval at or before `until`.
+Second last_interval(const Timetable& table, Second until) {
+  const Second origin = ceil<seconds>(table.start.value_or(TimePoint()));
+  return until - ((until - origin) % table.every + table.every) % table.every;
+}
+
+Second final_second(const Timetable& table) {
+  return table.end ? floor<seconds>(*table.end) : end_of_time - seconds(1);
+}
+
+}  // namespace
+
+std::optional<TimePoint> parse_time(const std::string& text) {
+  TimePoint time;
+  const bool is_read = cctz::parse("%E4Y-%m-%dT%H:%M:%E*S%Ez", text, cctz::utc_time_zone(), &time);
+  if (!is_read || text.find('\0') != std::string::npos) return std::nullopt;
+  return time >= TimePoint() && time < end_of_time ? std::optional(time) : std::nullopt;
+}
+
+/// Each part of an IANA name begins with a capital, unlike `localtime`, `right/…` and `file:…`.
+bool Zone::is_name(std::string_view name) {
+  constexpr std::size_t bytes_max = 64;
+  bool begins_part = true;
+  for (const char letter : name) {
+    const bool is_capital = letter >= 'A' && letter <= 'Z';
+    const bool is_inner = (letter >= 'a' && letter <= 'z') || (letter >= '0' && letter <= '9') ||
+                          std::string_view("_+-/").find(letter) != std::string_view::npos;
+    if (!is_capital && (begins_part || !is_inner)) return false;
+    begins_part = letter == '/';
+  }
+  return !begins_part && name.size() <= bytes_max;
+}
+
+std::optional<Zone> Zone::named(const std::string& name) {
+  cctz::time_zone rules;
+  if (!is_name(name) || !cctz::load_time_zone(name, &rules)) return std::nullopt;
+  Zone zone;
+  zone.rules_ = std::make_shared<const cctz::time_zone>(rules);
+  return zone;
+}
+
+cctz::time_zone Zone::rules() const { return rules_ ? *rules_ : cctz::utc_time_zone(); }
+
+std::string Zone::to_text(TimePoint instant) const {
+  return cctz::format("%E4Y-%m-%dT%H:%M:%S%Ez", floor<seconds>(instant), rules());
+}
+
+std::optional<TimePoint> Timetable::next(TimePoint after) const {
+  Second from = floor<seconds>(after) + seconds(1);
+  if (start) from = std::max(from, ceil<seconds>(*start));
+  const std::optional<Second> found = cron ? ZonedCron(*cron, zone).first_from(from)
+                                           : last_interval(*this, from - seconds(1)) + every;
+  if (!found || *found > final_second(*this)) return std::nullopt;
+  return *found;
+}
+
+std::optional<TimePoint> Timetable::previous(TimePoint before) const {
+  const Second until = std::min(ceil<seconds>(before) - seconds(1), final_second(*this));
+  if (cron) return ZonedCron(*cron, zone).last_until(until);
+  return last_interval(*this, until);
+}
+
+std::uint64_t Timetable::count(TimePoint from, TimePoint to) const {
+  const Second first = ceil<seconds>(std::max(from, start.value_or(from)));
+  const Second beyond = std::min(ceil<seconds>(to), final_second(*this) + seconds(1));
+  if (first >= beyond) return 0;
+  if (cron) return ZonedCron(*cron, zone).count(first, beyond);
+  return static_cast<std::uint64_t>(
+      (last_interval(*this, beyond - seconds(1)) - last_interval(*this, first - seconds(1))) /
+      every);
+}
+
+}  // namespace stepd::schedule

@@ -1,0 +1,38 @@
+#include <utility>
+
+#include "storage/exchange.hpp"
+
+/// Firings, and the edits that may race with them (S1).
+namespace stepd::storage {
+
+EventResult Exchange::record(const engine::ScheduleFiring& firing) {
+  const auto row = letters_.definition(firing.schedule);
+  if (!row || row->progress.writes != firing.progress.writes) return NothingThere{};
+  engine::ScheduleProgress progress = firing.progress;
+  ++progress.writes;
+  for (const NewJob& job : firing.jobs) {
+    if (!make(job)) continue;
+    made_jobs_ = true;
+    progress.last_job = job.id;
+  }
+  letters_.write(firing.schedule, progress);
+  return Committed{};
+}
+
+engine::StoredDefinition Exchange::with_progress(engine::StoredDefinition edited) {
+  engine::StoredDefinition stored =
+      letters_.definition(edited.key).value_or(engine::StoredDefinition{});
+  engine::ScheduleProgress progress = std::move(stored.progress);
+  if (edited.deleted_at) progress = {.writes = progress.writes};
+  ++progress.writes;
+  if (stored.content != edited.content) progress.error.clear();
+  progress.unbroken_since.reset();
+  // An instant that came before the edit has still to fire.
+  const bool is_overdue = progress.due && *progress.due <= edited.at;
+  if (!is_overdue) progress.due = edited.progress.due;
+  if (edited.paused || edited.deleted_at) progress.due.reset();
+  edited.progress = std::move(progress);
+  return edited;
+}
+
+}  // namespace stepd::storage
