@@ -1,0 +1,110 @@
+#include "host/schedule/firing.hpp"
+
+#include <catch2/catch.hpp>
+
+namespace stepd::schedule {
+namespace {
+
+using namespace std::chrono_literals;
+using Firings = std::vector<Firing>;
+
+constexpr TimePoint new_year{std::chrono::sys_days(std::chrono::year(2023) / 1 / 1)};
+constexpr std::chrono::days a_year{365};
+
+FiringPlan plan_of(const std::string& fields, TimePoint now,
+                   const engine::ScheduleProgress& progress = {.due = new_year}) {
+  const ParsedSchedule parsed = parse_schedule(R"({"job":{},)" + fields + "}");
+  REQUIRE(parsed.problems.empty());
+  return plan_firings(parsed.schedule, progress, now, 3);
+}
+
+/// Fires as the scheduler does, and stores the progress.
+std::vector<engine::FiringAsked::Job> fire_row(engine::StoredDefinition& row, TimePoint now) {
+  auto asked = fire(row, now, {engine::Catalogue{}, engine::PolicyDefaults{}, engine::Limits{}});
+  if (!asked) return {};
+  row.progress = asked->progress;
+  return std::move(asked->jobs);
+}
+
+engine::StoredDefinition hourly_row(const std::string& args) {
+  return {.key = {"acme", engine::DefinitionKind::schedule, "hourly", 1},
+          .content = text::JsonText(R"({"cron":"@hourly","zone":"Asia/Kolkata","job":{"args":)" +
+                                    args + R"(,"steps":[{"id":"a","step":"demo.noop"}]}})"),
+          .progress = {.due = new_year + 30min}};
+}
+
+}  // namespace
+
+TEST_CASE("S1 K4: catch_up decides which instants fire after downtime and the rest are counted") {
+  const TimePoint now = new_year + 5h + 10min;
+
+  const FiringPlan latest = plan_of(R"("every":"1h")", now);
+  const FiringPlan none = plan_of(R"("every":"1h","catch_up":"none")", now);
+  const FiringPlan all = plan_of(R"("every":"1h","catch_up":"all","catch_up_window":"4h")", now);
+  const FiringPlan on_time = plan_of(R"("every":"1h","catch_up":"none")", new_year + 59s);
+
+  CHECK(latest.firings == Firings{{new_year + 5h, true}});
+  CHECK(latest.missed == 5);
+  CHECK(latest.due == new_year + 6h);
+  CHECK(none.firings.empty());
+  CHECK(none.missed == 6);
+  CHECK(all.firings ==
+        Firings{{new_year + 2h, true}, {new_year + 3h, true}, {new_year + 4h, true}});
+  CHECK(all.missed == 2);
+  CHECK(all.due == new_year + 5h);
+  CHECK(on_time.firings == Firings{{new_year, false}});
+}
+
+TEST_CASE("S1: a year of downtime is counted without visiting each instant") {
+  CHECK(plan_of(R"("every":"1s")", new_year + a_year).missed == 365ULL * 86'400);
+  CHECK(plan_of(R"("every":"1s","catch_up":"all")", new_year + a_year).missed == 364ULL * 86'400);
+  CHECK(plan_of(R"("cron":"* * * * *","zone":"Europe/Berlin")", new_year + a_year).missed ==
+        365ULL * 1440);
+}
+
+TEST_CASE("K2: an interval counts from start and stops at end") {
+  const std::string fields = R"("every":"7m","catch_up":"all",
+      "start":"2023-01-01T01:01:00+01:00","end":"2023-01-01T00:08:00Z")";
+
+  const FiringPlan plan = plan_of(fields, new_year + 8min);
+
+  CHECK(plan.firings == Firings{{new_year + 1min, true}, {new_year + 8min, false}});
+  CHECK(plan.missed == 0);
+  CHECK_FALSE(plan.due);
+  CHECK(plan_of(fields, new_year + a_year).missed == 2);
+}
+
+TEST_CASE("S1: a clock that is set back repeats no firing and does not silence the schedule") {
+  engine::StoredDefinition row = hourly_row("{}");
+  for (const auto hour : {0h, 1h, 2h}) CHECK(fire_row(row, new_year + hour + 30min).size() == 1);
+
+  CHECK(fire_row(row, new_year + 1h).empty());
+  CHECK(fire_row(row, new_year + 1h + 30min).empty());
+  CHECK(row.progress.due == new_year + 3h + 30min);
+
+  CHECK(fire_row(row, new_year + a_year).size() == 1);
+  CHECK(fire_row(row, new_year + 4h).empty());
+  CHECK(row.progress.due == new_year + 4h + 30min);
+  CHECK(fire_row(row, new_year + 4h + 30min).size() == 1);
+}
+
+TEST_CASE("K2 S1: a job sees both instants and an invalid one is missed and reported") {
+  engine::StoredDefinition row = hourly_row(R"json({"from":{"$ref":"/previous_at"},
+      "n":{"$cel":"6 / (int(format_time(scheduled_at, '%H')) - 7)"}})json");
+
+  const auto first = fire_row(row, new_year + 30min);
+  REQUIRE(first.size() == 1);
+  CHECK(first[0].definition.args.view() == R"({"from":"2023-01-01T05:00:00+05:30","n":-6})");
+  CHECK(first[0].definition.tenant == "acme");
+
+  CHECK(fire_row(row, new_year + 90min).empty());
+  CHECK_THAT(row.progress.error, Catch::StartsWith("/job/args/n "));
+  CHECK(row.progress.missed == 1);
+
+  const auto third = fire_row(row, new_year + 150min);
+  REQUIRE(third.size() == 1);
+  CHECK(third[0].definition.key_root != first[0].definition.key_root);
+  CHECK(row.progress.error.empty());
+}
+
+}  // namespace stepd::schedule
