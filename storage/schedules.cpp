@@ -22,6 +22,7 @@ EventResult Exchange::record(const engine::ScheduleFiring& firing) {
 engine::StoredDefinition Exchange::with_progress(engine::StoredDefinition edited) {
   engine::StoredDefinition stored =
       letters_.definition(edited.key).value_or(engine::StoredDefinition{});
+  const bool was_active = !stored.content.empty() && !stored.paused && !stored.deleted_at;
   engine::ScheduleProgress progress = std::move(stored.progress);
   if (edited.deleted_at) progress = {.writes = progress.writes};
   ++progress.writes;
@@ -29,7 +30,9 @@ engine::StoredDefinition Exchange::with_progress(engine::StoredDefinition edited
   progress.unbroken_since.reset();
   // An instant that came before the edit has still to fire.
   const bool is_overdue = progress.due && *progress.due <= edited.at;
-  if (!is_overdue) progress.due = edited.progress.due;
+  // The edit has read such an instant, and a firing has dealt with it since.
+  const bool is_stale = was_active && edited.progress.due && *edited.progress.due <= edited.at;
+  if (!is_overdue && !is_stale) progress.due = edited.progress.due;
   if (edited.paused || edited.deleted_at) progress.due.reset();
   edited.progress = std::move(progress);
   return edited;

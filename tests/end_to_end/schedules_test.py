@@ -72,6 +72,12 @@ def instants(daemon, name, at_least=0):
     return [seconds(job["schedule"]["scheduled_at"]) for job in jobs(daemon, name, at_least)]
 
 
+def let_instants_pass(count):
+    """Of `every: 1s`, while the daemon cannot fire them."""
+    last = int(time.time()) + count
+    wait_for(f"the instant {last} is due", lambda: time.time() > last)
+
+
 def move_due(daemon, by, *names):
     edit_store(daemon, f"UPDATE definition SET due = due + {by * 10**6} "
                        f"WHERE name IN ({str(list(names))[1:-1]})")
@@ -90,7 +96,7 @@ def _(daemon):
     for count in (1, 3):
         jobs(daemon, "tick", count)
         daemon.kill()
-        time.sleep(1.2)
+        let_instants_pass(1)
         daemon.start()
         apply(daemon, tick={**tick, "description": f"changed after {count}"})
     jobs(daemon, "tick", 5)
@@ -98,8 +104,9 @@ def _(daemon):
     fired = instants(daemon, "tick")
     require(fired == list(range(fired[0], fired[0] + len(fired))), fired)
 
-    apply(daemon, tick=tick)
-    time.sleep(2)
+    apply(daemon, tick=tick, witness=tick)
+    jobs(daemon, "witness", 2)
+    daemon.stepctl("schedule", "delete", "witness")
     paused = schedule(daemon, "tick")
     require(paused["paused"] and paused["next_at"] is None and paused["missed"] == 0, paused)
     require(seconds(paused["last_at"]) == fired[-1] and instants(daemon, "tick") == fired, paused)
@@ -238,7 +245,7 @@ def _(daemon):
         apply(daemon, tick={"every": "1s", "catch_up": "all", "overlap": "allow", "job": large})
         fill(daemon.state / "filler")
         wait_for("the disk is full", lambda: "storage held" in daemon.log.read_text())
-        time.sleep(1.5)
+        let_instants_pass(2)
         (daemon.state / "filler").unlink()
         freed_at = time.time()
 

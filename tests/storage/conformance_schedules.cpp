@@ -81,19 +81,22 @@ STORE_TEST_CASE("S1: an edit and a firing that race lose no instant and no count
   CHECK_FALSE(is_posted(store, epoch, firing_at_noon(1, 1)));
   CHECK_FALSE(reader.find(id_of(1)));
   CHECK(is_posted(store, epoch, firing_at_noon(2, 2)));
+  edited.progress.due = noon;
+  CHECK(edit(edited).due == noon + 1h);
 
+  edited.progress.due = noon + 1h;
   edited.paused = true;
   CHECK(edit(edited) ==
         ScheduleProgress{
-            .writes = 4, .last_at = noon, .last_job = id_of(2), .missed = 3, .error = "why"});
+            .writes = 5, .last_at = noon, .last_job = id_of(2), .missed = 3, .error = "why"});
   CHECK(reader.due_schedules(TimePoint::max(), 9).empty());
 
   edited.paused = false;
   edited.content = stepd::text::JsonText(R"({"every":"1h"})");
   CHECK(edit(edited) ==
         ScheduleProgress{
-            .writes = 5, .due = noon + 1h, .last_at = noon, .last_job = id_of(2), .missed = 3});
+            .writes = 6, .due = noon + 1h, .last_at = noon, .last_job = id_of(2), .missed = 3});
 
   edited.deleted_at = noon;
-  CHECK(edit(edited) == ScheduleProgress{.writes = 6});
+  CHECK(edit(edited) == ScheduleProgress{.writes = 7});
 }
