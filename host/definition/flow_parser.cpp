@@ -1,59 +1,24 @@
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <memory>
 #include <string>
 #include <utility>
 
 #include "host/definition/job_reader.hpp"
+#include "host/definition/step_fields.hpp"
 #include "host/expression/expression.hpp"
 
 /// Reads a step's control flow and turns it into a step of the type stepd.flow (F2 to F8).
 namespace stepd::engine {
 namespace {
 
-template <std::size_t count>
-using Names = std::array<std::string_view, count>;
-
-constexpr Names<13> flow_members{"else",     "for_each",  "as",      "parallel", "until",
-                                 "every",    "times_max", "initial", "catch",    "steps",
-                                 "workflow", "fail",      "output"};
-constexpr Names<5> call_members{"retry", "compensate_retry", "timeout", "heartbeat",
-                                "compensate_timeout"};
-constexpr Names<21> else_members{"step",
-                                 "args",
-                                 "retry",
-                                 "compensate_retry",
-                                 "timeout",
-                                 "heartbeat",
-                                 "compensate_timeout",
-                                 "if",
-                                 "else",
-                                 "for_each",
-                                 "as",
-                                 "parallel",
-                                 "until",
-                                 "every",
-                                 "times_max",
-                                 "initial",
-                                 "catch",
-                                 "steps",
-                                 "workflow",
-                                 "fail",
-                                 "output"};
-constexpr Names<13> catch_members{"codes",   "in_doubt",  "step",
-                                  "args",    "retry",     "compensate_retry",
-                                  "timeout", "heartbeat", "compensate_timeout",
-                                  "steps",   "workflow",  "fail",
-                                  "output"};
-constexpr Names<3> fail_members{"code", "message", "details"};
-constexpr Names<8> own_variables{"args",  "steps",  "tenant", "job",
-                                 "index", "output", "error",  "previous"};
-constexpr Names<4> body_members{"step", "steps", "workflow", "fail"};  // in the order of Body::Form
+constexpr FieldNames<3> fail_members{"code", "message", "details"};
+constexpr FieldNames<8> own_variables{"args",  "steps",  "tenant", "job",
+                                      "index", "output", "error",  "previous"};
+constexpr FieldNames<4> body_members{"step", "steps", "workflow",
+                                     "fail"};  // in the order of Body::Form
 
 }  // namespace
-
-bool is_flow_member(std::string_view name) { return std::ranges::count(flow_members, name) != 0; }
 
 void JobReader::lower(StepDefinition& step, const Sent& sent) {
   auto flow = std::make_shared<Flow>();
@@ -74,7 +39,7 @@ void JobReader::branches(Flow& flow, const Sent& sent, const StepDefinition& cal
   if (!otherwise) return;
   if (!sent.member("if")) return refuse(otherwise.place, "not_allowed", "needs an if beside it");
   if (!expect(otherwise, Kind::object, "an object: {\"step\": …}")) return;
-  branches(flow, otherwise, call_in(otherwise, call.id, "an else", else_members));
+  branches(flow, otherwise, call_in(otherwise, call.id, "an else", else_fields));
 }
 
 void JobReader::loop(Branch& branch, const Sent& sent) {
@@ -85,14 +50,14 @@ void JobReader::loop(Branch& branch, const Sent& sent) {
       loop.parallel = count(most, flow_limits::parallel_max);
     }
     branch.for_each = std::move(loop);
-    refuse_present(sent, Names<1>{"until"},
+    refuse_present(sent, FieldNames<1>{"until"},
                    "cannot be combined with for_each; put one loop into the other's steps");
   } else {
-    refuse_present(sent, Names<2>{"as", "parallel"}, "needs a for_each beside it");
+    refuse_present(sent, FieldNames<2>{"as", "parallel"}, "needs a for_each beside it");
   }
   const Sent condition = sent.member("until");
   if (!condition) {
-    return refuse_present(sent, Names<3>{"every", "times_max", "initial"},
+    return refuse_present(sent, FieldNames<3>{"every", "times_max", "initial"},
                           "needs an until beside it");
   }
   Until loop{.condition = expression(condition)};
@@ -110,7 +75,7 @@ void JobReader::loop(Branch& branch, const Sent& sent) {
 
 std::optional<Handler> JobReader::handler(const Sent& sent, const std::string& id) {
   if (!expect(sent, Kind::object, "an object: {\"codes\": […], \"step\": …}")) return std::nullopt;
-  Handler handler{.body = body(sent, call_in(sent, id, "a catch", catch_members))};
+  Handler handler{.body = body(sent, call_in(sent, id, "a catch", catch_fields))};
   if (const Sent doubt = sent.member("in_doubt")) handler.filter.in_doubt = truth(doubt);
   const Sent codes = sent.member("codes");
   if (!codes || !expect(codes, Kind::array, "a list of error codes")) return handler;
@@ -147,16 +112,17 @@ Body JobReader::body(const Sent& sent, const StepDefinition& call) {
     body.output = text::JsonText(text::without_blanks(output.text));
   }
   if (body.form != Body::Form::step) {
-    refuse_present(sent, call_members, "applies to one step type's calls; set it beside a step");
+    refuse_present(sent, call_fields, "applies to one step type's calls; set it beside a step");
   }
   if (body.form == Body::Form::workflow) {
     body.args = call.args.empty() ? text::JsonText("{}") : call.args;
   } else if (body.form != Body::Form::step) {
-    refuse_present(sent, Names<1>{"args"}, "needs a step or a workflow beside it");
+    refuse_present(sent, FieldNames<1>{"args"}, "needs a step or a workflow beside it");
   }
   if (body.form == Body::Form::fail) {
     body.fail = failure(sent.member("fail"));
-    refuse_present(sent, Names<1>{"output"}, "cannot be combined with fail, which has no output");
+    refuse_present(sent, FieldNames<1>{"output"},
+                   "cannot be combined with fail, which has no output");
   } else if (body.form != Body::Form::output) {
     body.job = body_job(body.form, sent, call);
   }
@@ -216,16 +182,6 @@ text::JsonText JobReader::failure(const Sent& sent) {
   return json;
 }
 
-std::string JobReader::expression(const Sent& sent) {
-  if (sent.kind() == Kind::boolean) return std::string(sent.text);
-  std::string source =
-      text(sent, R"(a string: an expression such as "args.items" or "args.total > 100")");
-  if (source.empty() && sent.kind() == Kind::string) {
-    refuse(sent.place, "bad_expression", "must not be empty; write an expression or leave it out");
-  }
-  return source;
-}
-
 std::string JobReader::variable(const Sent& sent) {
   if (!expect(sent, Kind::string, "a string: the name of a variable")) return {};
   std::string name = text::unquoted(sent.text);
@@ -237,25 +193,6 @@ std::string JobReader::variable(const Sent& sent) {
            "must be an identifier such as \"line\", and none of " + text::listed(own_variables));
   }
   return name;
-}
-
-std::uint32_t JobReader::count(const Sent& sent, std::uint32_t most) {
-  std::uint32_t number = 0;
-  const char* end = sent.text.data() + sent.text.size();
-  const bool is_whole =
-      std::from_chars(sent.text.data(), sent.text.data() + sent.text.size(), number).ptr == end;
-  if (is_whole && number >= 1 && number <= most) return number;
-  refuse(sent.place, sent.kind() == Kind::number ? "out_of_range" : "wrong_type",
-         "must be a whole number from 1 to " + std::to_string(most));
-  return 1;
-}
-
-void JobReader::refuse_present(const Sent& sent, std::span<const std::string_view> names,
-                               std::string_view why) {
-  for (const std::string_view name : names) {
-    if (const Sent member = sent.member(name))
-      refuse(member.place, "not_allowed", std::string(why));
-  }
 }
 
 }  // namespace stepd::engine

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <cstdint>
 #include <limits>
@@ -11,82 +10,39 @@
 #include <utility>
 
 #include "host/definition/job_reader.hpp"
+#include "host/definition/step_fields.hpp"
+#include "host/expression/time_format.hpp"
+#include "host/model/name_check.hpp"
 #include "host/model/names.hpp"
 #include "host/model/record.hpp"
 #include "host/text/canonical.hpp"
+#include "host/text/instant.hpp"
 #include "host/text/json_check.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_place.hpp"
-#include "host/text/span.hpp"
 #include "host/text/spelling.hpp"
 
 namespace stepd::engine {
 namespace {
 
-std::string_view in_words(text::JsonCursor::Kind kind) {
-  using Kind = text::JsonCursor::Kind;
-  switch (kind) {
-    case Kind::null:
-      return "null";
-    case Kind::boolean:
-      return "true or false";
-    case Kind::number:
-      return "a number";
-    case Kind::string:
-      return "a string";
-    case Kind::array:
-      return "a list";
-    case Kind::object:
-      return "an object";
-  }
-  return "";
-}
-
-double number_in(std::string_view text) {
-  double number = 0;
-  std::from_chars(text.data(), text.data() + text.size(), number);
-  return number;
-}
-
-constexpr std::array<std::string_view, 13> job_members{
-    "name",     "key", "on_settled",  "args",     "output", "deadline",   "steps",
-    "priority", "pin", "transaction", "workflow", "tags",   "expressions"};
+constexpr FieldNames<16> job_members{
+    "name", "key",         "on_settled", "args", "output",      "deadline", "steps",  "priority",
+    "pin",  "transaction", "workflow",   "tags", "expressions", "queue",    "run_at", "delay"};
 constexpr std::array<std::string_view, 2> transaction_members{"database", "check_after"};
-constexpr std::array<std::string_view, 24> step_members{"id",
-                                                        "step",
-                                                        "args",
-                                                        "after",
-                                                        "pivot",
-                                                        "retry",
-                                                        "compensate_retry",
-                                                        "timeout",
-                                                        "heartbeat",
-                                                        "compensate_timeout",
-                                                        "if",
-                                                        "else",
-                                                        "for_each",
-                                                        "as",
-                                                        "parallel",
-                                                        "until",
-                                                        "every",
-                                                        "times_max",
-                                                        "initial",
-                                                        "catch",
-                                                        "steps",
-                                                        "workflow",
-                                                        "fail",
-                                                        "output"};
 constexpr std::array<std::string_view, 5> retry_members{"attempts_max", "initial", "max",
                                                         "multiplier", "jitter"};
 
-}  // namespace
-
-bool JobReader::expect(const Sent& sent, Kind kind, std::string_view expected) {
-  if (sent.kind() == kind) return true;
-  refuse(sent.place, "wrong_type",
-         "must be " + std::string(expected) + ", not " + std::string(in_words(sent.kind())));
-  return false;
+/// RFC 3339 at any offset.
+std::optional<TimePoint> parse_time(std::string_view text) {
+  const auto local = expression::parse_local_time(text);
+  if (!local) return std::nullopt;
+  const std::size_t zone = text.find_last_of("Zz+-");
+  const auto as_utc = text::parse_instant(std::string(text.substr(0, zone)) + 'Z');
+  if (!as_utc) return std::nullopt;
+  return *as_utc - std::chrono::minutes(local->offset_minutes);
 }
+
+}  // namespace
 
 ParsedJob JobReader::job(std::string_view text) && {
   const Sent whole{text, {}};
@@ -94,8 +50,18 @@ ParsedJob JobReader::job(std::string_view text) && {
     members(whole, "a job", job_members,
             [this](std::string_view name, const Sent& sent) { return take_of_job(name, sent); });
   }
+  const Rare<Admission>& admission = parsed_.definition.admission;
+  if (admission && admission->run_at) {
+    refuse_present(whole, FieldNames<1>{"delay"},
+                   "cannot be combined with run_at: keep one of the two");
+  }
   if (names_workflow_) run_by_name(whole);
   if (parsed_.definition.transaction) begin_with_transaction();
+  return finish();
+}
+
+ParsedJob JobReader::finish() {
+  parsed_.problems = take_problems();
   return std::move(parsed_);
 }
 
@@ -130,6 +96,12 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
     job.expressions = truth(sent);
   } else if (name == "workflow") {
     names_workflow_ = true;
+  } else if (name == "queue") {
+    queue(sent);
+  } else if (name == "run_at") {
+    run_at(sent);
+  } else if (name == "delay") {
+    delay(sent);
   } else {
     return false;
   }
@@ -230,7 +202,7 @@ std::optional<StepIndex> JobReader::predecessor(const Sent& sent, const StepsByI
   const auto found = by_id.find(id);
   if (found != by_id.end()) return found->second;
   std::string near;
-  if (parsed_.problems.size() < text::suggestions_max) {
+  if (problem_count() < text::suggestions_max) {
     std::vector<std::string_view> ids;
     for (const auto& [known, index] : by_id) ids.push_back(known);
     std::ranges::sort(ids);
@@ -246,10 +218,11 @@ StepDefinition JobReader::step(const Sent& sent) {
   after_.emplace_back();
   if (!expect(sent, Kind::object, "an object: a step, {\"id\": …, \"step\": …}")) return step;
   bool has_flow = false;
-  members(sent, "a step", step_members, [&](std::string_view name, const Sent& member) {
+  members(sent, "a step", step_fields, [&](std::string_view name, const Sent& member) {
     if (take_of_step(*this, step, name, member)) return true;
-    has_flow = has_flow || is_flow_member(name);
-    return is_flow_member(name);
+    const bool is_of_flow = std::ranges::count(flow_fields, name) != 0;
+    has_flow = has_flow || is_of_flow;
+    return is_of_flow;
   });
   if (has_flow) lower(step, sent);
   return step;
@@ -312,48 +285,16 @@ bool JobReader::take_of_retry(JobReader& reader, RetryOverrides& retry, std::str
   return true;
 }
 
-std::string JobReader::text(const Sent& sent, std::string_view expected) {
-  return expect(sent, Kind::string, expected) ? text::unquoted(sent.text) : std::string();
-}
-
-std::optional<Duration> JobReader::span(const Sent& sent) {
-  constexpr std::string_view expected =
-      "a duration string, such as \"200ms\", \"5s\", \"5m\" or \"2h\"";
-  if (!expect(sent, Kind::string, expected)) return std::nullopt;
-  const auto span = text::parse_span(text::unquoted(sent.text));
-  if (!span) {
-    refuse(sent.place, "bad_span",
-           "must be a duration, in d, h, m, s, ms or us, up to 100 years, such as \"200ms\", "
-           "\"1.5h\" or \"1h 30m\", not " +
-               std::string(sent.text.substr(0, 60)));
-  }
-  return span;
-}
-
 std::optional<std::uint32_t> JobReader::attempts(const Sent& sent) {
   if (sent.text == "\"unlimited\"") return 0;
   constexpr double most = std::numeric_limits<std::uint32_t>::max();
-  const double count = sent.kind() == Kind::number ? number_in(sent.text) : 0;
+  const double count = sent.kind() == Kind::number ? number(sent).value_or(0) : 0;
   if (count >= 1 && count <= most && std::trunc(count) == count) {
     return static_cast<std::uint32_t>(count);
   }
   refuse(sent.place, sent.kind() == Kind::number ? "out_of_range" : "wrong_type",
          "must be a whole number from 1 to 4294967295, or \"unlimited\"");
   return std::nullopt;
-}
-
-std::optional<double> JobReader::number(const Sent& sent) {
-  if (!expect(sent, Kind::number, "a number")) return std::nullopt;
-  return number_in(sent.text);
-}
-
-bool JobReader::truth(const Sent& sent) {
-  return expect(sent, Kind::boolean, "true or false") && sent.text == "true";
-}
-
-text::JsonText JobReader::object(const Sent& sent, std::string_view expected) {
-  if (!expect(sent, Kind::object, expected)) return {};
-  return text::JsonText(text::without_blanks(sent.text));
 }
 
 bool JobReader::on_settled(const Sent& sent) {
@@ -366,9 +307,9 @@ bool JobReader::on_settled(const Sent& sent) {
 
 std::int32_t JobReader::priority(const Sent& sent) {
   if (!expect(sent, Kind::number, "a whole number")) return 0;
-  const double number = number_in(sent.text);
-  if (number >= priority_min && number <= priority_max && std::trunc(number) == number) {
-    return static_cast<std::int32_t>(number);
+  const double value = number(sent).value_or(0);
+  if (value >= priority_min && value <= priority_max && std::trunc(value) == value) {
+    return static_cast<std::int32_t>(value);
   }
   refuse(sent.place, "out_of_range",
          "must be a whole number from " + std::to_string(priority_min) + " to " +
@@ -381,6 +322,40 @@ Pin JobReader::pin(const Sent& sent) {
   const auto pin = is_text ? parse_pin(text::unquoted(sent.text)) : std::nullopt;
   if (!pin) refuse(sent.place, "not_allowed", R"(must be "compatible", "exact" or "latest")");
   return pin.value_or(Pin::compatible);
+}
+
+void JobReader::queue(const Sent& sent) {
+  if (!expect(sent, Kind::string, "a string: the name of a queue")) return;
+  std::string name = text::unquoted(sent.text);
+  if (!is_word(name) || name.size() > limits_.name_bytes_max) {
+    return refuse(sent.place, "bad_name",
+                  "must be the name of a queue: 1 to " + std::to_string(limits_.name_bytes_max) +
+                      " letters, digits, '_', '-' and '.'; leave it out for no queue");
+  }
+  parsed_.definition.admission.ensure().queue = std::move(name);
+}
+
+void JobReader::run_at(const Sent& sent) {
+  constexpr std::string_view expected =
+      R"(an RFC 3339 time with its offset, such as "2030-12-31T08:00:00Z" or )"
+      R"("2030-12-31T09:00:00+01:00")";
+  // The distance to any such time fits the nanoseconds of a timer.
+  constexpr TimePoint end = std::chrono::sys_days(std::chrono::year(2200) / 1 / 1);
+  if (!expect(sent, Kind::string, expected)) return;
+  const auto time = parse_time(text::unquoted(sent.text));
+  if (!time) {
+    refuse(sent.place, "bad_time",
+           "must be " + std::string(expected) + ", not " + std::string(sent.text.substr(0, 60)));
+  } else if (*time < TimePoint{} || *time >= end) {
+    refuse(sent.place, "out_of_range", "must lie in the years 1970 to 2199");
+  } else {
+    parsed_.definition.admission.ensure().run_at = time;
+  }
+}
+
+void JobReader::delay(const Sent& sent) {
+  const auto length = span(sent);
+  if (length > Duration::zero()) parsed_.definition.admission.ensure().delay = length;
 }
 
 namespace {

@@ -15,9 +15,9 @@
 namespace stepd::engine {
 namespace {
 
-constexpr std::array<std::string_view, 11> workflow_members{
+constexpr std::array<std::string_view, 12> workflow_members{
     "kind",  "name",   "version",  "description", "args_schema", "tags",
-    "steps", "output", "deadline", "priority",    "pin"};
+    "steps", "output", "deadline", "priority",    "pin",         "queue"};
 
 /// Of two tags with one name, that in `more` counts.
 text::JsonText merged_tags(const text::JsonText& tags, const text::JsonText& more) {
@@ -50,7 +50,7 @@ std::optional<WorkflowName> parse_workflow_name(std::string_view text) {
 
 ParsedJob JobReader::workflow(std::string_view text, bool is_stored) && {
   const Sent whole{text, {}};
-  if (!expect(whole, Kind::object, "an object: a workflow")) return std::move(parsed_);
+  if (!expect(whole, Kind::object, "an object: a workflow")) return finish();
   const Sent name = whole.member("name");
   WorkflowLink link{.name = name && name.kind() == Kind::string ? text::unquoted(name.text) : ""};
   if (!is_word(link.name) || link.name.size() > limits_.name_bytes_max) {
@@ -59,6 +59,11 @@ ParsedJob JobReader::workflow(std::string_view text, bool is_stored) && {
   }
   expansion_.open.push_back(link.name);
   members(whole, "a workflow", workflow_members, [&](std::string_view key, const Sent& sent) {
+    if (key == "run_at" || key == "delay") {
+      refuse(sent.place, "not_allowed",
+             "is not a field of a workflow: give it when you submit a job, or use a schedule");
+      return true;
+    }
     return std::ranges::count(workflow_members, key) != 0 && take_of_workflow(link, key, sent);
   });
   expansion_.open.pop_back();
@@ -66,7 +71,7 @@ ParsedJob JobReader::workflow(std::string_view text, bool is_stored) && {
   parsed_.definition.name = link.name;
   parsed_.definition.expressions = true;
   parsed_.definition.workflow = std::move(link);
-  return std::move(parsed_);
+  return finish();
 }
 
 bool JobReader::take_of_workflow(WorkflowLink& link, std::string_view name, const Sent& sent) {
@@ -146,6 +151,9 @@ void JobReader::run_by_name(const Sent& job) {
   if (!own.deadline) own.deadline = workflow->deadline;
   if (!job.member("priority")) own.priority = workflow->priority;
   if (!job.member("pin")) own.pin = workflow->pin;
+  if (workflow->admission && !job.member("queue")) {
+    own.admission.ensure().queue = workflow->admission->queue;
+  }
   own.tags = merged_tags(workflow->tags, own.tags);
   own.steps = std::move(workflow->steps);
   own.output = std::move(workflow->output);

@@ -68,6 +68,14 @@ TEST_CASE("a job is sent as a job file has it") {
       {"id": "in", "step": "bank.in"}]})"));
 }
 
+TEST_CASE("K1 Q1: a job is given its queue and its start time") {
+  const std::chrono::system_clock::time_point time(1'900'000'000s + 1ms);
+
+  CHECK(Job("a").queue("mail").delay(90min).json() ==
+        boost::json::parse(R"({"name": "a", "queue": "mail", "delay": "90m"})"));
+  CHECK(Job("a").run_at(time).json() == Job("a").run_at("2030-03-17T17:46:41Z").json());
+}
+
 TEST_CASE("a job file is sent as it is and its numbers as people write them") {
   PlayedStepd stepd([](const Heard&) { return Said{201, accepted}; });
   Client client(stepd.address());

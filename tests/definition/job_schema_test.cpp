@@ -89,6 +89,8 @@ TEST_CASE("J6: the job schema and the host accept the same jobs") {
       with_member(R"("output":5)"),
       with_member(R"("output":{"$ref":"/steps/a/output"})"),
       with_member(R"("deadline":"1.5h")"),
+      with_member(R"("queue":"q","delay":"2h")"),
+      with_member(R"("run_at":"2030-12-31T09:00:00+01:00")"),
       with_step(R"("id":"a","step":"b.c","args":{"x":{"$literal":{"$ref":1}}})"),
       with_step(
           R"("id":"a","step":"b.c","timeout":"1s","heartbeat":"1s","compensate_timeout":"1s")"),
@@ -132,6 +134,9 @@ TEST_CASE("J6: the job schema and the host refuse the same jobs") {
       with_member(R"("on_settled":"rerun")"),
       with_member(R"("args":[])"),
       with_member(R"("deadline":5)"),
+      with_member(R"("queue":5)"),
+      with_member(R"("delay":5)"),
+      with_member(R"("run_at":"2030-12-31")"),
       with_member(R"("tenant":"x")"),
       with_step(R"("id":"a")"),
       with_step(R"("step":"b.c")"),

@@ -164,7 +164,7 @@ TEST_CASE("the refusal of a record tells what is known of it") {
   };
   CHECK(refusal("\x63\x01") ==
         "a recorded journal row of 2 bytes cannot be read at byte 1: it is of format 99, and this "
-        "stepd knows formats 1 to 8 (the record is damaged, or a newer stepd wrote it)");
+        "stepd knows formats 1 to 9 (the record is damaged, or a newer stepd wrote it)");
   CHECK(refusal("\x01\x01\x7f").find("an alternative this stepd does not know") !=
         std::string::npos);
   CHECK(refusal("\x01\x81\x00\x00"sv).find("longer than it needs") != std::string::npos);
@@ -298,4 +298,20 @@ TEST_CASE("F7: only records that use control flow are of format 8 and their bodi
   CHECK(branch.for_each.value_or(ForEach{}).parallel == 3);
   CHECK(branch.handler.value_or(Handler{}).filter == CatchFilter{{"no"}, true});
   CHECK_FALSE(branch.until);
+}
+
+TEST_CASE("K1 Q1: only records with a gate are of format 9") {
+  const JobDefinition plain{.name = "t", .steps = {{.id = "a", .type = "demo.a"}}};
+  JobDefinition job = plain;
+  job.admission = Admission{.delay = Duration(5),
+                            .queue = "q",
+                            .schedule = ScheduleLink{"s", TimePoint(Duration(7)), Overlap::cancel},
+                            .inherited = HeldQueue{"q", ""}};
+  const std::vector<Entry> row{Admitted{Gate::start_time}, Admitted{Gate::queue, ""}};
+
+  CHECK(encode(plain).front() == 1);
+  CHECK(encode(job).front() == 9);
+  CHECK(decode_definition(encode(job)) == job);
+  CHECK(encode(row).front() == 9);
+  CHECK(decode_entries(encode(row)) == row);
 }

@@ -51,6 +51,7 @@ class RandomRecords {
     if (job.message && chance_.coin()) job.message->headers = json();
     if (job.message) job.message->replayed = chance_.coin();
     if (chance_.below(3) == 0) add_control_flow(job, depth);
+    if (chance_.below(4) == 0) job.admission = admission();
     return job;
   }
 
@@ -248,6 +249,19 @@ class RandomRecords {
   }
   engine::CatchFilter catch_filter() {
     return {std::vector<std::string>(chance_.below(3), text()), chance_.coin()};
+  }
+
+  engine::Admission admission() {
+    engine::Admission made{.delay = maybe_span(), .queue = text()};
+    if (chance_.coin()) made.run_at = engine::TimePoint(span());
+    if (chance_.coin()) {
+      made.schedule = {text(), engine::TimePoint(span()), any_of(engine::Overlap::allow),
+                       chance_.coin()};
+    }
+    if (chance_.coin()) {
+      made.inherited = {text(), chance_.coin() ? std::optional(text()) : std::nullopt};
+    }
+    return made;
   }
 
   engine::Origin origin(std::uint64_t steps) {

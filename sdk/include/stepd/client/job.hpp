@@ -1,8 +1,10 @@
 #pragma once
 
+#include <array>
 #include <boost/json.hpp>
 #include <chrono>
 #include <cstdint>
+#include <ctime>
 #include <stepd/client/errors.hpp>
 #include <stepd/duration_text.hpp>
 #include <stepd/json_text.hpp>
@@ -162,6 +164,22 @@ class Job {
   Job& deadline(std::chrono::microseconds span) { return set("deadline", detail::json_of(span)); }
   /// -100 to 100, the higher the sooner. A point is worth 10 s of waiting.
   Job& priority(int priority) { return set("priority", priority); }
+  /// The queue whose permit it needs before its first step. The queue must have been applied.
+  Job& queue(std::string_view name) { return set("queue", detail::json_of(name)); }
+  /// It starts this long after it was accepted. Not together with `run_at`.
+  Job& delay(std::chrono::microseconds span) { return set("delay", detail::json_of(span)); }
+  /// It starts at this RFC 3339 time, such as "2030-12-31T09:00:00+01:00".
+  Job& run_at(std::string_view time) { return set("run_at", detail::json_of(time)); }
+  /// It starts at this time, rounded up to a second.
+  Job& run_at(std::chrono::system_clock::time_point time) {
+    const std::time_t seconds =
+        std::chrono::system_clock::to_time_t(std::chrono::ceil<std::chrono::seconds>(time));
+    std::tm utc{};
+    std::array<char, 32> text{};
+    gmtime_r(&seconds, &utc);
+    return run_at(
+        std::string_view(text.data(), std::strftime(text.data(), text.size(), "%FT%TZ", &utc)));
+  }
   /// Which build of a plugin it runs on: "compatible", "exact" or "latest".
   Job& pin(std::string_view pin) { return set("pin", detail::json_of(pin)); }
   /// When the key's last job has settled without success, run it anew instead of returning it.
