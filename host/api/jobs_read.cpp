@@ -110,16 +110,7 @@ Answer show_journal(const Scope& scope, Request& request) {
   JsonWriter json(reply.body);
   json.begin_object();
   json.key("rows");
-  json.begin_array();
-  for (const engine::StoredRow& row : rows) {
-    json.begin_object();
-    json.member("row", row.number);
-    json.member("at", to_text(row.at));
-    json.key("entries");
-    write_entries(json, engine::decode_entries(row.entries), steps);
-    json.end_object();
-  }
-  json.end_array();
+  write_journal_rows(json, rows, steps);
   json.key("next");
   more ? json.integer(rows.back().number) : json.null();
   json.end_object();
@@ -129,14 +120,12 @@ Answer show_journal(const Scope& scope, Request& request) {
 Answer show_why(const Scope& scope, Request& request) {
   const engine::LoadedJob loaded = find_job(scope, request);
   const engine::JobState job = engine::fold(loaded);
-  const auto catalogue = scope.host.catalogue();
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
   json.member("id", engine::to_text(job.id));
   json.member("state", engine::name_of(engine::word_of(job, loaded.head)));
-  write_reasons(json, "reasons",
-                why_with_bodies(scope.host.reader(), *catalogue, job, loaded.mail.children));
+  write_reasons(json, "reasons", why_with_bodies(scope, job, loaded.mail));
   json.end_object();
   return reply;
 }

@@ -87,6 +87,26 @@ void write_workflow(JsonWriter& json, const std::optional<engine::WorkflowLink>&
   json.end_object();
 }
 
+/// For a delay it is known once the job is no longer prepared.
+std::optional<engine::TimePoint> start_time_of(const JobState& job) {
+  const engine::Admission& admission = *job.definition->admission;
+  if (!admission.delay || engine::is_prepared(job)) return admission.run_at;
+  return job.gate == engine::Gate::start_time ? job.begun_at + *admission.delay : job.begun_at;
+}
+
+void write_admission(JsonWriter& json, const JobState& job) {
+  if (!job.definition->admission) return;
+  const engine::Admission& admission = *job.definition->admission;
+  if (!admission.queue.empty()) json.member("queue", admission.queue);
+  if (const auto start = start_time_of(job)) write_time(json, "run_at", start);
+  if (!admission.schedule) return;
+  json.key("schedule");
+  json.begin_object();
+  json.member("name", admission.schedule->name);
+  write_time(json, "scheduled_at", admission.schedule->scheduled_at);
+  json.end_object();
+}
+
 void write_origin(JsonWriter& json, const std::optional<engine::Origin>& origin) {
   json.key("origin");
   if (!origin) return json.null();
@@ -297,6 +317,7 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
   json.member("priority", job.priority);
   json.member("pin", engine::name_of(definition.pin));
   write_workflow(json, definition.workflow);
+  write_admission(json, job);
   write_origin(json, definition.origin);
   write_derived(json, kin.derived);
   write_undo(json, kin.undo);

@@ -33,6 +33,10 @@ using StepIds = std::vector<std::string>;
 void write_entries(JsonWriter& json, const std::vector<engine::Entry>& entries,
                    const StepIds& steps);
 
+/// A list of `{"row","at","entries"}`. Throws UnreadableRecord.
+void write_journal_rows(JsonWriter& json, const std::vector<engine::StoredRow>& rows,
+                        const StepIds& steps);
+
 void write_child(JsonWriter& json, const storage::ChildLine& line, const StepIds& steps);
 
 void write_plugin(JsonWriter& json, const plugin::PluginLine& line);

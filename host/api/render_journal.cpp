@@ -1,5 +1,6 @@
 #include "host/api/render.hpp"
 #include "host/http/text.hpp"
+#include "host/model/codec.hpp"
 #include "host/model/names.hpp"
 
 namespace stepd::http {
@@ -270,6 +271,20 @@ void write_entries(JsonWriter& json, const std::vector<engine::Entry>& entries,
   for (const engine::Entry& entry : entries) {
     json.begin_object();
     std::visit(EntryText(json, steps), entry);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_journal_rows(JsonWriter& json, const std::vector<engine::StoredRow>& rows,
+                        const StepIds& steps) {
+  json.begin_array();
+  for (const engine::StoredRow& row : rows) {
+    json.begin_object();
+    json.member("row", row.number);
+    json.member("at", to_text(row.at));
+    json.key("entries");
+    write_entries(json, engine::decode_entries(row.entries), steps);
     json.end_object();
   }
   json.end_array();

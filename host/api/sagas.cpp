@@ -102,7 +102,8 @@ Answer show_saga(const Scope& scope, Request& request) {
   const auto job = reader.find(instance->job);
   std::vector<engine::Reason> reasons;
   if (job) {
-    reasons = engine::why(engine::fold(*job), *scope.host.catalogue(), job->mail.children);
+    reasons = engine::why(engine::fold(*job), *scope.host.catalogue(), job->mail.children,
+                          job->mail.permits);
   }
   Reply reply;
   JsonWriter json(reply.body);

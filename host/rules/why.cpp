@@ -39,12 +39,13 @@ std::string settled_of(std::span<const ChildCounts> children, StepIndex step) {
 class StepReason {
  public:
   StepReason(const JobState& job, StepIndex step, const Catalogue& catalogue,
-             std::span<const ChildCounts> children)
+             std::span<const ChildCounts> children, const Permit* awaited)
       : job_(job),
         index_(step),
         state_(job.steps[step]),
         catalogue_(catalogue),
-        children_(children) {}
+        children_(children),
+        awaited_(awaited) {}
 
   Reason operator()(const Ready&) const {
     const std::string& type = job_.definition->steps[index_].type;
@@ -73,6 +74,10 @@ class StepReason {
         return at_gate();
       case Obstacle::none:
         break;
+    }
+    if (awaited_ != nullptr) {
+      return reason("waiting_for_limit",
+                    "waiting for a permit of limit " + awaited_->owner.name + awaited_key());
     }
     return reason("ready", "waiting for a free slot to " + what_it_does(state_.phase));
   }
@@ -185,7 +190,13 @@ class StepReason {
       return reason("waiting_for_schedule", "waiting until the earlier jobs of schedule " +
                                                 admission.schedule->name + " have settled");
     }
-    return reason("waiting_for_queue", "waiting for a permit of queue " + admission.queue);
+    return reason("waiting_for_queue",
+                  "waiting for a permit of queue " + admission.queue + awaited_key());
+  }
+
+  [[nodiscard]] std::string awaited_key() const {
+    if (awaited_ == nullptr || !awaited_->key) return {};
+    return " (key " + text::in_quotes(*awaited_->key) + ")";
   }
 
   [[nodiscard]] Reason of_flow(const Wait& wait, std::optional<TimePoint> until) const {
@@ -231,6 +242,7 @@ class StepReason {
   const StepState& state_;
   const Catalogue& catalogue_;
   std::span<const ChildCounts> children_;
+  const Permit* awaited_;
 };
 
 void add_job_reasons(std::vector<Reason>& reasons, const JobState& job) {
@@ -320,8 +332,17 @@ std::string in_words(const JobState& job, const Cause& cause) {
   return {};
 }
 
+const Permit* awaited_permit(const JobState& job, StepIndex step, std::span<const Permit> permits) {
+  if (job.gate == Gate::start_time) return nullptr;
+  const PermitSlot of_job = job.gate == Gate::schedule ? schedule_slot : queue_slot;
+  const PermitSlot slot = job.gate ? of_job : step;
+  const auto found = std::ranges::lower_bound(permits, slot, {}, &Permit::slot);
+  const bool waits = found != permits.end() && found->slot == slot && is_waiting(found->state);
+  return waits ? &*found : nullptr;
+}
+
 std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
-                        std::span<const ChildCounts> children) {
+                        std::span<const ChildCounts> children, std::span<const Permit> permits) {
   std::vector<Reason> reasons;
   if (job.settled) {
     std::string because = job.cause ? " because " + in_words(job, *job.cause) : "";
@@ -343,8 +364,8 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
   }
   add_job_reasons(reasons, job);
   for (const StepIndex step : job.progress.active) {
-    reasons.push_back(
-        std::visit(StepReason{job, step, catalogue, children}, job.steps[step].condition));
+    const StepReason reason_of{job, step, catalogue, children, awaited_permit(job, step, permits)};
+    reasons.push_back(std::visit(reason_of, job.steps[step].condition));
   }
   for (StepIndex step = 0; step < job.steps.size() && job.progress.broods_open != 0; ++step) {
     const StepCondition& condition = job.steps[step].condition;

@@ -7,6 +7,7 @@
 
 #include "host/model/catalogue.hpp"
 #include "host/model/hint.hpp"
+#include "host/model/permit.hpp"
 #include "host/rules/job_state.hpp"
 
 namespace stepd::engine {
@@ -23,9 +24,16 @@ struct Reason {
 };
 
 /// Never empty: a settled job says so. A total function of the state. `children` are the store's
-/// counts: the state knows of those alone that the job was told of.
+/// counts: the state knows of those alone that the job was told of. `permits` are the job's,
+/// by slot.
 [[nodiscard]] std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
-                                      std::span<const ChildCounts> children = {});
+                                      std::span<const ChildCounts> children = {},
+                                      std::span<const Permit> permits = {});
+
+/// The request that keeps this ready step from starting, for a permit of the job or of the step's
+/// next call; null if there is none.
+[[nodiscard]] const Permit* awaited_permit(const JobState& job, StepIndex step,
+                                           std::span<const Permit> permits);
 
 /// An error in one line, nothing said twice; empty when there is nothing to say.
 [[nodiscard]] std::string in_words(const Error& error);

@@ -12,10 +12,6 @@ using namespace stepd::testing;
 
 namespace {
 
-bool is_in_call(const StepState& step) {
-  return std::holds_alternative<Running>(step.condition) ||
-         std::holds_alternative<Stopping>(step.condition);
-}
 bool is_done(const StepState& step) {
   return std::holds_alternative<Succeeded>(step.condition) ||
          std::holds_alternative<Skipped>(step.condition);
@@ -60,6 +56,7 @@ std::string identity(const JobState& job) {
                           job.cancel_wanted.has_value(), job.settled.has_value()}) {
     put(flag);
   }
+  put(job.gate ? static_cast<int>(*job.gate) + 1 : 0);
   put(job.cause ? static_cast<int>(job.cause->kind) + 1 : 0);
   for (StepIndex index = 0; index < job.steps.size(); ++index) {
     const StepState& step = job.steps[index];
@@ -81,13 +78,21 @@ std::string identity(const JobState& job) {
   return text;
 }
 
+std::shared_ptr<const JobDefinition> job_with(const std::vector<StepSketch>& sketches,
+                                              const Rare<Admission>& admission) {
+  auto job = std::make_shared<JobDefinition>(*job_of(sketches));
+  job->admission = admission;
+  return job;
+}
+
 class Exploration {
  public:
   /// Crashes of calls multiply the states, so only the smallest jobs have them.
-  Exploration(const std::vector<StepSketch>& sketches, bool with_crashes)
+  Exploration(const std::vector<StepSketch>& sketches, bool with_crashes,
+              const Rare<Admission>& admission = {})
       : with_crashes_(with_crashes),
         catalogue_(catalogue_of(sketches)),
-        first_(fresh({4711}, job_of(sketches))) {
+        first_(fresh({4711}, job_with(sketches, admission))) {
     advance(first_, {Submitted{}});
   }
 
@@ -99,6 +104,7 @@ class Exploration {
       require_sound(job);
       for (const StepIndex step : job.progress.active) try_step(job, step);
       try_event(job, TimePassed{{}, true});
+      if (job.definition->admission) try_gate(job);
       try_event(job, HostEnding{});
       try_event(job, HostGone{});
       try_event(job, Verb{.kind = Verb::Kind::cancel});
@@ -108,6 +114,12 @@ class Exploration {
   }
 
  private:
+  void try_gate(const JobState& job) {
+    try_event(job, Overlapped{});
+    try_event(job, TimePassed{.start = true});
+    if (job.gate == Gate::queue && !job.settled) try_decision(job, Entries{Admitted{}});
+  }
+
   void try_step(const JobState& job, StepIndex step) {
     const StepState& state = job.steps[step];
     if (is_in_call(state)) {
@@ -173,6 +185,7 @@ class Exploration {
 
   void require_may_start(const JobState& job, StepIndex step) const {
     if (job.settled) FAIL("J5: a step of a settled job may start");
+    if (job.gate) FAIL("Q1: a step may start before its job is admitted");
     if (job.steps[step].phase == Phase::execute) {
       if (job.backward) FAIL("C3: a step may start forward while the job goes backward");
       for (const StepIndex before : job.definition->steps[step].after) {
@@ -259,4 +272,12 @@ TEST_CASE("C1 C2 C3 C4: every state a small job can reach is sound", "[engine][e
   const std::size_t states = Exploration(job.steps, job.with_crashes).run();
   CHECK(states > 50);
   WARN(job.name << ": " << states << " states");
+}
+
+TEST_CASE("K1 Q1 Q6: every state a delayed job in a queue can reach is sound") {
+  const std::vector<StepSketch> steps{saga("a", 1), pivot(plain("p"))};
+
+  const std::size_t states = Exploration(steps, false, Admission{.delay = 5s, .queue = "q"}).run();
+
+  CHECK(states > Exploration(steps, false).run());
 }

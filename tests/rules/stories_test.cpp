@@ -80,6 +80,9 @@ struct Told {
   std::string operator()(const ConditionEvaluated& entry) const {
     return step(entry.step) + " evaluates its condition on " + entry.choice.values.text();
   }
+  std::string operator()(const Admitted& entry) const {
+    return "passes the gate " + std::string(name_of(entry.gate));
+  }
   std::string operator()(const Settled& entry) const {
     return "settled: " + std::string(name_of(entry.state));
   }

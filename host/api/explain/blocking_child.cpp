@@ -6,8 +6,10 @@
 #include <string>
 #include <utility>
 
+#include "host/api/explain/permit_reason.hpp"
 #include "host/runtime/child_undo.hpp"
 #include "host/runtime/flow_progress.hpp"
+#include "host/text/json_cursor.hpp"
 
 namespace stepd::http {
 namespace {
@@ -17,6 +19,8 @@ using engine::Reason;
 constexpr std::size_t bodies_read_max = 200;
 /// Of one step, so that a wide loop leaves reads for the bodies inside it and for other steps.
 constexpr std::size_t iterations_read_max = 50;
+constexpr std::size_t children_listed_max = 1000;
+constexpr std::size_t semaphores_read_max = 20;
 
 enum class Urgency : std::uint8_t { normal, failing, parked };
 
@@ -30,14 +34,15 @@ Urgency urgency_of(const Reason& reason) {
   return Urgency::normal;
 }
 
-bool waits_for_bodies(const Reason& reason) {
+bool waits_for_jobs(const Reason& reason) {
   return reason.code == "waiting_for_body" || reason.code == "waiting_for_undo" ||
-         reason.code == "children_open";
+         reason.code == "children_open" || reason.code == "waiting_for_children";
 }
 
 struct Blocker {
-  std::string place{};  // "iteration 7, step charge"
-  Reason reason{};      // with its job as `child`
+  std::string place{};                     // "iteration 7, step charge"
+  Reason reason{};                         // with its job as `child`
+  std::optional<engine::Permit> permit{};  // that it waits for
 };
 
 void keep_more_urgent(std::optional<Blocker>& best, std::optional<Blocker> other) {
@@ -51,11 +56,12 @@ class BlockerSearch {
   BlockerSearch(storage::Reader& reader, const engine::Catalogue& catalogue)
       : reader_(reader), catalogue_(catalogue) {}
 
-  /// Absent if the reason is of no step with unfinished bodies.
+  /// Absent if the reason is of no step that a job below it holds up.
   std::optional<Blocker> below(const engine::JobState& job, const Reason& reason) {
+    if (!waits_for_jobs(reason)) return std::nullopt;
     const auto step = engine::find_step(*job.definition, reason.step);
-    if (!step || !waits_for_bodies(reason) || !job.definition->steps[*step].flow)
-      return std::nullopt;
+    if (!step) return std::nullopt;
+    if (!job.definition->steps[*step].flow) return held_child(job.id, *step);
     const engine::Branch& branch =
         job.definition->steps[*step].flow->branches[engine::branch_of(job, *step)];
     const bool undoes = job.steps[*step].phase == engine::Phase::compensate;
@@ -82,6 +88,21 @@ class BlockerSearch {
   }
 
  private:
+  std::optional<Blocker> held_child(engine::JobId parent, engine::StepIndex step) {
+    std::size_t read = 0;
+    for (const storage::ChildLine& child :
+         reader_.children(parent, storage::ChildPlace{step, ""}, children_listed_max)) {
+      if (child.step != step || read == iterations_read_max) break;
+      if (child.outcome) continue;
+      ++read;
+      std::optional<Blocker> found = inside(child.job);
+      if (!found || (!found->permit && found->reason.code != "delayed")) continue;
+      found->place.insert(0, text::in_quotes(child.key)).insert(0, "child ");
+      return found;
+    }
+    return std::nullopt;
+  }
+
   /// Iterations that may be under way by the step's checkpoint, the oldest first.
   std::vector<std::uint32_t> unfinished(const engine::JobState& job, engine::StepIndex step) {
     const engine::Phase phase = job.steps[step].phase;
@@ -120,17 +141,20 @@ class BlockerSearch {
     const auto loaded = reader_.find(id);
     if (!loaded) return std::nullopt;
     const engine::JobState job = engine::fold(*loaded);
+    const engine::Mail& mail = loaded->mail;
     std::optional<Blocker> best;
-    for (Reason& reason : engine::why(job, catalogue_, loaded->mail.children)) {
+    for (Reason& reason : engine::why(job, catalogue_, mail.children, mail.permits)) {
       if (reason.code == "condition_false") continue;
       if (reason.step.empty() && reason.code != "paused") continue;
+      if (best && !waits_for_jobs(reason) && urgency_of(reason) == Urgency::normal) continue;
       std::string place = reason.step.empty() ? "" : ", step " + reason.step;
       std::optional<Blocker> found = below(job, reason);
       if (found) {
         found->place.insert(0, place.append(", "));
       } else {
         reason.child = id;
-        found = Blocker{std::move(place), std::move(reason)};
+        std::optional<engine::Permit> permit = permit_of(reason, job, mail.permits);
+        found = Blocker{std::move(place), std::move(reason), std::move(permit)};
       }
       keep_more_urgent(best, std::move(found));
     }
@@ -144,17 +168,22 @@ class BlockerSearch {
 
 }  // namespace
 
-std::vector<Reason> why_with_bodies(storage::Reader& reader, const engine::Catalogue& catalogue,
-                                    const engine::JobState& job,
-                                    std::span<const engine::ChildCounts> children) {
-  BlockerSearch search(reader, catalogue);
+std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& job,
+                                    const engine::Mail& mail) {
+  const auto catalogue = scope.host.catalogue();
+  const std::string& tenant = job.definition->tenant;
+  BlockerSearch search(scope.host.reader(), *catalogue);
   std::vector<Reason> reasons;
-  for (const Reason& reason : engine::why(job, catalogue, children)) {
-    reasons.push_back(reason);
-    std::optional<Blocker> found =
-        waits_for_bodies(reason) ? search.below(job, reason) : std::nullopt;
+  std::size_t semaphores_read = 0;
+  for (const Reason& reason : engine::why(job, *catalogue, mail.children, mail.permits)) {
+    const auto permit =
+        semaphores_read < semaphores_read_max ? permit_of(reason, job, mail.permits) : std::nullopt;
+    if (permit) ++semaphores_read;
+    reasons.push_back(permit ? with_semaphore(reason, *permit, scope, tenant) : reason);
+    std::optional<Blocker> found = search.below(job, reason);
     if (!found) continue;
     Reason& cause = found->reason;
+    if (const auto& awaited = found->permit) cause = with_semaphore(cause, *awaited, scope, tenant);
     const std::string id = engine::to_text(cause.child.value_or(job.id));
     cause.step = reason.step;
     cause.message.insert(0, found->place.append(" (job ").append(id).append("): "));

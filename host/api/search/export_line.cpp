@@ -93,18 +93,8 @@ void write_job_and_journal(JsonWriter& json, const engine::LoadedJob& job,
                            const engine::Limits& limits) {
   json.member(
       "job", text::JsonText(job_json(state, engine::word_of(state), kin, limits.output_bytes_max)));
-  const StepIds steps = step_ids(*state.definition);
   json.key("journal");
-  json.begin_array();
-  for (const engine::StoredRow& row : job.rows) {
-    json.begin_object();
-    json.member("row", row.number);
-    json.member("at", to_text(row.at));
-    json.key("entries");
-    write_entries(json, engine::decode_entries(row.entries), steps);
-    json.end_object();
-  }
-  json.end_array();
+  write_journal_rows(json, job.rows, step_ids(*state.definition));
 }
 
 void require_sound(bool holds, const char* otherwise) {

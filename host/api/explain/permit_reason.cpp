@@ -1,0 +1,153 @@
+#include "host/api/explain/permit_reason.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "host/api/definitions/documents.hpp"
+#include "host/text/json_cursor.hpp"
+
+namespace stepd::http {
+namespace {
+
+using engine::DefinitionKind;
+using engine::SemaphoreLevel;
+using storage::Semaphore;
+
+constexpr std::size_t holders_read_max = 20;
+constexpr std::size_t holders_named_max = 3;
+
+/// Collects the facts about one waiting request.
+class PermitFacts {
+ public:
+  PermitFacts(const engine::Permit& permit, const Scope& scope, const std::string& tenant)
+      : reader_(scope.host.reader()),
+        owner_(permit.owner),
+        tenant_(tenant),
+        now_(scope.host.now().wall) {
+    const engine::SemaphorePolicy policy =
+        owner_.kind == DefinitionKind::schedule
+            ? engine::SemaphorePolicy{.overall = {.concurrency = 1}}
+            : reader_.policy(owner_).value_or(engine::SemaphorePolicy{});
+    is_paused = policy.paused;
+    if (is_paused) add("the " + std::string(kind_name(owner_.kind)) + " is paused");
+    const Semaphore overall = read({owner_});
+    const bool is_at_key = permit.state == engine::PermitState::waiting_for_key;
+    const Semaphore awaited = is_at_key ? read({owner_, permit.key}) : overall;
+    const SemaphoreLevel& level = is_at_key ? policy.per_key : policy.overall;
+    breaker(overall, policy.overall);
+    if (is_at_key) breaker(awaited, level);
+    concurrency(awaited, level);
+    rate(awaited, level);
+    const std::int64_t waiting = awaited.counts.waiting + awaited.counts.waiting_for_keys;
+    add(std::to_string(std::max<std::int64_t>(waiting, 1)) + " waiting" +
+        (is_at_key ? " for this key" : ""));
+    if (is_paused || is_full_) until.reset();
+  }
+
+  std::string text;
+  bool is_paused = false;
+  std::optional<engine::TimePoint> until;  // when time alone allows the next grant
+
+ private:
+  Semaphore read(const storage::SemaphoreName& name) {
+    return reader_.semaphore(name).value_or(Semaphore{.name = name});
+  }
+
+  void add(const std::string& fact) { text.append(text.empty() ? ": " : "; ").append(fact); }
+
+  void not_before(engine::TimePoint time) {
+    if (time > now_) until = std::max(time, until.value_or(time));
+  }
+
+  void breaker(const Semaphore& semaphore, const SemaphoreLevel& level) {
+    if (!semaphore.open) return;
+    add(std::string(semaphore.name.key ? "the key's" : "the") + " circuit breaker is open after " +
+        std::to_string(semaphore.failures) + (semaphore.failures == 1 ? " failure" : " failures") +
+        (semaphore.trial != 0 ? ", and a trial call is under way" : ""));
+    if (semaphore.trial == 0) not_before(semaphore.failed_at + level.breaker_pause);
+  }
+
+  void concurrency(const Semaphore& semaphore, const SemaphoreLevel& level) {
+    if (level.concurrency == 0) return;
+    const std::int64_t held = semaphore.counts.granted + semaphore.counts.used;
+    is_full_ = held >= level.concurrency;
+    add("concurrency " + std::to_string(level.concurrency) +
+        (semaphore.name.key ? " per key" : "") + ", " + std::to_string(held) + " in use" +
+        holders(semaphore.name, held));
+  }
+
+  /// " by job A, job B and 3 more"; empty if none can be named.
+  std::string holders(const storage::SemaphoreName& name, std::int64_t held) {
+    std::vector<engine::JobId> jobs;
+    std::int64_t named = 0;
+    for (const engine::Permit& holder : reader_.holders(name, holders_read_max)) {
+      const bool is_known = std::ranges::count(jobs, holder.job) != 0;
+      if (!is_known && (jobs.size() == holders_named_max || !is_own(holder.job))) continue;
+      if (!is_known) jobs.push_back(holder.job);
+      ++named;
+    }
+    std::string names;
+    for (const engine::JobId job : jobs) {
+      names.append(names.empty() ? " by job " : ", job ").append(engine::to_text(job));
+    }
+    if (names.empty() || held <= named) return names;
+    return names + " and " + std::to_string(held - named) + " more";
+  }
+
+  bool is_own(engine::JobId job) {
+    if (owner_.kind != DefinitionKind::limit) return true;
+    const auto loaded = reader_.find(job);
+    return loaded && loaded->tenant == tenant_;
+  }
+
+  void rate(const Semaphore& semaphore, const SemaphoreLevel& level) {
+    if (level.interval == engine::Duration::zero()) return;
+    if (const auto next = storage::next_by_rate(semaphore, level)) not_before(*next);
+    const auto row = reader_.definition({owner_.tenant, owner_.kind, owner_.name});
+    if (!row) return;
+    const std::string_view document = row->content.view();
+    const bool is_of_key = semaphore.name.key.has_value();
+    add("rate " + string_member(is_of_key ? text::child(document, "per_key") : document, "rate") +
+        (is_of_key ? " per key" : "") + ", burst " + std::to_string(level.burst));
+  }
+
+  storage::Reader& reader_;
+  const engine::SemaphoreOwner& owner_;
+  const std::string& tenant_;
+  engine::TimePoint now_;
+  bool is_full_ = false;
+};
+
+engine::Hints hints_for(const engine::SemaphoreOwner& owner, bool is_paused,
+                        const access::Caller& caller) {
+  if (owner.kind == DefinitionKind::schedule) return {{"show_schedule", owner.name}};
+  if (owner.kind == DefinitionKind::queue) {
+    return {{is_paused ? "resume_queue" : "show_queue", owner.name}};
+  }
+  if (caller.role < access::Role::administer || !caller.tenants.empty()) return {};
+  return {{is_paused ? "resume_limit" : "show_limit", owner.name}};
+}
+
+}  // namespace
+
+std::optional<engine::Permit> permit_of(const engine::Reason& reason, const engine::JobState& job,
+                                        std::span<const engine::Permit> permits) {
+  const bool is_of_permit = reason.code == "waiting_for_limit" ||
+                            reason.code == "waiting_for_queue" ||
+                            reason.code == "waiting_for_schedule";
+  const auto step = is_of_permit ? engine::find_step(*job.definition, reason.step) : std::nullopt;
+  const engine::Permit* permit = step ? engine::awaited_permit(job, *step, permits) : nullptr;
+  return permit != nullptr ? std::optional(*permit) : std::nullopt;
+}
+
+engine::Reason with_semaphore(engine::Reason reason, const engine::Permit& permit,
+                              const Scope& scope, const std::string& tenant) {
+  const PermitFacts facts(permit, scope, tenant);
+  reason.message += facts.text;
+  reason.until = facts.until;
+  reason.hints = hints_for(permit.owner, facts.is_paused, scope.caller);
+  return reason;
+}
+
+}  // namespace stepd::http
