@@ -38,7 +38,8 @@ Judged judge(std::string_view text, const Rules& rules) {
   const Scope& scope = rules.scope;
   engine::ParsedJob parsed =
       runtime::parse_with_workflows(text, scope.settings.limits, scope.host.reader(), rules.tenant);
-  if (parsed.workflows.empty() || parsed.canonical.empty()) return judge(std::move(parsed), rules);
+  const bool uses_definitions = !parsed.workflows.empty() || parsed.definition.admission;
+  if (!uses_definitions || parsed.canonical.empty()) return judge(std::move(parsed), rules);
   const engine::ParsedJob identity{
       .definition = {.key = parsed.definition.key, .transaction = parsed.definition.transaction},
       .rerun_unsuccessful = parsed.rerun_unsuccessful,
@@ -61,6 +62,10 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
                                                  settings.defaults, settings.limits);
   note_secret_refused(validated.problems, rules);
   if (!validated.problems.empty()) return {job_refused(std::move(validated.problems))};
+  if (validated.definition.admission || !parsed.workflows.empty()) {
+    std::vector<text::Problem> unfit = engine::check_queues(validated.definition, rules.queues);
+    if (!unfit.empty()) return {job_refused(std::move(unfit))};
+  }
   if (rules.strict) {
     std::vector<text::Problem> unknown = unknown_types(validated.warnings);
     if (!unknown.empty()) return {job_refused(std::move(unknown))};

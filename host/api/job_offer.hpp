@@ -10,6 +10,7 @@
 #include "host/definition/job_parser.hpp"
 #include "host/http/problem.hpp"
 #include "host/runtime/host.hpp"
+#include "host/runtime/stored_workflows.hpp"
 
 namespace stepd::http {
 
@@ -19,6 +20,7 @@ struct Rules {
   const std::string& tenant;
   std::shared_ptr<const engine::Catalogue> catalogue;  // shared with the host; of this moment
   bool strict = false;
+  mutable engine::QueueLookup queues = runtime::stored_queues(scope.host.reader(), tenant);
 };
 
 /// A job as it was sent, judged.
@@ -28,7 +30,8 @@ struct Judged {
   bool in_transaction = false;
 };
 
-/// JobExists: the text names workflows that now refuse it, but it was accepted before (V3).
+/// JobExists: the text names workflows or a queue that now refuse it, but it was accepted before
+/// (V3).
 [[nodiscard]] Judged judge(std::string_view text, const Rules& rules);
 /// The same of one that has been read, and may have been completed since.
 [[nodiscard]] Judged judge(engine::ParsedJob parsed, const Rules& rules);

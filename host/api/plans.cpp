@@ -84,8 +84,8 @@ Answer plan_job(const Scope& scope, Request& request) {
   if (!parsed.problems.empty()) return reply_to(job_refused(std::move(parsed.problems)));
   parsed.definition.tenant = request.tenant;
   const auto catalogue = scope.host.catalogue();
-  const engine::Validated validated = engine::validate(std::move(parsed.definition), *catalogue,
-                                                       settings.defaults, settings.limits);
+  const engine::Validated validated =
+      validate_draft(scope, std::move(parsed.definition), *catalogue);
   if (!validated.problems.empty()) return reply_to(job_refused(validated.problems));
   const engine::JobDefinition& job = validated.definition;
   const engine::JobPlan plan = engine::plan_of(job);

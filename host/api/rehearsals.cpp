@@ -8,6 +8,7 @@
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/definition/job_parser.hpp"
+#include "host/definition/queue_check.hpp"
 #include "host/http/text.hpp"
 #include "host/model/names.hpp"
 #include "host/rehearsal/called_code.hpp"
@@ -105,7 +106,6 @@ engine::JobDefinition job_in(const Scope& scope, std::string_view body, const st
   if (job.empty()) {
     refuse(422, "missing_field", "a test is an object with the member job: the job to be tested");
   }
-  const ApiSettings& settings = scope.settings;
   engine::ParsedJob parsed = parse_draft(scope, tenant, job);
   if (!parsed.problems.empty()) throw Refusal(job_refused(std::move(parsed.problems)));
   if (parsed.definition.transaction) {
@@ -118,8 +118,7 @@ engine::JobDefinition job_in(const Scope& scope, std::string_view body, const st
   if (parsed.definition.workflow && parsed.definition.args.empty()) {
     parsed.definition.args = text::JsonText("{}");
   }
-  engine::Validated validated =
-      engine::validate(std::move(parsed.definition), catalogue, settings.defaults, settings.limits);
+  engine::Validated validated = validate_draft(scope, std::move(parsed.definition), catalogue);
   if (!validated.problems.empty()) throw Refusal(job_refused(std::move(validated.problems)));
   for (const text::Problem& warning : validated.warnings) {
     if (warning.code != engine::unknown_step_type_code) continue;
@@ -133,7 +132,7 @@ engine::JobDefinition job_in(const Scope& scope, std::string_view body, const st
                    std::to_string(steps_rehearsed_max) + " steps can be tested");
   }
   warnings = std::move(validated.warnings);
-  return std::move(validated.definition);
+  return engine::without_admission(std::move(validated.definition));
 }
 
 [[noreturn]] void refuse_unknown_step(const std::string& id, std::string_view more = {}) {

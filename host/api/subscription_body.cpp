@@ -149,14 +149,15 @@ void refuse_beside(const JsonBody& body, std::string_view member, std::string_vi
 }  // namespace
 
 void take_workflow(SubscriptionWanted& wanted, const Scope& scope, const SubscribedJob& workflow,
-                   const engine::WorkflowLookup& lookup) {
+                   const engine::WorkflowLookup& lookup, engine::QueueLookup& queues) {
   const ApiSettings& settings = scope.settings;
   engine::ParsedJob parsed = engine::parse_job(workflow.job, settings.limits, lookup);
   if (!parsed.problems.empty()) {
     throw Refusal(job_refused(placed(std::move(parsed.problems), workflow)));
   }
   engine::JobDefinition& job = parsed.definition;
-  wanted.names_workflows = !parsed.workflows.empty();
+  wanted.uses_definitions =
+      !parsed.workflows.empty() || (job.admission && !job.admission->queue.empty());
   if (job.workflow) {  // its arguments are a template over the message (V6)
     job.args_template = std::exchange(job.args, {});
     if (text::child(workflow.job, "args").empty()) {
@@ -176,9 +177,9 @@ void take_workflow(SubscriptionWanted& wanted, const Scope& scope, const Subscri
   if (!validated.problems.empty()) {
     throw Refusal(job_refused(placed(std::move(validated.problems), workflow)));
   }
-  if (Problems unfit = check_workflow_calls(validated.definition); !unfit.empty()) {
-    throw Refusal(job_refused(placed(std::move(unfit), workflow)));
-  }
+  Problems unfit = check_workflow_calls(validated.definition);
+  if (unfit.empty()) unfit = engine::check_queues(validated.definition, queues);
+  if (!unfit.empty()) throw Refusal(job_refused(placed(std::move(unfit), workflow)));
   wanted.subscription.subscriber = validated.definition.name;
   wanted.subscription.workflow = engine::encode(validated.definition);
   wanted.warnings = placed(std::move(validated.warnings), workflow);
@@ -205,6 +206,7 @@ SubscriptionWanted subscription_in(const Scope& scope, const JsonBody& body,
   const auto lookup = [&](const engine::WorkflowName& name) {
     return runtime::find_workflow(scope.host.reader(), tenant, name);
   };
+  engine::QueueLookup queues = runtime::stored_queues(scope.host.reader(), tenant);
   const std::string_view kind = kind_in(body);
   if (kind != "post") refuse_beside(body, "sign", "requires post: only a POST can be signed");
   if (kind == "step") {
@@ -213,8 +215,8 @@ SubscriptionWanted subscription_in(const Scope& scope, const JsonBody& body,
   } else if (kind == "workflow") {
     take_workflow(
         wanted, scope,
-        {.job = body.member("workflow"), .name = body.name("name"), .pointer = "/workflow"},
-        lookup);
+        {.job = body.member("workflow"), .name = body.name("name"), .pointer = "/workflow"}, lookup,
+        queues);
   } else {
     const std::string url = body.text("post", url_bytes_max);
     const auto address = address_in(url);
@@ -227,7 +229,7 @@ SubscriptionWanted subscription_in(const Scope& scope, const JsonBody& body,
     if (name.empty()) name = *address;
     take_workflow(wanted, scope,
                   {.job = job, .name = std::move(name), .pointer = "/post", .made_here = true},
-                  lookup);
+                  lookup, queues);
   }
   return wanted;
 }

@@ -6,13 +6,14 @@
 
 #include "host/api/json_body.hpp"
 #include "host/definition/job_parser.hpp"
+#include "host/definition/queue_check.hpp"
 
 namespace stepd::http {
 
 struct SubscriptionWanted {
   engine::Subscription subscription{};
   std::vector<text::Problem> warnings{};  // a step type that is not loaded
-  bool names_workflows = false;
+  bool uses_definitions = false;          // its job names workflows or a queue
 };
 
 /// A subscription's job as it is written, and where its problems stand in the request.
@@ -25,7 +26,7 @@ struct SubscribedJob {
 
 /// Validates the job and makes it the subscriber. Throws Refusal, as does the next.
 void take_workflow(SubscriptionWanted& wanted, const Scope& scope, const SubscribedJob& workflow,
-                   const engine::WorkflowLookup& lookup);
+                   const engine::WorkflowLookup& lookup, engine::QueueLookup& queues);
 void require_message_type(const std::string& type);
 
 /// The subscription that a body asks for that is as the operation takes it. What cannot be one is

@@ -71,7 +71,7 @@ void write_subscription(JsonWriter& json, const Subscription& subscription) {
   json.end_object();
 }
 
-/// `job` is given for a subscription that is to follow the workflows it names (V6).
+/// `job` is given for a subscription that depends on the workflows or the queue it names (V1, V6).
 void edit(const Scope& scope, const engine::SubscriptionEdit& edit, const std::string& actor,
           std::string_view job = {}) {
   const Subscription& subscription = edit.subscription;
@@ -119,7 +119,7 @@ Answer add_subscription(const Scope& scope, Request& request) {
                " already; give the new one another name, or end that first (see: GET "
                "/v1/subscriptions)");
   }
-  const bool follows = wanted.names_workflows && !subscription.once;
+  const bool follows = wanted.uses_definitions && !subscription.once;
   edit(scope, {.subscription = subscription}, body.name("actor"),
        follows ? body.member("workflow") : "");
   Reply reply{.status = 201};

@@ -71,6 +71,9 @@ class LiveHost::Answers final {
     engine::Validated validated = engine::validate(std::move(parsed.definition), *host_.catalogue(),
                                                    rules.defaults, rules.limits);
     if (!validated.problems.empty()) return told(validated.problems);
+    engine::QueueLookup queues = stored_queues(reader_, call_.tenant);
+    const std::vector<text::Problem> unfit = engine::check_queues(validated.definition, queues);
+    if (!unfit.empty()) return told(unfit);
     return std::make_shared<const engine::JobDefinition>(std::move(validated.definition));
   }
 

@@ -55,4 +55,11 @@ engine::ParsedJob parse_with_workflows(std::string_view text, const engine::Limi
   }
 }
 
+engine::QueueLookup stored_queues(storage::Reader& reader, const std::string& tenant) {
+  return engine::QueueLookup([&reader, &tenant](const std::string& name) {
+    auto row = reader.definition({tenant, engine::DefinitionKind::queue, name});
+    return row ? std::optional(std::move(row->content)) : std::nullopt;
+  });
+}
+
 }  // namespace stepd::runtime

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "host/definition/job_parser.hpp"
+#include "host/definition/queue_check.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::runtime {
@@ -20,5 +21,8 @@ namespace stepd::runtime {
                                                      const engine::Limits& limits,
                                                      storage::Reader& reader,
                                                      const std::string& tenant);
+
+/// The tenant's queues as they are stored. It borrows both arguments.
+[[nodiscard]] engine::QueueLookup stored_queues(storage::Reader& reader, const std::string& tenant);
 
 }  // namespace stepd::runtime

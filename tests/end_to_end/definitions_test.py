@@ -80,9 +80,9 @@ def _(daemon):
     (flows / "a.yaml").write_text(f"{USERS}---\n{OUTER}")
     file = flows / "more/greet.yml"
     file.write_text(greet("dear") + "    retyr: {}\n")
-    (flows / "z.json").write_text('[\n{"name": "q",\n "kind": "queue"}]')
+    (flows / "z.json").write_text('[\n{"name": "q",\n "kind": "topic"}]')
     errors = refused(daemon, "apply", flows)
-    require_in([f"{file}:8: error: /steps/0/retyr", "z.json:3: error: /kind", '"queue"'], errors)
+    require_in([f"{file}:8: error: /steps/0/retyr", "z.json:3: error: /kind", '"topic"'], errors)
     require("a.yaml" not in errors and versions(daemon) == {}, errors)
 
     (flows / "z.json").unlink()

@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <array>
 
+#include "host/api/audited.hpp"
+#include "host/api/definitions/definition_verbs.hpp"
 #include "host/api/definitions/deployment.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/json_body.hpp"
@@ -13,7 +15,7 @@
 namespace stepd::http {
 namespace {
 
-constexpr std::size_t documents_max = 2000;
+constexpr std::size_t documents_max = 20'000;
 
 std::string_view action_name(DefinitionChange::Action action) {
   constexpr std::array<std::string_view, 4> names{"created", "updated", "unchanged", "deleted"};
@@ -80,14 +82,16 @@ Reply plan_reply(const Scope& scope, const DeploymentPlan& plan, Storing storing
   return reply;
 }
 
-[[noreturn]] void refuse_unknown_workflow(const Request& request) {
-  refuse(404, "no_such_workflow",
-         "there is no workflow " + in_quotes(request.subject) + " (see: GET /v1/workflows)");
+[[noreturn]] void refuse_unknown(const Request& request, engine::DefinitionKind kind) {
+  const std::string name(kind_name(kind));
+  refuse(
+      404, "no_such_" + name,
+      "there is no " + name + " " + in_quotes(request.subject) + " (see: GET /v1/" + name + "s)");
 }
 
 engine::WorkflowName workflow_in(const Request& request) {
   auto name = engine::parse_workflow_name(request.subject);
-  if (!name) refuse_unknown_workflow(request);
+  if (!name) refuse_unknown(request, engine::DefinitionKind::workflow);
   return *std::move(name);
 }
 
@@ -106,7 +110,75 @@ void write_workflow_fields(JsonWriter& json, const engine::StoredDefinition& row
   write_time(json, "applied_at", row.at);
 }
 
+/// Limits hold for all tenants. A dry run would show them, so it needs the same.
+void demand_role_for_limits(const Scope& scope, const Request& request,
+                            const std::vector<std::string_view>& documents) {
+  const bool has_role = scope.caller.role >= access::Role::administer;
+  if (has_role && scope.caller.tenants.empty()) return;
+  const auto limit = std::ranges::find_if(documents, [](std::string_view document) {
+    return document.starts_with('{') && string_member(document, "kind") == "limit";
+  });
+  if (limit == documents.end()) return;
+  Problem problem = job_refused(
+      {{has_role ? "all_tenants_needed" : "role_needed",
+        "/documents/" + std::to_string(limit - documents.begin()) + "/kind",
+        R"(is "limit", and limits hold for the whole host: applying one needs the role administer )"
+        "and all tenants; ask an administrator to apply it, and leave it out here"}});
+  problem.status = 403;
+  deny(scope, {.tenant = request.tenant, .verb = request.operation.id}, std::move(problem));
+}
+
+std::string asker_of(const Request& request, const std::string& actor) {
+  const std::string tenant = request.operation.of_a_tenant ? " tenant=" + request.tenant : "";
+  return tenant + " actor=" + in_quotes(actor);
+}
+
+Reply deletion_reply(const Scope& scope, Request& request,
+                     const std::function<void(Deployment&)>& remove) {
+  const std::string asked_by = asker_of(request, actor_of(scope, request));
+  DeploymentPlan plan = deploy(scope, request.tenant, Storing::store, remove);
+  if (plan.problems.empty()) return plan_reply(scope, plan, Storing::store, asked_by);
+  Problem problem = job_refused(std::move(plan.problems));
+  problem.status = 409;
+  throw Refusal(std::move(problem));
+}
+
 }  // namespace
+
+engine::StoredDefinition find_definition(const Scope& scope, const Request& request,
+                                         engine::DefinitionKind kind) {
+  auto row = scope.host.reader().definition(definition_key(request.tenant, kind, request.subject));
+  if (!row) refuse_unknown(request, kind);
+  return *std::move(row);
+}
+
+Reply act_on_definition(const Scope& scope, Request& request, engine::DefinitionKind kind,
+                        DefinitionVerb verb) {
+  if (verb == DefinitionVerb::remove) {
+    return deletion_reply(scope, request, [&](Deployment& deployment) {
+      if (!deployment.remove(kind, request.subject)) refuse_unknown(request, kind);
+    });
+  }
+  const std::string asked_by = asker_of(request, json_body_of(scope, request).name("actor"));
+  const bool pauses = verb == DefinitionVerb::pause;
+  const DeploymentPlan plan =
+      deploy(scope, request.tenant, Storing::store, [&](Deployment& deployment) {
+        deployment.set_paused(find_definition(scope, request, kind), pauses);
+      });
+  const bool has_changed = !plan.edit.rows.empty();
+  if (has_changed) {
+    scope.settings.note(std::string(kind_name(kind)) + (pauses ? " paused" : " resumed") +
+                        " name=" + request.subject + asked_by);
+  }
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("name", request.subject);
+  json.member("paused", pauses);
+  json.member("changed", has_changed);
+  json.end_object();
+  return reply;
+}
 
 Answer apply_definitions(const Scope& scope, Request& request) {
   const JsonBody body(request.body.all(scope.settings.job_bytes_max), scope.settings.limits);
@@ -122,8 +194,8 @@ Answer apply_definitions(const Scope& scope, Request& request) {
     }
     documents.push_back(cursor.take());
   }
-  const std::string asked_by =
-      " tenant=" + request.tenant + " actor=" + in_quotes(body.name("actor"));
+  demand_role_for_limits(scope, request, documents);
+  const std::string asked_by = asker_of(request, body.name("actor"));
   const Storing storing = body.member("dry_run") == "true" ? Storing::dry_run : Storing::store;
   DeploymentPlan plan = deploy(scope, request.tenant, storing, [&](Deployment& deployment) {
     for (const std::string_view document : documents) deployment.add(document);
@@ -158,7 +230,7 @@ Answer show_workflow(const Scope& scope, Request& request) {
   const engine::WorkflowName name = workflow_in(request);
   const auto row = scope.host.reader().definition(
       {request.tenant, engine::DefinitionKind::workflow, name.name, name.version});
-  if (!row || row->deleted_at) refuse_unknown_workflow(request);
+  if (!row || row->deleted_at) refuse_unknown(request, engine::DefinitionKind::workflow);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
@@ -179,18 +251,11 @@ Answer show_workflow(const Scope& scope, Request& request) {
 }
 
 Answer delete_workflow(const Scope& scope, Request& request) {
-  const std::string asked_by =
-      " tenant=" + request.tenant + " actor=" + in_quotes(actor_of(scope, request));
   const engine::WorkflowName name = workflow_in(request);
-  DeploymentPlan plan = deploy(scope, request.tenant, Storing::store, [&](Deployment& deployment) {
-    if (!deployment.remove_workflow(name)) refuse_unknown_workflow(request);
+  return deletion_reply(scope, request, [&](Deployment& deployment) {
+    if (!deployment.remove_workflow(name))
+      refuse_unknown(request, engine::DefinitionKind::workflow);
   });
-  if (plan.problems.empty()) return plan_reply(scope, plan, Storing::store, asked_by);
-  throw Refusal(
-      {.status = 409,
-       .code = "definition_in_use",
-       .detail = "the workflow " + in_quotes(request.subject) + " is in use and was not deleted",
-       .errors = std::move(plan.problems)});
 }
 
 Answer show_definition_schema(const Scope&, Request&) {

@@ -1,47 +1,21 @@
 #include "host/api/definitions/deployment.hpp"
 
 #include <algorithm>
-#include <array>
 #include <iterator>
 #include <limits>
 #include <utility>
 
 #include "host/api/definitions/workflow_calls.hpp"
 #include "host/api/posting.hpp"
-#include "host/api/subscription_body.hpp"
 #include "host/definition/validate.hpp"
 #include "host/http/problem.hpp"
 #include "host/text/json_cursor.hpp"
-#include "host/text/json_place.hpp"
-#include "host/text/spelling.hpp"
 
 namespace stepd::http {
 namespace {
 
-using Action = DefinitionChange::Action;
 using engine::DefinitionKind;
 using engine::StoredDefinition;
-using engine::Subscription;
-
-/// Only an applied subscription has a name that is unique without its type.
-std::string posted_name(const Subscription& subscription) {
-  return subscription.hears.type + " " + subscription.subscriber;
-}
-
-/// The subscription that a row has made, as far as it is needed to find it.
-Subscription identity_of(const StoredDefinition& row) {
-  return {.tenant = row.key.tenant,
-          .subscriber = string_member(row.content.view(), "name"),
-          .hears = {.type = string_member(row.content.view(), "type")}};
-}
-
-const Subscription* find_active(const std::vector<Subscription>& all, const Subscription& wanted) {
-  const auto found = std::ranges::find_if(all, [&](const Subscription& each) {
-    return each.tenant == wanted.tenant && each.subscriber == wanted.subscriber &&
-           each.hears.type == wanted.hears.type;
-  });
-  return found == all.end() ? nullptr : &*found;
-}
 
 /// Null: all versions are deleted.
 const StoredDefinition* latest_of(const std::map<std::uint32_t, StoredDefinition>& versions) {
@@ -50,42 +24,9 @@ const StoredDefinition* latest_of(const std::map<std::uint32_t, StoredDefinition
   return found == versions.rend() ? nullptr : &found->second;
 }
 
-std::string breakage(const StoredDefinition& user, const std::string& workflow,
-                     const text::Problem& problem) {
-  const bool is_deletion = problem.code == "unknown_workflow";
-  return "the " + std::string(kind_name(user.key.kind)) + " " +
-         text::in_quotes(string_member(user.content.view(), "name")) + " uses " +
-         text::in_quotes(workflow) +
-         (is_deletion ? " (at " + problem.pointer
-                      : " and would break (" + problem.pointer + ": " + problem.message) +
-         "): change or delete it first, or in the same apply";
-}
-
-std::vector<text::Problem> subscription_form_problems(std::string_view document) {
-  constexpr std::array<std::string_view, 5> fields{"kind", "name", "description", "type", "job"};
-  std::vector<text::Problem> problems;
-  const text::Place root;
-  text::JsonCursor cursor(document);
-  cursor.open();
-  while (cursor.more() && problems.size() < text::problems_max) {
-    const std::string name = text::unquoted(cursor.key());
-    const bool is_string = cursor.take().starts_with('"');
-    const std::string pointer = root.at(std::string_view(name)).pointer();
-    if (std::ranges::find(fields, name) == fields.end()) {
-      problems.push_back(
-          {"unknown_member", pointer,
-           "is not a field of a subscription; its fields are " + text::listed(fields)});
-    } else if (name != "job" && !is_string) {
-      problems.push_back({"wrong_type", pointer, "must be a string"});
-    }
-  }
-  if (text::child(document, "type").empty()) {
-    problems.push_back({"missing_member", "/type", "is required: the type of the messages"});
-  }
-  if (text::child(document, "job").empty()) {
-    problems.push_back({"missing_member", "/job", "is required: the job to run for each message"});
-  }
-  return problems;
+/// `the workflow "order"`
+std::string title_of(DefinitionKind kind, const std::string& name) {
+  return "the " + std::string(kind_name(kind)) + " " + text::in_quotes(name);
 }
 
 }  // namespace
@@ -105,17 +46,34 @@ Deployment::Deployment(const Scope& scope, std::string tenant)
   active_ = reader_.subscriptions();
 }
 
+engine::DefinitionKey definition_key(const std::string& tenant, DefinitionKind kind,
+                                     const std::string& name, std::uint32_t version) {
+  return {kind == DefinitionKind::limit ? std::string() : tenant, kind, name, version};
+}
+
 std::optional<StoredDefinition> Deployment::stored(DefinitionKind kind, const std::string& name,
                                                    std::uint32_t version) const {
-  return reader_.definition({tenant_, kind, name, version});
+  return reader_.definition(definition_key(tenant_, kind, name, version));
 }
 
 const Deployment::Wanted* Deployment::wanted_as(DefinitionKind kind,
                                                 const std::string& name) const {
-  const auto found = std::ranges::find_if(wanted_, [&](const Wanted& each) {
-    return each.row.key.kind == kind && each.row.key.name == name;
-  });
-  return found == wanted_.end() ? nullptr : &*found;
+  const auto found = places_.find({kind, name});
+  return found == places_.end() ? nullptr : &wanted_[found->second.front()];
+}
+
+void Deployment::want(Wanted wanted) {
+  places_[{wanted.row.key.kind, wanted.row.key.name}].push_back(wanted_.size());
+  wanted_.push_back(std::move(wanted));
+}
+
+bool Deployment::is_repeated(const DefinitionDocument& document) const {
+  const auto found = places_.find({document.kind, document.name});
+  return found != places_.end() && std::ranges::any_of(found->second, [&](std::size_t place) {
+           const Wanted& other = wanted_[place];
+           return !other.states_version || document.version == 0 ||
+                  other.row.key.version == document.version;
+         });
 }
 
 void Deployment::add(std::string_view json) {
@@ -126,30 +84,25 @@ void Deployment::add(std::string_view json) {
     return;
   }
   auto& document = std::get<DefinitionDocument>(read);
-  const bool is_repeated = std::ranges::any_of(wanted_, [&](const Wanted& other) {
-    const engine::DefinitionKey& key = other.row.key;
-    const bool differs =
-        other.states_version && document.version != 0 && key.version != document.version;
-    return key.kind == document.kind && key.name == document.name && !differs;
-  });
-  if (is_repeated) {
+  if (is_repeated(document)) {
     plan_.problems.push_back({"duplicate_definition", pointer + "/name",
-                              "an earlier document defines the " +
-                                  std::string(kind_name(document.kind)) + " " +
-                                  text::in_quotes(document.name) + " too: remove or rename one"});
+                              "an earlier document defines " +
+                                  title_of(document.kind, document.name) +
+                                  " too: remove or rename one"});
     return;
   }
-  Wanted wanted{.row = {.key = {tenant_, document.kind, document.name, document.version},
-                        .content = std::move(document.content),
-                        .at = now_},
-                .pointer = pointer,
-                .states_version = document.version != 0};
+  Wanted wanted{
+      .row = {.key = definition_key(tenant_, document.kind, document.name, document.version),
+              .content = std::move(document.content),
+              .at = now_},
+      .pointer = pointer,
+      .states_version = document.version != 0};
   if (document.kind == DefinitionKind::workflow) {
     add_workflow(wanted);
   } else {
     wanted.row.key.version = 1;
   }
-  wanted_.push_back(std::move(wanted));
+  want(std::move(wanted));
 }
 
 /// Gives the document its version (V2).
@@ -192,17 +145,6 @@ void Deployment::write_workflow(Row row) {
   plan_.edit.rows.push_back(std::move(row));
 }
 
-/// Of a subscription.
-void Deployment::remove(Row row) {
-  const Subscription ended = identity_of(row);
-  subscriptions_.erase(row.key.name);
-  plan_.edit.subscriptions.push_back({ended, true});
-  plan_.changes.push_back(
-      {.kind = row.key.kind, .name = ended.subscriber, .action = Action::deleted});
-  row.deleted_at = now_;
-  plan_.edit.rows.push_back(std::move(row));
-}
-
 bool Deployment::remove_workflow(const engine::WorkflowName& name) {
   std::vector<Row> rows;
   for (const auto& [version, listed] : workflows_[name.name]) {
@@ -214,6 +156,7 @@ bool Deployment::remove_workflow(const engine::WorkflowName& name) {
     write_workflow(std::move(row));
   }
   if (rows.empty()) return false;
+  deleted_.emplace(Name(DefinitionKind::workflow, name.name), name.version);
   plan_.changes.push_back({DefinitionKind::workflow, name.name, name.version, Action::deleted});
   return true;
 }
@@ -228,31 +171,14 @@ void Deployment::prune() {
   }
   for (const auto& [name, listed] : std::map(subscriptions_)) {
     if (!listed.applied || wanted_as(DefinitionKind::subscription, name)) continue;
-    if (auto row = reader_.definition(listed.key)) remove(*std::move(row));
+    if (auto row = reader_.definition(listed.key)) end_subscription(*std::move(row));
   }
-}
-
-void Deployment::add_posted(const Subscription& subscription, std::string_view job) {
-  std::string content = R"({"kind":"subscription","name":)" +
-                        text::in_quotes(subscription.subscriber) + R"(,"type":)" +
-                        text::in_quotes(subscription.hears.type) + R"(,"job":)" +
-                        text::without_blanks(job) + "}";
-  wanted_.push_back(
-      {.row = {.key = {tenant_, DefinitionKind::subscription, posted_name(subscription), 1},
-               .content = text::JsonText(std::move(content)),
-               .applied = false,
-               .at = now_},
-       .pointer = "/workflow"});
-}
-
-bool Deployment::remove_subscription(const Subscription& subscription) {
-  for (const std::string& name : {posted_name(subscription), subscription.subscriber}) {
-    auto row = stored(DefinitionKind::subscription, name);
-    if (!row || identity_of(*row).hears.type != subscription.hears.type) continue;
-    remove(*std::move(row));
-    return true;
+  for (const DefinitionKind kind : {DefinitionKind::schedule, DefinitionKind::queue}) {
+    for (const Row& listed : reader_.definitions(tenant_, kind)) {
+      if (listed.deleted_at || !listed.applied || wanted_as(kind, listed.key.name)) continue;
+      remove(kind, listed.key.name);
+    }
   }
-  return false;
 }
 
 engine::WorkflowLookup Deployment::lookup(Names& uses) const {
@@ -288,74 +214,35 @@ void Deployment::check_workflow(Wanted& wanted) {
       std::move(parsed.definition), *scope_.host.catalogue(), settings.defaults, settings.limits);
   wanted.problems = std::move(validated.problems);
   if (wanted.problems.empty()) wanted.problems = check_workflow_calls(validated.definition);
+  engine::QueueLookup queues = queue_lookup(wanted.queues);
+  if (wanted.problems.empty()) wanted.problems = engine::check_queues(validated.definition, queues);
+  warn(wanted, validated.warnings);
+}
+
+void Deployment::warn(const Wanted& wanted, const std::vector<text::Problem>& warnings) {
   if (wanted.pointer.empty()) return;
-  for (const text::Problem& warning : validated.warnings) {
+  for (const text::Problem& warning : warnings) {
     plan_.warnings.push_back({warning.code, wanted.pointer + warning.pointer, warning.message});
   }
 }
 
-void Deployment::check_subscription(Wanted& wanted) {
-  const std::string_view document = wanted.row.content.view();
-  wanted.problems = subscription_form_problems(document);
-  if (!wanted.problems.empty()) return;
-  SubscriptionWanted made{.subscription = identity_of(wanted.row)};
-  Subscription of_plugin = made.subscription;
-  of_plugin.tenant.clear();
-  if (wanted.row.applied && find_active(active_, of_plugin) != nullptr) {
-    wanted.problems = {
-        {"bad_name", "/name", "is a plugin's subscriber to this type: use another name"}};
-    return;
-  }
-  std::string job(text::child(document, "job"));
-  if (wanted.row.applied && text::child(job, "workflow").empty()) {
-    job = with_default(job, "expressions", "true");
-  }
-  try {
-    require_message_type(made.subscription.hears.type);
-    take_workflow(made, scope_,
-                  {.job = job, .name = made.subscription.subscriber, .pointer = "/job"},
-                  lookup(wanted.uses));
-  } catch (const Refusal& refusal) {
-    if (refusal.problem.errors.empty()) throw;
-    wanted.problems = refusal.problem.errors;
-    return;
-  }
-  if (wanted.pointer.empty() && changed_among(wanted.uses).empty()) return;
-  plan_subscription(wanted, made.subscription);
-  if (wanted.pointer.empty()) return;
-  for (const text::Problem& warning : made.warnings) {
-    plan_.warnings.push_back({warning.code, wanted.pointer + warning.pointer, warning.message});
+void Deployment::check(Wanted& wanted) {
+  switch (wanted.row.key.kind) {
+    case DefinitionKind::workflow:
+      return check_workflow(wanted);
+    case DefinitionKind::subscription:
+      return check_subscription(wanted);
+    case DefinitionKind::queue:
+    case DefinitionKind::limit:
+      return check_semaphore(wanted);
+    case DefinitionKind::schedule:
+      return check_schedule_job(wanted);
   }
 }
 
-void Deployment::plan_subscription(const Wanted& wanted, const Subscription& subscription) {
-  const std::optional<Row> old = stored(DefinitionKind::subscription, wanted.row.key.name);
-  const Subscription* active = find_active(active_, subscription);
-  DefinitionChange change{.kind = DefinitionKind::subscription, .name = subscription.subscriber};
-  if (old) change.differences = differences(old->content, wanted.row.content);
-  if (active != nullptr && active->workflow != subscription.workflow) {
-    change.follows = changed_among(wanted.uses);
-  }
-  if (old && active != nullptr && change.differences.empty() && change.follows.empty()) {
-    if (!wanted.pointer.empty()) plan_.changes.push_back(std::move(change));
-    return;
-  }
-  change.action = old || active != nullptr ? Action::updated : Action::created;
-  plan_.changes.push_back(std::move(change));
-  // Ends come first: another definition may take over the type and name.
-  auto& edits = plan_.edit.subscriptions;
-  if (old) edits.insert(edits.begin(), {identity_of(*old), true});
-  edits.push_back({subscription});
-  plan_.edit.rows.push_back(wanted.row);
-  auto posted = stored(DefinitionKind::subscription, posted_name(subscription));
-  if (!wanted.row.applied || !posted) return;
-  subscriptions_.erase(posted->key.name);
-  posted->deleted_at = now_;
-  plan_.edit.rows.push_back(*std::move(posted));
-}
-
-/// Stored definitions that use a changed workflow must stay valid, and subscriptions follow it. Of
-/// a workflow only the latest version counts, and those that something pins.
+/// Stored definitions that use a changed workflow or queue must stay valid, and subscriptions
+/// follow the workflow. Of a workflow only the latest version counts, and those that something
+/// pins.
 void Deployment::check_stored() {
   std::vector<engine::DefinitionKey> keys;
   for (const auto& [name, versions] : workflows_) {
@@ -365,25 +252,56 @@ void Deployment::check_stored() {
   for (const auto& [name, row] : subscriptions_) {
     if (!wanted_as(DefinitionKind::subscription, name)) keys.push_back(row.key);
   }
+  for (const Row& row : reader_.definitions(tenant_, DefinitionKind::schedule)) {
+    const Name name(row.key.kind, row.key.name);
+    if (row.deleted_at || places_.contains(name) || deleted_.contains(name)) continue;
+    keys.push_back(row.key);
+  }
   for (const engine::DefinitionKey& key : keys) {
     auto row = reader_.definition(key);
     if (!row) continue;
     Wanted user{.row = *std::move(row), .pointer = {}};
-    if (key.kind == DefinitionKind::workflow) {
-      check_workflow(user);
-    } else {
-      check_subscription(user);
-    }
-    const std::vector<std::string> causes = changed_among(user.uses);
-    if (user.problems.empty() || causes.empty()) continue;
-    const Wanted* cause = wanted_as(DefinitionKind::workflow, causes.front());
-    plan_.problems.push_back({"definition_in_use", cause == nullptr ? "" : cause->pointer,
-                              breakage(user.row, causes.front(), user.problems.front())});
+    check(user);
+    if (!user.problems.empty()) report_breakage(user);
   }
+}
+
+/// Nothing is reported if the stored definition was broken before, by a replaced plugin for
+/// example.
+void Deployment::report_breakage(const Wanted& user) {
+  const text::Problem& problem = user.problems.front();
+  std::vector<Name> causes;
+  for (const std::string& name : user.queues) {
+    if (changed_queues_.contains(name)) causes.emplace_back(DefinitionKind::queue, name);
+  }
+  for (std::string& name : changed_among(user.uses)) {
+    causes.emplace_back(DefinitionKind::workflow, std::move(name));
+  }
+  if (causes.empty()) return;
+  const std::string title =
+      title_of(user.row.key.kind, string_member(user.row.content.view(), "name"));
+  const bool lacks_one =
+      problem.code == "unknown_workflow" || problem.code == engine::unknown_queue_code;
+  for (const Name& cause : causes) {
+    const auto deleted = deleted_.find(cause);
+    if (!lacks_one || deleted == deleted_.end()) continue;
+    std::string name = cause.second;
+    if (deleted->second != 0) name.append("@").append(std::to_string(deleted->second));
+    std::string message = "cannot delete " + title_of(cause.first, name);
+    message.append(", because ").append(title).append(" uses it: change or delete that first");
+    return plan_.problems.push_back({"definition_in_use", "", std::move(message)});
+  }
+  const auto& [kind, name] = problem.code == "bad_queue_key" ? causes.front() : causes.back();
+  const Wanted* cause = wanted_as(kind, name);
+  plan_.problems.push_back({"definition_in_use", cause == nullptr ? "" : cause->pointer,
+                            title + " uses " + title_of(kind, name) + " and would break (" +
+                                problem.pointer + ": " + problem.message +
+                                "): change or delete it first, or in the same apply"});
 }
 
 /// The problems of a sub-workflow are reported once, in its own document.
 void Deployment::report(const Wanted& wanted) {
+  if (wanted.problems.empty()) return;
   const bool is_workflow = wanted.row.key.kind == DefinitionKind::workflow;
   const bool is_inherited = std::ranges::any_of(wanted.uses, [&](const std::string& name) {
     const Wanted* used = wanted_as(DefinitionKind::workflow, name);
@@ -397,13 +315,7 @@ void Deployment::report(const Wanted& wanted) {
 }
 
 DeploymentPlan Deployment::plan() && {
-  for (Wanted& wanted : wanted_) {
-    if (wanted.row.key.kind == DefinitionKind::workflow) {
-      check_workflow(wanted);
-    } else {
-      check_subscription(wanted);
-    }
-  }
+  for (Wanted& wanted : wanted_) check(wanted);
   for (const Wanted& wanted : wanted_) report(wanted);
   // In a cycle every problem can look inherited.
   for (const Wanted& wanted : wanted_) {
@@ -411,7 +323,8 @@ DeploymentPlan Deployment::plan() && {
     const text::Problem& first = wanted.problems.front();
     plan_.problems.push_back({first.code, wanted.pointer + first.pointer, first.message});
   }
-  if (plan_.problems.empty() && !changed_workflows_.empty()) check_stored();
+  const bool may_break = !changed_workflows_.empty() || !changed_queues_.empty();
+  if (plan_.problems.empty() && may_break) check_stored();
   for (auto* list : {&plan_.problems, &plan_.warnings}) {
     list->resize(std::min(list->size(), text::problems_max));
   }

@@ -7,11 +7,13 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "host/api/api.hpp"
 #include "host/api/definitions/documents.hpp"
 #include "host/definition/job_parser.hpp"
+#include "host/definition/queue_check.hpp"
 
 namespace stepd::http {
 
@@ -20,7 +22,7 @@ struct DefinitionChange {
   enum class Action : std::uint8_t { created, updated, unchanged, deleted };
   engine::DefinitionKind kind = engine::DefinitionKind::workflow;
   std::string name{};
-  std::uint32_t version = 0;  // 0: a subscription, or all versions of a workflow
+  std::uint32_t version = 0;  // 0: a kind without versions, or all versions of a workflow
   Action action = Action::unchanged;
   std::vector<Difference> differences{};
   std::vector<std::string> follows{};  // of a subscription: the changed workflows that it runs
@@ -34,17 +36,29 @@ struct DeploymentPlan {
   std::vector<text::Problem> warnings{};
 };
 
-/// Plans a change of one tenant's definitions, checked together with the stored ones (V1, V2, V6).
+/// A limit belongs to the host, whichever tenant asks.
+[[nodiscard]] engine::DefinitionKey definition_key(const std::string& tenant,
+                                                   engine::DefinitionKind kind,
+                                                   const std::string& name,
+                                                   std::uint32_t version = 0);
+
+/// Plans a change of one tenant's definitions and of the host's limits, checked together with the
+/// stored ones (V1, V2, V6). The caller checks who may change limits.
 class Deployment {
  public:
   Deployment(const Scope& scope, std::string tenant);
 
   /// The next document of an `apply`.
   void add(std::string_view json);
-  /// Deletes what `apply` has stored and no document names. Call it after the last `add`.
+  /// Deletes what `apply` has stored and no document names, but no limit. Call it after the last
+  /// `add`.
   void prune();
   /// Deletes one version, or all for version 0. False: there is none.
   bool remove_workflow(const engine::WorkflowName& name);
+  /// Deletes a queue, limit or schedule. False: there is none.
+  bool remove(engine::DefinitionKind kind, const std::string& name);
+  /// Pauses or resumes the stored row of a queue, limit or schedule.
+  void set_paused(engine::StoredDefinition row, bool paused);
 
   /// Keeps the job of a subscription that was not applied, so that it follows its workflows.
   void add_posted(const engine::Subscription& subscription, std::string_view job);
@@ -55,30 +69,47 @@ class Deployment {
 
  private:
   using Row = engine::StoredDefinition;
+  using Action = DefinitionChange::Action;
+  using Name = std::pair<engine::DefinitionKind, std::string>;
   using Names = std::set<std::string>;
   struct Wanted {
     Row row;
-    std::string pointer;
+    std::string pointer;  // empty: a stored definition that is checked again
     bool states_version = false;
     std::vector<text::Problem> problems{};
-    Names uses{};  // workflows, also through others
+    Names uses{};    // workflows, also through others
+    Names queues{};  // likewise
   };
 
+  void want(Wanted wanted);
+  [[nodiscard]] bool is_repeated(const DefinitionDocument& document) const;
   void add_workflow(Wanted& wanted);
   [[nodiscard]] std::optional<Row> stored(engine::DefinitionKind kind, const std::string& name,
                                           std::uint32_t version = 0) const;
   [[nodiscard]] const Wanted* wanted_as(engine::DefinitionKind kind, const std::string& name) const;
   void write_workflow(Row row);
-  void remove(Row row);
 
   /// Finds the workflows as they will be, and notes their names in `uses`.
   [[nodiscard]] engine::WorkflowLookup lookup(Names& uses) const;
   [[nodiscard]] std::vector<std::string> changed_among(const Names& names) const;
+  void check(Wanted& wanted);
   void check_workflow(Wanted& wanted);
+  void check_stored();
+  void warn(const Wanted& wanted, const std::vector<text::Problem>& warnings);
+  void report(const Wanted& wanted);
+  void report_breakage(const Wanted& user);
+
+  // deployment_subscriptions.cpp
   void check_subscription(Wanted& wanted);
   void plan_subscription(const Wanted& wanted, const engine::Subscription& subscription);
-  void check_stored();
-  void report(const Wanted& wanted);
+  void end_subscription(Row row);
+
+  // deployment_admission.cpp
+  /// Finds the queues as they will be, and notes their names in `uses`.
+  [[nodiscard]] engine::QueueLookup queue_lookup(Names& uses) const;
+  void check_semaphore(Wanted& wanted);
+  void check_schedule_job(Wanted& wanted);
+  void plan_replacement(Row row);
 
   const Scope& scope_;
   storage::Reader& reader_;
@@ -87,9 +118,12 @@ class Deployment {
   DeploymentPlan plan_;
   std::size_t documents_ = 0;
   std::vector<Wanted> wanted_;
+  std::map<Name, std::vector<std::size_t>> places_;  // in `wanted_`; several for stated versions
+  std::map<Name, std::uint32_t> deleted_;  // with the version, or 0 for all; no subscriptions
   // By name and version, as they will be; only new rows have their content.
   std::map<std::string, std::map<std::uint32_t, Row>> workflows_;
   Names changed_workflows_;
+  Names changed_queues_;                      // updated or deleted
   std::map<std::string, Row> subscriptions_;  // the stored ones that stay, without content
   std::vector<engine::Subscription> active_;  // the tenant's and the plugins'
 };

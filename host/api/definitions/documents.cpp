@@ -1,10 +1,8 @@
 #include "host/api/definitions/documents.hpp"
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <map>
-#include <optional>
 
 #include "host/model/name_check.hpp"
 #include "host/text/canonical.hpp"
@@ -80,20 +78,17 @@ class Comparison {
   }
 };
 
-std::optional<text::Problem> kind_problem(const std::string& kind) {
-  constexpr std::array<std::string_view, 2> kinds{"workflow", "subscription"};
-  if (std::ranges::find(kinds, kind) != kinds.end()) return std::nullopt;
-  const std::string remedy = R"(use "workflow" or "subscription")";
+constexpr const auto& kind_names = engine::enumerators<engine::DefinitionKind>;
+
+text::Problem kind_problem(const std::string& kind) {
+  const std::string remedy = "use one of " + text::listed(kind_names);
   if (kind.empty()) {
-    return text::Problem{"missing_member", "/kind",
-                         "is required: " + remedy + "; a job is submitted, not applied"};
+    return {"missing_member", "/kind",
+            "is required: " + remedy + "; a job is submitted, not applied"};
   }
-  const bool is_reserved = kind == "queue" || kind == "limit" || kind == "schedule";
-  return text::Problem{is_reserved ? "unsupported_kind" : "unknown_kind", "/kind",
-                       "is " + text::in_quotes(kind.substr(0, 60)) +
-                           (is_reserved ? ", which this version of stepd does not support: "
-                                        : ", which is not a kind of definition: ") +
-                           remedy + text::suggestion(kind, kinds)};
+  return {"unknown_kind", "/kind",
+          "is " + text::in_quotes(kind.substr(0, 60)) + ", which is not a kind of definition: " +
+              remedy + text::suggestion(kind, kind_names)};
 }
 
 }  // namespace
@@ -104,18 +99,18 @@ std::variant<DefinitionDocument, text::Problem> read_document(std::string_view j
     return text::Problem{"wrong_type", "", "must be an object with a kind and a name"};
   }
   const std::string kind = string_member(json, "kind");
-  if (auto problem = kind_problem(kind)) return *std::move(problem);
-  DefinitionDocument document{.name = string_member(json, "name"),
-                              .content = text::JsonText(without_members(json, {"$schema"}))};
+  const auto* const known = std::ranges::find(kind_names, kind);
+  if (known == kind_names.end()) return kind_problem(kind);
+  DefinitionDocument document{
+      .kind = static_cast<engine::DefinitionKind>(known - kind_names.begin()),
+      .name = string_member(json, "name"),
+      .content = text::JsonText(without_members(json, {"$schema"}))};
   if (!engine::is_word(document.name) || document.name.size() > name_bytes_max) {
     return text::Problem{"bad_name", "/name",
                          "must be a string of 1 to " + std::to_string(name_bytes_max) +
                              " letters, digits, dots, dashes and underscores"};
   }
-  if (kind == "subscription") {
-    document.kind = engine::DefinitionKind::subscription;
-    return document;
-  }
+  if (document.kind != engine::DefinitionKind::workflow) return document;
   const std::string_view version = text::child(json, "version");
   if (version.empty()) return document;
   const char* const end = version.data() + version.size();

@@ -21,6 +21,15 @@ bool is_valid_object(std::string_view json, const engine::Limits& limits) {
          text::JsonCursor(json).kind() == text::JsonCursor::Kind::object;
 }
 
+/// The queue that the job's submit gave in place of its workflow's; empty: none.
+std::string own_queue(storage::Reader& reader, const engine::JobDefinition& job) {
+  if (!job.admission || !job.workflow) return {};
+  const auto workflow = reader.definition(
+      {job.tenant, engine::DefinitionKind::workflow, job.workflow->name, job.workflow->version});
+  const std::string& queue = job.admission->queue;
+  return workflow && string_member(workflow->content.view(), "queue") == queue ? "" : queue;
+}
+
 }  // namespace
 
 engine::ParsedJob parse_draft(const Scope& scope, const std::string& tenant,
@@ -41,6 +50,21 @@ engine::ParsedJob parse_draft(const Scope& scope, const std::string& tenant,
     parsed.problems.push_back({"wrong_type", "/args", "must be an object"});
   }
   return parsed;
+}
+
+engine::Validated validate_draft(const Scope& scope, engine::JobDefinition job,
+                                 const engine::Catalogue& catalogue) {
+  const ApiSettings& settings = scope.settings;
+  engine::Validated validated =
+      engine::validate(std::move(job), catalogue, settings.defaults, settings.limits);
+  if (!validated.problems.empty()) return validated;
+  engine::QueueLookup queues =
+      runtime::stored_queues(scope.host.reader(), validated.definition.tenant);
+  for (text::Problem& problem : engine::check_queues(validated.definition, queues)) {
+    const bool is_warning = problem.code == engine::unknown_queue_code;
+    (is_warning ? validated.warnings : validated.problems).push_back(std::move(problem));
+  }
+  return validated;
 }
 
 std::optional<engine::JobId> earlier_job(const Scope& scope, const std::string& tenant,
@@ -76,6 +100,9 @@ engine::Verb with_latest_workflow(const Scope& scope, const engine::LoadedJob& j
   std::string request = R"({"workflow":)" + text::in_quotes(old.workflow->name) + "}";
   if (!old.args.empty()) request = with_default(request, "args", old.args.view());
   if (!old.tags.empty()) request = with_default(request, "tags", old.tags.view());
+  if (const std::string queue = own_queue(scope.host.reader(), old); !queue.empty()) {
+    request = with_default(request, "queue", text::in_quotes(queue));
+  }
   engine::ParsedJob parsed =
       runtime::parse_with_workflows(request, settings.limits, scope.host.reader(), old.tenant);
   if (!parsed.problems.empty()) throw Refusal(job_refused(std::move(parsed.problems)));
@@ -83,6 +110,8 @@ engine::Verb with_latest_workflow(const Scope& scope, const engine::LoadedJob& j
   parsed.definition.pin = old.pin;
   engine::Validated latest = engine::validate(std::move(parsed.definition), *scope.host.catalogue(),
                                               settings.defaults, settings.limits);
+  engine::QueueLookup queues = runtime::stored_queues(scope.host.reader(), old.tenant);
+  if (latest.problems.empty()) latest.problems = engine::check_queues(latest.definition, queues);
   if (!latest.problems.empty()) throw Refusal(job_refused(std::move(latest.problems)));
   rerun.replacement = std::make_shared<const engine::JobDefinition>(std::move(latest.definition));
   return rerun;

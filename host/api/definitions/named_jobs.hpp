@@ -15,7 +15,11 @@ namespace stepd::http {
 [[nodiscard]] engine::ParsedJob parse_draft(const Scope& scope, const std::string& tenant,
                                             std::string_view text);
 
-/// The job that the same key and content made before the workflows changed (J3).
+/// `engine::validate` for plans and tests. A queue that has not been applied is only a warning.
+[[nodiscard]] engine::Validated validate_draft(const Scope& scope, engine::JobDefinition job,
+                                               const engine::Catalogue& catalogue);
+
+/// The job that the same key and content made before the definitions changed (J3).
 [[nodiscard]] std::optional<engine::JobId> earlier_job(const Scope& scope,
                                                        const std::string& tenant,
                                                        const engine::ParsedJob& job);

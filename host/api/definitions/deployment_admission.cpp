@@ -1,0 +1,111 @@
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "host/api/definitions/deployment.hpp"
+#include "host/api/schedules/schedule_documents.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/spelling.hpp"
+
+/// The part of a deployment that plans queues, limits and schedules. It only writes their rows; the
+/// engine derives the rest.
+namespace stepd::http {
+namespace {
+
+using engine::DefinitionKind;
+
+std::vector<text::Problem> unmatched_step(const engine::SemaphoreDefinition& limit,
+                                          const engine::Catalogue& catalogue) {
+  std::vector<std::string_view> types;
+  for (const auto& [name, type] : catalogue.types) {
+    if (engine::matches_step(limit, name)) return {};
+    types.push_back(name);
+  }
+  return {{std::string(engine::unknown_step_type_code), "/step",
+           "no loaded step type matches " + text::in_quotes(limit.step) +
+               text::suggestion(limit.step, types) +
+               ": the limit has no effect until a plugin offers one (see: GET /v1/step-types)"}};
+}
+
+bool changes_instants(const engine::StoredDefinition& before,
+                      const engine::StoredDefinition& after) {
+  constexpr std::array<std::string_view, 5> fields{"cron", "every", "zone", "start", "end"};
+  return std::ranges::any_of(fields, [&](std::string_view field) {
+    return text::child(before.content.view(), field) != text::child(after.content.view(), field);
+  });
+}
+
+}  // namespace
+
+engine::QueueLookup Deployment::queue_lookup(Names& uses) const {
+  return engine::QueueLookup(
+      [this, &uses](const std::string& name) -> std::optional<text::JsonText> {
+        uses.insert(name);
+        if (const Wanted* wanted = wanted_as(DefinitionKind::queue, name))
+          return wanted->row.content;
+        if (deleted_.contains({DefinitionKind::queue, name})) return std::nullopt;
+        auto row = stored(DefinitionKind::queue, name);
+        return row ? std::optional(std::move(row->content)) : std::nullopt;
+      });
+}
+
+void Deployment::check_semaphore(Wanted& wanted) {
+  const DefinitionKind kind = wanted.row.key.kind;
+  engine::ParsedSemaphore parsed = engine::parse_semaphore(kind, wanted.row.content.view());
+  wanted.problems = std::move(parsed.problems);
+  if (!wanted.problems.empty()) return;
+  if (kind == DefinitionKind::limit) {
+    warn(wanted, unmatched_step(parsed.definition, *scope_.host.catalogue()));
+  }
+  plan_replacement(wanted.row);
+}
+
+void Deployment::check_schedule_job(Wanted& wanted) {
+  CheckedSchedule checked = check_schedule(scope_, wanted.row, lookup(wanted.uses));
+  wanted.problems = std::move(checked.problems);
+  if (!wanted.problems.empty()) return;
+  engine::QueueLookup queues = queue_lookup(wanted.queues);
+  wanted.problems = engine::check_queues(checked.job, queues);
+  for (text::Problem& problem : wanted.problems) problem.pointer.insert(0, "/job");
+  if (!wanted.problems.empty() || wanted.pointer.empty()) return;
+  warn(wanted, checked.warnings);
+  plan_replacement(wanted.row);
+}
+
+void Deployment::plan_replacement(Row row) {
+  const DefinitionKind kind = row.key.kind;
+  const std::optional<Row> old = stored(kind, row.key.name);
+  DefinitionChange& change = plan_.changes.emplace_back(DefinitionChange{kind, row.key.name});
+  if (old) {
+    change.differences = differences(old->content, row.content);
+    if (change.differences.empty()) return;
+    if (kind == DefinitionKind::queue) changed_queues_.insert(row.key.name);
+    row.paused = old->paused;
+    row.progress = old->progress;  // an instant that is due and has not fired yet stays due
+  }
+  change.action = old ? Action::updated : Action::created;
+  if (!row.paused && (!old || changes_instants(*old, row))) set_next_due(row, now_);
+  plan_.edit.rows.push_back(std::move(row));
+}
+
+bool Deployment::remove(DefinitionKind kind, const std::string& name) {
+  std::optional<Row> row = stored(kind, name);
+  if (!row) return false;
+  if (kind == DefinitionKind::queue) changed_queues_.insert(name);
+  deleted_.emplace(Name(kind, name), 0);
+  row->deleted_at = now_;
+  row->progress.due.reset();
+  plan_.changes.push_back({.kind = kind, .name = name, .action = Action::deleted});
+  plan_.edit.rows.push_back(*std::move(row));
+  return true;
+}
+
+void Deployment::set_paused(Row row, bool paused) {
+  if (row.paused == paused) return;
+  row.paused = paused;
+  row.progress.due.reset();
+  if (!paused) set_next_due(row, now_);
+  plan_.edit.rows.push_back(std::move(row));
+}
+
+}  // namespace stepd::http

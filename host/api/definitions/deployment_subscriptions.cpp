@@ -1,0 +1,159 @@
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "host/api/definitions/deployment.hpp"
+#include "host/api/subscription_body.hpp"
+#include "host/http/problem.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/json_place.hpp"
+#include "host/text/spelling.hpp"
+
+/// The part of a deployment that plans subscriptions (V6).
+namespace stepd::http {
+namespace {
+
+using engine::DefinitionKind;
+using engine::StoredDefinition;
+using engine::Subscription;
+
+/// Only an applied subscription has a name that is unique without its type.
+std::string posted_name(const Subscription& subscription) {
+  return subscription.hears.type + " " + subscription.subscriber;
+}
+
+/// The subscription that a row has made, as far as it is needed to find it.
+Subscription identity_of(const StoredDefinition& row) {
+  return {.tenant = row.key.tenant,
+          .subscriber = string_member(row.content.view(), "name"),
+          .hears = {.type = string_member(row.content.view(), "type")}};
+}
+
+const Subscription* find_active(const std::vector<Subscription>& all, const Subscription& wanted) {
+  const auto found = std::ranges::find_if(all, [&](const Subscription& each) {
+    return each.tenant == wanted.tenant && each.subscriber == wanted.subscriber &&
+           each.hears.type == wanted.hears.type;
+  });
+  return found == all.end() ? nullptr : &*found;
+}
+
+std::vector<text::Problem> subscription_form_problems(std::string_view document) {
+  constexpr std::array<std::string_view, 5> fields{"kind", "name", "description", "type", "job"};
+  std::vector<text::Problem> problems;
+  const text::Place root;
+  text::JsonCursor cursor(document);
+  cursor.open();
+  while (cursor.more() && problems.size() < text::problems_max) {
+    const std::string name = text::unquoted(cursor.key());
+    const bool is_string = cursor.take().starts_with('"');
+    const std::string pointer = root.at(std::string_view(name)).pointer();
+    if (std::ranges::find(fields, name) == fields.end()) {
+      problems.push_back(
+          {"unknown_member", pointer,
+           "is not a field of a subscription; its fields are " + text::listed(fields)});
+    } else if (name != "job" && !is_string) {
+      problems.push_back({"wrong_type", pointer, "must be a string"});
+    }
+  }
+  if (text::child(document, "type").empty()) {
+    problems.push_back({"missing_member", "/type", "is required: the type of the messages"});
+  }
+  if (text::child(document, "job").empty()) {
+    problems.push_back({"missing_member", "/job", "is required: the job to run for each message"});
+  }
+  return problems;
+}
+
+}  // namespace
+
+void Deployment::end_subscription(Row row) {
+  const Subscription ended = identity_of(row);
+  subscriptions_.erase(row.key.name);
+  plan_.edit.subscriptions.push_back({ended, true});
+  plan_.changes.push_back(
+      {.kind = row.key.kind, .name = ended.subscriber, .action = Action::deleted});
+  row.deleted_at = now_;
+  plan_.edit.rows.push_back(std::move(row));
+}
+
+void Deployment::add_posted(const Subscription& subscription, std::string_view job) {
+  std::string content = R"({"kind":"subscription","name":)" +
+                        text::in_quotes(subscription.subscriber) + R"(,"type":)" +
+                        text::in_quotes(subscription.hears.type) + R"(,"job":)" +
+                        text::without_blanks(job) + "}";
+  want({.row = {.key = {tenant_, DefinitionKind::subscription, posted_name(subscription), 1},
+                .content = text::JsonText(std::move(content)),
+                .applied = false,
+                .at = now_},
+        .pointer = "/workflow"});
+}
+
+bool Deployment::remove_subscription(const Subscription& subscription) {
+  for (const std::string& name : {posted_name(subscription), subscription.subscriber}) {
+    auto row = stored(DefinitionKind::subscription, name);
+    if (!row || identity_of(*row).hears.type != subscription.hears.type) continue;
+    end_subscription(*std::move(row));
+    return true;
+  }
+  return false;
+}
+
+void Deployment::check_subscription(Wanted& wanted) {
+  const std::string_view document = wanted.row.content.view();
+  wanted.problems = subscription_form_problems(document);
+  if (!wanted.problems.empty()) return;
+  SubscriptionWanted made{.subscription = identity_of(wanted.row)};
+  Subscription of_plugin = made.subscription;
+  of_plugin.tenant.clear();
+  if (wanted.row.applied && find_active(active_, of_plugin) != nullptr) {
+    wanted.problems = {
+        {"bad_name", "/name", "is a plugin's subscriber to this type: use another name"}};
+    return;
+  }
+  std::string job(text::child(document, "job"));
+  if (wanted.row.applied && text::child(job, "workflow").empty()) {
+    job = with_default(job, "expressions", "true");
+  }
+  engine::QueueLookup queues = queue_lookup(wanted.queues);
+  try {
+    require_message_type(made.subscription.hears.type);
+    take_workflow(made, scope_,
+                  {.job = job, .name = made.subscription.subscriber, .pointer = "/job"},
+                  lookup(wanted.uses), queues);
+  } catch (const Refusal& refusal) {
+    if (refusal.problem.errors.empty()) throw;
+    wanted.problems = refusal.problem.errors;
+    return;
+  }
+  if (wanted.pointer.empty() && changed_among(wanted.uses).empty()) return;
+  plan_subscription(wanted, made.subscription);
+  warn(wanted, made.warnings);
+}
+
+void Deployment::plan_subscription(const Wanted& wanted, const Subscription& subscription) {
+  const std::optional<Row> old = stored(DefinitionKind::subscription, wanted.row.key.name);
+  const Subscription* active = find_active(active_, subscription);
+  DefinitionChange change{.kind = DefinitionKind::subscription, .name = subscription.subscriber};
+  if (old) change.differences = differences(old->content, wanted.row.content);
+  if (active != nullptr && active->workflow != subscription.workflow) {
+    change.follows = changed_among(wanted.uses);
+  }
+  if (old && active != nullptr && change.differences.empty() && change.follows.empty()) {
+    if (!wanted.pointer.empty()) plan_.changes.push_back(std::move(change));
+    return;
+  }
+  change.action = old || active != nullptr ? Action::updated : Action::created;
+  plan_.changes.push_back(std::move(change));
+  // Ends come first: another definition may take over the type and name.
+  auto& edits = plan_.edit.subscriptions;
+  if (old) edits.insert(edits.begin(), {identity_of(*old), true});
+  edits.push_back({subscription});
+  plan_.edit.rows.push_back(wanted.row);
+  auto posted = stored(DefinitionKind::subscription, posted_name(subscription));
+  if (!wanted.row.applied || !posted) return;
+  subscriptions_.erase(posted->key.name);
+  posted->deleted_at = now_;
+  plan_.edit.rows.push_back(*std::move(posted));
+}
+
+}  // namespace stepd::http
