@@ -19,6 +19,8 @@
 
 namespace stepd::engine {
 
+struct TenantLoad;
+
 /// What a turn adds to one job, before it becomes a record.
 struct Draft {
   Entries entries;
@@ -193,6 +195,7 @@ class ActiveJob {
   }
 
   // The engine's own notes on the job.
+  TenantLoad* tenant = nullptr;          // set when it enters memory
   std::optional<SteadyPoint> timer_set;  // as JobTimers has it
   BatchId first_batch = 0;               // the batch it was accepted in; 0: it was loaded
   std::uint32_t batches_open = 0;        // not yet on disk

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <list>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <tuple>
+#include <vector>
 
 #include "host/model/id.hpp"
 #include "host/model/time.hpp"
@@ -22,8 +24,47 @@ struct ReadyStep {
 
 /// Steps waiting for a slot and the slots taken, for calls measured to take next to no time and for
 /// all others: the first may queue deeply behind a worker, the second never.
+///
+/// Within a lane (Q8), the first step by turn sets the priority. Of the tenants with a step of that
+/// priority or a higher one, the tenant with the fewest slots gets the next; those with equally
+/// many take turns. A tenant's compensations go before its other steps, whatever their priority.
 class CallLanes {
+  using Place = std::tuple<bool, TimePoint, std::uint64_t>;  // no compensation, turn, arrival
+  struct Waiting {
+    Place place{};
+    ReadyStep step{};
+    std::int32_t priority = 0;
+  };
+  struct Share;
+  /// A tenant's compensations, or its other steps of one priority; sorted by place.
+  struct Line {
+    Share* share = nullptr;
+    std::int32_t level = 0;  // the priority; above all priorities for compensations
+    std::list<Waiting> steps{};
+  };
+  /// What a tenant has in one lane.
+  struct Share {
+    std::size_t taken = 0;
+    std::size_t waiting = 0;
+    std::uint64_t since = 0;               // its place in the round robin: lowest first
+    std::map<std::int32_t, Line> lines{};  // by level
+  };
+
  public:
+  /// A tenant's steps and slots. It must keep its address until it is idle.
+  class Tenant {
+   public:
+    [[nodiscard]] bool is_idle() const {
+      return steady_.taken + steady_.waiting + quick_.taken + quick_.waiting == 0;
+    }
+
+   private:
+    friend class CallLanes;
+    [[nodiscard]] Share& share(bool quick) { return quick ? quick_ : steady_; }
+    Share steady_;
+    Share quick_;
+  };
+
   struct Limits {
     std::size_t calls_max = 0;
     std::size_t quick_calls_max = 0;
@@ -50,45 +91,40 @@ class CallLanes {
     }
   }
 
-  /// Compensations go first; of the others, whose turn is earliest, and who came first.
   struct Turn {
-    bool first = false;
-    TimePoint at{};
+    bool first = false;  // a compensation
+    TimePoint since{};
+    std::int32_t priority = 0;
   };
-  void wait(bool quick, ReadyStep step, Turn turn) {
-    auto& waiting = lane(quick).waiting;  // mostly it is the last
-    waiting.emplace_hint(waiting.end(), Place{!turn.first, turn.at, ++places_given_}, step);
-  }
+  void wait(Tenant& tenant, bool quick, ReadyStep step, Turn turn);
 
   /// The steps of this job wait no longer.
-  void take_back(JobId job) {
-    for (Lane* each : {&quick_, &steady_}) {
-      std::erase_if(each->waiting, [job](const auto& entry) { return entry.second.job == job; });
-    }
-  }
+  void take_back(JobId job);
 
   /// The next step for which there is a slot.
-  [[nodiscard]] std::optional<ReadyStep> next() {
-    for (Lane* each : {&quick_, &steady_}) {
-      if (each->waiting.empty() || each->taken >= each->max) continue;
-      return each->waiting.extract(each->waiting.begin()).mapped();
-    }
-    return std::nullopt;
-  }
+  [[nodiscard]] std::optional<ReadyStep> next();
 
-  void take(bool quick) { ++lane(quick).taken; }
-  void give_back(bool quick) { --lane(quick).taken; }
+  void take(Tenant& tenant, bool quick) {
+    ++lane(quick).taken;
+    ++tenant.share(quick).taken;
+  }
+  void give_back(Tenant& tenant, bool quick) {
+    --lane(quick).taken;
+    --tenant.share(quick).taken;
+    tenant.share(quick).since = ++places_given_;
+  }
   [[nodiscard]] std::size_t taken() const { return steady_.taken + quick_.taken; }
-  [[nodiscard]] std::size_t waiting_for_slow_calls() const { return steady_.waiting.size(); }
+  [[nodiscard]] std::size_t waiting_for_slow_calls() const { return steady_.waiting; }
 
  private:
-  using Place = std::tuple<bool, TimePoint, std::uint64_t>;
   struct Lane {
     std::size_t max = 0;
     std::size_t taken = 0;
-    std::map<Place, ReadyStep> waiting{};
+    std::size_t waiting = 0;
+    std::vector<Line*> lines{};  // those that are not empty, in no order
   };
   [[nodiscard]] Lane& lane(bool quick) { return quick ? quick_ : steady_; }
+  [[nodiscard]] static std::vector<Line*>::iterator next_line(Lane& lane);
 
   Duration quick_below_;
   std::uint64_t places_given_ = 0;

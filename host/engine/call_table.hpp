@@ -14,6 +14,8 @@
 
 namespace stepd::engine {
 
+struct TenantLoad;
+
 struct CallTrack {
   StepIndex step = 0;
   Phase phase = Phase::execute;
@@ -21,6 +23,7 @@ struct CallTrack {
   bool over = false;
   bool in_doubt = false;  // a batch before the one that holds its start was not committed
   BatchId started_in = 0;
+  TenantLoad* tenant = nullptr;              // valid until the call is over
   std::string asks{};                        // the database, about the job's transaction
   std::unique_ptr<CallReported> reported{};  // kept until its record is on disk
 };

@@ -35,11 +35,9 @@ void Engine::State::batch_settled(const BatchOutcome& outcome) {
 }
 
 void Engine::State::forget(JobId id) {
-  const auto found = jobs.find(id.value);
-  if (found == jobs.end()) return;
-  timers.set(id, found->second.timer_set, std::nullopt);
-  jobs.erase(found);
-  if (loading.contains(id)) outdated.insert(id);
+  ActiveJob* active = find(id);
+  if (!active) return;
+  remove_job(*active);
   if (deferred.contains(id)) load(id);
 }
 
@@ -57,9 +55,7 @@ void Engine::State::lose(JobId id, BatchId failed_batch) {
   if (!active) return;
   const bool never_existed = active->first_batch == failed_batch && active->first_batch != 0;
   std::vector<VerbRequested> repeated = std::move(active->repeated);
-  timers.set(id, active->timer_set, std::nullopt);
-  jobs.erase(id.value);
-  if (loading.contains(id)) outdated.insert(id);
+  remove_job(*active);
   if (never_existed) drop(id, [](const CallTable::Call&) { return true; });
   for (auto& [number, track] : calls.of(id)) {
     track.in_doubt = track.in_doubt || track.started_in >= failed_batch;

@@ -96,15 +96,6 @@ void Engine::State::on(BlobOffered& event) {
   touch(*active);
 }
 
-void Engine::State::on(JobsClaimed& event) {
-  claim_pending = false;
-  is_behind = event.jobs.size() >= claim_limit;
-  store_has_more = store_grew || is_behind;
-  store_grew = false;
-  for (LoadedJob& job : event.jobs) take_in(std::move(job));
-  if (event.next_due) note_due_in_store(*event.next_due);
-}
-
 void Engine::State::on(JobLoaded& event) {
   loading.erase(event.id);
   if (outdated.erase(event.id) != 0) return load(event.id);
@@ -227,8 +218,7 @@ void Engine::State::accept(Acceptance accepted) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
-  JobState state = fresh(id, accepted.submission.definition);
-  ActiveJob& active = jobs.try_emplace(id.value, std::move(state)).first->second;
+  ActiveJob& active = add_job(fresh(id, accepted.submission.definition));
   active.first_batch = batch;
   active.write(std::exchange(accepted.first_row, {}), now.wall);
   active.acceptance = std::move(accepted);
@@ -256,8 +246,7 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   submits.push_back(new_job(id, std::move(accepted), std::move(first_row), std::move(head)));
   if (is_to_wait) return note_due_in_store(due);
   if (hold_at_gate(submits.back(), *definition)) return;
-  is_behind = true;
-  note_store_grew();
+  note_backlog(definition->tenant);
 }
 
 NewJob Engine::State::new_job(JobId id, Acceptance accepted, std::string first_row,
@@ -433,7 +422,7 @@ void Engine::State::take_in(LoadedJob loaded) {
     return;
   }
   static_cast<void>(trim.take_droppable());
-  ActiveJob& active = jobs.try_emplace(id.value, *std::move(folded)).first->second;
+  ActiveJob& active = add_job(*std::move(folded));
   active.trim() = std::move(trim);
   if (loaded.head.due) {
     TimePoint due = *loaded.head.due;

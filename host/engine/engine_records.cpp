@@ -101,9 +101,10 @@ void Engine::State::follow_up(ActiveJob& active) {
     active.queue(step);
     const bool quick = lanes.is_quick(active.state().definition->steps[step].type);
     const Duration waits_since = now.steady.time_since_epoch();
-    lanes.wait(quick, {active.state().id, step},
+    lanes.wait(active.tenant->calls, quick, {active.state().id, step},
                {.first = state.phase == Phase::compensate,
-                .at = turn_of(TimePoint(waits_since), active.state().priority)});
+                .since = TimePoint(waits_since),
+                .priority = active.state().priority});
   }
 }
 
@@ -141,7 +142,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
   // The wall clock may have been set back since.
   const Duration waited = now.wall - active.state().steps[step].ready_since;
   request->ready_since = now.steady - std::max(waited, Duration::zero());
-  lanes.take(request->quick);
+  lanes.take(active.tenant->calls, request->quick);
   if (lanes.taken() > settings.calls_max) checks.give_way(now.steady);
   const JobDefinition& definition = *active.state().definition;
   const bool checks_back = transaction_of(definition) == step;
@@ -150,6 +151,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
                           .phase = request->phase,
                           .quick = request->quick,
                           .started_in = batch,
+                          .tenant = active.tenant,
                           .asks = checks_back ? definition.transaction->database : ""});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }
@@ -353,28 +355,6 @@ void Engine::State::note_timer(ActiveJob& active) {
   const auto look_at = active.leaving ? std::nullopt : active.look_at();
   timers.set(active.state().id, active.timer_set, look_at);
   active.timer_set = look_at;
-}
-
-void Engine::State::note_due_in_store(std::optional<TimePoint> due) {
-  if (!due || (store_due_at && *store_due_at <= *due)) return;
-  store_due_at = due;
-  store_look_at = now.steady + std::max(Duration::zero(), *due - now.wall);
-}
-
-void Engine::State::ask_store() {
-  if (!types_to_offer.empty()) {
-    requests.push_back(OfferTypes{std::exchange(types_to_offer, {})});
-    note_store_grew();
-  }
-  const bool wanted = store_has_more && !claim_pending && !ending;
-  if (!wanted) return;
-  // For a few that have become due a part of the room will do, and new jobs have the rest.
-  const std::size_t few = std::max<std::size_t>(1, settings.window / 16);
-  is_behind = is_behind || !has_room(few);
-  if (is_behind && jobs.size() * 4 >= settings.window * 3) return;
-  claim_pending = true;
-  claim_limit = is_behind ? settings.window - jobs.size() : few;
-  requests.push_back(ClaimJobs{claim_limit});
 }
 
 }  // namespace stepd::engine

@@ -17,6 +17,7 @@
 #include "host/engine/engine.hpp"
 #include "host/engine/queues_and_limits.hpp"
 #include "host/engine/subscribers.hpp"
+#include "host/engine/tenant_table.hpp"
 #include "host/rules/job_machine.hpp"
 
 /// The inside of the engine; of no interest outside this room.
@@ -135,11 +136,22 @@ struct Engine::State {
   void note_admission(TimePoint due);
   void ask_for_admissions();
 
-  /// The store has more to claim than is known.
+  // The window of jobs in memory, and claims (engine_claims.cpp)
+  ActiveJob& add_job(JobState job);
+  void remove_job(ActiveJob& active);
+  /// The store has more to claim than is known, of any tenant.
   void note_store_grew() {
     store_has_more = true;
     store_grew = store_grew || claim_pending;
+    may_lack_share = true;
   }
+  /// A new job of this tenant is left to the store, due at once.
+  void note_backlog(const std::string& tenant);
+  void note_due_in_store(std::optional<TimePoint> due);
+  /// So many jobs a tenant may have in memory even though the window is full (Q8).
+  [[nodiscard]] std::size_t share_beyond_window() const;
+  void ask_store();
+  void claim_beyond_window();
 
   void give(ActiveJob& active, GivenEvent post);
   void read(ActiveJob& active, Mail& mail);
@@ -186,11 +198,9 @@ struct Engine::State {
   bool can_be_set_aside(const ActiveJob& active) const;
   void forget_if_settled(ActiveJob& active);
   void note_timer(ActiveJob& active);
-  void note_due_in_store(std::optional<TimePoint> due);
-  void ask_store();
 
   void free_slot(const CallTrack& track, bool has_answered) {
-    lanes.give_back(track.quick);
+    lanes.give_back(track.tenant->calls, track.quick);
     if (!track.asks.empty()) checks.over(track.asks, has_answered);
   }
   /// Its check-back comes to its turn later.
@@ -267,6 +277,7 @@ struct Engine::State {
   // Jobs in memory
   JobIdSource ids;
   std::unordered_map<std::int64_t, ActiveJob> jobs;
+  TenantTable tenants;
   CallTable calls;
   CallLanes lanes;
   CheckPace checks;
@@ -284,6 +295,8 @@ struct Engine::State {
   bool store_grew = false;  // since the claim now pending was asked for
   bool claim_pending = false;
   std::size_t claim_limit = 0;
+  bool may_lack_share = false;   // a tenant below `share_beyond_window` may have due jobs there
+  std::size_t beyond_limit = 0;  // of a pending claim beyond the window; 0: there is none
   std::optional<TimePoint> store_due_at;
   SteadyPoint store_look_at{};
   std::set<std::string> types_to_offer;

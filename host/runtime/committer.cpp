@@ -201,7 +201,7 @@ void Committer::serve_requests() {
 bool Committer::serve(const engine::StoreRequest& request) {
   const auto now = at_.clock.now().wall;
   if (const auto* claim = std::get_if<engine::ClaimJobs>(&request)) {
-    auto claimed = at_.store.claim(settings_.epoch, now, claim->limit);
+    auto claimed = at_.store.claim(settings_.epoch, now, *claim);
     put_event(engine::JobsClaimed{.jobs = std::move(claimed.jobs), .next_due = claimed.next_due});
   } else if (const auto* load = std::get_if<engine::LoadJob>(&request)) {
     put_event(engine::JobLoaded{.id = load->id, .job = at_.store.load(settings_.epoch, load->id)});

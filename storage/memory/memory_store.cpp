@@ -136,23 +136,31 @@ std::optional<engine::EventNumber> MemoryStore::last_bundled() {
   return record_.bundles.back().message;
 }
 
-Claim MemoryStore::claim(Epoch epoch, TimePoint now, std::size_t limit) {
+Claim MemoryStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) {
   const std::lock_guard lock{mutex_};
   require_current(epoch);
-  std::vector<std::pair<TimePoint, JobId>> due;
+  std::map<std::pair<std::string_view, std::int32_t>, std::vector<DueJob>> due;
   Claim claim;
   for (const auto& [id, job] : record_.jobs) {
     const auto& when = job->kept.head.due;
     if (!when || claimed_.contains(id)) continue;
     if (*when <= now) {
-      due.emplace_back(engine::turn_of(*when, job->kept.head.priority), id);
+      due[{job->kept.tenant, job->kept.head.priority}].push_back({*when, id});
     } else {
       claim.next_due = std::min(claim.next_due.value_or(*when), *when);
     }
   }
-  std::sort(due.begin(), due.end());
-  due.resize(std::min(due.size(), limit));
-  for (const auto& [turn, id] : due) {
+  std::vector<DueGroup> groups;
+  for (auto& [group, jobs] : due) {
+    std::sort(jobs.begin(), jobs.end());
+    groups.push_back({group.first, group.second, jobs.front().due});
+  }
+  const auto read = [&](std::size_t group, std::size_t count) {
+    std::vector<DueJob> jobs = due.at({groups[group].tenant, groups[group].priority});
+    jobs.resize(std::min(jobs.size(), count));
+    return jobs;
+  };
+  for (const JobId id : claim_order_.choose(groups, ask, read)) {
     claim.jobs.push_back(loaded(id));
     claimed_.insert(id);
   }

@@ -103,7 +103,9 @@ class Written final : public ExchangeRows {
     return standing ? standing->last_row : 0;
   }
 
-  void wake(JobId job, TimePoint now) override { wake_.run(job.value, sqlite::column(now)); }
+  void wake(JobId job, TimePoint now) override {
+    if (wake_.run(job.value, sqlite::column(now))) jobs_.due().note(job);
+  }
 
   bool make(const NewJob& child) override {
     return std::holds_alternative<Committed>(jobs_.insert(child));

@@ -15,12 +15,6 @@ const std::string columns =
 
 const std::string select_job = columns + "WHERE id = ?";
 
-// Ordered as the index is, and of it alone: nothing is sorted, and what is passed over or left for
-// later is never looked up.
-constexpr std::string_view select_due = R"sql(
-SELECT id, due FROM job INDEXED BY job_open
-WHERE settled_at IS NULL AND priority = ? AND due <= ? ORDER BY due)sql";
-
 constexpr std::string_view select_own_rows =
     "SELECT accepted_at, first_row, last_rows, settled_at FROM job WHERE id = ?";
 
@@ -37,8 +31,6 @@ constexpr std::string_view select_imported_at = "SELECT at FROM imported_job WHE
 JobRows::JobRows(Database& database, JournalEnds& ends)
     : ends_(ends),
       job_(database, select_job),
-      due_(database, select_due),
-      priorities_(database),
       own_rows_(database, select_own_rows),
       later_rows_(database, select_later_rows),
       also_needed_(database, select_also_needed),
@@ -64,16 +56,12 @@ std::optional<LoadedJob> JobRows::load_without_permits(JobId id) {
   return complete(*std::move(job));
 }
 
-std::vector<LoadedJob> JobRows::due(TimePoint now, std::size_t limit,
-                                    const std::function<bool(JobId)>& passes_over) {
-  std::vector<Place> places;
-  for (const std::int64_t priority : priorities_.all()) {
-    append_due(priority, now, limit, passes_over, places);
-  }
+std::vector<LoadedJob> JobRows::load_all(std::span<const JobId> ids) {
   std::vector<LoadedJob> jobs;
-  const bool has_permits = permits_.has_any_permit();
-  for (const Place& place : places) {
-    auto job = has_permits ? load(place.id) : load_without_permits(place.id);
+  jobs.reserve(ids.size());
+  const bool has_permits = !ids.empty() && permits_.has_any_permit();
+  for (const JobId id : ids) {
+    auto job = has_permits ? load(id) : load_without_permits(id);
     if (job) jobs.push_back(*std::move(job));
   }
   return jobs;
@@ -106,27 +94,6 @@ LoadedJob JobRows::complete(Found found) {
   job.mail.children = children_.counts(job.id);
   for (engine::ChildCounts& counts : job.mail.children) counts.as_of_row = job.rows.back().number;
   return std::move(job);
-}
-
-/// Merges the first of this priority into `places`, which stay in the order of their turns and no
-/// more than `limit`.
-void JobRows::append_due(std::int64_t priority, TimePoint now, std::size_t limit,
-                         const std::function<bool(JobId)>& passes_over,
-                         std::vector<Place>& places) {
-  const auto earlier = [](const Place& a, const Place& b) {
-    return a.turn != b.turn ? a.turn < b.turn : a.id < b.id;
-  };
-  const std::size_t before = places.size();
-  Rows found = due_.query(priority, column(now));
-  while (places.size() - before < limit && found.next()) {
-    const Place place{engine::turn_of(time_of(found.integer(1)), static_cast<int>(priority)),
-                      {found.integer(0)}};
-    if (before == limit && earlier(places[before - 1], place)) break;
-    if (!passes_over(place.id)) places.push_back(place);
-  }
-  std::inplace_merge(places.begin(), places.begin() + static_cast<std::ptrdiff_t>(before),
-                     places.end(), earlier);
-  if (places.size() > limit) places.resize(limit);
 }
 
 JobRows::Found JobRows::job_in(const Rows& found) {

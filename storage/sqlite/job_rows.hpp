@@ -1,8 +1,8 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -10,7 +10,6 @@
 #include "storage/sqlite/database.hpp"
 #include "storage/sqlite/exchange_lines.hpp"
 #include "storage/sqlite/letter_lines.hpp"
-#include "storage/sqlite/open_priorities.hpp"
 #include "storage/sqlite/permit_rows.hpp"
 #include "storage/sqlite/unfiled_rows.hpp"
 #include "storage/store.hpp"
@@ -23,9 +22,8 @@ class JobRows {
   JobRows(Database& database, JournalEnds& ends);
 
   [[nodiscard]] std::optional<LoadedJob> load(JobId id);
-  /// Unsettled jobs that are due, earliest turn first, but for those that `passes_over` names.
-  [[nodiscard]] std::vector<LoadedJob> due(TimePoint now, std::size_t limit,
-                                           const std::function<bool(JobId)>& passes_over);
+  /// Those of the unsettled jobs that exist, in the same order.
+  [[nodiscard]] std::vector<LoadedJob> load_all(std::span<const JobId> ids);
   [[nodiscard]] std::vector<engine::StoredRow> journal(JobId id, std::uint64_t after,
                                                        std::size_t limit);
 
@@ -35,12 +33,6 @@ class JobRows {
   [[nodiscard]] SqlitePermits& permits() { return permits_; }
 
  private:
-  struct Place {
-    TimePoint turn;
-    JobId id;
-  };
-  void append_due(std::int64_t priority, TimePoint now, std::size_t limit,
-                  const std::function<bool(JobId)>& passes_over, std::vector<Place>& places);
   /// As it stands in its own row, and who started it.
   struct Found {
     LoadedJob job;
@@ -60,8 +52,6 @@ class JobRows {
   JournalEnds& ends_;
 
   Statement job_;
-  Statement due_;
-  OpenPriorities priorities_;
   Statement own_rows_;
   Statement later_rows_;
   Statement also_needed_;

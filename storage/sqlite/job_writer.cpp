@@ -70,13 +70,15 @@ constexpr std::string_view raise_highest_removed =
 // What is due already is passed by, so that jobs that wait for their turn cost nothing here.
 constexpr std::string_view move_waits = R"sql(
 UPDATE job INDEXED BY job_open SET due = min(due + ?2, ?1 + wait)
-WHERE settled_at IS NULL AND priority = ?3 AND due > ?1 - max(?2, 0) AND wait > 0)sql";
+WHERE settled_at IS NULL AND priority = ?3 AND tenant = ?4 AND due > ?1 - max(?2, 0)
+  AND wait > 0)sql";
 
 // These were due at once, by a clock that was ahead of today's. A job that does wait for an instant
 // is only set aside again.
 constexpr std::string_view hurry_due = R"sql(
 UPDATE job INDEXED BY job_open SET due = ?1
-WHERE settled_at IS NULL AND priority = ?2 AND due > ?1 AND wait = 0 AND (word IN (1, 2, 6)
+WHERE settled_at IS NULL AND priority = ?2 AND tenant = ?3 AND due > ?1 AND wait = 0 AND (
+  word IN (1, 2, 6)
   OR EXISTS (SELECT 1 FROM letter WHERE letter.job = job.id AND state < 2)
   OR EXISTS (SELECT 1 FROM event WHERE given_to = job.id AND given_to IS NOT NULL AND recorded = 0)
   OR EXISTS (SELECT 1 FROM permit
@@ -190,7 +192,7 @@ JobWriter::JobWriter(Database& database)
       move_waits_(database, sqlite::move_waits),
       hurry_due_(database, hurry_due),
       clear_attention_(database, clear_attention),
-      priorities_(database),
+      due_(database, claimed_),
       types_(database),
       expired_succeeded_(database, select_expired("(7)")),
       expired_unsuccessful_(database, select_expired("(8, 9, 10, 11)")),
@@ -294,6 +296,8 @@ SubmitResult JobWriter::insert(const NewJob& job) {
   count(job.head.word, 1);
   if (job.claimed && !engine::is_settled(job.head.word)) {
     claimed_.put(job.id, {1, job.head.word, stands_out(job.head)});
+  } else if (job.head.due) {
+    due_.note(job.id);
   }
   return Committed{};
 }
@@ -360,6 +364,8 @@ ChangeResult JobWriter::apply(const Change& change, Exchange& exchange) {
   const bool leaves = change.release || engine::is_settled(after.word);
   if (is_held && leaves) claimed_.drop(change.job);
   if (is_held && !leaves) claimed_.put(change.job, after);
+  const bool is_left_open = (change.release || !is_held) && !engine::is_settled(after.word);
+  if (is_left_open) due_.note(change.job);
   exchange.apply(change);
   return Committed{};
 }
@@ -417,10 +423,18 @@ void JobWriter::write_blob(JobId id, const StepBlob& blob) {
 
 /// As `engine::end_after_leap` says.
 void JobWriter::move_waits(TimePoint now, engine::Duration leap) {
-  for (const std::int64_t priority : priorities_.all()) {
-    move_waits_.run(column(now), leap.count(), priority);
-    if (leap <= engine::Duration::zero()) hurry_due_.run(column(now), priority);
+  due_.forget();
+  for (const auto& [group, earliest] : due_.scan()) {
+    const std::int64_t priority = group.second;
+    move_waits_.run(column(now), leap.count(), priority, group.first);
+    if (leap <= engine::Duration::zero()) hurry_due_.run(column(now), priority, group.first);
   }
+}
+
+std::size_t JobWriter::offer(const std::string& type, TimePoint now, std::size_t limit) {
+  const std::size_t found = types_.offer(type, now, limit);
+  if (found != 0) due_.forget();
+  return found;
 }
 
 void JobWriter::write_rest() {

@@ -6,13 +6,13 @@
 #include "storage/exchange.hpp"
 #include "storage/sqlite/claimed_jobs.hpp"
 #include "storage/sqlite/database.hpp"
+#include "storage/sqlite/due_jobs.hpp"
 #include "storage/sqlite/exchange_removal.hpp"
 #include "storage/sqlite/job_columns.hpp"
 #include "storage/sqlite/journal_writer.hpp"
 #include "storage/sqlite/kept_jobs.hpp"
 #include "storage/sqlite/letter_removal.hpp"
 #include "storage/sqlite/needed_types.hpp"
-#include "storage/sqlite/open_priorities.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::storage::sqlite {
@@ -27,9 +27,7 @@ class JobWriter {
   [[nodiscard]] ChangeResult apply(const Change& change, Exchange& exchange);
   [[nodiscard]] std::optional<Standing> standing(JobId id);
   void move_waits(TimePoint now, engine::Duration leap);
-  std::size_t offer(const std::string& type, TimePoint now, std::size_t limit) {
-    return types_.offer(type, now, limit);
-  }
+  std::size_t offer(const std::string& type, TimePoint now, std::size_t limit);
   std::size_t expire(const Expiry& expiry, std::size_t limit);
 
   /// The last thing written before the commit.
@@ -38,6 +36,7 @@ class JobWriter {
   void undo();
 
   [[nodiscard]] ClaimedJobs& claimed() { return claimed_; }
+  [[nodiscard]] DueJobs& due() { return due_; }
   [[nodiscard]] KeptJobs& kept() { return kept_; }
   [[nodiscard]] JournalWriter& journal() { return journal_; }
 
@@ -91,7 +90,7 @@ class JobWriter {
   Statement move_waits_;
   Statement hurry_due_;
   Statement clear_attention_;
-  OpenPriorities priorities_;
+  DueJobs due_;
   NeededTypes types_;
   Statement expired_succeeded_;
   Statement expired_unsuccessful_;

@@ -19,11 +19,6 @@ constexpr std::string_view select_epoch = "SELECT epoch FROM host";
 
 constexpr std::string_view raise_epoch = "UPDATE host SET epoch = epoch + 1 RETURNING epoch";
 
-// Ordered as the index is and no further: nothing is sorted.
-constexpr std::string_view select_due_later = R"sql(
-SELECT id, due FROM job INDEXED BY job_open
-WHERE settled_at IS NULL AND priority = ? AND due > ? ORDER BY due)sql";
-
 // One under which no job was accepted gives way to the next.
 constexpr std::string_view begin_era = "INSERT OR REPLACE INTO era (first_job, name) VALUES (?, ?)";
 
@@ -86,8 +81,6 @@ SqliteStore::SqliteStore(const std::filesystem::path& folder, const SqliteOption
       letters_(sqlite::letter_rows(file_.database(), rows_.letters())),
       epoch_(file_.database(), select_epoch),
       raise_epoch_(file_.database(), raise_epoch),
-      due_later_(file_.database(), select_due_later),
-      priorities_(file_.database()),
       highest_id_(file_.database(), select_highest_id) {}
 
 template <typename Work>
@@ -166,6 +159,7 @@ Epoch SqliteStore::acquire(engine::StoreName name) {
     transaction.commit();
     jobs_.keep();
     jobs_.claimed().clear();
+    jobs_.due().forget();
     return epoch;
   });
 }
@@ -219,30 +213,16 @@ std::optional<engine::EventNumber> SqliteStore::last_bundled() {
   return engine::EventNumber{static_cast<std::uint64_t>(last)};
 }
 
-Claim SqliteStore::claim(Epoch epoch, TimePoint now, std::size_t limit) {
+Claim SqliteStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) try {
   return read(epoch, [&] {
-    Claim claim;
-    claim.jobs =
-        rows_.due(now, limit, [this](JobId id) { return jobs_.claimed().find(id) != nullptr; });
+    Claim claim{.jobs = rows_.load_all(jobs_.due().choose(now, ask))};
     for (const LoadedJob& job : claim.jobs) jobs_.claimed().put(job.id, sqlite::standing_of(job));
-    claim.next_due = next_due(now);
+    claim.next_due = jobs_.due().next_due();
     return claim;
   });
-}
-
-std::optional<TimePoint> SqliteStore::next_due(TimePoint now) {
-  std::optional<TimePoint> earliest;
-  for (const std::int64_t priority : priorities_.all()) {
-    Rows found = due_later_.query(priority, sqlite::column(now));
-    while (found.next()) {
-      const TimePoint due = sqlite::time_of(found.integer(1));
-      if (earliest && due >= *earliest) break;
-      if (jobs_.claimed().find({found.integer(0)}) != nullptr) continue;
-      earliest = due;
-      break;
-    }
-  }
-  return earliest;
+} catch (...) {
+  jobs_.due().forget();
+  throw;
 }
 
 std::optional<LoadedJob> SqliteStore::load(Epoch epoch, JobId id) {

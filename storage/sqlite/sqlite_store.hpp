@@ -38,7 +38,8 @@ class SqliteStore final : public Store {
                                    std::span<const Posting> postings) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
-  [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, std::size_t limit) override;
+  using Store::claim;
+  [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) override;
   [[nodiscard]] std::optional<LoadedJob> load(Epoch epoch, JobId id) override;
   void move_waits(Epoch epoch, TimePoint now, engine::Duration leap) override;
   std::size_t offer(Epoch epoch, const std::set<std::string>& types, TimePoint now,
@@ -60,7 +61,6 @@ class SqliteStore final : public Store {
 
   void require_current(Epoch epoch);
   void checkpoint_after_commit();
-  [[nodiscard]] std::optional<TimePoint> next_due(TimePoint now);
   [[nodiscard]] std::optional<LoadedJob> load_claimed(JobId id);
 
   const sqlite::FolderLock lock_;
@@ -72,8 +72,6 @@ class SqliteStore final : public Store {
   const std::unique_ptr<LetterRows> letters_;
   sqlite::Statement epoch_;
   sqlite::Statement raise_epoch_;
-  sqlite::Statement due_later_;
-  sqlite::OpenPriorities priorities_;
   sqlite::Statement highest_id_;
   std::string broken_;  // why; empty: it is not
 };

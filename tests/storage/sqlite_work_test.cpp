@@ -77,3 +77,29 @@ TEST_CASE("F7 R2: neither expiry nor a search by tags reads the jobs that it lea
   CHECK(found.lines.size() == 1);
   CHECK(interruptions == 0);
 }
+
+TEST_CASE("Q8: a claim reads neither all tenants nor the jobs that have no due time") {
+  sqlite::Database database(":memory:", sqlite::Database::Access::write);
+  sqlite::migrate(database, sqlite::migrations());
+  // Each of 1000 tenants has a job that is due, a later one, a blocked one and a parked one.
+  database.run(R"sql(
+    WITH RECURSIVE each (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM each WHERE n < 3999)
+    INSERT INTO job (id, word, due, wait, needs, attention, tenant, name, accepted_at, first_row,
+      definition)
+    SELECT n + 1, iif(n < 3000, 3, 5), iif(n < 2000, n, NULL), 0, '', 0, 't' || (n % 1000), 'job',
+      0, x'01', x'01' FROM each)sql");
+  sqlite::JobWriter jobs(database);
+  const TimePoint now{stepd::engine::Duration(999)};
+  REQUIRE(jobs.due().choose(now, {.limit = 1}).size() == 1);  // fills the cache
+  static_cast<void>(jobs.insert(testing::job(1, testing::queued(now))));
+  int instructions = 0;
+  const auto count = [](void* counted) {
+    ++*static_cast<int*>(counted);
+    return 0;
+  };
+  sqlite3_progress_handler(database.handle(), 1, count, &instructions);
+
+  CHECK(jobs.due().choose(now, {.limit = 5}).size() == 5);
+  CHECK(jobs.due().next_due() == now + stepd::engine::Duration(1));
+  CHECK(instructions < 1000);
+}

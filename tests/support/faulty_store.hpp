@@ -79,9 +79,10 @@ class FaultyStore final : public storage::Store {
   }
   [[nodiscard]] std::vector<engine::Era> eras() override { return store_.eras(); }
   [[nodiscard]] engine::StoreName lineage() override { return store_.lineage(); }
+  using Store::claim;
   [[nodiscard]] storage::Claim claim(storage::Epoch epoch, storage::TimePoint now,
-                                     std::size_t limit) override {
-    return store_.claim(epoch, now, limit);
+                                     const engine::ClaimJobs& ask) override {
+    return store_.claim(epoch, now, ask);
   }
   [[nodiscard]] std::optional<storage::LoadedJob> load(storage::Epoch epoch,
                                                        storage::JobId id) override {

@@ -34,6 +34,8 @@ class TurnByTurn {
     epoch_ = store.acquire();
     store.move_waits(epoch_, now.wall, Duration::zero());
     EngineSettings settings{.epoch = epoch_, .highest_id = store.highest_id()};
+    settings.window = window;
+    settings.calls_max = calls_max;
     settings.crashed = std::move(crashed);
     settings.subscriptions = memory_.subscriptions();
     engine_ = std::make_unique<Engine>(std::move(settings), catalogue_);
@@ -262,7 +264,8 @@ class TurnByTurn {
 
   void serve(const StoreRequest& request) {
     if (const auto* claim = std::get_if<ClaimJobs>(&request)) {
-      auto claimed = store.claim(epoch_, now.wall, claim->limit);
+      ++claims;
+      auto claimed = store.claim(epoch_, now.wall, *claim);
       events_.push_back(JobsClaimed{std::move(claimed.jobs), claimed.next_due});
     } else if (const auto* load = std::get_if<LoadJob>(&request)) {
       events_.push_back(JobLoaded{load->id, store.load(epoch_, load->id)});
@@ -279,6 +282,9 @@ class TurnByTurn {
  public:
   support::FaultyStore store{memory_};
   Now now{noon, SteadyPoint(1h)};
+  std::size_t window = EngineSettings{}.window;  // these two apply from the next restart
+  std::size_t calls_max = EngineSettings{}.calls_max;
+  std::size_t claims = 0;  // served so far
   std::vector<CallRequest> started;
   std::vector<CallId> stopped;
   std::map<ReplyToken, runtime::ReplyDesk::Delivery::second_type> replies;

@@ -1,0 +1,88 @@
+#include <algorithm>
+#include <utility>
+
+#include "host/engine/engine_state.hpp"
+
+/// Which jobs are in memory. A backlog is claimed in bulk once a quarter of the window is free.
+/// Until then, tenants with few jobs in memory claim beyond the window (Q8).
+namespace stepd::engine {
+
+ActiveJob& Engine::State::add_job(JobState job) {
+  const JobId id = job.id;
+  ActiveJob& active = jobs.try_emplace(id.value, std::move(job)).first->second;
+  active.tenant = &tenants.add_job(active.state().definition->tenant);
+  return active;
+}
+
+void Engine::State::remove_job(ActiveJob& active) {
+  const JobId id = active.state().id;
+  timers.set(id, active.timer_set, std::nullopt);
+  tenants.remove_job(*active.tenant);
+  may_lack_share = may_lack_share || active.tenant->jobs < share_beyond_window();
+  jobs.erase(id.value);
+  if (loading.contains(id)) outdated.insert(id);
+}
+
+void Engine::State::note_backlog(const std::string& tenant) {
+  const bool lacks_share = may_lack_share || tenants.jobs_of(tenant) < share_beyond_window();
+  is_behind = true;
+  note_store_grew();
+  may_lack_share = lacks_share;
+}
+
+void Engine::State::note_due_in_store(std::optional<TimePoint> due) {
+  if (!due || (store_due_at && *store_due_at <= *due)) return;
+  store_due_at = due;
+  store_look_at = now.steady + std::max(Duration::zero(), *due - now.wall);
+}
+
+/// More than an equal share of the slots, so that a freed slot finds a step of the tenant waiting.
+/// It is less than what a single tenant holds when the window is full.
+std::size_t Engine::State::share_beyond_window() const {
+  const std::size_t share = 2 * settings.calls_max / (tenants.with_jobs() + 1);
+  return std::max<std::size_t>(1, std::min(share, settings.window / 2));
+}
+
+void Engine::State::ask_store() {
+  if (!types_to_offer.empty()) {
+    requests.emplace_back(OfferTypes{std::exchange(types_to_offer, {})});
+    note_store_grew();
+  }
+  const bool wanted = store_has_more && !claim_pending && !ending;
+  if (!wanted) return;
+  // For a few that have become due a part of the room will do, and new jobs have the rest.
+  const std::size_t few = std::max<std::size_t>(1, settings.window / 16);
+  is_behind = is_behind || !has_room(few);
+  if (is_behind && jobs.size() * 4 >= settings.window * 3) return claim_beyond_window();
+  claim_pending = true;
+  may_lack_share = false;
+  claim_limit = is_behind ? settings.window - jobs.size() : few;
+  requests.emplace_back(ClaimJobs{.limit = claim_limit, .held = tenants.held()});
+}
+
+/// It takes at most one window: an ordinary claim may follow before it is answered.
+void Engine::State::claim_beyond_window() {
+  if (!may_lack_share || beyond_limit != 0 || jobs.size() >= 2 * settings.window) return;
+  may_lack_share = false;
+  beyond_limit = std::min(settings.window, 2 * settings.window - jobs.size());
+  requests.emplace_back(
+      ClaimJobs{.limit = beyond_limit, .held = tenants.held(), .held_max = share_beyond_window()});
+}
+
+/// Claims are answered in order, and none goes beyond the window while an ordinary one is pending.
+void Engine::State::on(JobsClaimed& event) {
+  const bool was_beyond = beyond_limit != 0;
+  const bool is_full =
+      event.jobs.size() >= (was_beyond ? std::exchange(beyond_limit, 0) : claim_limit);
+  if (!was_beyond) {
+    claim_pending = false;
+    is_behind = is_full;
+    store_has_more = store_grew || is_behind;
+    store_grew = false;
+  }
+  for (LoadedJob& job : event.jobs) take_in(std::move(job));
+  may_lack_share = may_lack_share || (is_full && tenants.with_jobs() > 1);
+  if (event.next_due) note_due_in_store(*event.next_due);
+}
+
+}  // namespace stepd::engine

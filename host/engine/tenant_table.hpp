@@ -1,0 +1,69 @@
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "host/engine/call_lanes.hpp"
+#include "host/model/claim_jobs.hpp"
+
+namespace stepd::engine {
+
+/// What one tenant has in the engine.
+struct TenantLoad {
+  std::size_t jobs = 0;  // in memory
+  CallLanes::Tenant calls{};
+};
+
+/// The tenants of the jobs in memory. A job looks its tenant up once, when it arrives. An entry
+/// keeps its address while the tenant has a job, a step that waits for a slot, or a slot.
+class TenantTable {
+ public:
+  [[nodiscard]] TenantLoad& add_job(const std::string& name) {
+    auto found = tenants_.find(name);
+    if (found == tenants_.end()) {
+      drop_idle_if_large();
+      found = tenants_.try_emplace(name).first;
+    }
+    if (found->second.jobs++ == 0) ++with_jobs_;
+    return found->second;
+  }
+  void remove_job(TenantLoad& tenant) {
+    if (--tenant.jobs == 0) --with_jobs_;
+  }
+
+  /// The number of tenants that have a job in memory.
+  [[nodiscard]] std::size_t with_jobs() const { return with_jobs_; }
+  [[nodiscard]] std::size_t jobs_of(const std::string& name) const {
+    const auto found = tenants_.find(name);
+    return found == tenants_.end() ? 0 : found->second.jobs;
+  }
+  [[nodiscard]] std::vector<HeldJobs> held() const {
+    std::vector<HeldJobs> held;
+    held.reserve(with_jobs_);
+    for (const auto& [name, tenant] : tenants_) {
+      if (tenant.jobs != 0) held.push_back({name, tenant.jobs});
+    }
+    return held;
+  }
+
+ private:
+  static constexpr std::size_t size_kept = 64;
+
+  /// Idle entries stay for a while, so that a tenant's next job allocates nothing.
+  void drop_idle_if_large() {
+    if (tenants_.size() < size_max_) return;
+    std::erase_if(tenants_, [](const auto& entry) {
+      return entry.second.jobs == 0 && entry.second.calls.is_idle();
+    });
+    size_max_ = std::max(size_kept, 2 * tenants_.size());
+  }
+
+  std::map<std::string, TenantLoad> tenants_;
+  std::size_t with_jobs_ = 0;
+  std::size_t size_max_ = size_kept;
+};
+
+}  // namespace stepd::engine

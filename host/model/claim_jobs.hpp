@@ -1,0 +1,24 @@
+#pragma once
+
+#include <cstddef>
+#include <limits>
+#include <string>
+#include <vector>
+
+namespace stepd::engine {
+
+/// How many jobs of a tenant a host has in memory.
+struct HeldJobs {
+  std::string tenant{};
+  std::size_t jobs = 0;
+};
+
+/// A host's request for due jobs (Q8).
+struct ClaimJobs {
+  std::size_t limit = 0;
+  std::vector<HeldJobs> held{};  // sorted by tenant; a tenant that is absent has none
+  /// A tenant gets no job that would bring it above this number in memory.
+  std::size_t held_max = std::numeric_limits<std::size_t>::max();
+};
+
+}  // namespace stepd::engine
