@@ -27,12 +27,13 @@ COMPARED = {"drain", "drain, in process", "contained call, p50",
             "one letter among 2000 sagas", "a message to 1,000 subscribers",
             "beside the same writes, contained", "beside the same writes, in process",
             "order and job in a transaction", "other jobs meanwhile", "search by tag, p50",
-            "search by tag and workflow, p50"}
+            "search by tag and workflow, p50", "drain beside blocked jobs", "drain through a limit",
+            "schedules due in one second", "job behind another tenant's backlog"}
 FIGURES = {"floor", "call in the daemon's process, p50", "alone, p99", "idle, resident",
            "idle, of it not of files", "submit, what the disk allows",
            "resident with it, at most", "all its transactions",
            "start after a kill, first job done", "resident with the timers",
-           "resident with its subtasks, at most",
+           "resident with its subtasks, at most", "resident with blocked jobs, at most",
            "resident with them", "jobs left prepared, decided", *COMPARED, *MAY_BE_NOUGHT}
 GAVE_UP_AFTER = 60_000  # milliseconds
 
@@ -90,7 +91,7 @@ def _(daemon):
         [str(daemon.build / "bin/stepd-bench"), "--jobs", "2000", "--alone", "3",
          "--backlog", "3000", "--unsettled", "3000", "--timers", "500", "--subtasks", "500",
          "--calls", "2000", "--copies", "3", "--letters", "500", "--sagas", "2000",
-         "--orders", "80", "--prepared", "800",
+         "--orders", "80", "--prepared", "800", "--schedules", "50",
          "--plugins", str(daemon.place / "plugins"), "--folder", str(folder), "--json"],
         capture_output=True, text=True, check=False, timeout=280)
     require(ran.returncode == 0, f"it ended with {ran.returncode}:\n{ran.stdout}{ran.stderr}")

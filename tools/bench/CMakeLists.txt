@@ -1,4 +1,4 @@
-add_executable(stepd-bench main.cpp calls.cpp floor.cpp letter_floor.cpp letters.cpp
+add_executable(stepd-bench main.cpp calls.cpp floor.cpp letter_floor.cpp letters.cpp limits.cpp
   measured_daemon.cpp measures.cpp search.cpp shapes.cpp socket_client.cpp starts.cpp
   transactions.cpp trial.cpp)
 target_link_libraries(stepd-bench PRIVATE stepd_client stepd_storage stepd_contained stepd_runtime

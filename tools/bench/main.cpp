@@ -75,7 +75,7 @@ void add_sizes(CLI::App& app, Plan& plan) {
   app.add_option("--alone", plan.alone, "jobs run one at a time")
       ->capture_default_str()
       ->check(CLI::PositiveNumber);
-  app.add_option("--backlog", plan.backlog, "jobs of the large backlog, and jobs to search among")
+  app.add_option("--backlog", plan.backlog, "jobs that are queued, blocked or searched in bulk")
       ->capture_default_str()
       ->check(CLI::PositiveNumber);
   app.add_option("--unsettled", plan.unsettled, "unsettled jobs at the kill")
@@ -102,6 +102,9 @@ void add_sizes(CLI::App& app, Plan& plan) {
   app.add_option("--calls", plan.calls, "calls of a plugin in a process of its own")
       ->capture_default_str()
       ->check(CLI::PositiveNumber);
+  app.add_option("--schedules", plan.schedules, "schedules that are due in the same second")
+      ->capture_default_str()
+      ->check(CLI::Range(50, 1'000'000));
   app.add_option("--copies", plan.copies, "plugins that a daemon starts with")
       ->capture_default_str()
       ->check(CLI::Range(1, 999));

@@ -1,7 +1,6 @@
 #include "tools/bench/measures.hpp"
 
 #include <algorithm>
-#include <atomic>
 #include <chrono>
 #include <iterator>
 #include <stdexcept>
@@ -11,6 +10,7 @@
 #include "tools/bench/calls.hpp"
 #include "tools/bench/floor.hpp"
 #include "tools/bench/letters.hpp"
+#include "tools/bench/limits.hpp"
 #include "tools/bench/measured_daemon.hpp"
 #include "tools/bench/search.hpp"
 #include "tools/bench/shapes.hpp"
@@ -22,13 +22,7 @@
 namespace stepd::bench {
 namespace {
 
-constexpr std::size_t connections = 8;
 constexpr std::size_t lines_together = 100;
-
-const std::string job_body =
-    R"({"name":"bench","args":{"note":"about a hundred bytes of arguments, as jobs usually have )"
-    R"(them, so that the record is real"},"steps":[{"id":"a","step":"demo.noop"},)"
-    R"({"id":"b","step":"demo.noop"},{"id":"c","step":"demo.noop"}]})";
 
 double bytes_in(const std::filesystem::path& state) {
   double bytes = 0;
@@ -74,27 +68,7 @@ Figure submit(const Plan& plan, std::size_t together) {
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
   const std::size_t jobs = together == 1 ? plan.jobs / 2 : plan.jobs;
   const std::size_t requests = jobs / together;
-  std::string body = job_body;
-  for (std::size_t line = 1; line < together; ++line) body += "\n" + job_body;
-  std::atomic<std::size_t> next{0};
-  std::atomic<std::size_t> refused{0};
-  const auto begin = Clock::now();
-  {
-    std::vector<std::jthread> senders;
-    for (std::size_t each = 0; each < connections; ++each) {
-      senders.emplace_back([&] {
-        SocketClient client(daemon.socket());
-        while (next.fetch_add(1) < requests) {
-          const auto answer =
-              together == 1 ? client.ask("POST", "/v1/jobs", body)
-                            : client.ask("POST", "/v1/jobs:batch", body, "application/x-ndjson");
-          if (answer.status != (together == 1 ? 201 : 200)) refused.fetch_add(1);
-        }
-      });
-    }
-  }
-  const double seconds = seconds_since(begin);
-  if (refused != 0) throw std::runtime_error("a submit was refused");
+  const double seconds = submit_all(daemon.socket(), {.requests = requests, .together = together});
   Figure figure{.name = together == 1 ? "submit" : "submit in batches of 100",
                 .value = static_cast<double>(requests * together) / seconds,
                 .unit = "jobs/s"};
@@ -228,7 +202,8 @@ std::vector<Figure> measure(const Plan& plan, void (*say)(const std::string&)) {
     say("submit: one job a request, then a hundred");
     add({beside(floor, submit(plan, 1)), beside(floor, submit(plan, lines_together))});
     add({{.name = "submit, what the disk allows",
-          .value = measure_accepting(floors, {.jobs = plan.jobs, .connections = connections}),
+          .value =
+              measure_accepting(floors, {.jobs = plan.jobs, .connections = submit_connections}),
           .unit = "jobs/s"}});
   }
   if (plan.wants("alone")) {
@@ -247,10 +222,10 @@ std::vector<Figure> measure(const Plan& plan, void (*say)(const std::string&)) {
     say("start after a kill amid " + std::to_string(plan.unsettled) + " unsettled jobs");
     add({start_after_kill(plan)});
   }
-  add(measure_searches(plan, say));
-  add(measure_shapes(plan, say));
-  add(measure_letters(plan, say));
-  add(measure_transactions(plan, say));
+  for (const auto more :
+       {measure_searches, measure_shapes, measure_limits, measure_letters, measure_transactions}) {
+    add(more(plan, say));
+  }
   return figures;
 }
 

@@ -14,7 +14,8 @@ namespace stepd::bench {
 inline constexpr std::array measures{
     "drain",   "calls",        "plugins",      "submit",      "alone",    "idle",
     "backlog", "restart",      "side_by_side", "timers",      "subtasks", "messages",
-    "sagas",   "transactions", "prepared",     "check_backs", "search",   "conditions"};
+    "sagas",   "transactions", "prepared",     "check_backs", "search",   "conditions",
+    "blocked", "limit",        "schedules",    "fairness"};
 
 struct Plan {
   std::filesystem::path stepd;
@@ -33,6 +34,7 @@ struct Plan {
   std::size_t prepared = 100'000;   // jobs that their applications have left
   std::size_t calls = 50'000;       // of a plugin in a process of its own
   std::size_t copies = 100;         // of a plugin, that a daemon starts with
+  std::size_t schedules = 10'000;   // due in the same second
   bool in_process = false;          // plugins run in the daemon's own process
   std::vector<std::string> only{};  // of `measures`; empty: all
 

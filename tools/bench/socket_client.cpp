@@ -12,8 +12,8 @@
 
 namespace stepd::bench {
 
-SocketClient::SocketClient(const std::filesystem::path& socket)
-    : socket_(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
+SocketClient::SocketClient(const std::filesystem::path& socket, std::string_view tenant)
+    : socket_(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)), tenant_(tenant) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   const std::string path = socket.string();
@@ -34,6 +34,7 @@ SocketClient::Answer SocketClient::ask(std::string_view method, std::string_view
                                        std::string_view body, std::string_view content_type) {
   std::string request;
   request.append(method).append(" ").append(path).append(" HTTP/1.1\r\nHost: localhost\r\n");
+  if (!tenant_.empty()) request.append("X-Stepd-Tenant: ").append(tenant_).append("\r\n");
   if (!body.empty()) {
     request.append("Content-Type: ").append(content_type).append("\r\n");
     request.append("Content-Length: ").append(std::to_string(body.size())).append("\r\n");

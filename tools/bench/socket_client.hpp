@@ -10,7 +10,8 @@ namespace stepd::bench {
 /// what it measures. It understands answers with Content-Length, and event streams line by line.
 class SocketClient {
  public:
-  explicit SocketClient(const std::filesystem::path& socket);
+  /// `ask` names the tenant, if one is given.
+  explicit SocketClient(const std::filesystem::path& socket, std::string_view tenant = {});
   ~SocketClient();
   SocketClient(const SocketClient&) = delete;
   SocketClient& operator=(const SocketClient&) = delete;
@@ -33,6 +34,7 @@ class SocketClient {
   void receive();
 
   int socket_ = -1;
+  std::string tenant_;
   std::string buffer_;
 };
 

@@ -1,6 +1,7 @@
 #include "tools/bench/trial.hpp"
 
 #include <algorithm>
+#include <atomic>
 #include <stdexcept>
 #include <thread>
 #include <utility>
@@ -71,6 +72,32 @@ void preload(const std::filesystem::path& state, const engine::JobDefinition& jo
     static_cast<void>(store.commit(epoch, batch, {}));
     batch.clear();
   }
+}
+
+double submit_all(const std::filesystem::path& socket, const Submits& submits) {
+  const bool is_batch = submits.together > 1;
+  std::string body(submits.job);
+  for (std::size_t line = 1; line < submits.together; ++line) body.append("\n").append(submits.job);
+  std::atomic<std::size_t> next{0};
+  std::atomic<std::size_t> refused{0};
+  const auto begin = Clock::now();
+  {
+    std::vector<std::jthread> senders;
+    senders.reserve(submit_connections);
+    for (std::size_t each = 0; each < submit_connections; ++each) {
+      senders.emplace_back([&] {
+        SocketClient client(socket);
+        while (next.fetch_add(1) < submits.requests) {
+          const auto answer =
+              is_batch ? client.ask("POST", "/v1/jobs:batch", body, "application/x-ndjson")
+                       : client.ask("POST", "/v1/jobs", body);
+          if (answer.status != (is_batch ? 200 : 201)) refused.fetch_add(1);
+        }
+      });
+    }
+  }
+  if (refused != 0) throw std::runtime_error("a submit was refused");
+  return seconds_since(begin);
 }
 
 std::size_t count_of(SocketClient& client, std::string_view state) {

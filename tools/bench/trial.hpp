@@ -30,6 +30,21 @@ inline constexpr std::chrono::minutes patience(20);
 void preload(const std::filesystem::path& state, const engine::JobDefinition& job,
              std::size_t jobs);
 
+/// `chain_of_noops` as a request's body.
+inline constexpr std::string_view job_body =
+    R"({"name":"bench","args":{"note":"about a hundred bytes of arguments, as jobs usually have )"
+    R"(them, so that the record is real"},"steps":[{"id":"a","step":"demo.noop"},)"
+    R"({"id":"b","step":"demo.noop"},{"id":"c","step":"demo.noop"}]})";
+
+inline constexpr std::size_t submit_connections = 8;
+struct Submits {
+  std::string_view job = job_body;
+  std::size_t requests = 0;
+  std::size_t together = 100;  // jobs in each request
+};
+/// Sends from several connections at once; the seconds until the last request is answered.
+double submit_all(const std::filesystem::path& socket, const Submits& submits);
+
 /// How many jobs are in this state, as the daemon's status says.
 [[nodiscard]] std::size_t count_of(SocketClient& client, std::string_view state);
 
