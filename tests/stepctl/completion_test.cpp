@@ -56,6 +56,10 @@ TEST_CASE("the command tree holds every command of the command line") {
         "database list\n"
         "database test\ndatabase tidy\ndatabase table\nsubscription list\nsubscription add\n"
         "subscription delete\napply\nworkflow list\nworkflow show\nworkflow delete\n"
+        "queue list\nqueue show\nqueue delete\nqueue pause\nqueue resume\n"
+        "limit list\nlimit show\nlimit delete\nlimit pause\nlimit resume\n"
+        "schedule list\nschedule show\nschedule delete\nschedule pause\nschedule resume\n"
+        "schedule run\nschedule backfill\n"
         "plugin list\nplugin show\nplugin keygen\nplugin sign\n"
         "plugin lock\nplugin new\nplugin validate\nstep list\nstep show\nstep run\n"
         "step bench\nstatus\ntop\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
@@ -64,8 +68,8 @@ TEST_CASE("the command tree holds every command of the command line") {
 
 TEST_CASE("bash completes commands and flags and values") {
   CHECK(offered("stepctl ") ==
-        "job event message saga tenant database subscription apply workflow plugin step status "
-        "top dashboard token audit backup doctor completion\n");
+        "job event message saga tenant database subscription apply workflow queue limit schedule "
+        "plugin step status top dashboard token audit backup doctor completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun\n");

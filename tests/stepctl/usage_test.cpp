@@ -27,6 +27,8 @@ TEST_CASE("wrong usage gives 2 and says where to look") {
        {{"event", "list", "--limit", "0"}, "--limit: 0 is not an integer of at least 1"},
        {{"event", "list", "--limit", "-3"}, "--limit: -3 is not an integer of at least 1"},
        {{"job", "test", "f.json", "--yes"}, "--yes requires --real"},
+       {{"job", "submit", "f.json", "--delay", "1h", "--run-at", "T"}, "excludes"},
+       {{"schedule", "backfill", "nightly", "--from", "T"}, "--to is required"},
        {{"job", "show"}, "ID is required"},
        {{"job", "show", "a", "b"}, "\"b\" is not a command or flag of stepctl job show"},
        {{"job", "abandon", "a", "b"}, "--reason is required"},

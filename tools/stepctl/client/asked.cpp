@@ -56,6 +56,15 @@ std::string repeat_of(const Asked& asked) {
   if (path == "/v1/subscriptions") {
     return "repeat the command (that there is one already then means that it is done)";
   }
+  if (asked.operation->id == "run_schedule") {
+    return "see: stepctl job list --tag schedule=" + asked.text("schedule");
+  }
+  if (path.starts_with("/v1/queues/") || path.starts_with("/v1/limits/") ||
+      path.starts_with("/v1/schedules/")) {
+    return asked.operation->method == "DELETE"
+               ? "repeat the command (if it is then not found, it was deleted)"
+               : "repeat the command";
+  }
   const std::string thing = path.starts_with("/v1/dead-letters/")    ? "dead letter"
                             : path.starts_with("/v1/subscriptions/") ? "subscription"
                             : path.starts_with("/v1/workflows/")     ? "workflow"
@@ -125,6 +134,9 @@ Answer send(const Client& client, const Asked& asked, const Asked& typed) {
   if (reads_all) return client.get_patiently(target);
   if (method == "GET") return client.get(target);
   try {
+    if (asked.operation->id == "backfill_schedule") {
+      return client.post_patiently(target, body_of(asked));
+    }
     return method == "DELETE" ? client.remove(target) : client.post(target, body_of(asked));
   } catch (const ConnectionLost& lost) {
     throw ConnectionLost(std::string(lost.what()) +

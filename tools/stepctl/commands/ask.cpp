@@ -28,11 +28,10 @@ void read_files(const Session& session, Asked& asked) {
   }
 }
 
-}  // namespace
+using View = ExitCode (*)(const Session&, const Answered&);
 
-/// An operation that has no view is answered with its JSON.
-ExitCode run(const Session& session, const Ask& command) {
-  using View = ExitCode (*)(const Session&, const Answered&);
+/// Null: the operation has no view.
+View view_of(std::string_view operation) {
   static const std::map<std::string_view, View> views{{"show_why", view_why},
                                                       {"send_event", view_sent_event},
                                                       {"list_events", view_events},
@@ -49,6 +48,23 @@ ExitCode run(const Session& session, const Ask& command) {
                                                       {"list_workflows", view_workflows},
                                                       {"show_workflow", view_workflow},
                                                       {"delete_workflow", view_definition_changes},
+                                                      {"list_queues", view_queues},
+                                                      {"list_limits", view_limits},
+                                                      {"list_schedules", view_schedules},
+                                                      {"show_queue", view_semaphore},
+                                                      {"show_limit", view_semaphore},
+                                                      {"show_schedule", view_schedule},
+                                                      {"delete_queue", view_definition_changes},
+                                                      {"delete_limit", view_definition_changes},
+                                                      {"delete_schedule", view_definition_changes},
+                                                      {"pause_queue", view_pause},
+                                                      {"pause_limit", view_pause},
+                                                      {"pause_schedule", view_pause},
+                                                      {"resume_queue", view_pause},
+                                                      {"resume_limit", view_pause},
+                                                      {"resume_schedule", view_pause},
+                                                      {"run_schedule", view_schedule_run},
+                                                      {"backfill_schedule", view_backfill},
                                                       {"list_databases", view_databases},
                                                       {"test_database", view_database_test},
                                                       {"show_database_table", view_database_table},
@@ -66,16 +82,22 @@ ExitCode run(const Session& session, const Ask& command) {
                                                       {"list_audit", view_audit},
                                                       {"verify_audit", view_audit_verdict},
                                                       {"examine_host", view_findings}};
+  const auto found = views.find(operation);
+  return found == views.end() ? nullptr : found->second;
+}
+
+}  // namespace
+
+/// An operation that has no view is answered with its JSON.
+ExitCode run(const Session& session, const Ask& command) {
   Asked asked = command.asked;
   read_files(session, asked);
   sign(asked);
   const Answer answer = send(session.client, asked);
   const std::optional<json::object> document = parse_object(answer.body);
   if (!answer.is_good() || !document) return refuse(session, answer);
-  const auto view = views.find(asked.operation->id);
-  if (!session.json && view != views.end()) {
-    return view->second(session, {asked, answer, *document});
-  }
+  const View view = view_of(asked.operation->id);
+  if (!session.json && view != nullptr) return view(session, {asked, answer, *document});
   session.output.print(indented(answer.body));
   return tells_of_fault(*document) ? ExitCode::refused : ExitCode::done;
 }

@@ -121,6 +121,9 @@ CLI::App* Parser::group(const std::string& name) {
       {"event", "Send and list the events that steps wait for"},
       {"message", "Publish messages, inspect deliveries, replay dead letters"},
       {"workflow", "List, show and delete workflows; `apply` stores them"},
+      {"queue", "Inspect, pause and delete queues, which limit jobs; `apply` stores them"},
+      {"limit", "Inspect, pause and delete limits on calls of steps; `apply` stores them"},
+      {"schedule", "Inspect, pause, run, backfill and delete schedules; `apply` stores them"},
       {"saga", "Inspect message saga instances"},
       {"subscription", "Manage message subscriptions"},
       {"database", "List and test application databases"},
@@ -177,6 +180,7 @@ void Parser::add_flags_of(CLI::App* app, SubmitJobs& submit) {
                   "stepctl job rerun; or \"on_settled\": \"rerun_unsuccessful\" in the job)")
       ->type_name("KEY");
   app->add_option("--priority", priority, "-100 to 100, higher runs sooner")->type_name("N");
+  add_options(app, submit.start);
   add_options(app, submit.asked);
 }
 
@@ -358,6 +362,9 @@ WordKind kind_of(const std::string& type_name, const CLI::App* app) {
   if (word == "STEP_TYPE") return WordKind::step_type;
   const std::string group = app->get_parent() == nullptr ? "" : app->get_parent()->get_name();
   if (group == "message" || group == "subscription") return WordKind::free;
+  if (word == "QUEUE" || (word == "NAME" && group == "queue")) return WordKind::queue;
+  if (word == "NAME" && group == "limit") return WordKind::limit;
+  if (word == "NAME" && group == "schedule") return WordKind::schedule;
   if (word == "ID" || word == "JOB") return WordKind::job;
   if (word == "TYPE") return WordKind::step_type;
   if (word == "PLUGIN") return WordKind::plugin;

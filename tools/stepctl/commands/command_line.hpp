@@ -60,6 +60,13 @@ struct Waiting {
   std::optional<Span> at_most{};
 };
 
+/// --queue, --run-at and --delay.
+struct StartChoice {
+  std::string queue{};  // empty: not given; likewise below
+  std::string run_at{};
+  std::string delay{};
+};
+
 struct SubmitJobs {
   Asked asked{operations::operation("submit_job")};
   std::string file{};  // "-": stdin
@@ -67,6 +74,7 @@ struct SubmitJobs {
   std::optional<std::int64_t> priority{};
   Waiting wait{};
   WorkflowChoice workflow{};
+  StartChoice start{};
 };
 struct ListJobs {
   Asked asked{operations::operation("list_jobs")};

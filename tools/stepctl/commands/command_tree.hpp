@@ -7,7 +7,17 @@
 namespace stepd::stepctl {
 
 /// What a word of a command line stands for, so that a shell can offer some.
-enum class WordKind : std::uint8_t { free, file, choice, job, step_type, plugin };
+enum class WordKind : std::uint8_t {
+  free,
+  file,
+  choice,
+  job,
+  step_type,
+  plugin,
+  queue,
+  limit,
+  schedule
+};
 
 struct FlagNode {
   std::vector<std::string> names;  // "--output", "-h"

@@ -86,6 +86,9 @@ class Line {
     if (kind == WordKind::job) group = "job";
     if (kind == WordKind::step_type) group = "step";
     if (kind == WordKind::plugin) group = "plugin";
+    if (kind == WordKind::queue) group = "queue";
+    if (kind == WordKind::limit) group = "limit";
+    if (kind == WordKind::schedule) group = "schedule";
     if (group.empty()) return offer;
     offer.ask = daemon_;
     offer.ask.insert(offer.ask.end(), {"--quiet", group, "list"});

@@ -157,6 +157,17 @@ void add_options(CLI::App* app, ApplyFiles& apply) {
   add_options(app, apply.asked);
 }
 
+void add_options(CLI::App* app, StartChoice& start) {
+  app->add_option("--queue", start.queue, "Run the job in this queue")->type_name("QUEUE");
+  CLI::Option* run_at =
+      app->add_option("--run-at", start.run_at,
+                      "Start the job at this time, such as 2030-12-31T09:00:00+01:00")
+          ->type_name("TIME");
+  app->add_option("--delay", start.delay, "Start the job after this duration, such as 2h")
+      ->type_name("SPAN")
+      ->excludes(run_at);
+}
+
 void add_options(CLI::App* app, WorkflowChoice& workflow, const std::string& help) {
   app->add_option("--workflow", workflow.name, help)->type_name("NAME");
   app->add_option("--args", workflow.args,

@@ -27,6 +27,7 @@ void add_options(CLI::App* app, Waiting& wait, const std::string& help);
 [[nodiscard]] std::string complete(ActOnJob& act);
 
 void add_options(CLI::App* app, ApplyFiles& apply);
+void add_options(CLI::App* app, StartChoice& start);
 void add_options(CLI::App* app, WorkflowChoice& workflow, const std::string& help);
 /// Of `job plan` and `job test`: FILE, --workflow and --args.
 void add_draft_options(CLI::App* app, std::string& file, WorkflowChoice& workflow);

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <chrono>
 #include <span>
 
@@ -54,7 +55,19 @@ std::vector<JobMember> members_given(const SubmitJobs& command) {
   std::vector<JobMember> members;
   if (command.key) members.push_back({"key", json::serialize(json::string(*command.key))});
   if (command.priority) members.push_back({"priority", std::to_string(*command.priority)});
+  const auto add = [&members](const char* name, const std::string& value) {
+    if (!value.empty()) members.push_back({name, json::serialize(json::string(value))});
+  };
+  add("queue", command.start.queue);
+  add("run_at", command.start.run_at);
+  add("delay", command.start.delay);
   return members;
+}
+
+std::string flag_of(const JobMember& member) {
+  std::string flag = "--" + member.name;
+  std::ranges::replace(flag, '_', '-');
+  return flag;
 }
 
 ExitCode submit_one(const Session& session, const SubmitJobs& command, const JobSource& source) {
@@ -69,7 +82,7 @@ ExitCode submit_one(const Session& session, const SubmitJobs& command, const Job
     const std::optional<std::string> more = with_member(text, member);
     if (!more) {
       session.output.say(error_line("the job in " + name_of(command) + " has a " + member.name +
-                                        " already: leave out --" + member.name + ", or take \"" +
+                                        " already: leave out " + flag_of(member) + ", or take \"" +
                                         member.name + "\" out of the file",
                                     screen));
       return ExitCode::usage;
@@ -308,7 +321,7 @@ ExitCode submit_from(const Session& session, const SubmitJobs& command, std::ist
   std::optional<JobText> second = reader.next();
   if (!second) return submit_one(session, command, {name_of(command), *first, reader.is_yaml()});
   for (const JobMember& member : members_given(command)) {
-    session.output.say(error_line("--" + member.name + " is for one job, and " + name_of(command) +
+    session.output.say(error_line(flag_of(member) + " is for one job, and " + name_of(command) +
                                       " holds more: give each line its own \"" + member.name + "\"",
                                   session.output.err()));
     return ExitCode::usage;

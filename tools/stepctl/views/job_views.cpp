@@ -77,6 +77,25 @@ void add_kin(Table& table, const json::object& job) {
                " (see: stepctl job children " + text_at(job, "id") + ")");
 }
 
+/// The queue and the schedule have lines of their own, so their tags are left out.
+void add_tags(Table& table, const json::object& job) {
+  const json::object& tags = object_at(job, "tags");
+  for (const auto& tag : tags) {
+    const std::string name(tag.key());
+    if ((name == "queue" || name == "schedule") && member(job, name) != nullptr) continue;
+    add_line(table, "tag", std::string(name).append("=").append(text_at(tags, name)));
+  }
+}
+
+void add_admission(Table& table, const json::object& job, std::optional<Instant> now) {
+  add_line(table, "queue", text_at(job, "queue"));
+  if (const json::object& schedule = object_at(job, "schedule"); !schedule.empty()) {
+    add_line(table, "schedule",
+             text_at(schedule, "name") + ", for " + moment(schedule, "scheduled_at", std::nullopt));
+  }
+  add_line(table, "run at", moment(job, "run_at", now));
+}
+
 void print_head(const Session& session, const json::object& job, std::optional<Instant> now) {
   const std::string state = text_at(job, "state");
   const std::string tenant = text_at(job, "tenant");
@@ -88,10 +107,7 @@ void print_head(const Session& session, const json::object& job, std::optional<I
   }
   add_line(table, "key", text_at(job, "key"));
   if (tenant != "default") add_line(table, "tenant", tenant);
-  for (const auto& tag : object_at(job, "tags")) {
-    add_line(table, "tag",
-             std::string(tag.key()).append("=").append(text_at(object_at(job, "tags"), tag.key())));
-  }
+  add_tags(table, job);
   add_line(table, "imported", moment(job, "imported_at", now));
   add_line(table, "by", text_at(job, "submitted_by"));
   add_line(table, "state", state, tone_of_state(state));
@@ -102,6 +118,7 @@ void print_head(const Session& session, const json::object& job, std::optional<I
   if (text_at(job, "pin") != "compatible") add_line(table, "pin", text_at(job, "pin"));
   if (number_at(job, "priority") != 0) add_line(table, "priority", text_at(job, "priority"));
   add_line(table, "submitted", moment(job, "created_at", now));
+  add_admission(table, job, now);
   const auto created = parse_instant(text_at(job, "created_at"));
   const auto settled = parse_instant(text_at(job, "settled_at"));
   if (created && settled) {

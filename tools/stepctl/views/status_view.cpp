@@ -44,6 +44,27 @@ std::string dead_letter_lines(const json::object& status, const Screen& screen) 
   return text;
 }
 
+std::string breaker_and_schedule_lines(const json::object& status, const Screen& screen) {
+  std::string text;
+  if (const std::int64_t open = number_at(status, "breakers_open"); open > 0) {
+    const std::string fact = counted(open, "circuit breaker") + " open (see: stepctl limit list)";
+    text += line("breakers", paint(fact, Tone::bad, screen), screen);
+  }
+  const std::int64_t failing = number_at(status, "schedules_failing");
+  if (failing == 0) return text;
+  const std::string fact = "the last firing of " + counted(failing, "schedule") + " was refused";
+  text += line("schedules", paint(fact, Tone::bad, screen), screen);
+  for (const json::value& entry : list_at(status, "failing_schedules")) {
+    if (!entry.is_object()) continue;
+    const std::string tenant = text_at(entry.get_object(), "tenant");
+    std::string command = "see: stepctl ";
+    if (tenant != "default") command.append("--tenant ").append(tenant).append(" ");
+    command.append("schedule show ").append(text_at(entry.get_object(), "name"));
+    text += line("", printable(command), screen);
+  }
+  return text;
+}
+
 }  // namespace
 
 ExitCode view_status(const Session& session, const Answered& answered) {
@@ -78,7 +99,7 @@ ExitCode view_status(const Session& session, const Answered& answered) {
                    Tone::bad, screen),
              screen);
   }
-  text += dead_letter_lines(status, screen);
+  text += dead_letter_lines(status, screen) + breaker_and_schedule_lines(status, screen);
   text += line("active",
                count_text(status, "calls_running") + " calls, " +
                    count_text(status, "jobs_in_memory") + " jobs in memory",

@@ -106,6 +106,12 @@ std::string usage_text(const json::object& entry) {
   return text.empty() ? text : text + ")";
 }
 
+std::string admission_text(const json::object& entry) {
+  const std::string gate = text_at(entry, "gate");
+  if (gate == "start_time") return "its delay has ended";
+  return joined("admitted by its " + spoken(gate), ", with the key ", text_at(entry, "key"));
+}
+
 struct Told {
   std::string text;
   Tone tone = Tone::plain;
@@ -178,6 +184,7 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
   if (type == "condition_evaluated") return row.say(step, choice_text(entry), Tone::plain);
   if (type == "arguments_resolved") return;  // seen in the step's args
   if (type == "submitted") return row.say("", "submitted", Tone::plain);
+  if (type == "admitted") return row.say("", admission_text(entry), Tone::plain);
   if (type == "snapshot_completed") return row.say(step, "its plugin is now loaded", Tone::plain);
   if (type == "attention_raised") return row.say(step, "flagged for attention", Tone::warn);
   if (type == "deadline_passed") {

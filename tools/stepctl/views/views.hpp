@@ -42,6 +42,14 @@ struct Answered {
 [[nodiscard]] ExitCode view_definition_changes(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_workflows(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_workflow(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_queues(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_limits(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_semaphore(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_schedules(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_schedule(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_schedule_run(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_backfill(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_pause(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_databases(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_database_test(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_database_tidied(const Session& session, const Answered& answered);

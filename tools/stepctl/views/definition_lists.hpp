@@ -1,0 +1,27 @@
+#pragma once
+
+#include <string>
+
+#include "tools/stepctl/views/views.hpp"
+
+/// What the views of queues, limits and schedules share.
+namespace stepd::stepctl {
+
+/// "queue", "limit" or "schedule": the first word of the command.
+[[nodiscard]] std::string kind_asked(const Answered& answered);
+
+/// Prints a page of the list with a row for each definition; with --quiet only the names.
+using DefinitionRow = std::vector<Cell> (*)(const json::object& entry, std::optional<Instant> now);
+[[nodiscard]] ExitCode print_definitions(const Session& session, const Answered& answered,
+                                         Table table, DefinitionRow row_of);
+
+/// With --quiet, `show` prints only the definition, which `apply` reads.
+[[nodiscard]] ExitCode print_definition(const Session& session, const Answered& answered);
+
+/// Prints the facts about one definition without cutting long lines.
+void print_facts(const Session& session, const Table& facts);
+
+/// Appends a part to a list that is separated by commas; an empty part is left out.
+void append_part(std::string& list, const std::string& part);
+
+}  // namespace stepd::stepctl

@@ -1,0 +1,124 @@
+#include "tools/stepctl/views/definition_lists.hpp"
+
+namespace stepd::stepctl {
+namespace {
+
+/// "30 2 * * * (Europe/Berlin)" or "every 5m".
+std::string timing_text(const json::object& definition) {
+  const std::string cron = text_at(definition, "cron");
+  const std::string zone = text_at(definition, "zone");
+  if (!cron.empty()) return cron + " (" + (zone.empty() ? "UTC" : zone) + ")";
+  return "every " + text_at(definition, "every") + (zone.empty() ? "" : " (" + zone + ")");
+}
+
+Cell state_cell(const json::object& schedule) {
+  const bool paused = true_at(schedule, "paused");
+  if (true_at(schedule, "attention")) return {paused ? "paused, failing" : "failing", Tone::bad};
+  if (paused) return {"paused", Tone::warn};
+  if (member(schedule, "next_at") == nullptr) return {"ended", Tone::dim};
+  return {"active", Tone::good};
+}
+
+Cell distance_cell(const json::object& schedule, std::string_view name,
+                   std::optional<Instant> now) {
+  const std::optional<Instant> instant = parse_instant(text_at(schedule, name));
+  return instant ? Cell{relative_text(*instant, now)} : Cell{"-", Tone::dim};
+}
+
+std::vector<Cell> schedule_row(const json::object& schedule, std::optional<Instant> now) {
+  return {{text_at(schedule, "name")},
+          state_cell(schedule),
+          distance_cell(schedule, "next_at", now),
+          distance_cell(schedule, "last_at", now),
+          {text_at(schedule, "missed"), number_at(schedule, "missed") > 0 ? Tone::warn : Tone::dim},
+          {timing_text(object_at(schedule, "definition"))}};
+}
+
+std::string job_text(const json::object& job) {
+  const std::string workflow = text_at(job, "workflow");
+  std::string text = workflow.empty()
+                         ? counted(static_cast<std::int64_t>(list_at(job, "steps").size()), "step")
+                         : "workflow " + workflow;
+  if (job.contains("queue")) append_part(text, "queue " + text_at(job, "queue"));
+  return text;
+}
+
+Table facts_of(const json::object& schedule, std::optional<Instant> now) {
+  const json::object& definition = object_at(schedule, "definition");
+  Table table({});
+  add_line(table, "schedule", text_at(schedule, "name"), Tone::strong);
+  add_line(table, "description", text_at(definition, "description"));
+  const Cell state = state_cell(schedule);
+  add_line(table, "state", state.text, state.tone);
+  add_line(table, "error", error_text(schedule), Tone::bad);
+  add_line(table, "fires", timing_text(definition));
+  for (const std::string name : {"start", "end", "overlap", "catch_up", "catch_up_window"}) {
+    add_line(table, name, text_at(definition, name));
+  }
+  add_line(table, "job", job_text(object_at(definition, "job")));
+  add_line(table, "applied", moment(schedule, "applied_at", now));
+  add_line(table, "last firing", moment(schedule, "last_at", now));
+  add_line(table, "last job", text_at(schedule, "last_job"));
+  if (const std::int64_t missed = number_at(schedule, "missed"); missed > 0) {
+    add_line(table, "missed", counted(missed, "firing"), Tone::warn);
+  }
+  return table;
+}
+
+/// RFC 3339 that ends in Z or in an offset such as +01:00.
+std::optional<Instant> parse_zoned(const std::string& written) {
+  const std::size_t sign = written.find_first_of("+-", written.find('T'));
+  if (sign == std::string::npos) return parse_instant(written);
+  const auto local = parse_instant(written.substr(0, sign) + "Z");
+  const auto offset = parse_instant("1970-01-01T" + written.substr(sign + 1) + ":00Z");
+  if (!local || !offset) return std::nullopt;
+  const Span ahead = offset->time_since_epoch();
+  return written[sign] == '+' ? *local - ahead : *local + ahead;
+}
+
+/// As the daemon wrote them, with the offset of the schedule's zone.
+void print_next_firings(const Session& session, const Answered& answered) {
+  const json::array& firings = list_at(answered.document, "next");
+  if (firings.empty()) return;
+  Table table({true_at(answered.document, "paused") ? "NEXT FIRINGS IF RESUMED" : "NEXT FIRINGS"});
+  for (const json::value& firing : firings) {
+    if (!firing.is_string()) continue;
+    const std::string written(firing.get_string());
+    const std::optional<Instant> instant = parse_zoned(written);
+    table.add({{written}, {instant ? relative_text(*instant, answered.answer.at) : "", Tone::dim}});
+  }
+  session.output.print("\n" + table.text(session.output.out()));
+}
+
+}  // namespace
+
+ExitCode view_schedules(const Session& session, const Answered& answered) {
+  return print_definitions(
+      session, answered, Table({"NAME", "STATE", "NEXT", "LAST", "MISSED", "FIRES"}), schedule_row);
+}
+
+ExitCode view_schedule(const Session& session, const Answered& answered) {
+  if (session.output.quiet()) return print_definition(session, answered);
+  print_facts(session, facts_of(answered.document, answered.answer.at));
+  print_next_firings(session, answered);
+  const std::string name = printable(text_at(answered.document, "name"));
+  session.output.note("\nits jobs: " + session.command("job list --tag schedule=" + name) + "\n");
+  return ExitCode::done;
+}
+
+ExitCode view_schedule_run(const Session& session, const Answered& answered) {
+  session.output.print(printable(text_at(answered.document, "job")) + "\n");
+  return ExitCode::done;
+}
+
+ExitCode view_backfill(const Session& session, const Answered& answered) {
+  const json::object& counts = answered.document;
+  const std::int64_t skipped = number_at(counts, "skipped");
+  session.output.print(counted(number_at(counts, "instants"), "instant") + ": " +
+                       text_at(counts, "submitted") + " submitted, " + std::to_string(skipped) +
+                       " skipped\n");
+  if (skipped > 0) session.output.note("skipped instants have a successful or unsettled job\n");
+  return ExitCode::done;
+}
+
+}  // namespace stepd::stepctl
