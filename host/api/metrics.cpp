@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 
+#include "host/api/definitions/admission_figures.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/upkeep.hpp"
 #include "host/model/names.hpp"
@@ -126,6 +127,32 @@ void write_jobs(Page& page, runtime::Host& host) {
              health.storage_trouble.empty() ? 0 : 1);
 }
 
+void write_queues(Page& page, storage::Reader& reader) {
+  const auto queues = semaphore_figures(reader, engine::DefinitionKind::queue);
+  page.family("queue_waiting", "gauge", "Jobs that wait for a permit of a queue.");
+  for (const auto& [name, queue] : queues) page.sample(queue.waiting, {{"queue", name}});
+  page.family("queue_running", "gauge", "Jobs that use a permit of a queue.");
+  for (const auto& [name, queue] : queues) page.sample(queue.running, {{"queue", name}});
+}
+
+void write_limits(Page& page, storage::Reader& reader) {
+  const auto limits = semaphore_figures(reader, engine::DefinitionKind::limit);
+  page.family("limit_waiting", "gauge", "Calls that wait for a permit of a limit.");
+  for (const auto& [name, limit] : limits) page.sample(limit.waiting, {{"limit", name}});
+  page.family("limit_running", "gauge", "Calls that use a permit of a limit.");
+  for (const auto& [name, limit] : limits) page.sample(limit.running, {{"limit", name}});
+  page.family("breakers_open", "gauge", "Open circuit breakers of a limit and its keys.");
+  for (const auto& [name, limit] : limits) page.sample(limit.breakers_open, {{"limit", name}});
+}
+
+void write_schedules(Page& page, const ScheduleFigures& figures) {
+  page.family("schedule_missed_total", "counter",
+              "Firings that were not caught up or were refused; absent while there are none.");
+  for (const auto& [name, missed] : figures.missed) page.sample(missed, {{"schedule", name}});
+  page.gauge("schedules_failing", "Schedules whose last firing was refused.",
+             figures.failing.size());
+}
+
 void write_plugins(Page& page, const std::vector<plugin::PluginLine>& lines) {
   const auto count = [&lines](plugin::Standing standing) {
     return std::ranges::count(lines, standing, &plugin::PluginLine::standing);
@@ -230,6 +257,9 @@ Answer show_metrics(const Scope& scope, Request&) {
   page.family("build_info", "gauge", "1; its label tells the version.");
   page.sample(1, {{"version", scope.settings.version}});
   write_jobs(page, scope.host);
+  write_queues(page, scope.host.reader());
+  write_limits(page, scope.host.reader());
+  write_schedules(page, schedule_figures(scope.host.reader()));
   write_plugins(page, scope.host.plugins());
   write_calls(page, busiest(scope.host.step_loads()));
   write_requests(page, scope);

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <set>
 
+#include "host/api/definitions/admission_figures.hpp"
 #include "host/api/resources.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/json_writer.hpp"
@@ -33,6 +34,20 @@ void write_warnings(JsonWriter& json, const std::vector<plugin::PluginLine>& lin
   json.begin_array();
   for (const plugin::PluginLine& line : lines) {
     if (line.standing == plugin::Standing::loaded && !line.warning.empty()) json.text(line.warning);
+  }
+  json.end_array();
+}
+
+void write_failing_schedules(JsonWriter& json, const std::vector<engine::DefinitionKey>& failing) {
+  constexpr std::size_t listed_max = 10;
+  json.member("schedules_failing", failing.size());
+  json.key("failing_schedules");
+  json.begin_array();
+  for (std::size_t at = 0; at < std::min(failing.size(), listed_max); ++at) {
+    json.begin_object();
+    json.member("tenant", failing[at].tenant);
+    json.member("name", failing[at].name);
+    json.end_object();
   }
   json.end_array();
 }
@@ -112,6 +127,8 @@ Answer show_status(const Scope& scope, Request&) {
   json.member("attention", facts.attention);
   json.member("dead_letters", facts.dead_letters);
   json.member("early_letters", facts.early_letters);
+  json.member("breakers_open", count_open_breakers(scope.host.reader()));
+  write_failing_schedules(json, schedule_figures(scope.host.reader()).failing);
   json.member("jobs_in_memory", health.jobs_in_memory);
   json.member("calls_running", health.calls_running);
   json.member("plugins", count(plugin::Standing::loaded));

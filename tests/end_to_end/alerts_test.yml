@@ -15,6 +15,13 @@ tests:
       - {series: 'stepd_step_calls_total{type="a.b",outcome="succeeded",instance="b"}', values: 0+1x30 30x90}
       - {series: 'stepd_step_calls_total{type="a.b",outcome="succeeded"}', values: 0+5x121}
       - {series: 'stepd_step_calls_total{type="a.b",outcome="retry"}', values: 0+1x30 30+9x90}
+      - {series: 'stepd_queue_waiting{queue="stuck"}', values: 5x30 500x90}
+      - {series: 'stepd_queue_waiting{queue="draining"}', values: 5000-10x121}
+      - {series: 'stepd_limit_waiting{limit="stuck"}', values: 5x30 200+1x90}
+      - {series: 'stepd_limit_waiting{limit="short"}', values: 20x121}
+      - {series: 'stepd_breakers_open{limit="stuck"}', values: 0x10 1x2 0x16 1x90}
+      - {series: 'stepd_schedules_failing', values: 0x30 1x90}
+      - {series: 'stepd_schedule_missed_total{schedule="first"}', values: _x100 1x20}
       - {series: 'stepd_plugins{state="refused"}', values: 0x30 1x90}
       - {series: 'stepd_certificate_expiry_timestamp_seconds', values: 1213200x121}
       - {series: 'stepd_backup_last_success_timestamp_seconds', values: -169200x121}
@@ -32,6 +39,21 @@ tests:
           - {labels: '{alertname="StepdStepsWaitLong"}', value: 1}
           - {labels: '{alertname="StepdNothingMoves"}', value: 1}
           - {labels: '{alertname="StepdCallsFail"}', value: 1}
+          - {labels: '{alertname="StepdQueueBacklog"}', value: 1}
+          - {labels: '{alertname="StepdLimitBacklog"}', value: 1}
+          - {labels: '{alertname="StepdBreakerOpen"}', value: 1}
+          - {labels: '{alertname="StepdFiringsMissed"}', value: 1}
+          - {labels: '{alertname="StepdScheduleFailing"}', value: 1}
           - {labels: '{alertname="StepdPluginRefused"}', value: 1}
           - {labels: '{alertname="StepdCertificateEnds"}', value: 1}
           - {labels: '{alertname="StepdNoBackup"}', value: 1}
+  # After two hours of downtime, only the schedule that has missed more is reported, for an hour.
+  - interval: 1m
+    input_series:
+      - {series: 'stepd_schedule_missed_total{schedule="more"}', values: 2x120 _x120 5x120}
+      - {series: 'stepd_schedule_missed_total{schedule="same"}', values: 2x120 _x120 2x120}
+    promql_expr_test:
+      - expr: count by (schedule) (ALERTS)
+        eval_time: 250m
+        exp_samples: [{labels: '{schedule="more"}', value: 1}]
+      - {expr: ALERTS, eval_time: 310m, exp_samples: []}

@@ -18,6 +18,7 @@ import json
 import shutil
 import subprocess
 import tempfile
+import time
 import traceback
 from pathlib import Path
 
@@ -102,6 +103,20 @@ def small_disk(daemon, folder, size="64m"):
         daemon.kill()
         # The processes of its plugins outlive it by a moment.
         subprocess.run(["umount", "--lazy", str(folder)], check=True)
+
+
+def apply_failing_schedule(daemon, name, tenant="default"):
+    """A schedule of each second whose job is valid when it is applied, and refused soon after."""
+    for margin in (2, 6, 20):
+        end = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + margin))
+        who = {"$cel": f"string(1 / (scheduled_at < '{end}' ? 1 : 0))"}
+        document = {"kind": "schedule", "name": name, "every": "1s",
+                    "job": {"steps": [step("it", "demo.greet", {"name": who})]}}
+        applied = daemon.stepctl("--tenant", tenant, "apply", "-", given=json.dumps(document),
+                                 check=False)
+        if applied.returncode == 0:
+            return
+    raise Trouble(applied.stderr)
 
 
 def deeds(daemon, verb):

@@ -62,6 +62,38 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "more than half the calls of {{ $labels.type }} fail: the log says why"
+      - alert: StepdQueueBacklog
+        expr: stepd_queue_waiting > 100 and stepd_queue_waiting >= stepd_queue_waiting offset 30m
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the backlog of the queue {{ $labels.queue }} is not shrinking: stepctl queue list"
+      - alert: StepdLimitBacklog
+        expr: stepd_limit_waiting > 100 and stepd_limit_waiting >= stepd_limit_waiting offset 30m
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the backlog of the limit {{ $labels.limit }} is not shrinking: stepctl limit list"
+      - alert: StepdBreakerOpen
+        expr: stepd_breakers_open > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a circuit breaker of {{ $labels.limit }} stays open: stepctl limit list"
+      # Not increase(): the series begins with the first miss, and has a gap while stepd is down.
+      - alert: StepdFiringsMissed
+        expr: >-
+          stepd_schedule_missed_total
+          > (last_over_time(stepd_schedule_missed_total[7d] offset 1h) or 0 * stepd_schedule_missed_total)
+        labels: {severity: warning}
+        annotations:
+          summary: "the schedule {{ $labels.schedule }} has missed firings: stepctl schedule list, stepctl schedule backfill"
+      - alert: StepdScheduleFailing
+        expr: stepd_schedules_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the last firing of a schedule was refused: stepctl status"
       - alert: StepdPluginRefused
         expr: stepd_plugins{state="refused"} > 0
         for: 5m

@@ -1,0 +1,69 @@
+#include "host/api/definitions/admission_figures.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+namespace stepd::http {
+namespace {
+
+constexpr std::size_t figure_names_max = 200;
+constexpr std::size_t counted_breakers_max = 10'000;
+
+using FiguresByName = std::map<std::string, SemaphoreFigures>;
+
+FiguresByName busiest_semaphores(FiguresByName all) {
+  if (all.size() <= figure_names_max) return all;
+  std::vector<std::pair<std::string, SemaphoreFigures>> ranked(all.begin(), all.end());
+  std::ranges::stable_sort(ranked, std::greater{}, [](const auto& each) {
+    return std::pair(each.second.breakers_open, each.second.waiting + each.second.running);
+  });
+  const auto first_other = ranked.begin() + static_cast<std::ptrdiff_t>(figure_names_max);
+  FiguresByName listed(ranked.begin(), first_other);
+  SemaphoreFigures& others = listed[other_names];
+  for (auto each = first_other; each != ranked.end(); ++each) {
+    others.waiting += each->second.waiting;
+    others.running += each->second.running;
+    others.breakers_open += each->second.breakers_open;
+  }
+  return listed;
+}
+
+}  // namespace
+
+FiguresByName semaphore_figures(storage::Reader& reader, engine::DefinitionKind kind) {
+  FiguresByName all;
+  for (const engine::StoredDefinition& definition : reader.definitions_of_kind(kind)) {
+    const engine::DefinitionKey& key = definition.key;
+    SemaphoreFigures& figures = all[key.name];
+    const auto overall = reader.semaphore({.owner = {key.tenant, kind, key.name}});
+    if (!overall) continue;
+    figures.waiting += overall->counts.waiting + overall->counts.waiting_for_keys;
+    figures.running += overall->counts.used;
+  }
+  if (kind == engine::DefinitionKind::limit) {
+    for (const storage::Semaphore& open : reader.open_breakers(counted_breakers_max)) {
+      ++all[open.name.owner.name].breakers_open;
+    }
+  }
+  return busiest_semaphores(std::move(all));
+}
+
+std::size_t count_open_breakers(storage::Reader& reader) {
+  return reader.open_breakers(counted_breakers_max).size();
+}
+
+ScheduleFigures schedule_figures(storage::Reader& reader) {
+  ScheduleFigures figures;
+  for (storage::ScheduleTrouble& trouble : reader.schedule_troubles()) {
+    // The first names are listed rather than the worst, so that a counter keeps its label.
+    const std::string& name = trouble.schedule.name;
+    const bool is_listed =
+        figures.missed.size() < figure_names_max || figures.missed.contains(name);
+    figures.missed[is_listed ? name : other_names] += trouble.missed;
+    if (trouble.refused) figures.failing.push_back(std::move(trouble.schedule));
+  }
+  return figures;
+}
+
+}  // namespace stepd::http

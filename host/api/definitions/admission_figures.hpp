@@ -1,0 +1,37 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "storage/store.hpp"
+
+/// Figures of queues, limits and schedules for the status and the metrics. They come from stored
+/// counts, so their cost does not depend on the number of jobs. Equal names of different tenants
+/// are summed, and at most 200 names are listed (X27): the rest is summed under `other_names`.
+namespace stepd::http {
+
+/// No definition can have this name.
+inline constexpr const char* other_names = "(others)";
+
+struct SemaphoreFigures {
+  std::int64_t waiting = 0;  // overall and at keys
+  std::int64_t running = 0;
+  std::int64_t breakers_open = 0;
+};
+
+/// By name, of queues or of limits; the listed names are the busiest ones.
+[[nodiscard]] std::map<std::string, SemaphoreFigures> semaphore_figures(
+    storage::Reader& reader, engine::DefinitionKind kind);
+
+/// Of all limits and their keys; it counts up to 10,000.
+[[nodiscard]] std::size_t count_open_breakers(storage::Reader& reader);
+
+struct ScheduleFigures {
+  std::map<std::string, std::uint64_t> missed{};  // by name; only those that have missed any
+  std::vector<engine::DefinitionKey> failing{};   // their last firing was refused
+};
+[[nodiscard]] ScheduleFigures schedule_figures(storage::Reader& reader);
+
+}  // namespace stepd::http
