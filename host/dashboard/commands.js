@@ -119,3 +119,22 @@ export function letterCommand(verb, letter) {
   return { line: (values) => line(["message", "replay", letter.number], flagsOf(values)),
     send: (values, id) => change("POST", `${path}:replay`, bodyOf(values, id)) };
 }
+
+/** A time from a form, which is in the browser's zone, as RFC 3339. */
+function instantOf(local) {
+  const date = new Date(local);
+  return Number.isNaN(date.getTime()) ? "" : date.toISOString().replace(".000Z", "Z");
+}
+
+/** A verb of a queue, a limit or a schedule. These requests have no id. */
+export function definitionCommand(kind, verb, name) {
+  const path = `/v1/${kind}s/${encodeURIComponent(name)}`;
+  const fieldsOf = ({ from, to, force, reason }) =>
+    ({ from: instantOf(from), to: instantOf(to), force, reason });
+  return {
+    line: (values) => line([kind, verb, name], Object.fromEntries(
+      Object.entries(fieldsOf(values)).map(([field, value]) => [`--${field}`, value]))),
+    send: (values) => (verb === "delete" ? change("DELETE", address(path, { actor: ACTOR }))
+      : change("POST", `${path}:${verb}`, bodyOf(fieldsOf(values)))),
+  };
+}

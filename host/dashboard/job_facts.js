@@ -1,6 +1,7 @@
 // What a job is beside its steps: where it comes from, what came of it, and its journal.
 
 import { ofTenant } from "./access.js";
+import { definitionLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { jsonText } from "./exact_json.js";
 import { say, word } from "./language.js";
@@ -58,6 +59,10 @@ export function factsList(job) {
     job.imported_at && ["imported", moment(job.imported_at)],
     job.submitted_by !== null && ["by", job.submitted_by],
     ["submitted", moment(job.created_at), " · ", distance(job.created_at)],
+    job.schedule && ["schedule", definitionLink("schedule", job.schedule.name), " · ",
+      moment(job.schedule.scheduled_at)],
+    job.run_at && ["run_at", moment(job.run_at), " · ", distance(job.run_at)],
+    job.queue && ["queue", definitionLink("queue", job.queue)],
     job.settled_at && ["settled", moment(job.settled_at), " · ", say("job.took", { span: took })],
     job.deadline && ["deadline", moment(job.deadline), " · ", distance(job.deadline)],
     job.priority !== 0 && ["priority", String(job.priority)],

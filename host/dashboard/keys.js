@@ -3,8 +3,9 @@
 import { make } from "./dom.js";
 import { say } from "./language.js";
 
-const VIEWS = { 1: "/", 2: "/jobs", 3: "/plugins", 4: "/messages", 5: "/workflows" };
-const HELP = [["/", "find"], ["j  k", "lines"], ["Enter", "open"], ["1  2  3  4  5", "views"],
+const VIEWS = { 1: "/", 2: "/jobs", 3: "/plugins", 4: "/messages", 5: "/workflows",
+  6: "/schedules", 7: "/queues", 8: "/limits" };
+const HELP = [["/", "find"], ["j  k", "lines"], ["Enter", "open"], ["1 … 8", "views"],
   ["?", "keys"], ["Esc", "close"]];
 
 export function showKeys() {

@@ -1,6 +1,7 @@
 // The first page: what needs attention, then how many jobs there are, then what the calls do.
 
 import { address, ofTenant, read, readTenants } from "./access.js";
+import { mayManageLimits } from "./definitions.js";
 import { draw, make } from "./dom.js";
 import { number, say } from "./language.js";
 import { OPEN_STATES, SETTLED_STATES, shape, stateMark } from "./marks.js";
@@ -52,6 +53,18 @@ function deadLetters(tenants, field, tone) {
     tenants.length > 1 && ` · ${each.name}`]));
 }
 
+function openBreakers({ breakers_open: n }) {
+  const text = say("need.breakers", { n });
+  return finding("bad", mayManageLimits() ? make("a", { href: "/limits" }, text) : text);
+}
+
+function failingSchedules({ status, tenants }) {
+  const links = status.failing_schedules.map(({ tenant, name }, place) => [place > 0 && " · ",
+    make("a", { href: ofTenant(tenant, "/schedules", { name }) },
+      tenants.length > 1 || tenant !== "default" ? `${name} (${tenant})` : name)]);
+  return finding("bad", say("need.schedules", { n: status.schedules_failing }), links);
+}
+
 /** Step types of which half the calls fail: a plain step is retried for ever and parks nothing. */
 function failingTypes() {
   const { types, past } = rates();
@@ -65,6 +78,8 @@ function findings({ status, tenants, jobs, plugins }) {
   return [
     status.storage.trouble && finding("bad", say("need.storage"), status.storage.trouble),
     status.attention > 0 && jobsInNeed({ status, tenants, jobs }),
+    status.breakers_open > 0 && openBreakers(status),
+    status.schedules_failing > 0 && failingSchedules({ status, tenants }),
     plugins.filter((plugin) => plugin.state === "refused").map((plugin) =>
       finding("bad", make("a", { href: "/plugins" }, say("need.plugin", { file: plugin.file })),
         plugin.refused)),

@@ -5,6 +5,7 @@ import {
   address, follow, forgetSession, hasAllTenants, inTenant, logIn, logOut, read, readTenants,
   session, takeCode, tenant,
 } from "./access.js";
+import { mayManageLimits } from "./definitions.js";
 import { fit, make } from "./dom.js";
 import { job } from "./job.js";
 import { jobs } from "./jobs.js";
@@ -13,11 +14,14 @@ import { language, say, speak } from "./language.js";
 import { messages } from "./messages.js";
 import { overview } from "./overview.js";
 import { plugins } from "./plugins.js";
+import { schedules } from "./schedules.js";
+import { limits, queues } from "./semaphores.js";
 import { clock } from "./times.js";
 import { workflows } from "./workflows.js";
 
 const VIEWS = [[/^\/$/, overview], [/^\/jobs$/, jobs], [/^\/jobs\/([^/]+)$/, job],
-  [/^\/plugins$/, plugins], [/^\/messages$/, messages], [/^\/workflows$/, workflows]];
+  [/^\/plugins$/, plugins], [/^\/messages$/, messages], [/^\/workflows$/, workflows],
+  [/^\/queues$/, queues], [/^\/limits$/, limits], [/^\/schedules$/, schedules]];
 const NEWS_BREATH = 250; // milliseconds between two looks, however much happens
 
 const header = make("header");
@@ -35,7 +39,8 @@ function navigation() {
       : location.pathname.startsWith(path)) && "page" }, say(key));
   return make("nav", {}, hasAllTenants() && link("/", "nav.status"), link("/jobs", "nav.jobs"),
     hasAllTenants() && link("/plugins", "nav.plugins"), link("/messages", "nav.messages"),
-    link("/workflows", "nav.workflows"));
+    link("/workflows", "nav.workflows"), link("/schedules", "nav.schedules"),
+    link("/queues", "nav.queues"), mayManageLimits() && link("/limits", "nav.limits"));
 }
 
 function liveness() {
@@ -219,7 +224,9 @@ async function arrive() {
     askForToken(code ? say("token.used") : "");
     return;
   }
-  if (!hasAllTenants() && ["/", "/plugins"].includes(location.pathname)) {
+  const isClosed = location.pathname === "/limits" ? !mayManageLimits()
+    : !hasAllTenants() && ["/", "/plugins"].includes(location.pathname);
+  if (isClosed) {
     history.replaceState(null, "", inTenant("/jobs"));
   }
   const [pattern, view] = VIEWS.find(([each]) => each.test(location.pathname)) ?? VIEWS[0];

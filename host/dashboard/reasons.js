@@ -2,6 +2,7 @@
 // same code, with what the step itself tells.
 
 import { stepCommand } from "./commands.js";
+import { definitionLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { knows, language, say, word } from "./language.js";
 import { distance } from "./times.js";
@@ -16,6 +17,12 @@ function withoutRequest({ message, next }) {
   if (next?.length !== 1) return message;
   const at = message.lastIndexOf(`${next[0].startsWith("GET") ? " (see: " : " ("}${next[0]}`);
   return at < 0 ? message : message.slice(0, at);
+}
+
+/** A link to the queue, limit or schedule that the reason's next request is about. */
+function gateLink({ next }) {
+  const [, kind, name] = / \/v1\/(queue|limit|schedule)s\/([^?:]+)/.exec(next?.[0]) ?? [];
+  return kind && [" → ", definitionLink(kind, name)];
 }
 
 function sentence(reason, job, step) {
@@ -37,6 +44,7 @@ export function reasonsList(why, job) {
     const wantsEvent = reason.code === "waiting_for_event" && step?.waits_for;
     return make("li", {}, reason.step && make("b", {}, reason.step, " "),
       sentence(reason, job, step), reason.until && [" (", distance(reason.until), ")"],
+      gateLink(reason),
       reason.child && [" ", make("a", { href: `/jobs/${reason.child}` }, say("flow.open"))],
       wantsEvent && make("code", { class: "typed" }, stepCommand("event", job, step).line({})));
   }));

@@ -3,7 +3,9 @@
 
 import { hasRole } from "./access.js";
 import { make } from "./dom.js";
-import { jobCommand, letterCommand, manyCommand, stepCommand } from "./commands.js";
+import {
+  definitionCommand, jobCommand, letterCommand, manyCommand, stepCommand,
+} from "./commands.js";
 import { number, say } from "./language.js";
 import { JOB_VERBS, PREPARED_VERBS, STEP_VERBS } from "./verbs.js";
 
@@ -25,6 +27,10 @@ function control(name, choices) {
   if (name === "priority") return make("input", { ...own, type: "number", min: -100, max: 100 });
   if (name === "output" || name === "event") {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
+  }
+  if (name === "force") return make("input", { ...own, type: "checkbox" });
+  if (name === "from" || name === "to") {
+    return make("input", { ...own, type: "datetime-local", step: 1 });
   }
   if (name !== "truth") return make("input", own);
   return make("select", own,
@@ -59,8 +65,9 @@ function faultText(fault) {
 }
 
 /**
- * `asked`: {title, does, fields, choices, command, outcome}. `outcome(answer)` tells what is to be
- * read, or nothing where the page itself shows it.
+ * `asked`: {title, does, fields, choices, command, outcome, unsure}. `outcome(answer)` tells what
+ * is to be read, or nothing where the page itself shows it. `unsure` replaces the advice after a
+ * lost response, for a request that is not safe to repeat.
  */
 function ask(asked) {
   const id = asked.id ?? freshId();
@@ -70,7 +77,8 @@ function ask(asked) {
   const fields = make("fieldset", {}, asked.fields.map((each) => field(each, asked.choices)));
   const dialog = make("dialog", {});
   const values = () => Object.fromEntries(
-    [...fields.querySelectorAll("[name]")].map((each) => [each.name, each.value.trim()]));
+    [...fields.querySelectorAll("[name]")].map((each) =>
+      [each.name, each.type === "checkbox" ? each.checked : each.value.trim()]));
   const retype = () => {
     judge(fields);
     typed.textContent = asked.command.line(values());
@@ -92,7 +100,7 @@ function ask(asked) {
       else dialog.close();
     } catch (fault) {
       if (fault.status === undefined) throw fault;
-      told.textContent = fault.isUnsure ? say("dialog.unsure") : faultText(fault);
+      told.textContent = fault.isUnsure ? asked.unsure ?? say("dialog.unsure") : faultText(fault);
       confirm.disabled = false;
       fields.disabled = fault.isUnsure;
       if (fault.isUnsure) confirm.textContent = say("dialog.again");
@@ -143,6 +151,23 @@ export function askAboutLetter(verb, letter, page) {
   ask({ title: say(`letter_verb.${verb}`), does: say(`letter_does.${verb}`),
     fields: verb === "replay" ? ["reason"] : [], outcome: after(page),
     command: letterCommand(verb, letter) });
+}
+
+export function askAboutDefinition(kind, verb, name, page) {
+  const outcomes = {
+    delete: () => {
+      page.go(`/${kind}s`);
+      return "";
+    },
+    backfill: (answer) => {
+      page.look();
+      return say("schedule.backfilled", answer);
+    },
+  };
+  const fields = { delete: [], backfill: ["from!", "to!", "force", "reason"] }[verb] ?? ["reason"];
+  ask({ title: `${say(`definition_verb.${verb}`)}: ${name}`, does: say(`${kind}_does.${verb}`),
+    fields, outcome: outcomes[verb] ?? after(page), command: definitionCommand(kind, verb, name),
+    unsure: verb === "run" ? say("schedule.run_unsure") : null });
 }
 
 /** Counts first, and is carried out only while as many match as the person was told. */

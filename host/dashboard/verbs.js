@@ -16,6 +16,11 @@ function isInstance(job) {
   return job.message?.id === null;
 }
 
+/** Whether the job still waits for its start time, which a retry ends. */
+function isDelayed(job) {
+  return new Date(job.run_at) > Date.now() && job.steps.every((step) => step.calls === 0);
+}
+
 /** The first reason that holds against it, by its key among the words; null: nothing does. */
 function against(...reasons) {
   return reasons.find(([holds]) => holds)?.[1] ?? null;
@@ -29,7 +34,8 @@ export const JOB_VERBS = {
   retry: {
     fields: ["reason"],
     obstacle: (job) => against([isSettled(job), "no.settled"],
-      [!job.steps.some((step) => WAITS.includes(step.state)), "no.nothing_waits"]),
+      [!isDelayed(job) && !job.steps.some((step) => WAITS.includes(step.state)),
+        "no.nothing_waits"]),
   },
   pause: {
     fields: ["reason"],

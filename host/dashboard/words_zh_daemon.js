@@ -37,7 +37,7 @@ export default {
   "entry.settled": "已结束", "entry.wait_ended": "等待结束", "entry.children_spawned": "启动了作业",
   "entry.children_settled": "所启动的作业有结果", "entry.priority_changed": "优先级已改变",
   "entry.build_bound": "已绑定构建", "entry.letter_taken": "收到消息", "entry.letter_dropped": "放弃消息",
-  "entry.timeouts_set": "已设置超时", "entry.condition_evaluated": "已求值条件",
+  "entry.timeouts_set": "已设置超时", "entry.condition_evaluated": "已求值条件", "entry.admitted": "已准入",
 
   "why.ready": "等待空闲名额以进行{phase}。",
   "why.running": "第 {call} 次调用正在进行（{phase}）。",
@@ -45,6 +45,8 @@ export default {
   "why.retrying": "第 {attempt} 次尝试失败（{error}），到时再试。",
   "why.parked": "已搁置：{cause}（{error}），由操作员决定。",
   "why.paused": "作业已暂停，恢复后继续。",
+  "why.delayed": "等待开始时间。", "why.waiting_for_schedule": "等待同一定时计划的上一个作业结束。",
+  "why.waiting_for_queue": "等待队列的许可。", "why.waiting_for_limit": "等待限流规则的许可。",
   "why.suspended": "休眠到指定时间。",
   "why.waiting_for_event": "等待事件“{key}”。",
   "why.waiting_for_message": "等待其 Saga 的下一条消息。",

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import tempfile
 
-from case import Skip, Trouble, wait_for
+from case import Skip, Trouble, require, wait_for
 
 PROGRAMS = ("chromium-headless-shell", "chromium")
 PATIENCE = 30  # seconds
@@ -168,3 +168,23 @@ class Page:
                 and (event["method"] in ("Runtime.exceptionThrown", "Log.entryAdded")
                      or (event["method"] == "Runtime.consoleAPICalled"
                          and event["params"]["type"] in ("error", "warning", "assert")))]
+
+
+def at(daemon, path):
+    """An address of this page that logs in, as `stepctl dashboard` prints one."""
+    return daemon.stepctl("dashboard").stdout.strip().replace("/#", f"{path}#")
+
+
+def require_calm(page):
+    require(page.troubles() == [], f"the console shows {page.troubles()}")
+
+
+def confirm(page, **fields):
+    """Fills in what a verb asks for and confirms it, more than once."""
+    for name, text in fields.items():
+        page.write(f"dialog #field-{name}", text)
+    page.value("""(() => {
+      const button = document.querySelector("dialog .confirm");
+      for (let click = 0; click < 3; click += 1) button.click();
+    })()""")
+    page.wait("!document.querySelector('dialog')")

@@ -12,22 +12,13 @@ from case import (  # noqa: E402
     wait_for_step,
 )
 
-from browser import Browser, Page  # noqa: E402
+from browser import Browser, Page, at, confirm, require_calm  # noqa: E402
 
 LONG = 600_000  # milliseconds: longer than any test
 HOSTILE = "<img src=x onerror=\"window.harmed=1\"><script>window.harmed=1</script>'\"&lt;"
 PATIENT = {"initial": "10m", "max": "10m"}
 SHOWN = ("document.querySelector('main section, main h1')"
          " && !document.querySelector('.notice:not([hidden])')")
-
-
-def at(daemon, path):
-    """An address of this page that logs in, as `stepctl dashboard` prints one."""
-    return daemon.stepctl("dashboard").stdout.strip().replace("/#", f"{path}#")
-
-
-def require_calm(page):
-    require(page.troubles() == [], f"the console shows {page.troubles()}")
 
 
 def parked_job(daemon, name="invoice", **more):
@@ -233,17 +224,6 @@ def _(daemon):
                 ...chinese.filter((key) => !english.includes(key))];
             })""")
         require(same == [], f"only one language has words for {same}")
-
-
-def confirm(page, **fields):
-    """Fills in what a verb asks for and confirms it, more than once."""
-    for name, text in fields.items():
-        page.write(f"dialog #field-{name}", text)
-    page.value("""(() => {
-      const button = document.querySelector("dialog .confirm");
-      for (let click = 0; click < 3; click += 1) button.click();
-    })()""")
-    page.wait("!document.querySelector('dialog')")
 
 
 def verbs_in(daemon, job):

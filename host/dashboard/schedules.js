@@ -1,0 +1,71 @@
+// Schedules: when they fire, what became of the last firing, and the next ones.
+
+import { address } from "./access.js";
+import { definitionFacts, definitionsView, taggedJobsLink } from "./definitions.js";
+import { make } from "./dom.js";
+import { number, say } from "./language.js";
+import { stateMark } from "./marks.js";
+import { distance, moment } from "./times.js";
+
+/**
+ * @typedef {import("./definitions.js").Definition & {next_at: ?string, last_at: ?string,
+ *   last_job: ?string, missed: number, error: ?string, next: string[]}} Schedule
+ */
+
+/** @param {Schedule} schedule */
+function scheduleState({ paused, attention, next_at: next }) {
+  if (paused || attention) {
+    return [paused && stateMark("paused"), " ",
+      attention && stateMark("failed", say("schedule.failing"))];
+  }
+  return next ? stateMark("running", say("definition.active"))
+    : stateMark("cancelled", say("schedule.ended"));
+}
+
+/** @param {Schedule} schedule */
+function timing({ definition: { cron, every, zone } }) {
+  const place = zone ?? (cron && "UTC");
+  return [cron ? make("code", {}, cron) : say("schedule.every", { span: every }),
+    place && make("span", { class: "quiet" }, ` ${place}`)];
+}
+
+/** With the offset of the schedule's zone, as the daemon wrote them. @param {Schedule} schedule */
+function nextFirings({ next, paused }) {
+  if (next.length === 0) return null;
+  return make("section", { id: "firings" },
+    make("h2", {}, say(paused ? "schedule.next_if_resumed" : "schedule.next")),
+    make("dl", { class: "facts" }, next.map((instant) =>
+      [make("dt", {}, make("code", {}, instant)), make("dd", {}, distance(instant))])));
+}
+
+/** @param {Schedule} schedule */
+function scheduleDetails(schedule) {
+  const { definition, last_at: last, last_job: job } = schedule;
+  const { workflow } = definition.job;
+  const settings = ["start", "end", "overlap", "catch_up", "catch_up_window"].map((name) =>
+    definition[name] && [name, make("code", {}, definition[name])]);
+  return [schedule.error && make("p", { class: "error", id: "refusal" },
+    say("schedule.refused"), " ", make("span", { lang: "en" }, schedule.error)),
+  definitionFacts([["fires", timing(schedule)], ...settings,
+    workflow && ["workflow",
+      make("a", { href: address("/workflows", { name: workflow }) }, workflow)],
+    last && ["last", moment(last), " · ", distance(last)],
+    job && ["last_job", make("a", { class: "id", href: `/jobs/${job}` }, job)],
+    ["missed", number(schedule.missed)], ["applied", moment(schedule.applied_at)],
+    ["jobs", taggedJobsLink("schedule", schedule.name)]]),
+  nextFirings(schedule)];
+}
+
+/** @param {Schedule} schedule */
+function lastFiring({ last_at: last, last_job: job, attention }) {
+  if (!last) return null;
+  return job && !attention ? make("a", { href: `/jobs/${job}` }, distance(last)) : distance(last);
+}
+
+/** @param {import("./definitions.js").PageContext} page */
+export function schedules(page) {
+  return definitionsView(page, { kind: "schedule", verbs: ["run", "backfill"],
+    state: scheduleState, details: scheduleDetails,
+    columns: [["fires", "", timing], ["next", "n", ({ next_at: next }) => next && distance(next)],
+      ["last", "n", lastFiring], ["missed", "n", ({ missed }) => number(missed)]] });
+}

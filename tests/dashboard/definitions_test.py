@@ -1,0 +1,144 @@
+#!/usr/bin/env python3
+"""Queues, limits and schedules in the dashboard. Pictures go to BUILD/results/dashboard."""
+
+import json
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+from case import (  # noqa: E402
+    apply_failing_schedule, case, listen_on_port, main, require, require_in, step, submit, wait_for,
+    wait_for_state,
+)
+
+from browser import Browser, Page, at, confirm, require_calm  # noqa: E402
+
+MARKUP = "<img src=x onerror=alert(1)>"
+DEFINITIONS = [
+    {"kind": "queue", "name": "accounts", "description": "One job at a time for each account",
+     "concurrency": 5, "per_key": {"key": "args.account", "concurrency": 1}},
+    {"kind": "limit", "name": "partner", "step": "demo.flaky", "rate": "50/s",
+     "per_key": {"key": "tenant", "breaker": {"failures": 2, "pause": "1h"}}},
+    {"kind": "schedule", "name": "yearly", "cron": "30 2 1 7 *", "zone": "Europe/Berlin",
+     "job": {"steps": [step("it", "demo.noop")]}}]
+
+
+def set_up(daemon):
+    """Answers the job that holds a key of the queue, one that waits for it and one that fails."""
+    listen_on_port(daemon)
+    daemon.stepctl("apply", "-", given=json.dumps(DEFINITIONS))
+    jobs = [submit(daemon, {"args": {"account": account}, "queue": "accounts",
+                            "steps": [step("it", "wait.event", {"key": "go"})]})
+            for account in ("A-1", "A-1", MARKUP)]
+    failing = submit(daemon, {"steps": [
+        step("it", "demo.flaky", {"failures": 9}, retry={"initial": "1ms"})]})
+    wait_for("the breaker opens", lambda: daemon.get("/v1/status")["breakers_open"] == 1)
+    return jobs[0], jobs[1], failing
+
+
+@case("Q5 S1: queues and limits and schedules are shown in both languages",
+      plugins=("demo", "wait"))
+def _(daemon):
+    holder, waiter, _ = set_up(daemon)
+    apply_failing_schedule(daemon, "broken", "acme")
+    results = daemon.build / "results" / "dashboard"
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, f"/jobs/{waiter}"))
+        page.click("#why a", "accounts")
+        page.wait_for_text("#keys", MARKUP)
+        page.write("#keys input", "A-1")
+        page.click("#keys button")
+        page.wait("document.querySelectorAll('#keys .row').length === 1")
+        require(page.text("#keys .row") == "A-111", page.text("#keys .row"))
+        page.click("#holders a", holder)
+        page.click("#journal button")
+        page.wait_for_text("#journal", "admittedgate queue  key A-1")
+        page.click(".facts a", "accounts")
+        page.click("#its-jobs")
+        page.wait("document.querySelectorAll('#jobs .row').length === 3")
+
+        page.press("1")
+        page.click("#needs a", "1 circuit breaker is open")
+        page.click("#limits a", "partner")
+        page.wait_for_text("#keys", "open · 2 failures in a row · trial call in ")
+        page.press("1")
+        page.click("#needs a", "broken (acme)")
+        page.wait_for_text("#refusal", "The last firing was refused")
+        require_calm(page)
+
+        views = (("attention", "/", "#needs li"), ("queues", "/queues", ".row"),
+                 ("queue", "/queues?name=accounts", "#keys"), ("limits", "/limits", ".row"),
+                 ("limit", "/limits?name=partner", "#keys"), ("schedules", "/schedules", ".row"),
+                 ("schedule", "/schedules?name=broken&tenant=acme", "#firings"),
+                 ("waiter", f"/jobs/{waiter}", "#why a"))
+        for language, dark, width in (("en-US", False, 1280), ("zh-CN", True, 360)):
+            page = Page(browser, width, dark, language)
+            for name, path, part in views:
+                page.open("about:blank")
+                page.open(at(daemon, path))
+                page.wait(f"document.querySelector('{part}')")
+                look = f"{name}-{language[:2]}-{width}"
+                page.picture(results / f"{look}.png")
+                wide = page.value("document.documentElement.scrollWidth")
+                require(wide <= width, f"{look} is {wide} pixels wide")
+            require_calm(page)
+        require_in("等待队列的许可", page.text("#why"))
+
+
+@case("X6 K4: the verbs of queues and limits and schedules work by role", plugins=("demo", "wait"))
+def _(daemon):
+    _, _, failing = set_up(daemon)
+    with Browser() as browser:
+        page = Page(browser)
+        for kind, name in (("queue", "accounts"), ("limit", "partner"), ("schedule", "yearly")):
+            page.open(at(daemon, f"/{kind}s"))
+            for verb, paused in (("Pause", True), ("Resume", False)):
+                page.click(f"#{kind}s button", verb)
+                page.wait_for_text("dialog .typed", f"stepctl {kind} {verb.lower()} {name}")
+                confirm(page, reason="maintenance")
+                require(daemon.get(f"/v1/{kind}s/{name}")["paused"] == paused, f"{verb} {kind}")
+
+        page.click("#schedules a", "yearly")
+        page.wait_for_text("#firings", "-07-01T02:30:00+02:00")
+        page.click("#verbs button", "Backfill")
+        page.write("dialog #field-from", "2020-01-01T00:00")
+        page.write("dialog #field-to", "2022-01-01T00:00")
+        page.click("dialog #field-force")
+        page.wait_for_text("dialog .typed", "Z --force")
+        page.picture(daemon.build / "results" / "dashboard" / "backfill.png")
+        page.click("dialog .confirm")
+        page.wait_for_text("dialog", "2 submitted, 0 skipped")
+        page.click("dialog button[type=button]")
+        page.click("#verbs button", "Run now")
+        confirm(page)
+        page.click(".facts a", "yearly")
+        page.click("#its-jobs")
+        page.wait("document.querySelectorAll('#jobs .row').length === 3")
+
+        page.open(at(daemon, "/limits?name=partner"))
+        page.click("#verbs button", "Delete")
+        confirm(page)
+        page.wait_for_text("#limits", "No limits")
+        wait_for_state(daemon, failing, "succeeded")
+        delayed = submit(daemon, ("demo.noop",), "--delay", "2h")
+        page.open(at(daemon, f"/jobs/{delayed}"))
+        page.wait_for_text(".facts", "start time")
+        page.click("#verbs button", "Retry")
+        confirm(page)
+        page.wait_for_text("h1", "succeeded")
+
+        page.click("#leave")
+        page.write("#token input", daemon.stepctl("token", "add", "ann", "--role", "read").stdout)
+        page.click("#token button")
+        page.click("nav a", "Schedules")
+        page.click("#schedules a", "yearly")
+        page.wait("document.querySelectorAll('#verbs button:disabled').length === 4")
+        require("Limits" not in page.text("nav"), "a reader is offered the limits")
+        page.press("8")
+        page.wait("location.pathname === '/jobs'")
+        require_calm(page)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
