@@ -126,7 +126,7 @@ function instantOf(local) {
   return Number.isNaN(date.getTime()) ? "" : date.toISOString().replace(".000Z", "Z");
 }
 
-/** A verb of a queue, a limit or a schedule. These requests have no id. */
+/** A verb of a queue, a limit or a schedule. Only `run` needs an id to be repeatable. */
 export function definitionCommand(kind, verb, name) {
   const path = `/v1/${kind}s/${encodeURIComponent(name)}`;
   const fieldsOf = ({ from, to, force, reason }) =>
@@ -134,7 +134,8 @@ export function definitionCommand(kind, verb, name) {
   return {
     line: (values) => line([kind, verb, name], Object.fromEntries(
       Object.entries(fieldsOf(values)).map(([field, value]) => [`--${field}`, value]))),
-    send: (values) => (verb === "delete" ? change("DELETE", address(path, { actor: ACTOR }))
-      : change("POST", `${path}:${verb}`, bodyOf(fieldsOf(values)))),
+    send: (values, id) => (verb === "delete" ? change("DELETE", address(path, { actor: ACTOR }))
+      : change("POST", `${path}:${verb}`,
+        bodyOf(fieldsOf(values), verb === "run" ? id : undefined))),
   };
 }

@@ -65,9 +65,8 @@ function faultText(fault) {
 }
 
 /**
- * `asked`: {title, does, fields, choices, command, outcome, unsure}. `outcome(answer)` tells what
- * is to be read, or nothing where the page itself shows it. `unsure` replaces the advice after a
- * lost response, for a request that is not safe to repeat.
+ * `asked`: {title, does, fields, choices, command, outcome}. `outcome(answer)` tells what is to be
+ * read, or nothing where the page itself shows it.
  */
 function ask(asked) {
   const id = asked.id ?? freshId();
@@ -100,7 +99,7 @@ function ask(asked) {
       else dialog.close();
     } catch (fault) {
       if (fault.status === undefined) throw fault;
-      told.textContent = fault.isUnsure ? asked.unsure ?? say("dialog.unsure") : faultText(fault);
+      told.textContent = fault.isUnsure ? say("dialog.unsure") : faultText(fault);
       confirm.disabled = false;
       fields.disabled = fault.isUnsure;
       if (fault.isUnsure) confirm.textContent = say("dialog.again");
@@ -166,8 +165,8 @@ export function askAboutDefinition(kind, verb, name, page) {
   };
   const fields = { delete: [], backfill: ["from!", "to!", "force", "reason"] }[verb] ?? ["reason"];
   ask({ title: `${say(`definition_verb.${verb}`)}: ${name}`, does: say(`${kind}_does.${verb}`),
-    fields, outcome: outcomes[verb] ?? after(page), command: definitionCommand(kind, verb, name),
-    unsure: verb === "run" ? say("schedule.run_unsure") : null });
+    fields, outcome: outcomes[verb] ?? after(page),
+    command: definitionCommand(kind, verb, name) });
 }
 
 /** Counts first, and is carried out only while as many match as the person was told. */

@@ -169,8 +169,6 @@ export default {
   "schedule.next": "Next firings", "schedule.next_if_resumed": "Next firings if resumed",
   "schedule.refused": "The last firing was refused:",
   "schedule.backfilled": "{submitted} submitted, {skipped} skipped.",
-  "schedule.run_unsure": "There was no response, but the job may have been submitted. Check the " +
-    "schedule's jobs before you send it again.",
   "definition_verb.pause": "Pause", "definition_verb.resume": "Resume",
   "definition_verb.delete": "Delete", "definition_verb.run": "Run now",
   "definition_verb.backfill": "Backfill",

@@ -116,7 +116,6 @@ export default {
   "schedule.failing": "触发失败", "schedule.ended": "已结束", "schedule.every": "每 {span}",
   "schedule.next": "接下来的触发时间", "schedule.next_if_resumed": "恢复后的触发时间",
   "schedule.refused": "上次触发被拒绝：", "schedule.backfilled": "已提交 {submitted} 个，跳过 {skipped} 个。",
-  "schedule.run_unsure": "没有收到答复，但作业可能已经提交。再次发送前请先查看该计划的作业。",
   "definition_verb.pause": "暂停", "definition_verb.resume": "恢复", "definition_verb.delete": "删除",
   "definition_verb.run": "立即运行", "definition_verb.backfill": "回填",
   "queue_does.pause": "运行中的作业继续完成；恢复之前，此队列的其他作业不会开始。",

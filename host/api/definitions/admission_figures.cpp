@@ -55,7 +55,7 @@ std::size_t count_open_breakers(storage::Reader& reader) {
 
 ScheduleFigures schedule_figures(storage::Reader& reader) {
   ScheduleFigures figures;
-  for (storage::ScheduleTrouble& trouble : reader.schedule_troubles()) {
+  for (engine::ScheduleTrouble& trouble : reader.schedule_troubles()) {
     // The first names are listed rather than the worst, so that a counter keeps its label.
     const std::string& name = trouble.schedule.name;
     const bool is_listed =

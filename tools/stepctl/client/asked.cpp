@@ -56,9 +56,6 @@ std::string repeat_of(const Asked& asked) {
   if (path == "/v1/subscriptions") {
     return "repeat the command (that there is one already then means that it is done)";
   }
-  if (asked.operation->id == "run_schedule") {
-    return "see: stepctl job list --tag schedule=" + asked.text("schedule");
-  }
   if (path.starts_with("/v1/queues/") || path.starts_with("/v1/limits/") ||
       path.starts_with("/v1/schedules/")) {
     return asked.operation->method == "DELETE"
