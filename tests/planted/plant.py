@@ -23,6 +23,9 @@ PLANTS = {
     }
     submit_fates_[next_] = Fate::not_committed;
 """),
+        ("  if (result.admit_at) admit_at_",
+         "  if (result.admit_at && !engine::planted(engine::PlantedBug::forgets_admission_time))\n"
+         "    admit_at_"),
         ("  switch (effect.on) {\n", """\
   if (engine::planted(engine::PlantedBug::acts_before_commit)) return true;
   switch (effect.on) {
@@ -109,6 +112,9 @@ planted(PlantedBug::never_checks_back)
     active.draft().children"""),
     ),
     "host/rules/job_state.cpp": (
+        ("next_gate(*job.definition, std::nullopt);", """\
+next_gate(*job.definition, planted(PlantedBug::ignores_start_time)
+                               ? std::optional(Gate::start_time) : std::nullopt);"""),
         ("!job.definition->deadline || is_prepared(job))",
          "!job.definition->deadline ||\n"
          "      (is_prepared(job) && !planted(PlantedBug::hurries_prepared)))"),
@@ -289,6 +295,52 @@ std::optional(as_heard(
          "undo = branch.handler && !planted(engine::PlantedBug::forgets_handler_undo) ?"),
         ("if (left_.empty()) return {};",
          "if (left_.empty() || planted(engine::PlantedBug::hides_left_effect)) return {};"),
+    ),
+    "storage/permits.cpp": (
+        ("    if (permit && permit->ticket == wish.ticket) update(", """\
+    const bool is_lost = wish.kind == PermitUpdate::Kind::release &&
+                         wish.slot < engine::schedule_slot &&
+                         planted(engine::PlantedBug::loses_release);
+    const bool takes_any = planted(engine::PlantedBug::accepts_stale_ticket);
+    if (permit && !is_lost && (takes_any || permit->ticket == wish.ticket)) update("""),
+        ("  std::ranges::sort(waiters, goes_before);\n", """\
+  std::ranges::sort(waiters, goes_before);
+  if (planted(engine::PlantedBug::grants_newest_first)) std::ranges::reverse(waiters);
+"""),
+        ("  std::vector<Permit> permits = rows_.permits_of(job);\n", """\
+  if (planted(engine::PlantedBug::forgets_reminder)) return;
+  std::vector<Permit> permits = rows_.permits_of(job);
+"""),
+        ("    news_.insert_or_assign({after.job, after.slot}, after);\n", """\
+    if (after.cancelled && planted(engine::PlantedBug::ignores_replacement)) continue;
+    news_.insert_or_assign({after.job, after.slot}, after);
+"""),
+        ("!policy(permit->owner).paused;",
+         "!policy(permit->owner).paused ||\n"
+         "                      planted(engine::PlantedBug::uses_permit_while_paused);"),
+        ("  return policies_.emplace(owner, numbers).first->second;\n", """\
+  engine::SemaphorePolicy& kept = policies_.emplace(owner, numbers).first->second;
+  if (planted(engine::PlantedBug::exceeds_concurrency) && kept.per_key.concurrency != 0) {
+    ++kept.per_key.concurrency;
+  }
+  return kept;
+"""),
+        ("is_use && !permit.first)",
+         "is_use && !permit.first && !planted(engine::PlantedBug::forgets_to_charge_rate))"),
+        ("  is_use ? change(permit,", """\
+  if (is_use && planted(engine::PlantedBug::admits_two_trials)) {
+    for_semaphores(permit, [](Semaphore& one, const SemaphoreLevel&) { one.trial = 0; });
+  }
+  is_use ? change(permit,"""),
+    ),
+    "host/schedule/firing.cpp": (
+        ("    progress.due = plan.due;\n",
+         "    if (!planted(engine::PlantedBug::keeps_due_time)) progress.due = plan.due;\n"),
+        ("  asked.jobs.push_back(std::move(job));\n", """\
+  if (!firing.patient || !planted(engine::PlantedBug::advances_without_submit)) {
+    asked.jobs.push_back(std::move(job));
+  }
+"""),
     ),
 }
 

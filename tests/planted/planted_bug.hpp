@@ -65,7 +65,20 @@ enum class PlantedBug : std::uint8_t {
   forgets_noted_cancel,        // of a prepared job
   hurries_prepared,            // by their deadline
   never_checks_back,           // what nobody has submitted
-  keeps_key_of_discarded       // so that its order is never placed
+  keeps_key_of_discarded,      // so that its order is never placed
+  exceeds_concurrency,         // a semaphore has one place too many
+  loses_release,               // of a call's permit
+  grants_newest_first,         // of the waiters
+  forgets_admission_time,      // the engine is not told when a rate or breaker lets a waiter go
+  forgets_reminder,            // a job that leaves memory misses a grant
+  accepts_stale_ticket,        // an update of an earlier request changes the present one
+  forgets_to_charge_rate,      // when a permit is used
+  admits_two_trials,           // an open breaker
+  ignores_replacement,         // the holder is not told that a newer job cancels it
+  uses_permit_while_paused,    // that was granted before the pause
+  ignores_start_time,          // of a delayed job
+  keeps_due_time,              // a schedule that has fired
+  advances_without_submit      // a schedule's due time
 };
 
 inline PlantedBug planted_bug = PlantedBug::none;

@@ -34,7 +34,8 @@ set(stepd_replaced_sources
   host/rules/transaction_rules.cpp host/rules/letter_rules.cpp host/engine/engine_messages.cpp
   host/engine/engine_records.cpp storage/letters.cpp storage/memory/memory_letters.cpp
   storage/memory/memory_edit.cpp host/rules/flow_rules.cpp host/runtime/flow_execute.cpp
-  host/runtime/flow_iteration.cpp host/runtime/flow_compensate.cpp)
+  host/runtime/flow_iteration.cpp host/runtime/flow_compensate.cpp storage/permits.cpp
+  host/schedule/firing.cpp)
 list(TRANSFORM stepd_replaced_sources PREPEND ${PROJECT_SOURCE_DIR}/
   OUTPUT_VARIABLE stepd_replaced_paths)
 

@@ -1,0 +1,217 @@
+#include <catch2/catch.hpp>
+#include <cstdlib>
+#include <string_view>
+
+#include "host/engine/queues_and_limits.hpp"
+#include "tests/limits/random_story.hpp"
+#include "tests/limits/scenarios.hpp"
+#include "tests/planted/planted_bug.hpp"
+#include "tests/storage/permit_builders.hpp"
+
+namespace stepd::limits_tests {
+namespace {
+
+using engine::PlantedBug;
+
+void require_same(const std::string& found, const std::string& expected) {
+  if (found != expected) throw Breach("expected " + expected + "\nbut got  " + found);
+}
+
+/// What goes wrong without a crash, or with one at any commit; empty: nothing.
+std::string breach_in(const Scenario& scenario) {
+  CrashPoint crash;
+  try {
+    const ScenarioResult usual = run_scenario(scenario, {});
+    require_same(usual.timeline, scenario.timeline);
+    require_same(usual.failures, scenario.failures);
+    for (std::uint64_t point = 2; point < 2 * (usual.commits + 1); ++point) {
+      crash = {point / 2, point % 2 == 1};
+      const ScenarioResult result = run_scenario(scenario, {.crash = crash});
+      require_same(result.failures, scenario.failures);
+      require_same(std::to_string(result.jobs), std::to_string(usual.jobs));
+    }
+  } catch (const Breach& breach) {
+    if (crash.commit == 0) return breach.what();
+    return std::string("with a crash ") + (crash.after ? "after" : "before") + " commit " +
+           std::to_string(crash.commit) + ":\n" + breach.what();
+  }
+  return "";
+}
+
+void check_scenarios_of(std::string_view rule) {
+  std::size_t count = 0;
+  for (const Scenario& scenario : scenarios()) {
+    if (!scenario.name.starts_with(rule)) continue;
+    ++count;
+    const std::string breach = breach_in(scenario);
+    INFO(scenario.name << "\n" << breach);
+    CHECK(breach.empty());
+    CHECK(run_scenario(scenario, {.on_sqlite = true}).timeline == scenario.timeline);
+  }
+  CHECK(count != 0);
+}
+
+std::string breach_in(std::uint64_t seed, bool on_sqlite, Tally& seen) {
+  try {
+    play_random_story(seed, on_sqlite, seen);
+  } catch (const Breach& breach) {
+    return std::string(breach.what()) + " (seed " + std::to_string(seed) + ")";
+  }
+  return "";
+}
+
+std::uint64_t number_from(const char* variable, std::uint64_t otherwise) {
+  const char* text = std::getenv(variable);
+  return text != nullptr ? std::strtoull(text, nullptr, 10) : otherwise;
+}
+
+Tally check_stories(std::uint64_t usual_count, bool on_sqlite) {
+  const std::uint64_t first = number_from("STEPD_SEED", 1);
+  const std::uint64_t count = number_from("STEPD_SEEDS", first == 1 ? usual_count : 1);
+  Tally seen;
+  for (std::uint64_t seed = first; seed < first + count; ++seed) {
+    const std::string breach = breach_in(seed, on_sqlite, seen);
+    if (!breach.empty()) FAIL_CHECK(breach);
+    ++seen["stories"];
+  }
+  return seen;
+}
+
+/// The message of the first random story that the bug breaks.
+std::string breach_with(PlantedBug bug) {
+  constexpr std::uint64_t seeds_max = 1000;
+  engine::planted_bug = bug;
+  Tally seen;
+  std::string breach;
+  for (std::uint64_t seed = 1; seed <= seeds_max && breach.empty(); ++seed) {
+    breach = breach_in(seed, false, seen);
+  }
+  engine::planted_bug = PlantedBug::none;
+  return breach;
+}
+
+}  // namespace
+
+TEST_CASE("L1: the permits of calls are handed over with a crash at any commit") {
+  check_scenarios_of("L1");
+}
+TEST_CASE("Q1: children and undos and reruns use their queue with a crash at any commit") {
+  check_scenarios_of("Q1");
+}
+TEST_CASE("Q2: the permits of jobs are handed over with a crash at any commit") {
+  check_scenarios_of("Q2");
+}
+TEST_CASE("Q3: a waiter meets its deadline with a crash at any commit") {
+  check_scenarios_of("Q3");
+}
+TEST_CASE("Q4: a rate holds with a crash at any commit") { check_scenarios_of("Q4"); }
+TEST_CASE("Q5: a breaker opens and closes with a crash at any commit") { check_scenarios_of("Q5"); }
+TEST_CASE("Q6: overlap policies hold with a crash at any commit") { check_scenarios_of("Q6"); }
+TEST_CASE("Q7: changed definitions apply with a crash at any commit") { check_scenarios_of("Q7"); }
+TEST_CASE("K1: delayed jobs start on time with a crash at any commit") { check_scenarios_of("K1"); }
+TEST_CASE("S1: each instant fires once with a crash at any commit") { check_scenarios_of("S1"); }
+
+TEST_CASE("K1 T1: a leap ahead during a delay does not use up the deadline") {
+  using namespace std::chrono_literals;
+  const JobSpec job{.name = "a", .steps = {{"local"}}, .delay = 3s, .deadline = 2s};
+  const ScenarioResult result = run_scenario({.acts = {{0, job}, {1000, ClockLeap{1h}}}}, {});
+  CHECK(result.timeline == "a@3000");
+  CHECK(result.failures.empty());
+}
+
+TEST_CASE("L1: the longest pattern applies and then one with a condition and then the first name") {
+  engine::QueuesAndLimits limits;
+  const auto put = [&limits](const std::string& name, const std::string& fields) {
+    const std::string document =
+        R"({"kind":"limit","concurrency":1,"name":")" + name + R"(",)" + fields + "}";
+    limits.put({{"", engine::DefinitionKind::limit, name, 1}, text::JsonText(document)}, {});
+  };
+  const auto applies = [&limits](std::string_view type, const std::string& args) {
+    const auto match = limits.limit_for(type, "shop", [&] { return text::JsonText(args); });
+    return match ? match->name + ":" + match->key.value_or("-") : "none";
+  };
+  put("b", R"("step":"http.*")");
+  put("c", R"("step":"http.*")");
+  put("d", R"("step":"http.*","if":"args.slow")");
+  put("e", R"("step":"http.get","per_key":{"key":"args.host","concurrency":1})");
+  CHECK(applies("mail.send", "{}") == "none");
+  CHECK(applies("http.post", R"({"slow":false})") == "b:-");
+  CHECK(applies("http.post", R"({"slow":true})") == "d:-");
+  CHECK(applies("http.post", "{}") == "b:-");
+  CHECK(applies("http.get", R"({"slow":true,"host":"x"})") == "e:x");
+  CHECK(applies("http.get", "{}") == "e:");
+}
+
+TEST_CASE("Q2 Q4 Q5 S1: random stories keep every limit and lose no job or firing") {
+  constexpr std::uint64_t stories = 200;
+  Tally seen = check_stories(stories, false);
+  if (seen["stories"] < stories) return;
+  for (const char* what : {"starts at the concurrency",
+                           "starts at the rate",
+                           "starts in order",
+                           "trial calls",
+                           "waits for a place",
+                           "waits for the rate",
+                           "waits for a breaker",
+                           "waits for a resume",
+                           "dropped jobs",
+                           "replaced jobs",
+                           "shared permits",
+                           "nested queues",
+                           "undos",
+                           "reruns",
+                           "delayed starts",
+                           "deadlines after a delay",
+                           "firings",
+                           "firings caught up",
+                           "missed firings",
+                           "changed definitions",
+                           "crashes",
+                           "failed commits",
+                           "conflicts",
+                           "refused records",
+                           "leaps back",
+                           "leaps ahead"}) {
+    INFO(what);
+    CHECK(seen[what] >= 5);
+  }
+}
+
+TEST_CASE("Q2 Q4 Q5 S1: random stories hold on SQLite too") { check_stories(12, true); }
+
+TEST_CASE("Q2 Q3 Q4 Q5 Q6 Q7 K1 S1: the random stories find every planted bug") {
+  const auto [bug, rule] = GENERATE(table<PlantedBug, std::string>({
+      {PlantedBug::exceeds_concurrency, "Q2"},
+      {PlantedBug::loses_release, "Q2"},
+      {PlantedBug::grants_newest_first, "Q2"},
+      {PlantedBug::forgets_admission_time, "Q2"},
+      {PlantedBug::forgets_reminder, "Q3"},
+      {PlantedBug::forgets_to_charge_rate, "Q4"},
+      {PlantedBug::admits_two_trials, "Q5"},
+      {PlantedBug::ignores_replacement, "Q6"},
+      {PlantedBug::uses_permit_while_paused, "Q7"},
+      {PlantedBug::ignores_start_time, "K1"},
+      {PlantedBug::keeps_due_time, "Q3"},
+      {PlantedBug::advances_without_submit, "S1"},
+  }));
+  const std::string breach = breach_with(bug);
+  INFO("bug " << static_cast<int>(bug) << ": " << breach);
+  CHECK(breach.starts_with(rule));
+}
+
+// The engine sends a stale ticket only after a lost commit, and too rarely for the stories.
+TEST_CASE("Q2: the release of a stale ticket shows the bug that accepts it") {
+  using namespace storage::testing;
+  const bool has_bug = GENERATE(false, true);
+  storage::MemoryStore store;
+  const engine::Epoch epoch = store.acquire();
+  submit(store, epoch, {job_asking({permit_of(1)})});
+  engine::Permit again = permit_of(1);
+  again.ticket = 2;
+  engine::planted_bug = has_bug ? PlantedBug::accepts_stale_ticket : PlantedBug::none;
+  change(store, epoch, {permit_change(1, {.now = noon, .requests = {{again}}}), permit_release(1)});
+  engine::planted_bug = PlantedBug::none;
+  CHECK(store.holders({the_queue()}, 1).empty() == has_bug);
+}
+
+}  // namespace stepd::limits_tests
