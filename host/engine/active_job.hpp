@@ -122,7 +122,8 @@ class ActiveJob {
         if (clock_leapt || timer.look_at <= now.steady) timers.back().follow(now);
         return;
       }
-      timers.push_back(Timer::set(step, due, leaps.end_of(due), now));
+      const TimePoint end = leaps.end_of(step ? due : with_delay(state_, due));
+      timers.push_back(Timer::set(step, due, end, now));
     };
     for (const StepIndex step : state_.progress.active) {
       const StepCondition& condition = state_.steps[step].condition;

@@ -1,6 +1,7 @@
 #include "host/rules/admission_rules.hpp"
 
 #include <utility>
+#include <algorithm>
 
 #include "host/rules/rules.hpp"
 
@@ -22,6 +23,14 @@ std::optional<Due> start_of(const JobState& job) {
   if (admission.run_at) return Due{*admission.run_at, Duration::zero()};
   const Duration delay = admission.delay.value_or(Duration::zero());
   return Due{job.begun_at + delay, delay};
+}
+
+Due with_delay(const JobState& job, Due deadline) {
+  const auto& admission = job.definition->admission;
+  if (admission && admission->delay) {
+    deadline.span += std::min(*admission->delay, job.begun_at - job.accepted_at);
+  }
+  return deadline;
 }
 
 std::optional<StepIndex> step_at_gate(const JobState& job) {

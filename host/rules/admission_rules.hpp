@@ -15,6 +15,10 @@ namespace stepd::engine {
 /// When the job may start, while it waits for that. Absent while it is prepared.
 [[nodiscard]] std::optional<Due> start_of(const JobState& job);
 
+/// The job's deadline as one span with its delay, so that a leap of the clock during the delay
+/// moves it too (T1).
+[[nodiscard]] Due with_delay(const JobState& job, Due deadline);
+
 /// A ready step that only the job's gate keeps from running.
 [[nodiscard]] std::optional<StepIndex> step_at_gate(const JobState& job);
 
