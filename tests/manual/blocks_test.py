@@ -47,6 +47,8 @@ NOT_RUN = {
     ("architecture.md", "HTTP threads"): "a diagram",
     ("guides/control-flow.md", "yaml"): "run by tests/end_to_end/control_flow_test.py",
     ("guides/definitions.md", "yaml"): "the file that the page's shell block applies",
+    ("guides/limits.md", "yaml"): "the file that the page's shell block applies",
+    ("guides/schedules.md", "yaml"): "the file that the page's shell block applies",
     ("guides/transactions.md", "cpp"): "fragments",
     ("operating/configuration.md", "tools/package"): "installs on the machine",
     ("operating/configuration.md", "cmake --install"): "installs on the machine",
@@ -218,6 +220,8 @@ def prepare_files(daemon):
     for name, text in {
         "approved.json": of("json", "reference/steps/wait.md")[0].text,
         "greet.yaml": of("yaml", "guides/definitions.md")[0].text,
+        "limits.yaml": of("yaml", "guides/limits.md")[0].text,
+        "schedule.yaml": of("yaml", "guides/schedules.md")[0].text,
         "welcome.json": '{"name": "welcome", "steps": [{"id": "it", "step": "demo.noop"}]}',
         "ann.token": daemon.stepctl("token", "add", "ann", "--role", "read").stdout,
     }.items():

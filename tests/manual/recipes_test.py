@@ -12,6 +12,7 @@ import shutil
 import sqlite3
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
@@ -290,6 +291,10 @@ def _(daemon):
         recipe.run("Test every path")
         job = daemon.stepctl("-q", "job", "submit", "--workflow", "order", "--args",
                              recipe.place / "large.json").stdout.strip()
+        later = daemon.stepctl("-q", "job", "submit", "--workflow", "order", "--args",
+                               recipe.place / "large.json").stdout.strip()
+        wait_for("the later order waits for the first",
+                 lambda: job in daemon.stepctl("job", "why", later).stdout)
         daemon.stepctl("event", "send", f"approval/{job}", "--data", '{"ok": false}')
         require_in("rejected", json.dumps(wait_for_state(daemon, job, "failed")))
         require(len(effects()) == 7, recipe.served())
@@ -317,6 +322,58 @@ def _(daemon):
         recipe.run("Send")
     counts = [recipe.served().count(f"POST /{path} ") for path in ("ann", "gone", "down", "bob")]
     require(counts == [1, 1, 3, 1], recipe.served())
+
+
+@case("the nightly-report recipe runs now and backfills across a change of daylight saving",
+      ("program",))
+def _(daemon):
+    recipe = Recipe(daemon, "nightly-report")
+    recipe.start_stepd(0)
+    recipe.run("Start", 1)
+    recipe.run("Run it now")
+    recipe.run("Write past reports")
+    daemon.kill()
+    daemon.start()
+    recipe.run_until_it_matches("Write past reports", 1)
+
+
+@case("the rate-limited-api recipe spaces its requests and waits out an outage", ("http",))
+def _(daemon):
+    recipe = Recipe(daemon, "rate-limited-api")
+
+    def times_of(status):
+        return [float(at) for at in re.findall(rf"(?m)^([\d.]+) \S+ {status}$", recipe.served())]
+
+    with recipe.server("README.md"):
+        recipe.start_stepd(1)
+        recipe.run("Start", 2)
+        began = time.monotonic()
+        recipe.run("Send requests")
+        require(len(times_of(204)) == 10 and all(
+            at - began >= 0.199 * earlier for earlier, at in enumerate(times_of(204))),
+            recipe.served())
+        recipe.run("When the API is down")
+        recipe.run_until_it_matches("When the API is down", 1)
+        recipe.run("When the API is down", 2)
+    # Three failures open the breaker, and a fourth call may be under way by then.
+    failed = times_of(503)
+    require(len(times_of(204)) == 20 and len(failed) <= 4 + (failed[-1] - failed[2]) / 2,
+            recipe.served())
+
+
+@case("the serial-per-account recipe loses no deposit across a restart", ("http",))
+def _(daemon):
+    recipe = Recipe(daemon, "serial-per-account")
+    with recipe.server("README.md"):
+        recipe.start_stepd(1)
+        recipe.run("Start", 2)
+        recipe.run("Deposit")
+        daemon.kill()
+        daemon.start()
+        recipe.run("Deposit", 1)
+        balances = [wait_for_state(daemon, job, "succeeded")["output"]["balance"]
+                    for job in (recipe.place / "jobs.txt").read_text("utf-8").split()]
+    require(balances == [100, 200, 300, 400, 100, 200], balances)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 kind: workflow
 name: order
 args_schema: {type: object, required: [account, total, lines]}
+queue: accounts
 tags: {account: {$ref: /args/account}}
 steps:
   - id: approve
@@ -40,3 +41,7 @@ name: invoice
 args_schema: {type: object, required: [account]}
 steps:
   - {id: send, step: payment.invoice, args: {account: {$ref: /args/account}}}
+---
+kind: queue
+name: accounts
+per_key: {key: args.account, concurrency: 1}

@@ -1,0 +1,22 @@
+kind: workflow
+name: report
+args_schema: {type: object, required: [day, from, to]}
+deadline: 6h
+steps:
+  - id: write
+    step: program.run
+    args: {command: report, input: {$ref: /args}}
+---
+kind: schedule
+name: nightly
+cron: "30 2 * * *"
+zone: Europe/Berlin
+overlap: queue_all
+catch_up: all
+catch_up_window: 7d
+job:
+  workflow: report
+  args:
+    day: {$cel: "format_time(scheduled_at, '%F')"}
+    from: {$cel: previous_at}
+    to: {$cel: scheduled_at}

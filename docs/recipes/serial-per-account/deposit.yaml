@@ -1,0 +1,20 @@
+kind: queue
+name: accounts
+per_key: {key: args.account, concurrency: 1}
+---
+kind: workflow
+name: deposit
+args_schema: {type: object, required: [api, account, cents]}
+queue: accounts
+deadline: 1h
+steps:
+  - id: read
+    step: http.request
+    args: {url: {$text: "${args.api}/${url_encode(args.account)}"}}
+  - id: write
+    step: http.request
+    args:
+      method: PUT
+      url: {$text: "${args.api}/${url_encode(args.account)}"}
+      json: {balance: {$cel: steps.read.output.json.balance + args.cents}}
+output: {$ref: /steps/write/output/json}
