@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 period = json.load(sys.stdin)
-file = Path("reports") / f"{period['day']}.txt"
+file = Path("reports") / f"{period['name']}.txt"
 file.parent.mkdir(exist_ok=True)
 file.write_text(f"sales from {period['from']} to {period['to']}\n", encoding="utf-8")
 print(file)

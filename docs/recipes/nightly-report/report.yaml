@@ -1,6 +1,6 @@
 kind: workflow
 name: report
-args_schema: {type: object, required: [day, from, to]}
+args_schema: {type: object, required: [name, from, to]}
 deadline: 6h
 steps:
   - id: write
@@ -17,6 +17,6 @@ catch_up_window: 7d
 job:
   workflow: report
   args:
-    day: {$cel: "format_time(scheduled_at, '%F')"}
+    name: {$cel: "format_time(scheduled_at, '%F-%H%M')"}
     from: {$cel: previous_at}
     to: {$cel: scheduled_at}
