@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "host/model/claim_jobs.hpp"
 #include "host/model/record.hpp"
 #include "storage/semaphore.hpp"
 
@@ -268,10 +269,12 @@ class Store {
   /// The last message that has unopened ones: a host that begins has to open what is left.
   [[nodiscard]] virtual std::optional<engine::EventNumber> last_bundled() = 0;
 
-  /// Up to `limit` jobs that are due and that this host is not already at work on, those with the
-  /// earliest turn (`engine::turn_of`) first. They stay claimed until a change releases, settles or
-  /// removes them, or a new acquire.
-  [[nodiscard]] virtual Claim claim(Epoch epoch, TimePoint now, std::size_t limit) = 0;
+  /// Due jobs that this host is not already at work on, in the order of `claim_order.hpp`. They
+  /// stay claimed until a change releases, settles or removes them, or a new acquire.
+  [[nodiscard]] virtual Claim claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) = 0;
+  [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, std::size_t limit) {
+    return claim(epoch, now, engine::ClaimJobs{.limit = limit});
+  }
 
   /// One job, settled or not, claimed by this call when it is neither settled nor claimed yet.
   [[nodiscard]] virtual std::optional<LoadedJob> load(Epoch epoch, JobId id) = 0;
@@ -468,6 +471,7 @@ class Reader : public PermitReader {
   /// The schedules of all tenants that are due by `until`, the earliest first, with their content.
   [[nodiscard]] virtual std::vector<engine::StoredDefinition> due_schedules(TimePoint until,
                                                                             std::size_t limit) = 0;
+  [[nodiscard]] virtual std::vector<engine::ScheduleTrouble> schedule_troubles() = 0;  // by key
   /// Version 0 finds the highest version that is not deleted; any other finds a deleted one too.
   [[nodiscard]] virtual std::optional<engine::StoredDefinition> definition(
       const engine::DefinitionKey& key) = 0;

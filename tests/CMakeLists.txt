@@ -146,9 +146,13 @@ target_compile_definitions(stepctl_test PRIVATE STEPCTL_PATH="$<TARGET_FILE:step
 
 # What plays jobs by itself can switch bugs on.
 add_subdirectory(planted)
-foreach(folder simulation enumeration flow sagas transactions)
+foreach(folder simulation enumeration flow limits sagas transactions)
   stepd_add_test(${folder} FULL LIBRARIES stepd_planted)
 endforeach()
+add_test(NAME "long/Q2: ten thousand random stories keep every limit"
+  COMMAND limits_test -w NoTests "*random stories keep*")
+set_tests_properties("long/Q2: ten thousand random stories keep every limit"
+  PROPERTIES ENVIRONMENT STEPD_SEEDS=10000 TIMEOUT 7200 LABELS long)
 stepd_add_test(rehearsal MORE_THREADS LIBRARIES stepd_planted stepd_sdk)
 set_source_files_properties(enumeration/enumeration_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")

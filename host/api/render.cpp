@@ -8,6 +8,7 @@
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
 #include "host/http/text.hpp"
+#include "host/model/name_check.hpp"
 #include "host/model/names.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/resolution.hpp"
@@ -341,7 +342,8 @@ void write_line(JsonWriter& json, const ListedJob& job) {
   json.begin_object();
   json.member("id", engine::to_text(line.id));
   json.member("name", line.name);
-  json.member_or_null("key", line.key);
+  // The key of a firing is internal (S1).
+  json.member_or_null("key", engine::is_printable(line.key) ? line.key : std::string_view());
   json.member("tenant", line.tenant);
   json.member("state", engine::name_of(line.head.word));
   json.member("attention", line.head.attention);

@@ -1,11 +1,11 @@
 #pragma once
 
 #include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <memory>
 #include <span>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "host/engine/engine.hpp"
@@ -69,7 +69,7 @@ class CallTable {
   }
 
  private:
-  std::unordered_map<std::int64_t, std::vector<Call>> jobs_;
+  boost::unordered_flat_map<std::int64_t, std::vector<Call>> jobs_;
 };
 
 }  // namespace stepd::engine

@@ -132,7 +132,7 @@ Engine::Load Engine::load() const { return {state_->jobs.size(), state_->lanes.t
 std::map<std::string, Engine::StepsNow, std::less<>> Engine::steps_now() const {
   std::map<std::string, StepsNow, std::less<>> by_type;
   for (const auto& [id, active] : state_->jobs) {
-    const JobState& job = active.state();
+    const JobState& job = active->state();
     for (const StepIndex step : job.progress.active) {
       const StepCondition& condition = job.steps[step].condition;
       const bool ready = std::holds_alternative<Ready>(condition);

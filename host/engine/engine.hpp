@@ -13,6 +13,7 @@
 
 #include "host/model/call_request.hpp"
 #include "host/model/catalogue.hpp"
+#include "host/model/claim_jobs.hpp"
 #include "host/model/definition.hpp"
 #include "host/model/id.hpp"
 #include "host/model/outcome.hpp"
@@ -205,9 +206,6 @@ struct CommitEffect {
   EffectAction action{};
 };
 
-struct ClaimJobs {
-  std::size_t limit = 0;
-};
 struct LoadJob {
   JobId id{};
 };

@@ -9,7 +9,8 @@ namespace stepd::engine {
 
 ActiveJob& Engine::State::add_job(JobState job) {
   const JobId id = job.id;
-  ActiveJob& active = jobs.try_emplace(id.value, std::move(job)).first->second;
+  ActiveJob& active =
+      *jobs.emplace(id.value, std::make_unique<ActiveJob>(std::move(job))).first->second;
   active.tenant = &tenants.add_job(active.state().definition->tenant);
   return active;
 }

@@ -135,7 +135,7 @@ void Engine::State::on(WaitsMoved&) {
   moves.pop_front();
   if (!moves.empty()) return;
   for (auto& [id, active] : jobs) {
-    if (!active.leaving) touch(active);
+    if (!active->leaving) touch(*active);
   }
 }
 
@@ -151,13 +151,13 @@ void Engine::State::on(CatalogueChanged& event) {
   subscribe_plugins();
   for (auto& [id, active] : jobs) {
     // What leaves memory just now is made due by the offer, once it has left.
-    if (!active.leaving) touch(active);
+    if (!active->leaving) touch(*active);
   }
 }
 
 void Engine::State::on(ShutdownAsked&) {
   ending = true;
-  for (auto& [id, active] : jobs) take(active, HostEnding{});
+  for (auto& [id, active] : jobs) take(*active, HostEnding{});
 }
 
 void Engine::State::on(EventSent& event) {

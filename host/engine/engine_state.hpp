@@ -1,5 +1,6 @@
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -7,7 +8,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "host/engine/active_job.hpp"
@@ -68,6 +68,7 @@ struct Engine::State {
   void on(LetterAsked& event);
   void on(SubscriptionAsked& event);
   void on(DefinitionsAsked& event);
+  void on(FiringAsked& event);
 
   // What events come down to ----------------------------------------------------------------------
   void accept(Acceptance accepted);
@@ -237,7 +238,7 @@ struct Engine::State {
   [[nodiscard]] bool has_call_alive(JobId id) const;
   /// By the wall clock as it goes now; of a job that has one.
   [[nodiscard]] TimePoint end_of_deadline(const JobState& job) const {
-    return leaps.end_of({*deadline_of(job), *job.definition->deadline});
+    return leaps.end_of(with_delay(job, {*deadline_of(job), *job.definition->deadline}));
   }
   /// Beyond the window, so that a few jobs which wait or have become due do not send a stream of
   /// new ones by way of the store, where each costs a claim. Not where they would only queue here,
@@ -251,7 +252,7 @@ struct Engine::State {
   [[nodiscard]] bool is_nearly_empty() const { return jobs.size() * 4 < settings.window; }
   ActiveJob* find(JobId id) {
     const auto found = jobs.find(id.value);
-    return found == jobs.end() ? nullptr : &found->second;
+    return found == jobs.end() ? nullptr : found->second.get();
   }
   void touch(ActiveJob& active) {
     if (std::exchange(active.touched, true)) return;
@@ -276,7 +277,7 @@ struct Engine::State {
 
   // Jobs in memory
   JobIdSource ids;
-  std::unordered_map<std::int64_t, ActiveJob> jobs;
+  boost::unordered_flat_map<std::int64_t, std::unique_ptr<ActiveJob>> jobs;
   TenantTable tenants;
   CallTable calls;
   CallLanes lanes;

@@ -42,6 +42,14 @@ struct ScheduleProgress {
   friend bool operator==(const ScheduleProgress&, const ScheduleProgress&) = default;
 };
 
+/// A schedule that is not deleted, and has missed a firing or had its last one refused.
+struct ScheduleTrouble {
+  DefinitionKey schedule{};
+  std::uint64_t missed = 0;
+  bool refused = false;
+  friend bool operator==(const ScheduleTrouble&, const ScheduleTrouble&) = default;
+};
+
 /// A document of a definition file (V1). A deleted one keeps its row, so that its version is never
 /// given to other content (V2).
 struct StoredDefinition {

@@ -24,7 +24,7 @@ struct Stage::Serve {
   Stage& stage;
 
   void operator()(const ClaimJobs& request) const {
-    auto claimed = stage.store_->claim(stage.epoch_, stage.now_.wall, request.limit);
+    auto claimed = stage.store_->claim(stage.epoch_, stage.now_.wall, request);
     stage.post(JobsClaimed{std::move(claimed.jobs), claimed.next_due});
   }
   void operator()(const LoadJob& request) const {

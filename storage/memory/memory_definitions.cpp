@@ -41,6 +41,16 @@ std::vector<StoredDefinition> MemoryStore::due_schedules(TimePoint until, std::s
   return found;
 }
 
+std::vector<engine::ScheduleTrouble> MemoryStore::schedule_troubles() {
+  const std::scoped_lock lock{mutex_};
+  std::vector<engine::ScheduleTrouble> found;
+  for (const auto& [key, row] : record_.definitions) {
+    if ((row.progress.missed == 0 && row.progress.error.empty()) || row.deleted_at) continue;
+    found.push_back({key, row.progress.missed, !row.progress.error.empty()});
+  }
+  return found;
+}
+
 std::optional<StoredDefinition> MemoryStore::definition(const engine::DefinitionKey& key) {
   const std::scoped_lock lock{mutex_};
   std::optional<StoredDefinition> found;

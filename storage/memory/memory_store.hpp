@@ -3,6 +3,7 @@
 #include <mutex>
 #include <set>
 
+#include "storage/claim_order.hpp"
 #include "storage/memory/memory_record.hpp"
 #include "storage/store.hpp"
 
@@ -30,7 +31,8 @@ class MemoryStore final : public Store, public Reader {
                                    std::span<const Posting> postings) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
-  [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, std::size_t limit) override;
+  using Store::claim;
+  [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) override;
   [[nodiscard]] std::optional<LoadedJob> load(Epoch epoch, JobId id) override;
   void move_waits(Epoch epoch, TimePoint now, engine::Duration leap) override;
   std::size_t offer(Epoch epoch, const std::set<std::string>& types, TimePoint now,
@@ -76,6 +78,7 @@ class MemoryStore final : public Store, public Reader {
   [[nodiscard]] std::optional<InstanceLine> instance(const std::string& tenant,
                                                      const InstancePlace& place) override;
   [[nodiscard]] std::vector<engine::Subscription> subscriptions() override;
+  [[nodiscard]] std::vector<engine::ScheduleTrouble> schedule_troubles() override;
   [[nodiscard]] std::uint64_t definitions_revision() override;
   [[nodiscard]] std::vector<engine::StoredDefinition> definitions(
       const std::string& tenant, engine::DefinitionKind kind) override;
@@ -115,6 +118,7 @@ class MemoryStore final : public Store, public Reader {
   mutable std::mutex mutex_;
   MemoryRecord record_;
   std::set<JobId> claimed_;
+  ClaimOrder claim_order_;
 };
 
 }  // namespace stepd::storage

@@ -1,8 +1,8 @@
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <optional>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -63,7 +63,7 @@ class ClaimedJobs {
     before_.emplace_back(id.value, found ? std::optional{*found} : std::nullopt);
   }
 
-  std::unordered_map<std::int64_t, Standing> jobs_;
+  boost::unordered_flat_map<std::int64_t, Standing> jobs_;
   std::vector<std::pair<std::int64_t, std::optional<Standing>>> before_;
 };
 

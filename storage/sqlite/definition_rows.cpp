@@ -34,6 +34,10 @@ UPDATE definition
 SET writes = ?, due = ?, last_at = ?, last_job = ?, unbroken_since = ?, missed = ?, error = ?
 WHERE tenant = ? AND kind = ? AND name = ? AND version = ?)sql";
 
+constexpr std::string_view select_troubles = R"sql(
+SELECT tenant, name, missed, error <> '' FROM definition INDEXED BY definition_missed
+WHERE (missed > 0 OR error <> '') AND deleted_at IS NULL ORDER BY tenant, name)sql";
+
 constexpr std::string_view write_definition = R"sql(
 INSERT INTO definition (tenant, kind, name, version, revision, applied, at, deleted_at, content,
   paused)
@@ -68,6 +72,7 @@ StoredDefinition definition_in(const Rows& found, const std::string& tenant,
 
 DefinitionRows::DefinitionRows(Database& database)
     : revision_(database, select_revision),
+      troubles_(database, select_troubles),
       all_(database, select_definition("''", of_tenant)),
       of_kind_(database, select_definition("content", of_all_tenants)),
       exact_(database, select_definition("content", exact_version)),
@@ -94,6 +99,17 @@ std::vector<StoredDefinition> DefinitionRows::of_kind(engine::DefinitionKind kin
   std::vector<StoredDefinition> rows;
   for (Rows found = of_kind_.query(kind_name(kind)); found.next();) {
     rows.push_back(definition_in(found, found.bytes(7), kind));
+  }
+  return rows;
+}
+
+std::vector<engine::ScheduleTrouble> DefinitionRows::troubles() {
+  std::vector<engine::ScheduleTrouble> rows;
+  for (Rows found = troubles_.query(); found.next();) {
+    rows.push_back(
+        {.schedule = {found.bytes(0), engine::DefinitionKind::schedule, found.bytes(1), 1},
+         .missed = static_cast<std::uint64_t>(found.integer(2)),
+         .refused = found.integer(3) != 0});
   }
   return rows;
 }

@@ -19,6 +19,7 @@ class DefinitionRows {
   [[nodiscard]] std::vector<engine::StoredDefinition> all(const std::string& tenant,
                                                           engine::DefinitionKind kind);
   [[nodiscard]] std::vector<engine::StoredDefinition> of_kind(engine::DefinitionKind kind);
+  [[nodiscard]] std::vector<engine::ScheduleTrouble> troubles();
   [[nodiscard]] std::optional<engine::StoredDefinition> find(const engine::DefinitionKey& key);
   void write(const engine::StoredDefinition& definition, std::uint64_t revision);
   [[nodiscard]] std::vector<engine::StoredDefinition> due(engine::TimePoint until,
@@ -27,6 +28,7 @@ class DefinitionRows {
 
  private:
   Statement revision_;
+  Statement troubles_;
   Statement all_;
   Statement of_kind_;
   Statement exact_;

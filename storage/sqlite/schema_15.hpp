@@ -11,6 +11,8 @@ ALTER TABLE definition ADD COLUMN last_job INTEGER;
 ALTER TABLE definition ADD COLUMN unbroken_since INTEGER;
 ALTER TABLE definition ADD COLUMN missed INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE definition ADD COLUMN error TEXT NOT NULL DEFAULT '';
+CREATE INDEX definition_missed ON definition (tenant, name)
+  WHERE (missed > 0 OR error <> '') AND deleted_at IS NULL;
 
 -- In these three tables, kind is 2 for a queue, 3 for a limit and 4 for a schedule.
 CREATE TABLE semaphore_policy (
@@ -73,6 +75,11 @@ CREATE INDEX permit_key ON permit (tenant, kind, name, key, stage, later, turn, 
   WHERE key IS NOT NULL;
 CREATE INDEX permit_overall ON permit (tenant, kind, name, stage, later, turn, ticket)
   WHERE stage > 0;
+
+-- A claim reads the due jobs of each priority and tenant separately.
+DROP INDEX job_open;
+CREATE INDEX job_open ON job (priority, tenant, due, settled_at)
+  WHERE settled_at IS NULL AND (due IS NOT NULL OR word <> 3);
 )sql";
 
 }  // namespace stepd::storage::sqlite

@@ -240,6 +240,10 @@ std::vector<engine::StoredDefinition> SqliteReader::due_schedules(TimePoint unti
   return Borrowed { *this } -> definitions.due(until, limit);
 }
 
+std::vector<engine::ScheduleTrouble> SqliteReader::schedule_troubles() {
+  return Borrowed { *this } -> definitions.troubles();
+}
+
 std::optional<engine::StoredDefinition> SqliteReader::definition(const engine::DefinitionKey& key) {
   return Borrowed { *this } -> definitions.find(key);
 }

@@ -56,6 +56,7 @@ class SqliteReader final : public Reader {
   [[nodiscard]] std::optional<InstanceLine> instance(const std::string& tenant,
                                                      const InstancePlace& place) override;
   [[nodiscard]] std::vector<engine::Subscription> subscriptions() override;
+  [[nodiscard]] std::vector<engine::ScheduleTrouble> schedule_troubles() override;
   [[nodiscard]] std::uint64_t definitions_revision() override;
   [[nodiscard]] std::vector<engine::StoredDefinition> definitions(
       const std::string& tenant, engine::DefinitionKind kind) override;

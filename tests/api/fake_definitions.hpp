@@ -25,6 +25,7 @@ class ReaderWithoutDefinitions : public storage::Reader {
   std::vector<engine::StoredDefinition> due_schedules(engine::TimePoint, std::size_t) override {
     return {};
   }
+  std::vector<engine::ScheduleTrouble> schedule_troubles() override { return {}; }
   std::optional<engine::SemaphorePolicy> policy(const engine::SemaphoreOwner&) override {
     return {};
   }

@@ -209,7 +209,7 @@ void TestHost::carry_out(runtime::Consequences consequences) {
 
 void TestHost::serve(const StoreRequest& request) {
   if (const auto* claim = std::get_if<ClaimJobs>(&request)) {
-    auto claimed = store().claim(epoch_, clock_.now.wall, claim->limit);
+    auto claimed = store().claim(epoch_, clock_.now.wall, *claim);
     events_.emplace_back(JobsClaimed{std::move(claimed.jobs), claimed.next_due});
   } else if (const auto* load = std::get_if<LoadJob>(&request)) {
     events_.emplace_back(JobLoaded{load->id, store().load(epoch_, load->id)});

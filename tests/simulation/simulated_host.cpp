@@ -217,7 +217,7 @@ void SimulatedHost::judge_arguments(const CallRequest& request) {
 
 void SimulatedHost::serve(const StoreRequest& request) {
   if (const auto* claim = std::get_if<ClaimJobs>(&request)) {
-    auto claimed = store_->claim(epoch_, now_.wall, claim->limit);
+    auto claimed = store_->claim(epoch_, now_.wall, *claim);
     events_.push_back(JobsClaimed{std::move(claimed.jobs), claimed.next_due});
   } else if (const auto* load = std::get_if<LoadJob>(&request)) {
     events_.push_back(JobLoaded{load->id, store_->load(epoch_, load->id)});
