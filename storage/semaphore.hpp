@@ -88,9 +88,11 @@ class PermitRows : public PermitReader {
   /// The earliest first.
   [[nodiscard]] virtual std::vector<Semaphore> due_semaphores(engine::TimePoint now,
                                                               std::size_t limit) = 0;
-  /// Stores or deletes the policy, and makes all semaphores of its owner due at `edit.at`.
+  /// Stores or deletes the policy, and makes its owner's overall semaphore due at `edit.at`; those
+  /// of its keys too if their numbers change.
   virtual void write(const engine::PolicyEdit& edit) = 0;
-  /// Makes those due now that are due later.
+  /// The clock may have been set back: semaphores that are due later become due now, and waiters
+  /// from a later time count as waiting since now, so that newer ones do not pass them.
   virtual void hurry_semaphores(engine::TimePoint now) = 0;
 };
 

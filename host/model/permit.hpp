@@ -83,8 +83,8 @@ struct PermitRequest {
   Overlap overlap = Overlap::queue_all;
 };
 
-/// What the end of a call tells a circuit breaker (Q5).
-enum class CallHealth : std::uint8_t { unknown, healthy, failing };
+/// What the end of a call tells a circuit breaker (Q5). One that was not made costs no rate (L1).
+enum class CallHealth : std::uint8_t { unknown, healthy, failing, not_made };
 
 /// It is ignored if the slot has another ticket, except that a `use` is then a conflict.
 struct PermitUpdate {

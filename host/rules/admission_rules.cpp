@@ -85,11 +85,12 @@ CallHealth health_of(OutcomeKind outcome) {
     case OutcomeKind::timed_out:
     case OutcomeKind::crashed:
       return CallHealth::failing;
+    case OutcomeKind::not_started:
+      return CallHealth::not_made;
     case OutcomeKind::failed:
     case OutcomeKind::lost:
     case OutcomeKind::cancelled:
     case OutcomeKind::bad_answer:
-    case OutcomeKind::not_started:
     case OutcomeKind::interrupted:
       break;
   }

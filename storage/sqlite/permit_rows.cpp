@@ -147,12 +147,12 @@ std::optional<engine::SemaphorePolicy> SqlitePermits::policy(const SemaphoreOwne
   for (Rows found = policy_.query(owner.tenant, kind_column(owner), owner.name); found.next();) {
     if (!policy) policy.emplace();
     policy->paused = found.integer(1) != 0;
-    (found.integer(0) != 0 ? policy->per_key : policy->overall) = {
-        .concurrency = static_cast<std::uint32_t>(found.integer(2)),
-        .interval = engine::Duration(found.integer(3)),
-        .burst = static_cast<std::uint32_t>(found.integer(4)),
-        .breaker_failures = static_cast<std::uint32_t>(found.integer(5)),
-        .breaker_pause = engine::Duration(found.integer(6))};
+    engine::SemaphoreLevel& level = found.integer(0) != 0 ? policy->per_key : policy->overall;
+    level = {.concurrency = static_cast<std::uint32_t>(found.integer(2)),
+             .interval = engine::Duration(found.integer(3)),
+             .burst = static_cast<std::uint32_t>(found.integer(4)),
+             .breaker_failures = static_cast<std::uint32_t>(found.integer(5)),
+             .breaker_pause = engine::Duration(found.integer(6))};
   }
   return policy;
 }
