@@ -16,6 +16,9 @@ using engine::SemaphoreLevel;
 
 namespace {
 
+/// What a semaphore may grant in a commit whose `grants_max` others have used up.
+constexpr std::int64_t grants_least = 16;
+
 PermitState first_state(const Permit& permit) {
   return permit.key ? PermitState::waiting_for_key : PermitState::waiting;
 }
@@ -88,8 +91,10 @@ void Permits::update(const Permit& permit, const PermitUpdate& update, engine::T
   const bool is_use = update.kind == PermitUpdate::Kind::use;
   for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel& numbers) {
     if (is_use && !permit.first) charge_rate(semaphore, numbers, now);
-    if (!is_use && permit.state == PermitState::used)
-      note_call_end(semaphore, numbers, update, now);
+    if (is_use || permit.state != PermitState::used) return;
+    note_call_end(semaphore, numbers, update, now);
+    const bool is_refunded = update.health == engine::CallHealth::not_made && !permit.first;
+    if (is_refunded) semaphore.full_at -= numbers.interval;
   });
   is_use ? change(permit, in_state(permit, PermitState::used)) : remove(permit);
 }
@@ -119,9 +124,13 @@ bool Permits::drops(const engine::PermitRequest& asked) {
   if (asked.overlap == Overlap::queue_all || ignores_overlap(asked.permit)) return false;
   const SemaphoreName name{asked.permit.owner, asked.permit.key};
   const std::int64_t places = level(name).concurrency;
-  const std::int64_t beyond = open(name).state.counts.contending + 1 - places;
+  const PermitCounts& counts = open(name).state.counts;
+  const std::int64_t beyond = counts.contending + 1 - places;
   if (places == 0 || beyond <= 0) return false;
   if (asked.overlap == Overlap::cancel) cancel_older(asked.permit, beyond);
+  // The firing before it may be late only because it waits behind a backfill (K4).
+  const bool has_patient = counts.waiting + counts.granted + counts.used > counts.contending;
+  if (has_patient && name.owner.kind == engine::DefinitionKind::schedule) return false;
   return asked.overlap == Overlap::skip || (asked.overlap == Overlap::queue_one && beyond > 1);
 }
 
@@ -189,7 +198,8 @@ Permits::Result Permits::finish() {
   for (const bool of_keys : {true, false}) {
     std::int64_t budget = grants_max;
     for (auto& [name, semaphore] : semaphores_) {
-      if (name.key.has_value() == of_keys) budget -= admit(semaphore, budget);
+      if (name.key.has_value() != of_keys) continue;
+      budget -= admit(semaphore, std::max(budget, grants_least));
     }
   }
   for (auto& [name, semaphore] : semaphores_) write(semaphore);

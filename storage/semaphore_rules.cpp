@@ -66,7 +66,7 @@ void charge_rate(Semaphore& semaphore, const SemaphoreLevel& level, engine::Time
 
 void note_call_end(Semaphore& semaphore, const SemaphoreLevel& level,
                    const engine::PermitUpdate& release, engine::TimePoint now) {
-  if (level.breaker_failures == 0) return;
+  if (level.breaker_failures == 0 || release.health == engine::CallHealth::not_made) return;
   const bool has_failed = release.health == engine::CallHealth::failing;
   if (release.health == engine::CallHealth::healthy) {
     semaphore.failures = 0;

@@ -362,7 +362,8 @@ void Engine::State::end_for_message(ActiveJob& active) {
   const bool succeeded = job.settled == SettledState::succeeded;
   const Error error = job.cause ? job.cause->error : Error{};
   if (!link.instance) {
-    if (succeeded) return;
+    const bool is_overlapped = job.settled == SettledState::cancelled && error.code == "overlap";
+    if (succeeded || is_overlapped) return;  // an overlap policy drops jobs on purpose (Q6)
     Letter letter = *letter_of(job, 0);
     letter.body = body_in(*job.definition);
     give_up(active, letter, error);
