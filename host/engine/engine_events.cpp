@@ -133,6 +133,7 @@ void Engine::State::on(JobLoaded& event) {
 /// What had to stay in memory meanwhile can be set aside now.
 void Engine::State::on(WaitsMoved&) {
   moves.pop_front();
+  note_store_grew();  // a claim before the move has told of due times that no longer hold
   if (!moves.empty()) return;
   for (auto& [id, active] : jobs) {
     if (!active->leaving) touch(*active);

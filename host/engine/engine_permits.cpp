@@ -41,7 +41,8 @@ CallHealth health_of_last_call(const Entries& entries, StepIndex step) {
 
 Permit Engine::State::new_permit(const JobState& job, PermitSlot slot, SemaphoreOwner owner) {
   const bool is_of_call = slot < schedule_slot;
-  const TimePoint since = is_of_call ? job.steps[slot].ready_since : job.begun_at;
+  const TimePoint since =
+      std::min(now.wall, is_of_call ? job.steps[slot].ready_since : job.begun_at);
   return {.job = job.id,
           .slot = slot,
           .ticket = ids.next(now.wall).value,
@@ -99,7 +100,13 @@ bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) 
     made.permits = PermitChanges{.now = now.wall, .requests = {std::move(*request)}};
     if (definition.deadline) due = Due{now.wall + *definition.deadline, *definition.deadline};
   }
-  made.head.word = job.backward ? JobWord::compensating : JobWord::waiting;
+  // The store is about to move its waits by a leap that this one has not seen (T1).
+  const bool is_loaded_first = !moves.empty() && due && due->span != Duration::zero();
+  if (is_loaded_first) {
+    due = Due{now.wall, Duration::zero()};
+  } else {
+    made.head.word = job.backward ? JobWord::compensating : JobWord::waiting;
+  }
   made.head.due = due ? std::optional(std::max(due->at, now.wall)) : std::nullopt;
   made.head.wait = due ? due->span : Duration::zero();
   note_due_in_store(made.head.due);
