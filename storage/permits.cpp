@@ -171,7 +171,8 @@ void Permits::record(const engine::PolicyEdit& edit) {
   rows_.write(edit);
   policies_.erase(edit.owner);
   for (auto& [name, semaphore] : semaphores_) {
-    if (name.owner == edit.owner && semaphore.stored) semaphore.stored->due = edit.at;
+    // Its row may have changed, and must be written again.
+    if (name.owner == edit.owner && semaphore.stored) semaphore.stored->due = engine::TimePoint();
   }
   takes_due_ = true;
 }
@@ -181,6 +182,7 @@ void Permits::record(const engine::AdmissionsDue& due) {
   takes_due_ = true;
   if (!due.clock_set_back) return;
   now_ = due.now;
+  write_new_permits();
   rows_.hurry_semaphores(now_);
   for (auto& [name, semaphore] : semaphores_) {
     if (semaphore.stored && semaphore.stored->due > now_) semaphore.stored->due = now_;

@@ -11,7 +11,8 @@ inline void read_queues_and_limits(storage::Reader& reader, engine::EngineSettin
   for (auto& limit : reader.definitions_of_kind(engine::DefinitionKind::limit)) {
     settings.queues_and_limits.push_back(std::move(limit));
   }
-  settings.has_due_semaphores = reader.next_admission().has_value();
+  // Waiters may be from before the clock was set back, even if no semaphore is due.
+  settings.has_due_semaphores = reader.next_admission() || !settings.queues_and_limits.empty();
 }
 
 }  // namespace stepd::runtime

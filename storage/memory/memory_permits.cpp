@@ -118,16 +118,23 @@ std::vector<Semaphore> MemoryPermits::due_semaphores(TimePoint now, std::size_t 
 }
 
 void MemoryPermits::write(const engine::PolicyEdit& edit) {
+  const bool changes_keys = policy(edit.owner).value_or(engine::SemaphorePolicy{}).per_key !=
+                            edit.policy.value_or(engine::SemaphorePolicy{}).per_key;
   record_.policies.erase(edit.owner);
   if (edit.policy) record_.policies.emplace(edit.owner, *edit.policy);
   for (auto& [name, semaphore] : record_.semaphores) {
-    if (name.owner == edit.owner) semaphore.due = edit.at;
+    if (name.owner == edit.owner && (changes_keys || !name.key)) semaphore.due = edit.at;
   }
 }
 
 void MemoryPermits::hurry_semaphores(TimePoint now) {
   for (auto& [name, semaphore] : record_.semaphores) {
     if (semaphore.due > now) semaphore.due = now;
+  }
+  for (auto& [id, permit] : record_.permits) {
+    if (permit.since <= now) continue;
+    permit.turn -= permit.since - now;
+    permit.since = now;
   }
 }
 

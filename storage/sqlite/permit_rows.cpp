@@ -137,8 +137,10 @@ SqlitePermits::SqlitePermits(Database& database)
       delete_policy_(database, "DELETE FROM semaphore_policy " + of_owner("")),
       insert_policy_(database,
                      "INSERT INTO semaphore_policy VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
-      make_owner_due_(database, "UPDATE semaphore SET due = ? " + of_owner("")),
-      hurry_(database, "UPDATE semaphore SET due = ?1 WHERE due > ?1") {}
+      make_owner_due_(database, "UPDATE semaphore SET due = ? " + of_owner("AND key <= ?")),
+      hurry_(database, "UPDATE semaphore SET due = ?1 WHERE due > ?1"),
+      hurry_permits_(database,
+                     "UPDATE permit SET turn = turn - (since - ?1), since = ?1 WHERE since > ?1") {}
 
 bool SqlitePermits::has_any_permit() { return any_permit_.query().next(); }
 
@@ -249,8 +251,11 @@ std::vector<Semaphore> SqlitePermits::due_semaphores(TimePoint now, std::size_t 
 void SqlitePermits::write(const engine::PolicyEdit& edit) {
   const SemaphoreOwner& owner = edit.owner;
   const std::int64_t kind = kind_column(owner);
+  const bool changes_keys = policy(owner).value_or(engine::SemaphorePolicy{}).per_key !=
+                            edit.policy.value_or(engine::SemaphorePolicy{}).per_key;
+  const std::string_view last_key = changes_keys ? ">" : "";  // every key column begins with '='
   delete_policy_.run(owner.tenant, kind, owner.name);
-  make_owner_due_.run(column(edit.at), owner.tenant, kind, owner.name);
+  make_owner_due_.run(column(edit.at), owner.tenant, kind, owner.name, last_key);
   if (!edit.policy) return;
   for (const bool per_key : {false, true}) {
     const engine::SemaphoreLevel& level = per_key ? edit.policy->per_key : edit.policy->overall;
@@ -261,6 +266,9 @@ void SqlitePermits::write(const engine::PolicyEdit& edit) {
   }
 }
 
-void SqlitePermits::hurry_semaphores(TimePoint now) { hurry_.run(column(now)); }
+void SqlitePermits::hurry_semaphores(TimePoint now) {
+  hurry_.run(column(now));
+  hurry_permits_.run(column(now));
+}
 
 }  // namespace stepd::storage::sqlite

@@ -62,6 +62,7 @@ class SqlitePermits final : public PermitRows {
   Statement insert_policy_;
   Statement make_owner_due_;
   Statement hurry_;
+  Statement hurry_permits_;
 };
 
 }  // namespace stepd::storage::sqlite
