@@ -100,8 +100,10 @@ bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) 
     made.permits = PermitChanges{.now = now.wall, .requests = {std::move(*request)}};
     if (definition.deadline) due = Due{now.wall + *definition.deadline, *definition.deadline};
   }
-  // The store is about to move its waits by a leap that this one has not seen (T1).
-  const bool is_loaded_first = !moves.empty() && due && due->span != Duration::zero();
+  // A job that is due stays `queued`, and so stays due if the clock is set back. So does one whose
+  // wait the store is about to move by a leap that came before it (T1).
+  const bool is_loaded_first =
+      due && (due->at <= now.wall || (!moves.empty() && due->span != Duration::zero()));
   if (is_loaded_first) {
     due = Due{now.wall, Duration::zero()};
   } else {
