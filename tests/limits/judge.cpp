@@ -177,8 +177,7 @@ void Judge::check_order(const Job& job, const Name& name) {
     const bool waits = other.state.gate && !other.state.backward;
     if (!waits || !is_ordinary(other) || !has(queue_of(other), name)) continue;
     ++seen["starts in order"];
-    if (id < job.state.id && other.state.accepted_at <= job.state.accepted_at &&
-        other.state.priority == job.state.priority) {
+    if (id < job.state.id && other.state.priority == job.state.priority) {
       throw Breach("Q2: " + job_text(job) + " starts before the older " + job_text(other));
     }
   }

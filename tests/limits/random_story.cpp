@@ -208,7 +208,9 @@ class RandomStory {
         if (has_faults_) host_.crash(up_to(2s), has_leaps_ && sometimes(4) ? random_leap() : 0s);
         return;
       case 1:
-        if (!has_leaps_) return;
+        // The engine has read the clock before, and the store has heard of the last leap.
+        if (!has_leaps_ || std::exchange(is_leap_pending_, true)) return;
+        host_.turn();
         host_.leap(random_leap());
         return host_.turn();
       case 2:
@@ -222,6 +224,7 @@ class RandomStory {
   }
 
   void act() {
+    is_leap_pending_ = is_leap_pending_ && host_.open_turns() != 0;
     const std::uint64_t choice = chance_.below(24);
     if (choice < 6) return host_.turn();
     if (choice < 11) return commit();
@@ -283,6 +286,7 @@ class RandomStory {
   std::vector<SemaphoreSpec> semaphores_;
   std::optional<ScheduleSpec> schedule_;
   std::size_t submits_ = 0;
+  bool is_leap_pending_ = false;
   bool is_down_ = false;  // the partner of the `net` steps
 };
 

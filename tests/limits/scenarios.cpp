@@ -53,6 +53,13 @@ void add_queue_scenarios(std::vector<Scenario>& all) {
                           {600, VerbFor{"b", {.kind = Verb::Kind::pause}}},
                           {2500, VerbFor{"b", {.kind = Verb::Kind::resume}}}},
                  .timeline = "a@0 d@1000 c@2000 b@3000"});
+  all.push_back({.name = "Q2: a clock that is set back does not reorder the waiters",
+                 .acts = {{0, serial_queue()},
+                          {0, queued("a")},
+                          {100, queued("b")},
+                          {200, ClockLeap{-1h}},
+                          {300, queued("c")}},
+                 .timeline = "a@0 b@1000 c@2000"});
   JobSpec parent{.name = "parent", .queue = "q", .steps = {{.type = "spawn", .takes_ms = 100}}};
   parent.children = {queued("same"), queued("other", "b")};
   all.push_back({.name = "Q1: a child shares the permit of its key and fails with another",
@@ -95,6 +102,13 @@ void add_overlap_scenarios(std::vector<Scenario>& all) {
                  .acts = three_jobs(Overlap::cancel),
                  .timeline = "a@0 ~a@400 c@500",
                  .failures = "a:overlap b:overlap"});
+  all.push_back({.name = "Q6: cancel knows the older job after the clock is set back",
+                 .acts = {{0, serial_queue(Overlap::cancel)},
+                          {0, queued("a")},
+                          {200, ClockLeap{-1h}},
+                          {400, queued("b")}},
+                 .timeline = "a@0 ~a@400 b@500",
+                 .failures = "a:overlap"});
   const auto past_pivot = [](JobSpec& job) {
     job.steps = {{.type = "mail.send", .takes_ms = 100}, {"mail.send"}};
     job.pivot = 0;

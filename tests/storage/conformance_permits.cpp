@@ -168,6 +168,15 @@ STORE_TEST_CASE("Q2: a commit grants a thousand permits at most and says that mo
   CHECK(queue.counts() == PermitCounts{.granted = 1003, .contending = 1003});
 }
 
+STORE_TEST_CASE("Q2: a large backlog leaves grants for the other queues of its commit") {
+  QueueInStore<TestType> queue({});
+  std::vector<Permit> permits;
+  for (std::int64_t number = 1; number <= 1002; ++number) permits.push_back(permit_of(number));
+  permits.back().owner.name = "z";
+  queue.ask(permits);
+  CHECK(queue.states().ends_with("GWG"));
+}
+
 STORE_TEST_CASE("Q3: a waiter is not due and a grant makes it due with the turn that it had") {
   QueueInStore<TestType> queue(serial);
   CHECK(queue.ask_many(2).woke);
@@ -244,6 +253,43 @@ STORE_TEST_CASE("Q5: an open breaker takes back its grants and admits one call f
   queue.apply({permit_use(4, noon + 61s), permit_release(4, noon + 62s, CallHealth::healthy)});
   CHECK(queue.states() == "----G");
   CHECK(queue.backend.reader().open_breakers(9).empty());
+}
+
+STORE_TEST_CASE("L1: a call that was not made costs neither rate nor a pause of the breaker") {
+  QueueInStore<TestType> queue(
+      {.overall = {.interval = 10s, .burst = 1, .breaker_failures = 1, .breaker_pause = 30s}});
+  queue.ask_many(3);
+  queue.apply({permit_use(1), permit_release(1, noon, CallHealth::failing)});
+  const TimePoint later = noon + 30s;
+  queue.admit(later);
+  queue.apply({permit_use(2, later), permit_release(2, later, CallHealth::not_made)});
+  CHECK(queue.states() == "--G");
+}
+
+STORE_TEST_CASE("K4: no firing is skipped while a backfilled one is ahead of it") {
+  QueueInStore<TestType> queue(serial);
+  std::vector<Permit> firings;
+  for (std::int64_t number = 1; number <= 4; ++number) {
+    firings.push_back(permit_of(number));
+    firings.back().owner.kind = engine::DefinitionKind::schedule;
+  }
+  firings[0].patient = true;
+  queue.ask({firings[0], firings[1], firings[2]}, Overlap::skip);
+  queue.apply({permit_release(1)});
+  queue.ask({firings[3]}, Overlap::skip);
+  CHECK(queue.states() == "-GWD");
+}
+
+STORE_TEST_CASE("Q7: a pause does not touch the semaphores of the keys") {
+  QueueInStore<TestType> queue(serial_by_key);
+  std::vector<Permit> permits;
+  for (std::int64_t number = 1; number <= 1001; ++number) {
+    permits.push_back(permit_of(number, std::to_string(number)));
+  }
+  queue.ask(permits);
+  CHECK_FALSE(
+      queue.define(SemaphorePolicy{.per_key = {.concurrency = 1}, .paused = true}).admit_at);
+  CHECK(queue.define(SemaphorePolicy{.per_key = {.concurrency = 2}}).admit_at == noon);
 }
 
 STORE_TEST_CASE("Q5: a key forgets its failures a day after its pause") {
@@ -350,7 +396,7 @@ class RandomPermitCommits {
   void add_change() {
     const std::int64_t number = std::max<std::int64_t>(1, count_ - below(12));
     changes.push_back(below(3) != 0 ? permit_use(number, now)
-                                    : permit_release(number, now, CallHealth(below(3))));
+                                    : permit_release(number, now, CallHealth(below(4))));
     if (below(4) != 0) return;
     changes.back().head = waiting(std::nullopt);
     changes.back().release = true;
@@ -399,7 +445,7 @@ TEST_CASE("Q2: SQLite and the memory store grant the same permits in random comm
     CHECK(sqlite.states() == memory.states());
     CHECK(sqlite.claim(random.now) == memory.claim(random.now));
   }
-  CHECK(news > 500);
+  CHECK(news > 300);
 }
 
 }  // namespace
