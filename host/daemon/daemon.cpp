@@ -309,6 +309,7 @@ void Daemon::keep_audit() {
 void Daemon::on_trouble(const std::string& trouble) {
   log_trouble(trouble);
   if (!trouble.empty()) return;
+  scheduler_.wake();
   const auto lines = registry_.lines();
   const bool some_refused = std::ranges::any_of(lines, [](const plugin::PluginLine& line) {
     return line.standing == plugin::Standing::refused;

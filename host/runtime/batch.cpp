@@ -146,7 +146,13 @@ EventAnswer answer_of(const engine::DefinitionEdit&, const storage::EventResult&
   return NotPossible{"the definitions have changed"};
 }
 
-EventAnswer answer_of(const engine::ScheduleFiring&, const storage::EventResult& result) {
+/// What is left of a firing that has found no room. It names no schedule, so it stores nothing.
+engine::ScheduleFiring withdrawn_firing(const std::string& message) {
+  return {.progress = {.error = message}};
+}
+
+EventAnswer answer_of(const engine::ScheduleFiring& firing, const storage::EventResult& result) {
+  if (firing.schedule.name.empty()) return NotStored{firing.progress.error};
   if (!std::holds_alternative<storage::NothingThere>(result)) return Done{};
   return NotPossible{"the schedule has changed", true};
 }
@@ -274,6 +280,15 @@ void Batch::give_up_submits(const std::string& message) {
   for (; next_ < submits_.size(); ++next_) {
     answers_[next_] = NotStored{message};
     submit_fates_[next_] = Fate::not_committed;
+  }
+  // A firing is not held either: it would block retention, and be out of date when there is room.
+  const std::size_t first_posting = size() - postings_.size();
+  for (std::size_t at = std::max(next_, first_posting); at < size(); ++at) {
+    engine::Posting& posting = postings_[at - first_posting];
+    if (!std::holds_alternative<engine::ScheduleFiring>(posting)) continue;
+    posting = withdrawn_firing(message);
+    posting_answers_[at - first_posting] = NotStored{message};
+    if (at == next_) ++next_;
   }
 }
 

@@ -54,8 +54,8 @@ class Batch {
   /// rest is still open and may be tried again.
   void commit(storage::Store& store, engine::Epoch epoch);
 
-  /// There is no room: open submits are answered and not tried again; changes stay open, and so do
-  /// postings, whose senders are answered that it is not known (D4).
+  /// There is no room: open submits and firings are answered and not tried again; changes stay
+  /// open, and so do other postings, whose senders are answered that it is not known (D4).
   void give_up_submits(const std::string& message);
 
   /// Once no submit is open: their answers, which need not wait for the changes. `conclude` repeats

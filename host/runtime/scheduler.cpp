@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/model/codec.hpp"
 #include "host/runtime/stored_workflows.hpp"
 #include "host/schedule/firing.hpp"
 
@@ -15,8 +16,10 @@ namespace {
 constexpr std::size_t schedules_per_commit = 1000;
 constexpr std::size_t firings_per_commit = 1000;
 constexpr engine::Duration recheck_clock_after = std::chrono::seconds(60);
-constexpr engine::Duration retry_firing_after = std::chrono::seconds(2);
-constexpr engine::Duration retry_reading_after = std::chrono::seconds(10);
+constexpr engine::Duration retry_after_min = std::chrono::seconds(1);
+// Longer than `CommitterSettings::pause_max`: each commit that finds no room puts off retention by
+// that much, and retention may be what makes room.
+constexpr engine::Duration retry_after_max = std::chrono::seconds(20);
 
 /// Reads each workflow once for the firings of one commit.
 class WorkflowCache {
@@ -50,6 +53,17 @@ engine::FiringAsked refused_firing(const engine::StoredDefinition& row,
 
 }  // namespace
 
+struct Scheduler::Commit {
+  struct Sent {
+    const engine::StoredDefinition& row;
+    engine::ScheduleProgress progress;
+    std::size_t jobs = 0;
+  };
+  std::vector<engine::FiringAsked> firings;
+  std::vector<Sent> sent;  // one for each
+  std::size_t bytes = 0;
+};
+
 void Scheduler::start() {
   thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
 }
@@ -62,16 +76,16 @@ void Scheduler::wake() {
 
 void Scheduler::run(const std::stop_token& stop) {
   while (!stop.stop_requested()) {
-    std::optional<engine::Duration> pause = retry_reading_after;
+    std::optional<engine::Duration> pause = retry_after_max;
     try {
       pause = look();
-    } catch (const std::runtime_error& error) {
+    } catch (const std::exception& error) {
       settings_.on_failure(error.what());
     }
     // An edit that a full disk holds back is stored later, and then nobody calls `wake`.
     const bool has_trouble = !host_.health().storage_trouble.empty();
     if (std::exchange(had_trouble_, has_trouble) || has_trouble) {
-      pause = std::min(pause.value_or(retry_reading_after), retry_reading_after);
+      pause = std::min(pause.value_or(retry_after_max), retry_after_max);
     }
     std::unique_lock lock(mutex_);
     const auto is_woken = [this] { return woken_; };
@@ -87,51 +101,54 @@ void Scheduler::run(const std::stop_token& stop) {
 std::optional<engine::Duration> Scheduler::look() {
   const engine::Now now = host_.now();
   if (leaps_.look(now) < engine::Duration::zero()) doubts_due_times_ = true;
-  if (doubts_due_times_ && !correct_due_times()) return retry_firing_after;
-  doubts_due_times_ = false;
   storage::Reader& reader = host_.reader();
-  if (!fire(reader.due_schedules(now.wall, schedules_per_commit))) return retry_firing_after;
+  if (!fire(doubts_due_times_ ? reader.definitions_of_kind(engine::DefinitionKind::schedule)
+                              : reader.due_schedules(now.wall, schedules_per_commit))) {
+    return back_off();
+  }
+  doubts_due_times_ = false;
+  backoff_ = {};
   const auto earliest = reader.due_schedules(engine::TimePoint::max(), 1);
   if (earliest.empty()) return std::nullopt;
   const engine::TimePoint due = earliest.front().progress.due.value_or(now.wall);
   return std::clamp(due - host_.now().wall, engine::Duration::zero(), recheck_clock_after);
 }
 
-bool Scheduler::correct_due_times() {
-  const auto rows = host_.reader().definitions_of_kind(engine::DefinitionKind::schedule);
-  for (std::size_t at = 0; at < rows.size(); at += schedules_per_commit) {
-    const std::size_t count = std::min(schedules_per_commit, rows.size() - at);
-    if (!fire(std::span(rows).subspan(at, count))) return false;
+engine::Duration Scheduler::back_off() {
+  backoff_ = std::clamp(2 * backoff_, retry_after_min, retry_after_max);
+  return backoff_;
+}
+
+bool Scheduler::fire(std::span<const engine::StoredDefinition> rows) {
+  for (auto next = rows.begin(); next != rows.end();) {
+    // Each gets a share, so that one long catch-up does not hold up the others.
+    const std::size_t share = std::max<std::size_t>(1, firings_per_commit / rows.size());
+    const engine::TimePoint now = host_.now().wall;
+    const auto catalogue = host_.catalogue();
+    WorkflowCache workflows(host_.reader());
+    Commit commit;
+    while (next != rows.end() && commit.sent.size() < schedules_per_commit &&
+           commit.bytes < schedule::bytes_per_commit) {
+      const engine::StoredDefinition& row = *next++;
+      auto asked = schedule::fire(
+          row, now,
+          {*catalogue, settings_.defaults, settings_.limits, workflows.of(row.key.tenant)}, share);
+      if (!asked) continue;
+      const std::size_t jobs = asked->jobs.size();
+      if (jobs != 0) commit.bytes += jobs * engine::encode(asked->jobs.front().definition).size();
+      commit.sent.push_back({row, asked->progress, jobs});
+      commit.firings.push_back(*std::move(asked));
+    }
+    if (!store(std::move(commit))) return false;
   }
   return true;
 }
 
-bool Scheduler::fire(std::span<const engine::StoredDefinition> rows) {
-  if (rows.empty()) return true;
-  struct Sent {
-    const engine::StoredDefinition& row;
-    engine::ScheduleProgress progress;
-    std::size_t jobs = 0;
-  };
-  std::vector<Sent> sent;
-  std::vector<engine::FiringAsked> firings;
-  const auto catalogue = host_.catalogue();
-  WorkflowCache workflows(host_.reader());
-  // Each gets a share, so that one long catch-up does not hold up the others.
-  const std::size_t share = std::max<std::size_t>(1, firings_per_commit / rows.size());
-  const engine::TimePoint now = host_.now().wall;
-  for (const engine::StoredDefinition& row : rows) {
-    auto asked = schedule::fire(
-        row, now, {*catalogue, settings_.defaults, settings_.limits, workflows.of(row.key.tenant)},
-        share);
-    if (!asked) continue;
-    sent.push_back({row, asked->progress, asked->jobs.size()});
-    firings.push_back(*std::move(asked));
-  }
-  const std::vector<EventAnswer> answers = host_.fire(std::move(firings));
+bool Scheduler::store(Commit commit) {
+  const std::vector<EventAnswer> answers = host_.fire(std::move(commit.firings));
   bool is_stored = true;
   for (std::size_t at = 0; at < answers.size(); ++at) {
-    auto& [row, progress, jobs] = sent[at];
+    auto& [row, progress, jobs] = commit.sent[at];
     EventAnswer answer = answers[at];
     if (const auto* refusal = std::get_if<NotPossible>(&answer)) {
       if (refusal->not_found) continue;

@@ -45,7 +45,10 @@ class Scheduler {
   [[nodiscard]] std::optional<engine::Duration> look();
   /// False: the store takes nothing now.
   [[nodiscard]] bool fire(std::span<const engine::StoredDefinition> rows);
-  [[nodiscard]] bool correct_due_times();
+  struct Commit;
+  /// Likewise.
+  [[nodiscard]] bool store(Commit commit);
+  [[nodiscard]] engine::Duration back_off();
   void report(const engine::StoredDefinition& before, const engine::ScheduleProgress& after) const;
 
   LiveHost& host_;
@@ -53,6 +56,7 @@ class Scheduler {
   engine::ClockLeaps leaps_;
   bool doubts_due_times_ = true;  // the clock may have been set back, also before the start
   bool had_trouble_ = false;
+  engine::Duration backoff_{};  // the last pause; zero after a success
 
   std::mutex mutex_;  // guards woken_
   bool woken_ = false;

@@ -179,6 +179,9 @@ std::variant<Cron, std::string> Cron::parse(std::string_view text) {
     return "is not a known shorthand: use @hourly, @daily, @weekly, @monthly or @yearly, or use "
            "every instead of cron for an interval";
   }
+  if (plain.find("tz=") != std::string::npos)
+    return "names a time zone: put that in the field zone";
+  if (plain.find(", ") != std::string::npos) return "has a blank after a comma: write lists as 1,2";
   if (fields.size() != 5) return wrong_field_count(fields.size());
   FieldReader reader;
   Cron cron;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "host/model/cause_digest.hpp"
+#include "host/model/codec.hpp"
 
 namespace stepd::schedule {
 namespace {
@@ -93,9 +94,19 @@ std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, Tim
     progress.due = plan.due;
     progress.missed += plan.missed;
     if (plan.missed != 0) progress.unbroken_since.reset();
-    for (const Firing& firing : plan.firings) add_firing(asked, parsed.schedule, firing, context);
+    std::size_t job_bytes = 0;  // the jobs of one schedule have about the same size
+    for (const Firing& firing : plan.firings) {
+      if (job_bytes == 0 && !asked.jobs.empty()) {
+        job_bytes = engine::encode(asked.jobs.front().definition).size();
+      }
+      if (job_bytes * asked.jobs.size() >= bytes_per_commit) {
+        progress.due = firing.scheduled_at;
+        break;
+      }
+      add_firing(asked, parsed.schedule, firing, context);
+    }
   } else {
-    // Its zone is missing on this machine. The next start or apply tries again.
+    // Its zone is missing on this machine. The next start tries again.
     progress.due.reset();
     progress.unbroken_since.reset();
     progress.error = in_words(parsed.problems.front());

@@ -12,6 +12,9 @@
 /// What a schedule does at a given time (S1, K4). These are functions of their arguments.
 namespace stepd::schedule {
 
+/// Jobs are added to one commit until their encoded definitions have this size.
+inline constexpr std::size_t bytes_per_commit = std::size_t{16} << 20U;
+
 struct FiringPlan {
   std::vector<Firing> firings{};   // the oldest first
   std::uint64_t missed = 0;        // instants before them that are dropped
@@ -25,7 +28,8 @@ struct FiringPlan {
                                       std::size_t firings_max);
 
 /// The event that carries out the plan for a stored schedule. Absent: the row needs no change. An
-/// instant whose job is invalid counts as missed, and sets `progress.error`.
+/// instant whose job is invalid counts as missed, and sets `progress.error`. Instants beyond
+/// `firings_max` or `bytes_per_commit` stay due.
 [[nodiscard]] std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row,
                                                       TimePoint now, const JobContext& context,
                                                       std::size_t firings_max = 100);

@@ -40,15 +40,20 @@ class ScheduleReader {
  private:
   void take(std::string_view json) {
     if (std::ranges::count(schedule_fields, field_) == 0) {
-      const std::string near = text::suggestion(field_, schedule_fields);
+      const std::string near =
+          text::suggestion(field_ == "timezone" ? "zone" : field_, schedule_fields);
       refuse("unknown_member",
              "is not a field of a schedule" +
                  (near.empty() ? "; its fields are " + text::listed(schedule_fields) : near));
     } else if (field_ == "job") {
-      if (!json.starts_with('{')) refuse("wrong_type", "must be an object: a job");
+      if (!json.starts_with('{')) {
+        refuse("wrong_type", R"(must be an object: a job, such as {"workflow": "report"})");
+      }
       parsed_.schedule.job = text::JsonText(std::string(json));
     } else if (json.starts_with('"')) {
       take_text(text::unquoted(json));
+    } else if (field_ == "overlap" || field_ == "catch_up") {
+      take_text(std::string(json));  // refuses it, and lists the choices
     } else {
       const bool is_duration = field_ == "every" || field_ == "catch_up_window";
       refuse("wrong_type", is_duration ? R"(must be a duration with a unit, such as "90s" or "1h")"
@@ -92,18 +97,20 @@ class ScheduleReader {
 
   Zone zone(const std::string& name) {
     if (auto found = Zone::named(name)) return *std::move(found);
-    refuse("unknown_zone",
-           std::string(Zone::is_name(name)
-                           ? "is not in the daemon's time zone database (package tzdata)"
-                           : "is not the name of a time zone, and paths and offsets are not "
-                             "accepted") +
-               R"(: use an IANA name with its capitals, such as "Europe/Berlin" or "UTC")");
+    const char* const fact = Zone::is_name(name)
+                                 ? "is not in the daemon's time zone database (package tzdata)"
+                                 : "is not the name of a time zone (case matters, and paths and "
+                                   "offsets are not accepted)";
+    refuse("unknown_zone", (name.size() > 100 ? "" : "is " + text::in_quotes(name) + ", which ") +
+                               fact + R"(: use an IANA name, such as "Europe/Berlin" or "UTC")");
     return {};
   }
 
   std::optional<TimePoint> time(const std::string& value) {
     const auto found = parse_time(value);
-    if (!found) refuse("bad_time", std::string(time_expected));
+    if (!found) {
+      refuse("bad_time", std::string(time_expected) + ", and its day must exist");
+    }
     return found;
   }
 

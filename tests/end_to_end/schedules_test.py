@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Schedules through stepctl and the daemon. Downtime is made by moving `due` in a stopped store."""
 
+import contextlib
 import json
 import shutil
 import sys
@@ -9,7 +10,6 @@ from datetime import datetime, timezone
 
 from case import (SETTLED, case, main, require, require_in, run_stepd, shown, small_disk, step,
                   wait_for, wait_for_state)
-from full_disk_test import fill
 from notes_plugin import CONFIG, edit_store, noted, start
 
 HOUR = 3600
@@ -84,8 +84,8 @@ def move_due(daemon, by, *names):
 
 
 def backfill(daemon, name, first, last, *flags):
-    return json.loads(daemon.stepctl("--json", "schedule", "backfill", name, "--from", first,
-                                     "--to", last, *flags).stdout)
+    return json.loads(daemon.stepctl("--output", "json", "schedule", "backfill", name,
+                                     "--from", first, "--to", last, *flags).stdout)
 
 
 @case("S1: each instant fires once across kill -9, and a pause catches nothing up")
@@ -205,7 +205,7 @@ def _(daemon):
     period = (rfc3339(now - 2 * HOUR), rfc3339(now - HOUR))
     backfill(daemon, "blocked", *period)
     first, second = jobs(daemon, "blocked")
-    require_in("blocked", daemon.stepctl("why", second["id"]).stdout)
+    require_in("blocked", daemon.stepctl("job", "why", second["id"]).stdout)
     daemon.stepctl("job", "cancel", first["id"])
     wait_for_state(daemon, first["id"], "cancelled")
     require(backfill(daemon, "blocked", *period)["submitted"] == 1, "only the cancelled one")
@@ -237,21 +237,29 @@ def _(daemon):
     require(noted(daemon, "fired", 5)[4]["key"] not in keys, "a rerun has repeated a key")
 
 
-@case("S1 D4: a full disk delays firings and loses none")
+@case("S1 D4: firings that find the disk full are caught up as after downtime")
 def _(daemon):
-    with small_disk(daemon, daemon.state, "16m"):
+    with small_disk(daemon, daemon.state):
         daemon.start()
-        large = {**NOOP, "args": {"ballast": "A" * 300_000}}
-        apply(daemon, tick={"every": "1s", "catch_up": "all", "overlap": "allow", "job": large})
-        fill(daemon.state / "filler")
+        filler = daemon.state / "filler"
+        tick = {"every": "1s", "overlap": "allow", "job": {**NOOP, "args": {"a": "A" * 900_000}}}
+        apply(daemon, latest=tick, all={**tick, "catch_up": "all"})
+        with contextlib.suppress(OSError), filler.open("wb", buffering=0) as file:
+            while True:
+                file.write(bytes(1 << 20))
         wait_for("the disk is full", lambda: "storage held" in daemon.log.read_text())
         let_instants_pass(2)
-        (daemon.state / "filler").unlink()
-        freed_at = time.time()
+        overdue = seconds(schedule(daemon, "latest")["next_at"])
+        filler.unlink()
+        freed_at = int(time.time())
 
-        wait_for("it fires again", lambda: max(instants(daemon, "tick", 1)) > freed_at)
-        fired = instants(daemon, "tick")
+        wait_for("both fire again", lambda: all(
+            seconds(schedule(daemon, name)["next_at"]) > freed_at for name in ("all", "latest")))
+        for name in ("all", "latest"):
+            daemon.stepctl("schedule", "pause", name)
+        fired = instants(daemon, "all")
         require(fired == list(range(fired[0], fired[0] + len(fired))), fired)
+        require(overdue in fired and overdue not in instants(daemon, "latest"), overdue)
 
 
 @case("K2: a bad schedule is refused with its file and line")
@@ -263,12 +271,16 @@ def _(daemon):
     for old, new, line, fact in (
             (cron, "0 0 30 2 *", 3, "never fires"),
             (cron, "0 30 2 * * *", 3, "has 6 fields"),
+            (cron, "CRON_TZ=UTC 0 9 * * *", 3, "field zone"),
+            (cron, "0 9 * * 1, 2", 3, "after a comma"),
+            (zone, "asia/kolkata", 4, "case matters"),
+            (f"zone: {zone}", "catch_up: false", 4, '"latest"'),
             (zone, "Mars/Olympus", 4, "time zone database"),
             (zone, "/usr/share/zoneinfo/UTC", 4, "paths"),
             (f"zone: {zone}", "every: 5m", 4, "cannot be combined"),
             (f"zone: {zone}", "overlap: skipp", 4, '"skip"'),
             (f"zone: {zone}", "end: tomorrow", 4, "RFC 3339"),
-            ("zone:", "zome:", 4, '"zone"'),
+            ("zone:", "timezone:", 4, '"zone"'),
             ("workflow: report", "workflow: nothing", 6, '"nothing"'),
             (day, "1", 7, "string"),
             (day, "sheduled_at", 7, "can read scheduled_at"),

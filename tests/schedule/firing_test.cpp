@@ -88,6 +88,17 @@ TEST_CASE("S1: a clock that is set back repeats no firing and does not silence t
   CHECK(fire_row(row, new_year + 4h + 30min).size() == 1);
 }
 
+TEST_CASE("S1: a catch-up of large jobs is cut by size and the rest stays due") {
+  engine::StoredDefinition row = hourly_row("{}");
+  row.content = text::JsonText(R"({"every":"1m","catch_up":"all","job":{"args":{"a":")" +
+                               std::string(1'000'000, 'a') +
+                               R"("},"steps":[{"id":"a","step":"demo.noop"}]}})");
+
+  CHECK(fire_row(row, new_year + 1h).size() == 17);
+  CHECK(row.progress.due == new_year + 47min);
+  CHECK(row.progress.missed == 0);
+}
+
 TEST_CASE("K2 S1: a job sees both instants and an invalid one is missed and reported") {
   engine::StoredDefinition row = hourly_row(R"json({"from":{"$ref":"/previous_at"},
       "n":{"$cel":"6 / (int(format_time(scheduled_at, '%H')) - 7)"}})json");

@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <memory>
-#include <span>
 #include <utility>
 #include <vector>
 
@@ -13,7 +12,7 @@
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/runtime/stored_workflows.hpp"
-#include "host/schedule/scheduled_job.hpp"
+#include "host/schedule/firing.hpp"
 #include "host/text/span.hpp"
 
 namespace stepd::http {
@@ -224,14 +223,16 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
   const std::vector<engine::TimePoint> instants =
       backfill_instants(scope, body, firings.timetable());
   std::size_t submitted = 0;
-  for (std::size_t at = 0; at < instants.size(); at += backfill_jobs_per_submit) {
-    const std::size_t count = std::min(backfill_jobs_per_submit, instants.size() - at);
+  for (std::size_t at = 0; at < instants.size();) {
     std::vector<runtime::JobOffer> offers;
-    offers.reserve(count);
-    for (const engine::TimePoint instant : std::span(instants).subspan(at, count)) {
+    std::size_t bytes = 0;
+    while (at < instants.size() && offers.size() < backfill_jobs_per_submit &&
+           bytes < schedule::bytes_per_commit) {
+      const engine::TimePoint instant = instants[at++];
       engine::SubmitKey key = schedule::key_of_instant(request.subject, instant);
       key.rerun_unsuccessful = true;
       offers.push_back(firings.offer({instant, true}, std::move(key)));
+      bytes += offers.back().encoded.size();
     }
     for (const runtime::SubmitAnswer& answer : scope.host.submit(std::move(offers))) {
       firings.job_in(answer);
