@@ -72,12 +72,6 @@ def instants(daemon, name, at_least=0):
     return [seconds(job["schedule"]["scheduled_at"]) for job in jobs(daemon, name, at_least)]
 
 
-def let_instants_pass(count):
-    """Of `every: 1s`, while the daemon cannot fire them."""
-    last = int(time.time()) + count
-    wait_for(f"the instant {last} is due", lambda: time.time() > last)
-
-
 def move_due(daemon, by, *names):
     edit_store(daemon, f"UPDATE definition SET due = due + {by * 10**6} "
                        f"WHERE name IN ({str(list(names))[1:-1]})")
@@ -96,7 +90,8 @@ def _(daemon):
     for count in (1, 3):
         jobs(daemon, "tick", count)
         daemon.kill()
-        let_instants_pass(1)
+        killed_at = int(time.time())
+        wait_for("an instant comes while it is down", lambda: time.time() > killed_at + 1)
         daemon.start()
         apply(daemon, tick={**tick, "description": f"changed after {count}"})
     jobs(daemon, "tick", 5)
@@ -247,8 +242,10 @@ def _(daemon):
         with contextlib.suppress(OSError), filler.open("wb", buffering=0) as file:
             while True:
                 file.write(bytes(1 << 20))
-        wait_for("the disk is full", lambda: "storage held" in daemon.log.read_text())
-        let_instants_pass(2)
+        # The write-ahead log may still have room for some.
+        wait_for("firings find no room",
+                 lambda: time.time() - 2 > seconds(schedule(daemon, "latest")["next_at"]))
+        require_in("storage held", daemon.log.read_text())
         overdue = seconds(schedule(daemon, "latest")["next_at"])
         filler.unlink()
         freed_at = int(time.time())
