@@ -57,8 +57,8 @@ access::Deed deed_of(const Scope& scope, Request& request) {
                     .request = said("request_id"),
                     .reason = said("reason")};
   for (const char* name :
-       {"verb", "filter", "expect", "step", "from", "truth", "priority", "type", "key",
-        "subscriber", "name", "role", "tenants", "expires", "latest", "prune"}) {
+       {"verb", "filter", "expect", "step", "from", "to", "force", "truth", "priority", "type",
+        "key", "subscriber", "name", "role", "tenants", "expires", "latest", "prune"}) {
     const std::string value = said(name);
     if (!value.empty()) deed.details += (deed.details.empty() ? "" : " ") + (name + ('=' + value));
   }
@@ -108,8 +108,9 @@ void Announced::conclude_by(const Reply& reply) {
   const std::string_view said =
       reply.content_type == "application/x-ndjson" ? std::string_view() : reply.body;
   const bool has_counted = plain_member(said, "carried_out") == "false";
+  const std::string made = plain_member(said, "job");
   conclude({.object = plain_member(said, "id"),
-            .details = plain_member(said, "summary"),
+            .details = made.empty() ? plain_member(said, "summary") : "job=" + made,
             .request = plain_member(said, "request_id"),
             .outcome = reply.status >= 400 ? plain_member(said, "code")
                        : has_counted       ? "only_counted"

@@ -41,6 +41,11 @@ void refuse_own(const engine::JobDefinition& job, const std::string& pointer) {
     invalid("not_allowed", pointer + "/transaction",
             "must be left out: the job belongs to the message");
   }
+  if (job.admission && (job.admission->run_at || job.admission->delay)) {
+    invalid("not_allowed", pointer + (job.admission->run_at ? "/run_at" : "/delay"),
+            "must be left out: a message's job starts when the message arrives; begin it with a "
+            "step that waits");
+  }
   if (!job.key.empty()) {
     invalid("not_allowed", pointer + "/key",
             "must be left out: it would name one job, and each message makes one; the message's id "

@@ -59,8 +59,8 @@ class Linter {
     const text::Place root;
     const std::string others = more == 0 ? "" : " and " + std::to_string(more) + " more";
     add({"endless_retry", root.at("deadline").pointer(),
-         "may pass while " + text::in_quotes(first->id) + others +
-             " is still being tried: retries are unlimited, so only the deadline fails the step, "
+         "may pass while " + text::in_quotes(first->id) + others + (more == 0 ? " is" : " are") +
+             " still being tried: retries are unlimited, so only the deadline fails the step, "
              "with its effect in doubt; set attempts_max to fail it earlier"});
   }
 

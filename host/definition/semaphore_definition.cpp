@@ -156,7 +156,7 @@ class SemaphoreReader {
 
   std::optional<Rate> rate(const Sent& sent) {
     constexpr std::string_view expected =
-        R"(a whole number for each s, m, h, d or duration, such as "5/s" or "100/10m")";
+        R"(a count and a period, such as "5/s", "100/m", "20/h", "1000/d" or "1/10s")";
     if (!fields_.expect(sent, Kind::string, expected)) return std::nullopt;
     const auto read = parse_rate(text::unquoted(sent.text));
     if (!read) {

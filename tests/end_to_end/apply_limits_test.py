@@ -91,6 +91,8 @@ def _(daemon):
     nested = "---\n".join([outer, "kind: queue\nname: other\n", WORKFLOW, QUEUE])
     require_in(["stdin:5: error", "queues do not nest"],
                refused(daemon, "apply", "-", given=nested))
+    delayed = SUBSCRIPTION.replace("queue: accounts", "delay: 1h")
+    require_in("stdin:4: error: /job/delay", refused(daemon, "apply", "-", given=delayed))
     require_in("queue accounts created", apply(daemon, *EVERYTHING, flags=["--dry-run"]))
     require(names(daemon, "queues") + names(daemon, "limits") == [], "something was stored")
 
@@ -109,6 +111,11 @@ def _(daemon):
         changed = [post(daemon, f"/v1/{path}:resume", {})[1]["changed"] for _ in range(2)]
         require(changed == [True, False], changed)
     require_in("-02-29T00:05", daemon.get("/v1/schedules/yearly")["next_at"])
+    run = post(daemon, "/v1/schedules/yearly:run", {})[1]["job"]
+    period = {"from": "2021-01-01T00:00:00Z", "to": "2021-02-01T00:00:00Z", "force": True}
+    post(daemon, "/v1/schedules/yearly:backfill", period)
+    require_in([f"job={run}", f"to={period['to']} force=true"],
+               json.dumps(deeds(daemon, "run_schedule") + deeds(daemon, "backfill_schedule")))
 
     require_in(['cannot delete the queue "accounts", because the workflow "book" uses it',
                 'the subscription "users"', 'the schedule "yearly"'],
@@ -118,8 +125,13 @@ def _(daemon):
     require_in('stdin:1: error: the schedule "yearly" uses the queue "accounts" and would break',
                refused(daemon, "apply", "-", given=QUEUE.replace("args.account", "args.user")))
     require_in('"accounts"', refused(daemon, "apply", "-", "--prune", given=WORKFLOW))
-    unloaded = daemon.stepctl("apply", "-", "--dry-run", given=LIMIT.replace("gr*", "gret"))
-    require_in('no loaded step type matches "demo.gret" (did you mean', unloaded.stderr)
+    doubtful = [LIMIT.replace("gr*", "gret"), "kind: limit\nname: bare\nstep: demo.noop\n",
+                LIMIT.replace("greetings", "typo") + "per_key: {key: args.nmae, rate: 1/s}\n",
+                WORKFLOW.replace("demo.suspend", "absent.type"), SCHEDULE]
+    warnings = daemon.stepctl("apply", "-", "--dry-run", given="---\n".join(doubtful)).stderr
+    require_in(['no loaded step type matches "demo.gret" (did you mean', "has no concurrency",
+                'reads the argument "nmae"', '"absent.type"'], warnings)
+    require(warnings.count("warning:") == 4, warnings)
 
     apply(daemon, QUEUE, flags=["--tenant", "acme"])
     pruned = apply(daemon, "kind: queue\nname: other\n", flags=["--prune"])
@@ -192,7 +204,7 @@ def _(daemon):
         {"queue": "accounts", "delay": "2h", "args": {"account": 1}, "steps": NOOP}))
     for verb in ("plan", "test"):
         require_in('names the queue "accounts"', daemon.stepctl("job", verb, file).stderr)
-    require_in('error: /queue: names the queue "accounts"', refused(daemon, "job", "submit", file))
+    require_in('/queue: names the queue "accounts"', refused(daemon, "job", "submit", file))
     apply(daemon, QUEUE, WORKFLOW, "kind: queue\nname: other\n")
     require_in("/args: do not yield a key", refused(daemon, "job", "submit", "--workflow", "book"))
 

@@ -140,6 +140,7 @@ Reply deletion_reply(const Scope& scope, Request& request,
   if (plan.problems.empty()) return plan_reply(scope, plan, Storing::store, asked_by);
   Problem problem = job_refused(std::move(plan.problems));
   problem.status = 409;
+  if (problem.errors.size() > 1) problem.detail = in_quotes(request.subject) + " is still in use";
   throw Refusal(std::move(problem));
 }
 

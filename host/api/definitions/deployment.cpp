@@ -221,7 +221,16 @@ void Deployment::check_workflow(Wanted& wanted) {
 
 void Deployment::warn(const Wanted& wanted, const std::vector<text::Problem>& warnings) {
   if (wanted.pointer.empty()) return;
+  const std::string_view job = text::child(wanted.row.content.view(), "job");
+  const auto named = engine::parse_workflow_name(string_member(job, "workflow"));
+  const bool repeats = named && wanted_as(DefinitionKind::workflow, named->name) != nullptr;
   for (const text::Problem& warning : warnings) {
+    // The workflow's own document has the warnings about the fields that it supplies.
+    constexpr std::string_view of_job = "/job/";
+    if (repeats && warning.pointer.starts_with(of_job)) {
+      const std::string_view path = std::string_view(warning.pointer).substr(of_job.size());
+      if (text::child(job, path.substr(0, path.find('/'))).empty()) continue;
+    }
     plan_.warnings.push_back({warning.code, wanted.pointer + warning.pointer, warning.message});
   }
 }

@@ -14,17 +14,53 @@ namespace {
 
 using engine::DefinitionKind;
 
-std::vector<text::Problem> unmatched_step(const engine::SemaphoreDefinition& limit,
-                                          const engine::Catalogue& catalogue) {
-  std::vector<std::string_view> types;
-  for (const auto& [name, type] : catalogue.types) {
-    if (engine::matches_step(limit, name)) return {};
-    types.push_back(name);
+/// The first argument that the expression reads and that no matching step type declares.
+std::optional<std::string> undeclared_argument(const expression::Expression& source,
+                                               const std::vector<const engine::StepType*>& types) {
+  for (const expression::Read& read : source.reads()) {
+    if (read.path.size() < 2 || read.path.front() != "args") continue;
+    const bool may_exist = std::ranges::any_of(types, [&read](const engine::StepType* type) {
+      const std::string_view fields = text::child(type->args_schema.view(), "properties");
+      return fields.empty() || !text::child(fields, read.path[1]).empty();
+    });
+    if (!may_exist) return read.path[1];
   }
-  return {{std::string(engine::unknown_step_type_code), "/step",
-           "no loaded step type matches " + text::in_quotes(limit.step) +
-               text::suggestion(limit.step, types) +
-               ": the limit has no effect until a plugin offers one (see: GET /v1/step-types)"}};
+  return std::nullopt;
+}
+
+std::vector<text::Problem> warnings_of_limit(const engine::SemaphoreDefinition& limit,
+                                             const engine::Catalogue& catalogue) {
+  std::vector<std::string_view> names;
+  std::vector<const engine::StepType*> matching;
+  for (const auto& [name, type] : catalogue.types) {
+    names.push_back(name);
+    if (engine::matches_step(limit, name)) matching.push_back(&type);
+  }
+  if (matching.empty()) {
+    return {{std::string(engine::unknown_step_type_code), "/step",
+             "no loaded step type matches " + text::in_quotes(limit.step) +
+                 text::suggestion(limit.step, names) +
+                 ": the limit has no effect until a plugin offers one (see: GET /v1/step-types)"}};
+  }
+  std::vector<text::Problem> warnings;
+  if (limit.policy == engine::SemaphorePolicy{}) {
+    warnings.push_back(
+        {"limits_nothing", "/step",
+         "has no concurrency, rate or breaker beside it: unless the limit is paused, "
+         "it only exempts these calls from limits with a shorter pattern"});
+  }
+  const auto check = [&](const std::optional<expression::Expression>& source, const char* pointer,
+                         const char* result) {
+    const auto name = source ? undeclared_argument(*source, matching) : std::nullopt;
+    if (!name) return;
+    warnings.push_back({"unknown_argument", pointer,
+                        "reads the argument " + text::in_quotes(*name) +
+                            ", which no matching step type declares: " + result +
+                            " (see: GET /v1/step-types/" + matching.front()->name + ")"});
+  };
+  check(limit.condition, "/if", "where it is missing, the limit does not apply");
+  check(limit.key, "/per_key/key", "all calls without it share the empty key");
+  return warnings;
 }
 
 bool changes_instants(const engine::StoredDefinition& before,
@@ -55,7 +91,7 @@ void Deployment::check_semaphore(Wanted& wanted) {
   wanted.problems = std::move(parsed.problems);
   if (!wanted.problems.empty()) return;
   if (kind == DefinitionKind::limit) {
-    warn(wanted, unmatched_step(parsed.definition, *scope_.host.catalogue()));
+    warn(wanted, warnings_of_limit(parsed.definition, *scope_.host.catalogue()));
   }
   plan_replacement(wanted.row);
 }
