@@ -94,8 +94,14 @@ Answer act_on_job(const Scope& scope, Request& request) {
 
 Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
   const engine::LoadedJob job = find_job(scope, request);
-  const engine::Verdict verdict = ask(scope, job, verb);
-  if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
+  engine::Verdict verdict = ask(scope, job, verb);
+  if (auto* refused = std::get_if<engine::Refused>(&verdict)) {
+    const auto awaited =
+        std::ranges::find_if(job.mail.permits, engine::is_waiting, &engine::Permit::state);
+    if (verb.kind == Verb::Kind::retry && awaited != job.mail.permits.end()) {
+      refused->message += "; it waits for the " + std::string(kind_name(awaited->owner.kind)) +
+                          " " + awaited->owner.name + ", which a retry does not bypass";
+    }
     throw Refusal(problem_of(*refused));
   }
   const auto& [made, changed] = std::get<engine::Accepted>(verdict);

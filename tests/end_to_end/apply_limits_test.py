@@ -159,6 +159,7 @@ def _(daemon):
     for verb in (["list"], ["show", "one"], ["pause", "one"], ["delete", "one"]):
         require_in("role administer", refused(daemon, *operator, "limit", *verb))
     reader = token(daemon, "reader", "--role", "read", "--tenant", "acme")
+    require_in('did you mean "accounts"', refused(daemon, "queue", "show", "acounts"))
     require_in("no queue", refused(daemon, *reader, "queue", "show", "accounts"))
     require_in("role operate", refused(daemon, *reader, "queue", "pause", "accounts"))
 
@@ -167,8 +168,9 @@ def _(daemon):
     wait_for("both run", lambda: daemon.get("/v1/limits/one")["running"] == 2)
     waiting = submit(daemon, sleep)
     message = reason(daemon, waiting, "waiting_for_limit", "limit one")["message"]
-    require_in(["concurrency 2", f"2 in use by job {own} and 1 more", "1 waiting"], message)
+    require_in(["concurrency 2", f"2 held by job {own} and 1 more", "1 waiting"], message)
     require(foreign not in message, message)
+    require_in("the limit one, which a retry does not", refused(daemon, "job", "retry", waiting))
     require("limit show" not in daemon.stepctl(*operator, "job", "why", waiting).stdout, "bad hint")
     require_in("limit one", daemon.get("/v1/jobs?state=waiting")["jobs"][0]["waits_for"])
     holders = {(each["job"], each["step"]) for each in daemon.get("/v1/limits/one")["holders"]}
@@ -176,7 +178,8 @@ def _(daemon):
 
     greet = ("demo.greet", {"name": "Ada"})
     wait_for_state(daemon, submit(daemon, greet), "succeeded")
-    slowed = reason(daemon, submit(daemon, greet), "waiting_for_limit", "rate 1/h, burst 1")
+    slowed = reason(daemon, submit(daemon, greet), "waiting_for_limit",
+                    "1/h, burst 1", "next permit")
     require(slowed["until"] == daemon.get("/v1/limits/greetings")["next_at"] is not None, slowed)
 
     apply(daemon, "kind: limit\nname: flaky\nstep: demo.flaky\n"
@@ -213,8 +216,12 @@ def _(daemon):
     daemon.stepctl("job", "test", "-", given=json.dumps(calling))
     holder = submit(daemon, book)
     reason(daemon, holder, "suspended")
-    facts = ('queue accounts (key "A-1")', f"1 in use by job {holder}")
-    reason(daemon, submit(daemon, book), "waiting_for_queue", *facts, "1 waiting for this key")
+    facts = ('queue accounts (key "A-1")', f"1 held by job {holder}")
+    second = submit(daemon, book)
+    reason(daemon, second, "waiting_for_queue", *facts, "1 waiting for this key")
+    daemon.stepctl("job", "pause", holder)
+    stuck = reason(daemon, second, "waiting_for_queue", f"{holder} (paused)")
+    require(stuck["next"] == [f"GET /v1/jobs/{holder}/why"], stuck)
     body = reason(daemon, submit(daemon, calling), "waiting_for_queue", *facts)["child"]
     require(shown(daemon, body)["queue"] == "accounts", "the sub-workflow has lost its queue")
     queue = daemon.get("/v1/queues/accounts")

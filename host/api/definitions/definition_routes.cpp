@@ -11,6 +11,7 @@
 #include "host/api/routes.hpp"
 #include "host/http/text.hpp"
 #include "host/text/json_cursor.hpp"
+#include "host/text/spelling.hpp"
 
 namespace stepd::http {
 namespace {
@@ -82,16 +83,23 @@ Reply plan_reply(const Scope& scope, const DeploymentPlan& plan, Storing storing
   return reply;
 }
 
-[[noreturn]] void refuse_unknown(const Request& request, engine::DefinitionKind kind) {
+[[noreturn]] void refuse_unknown(const Scope& scope, const Request& request,
+                                 engine::DefinitionKind kind) {
+  const auto rows =
+      scope.host.reader().definitions(definition_key(request.tenant, kind, {}).tenant, kind);
+  std::vector<std::string_view> known;
+  for (const engine::StoredDefinition& row : rows) {
+    if (!row.deleted_at) known.push_back(row.key.name);
+  }
   const std::string name(kind_name(kind));
-  refuse(
-      404, "no_such_" + name,
-      "there is no " + name + " " + in_quotes(request.subject) + " (see: GET /v1/" + name + "s)");
+  refuse(404, "no_such_" + name,
+         "there is no " + name + " " + in_quotes(request.subject) +
+             text::suggestion(request.subject, known) + " (see: GET /v1/" + name + "s)");
 }
 
-engine::WorkflowName workflow_in(const Request& request) {
+engine::WorkflowName workflow_in(const Scope& scope, const Request& request) {
   auto name = engine::parse_workflow_name(request.subject);
-  if (!name) refuse_unknown(request, engine::DefinitionKind::workflow);
+  if (!name) refuse_unknown(scope, request, engine::DefinitionKind::workflow);
   return *std::move(name);
 }
 
@@ -149,7 +157,7 @@ Reply deletion_reply(const Scope& scope, Request& request,
 engine::StoredDefinition find_definition(const Scope& scope, const Request& request,
                                          engine::DefinitionKind kind) {
   auto row = scope.host.reader().definition(definition_key(request.tenant, kind, request.subject));
-  if (!row) refuse_unknown(request, kind);
+  if (!row) refuse_unknown(scope, request, kind);
   return *std::move(row);
 }
 
@@ -157,7 +165,7 @@ Reply act_on_definition(const Scope& scope, Request& request, engine::Definition
                         DefinitionVerb verb) {
   if (verb == DefinitionVerb::remove) {
     return deletion_reply(scope, request, [&](Deployment& deployment) {
-      if (!deployment.remove(kind, request.subject)) refuse_unknown(request, kind);
+      if (!deployment.remove(kind, request.subject)) refuse_unknown(scope, request, kind);
     });
   }
   const std::string asked_by = asker_of(request, json_body_of(scope, request).name("actor"));
@@ -228,10 +236,10 @@ Answer list_workflows(const Scope& scope, Request& request) {
 }
 
 Answer show_workflow(const Scope& scope, Request& request) {
-  const engine::WorkflowName name = workflow_in(request);
+  const engine::WorkflowName name = workflow_in(scope, request);
   const auto row = scope.host.reader().definition(
       {request.tenant, engine::DefinitionKind::workflow, name.name, name.version});
-  if (!row || row->deleted_at) refuse_unknown(request, engine::DefinitionKind::workflow);
+  if (!row || row->deleted_at) refuse_unknown(scope, request, engine::DefinitionKind::workflow);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
@@ -252,10 +260,10 @@ Answer show_workflow(const Scope& scope, Request& request) {
 }
 
 Answer delete_workflow(const Scope& scope, Request& request) {
-  const engine::WorkflowName name = workflow_in(request);
+  const engine::WorkflowName name = workflow_in(scope, request);
   return deletion_reply(scope, request, [&](Deployment& deployment) {
     if (!deployment.remove_workflow(name))
-      refuse_unknown(request, engine::DefinitionKind::workflow);
+      refuse_unknown(scope, request, engine::DefinitionKind::workflow);
   });
 }
 

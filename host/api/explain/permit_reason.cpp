@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "host/api/definitions/documents.hpp"
+#include "host/model/names.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::http {
@@ -43,11 +44,13 @@ class PermitFacts {
     add(std::to_string(std::max<std::int64_t>(waiting, 1)) + " waiting" +
         (is_at_key ? " for this key" : ""));
     if (is_paused || is_full_) until.reset();
+    if (until) add(overall.open || awaited.open ? "next trial call" : "next permit");
   }
 
   std::string text;
   bool is_paused = false;
-  std::optional<engine::TimePoint> until;  // when time alone allows the next grant
+  std::optional<engine::JobId> stopped_holder;  // one that is parked or paused
+  std::optional<engine::TimePoint> until;       // when time alone allows the next grant
 
  private:
   Semaphore read(const storage::SemaphoreName& name) {
@@ -73,7 +76,7 @@ class PermitFacts {
     const std::int64_t held = semaphore.counts.granted + semaphore.counts.used;
     is_full_ = held >= level.concurrency;
     add("concurrency " + std::to_string(level.concurrency) +
-        (semaphore.name.key ? " per key" : "") + ", " + std::to_string(held) + " in use" +
+        (semaphore.name.key ? " per key" : "") + ", " + std::to_string(held) + " held" +
         holders(semaphore.name, held));
   }
 
@@ -81,24 +84,24 @@ class PermitFacts {
   std::string holders(const storage::SemaphoreName& name, std::int64_t held) {
     std::vector<engine::JobId> jobs;
     std::int64_t named = 0;
-    for (const engine::Permit& holder : reader_.holders(name, holders_read_max)) {
-      const bool is_known = std::ranges::count(jobs, holder.job) != 0;
-      if (!is_known && (jobs.size() == holders_named_max || !is_own(holder.job))) continue;
-      if (!is_known) jobs.push_back(holder.job);
-      ++named;
-    }
     std::string names;
-    for (const engine::JobId job : jobs) {
-      names.append(names.empty() ? " by job " : ", job ").append(engine::to_text(job));
+    for (const engine::Permit& holder : reader_.holders(name, holders_read_max)) {
+      if (std::ranges::count(jobs, holder.job) != 0) {
+        ++named;
+        continue;
+      }
+      const auto job = jobs.size() < holders_named_max ? reader_.find(holder.job) : std::nullopt;
+      if (!job || job->tenant != tenant_) continue;
+      jobs.push_back(holder.job);
+      ++named;
+      names.append(names.empty() ? " by job " : ", job ").append(engine::to_text(holder.job));
+      const engine::JobWord word = job->head.word;
+      if (word != engine::JobWord::parked && word != engine::JobWord::paused) continue;
+      names.append(" (").append(engine::name_of(word)).append(")");
+      stopped_holder = holder.job;
     }
     if (names.empty() || held <= named) return names;
     return names + " and " + std::to_string(held - named) + " more";
-  }
-
-  bool is_own(engine::JobId job) {
-    if (owner_.kind != DefinitionKind::limit) return true;
-    const auto loaded = reader_.find(job);
-    return loaded && loaded->tenant == tenant_;
   }
 
   void rate(const Semaphore& semaphore, const SemaphoreLevel& level) {
@@ -147,6 +150,9 @@ engine::Reason with_semaphore(engine::Reason reason, const engine::Permit& permi
   reason.message += facts.text;
   reason.until = facts.until;
   reason.hints = hints_for(permit.owner, facts.is_paused, scope.caller);
+  if (facts.stopped_holder && !facts.is_paused) {
+    reason.hints = {{"show_why", engine::to_text(*facts.stopped_holder)}};
+  }
   return reason;
 }
 
