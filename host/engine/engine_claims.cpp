@@ -19,7 +19,8 @@ void Engine::State::remove_job(ActiveJob& active) {
   const JobId id = active.state().id;
   timers.set(id, active.timer_set, std::nullopt);
   tenants.remove_job(*active.tenant);
-  may_lack_share = may_lack_share || active.tenant->jobs < share_beyond_window();
+  const bool is_shared = tenants.with_jobs() > 1;
+  may_lack_share = may_lack_share || is_shared || active.tenant->jobs < share_beyond_window();
   jobs.erase(id.value);
   if (loading.contains(id)) outdated.insert(id);
 }
@@ -37,11 +38,10 @@ void Engine::State::note_due_in_store(std::optional<TimePoint> due) {
   store_look_at = now.steady + std::max(Duration::zero(), *due - now.wall);
 }
 
-/// More than an equal share of the slots, so that a freed slot finds a step of the tenant waiting.
-/// It is less than what a single tenant holds when the window is full.
+/// Enough to fill all slots and have the next steps waiting, as a higher priority may. It is less
+/// than what a single tenant holds when the window is full.
 std::size_t Engine::State::share_beyond_window() const {
-  const std::size_t share = 2 * settings.calls_max / (tenants.with_jobs() + 1);
-  return std::max<std::size_t>(1, std::min(share, settings.window / 2));
+  return std::max<std::size_t>(1, std::min(2 * settings.calls_max, settings.window / 2));
 }
 
 void Engine::State::ask_store() {
@@ -61,13 +61,17 @@ void Engine::State::ask_store() {
   requests.emplace_back(ClaimJobs{.limit = claim_limit, .held = tenants.held()});
 }
 
-/// It takes at most one window: an ordinary claim may follow before it is answered.
+/// The last half window is kept for tenants that have no job in memory. A claim takes less than a
+/// window, because an ordinary one may follow before it is answered.
 void Engine::State::claim_beyond_window() {
   if (!may_lack_share || beyond_limit != 0 || jobs.size() >= 2 * settings.window) return;
   may_lack_share = false;
-  beyond_limit = std::min(settings.window, 2 * settings.window - jobs.size());
-  requests.emplace_back(
-      ClaimJobs{.limit = beyond_limit, .held = tenants.held(), .held_max = share_beyond_window()});
+  const std::size_t shared_max = settings.window + settings.window / 2;
+  const bool is_reserve = jobs.size() >= shared_max;
+  beyond_limit = (is_reserve ? 2 * settings.window : shared_max) - jobs.size();
+  requests.emplace_back(ClaimJobs{.limit = beyond_limit,
+                                  .held = tenants.held(),
+                                  .held_max = is_reserve ? 1 : share_beyond_window()});
 }
 
 /// Claims are answered in order, and none goes beyond the window while an ordinary one is pending.

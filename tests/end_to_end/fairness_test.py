@@ -12,7 +12,10 @@ WINDOW = 1024  # jobs of a backlog in memory
 WORKERS = 4
 
 DEFINITIONS = """\
-{kind: queue, name: serial, concurrency: 1, rate: 5/s}
+kind: queue
+name: serial
+concurrency: 1
+rate: 5/s
 ---
 {kind: limit, name: demo, step: demo.*, rate: 5/s, breaker: {failures: 3, pause: 1s}}
 ---
@@ -99,16 +102,17 @@ def _(daemon):
         job = submit(daemon, ("demo.suspend", {"milliseconds": 86_400_000}), "--queue", "serial")
         wait_for_state(daemon, job, "waiting")
 
-    seen, since = None, 0
+    began, first_seen = time.monotonic(), {}
 
     def sleeps():
-        nonlocal seen, since
-        if (switches := context_switches(daemon)) != seen:
-            seen, since = switches, time.monotonic()
-        return time.monotonic() - since >= 2
+        now = time.monotonic()
+        awake = [thread for thread, count in context_switches(daemon).items()
+                 if now - first_seen.setdefault((thread, count), now) < 2]
+        # One thread checks the plugin folders every second, whatever is defined.
+        return now - began >= 2 and len(awake) <= 1
 
     # It may first refill the rates and checkpoint the store.
-    wait_for("no thread of the daemon runs for two seconds", sleeps, patience=20)
+    wait_for("all threads but one sleep for two seconds", sleeps, patience=20)
 
 
 if __name__ == "__main__":

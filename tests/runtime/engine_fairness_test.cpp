@@ -83,6 +83,24 @@ TEST_CASE("Q8: a lower priority stays behind the backlog of another tenant", "[r
   CHECK(shared.end_calls(27) == std::string(26, 'a') + "b");
 }
 
+TEST_CASE("Q8: a higher priority gets all slots while the window is full", "[runtime]") {
+  SharedHost shared;
+  shared.submit("a", 60);
+  shared.submit("b", 20, 1);
+
+  CHECK(shared.end_calls(21) == std::string(20, 'b') + "a");
+}
+
+TEST_CASE("Q8: several backlogs leave room for a tenant without a job in memory", "[runtime]") {
+  SharedHost shared;
+  for (const char* tenant : {"a", "b", "c", "d"}) shared.submit(tenant, 20);
+  const std::size_t before = shared.host.load().jobs;
+
+  shared.submit("e", 5);
+
+  CHECK(shared.host.load().jobs == before + 1);
+}
+
 TEST_CASE("Q8: many tenants fill twice the window and all get their turn", "[runtime]") {
   SharedHost shared;
   shared.submit("a", 200);
