@@ -451,11 +451,19 @@ void Engine::State::take_in(LoadedJob loaded) {
 /// Damage, or a newer stepd's record: the job keeps still and is flagged; the others go on.
 void Engine::State::set_unreadable_aside(const LoadedJob& loaded) {
   if (is_settled(loaded.head.word)) return;
+  JobPermits permits;
+  permits.load(loaded.mail.permits);
+  for (const Permit& permit : loaded.mail.permits) {
+    // Like any parked job, one that has started keeps its place in its queue (Q1).
+    const bool stays = permit.slot >= schedule_slot && permit.state == PermitState::used;
+    if (!stays) permits.release(permit.slot, CallHealth::unknown);
+  }
   changes.push_back(
       {.job = loaded.id,
        .head =
            JobHead{.word = JobWord::parked, .attention = true, .priority = loaded.head.priority},
-       .release = true});
+       .release = true,
+       .permits = permits.take_changes(now.wall, true)});
   StepTrouble trouble{.kind = StepTrouble::Kind::attention, .job = loaded.id};
   trouble.reason = "record_unreadable";
   trouble.tenant = loaded.tenant;

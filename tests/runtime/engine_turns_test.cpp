@@ -249,6 +249,22 @@ TEST_CASE("D1: a verb for a job whose record cannot be read says so", "[runtime]
   CHECK(host.verdict(cancel).find("cannot be read") != std::string::npos);
 }
 
+TEST_CASE("L1: a job whose record cannot be read gives back the permit of its call", "[runtime]") {
+  TurnByTurn host({plain("a")});
+  const StoredDefinition limit{
+      .key = {.kind = DefinitionKind::limit, .name = "one", .version = 1},
+      .content = JsonText(R"({"kind":"limit","name":"one","step":"type.a","concurrency":1})")};
+  host.turn(DefinitionsAsked{.edit = {.rows = {limit}}});
+  const JobId job = host.submit();
+  const auto permits = [&] { return host.reader().find(job).value().mail.permits.size(); };
+  REQUIRE(permits() == 1);
+
+  host.damage(job);
+  host.restart();
+
+  CHECK(permits() == 0);
+}
+
 TEST_CASE("a new job starts with its first commit while one that has become due is claimed",
           "[runtime]") {
   TurnByTurn host({plain("a")});
