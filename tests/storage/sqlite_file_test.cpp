@@ -258,8 +258,9 @@ TEST_CASE("damage found while running is told and nothing is acknowledged after 
   fill(folder);
   const auto file = sqlite_file(folder.path());
   std::string bytes = bytes_of(file);
-  const std::size_t pages = bytes.size() / 4096;
-  bytes.replace(pages / 2 * 4096, pages / 3 * 4096, pages / 3 * 4096, '\x5a');
+  const std::size_t of_job = bytes.find("accepted 150");  // no page that opening reads
+  REQUIRE(of_job != std::string::npos);
+  bytes.replace(of_job / 4096 * 4096, 4096, 4096, '\x5a');
   write_file(file, bytes);
   SqliteStore store{folder.path(), quick_start};
   const auto epoch = store.acquire();
