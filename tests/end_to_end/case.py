@@ -109,9 +109,9 @@ def apply_failing_schedule(daemon, name, tenant="default"):
     """A schedule of each second whose job is valid when it is applied, and refused soon after."""
     for margin in (2, 6, 20):
         end = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + margin))
-        who = {"$cel": f"string(1 / (scheduled_at < '{end}' ? 1 : 0))"}
+        quotient = {"$cel": f"1 / (scheduled_at < '{end}' ? 1 : 0)"}
         document = {"kind": "schedule", "name": name, "every": "1s",
-                    "job": {"steps": [step("it", "demo.greet", {"name": who})]}}
+                    "job": {"args": {"n": quotient}, "steps": [step("it", "demo.noop")]}}
         applied = daemon.stepctl("--tenant", tenant, "apply", "-", given=json.dumps(document),
                                  check=False)
         if applied.returncode == 0:
