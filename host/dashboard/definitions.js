@@ -69,9 +69,10 @@ function pauseOrResume(each) {
  * The list of a kind, or with `?name=` one of them.
  * @param {PageContext} page
  * @param {{kind: Kind, verbs: string[], state: (each: any) => any, columns: Column[],
- *   details: (each: any) => any[]}} own
+ *   details: (each: any) => any[], related?: (each: any) => Promise<object>}} own
+ *   `related` reads what else the page of one definition shows.
  */
-export function definitionsView(page, { kind, verbs, state, columns, details }) {
+export function definitionsView(page, { kind, verbs, state, columns, details, related }) {
   const [name, after, key] = ["name", "after", "key"].map((each) => page.query.get(each));
   const plural = `${kind}s`;
   /** @type {Column[]} */
@@ -98,8 +99,11 @@ export function definitionsView(page, { kind, verbs, state, columns, details }) 
   return {
     title: () => name || say(`nav.${plural}`),
     every: () => 3000,
-    load: () => read(name ? address(`/v1/${plural}/${encodeURIComponent(name)}`, { key })
-      : address(`/v1/${plural}`, { after, limit: PAGE_LINES })),
+    load: async () => {
+      if (!name) return read(address(`/v1/${plural}`, { after, limit: PAGE_LINES }));
+      const given = await read(address(`/v1/${plural}/${encodeURIComponent(name)}`, { key }));
+      return { ...given, ...await related?.(given) };
+    },
     /** @param {Definition} given */
     draw: (given) => (name ? drawOne(given) : drawList(given)),
   };

@@ -1,15 +1,17 @@
 // Schedules: when they fire, what became of the last firing, and the next ones.
 
-import { address } from "./access.js";
+import { address, read } from "./access.js";
 import { definitionFacts, definitionsView, taggedJobsLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { number, say } from "./language.js";
-import { stateMark } from "./marks.js";
+import { OPEN_STATES, stateMark } from "./marks.js";
 import { distance, moment } from "./times.js";
 
 /**
  * @typedef {import("./definitions.js").Definition & {next_at: ?string, last_at: ?string,
  *   last_job: ?string, missed: number, error: ?string, next: string[]}} Schedule
+ * @typedef {{id: string, state: string, waits_for: ?string}} JobLine
+ * @typedef {{newest: JobLine[], unsettled: JobLine[]}} ScheduleJobs
  */
 
 /** @param {Schedule} schedule */
@@ -38,7 +40,26 @@ function nextFirings({ next, paused }) {
       [make("dt", {}, make("code", {}, instant)), make("dd", {}, distance(instant))])));
 }
 
-/** @param {Schedule} schedule */
+/**
+ * They show whether the overlap policy drops firings, and for which job.
+ * @param {Schedule} schedule
+ */
+async function readScheduleJobs({ name }) {
+  const [newest, unsettled] = await Promise.all([[], OPEN_STATES].map((state) =>
+    read(address("/v1/jobs", { tag: `schedule=${name}`, state, limit: 5 }))));
+  return { newest: newest.jobs, unsettled: unsettled.jobs };
+}
+
+/** @param {string} id @param {JobLine[]} jobs */
+function jobLines(id, jobs) {
+  return jobs.length > 0 && make("section", { id }, make("h2", {}, say(`schedule.${id}`)),
+    make("table", { class: "jobs" }, make("tbody", {}, jobs.map((job) =>
+      make("tr", { class: "row", "data-id": job.id }, make("td", {}, stateMark(job.state)),
+        make("td", {}, make("a", { class: "id", href: `/jobs/${job.id}` }, job.id)),
+        make("td", { class: "wide" }, job.waits_for))))));
+}
+
+/** @param {Schedule & ScheduleJobs} schedule */
 function scheduleDetails(schedule) {
   const { definition, last_at: last, last_job: job } = schedule;
   const { workflow } = definition.job;
@@ -53,6 +74,7 @@ function scheduleDetails(schedule) {
     job && ["last_job", make("a", { class: "id", href: `/jobs/${job}` }, job)],
     ["missed", number(schedule.missed)], ["applied", moment(schedule.applied_at)],
     ["jobs", taggedJobsLink("schedule", schedule.name)]]),
+  jobLines("unsettled", schedule.unsettled), jobLines("newest", schedule.newest),
   nextFirings(schedule)];
 }
 
@@ -65,7 +87,7 @@ function lastFiring({ last_at: last, last_job: job, attention }) {
 /** @param {import("./definitions.js").PageContext} page */
 export function schedules(page) {
   return definitionsView(page, { kind: "schedule", verbs: ["run", "backfill"],
-    state: scheduleState, details: scheduleDetails,
+    state: scheduleState, details: scheduleDetails, related: readScheduleJobs,
     columns: [["fires", "", timing], ["next", "n", ({ next_at: next }) => next && distance(next)],
       ["last", "n", lastFiring], ["missed", "n", ({ missed }) => number(missed)]] });
 }

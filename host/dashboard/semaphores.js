@@ -63,9 +63,8 @@ function keyText(key) {
   return key === "" ? '""' : key;
 }
 
-/** @type {Column[]} */
-const COUNT_COLUMNS = ["running", "waiting"].map((name) =>
-  [name, "n", (usage) => number(usage[name])]);
+/** @type {Column} */
+const RUNNING = ["running", "n", ({ running }) => number(running)];
 
 /** @param {Semaphore} semaphore */
 function holders({ holders: all, definition }) {
@@ -86,8 +85,10 @@ function keys(kind, { name, definition, keys: all, more_keys: hasMore }, { query
     event.preventDefault();
     go(address(`/${kind}s`, { name, key: event.target.elements.key.value }));
   };
+  // One that has its key's permit and has not started waits for the overall permit.
   /** @type {Column[]} */
-  const columns = [["key", "key", ({ key }) => keyText(key)], ...COUNT_COLUMNS];
+  const columns = [["key", "key", ({ key }) => keyText(key)], RUNNING,
+    ["waiting", "n", ({ waiting, granted }) => number(waiting + granted)]];
   if (definition.per_key?.rate) columns.push(["next_permit", "", nextPermit]);
   if (definition.per_key?.breaker) columns.push(["breaker", "wide", breakerState]);
   return make("section", { id: "keys" }, make("h2", {}, say("semaphore.keys")),
@@ -116,7 +117,8 @@ function semaphoresView(kind, page) {
     kind === "queue" && ["jobs", taggedJobsLink(kind, each.name)]]),
   holders(each), keys(kind, each, page)];
   /** @type {Column[]} */
-  const columns = [...COUNT_COLUMNS, ["policy", "wide", policy]];
+  const columns = [RUNNING, ["waiting", "n", ({ waiting }) => number(waiting)],
+    ["policy", "wide", policy]];
   if (kind === "limit") {
     columns.unshift(["step_type", "", ({ definition }) => make("code", {}, definition.step)]);
   }

@@ -115,6 +115,7 @@ export default {
   "semaphore.no_keys": "没有正在使用的此类键。", "semaphore.more_keys": "还有更多键，可用筛选查看其中一个。",
   "schedule.failing": "触发失败", "schedule.ended": "已结束", "schedule.every": "每 {span}",
   "schedule.next": "接下来的触发时间", "schedule.next_if_resumed": "恢复后的触发时间",
+  "schedule.unsettled": "未结束的作业", "schedule.newest": "最近的作业",
   "schedule.refused": "上次触发被拒绝：", "schedule.backfilled": "已提交 {submitted} 个，跳过 {skipped} 个。",
   "definition_verb.pause": "暂停", "definition_verb.resume": "恢复", "definition_verb.delete": "删除",
   "definition_verb.run": "立即运行", "definition_verb.backfill": "回填",

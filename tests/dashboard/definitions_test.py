@@ -113,6 +113,8 @@ def _(daemon):
         page.click("#verbs button", "Run now")
         confirm(page)
         page.click(".facts a", "yearly")
+        page.wait("document.querySelectorAll('#newest .row').length === 3")
+        page.picture(daemon.build / "results" / "dashboard" / "schedule.png")
         page.click("#its-jobs")
         page.wait("document.querySelectorAll('#jobs .row').length === 3")
 

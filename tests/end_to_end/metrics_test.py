@@ -113,6 +113,10 @@ def _(daemon):
     for verb, answer in (("pause", "is paused"), ("pause", "was already paused"),
                          ("resume", "is resumed"), ("resume", "was not paused")):
         require_in(f"queue accounts {answer}\n", said(daemon, "queue", verb, "accounts"))
+    daemon.stepctl("queue", "pause", "accounts")
+    submit(daemon, held | {"args": {"account": "B"}}, "--queue", "accounts")
+    wait_for("the job of a paused queue counts as waiting at its free key",
+             lambda: "\nB 0 1\n" in said(daemon, "queue", "show", "accounts"))
     printed = daemon.stepctl("--quiet", "limit", "show", "partner").stdout
     require_in("limit partner unchanged", apply(daemon, json.loads(printed)))
     require_in("limit partner deleted", said(daemon, "limit", "delete", "partner"))
@@ -133,8 +137,10 @@ def _(daemon):
     job = {"steps": [step("it", "demo.noop")]}
     yearly = {"kind": "schedule", "name": "yearly", "cron": "0 9 1 7 *", "zone": "America/Lima",
               "start": "2090-01-01T00:00:00Z", "job": job}
+    busy = {"kind": "schedule", "name": "busy", "every": "1s",
+            "job": {"steps": [step("it", "demo.suspend", {"milliseconds": 600_000})]}}
     daily = {"kind": "schedule", "name": "daily", "every": "1d", "job": job}
-    require_in("schedule yearly created", apply(daemon, yearly, daily))
+    require_in("schedule yearly created", apply(daemon, yearly, daily, busy))
     firings = re.findall(r"^(\d{4})-07-01T09:00:00-05:00 in \d+d",
                          said(daemon, "schedule", "show", "yearly"), re.MULTILINE)
     require(firings == ["2090", "2091", "2092", "2093", "2094"], firings)
@@ -145,9 +151,11 @@ def _(daemon):
     run = daemon.stepctl("schedule", "run", "yearly").stdout.strip()
     wait_for_state(daemon, run, "succeeded")
     require_in("schedule yearly, for ", said(daemon, "job", "show", run))
-    backfill = ["schedule", "backfill", "daily", "--force",
+    backfill = ["schedule", "backfill", "daily",
                 "--from", "2020-01-01T12:00:00Z", "--to", "2020-01-04T12:00:00Z"]
-    require_in("3 instants: 3 submitted, 0 skipped", said(daemon, *backfill))
+    require_in(["error: --from is more than", "add --force"],
+               daemon.stepctl(*backfill, check=False).stderr)
+    require_in("3 instants: 3 submitted, 0 skipped", said(daemon, *backfill, "--force"))
 
     delayed = submit(daemon, job, "--delay", "2h")
     require(re.search(r"run at .* \(in (2h|1h 59m)\)", said(daemon, "job", "show", delayed)), "2h")
@@ -160,6 +168,9 @@ def _(daemon):
                            given=json.dumps(job | {"run_at": "2091-01-01T00:00:00Z"}))
     require_in("leave out --run-at", twice.stderr)
 
+    skipping = re.compile(r"\(cancelled\)\nreason .*overlap.*\n\nUNSETTLED JOBS\n\S+ waiting")
+    wait_for("a dropped firing and its cause are shown",
+             lambda: skipping.search(said(daemon, "schedule", "show", "busy")))
     wait_for("a firing is refused", lambda: "stepd_schedules_failing 1\n" in metrics(daemon))
     missed = re.findall(r'stepd_schedule_missed_total{schedule="(.*)"} [1-9]', metrics(daemon))
     require(missed == ["broken"], missed)

@@ -38,6 +38,8 @@ TEST_CASE("V5: what JSON cannot say is refused with its line and column") {
       {"a: {{b}}", "f:1:5: a key must be a text"},
       {"a:\n\tb: 1", "not tabs"},
       {"a:\xC2\xA0x\nb: 1", "no-break space"},
+      {"cron: */5 * * * *", "begins with * or @ in quotes"},
+      {"cron: @daily", "begins with * or @ in quotes"},
       {"```yaml\na: 1", "Markdown fence"},
       {"a: 1\nb: \xFF", "f:2:4: invalid leading UTF-8 octet"},
       {std::string(1'000'000, '['), "f:1:101: nested more than 100"},

@@ -161,6 +161,9 @@ class YamlReader final {
       const std::string_view content = rest.substr(0, rest.find('\n'));
       rest.remove_prefix(std::min(content.size() + 1, rest.size()));
       if (at == line && content.starts_with("```")) return "remove the lines of the Markdown fence";
+      const bool has_bare_sign = content.find(": *") != std::string_view::npos ||
+                                 content.find(": @") != std::string_view::npos;
+      if (at == line && has_bare_sign) return "put a value that begins with * or @ in quotes";
       if (at + 1 >= line && content.find("\xC2\xA0") != std::string_view::npos) {
         return "replace the no-break space (U+00A0) on or before this line with a space";
       }

@@ -6,6 +6,7 @@
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/client/yaml_reader.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
+#include "tools/stepctl/views/definition_lists.hpp"
 #include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
@@ -95,6 +96,9 @@ ExitCode run(const Session& session, const Ask& command) {
   sign(asked);
   const Answer answer = send(session.client, asked);
   const std::optional<json::object> document = parse_object(answer.body);
+  if (!answer.is_good() && asked.operation->id == "backfill_schedule") {
+    return refuse_backfill(session, answer);
+  }
   if (!answer.is_good() || !document) return refuse(session, answer);
   const View view = view_of(asked.operation->id);
   if (!session.json && view != nullptr) return view(session, {asked, answer, *document});

@@ -21,6 +21,9 @@ using DefinitionRow = std::vector<Cell> (*)(const json::object& entry, std::opti
 /// Prints the facts about one definition without cutting long lines.
 void print_facts(const Session& session, const Table& facts);
 
+/// As `refuse`, but an error about the period names the flag instead of the field.
+[[nodiscard]] ExitCode refuse_backfill(const Session& session, const Answer& answer);
+
 /// Appends a part to a list that is separated by commas; an empty part is left out.
 void append_part(std::string& list, const std::string& part);
 

@@ -1,3 +1,4 @@
+#include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/views/definition_lists.hpp"
 
 namespace stepd::stepctl {
@@ -43,7 +44,40 @@ std::string job_text(const json::object& job) {
   return text;
 }
 
-Table facts_of(const json::object& schedule, std::optional<Instant> now) {
+/// Empty if the daemon refuses, as it does for a job that has been removed.
+json::object fetched(const Session& session, const std::string& path) {
+  const Answer answer = session.client.get(path);
+  return answer.is_good() ? parse_object(answer.body).value_or(json::object()) : json::object();
+}
+
+/// The state shows whether the overlap policy has dropped the firing.
+void add_last_job(Table& table, const Session& session, const std::string& id) {
+  if (id.empty()) return;
+  const json::object job = fetched(session, "/v1/jobs/" + encoded(id));
+  const std::string state = text_at(job, "state");
+  add_line(table, "last job", state.empty() ? id : id + " (" + state + ")", tone_of_state(state));
+  add_line(table, "reason", text_at(job, "reason"));
+}
+
+/// These are what the overlap policy skips or queues new firings for.
+void print_unsettled_jobs(const Session& session, const std::string& name) {
+  const json::object page =
+      fetched(session, "/v1/jobs?limit=5&tag=" + encoded("schedule=" + name) +
+                           "&state=queued&state=running&state=waiting&state=paused&state=parked"
+                           "&state=compensating");
+  const json::array& jobs = list_at(page, "jobs");
+  if (jobs.empty()) return;
+  Table table({member(page, "next") == nullptr ? "UNSETTLED JOBS" : "LATEST UNSETTLED JOBS"});
+  for (const json::value& entry : jobs) {
+    if (!entry.is_object()) continue;
+    const json::object& job = entry.get_object();
+    const std::string state = text_at(job, "state");
+    table.add({{text_at(job, "id")}, {state, tone_of_state(state)}, {text_at(job, "waits_for")}});
+  }
+  session.output.print("\n" + table.text(session.output.out()));
+}
+
+Table facts_of(const Session& session, const json::object& schedule, std::optional<Instant> now) {
   const json::object& definition = object_at(schedule, "definition");
   Table table({});
   add_line(table, "schedule", text_at(schedule, "name"), Tone::strong);
@@ -58,7 +92,7 @@ Table facts_of(const json::object& schedule, std::optional<Instant> now) {
   add_line(table, "job", job_text(object_at(definition, "job")));
   add_line(table, "applied", moment(schedule, "applied_at", now));
   add_line(table, "last firing", moment(schedule, "last_at", now));
-  add_line(table, "last job", text_at(schedule, "last_job"));
+  add_last_job(table, session, text_at(schedule, "last_job"));
   if (const std::int64_t missed = number_at(schedule, "missed"); missed > 0) {
     add_line(table, "missed", counted(missed, "firing"), Tone::warn);
   }
@@ -99,7 +133,8 @@ ExitCode view_schedules(const Session& session, const Answered& answered) {
 
 ExitCode view_schedule(const Session& session, const Answered& answered) {
   if (session.output.quiet()) return print_definition(session, answered);
-  print_facts(session, facts_of(answered.document, answered.answer.at));
+  print_facts(session, facts_of(session, answered.document, answered.answer.at));
+  print_unsettled_jobs(session, text_at(answered.document, "name"));
   print_next_firings(session, answered);
   const std::string name = printable(text_at(answered.document, "name"));
   session.output.note("\nits jobs: " + session.command("job list --tag schedule=" + name) + "\n");
@@ -107,8 +142,24 @@ ExitCode view_schedule(const Session& session, const Answered& answered) {
 }
 
 ExitCode view_schedule_run(const Session& session, const Answered& answered) {
-  session.output.print(printable(text_at(answered.document, "job")) + "\n");
+  const std::string job = printable(text_at(answered.document, "job"));
+  session.output.print(job + "\n");
+  session.output.note("the schedule's overlap policy may drop or delay it; see: " +
+                      session.command("job watch " + job) + "\n");
   return ExitCode::done;
+}
+
+ExitCode refuse_backfill(const Session& session, const Answer& answer) {
+  const json::object problem = parse_object(answer.body).value_or(json::object());
+  const json::array& errors = list_at(problem, "errors");
+  if (errors.size() != 1 || !errors.front().is_object()) return refuse(session, answer);
+  const json::object& error = errors.front().get_object();
+  const std::string pointer = text_at(error, "pointer");
+  if (pointer != "/from" && pointer != "/to") return refuse(session, answer);
+  std::string message = "--" + pointer.substr(1) + " " + text_at(error, "message");
+  if (const auto at = message.find(" force"); at != std::string::npos) message.insert(at + 1, "--");
+  session.output.say(error_line(message, session.output.err()));
+  return ExitCode::refused;
 }
 
 ExitCode view_backfill(const Session& session, const Answered& answered) {

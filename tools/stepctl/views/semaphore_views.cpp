@@ -147,9 +147,10 @@ void print_keys(const Session& session, const Answered& answered) {
   for (const json::value& entry : keys) {
     if (!entry.is_object()) continue;
     const json::object& key = entry.get_object();
+    // One that has its key's permit and has not started waits for the overall permit.
     std::vector<Cell> row{{key_text(key)},
                           count_cell(number_at(key, "running")),
-                          count_cell(number_at(key, "waiting"))};
+                          count_cell(number_at(key, "waiting") + number_at(key, "granted"))};
     if (has_rate) row.push_back({next_permit_text(key, answered.answer.at)});
     row.push_back(breaker_cell(key, answered.answer.at));
     table.add(std::move(row));
