@@ -156,6 +156,31 @@ def check_workflows(daemon, job):
     require(found == [again, job], f"the tag finds {found}")
 
 
+def check_limits(daemon, jobs):
+    """Permits, the breaker, the start time and the schedule's firings are still in force."""
+    queue = daemon.get("/v1/queues/accounts")
+    require(([each["job"] for each in queue["holders"]], queue["waiting"]) == ([jobs["holder"]], 1),
+            queue)
+    require(daemon.get("/v1/limits/flaky")["breaker"]["open"], "the breaker has closed")
+    require(shown(daemon, jobs["delayed"])["state"] == "waiting", "the delayed job has started")
+    send(daemon, "holder", "e-holder")
+    daemon.stepctl("job", "retry", jobs["delayed"])
+    daemon.stepctl("job", "cancel", jobs["failing"])
+    daemon.stepctl("apply", "-", given=json.dumps({
+        "kind": "limit", "name": "flaky", "step": "demo.flaky",
+        "breaker": {"failures": 1, "pause": "1s"}}))
+    for job in (jobs["waiter"], jobs["delayed"], submit(daemon, ("demo.flaky", {"failures": 0}))):
+        wait_for_state(daemon, job, "succeeded")
+    require(not daemon.get("/v1/limits/flaky")["breaker"]["open"], "the breaker stays open")
+
+    coming = daemon.get("/v1/schedules/yearly")["next"]
+    require(len(coming) == 5 and all("-01-01T02:30:00" in at for at in coming), coming)
+    filled = json.loads(daemon.stepctl(
+        "--output", "json", "schedule", "backfill", "yearly", "--from", "2023-06-01T00:00:00Z",
+        "--to", "2025-06-01T00:00:00Z", "--force").stdout)
+    require((filled["submitted"], filled["skipped"]) == (1, 1), filled)
+
+
 def open_whole(daemon, version):
     if platform.machine() != "x86_64":
         raise Skip("the plugin that undoes what it did is built for x86_64")
@@ -197,6 +222,8 @@ def open_whole(daemon, version):
         check_bundles(daemon)
     if version >= 14:
         check_workflows(daemon, jobs["loop"])
+    if version >= 15:
+        check_limits(daemon, jobs)
 
 
 @case("a state folder of schema version 6 opens whole and what was open goes on", **WITH)
@@ -242,6 +269,11 @@ def _(daemon):
 @case("a state folder of schema version 14 opens whole and what was open goes on", **WITH)
 def _(daemon):
     open_whole(daemon, 14)
+
+
+@case("a state folder of schema version 15 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 15)
 
 
 @case("a program written for the routes of the released stepd works", plugins=("demo", "wait"))
