@@ -170,6 +170,15 @@ def _(daemon):
             has_run = number == 0 or state == "succeeded"
             require((f"{name} {number}" in service.names()) == has_run, service.names())
 
+    # A dropped sub-workflow is an error that its parent can catch.
+    apply(daemon, {"kind": "workflow", "name": "part", "queue": "skip", "steps": [gate("part")]})
+    part = {"workflow": "part", "args": {"account": "s"}}
+    wait_for_step(daemon, submit(daemon, part), "gate", "suspended")
+    parent = submit(daemon, {"steps": [
+        {"id": "it", **part, "catch": {"output": {"$ref": "/error/code"}}}]})
+    caught = wait_for_state(daemon, parent, "succeeded")["output"]
+    require(caught == "overlap", caught)
+
     # A job past its pivot cannot be cancelled. It keeps its key while it is parked.
     parked = submit(daemon, queued("p", call("p0") | {"pivot": True}, step("no", "demo.refuse"),
                                    queue="cancel"))
@@ -255,7 +264,8 @@ def _(daemon):
     free = submit(daemon, {"args": {"names": ["c0", "c1"]},
                            "steps": [loop, step("no", "demo.refuse")]})
     wait_for_counts(daemon, "queues/accounts", running=1, waiting=1)
-    require_in("accounts", reason(daemon, free, "waiting_for_queue")["message"])
+    first, second = (each["id"] for each in daemon.get(f"/v1/jobs/{free}/children")["children"])
+    require_in(first, reason(daemon, second, "waiting_for_queue")["message"])
     service.release()
     wait_for_state(daemon, free, "compensated")
     require(service.peak("c") == service.peak("undo c") == 1, service.calls)

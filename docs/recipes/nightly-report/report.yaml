@@ -1,10 +1,10 @@
 kind: workflow
 name: report
 args_schema: {type: object, required: [name, from, to]}
-deadline: 6h
 steps:
   - id: write
     step: program.run
+    retry: {attempts_max: 5}
     args: {command: report, input: {$ref: /args}}
 ---
 kind: schedule

@@ -6,13 +6,14 @@ kind: workflow
 name: deposit
 args_schema: {type: object, required: [api, account, cents]}
 queue: accounts
-deadline: 1h
 steps:
   - id: read
     step: http.request
+    retry: {attempts_max: 10}
     args: {url: {$text: "${args.api}/${url_encode(args.account)}"}}
   - id: write
     step: http.request
+    retry: {attempts_max: 10}
     args:
       method: PUT
       url: {$text: "${args.api}/${url_encode(args.account)}"}
