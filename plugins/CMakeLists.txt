@@ -1,5 +1,6 @@
 # Bundled step plugins, each also an example.
 set(CMAKE_LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/plugins)
+set(CMAKE_INTERPROCEDURAL_OPTIMIZATION OFF)
 
 # stepd_add_bundled_plugin(<name> <source>...): a plugin as its author would build it, with the
 # project's warnings, installed into the folder the daemon looks into.

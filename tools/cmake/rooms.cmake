@@ -119,7 +119,10 @@ function(stepd_add_room name)
   stepd_group_sources(${name} 30)
 endfunction()
 
-# Of code that no job passes through: it is compiled sooner.
+# Of code that no job passes through: it is compiled sooner. Not with link-time optimisation, which
+# may keep this target's copy of a shared inline function and then cannot inline it anywhere.
 function(stepd_optimise_lightly target)
-  target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
+  if(NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
+    target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
+  endif()
 endfunction()
