@@ -244,9 +244,8 @@ def _(daemon):
                 file.write(bytes(1 << 20))
         # The write-ahead log may still have room for some.
         wait_for("firings find no room",
-                 lambda: time.time() - 2 > seconds(schedule(daemon, "latest")["next_at"]))
+                 lambda: time.time() - 3 > seconds(schedule(daemon, "latest")["next_at"]))
         require_in("storage held", daemon.log.read_text())
-        overdue = seconds(schedule(daemon, "latest")["next_at"])
         filler.unlink()
         freed_at = int(time.time())
 
@@ -256,7 +255,8 @@ def _(daemon):
             daemon.stepctl("schedule", "pause", name)
         fired = instants(daemon, "all")
         require(fired == list(range(fired[0], fired[0] + len(fired))), fired)
-        require(overdue in fired and overdue not in instants(daemon, "latest"), overdue)
+        some, missed = instants(daemon, "latest"), schedule(daemon, "latest")["missed"]
+        require(missed > 0 and len(some) + missed == some[-1] - fired[0] + 1, (some, missed))
 
 
 @case("K2: a bad schedule is refused with its file and line")
