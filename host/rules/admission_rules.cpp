@@ -1,7 +1,7 @@
 #include "host/rules/admission_rules.hpp"
 
-#include <utility>
 #include <algorithm>
+#include <utility>
 
 #include "host/rules/rules.hpp"
 
