@@ -40,8 +40,9 @@ std::optional<Rate> parse_rate(std::string_view text) {
   const std::size_t slash = text.find('/');
   if (slash == std::string_view::npos) return std::nullopt;
   std::uint32_t count = 0;
-  const auto read = std::from_chars(text.data(), text.data() + slash, count);
-  if (read.ec != std::errc() || read.ptr != text.data() + slash) return std::nullopt;
+  const std::string_view digits = text.substr(0, slash);
+  const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), count);
+  if (read.ec != std::errc() || read.ptr != digits.data() + digits.size()) return std::nullopt;
   std::string period(text.substr(slash + 1));
   if (period.size() == 1) period.insert(0, "1");
   const auto span = text::parse_span(period);

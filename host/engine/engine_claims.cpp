@@ -87,7 +87,7 @@ void Engine::State::on(JobsClaimed& event) {
   }
   for (LoadedJob& job : event.jobs) take_in(std::move(job));
   may_lack_share = may_lack_share || (is_full && tenants.with_jobs() > 1);
-  if (event.next_due) note_due_in_store(*event.next_due);
+  note_due_in_store(event.next_due);
 }
 
 }  // namespace stepd::engine

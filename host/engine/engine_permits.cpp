@@ -56,8 +56,8 @@ Permit Engine::State::new_permit(const JobState& job, PermitSlot slot, Semaphore
 Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
   const JobDefinition& definition = *job.definition;
   const Admission& admission = *definition.admission;
-  if (job.gate == Gate::schedule && admission.schedule) {
-    const ScheduleLink& link = *admission.schedule;
+  if (job.gate == Gate::schedule) {
+    const ScheduleLink link = admission.schedule.value_or(ScheduleLink{});
     Permit permit =
         new_permit(job, schedule_slot, {definition.tenant, DefinitionKind::schedule, link.name});
     permit.patient = link.patient;

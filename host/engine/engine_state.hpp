@@ -238,6 +238,7 @@ struct Engine::State {
   [[nodiscard]] bool has_call_alive(JobId id) const;
   /// By the wall clock as it goes now; of a job that has one.
   [[nodiscard]] TimePoint end_of_deadline(const JobState& job) const {
+    // NOLINTNEXTLINE(bugprone-unchecked-optional-access)
     return leaps.end_of(with_delay(job, {*deadline_of(job), *job.definition->deadline}));
   }
   /// Beyond the window, so that a few jobs which wait or have become due do not send a stream of

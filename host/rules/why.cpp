@@ -186,9 +186,10 @@ class StepReason {
       return reason("delayed", "waiting for the job's start time", start->at,
                     {{"retry_job", to_text(job_.id)}});
     }
-    if (job_.gate == Gate::schedule && admission.schedule) {
-      return reason("waiting_for_schedule", "waiting until the earlier jobs of schedule " +
-                                                admission.schedule->name + " have settled");
+    if (job_.gate == Gate::schedule) {
+      const std::string name = admission.schedule.value_or(ScheduleLink{}).name;
+      return reason("waiting_for_schedule",
+                    "waiting until the earlier jobs of schedule " + name + " have settled");
     }
     return reason("waiting_for_queue",
                   "waiting for a permit of queue " + admission.queue + awaited_key());

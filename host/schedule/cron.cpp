@@ -76,7 +76,7 @@ std::string normalized(std::string_view text) {
 std::optional<int> whole_number(std::string_view text) {
   int number = 0;
   const char* const end = text.data() + text.size();
-  const auto read = std::from_chars(text.data(), end, number);
+  const auto read = std::from_chars(text.data(), text.data() + text.size(), number);
   if (read.ec != std::errc() || read.ptr != end) return std::nullopt;
   return number;
 }

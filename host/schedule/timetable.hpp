@@ -11,7 +11,7 @@
 #include "host/schedule/cron.hpp"
 
 namespace cctz {
-class time_zone;
+class time_zone;  // NOLINT(readability-identifier-naming)
 }
 
 namespace stepd::schedule {

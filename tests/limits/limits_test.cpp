@@ -61,6 +61,7 @@ std::string breach_in(std::uint64_t seed, bool on_sqlite, Tally& seen) {
 }
 
 std::uint64_t number_from(const char* variable, std::uint64_t otherwise) {
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): these tests have one thread
   const char* text = std::getenv(variable);
   return text != nullptr ? std::strtoull(text, nullptr, 10) : otherwise;
 }

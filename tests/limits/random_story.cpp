@@ -104,9 +104,10 @@ class RandomStory {
   void redefine() {
     if (host_.is_defining()) return;
     ++host_.judge().seen["changed definitions"];
-    if (schedule_ && sometimes(8)) {
-      schedule_->paused = !schedule_->paused;
-      return host_.define(*schedule_);
+    auto* const schedule = schedule_ ? &*schedule_ : nullptr;
+    if (schedule != nullptr && sometimes(8)) {
+      schedule->paused = !schedule->paused;
+      return host_.define(*schedule);
     }
     SemaphoreSpec& spec = semaphores_[chance_.below(semaphores_.size())];
     if (spec.deleted || sometimes(6)) {

@@ -154,11 +154,12 @@ void TestHost::commit(std::size_t turns, const CommitFaults& faults) {
     batch.add(std::move(turns_.front().second), {});
     turns_.pop_front();
   }
-  if (batch.size() != 0) {
+  if (batch.open() != 0) {
     const bool is_fatal = ++commits_ == options_.crash.commit;
     if (is_fatal && !options_.crash.after) return crash(1ms);
     write(batch, faults);
-    if (edit_ && reader().definitions_revision() != edit_->revision) {
+    const std::uint64_t revision = reader().definitions_revision();
+    if (edit_ && revision != edit_->revision) {
       judge_.defined(edit_->spec);
       edit_.reset();
     }

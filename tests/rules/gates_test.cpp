@@ -8,7 +8,7 @@ using namespace stepd::testing;
 namespace {
 
 Course course_with(const Admission& admission) {
-  const Course plain_course({saga("a"), plain("b")});
+  Course plain_course({saga("a"), plain("b")});
   JobDefinition job = *plain_course.job.definition;
   job.admission = admission;
   return {plain_course, {.definition = std::move(job), .first_row = {Submitted{}}}};

@@ -113,7 +113,7 @@ class RandomClaims {
   Store& store_;
   Reader& reader_;
   Epoch epoch_ = store_.acquire();
-  std::minstd_rand random_{31};  // NOLINT(cert-msc32-c,cert-msc51-cpp): the run must repeat
+  std::minstd_rand random_{31};  // NOLINT(bugprone-random-generator-seed): the run must repeat
   TimePoint now_ = noon;
   std::int64_t jobs_ = 0;
   std::uint64_t events_ = 0;
