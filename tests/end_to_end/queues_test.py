@@ -359,5 +359,22 @@ def _(daemon):
         copy.kill()
 
 
+@case("Q6: a subscription's job that overlap drops is no dead letter", PLUGINS)
+def _(daemon):
+    service = start_with_service(daemon)
+    apply(daemon, {**ACCOUNTS, "overlap": "skip"},
+          {"kind": "workflow", "name": "book", "queue": "accounts", "steps": [call("book")]},
+          {"kind": "subscription", "name": "bookings", "type": "shop.booked",
+           "job": {"workflow": "book", "args": {"$ref": "/args/body"}}})
+    service.hold("book")
+    for _ in range(2):
+        daemon.ask("POST", "/v1/messages", '{"type": "shop.booked", "body": {"account": "a"}}')
+    wait_for("one is dropped", lambda: daemon.get("/v1/jobs?state=cancelled")["jobs"])
+    require(daemon.get("/v1/dead-letters")["letters"] == [], "the drop made a dead letter")
+    types = {each["type"] for each in daemon.get("/v1/messages")["messages"]}
+    require(types == {"shop.booked"}, types)
+    service.release()
+
+
 if __name__ == "__main__":
     sys.exit(main())
