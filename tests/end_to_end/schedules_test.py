@@ -288,5 +288,21 @@ def _(daemon):
     require(daemon.get("/v1/schedules")["schedules"] == [], "a refused schedule is stored")
 
 
+@case("K2: a schedule fires from its start to its end and the list has pages")
+def _(daemon):
+    daemon.start()
+    first = int(time.time()) + 6
+    apply(daemon, later={"cron": "@yearly"}, brief={
+        "every": "1s", "start": rfc3339(first), "end": rfc3339(first + 1), "catch_up": "all",
+        "overlap": "allow"})
+    wait_for("it has ended", lambda: schedule(daemon, "brief")["next_at"] is None)
+    require(instants(daemon, "brief") == [first, first + 1], instants(daemon, "brief"))
+    for query, names, following in (("limit=1", ["brief"], "brief"),
+                                    ("after=brief", ["later"], None)):
+        page = daemon.get(f"/v1/schedules?{query}")
+        require([each["name"] for each in page["schedules"]] == names, page)
+        require(page["next"] == following, page)
+
+
 if __name__ == "__main__":
     sys.exit(main())

@@ -161,6 +161,33 @@ engine::StoredDefinition find_definition(const Scope& scope, const Request& requ
   return *std::move(row);
 }
 
+Reply definition_page(
+    const Scope& scope, const Request& request, engine::DefinitionKind kind,
+    const std::function<void(JsonWriter&, const engine::StoredDefinition&)>& write) {
+  storage::Reader& reader = scope.host.reader();
+  const std::string after = request.query.one("after").value_or("");
+  auto rows = reader.definitions(definition_key(request.tenant, kind, {}).tenant, kind);
+  std::erase_if(rows,
+                [&after](const auto& row) { return row.deleted_at || row.key.name <= after; });
+  const bool more = cut_to(request.query.limit(), rows);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.key(std::string(kind_name(kind)) + 's');
+  json.begin_array();
+  for (const engine::StoredDefinition& listed : rows) {
+    const auto row = reader.definition(listed.key);
+    if (!row) continue;
+    json.begin_object();
+    write(json, *row);
+    json.end_object();
+  }
+  json.end_array();
+  json.member_or_null("next", more ? rows.back().key.name : std::string());
+  json.end_object();
+  return reply;
+}
+
 Reply act_on_definition(const Scope& scope, Request& request, engine::DefinitionKind kind,
                         DefinitionVerb verb) {
   if (verb == DefinitionVerb::remove) {

@@ -1,8 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 
 #include "host/api/api.hpp"
+#include "host/http/json_writer.hpp"
 #include "host/model/stored_definition.hpp"
 
 /// What the routes of queues, limits and schedules share. The request's subject is the name.
@@ -11,6 +13,11 @@ namespace stepd::http {
 /// With its content. Refuses with 404 and `no_such_queue`, `no_such_limit` or `no_such_schedule`.
 [[nodiscard]] engine::StoredDefinition find_definition(const Scope& scope, const Request& request,
                                                        engine::DefinitionKind kind);
+
+/// One page of a kind's definitions, by name. `write` adds the members of one.
+[[nodiscard]] Reply definition_page(
+    const Scope& scope, const Request& request, engine::DefinitionKind kind,
+    const std::function<void(JsonWriter&, const engine::StoredDefinition&)>& write);
 
 enum class DefinitionVerb : std::uint8_t { pause, resume, remove };
 

@@ -136,28 +136,7 @@ std::string asked_of_schedule(const Request& request, const JsonBody& body) {
 }  // namespace
 
 Answer list_schedules(const Scope& scope, Request& request) {
-  storage::Reader& reader = scope.host.reader();
-  const std::string after = request.query.one("after").value_or("");
-  auto rows = reader.definitions(request.tenant, schedule_kind);
-  std::erase_if(rows,
-                [&after](const auto& row) { return row.deleted_at || row.key.name <= after; });
-  const bool more = cut_to(request.query.limit(), rows);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key("schedules");
-  json.begin_array();
-  for (const engine::StoredDefinition& listed : rows) {
-    const auto row = reader.definition(listed.key);
-    if (!row) continue;
-    json.begin_object();
-    write_schedule_fields(json, *row);
-    json.end_object();
-  }
-  json.end_array();
-  json.member_or_null("next", more ? rows.back().key.name : std::string());
-  json.end_object();
-  return reply;
+  return definition_page(scope, request, schedule_kind, write_schedule_fields);
 }
 
 Answer show_schedule(const Scope& scope, Request& request) {

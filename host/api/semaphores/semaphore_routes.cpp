@@ -118,29 +118,10 @@ class SemaphoreJson {
 };
 
 Reply list_semaphores(const Scope& scope, const Request& request, DefinitionKind kind) {
-  storage::Reader& reader = scope.host.reader();
-  const std::string after = request.query.one("after").value_or("");
-  auto rows = reader.definitions(definition_key(request.tenant, kind, {}).tenant, kind);
-  std::erase_if(rows,
-                [&after](const auto& row) { return row.deleted_at || row.key.name <= after; });
-  const bool more = cut_to(request.query.limit(), rows);
-  const std::vector<Semaphore> open_breakers = open_breakers_of(reader, kind);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.key(kind == DefinitionKind::queue ? "queues" : "limits");
-  json.begin_array();
-  for (const engine::StoredDefinition& listed : rows) {
-    const auto row = reader.definition(listed.key);
-    if (!row) continue;
-    json.begin_object();
-    SemaphoreJson(json, scope, *row).write_summary(open_breakers);
-    json.end_object();
-  }
-  json.end_array();
-  json.member_or_null("next", more ? rows.back().key.name : std::string());
-  json.end_object();
-  return reply;
+  const std::vector<Semaphore> open_breakers = open_breakers_of(scope.host.reader(), kind);
+  return definition_page(scope, request, kind, [&](JsonWriter& json, const auto& row) {
+    SemaphoreJson(json, scope, row).write_summary(open_breakers);
+  });
 }
 
 Reply show_semaphore(const Scope& scope, const Request& request, DefinitionKind kind) {
