@@ -87,6 +87,13 @@ void read_head(Poco::Net::StreamSocket& connection) {
   }
 }
 
+/// A thread that has missed the server's stop ends after this idle time.
+Poco::Net::HTTPServerParams* parameters() {
+  auto* result = new Poco::Net::HTTPServerParams;  // the server takes it over
+  result->setThreadIdleTime(Poco::Timespan{0, 100'000});
+  return result;
+}
+
 }  // namespace
 
 Server::Server(Answer answer, const std::string& address)
@@ -98,11 +105,15 @@ Server::Server(Answer answer, const Poco::Net::Context::Ptr& tls)
 Server::Server(Answer answer, const Poco::Net::ServerSocket& socket, std::string scheme)
     : recorder_{std::make_shared<Recorder>(std::move(answer))},
       scheme_{std::move(scheme)},
-      server_{new Factory{recorder_}, threads_, socket, new Poco::Net::HTTPServerParams} {
+      server_{new Factory{recorder_}, threads_, socket, parameters()} {
   server_.start();
 }
 
-Server::~Server() { server_.stopAll(true); }
+/// Poco leaks its dispatcher if the pool ends before a thread has begun the work it was given.
+Server::~Server() {
+  server_.stopAll(true);
+  threads_.joinAll();
+}
 
 std::string Server::url(const std::string& path, const std::string& name) const {
   return scheme_ + "://" + name + ":" + std::to_string(server_.port()) + path;
