@@ -35,7 +35,8 @@ struct StoreError : std::runtime_error {
     refused,  // this content cannot be kept; other content can
     fenced,   // another host has taken over; this one changes nothing any more
     broken,   // a failed sync, say: nothing more is acknowledged in this process
-    damaged   // what was stored cannot be read: likewise, and an operator must see to it
+    damaged,  // what was stored cannot be read: likewise, and an operator must see to it
+    away      // the database cannot be reached or is read-only: the same may work later
   };
   [[nodiscard]] bool is_for_good() const { return kind == Kind::broken || kind == Kind::damaged; }
   StoreError(Kind kind_, const std::string& message) : std::runtime_error(message), kind(kind_) {}

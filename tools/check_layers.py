@@ -39,7 +39,9 @@ MAY_INCLUDE = {
     "host/schedule": ENGINE,
     "storage": MODEL,
     "storage/memory": ("storage", *MODEL),
+    "storage/postgres": ("storage", *MODEL),
     "storage/sqlite": ("storage", *MODEL),
+    "storage/move": ("storage/postgres", "storage/sqlite", "storage", *MODEL),
     "host/call": ("sdk", "host/system", *ENGINE),
     "host/plugin": ("sdk", "host/call", "host/system", *ENGINE),
     "host/contained": ("sdk", *PLUGIN),
@@ -51,7 +53,8 @@ MAY_INCLUDE = {
     "host/dtm": ("host/api", *API),
     "host/daemon": (
         "host/dtm", "host/api", "host/http", "host/access", "host/workshop", "host/rehearsal",
-        "host/contained", "storage/memory", "storage/sqlite", *RUNTIME,
+        "host/contained", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
+        *RUNTIME,
     ),
     "plugins": ("sdk",),
     "plugins/dtm": ("sdk", "plugins/http"),
@@ -60,7 +63,8 @@ MAY_INCLUDE = {
     "plugins/remote": ("sdk", "plugins/http", "plugins/grpc"),
     "tools/stepctl": ("host/operations", "host/text"),
     "tools/bench": (
-        "host/http", "host/contained", "storage/memory", "storage/sqlite", "sdk", *RUNTIME,
+        "host/http", "host/contained", "storage/memory", "storage/postgres", "storage/sqlite",
+        "sdk", *RUNTIME,
     ),
     "tests": EVERYTHING,
 }

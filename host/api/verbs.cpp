@@ -49,6 +49,7 @@ Problem problem_of(const engine::Refused& refused) {
     case engine::Refused::Why::ending:
       return problem(503, "ending");
     case engine::Refused::Why::unsure:
+    case engine::Refused::Why::held_elsewhere:
       return problem(503, "unsure");
     case engine::Refused::Why::unreadable:
       return problem(500, "record_unreadable");

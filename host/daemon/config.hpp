@@ -61,7 +61,15 @@ struct TracesConfig {
 
 /// All that can be set. What a source leaves out keeps what the one before it said: defaults, then
 /// the configuration file, then the command line.
+/// The table `[store]`.
+struct StoreConfig {
+  std::string url;        // of PostgreSQL, and may hold a password; empty: SQLite in `state_dir`
+  std::string host_name;  // as `stepctl host list` shows it
+  engine::Duration lease = std::chrono::seconds(10);
+};
+
 struct Config {
+  StoreConfig store;
   std::filesystem::path state_dir;
   std::vector<std::filesystem::path> plugins;
   std::vector<std::string> listen;

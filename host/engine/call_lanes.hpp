@@ -114,6 +114,7 @@ class CallLanes {
     tenant.share(quick).since = ++places_given_;
   }
   [[nodiscard]] std::size_t taken() const { return steady_.taken + quick_.taken; }
+  [[nodiscard]] std::size_t taken_by_slow_calls() const { return steady_.taken; }
   [[nodiscard]] std::size_t waiting_for_slow_calls() const { return steady_.waiting; }
 
  private:

@@ -90,6 +90,7 @@ Turn Engine::turn(std::span<Event> events, Now now) {
     if (ActiveJob* active = state.find(id)) state.record(*active);
   }
   for (const JobId id : std::exchange(state.to_forget, {})) state.forget(id);
+  state.accepted_now = 0;
   state.ask_for_admissions();
   state.ask_store();
 

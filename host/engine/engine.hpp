@@ -123,10 +123,13 @@ struct FiringAsked {
 struct JobsClaimed {
   std::vector<LoadedJob> jobs{};
   std::optional<TimePoint> next_due{};
+  Epoch fencing_token{};  // of a shared store: calls are told at least this from here on (N5)
 };
 struct JobLoaded {
   JobId id{};
-  std::optional<LoadedJob> job{};  // absent: there is none
+  std::optional<LoadedJob> job{};  // absent: there is none, or another host holds it
+  bool held_elsewhere = false;
+  Epoch fencing_token{};  // as in JobsClaimed
 };
 
 /// Answer to MoveWaits.
@@ -139,11 +142,25 @@ struct CatalogueChanged {
 
 /// Orderly end: nothing new starts, running calls are asked to stop, uncharged.
 struct ShutdownAsked {};
+/// Of a shared store: what is on record after any host's edit. It replaces what the engine knew,
+/// and is answered by ConfirmSettings (N14).
+struct SettingsChanged {
+  std::uint64_t revision = 0;
+  std::vector<Subscription> subscriptions{};
+  std::vector<StoredDefinition> queues_and_limits{};
+};
+/// Of a shared store: hosts have joined or ended, or one has begun or ceased to drain.
+struct HostsChanged {
+  bool shares_work = false;  // another host is alive and does not drain
+  bool draining = false;     // this one does (N9)
+  bool some_ended = false;   // what they were to do at a later time falls to the others
+};
 
 using Event =
     std::variant<Submission, VerbRequested, CallReported, CallOverran, BlobOffered, JobsClaimed,
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
-                 Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked>;
+                 Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
+                 SettingsChanged, HostsChanged>;
 
 // Effects -----------------------------------------------------------------------------------------
 
@@ -219,7 +236,11 @@ struct OfferTypes {
 struct MoveWaits {
   Duration by{};
 };
-using StoreRequest = std::variant<ClaimJobs, LoadJob, OfferTypes, MoveWaits>;
+/// See SharedStore::confirm_settings.
+struct ConfirmSettings {
+  std::uint64_t revision = 0;
+};
+using StoreRequest = std::variant<ClaimJobs, LoadJob, OfferTypes, MoveWaits, ConfirmSettings>;
 
 using BatchId = std::uint64_t;
 
@@ -247,8 +268,10 @@ struct BatchOutcome {
 struct EngineSettings {
   Epoch epoch{};
   JobId highest_id{};
-  std::vector<Era> eras{};     // of the store, by first job
-  StoreName lineage{};         // see Store::lineage
+  std::optional<std::uint32_t> host_number{};  // present exactly if the store is shared
+  bool shares_work = false;                    // see HostsChanged
+  std::vector<Era> eras{};                     // of the store, by first job
+  StoreName lineage{};                         // see Store::lineage
   std::size_t window = 1024;   // jobs of a backlog in memory; without one, half as many again
   std::size_t calls_max = 64;  // calls under way at most, quick ones apart
   std::size_t quick_calls_max = 1024;

@@ -49,8 +49,9 @@ void Engine::State::ask_store() {
     requests.emplace_back(OfferTypes{std::exchange(types_to_offer, {})});
     note_store_grew();
   }
-  const bool wanted = store_has_more && !claim_pending && !ending;
+  const bool wanted = store_has_more && !claim_pending && !ending && !draining;
   if (!wanted) return;
+  if (settings.shares_work) return claim_beside_others();
   // For a few that have become due a part of the room will do, and new jobs have the rest.
   const std::size_t few = std::max<std::size_t>(1, settings.window / 16);
   is_behind = is_behind || !has_room(few);
@@ -58,7 +59,13 @@ void Engine::State::ask_store() {
   claim_pending = true;
   may_lack_share = false;
   claim_limit = is_behind ? settings.window - jobs.size() : few;
-  requests.emplace_back(ClaimJobs{.limit = claim_limit, .held = tenants.held()});
+  claim({.limit = claim_limit});
+}
+
+void Engine::State::claim(ClaimJobs ask) {
+  ask.held = tenants.held();
+  ask.foreign_targets = foreign_targets;
+  requests.emplace_back(std::move(ask));
 }
 
 /// The last half window is kept for tenants that have no job in memory. A claim takes less than a
@@ -69,13 +76,12 @@ void Engine::State::claim_beyond_window() {
   const std::size_t shared_max = settings.window + settings.window / 2;
   const bool is_reserve = jobs.size() >= shared_max;
   beyond_limit = (is_reserve ? 2 * settings.window : shared_max) - jobs.size();
-  requests.emplace_back(ClaimJobs{.limit = beyond_limit,
-                                  .held = tenants.held(),
-                                  .held_max = is_reserve ? 1 : share_beyond_window()});
+  claim({.limit = beyond_limit, .held_max = is_reserve ? 1 : share_beyond_window()});
 }
 
 /// Claims are answered in order, and none goes beyond the window while an ordinary one is pending.
 void Engine::State::on(JobsClaimed& event) {
+  fencing_token = std::max(fencing_token, event.fencing_token);
   const bool was_beyond = beyond_limit != 0;
   const bool is_full =
       event.jobs.size() >= (was_beyond ? std::exchange(beyond_limit, 0) : claim_limit);

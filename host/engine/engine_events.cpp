@@ -97,6 +97,7 @@ void Engine::State::on(BlobOffered& event) {
 }
 
 void Engine::State::on(JobLoaded& event) {
+  fencing_token = std::max(fencing_token, event.fencing_token);
   loading.erase(event.id);
   if (outdated.erase(event.id) != 0) return load(event.id);
   auto waiting = deferred.extract(event.id);
@@ -117,7 +118,8 @@ void Engine::State::on(JobLoaded& event) {
       if (active) {
         answer(*active, *verb);
       } else {
-        const Verdict verdict = exists ? unreadable(event.id) : not_found(event.id);
+        Verdict verdict = exists ? unreadable(event.id) : not_found(event.id);
+        if (event.held_elsewhere) verdict = Refused{Refused::Why::held_elsewhere};
         effects.push_back({.action = AnswerVerb{verb->reply, verdict}});
       }
     } else if (auto* reported = std::get_if<CallReported>(&each)) {
@@ -215,11 +217,14 @@ void Engine::State::accept(Acceptance accepted) {
   const bool is_of_message = definition.message.has_value();
   const bool is_to_wait = accepted.first_check && !is_nearly_empty();
   const bool has_gate = definition.admission && !accepted.first_check;
-  if (!has_room(1) || is_behind || ending || is_of_message || is_to_wait || has_gate) {
+  const bool is_for_others = draining || (settings.shares_work && room_beside_others() == 0);
+  if (!has_room(1) || is_behind || ending || is_for_others || is_of_message || is_to_wait ||
+      has_gate) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
   ActiveJob& active = add_job(fresh(id, accepted.submission.definition));
+  ++accepted_now;
   active.first_batch = batch;
   active.write(std::exchange(accepted.first_row, {}), now.wall);
   active.acceptance = std::move(accepted);

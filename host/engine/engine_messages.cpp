@@ -154,8 +154,18 @@ void Engine::State::on(SubscriptionAsked& event) {
   effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
 }
 
-/// Checked here as well as in the store, because the subscribers change before the commit.
+/// Checked here as well as in the store, because the subscribers change before the commit. Only a
+/// shared store knows whether another host came first; SettingsChanged tells the result (N14).
 void Engine::State::on(DefinitionsAsked& event) {
+  if (is_shared()) {
+    for (const StoredDefinition& row : event.edit.rows) {
+      auto policy = QueuesAndLimits{}.put(row, now.wall);
+      if (policy) event.edit.policies.push_back(*std::move(policy));
+    }
+    postings.emplace_back(std::move(event.edit));
+    effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
+    return;
+  }
   if (event.edit.revision != settings.definitions_revision + definition_edits) {
     effects.push_back({.action = AnswerEvent{event.reply, {}, "the definitions have changed"}});
     return;

@@ -92,7 +92,7 @@ void Engine::State::follow_up(ActiveJob& active) {
   }
   if (!active.permits.empty()) return_permits(active);
   if (active.state().gate) pass_gates(active);
-  if (ending) return;
+  if (ending || is_handed_over(active)) return;
   for (const StepIndex step : active.state().progress.active) {
     const StepState& state = active.state().steps[step];
     if (!std::holds_alternative<Ready>(state.condition) || active.is_queued(step)) continue;
@@ -132,7 +132,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
     return;
   }
   if (active.permits.find(step) != nullptr) active.permits.use(step);
-  auto request = std::make_unique<CallRequest>(request_of(active.state(), step, settings.epoch));
+  auto request = std::make_unique<CallRequest>(request_of(active.state(), step, fencing_token));
   if (request->deadline) request->deadline = end_of_deadline(active.state());
   name_call(*request, *active.state().definition);
   request->checkpoint = std::exchange(active.state_on_record, {});
@@ -173,7 +173,8 @@ void Engine::State::record(ActiveJob& active) {
   active.says_more_later = says_more && !has_row && active.batches_open != 0;
   const bool write_head = says_more && !active.says_more_later;
   const bool release = rests && write_head;
-  if (release && head.due) head.wait = active.span();
+  const bool goes_on_elsewhere = is_handed_over(active) && head.due == now.wall;
+  if (release && head.due && !goes_on_elsewhere) head.wait = active.span();
   for (const Entry& entry : active.draft().entries) {
     add_stop(active, entry);
     add_trouble(active, entry);
@@ -332,13 +333,13 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   if (active.permits.awaits_answer()) return false;
   for (const StepIndex step : job.progress.active) {
     if (is_in_call(job.steps[step])) return false;
-    if (std::holds_alternative<Ready>(job.steps[step].condition) &&
+    if (std::holds_alternative<Ready>(job.steps[step].condition) && !is_handed_over(active) &&
         obstacle(job, step, *catalogue) == Obstacle::none && !active.permits.waits(step)) {
       return false;
     }
   }
   const auto look_at = active.look_at();
-  if (!look_at) return true;
+  if (!look_at || is_handed_over(active)) return true;
   if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;
   const bool crowded = jobs.size() * 2 > settings.window && store_has_more;
   return *look_at - now.steady > (crowded ? set_aside_when_crowded : settings.set_aside_after);

@@ -41,7 +41,7 @@ struct Engine::State {
   State(EngineSettings settings_, std::shared_ptr<const Catalogue> catalogue_)
       : settings(std::move(settings_)),
         catalogue(std::move(catalogue_)),
-        ids(settings.highest_id),
+        ids(settings.highest_id, settings.host_number),
         lanes({settings.calls_max, settings.quick_calls_max, settings.quick_below}),
         checks(settings.calls_max) {
     for (const auto& [name, type] : catalogue->types) types_to_offer.insert(name);
@@ -69,6 +69,8 @@ struct Engine::State {
   void on(SubscriptionAsked& event);
   void on(DefinitionsAsked& event);
   void on(FiringAsked& event);
+  void on(SettingsChanged& event);
+  void on(HostsChanged& event);
 
   // What events come down to ----------------------------------------------------------------------
   void accept(Acceptance accepted);
@@ -153,6 +155,15 @@ struct Engine::State {
   [[nodiscard]] std::size_t share_beyond_window() const;
   void ask_store();
   void claim_beyond_window();
+  void claim(ClaimJobs ask);
+
+  // Several hosts (engine_hosts.cpp)
+  [[nodiscard]] bool is_shared() const { return settings.host_number.has_value(); }
+  /// So many more jobs it may take in and leave the others their part; of use with `shares_work`.
+  [[nodiscard]] std::size_t room_beside_others() const;
+  void claim_beside_others();
+  /// Its ready steps are left to another host: it is set aside as soon as no call of it runs.
+  [[nodiscard]] bool is_handed_over(const ActiveJob&) const { return draining; }
 
   void give(ActiveJob& active, GivenEvent post);
   void read(ActiveJob& active, Mail& mail);
@@ -250,7 +261,10 @@ struct Engine::State {
     return jobs.size() + (claim_pending ? claim_limit : 0) + more <= settings.window + beyond;
   }
   /// Then prepared jobs stay, for most are submitted within milliseconds.
-  [[nodiscard]] bool is_nearly_empty() const { return jobs.size() * 4 < settings.window; }
+  /// Not beside other hosts: the submit may arrive at any of them.
+  [[nodiscard]] bool is_nearly_empty() const {
+    return !settings.shares_work && jobs.size() * 4 < settings.window;
+  }
   ActiveJob* find(JobId id) {
     const auto found = jobs.find(id.value);
     return found == jobs.end() ? nullptr : found->second.get();
@@ -275,6 +289,9 @@ struct Engine::State {
   Now now{};
   ClockLeaps leaps;
   bool ending = false;
+  bool draining = false;
+  Epoch fencing_token = settings.epoch;
+  std::vector<std::uint64_t> foreign_targets;  // see ClaimJobs
 
   // Jobs in memory
   JobIdSource ids;
@@ -297,6 +314,7 @@ struct Engine::State {
   bool store_grew = false;  // since the claim now pending was asked for
   bool claim_pending = false;
   std::size_t claim_limit = 0;
+  std::size_t claim_factor = 1;  // beside other hosts: doubles while claims leave workers idle
   bool may_lack_share = false;   // a tenant below `share_beyond_window` may have due jobs there
   std::size_t beyond_limit = 0;  // of a pending claim beyond the window; 0: there is none
   std::optional<TimePoint> store_due_at;
@@ -310,6 +328,7 @@ struct Engine::State {
 
   // This turn
   BatchId batch = 1;
+  std::size_t accepted_now = 0;  // into memory; their steps do not wait for a worker yet
   std::vector<JobId> touched;
   std::vector<JobId> jobs_in_batch;
   std::vector<CallId> reported_now;

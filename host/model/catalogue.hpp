@@ -42,6 +42,7 @@ struct StepType {
   ModuleHash module{};
   bool message_saga = false;   // goes on from letter to letter, in a job for each instance
   std::vector<Hears> hears{};  // it is a subscriber: a consumer, or a saga
+  bool elsewhere = false;      // only other hosts have this build (N8)
   friend bool operator==(const StepType&, const StepType&) = default;
 };
 

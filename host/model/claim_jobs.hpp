@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <limits>
 #include <string>
 #include <vector>
@@ -19,6 +20,8 @@ struct ClaimJobs {
   std::vector<HeldJobs> held{};  // sorted by tenant; a tenant that is absent has none
   /// A tenant gets no job that would bring it above this number in memory.
   std::size_t held_max = std::numeric_limits<std::size_t>::max();
+  /// Sorted. Jobs with one of these as `JobHead::target` are left to other hosts (N8).
+  std::vector<std::uint64_t> foreign_targets{};
 };
 
 }  // namespace stepd::engine

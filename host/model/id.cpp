@@ -109,6 +109,7 @@ JobId JobIdSource::next(TimePoint now) {
       std::chrono::duration_cast<std::chrono::milliseconds>(now.time_since_epoch()).count();
   const std::int64_t milliseconds = std::clamp<std::int64_t>(since_1970, 0, milliseconds_max);
   last_ = JobId{std::max(milliseconds << ordinal_bits, last_.value + 1)};
+  if (host_number_) last_.value += (*host_number_ - last_.value) & (hosts_max - 1);
   return last_;
 }
 

@@ -29,13 +29,18 @@ struct JobId {
 /// highest id on record. One thread at a time.
 class JobIdSource {
  public:
-  explicit JobIdSource(JobId highest_on_record) : last_(highest_on_record) {}
+  /// On a shared store the lowest six bits of each id are the host's number.
+  static constexpr std::uint32_t hosts_max = 64;
+
+  explicit JobIdSource(JobId highest_on_record, std::optional<std::uint32_t> host_number = {})
+      : last_(highest_on_record), host_number_(host_number) {}
   [[nodiscard]] JobId next(TimePoint now);
   /// This id was made elsewhere: later ones are above it.
   void pass(JobId id) { last_ = last_ < id ? id : last_; }
 
  private:
   JobId last_;
+  std::optional<std::uint32_t> host_number_;
 };
 
 /// A step's place in its job's definition.

@@ -65,6 +65,9 @@ struct JobHead {
   std::optional<TimePoint> settled_at{};  // exactly when the word is a settled one; then no due
   std::int32_t priority = 0;
   std::vector<std::string> also_needs{};  // further such types, in order; absent in lists
+  /// The build that the job was set aside for, which another host has; 0: any host will do. Only a
+  /// shared store keeps it, until the next claim (N8).
+  std::uint64_t target = 0;
   friend bool operator==(const JobHead&, const JobHead&) = default;
 };
 

@@ -63,7 +63,8 @@ struct Refused {
     not_stored,     // nothing is recorded: there is no room now, or the file is damaged
     ending,         // nothing is recorded: the host takes in nothing any more
     unsure,         // it may be recorded or not: the same request id asked again tells
-    unreadable      // the job's record is damaged, or a newer host's
+    unreadable,     // the job's record is damaged, or a newer host's
+    held_elsewhere  // another host holds the job: the verb is to be forwarded (N7)
   };
   Why why = Why::wrong_state;
   std::string message{};

@@ -300,6 +300,7 @@ void Committer::tidy(storage::Lull lull) {
 void Committer::on_error(const storage::StoreError& error) {
   switch (error.kind) {
     case storage::StoreError::Kind::full:
+    case storage::StoreError::Kind::away:
       return hold(error.what());
     case storage::StoreError::Kind::fenced:
       return lose(StoreLoss::fenced, error.what());

@@ -12,6 +12,7 @@
 #include "host/model/entry.hpp"
 #include "host/plugin/plugin_line.hpp"
 #include "host/runtime/step_counters.hpp"
+#include "storage/hosts.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::runtime {
@@ -146,6 +147,10 @@ class Host {
   [[nodiscard]] virtual std::shared_ptr<const engine::Catalogue> catalogue() const = 0;
   [[nodiscard]] virtual std::vector<plugin::PluginLine> plugins() const = 0;
   [[nodiscard]] virtual storage::Reader& reader() = 0;
+  /// The hosts that share the store; null if it is this host's alone.
+  [[nodiscard]] virtual storage::Hosts* hosts() { return nullptr; }
+  /// This host's, among `hosts`; zero until it has joined.
+  [[nodiscard]] virtual engine::Epoch epoch() const { return {}; }
   [[nodiscard]] virtual HostHealth health() const = 0;
   /// By step type, with all that are loaded or have been called since the host began.
   [[nodiscard]] virtual std::vector<StepLoad> step_loads() = 0;

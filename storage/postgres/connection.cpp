@@ -1,0 +1,207 @@
+#include "storage/postgres/connection.hpp"
+
+#include <libpq-fe.h>
+#include <poll.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <utility>
+
+namespace stepd::storage::postgres {
+namespace {
+
+using Kind = StoreError::Kind;
+
+/// SD001 and SD002 are raised by `begin_write`.
+Kind kind_of(std::string_view state) {
+  const std::string_view group = state.substr(0, 2);
+  if (state == "53100") return Kind::full;
+  if (group == "SD") return Kind::fenced;
+  if (group == "22" || group == "23" || group == "54") return Kind::refused;
+  if (group == "XX") return Kind::damaged;
+  constexpr std::array passing{"08", "28", "40", "53", "55", "57", "58"};
+  const bool may_pass = state == "25006" || std::ranges::find(passing, group) != passing.end();
+  return may_pass ? Kind::away : Kind::broken;
+}
+
+std::string on_one_line(const char* message) {
+  std::string line;
+  for (const char letter : std::string_view(message != nullptr ? message : "")) {
+    const bool is_blank = letter == ' ' || letter == '\n' || letter == '\t';
+    if (!is_blank) line += letter;
+    if (is_blank && !line.empty() && line.back() != ' ') line += ' ';
+  }
+  if (line.ends_with(' ')) line.pop_back();
+  return line;
+}
+
+}  // namespace
+
+/// libpq's own message may quote the string, and with it the password.
+std::string describe(const std::string& url) {
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfoParse(url.c_str(), nullptr), PQconninfoFree);
+  if (!options) {
+    throw StoreError(Kind::broken,
+                     "the store's URL cannot be read: write postgresql://USER@HOST:PORT/DATABASE, "
+                     "and percent-encode special characters");
+  }
+  const auto value_of = [&options](std::string_view keyword, const char* otherwise) {
+    const PQconninfoOption* option = options.get();
+    while (option->keyword != nullptr && option->keyword != keyword) ++option;
+    return std::string(option->val != nullptr ? option->val : otherwise);
+  };
+  return value_of("host", "localhost") + ":" + value_of("port", "5432") + "/" +
+         value_of("dbname", "");
+}
+
+std::optional<std::string_view> Row::bytes(int column) const {
+  if (PQgetisnull(result_, row_, column) != 0) return std::nullopt;
+  return std::string_view(PQgetvalue(result_, row_, column),
+                          static_cast<std::size_t>(PQgetlength(result_, row_, column)));
+}
+
+Rows Connection::send_with(std::string sql, std::vector<Parameter> parameters) {
+  queued_.push_back({std::move(sql), std::move(parameters), {}});
+  return queued_.back().rows;
+}
+
+void Connection::sync() {
+  if (queued_.empty()) return;
+  const std::vector<Statement> statements = std::exchange(queued_, {});
+  connect();
+  try {
+    run(statements);
+  } catch (const DatabaseError& error) {
+    // A server that has become a standby stays reachable: look for the primary again.
+    if (error.state == "25006") close();
+    roll_back();
+    throw;
+  }
+}
+
+void Connection::roll_back() noexcept {
+  queued_.clear();
+  if (connection_ == nullptr || PQtransactionStatus(connection_) == PQTRANS_IDLE) return;
+  try {
+    run({{.sql = "ROLLBACK"}});
+  } catch (const std::exception&) {
+    close();
+  }
+}
+
+void Connection::close() noexcept { PQfinish(std::exchange(connection_, nullptr)); }
+
+/// A server that was restarted has closed the idle connection. One in a transaction is never
+/// replaced: the statements that follow would run without it.
+bool Connection::is_usable() {
+  if (connection_ == nullptr) return false;
+  if (PQtransactionStatus(connection_) != PQTRANS_IDLE) return true;
+  pollfd socket{.fd = PQsocket(connection_), .events = POLLIN | POLLRDHUP};
+  return ::poll(&socket, 1, 0) == 0;
+}
+
+/// The settings before `dbname` are defaults, which the URL may override. Only the blocking call
+/// goes on to the next host of a URL when one is silent.
+void Connection::connect() {
+  if (options_.interrupted != nullptr && options_.interrupted->load()) fail("stepd is ending");
+  if (is_usable()) return;
+  close();
+  static_cast<void>(describe(options_.url));
+  constexpr std::array<const char*, 5> keywords{"connect_timeout", "target_session_attrs",
+                                                "fallback_application_name", "dbname", nullptr};
+  const std::array<const char*, 5> values{"2", "read-write", "stepd", options_.url.c_str()};
+  connection_ = PQconnectdbParams(keywords.data(), values.data(), 1);
+  const bool is_ready = PQstatus(connection_) == CONNECTION_OK &&
+                        PQsetnonblocking(connection_, 1) == 0 &&
+                        PQenterPipelineMode(connection_) == 1;
+  if (!is_ready) fail(on_one_line(PQerrorMessage(connection_)));
+  PQsetNoticeProcessor(
+      connection_, [](void*, const char*) {}, nullptr);
+}
+
+void Connection::run(const std::vector<Statement>& statements) {
+  for (const Statement& statement : statements) write(statement);
+  if (PQpipelineSync(connection_) != 1) fail(on_one_line(PQerrorMessage(connection_)));
+  Result failure;
+  for (const Statement& statement : statements) {
+    Result result = next_result();
+    const ExecStatusType status = PQresultStatus(result.get());
+    if (status == PGRES_FATAL_ERROR && !failure) failure = result;
+    if (next_result()) fail("a statement has more than one result");
+    if (failure) continue;
+    Rows::Answer& answer = *statement.rows.answer_;
+    const int count = PQntuples(result.get());
+    answer.rows.reserve(static_cast<std::size_t>(count));
+    for (int row = 0; row < count; ++row) answer.rows.emplace_back(result.get(), row);
+    answer.affected = std::strtoull(PQcmdTuples(result.get()), nullptr, 10);
+    answer.result = std::move(result);
+  }
+  const Result last = next_result();
+  if (PQresultStatus(last.get()) != PGRES_PIPELINE_SYNC) {
+    // The commit of an implicit transaction has failed, or the server has ended the session.
+    fail(on_one_line(PQresultErrorMessage(failure ? failure.get() : last.get())));
+  }
+  if (failure) throw error_of(failure.get());
+}
+
+void Connection::write(const Statement& statement) {
+  std::vector<Oid> types;
+  std::vector<const char*> values;
+  std::vector<int> lengths;
+  for (const auto& [type, is_array, bytes] : statement.parameters) {
+    types.push_back(oid_of(type, is_array));
+    values.push_back(bytes ? bytes->data() : nullptr);
+    lengths.push_back(bytes ? static_cast<int>(bytes->size()) : 0);
+  }
+  constexpr int binary = 1;
+  const std::vector<int> formats(types.size(), binary);
+  const int sent =
+      PQsendQueryParams(connection_, statement.sql.c_str(), static_cast<int>(types.size()),
+                        types.data(), values.data(), lengths.data(), formats.data(), binary);
+  if (sent != 1) fail(on_one_line(PQerrorMessage(connection_)));
+}
+
+/// Reads while it writes, or a long pipeline would block both sides.
+Connection::Result Connection::next_result() {
+  while (PQisBusy(connection_) != 0) {
+    const int unsent = PQflush(connection_);
+    if (unsent < 0) fail(on_one_line(PQerrorMessage(connection_)));
+    if (PQisBusy(connection_) == 0) break;
+    const short ready = wait_for(unsent != 0 ? POLLIN | POLLOUT : POLLIN);
+    if (ready != POLLOUT && PQconsumeInput(connection_) != 1) {
+      fail(on_one_line(PQerrorMessage(connection_)));
+    }
+  }
+  PGresult* result = PQgetResult(connection_);
+  return result != nullptr ? Result(result, PQclear) : nullptr;
+}
+
+short Connection::wait_for(short events) {
+  constexpr std::chrono::milliseconds slice{100};
+  pollfd socket{.fd = PQsocket(connection_), .events = events};
+  for (std::chrono::milliseconds waited{}; waited < options_.silence_max; waited += slice) {
+    if (::poll(&socket, 1, static_cast<int>(slice.count())) > 0) return socket.revents;
+    if (options_.interrupted != nullptr && options_.interrupted->load()) fail("stepd is ending");
+  }
+  fail("no answer for " + std::to_string(options_.silence_max.count()) + " ms");
+}
+
+/// Without the error's detail, which may quote stored values.
+DatabaseError Connection::error_of(const pg_result* result) const {
+  const std::string state = on_one_line(PQresultErrorField(result, PG_DIAG_SQLSTATE));
+  return {state.empty() ? Kind::away : kind_of(state),
+          "PostgreSQL at " + describe(options_.url) + ": " +
+              on_one_line(PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY)),
+          state};
+}
+
+void Connection::fail(const std::string& fact) {
+  close();
+  const bool is_interrupted = options_.interrupted != nullptr && options_.interrupted->load();
+  throw DatabaseError(is_interrupted ? Kind::broken : Kind::away,
+                      "PostgreSQL at " + describe(options_.url) + " cannot be used: " + fact, {});
+}
+
+}  // namespace stepd::storage::postgres

@@ -1,0 +1,148 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <memory>
+#include <ranges>
+#include <string>
+#include <vector>
+
+#include "storage/postgres/values.hpp"
+#include "storage/store.hpp"
+
+struct pg_conn;
+struct pg_result;
+
+namespace stepd::storage::postgres {
+
+/// An error of the server or the connection, with its kind as a store's.
+struct DatabaseError : StoreError {
+  DatabaseError(Kind kind_, const std::string& message, std::string state_)
+      : StoreError(kind_, message), state(std::move(state_)) {}
+  /// The SQLSTATE. Empty: the connection has failed, so what was sent may or may not have run.
+  std::string state;
+};
+
+/// One row of a result, which it borrows.
+class Row {
+ public:
+  Row(const pg_result* result, int row) : result_(result), row_(row) {}
+
+  /// See `read_value`. NULL reads as `T{}`, which for an optional is absent.
+  template <class T>
+  [[nodiscard]] T get(int column) const {
+    const auto found = bytes(column);
+    if (!found) return T{};
+    if constexpr (Optional<T>) {
+      return read_value<typename T::value_type>(*found);
+    } else {
+      return read_value<T>(*found);
+    }
+  }
+  /// Reads consecutive columns from `first` on; the index of the next one.
+  template <class... T>
+  int read(int first, T&... fields) const {
+    ((fields = get<T>(first++)), ...);
+    return first;
+  }
+
+ private:
+  [[nodiscard]] std::optional<std::string_view> bytes(int column) const;
+
+  const pg_result* result_;
+  int row_;
+};
+
+/// The result of a statement. That of `Connection::send` is empty until the next `sync`.
+class Rows {
+ public:
+  [[nodiscard]] std::size_t size() const { return answer_->rows.size(); }
+  [[nodiscard]] bool empty() const { return answer_->rows.empty(); }
+  [[nodiscard]] const Row& front() const { return answer_->rows.at(0); }
+  [[nodiscard]] auto begin() const { return answer_->rows.cbegin(); }
+  [[nodiscard]] auto end() const { return answer_->rows.cend(); }
+  /// How many rows it has inserted, updated or deleted.
+  [[nodiscard]] std::size_t affected() const { return answer_->affected; }
+
+ private:
+  friend class Connection;
+  struct Answer {
+    std::shared_ptr<pg_result> result;  // its only owner; it keeps libpq out of this header
+    std::vector<Row> rows;
+    std::size_t affected = 0;
+  };
+  std::shared_ptr<Answer> answer_ = std::make_shared<Answer>();  // also the connection's, till sync
+};
+
+struct ConnectionOptions {
+  std::string url{};  // a libpq connection string
+  /// With no byte from or to the server for so long, the connection counts as lost.
+  std::chrono::milliseconds silence_max = std::chrono::seconds(30);
+  const std::atomic<bool>* interrupted = nullptr;  // once true, every wait ends with `broken`
+};
+
+/// The server and database of a connection string, without its password: "db1:5432/stepd". Throws
+/// `broken` if it is none.
+[[nodiscard]] std::string describe(const std::string& url);
+
+/// A connection in libpq's pipeline mode. It uses neither named statements nor session settings, so
+/// it works through PgBouncer in transaction mode. One thread at a time.
+///
+/// It connects when it is first used, and again after a failure. Every failure is a DatabaseError,
+/// and leaves no transaction open. Without BEGIN, the statements of one `sync` are one transaction.
+class Connection {
+ public:
+  explicit Connection(ConnectionOptions options) : options_(std::move(options)) {}
+  Connection(const Connection&) = delete;
+  Connection& operator=(const Connection&) = delete;
+  ~Connection() { close(); }
+
+  /// Queues one statement. See values.hpp for the types of parameters.
+  template <class... Values>
+  Rows send(std::string sql, const Values&... values) {
+    std::vector<Parameter> parameters;
+    parameters.reserve(sizeof...(values));
+    (parameters.push_back(to_parameter(values)), ...);
+    return send_with(std::move(sql), std::move(parameters));
+  }
+  Rows send_with(std::string sql, std::vector<Parameter> parameters);
+
+  /// Runs what is queued, in one round trip. After an error the rest is not run.
+  void sync();
+
+  template <class... Values>
+  Rows query(std::string sql, const Values&... values) {
+    Rows rows = send(std::move(sql), values...);
+    sync();
+    return rows;
+  }
+
+  /// Forgets what is queued and ends an open transaction, if need be with the connection.
+  void roll_back() noexcept;
+  /// Like `sync` with nothing queued, but it connects.
+  void connect();
+  [[nodiscard]] const std::string& url() const { return options_.url; }
+
+ private:
+  struct Statement {
+    std::string sql;
+    std::vector<Parameter> parameters;
+    Rows rows;
+  };
+  using Result = std::shared_ptr<pg_result>;
+
+  void close() noexcept;
+  [[nodiscard]] bool is_usable();
+  void run(const std::vector<Statement>& statements);
+  void write(const Statement& statement);
+  [[nodiscard]] Result next_result();
+  [[nodiscard]] short wait_for(short events);
+  [[nodiscard]] DatabaseError error_of(const pg_result* result) const;
+  [[noreturn]] void fail(const std::string& fact);
+
+  ConnectionOptions options_;
+  pg_conn* connection_ = nullptr;
+  std::vector<Statement> queued_;
+};
+
+}  // namespace stepd::storage::postgres
