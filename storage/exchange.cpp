@@ -25,6 +25,7 @@ bool has_no_wait(const Change& change, const StepWait& said) {
 }  // namespace
 
 bool Exchange::allows(const Change& change) {
+  if (change.remove) flush_brood();
   if (change.permits && !permits_.allows(change.job, *change.permits)) return false;
   given_.clear();
   const bool letters = change.hears_letters;
@@ -128,13 +129,13 @@ void Exchange::start(const NewJob& child) {
   Brood brood = brood_of(parent.job, parent.step);
   ++brood.counts.spawned;
   if (!make(child)) static_cast<void>(settle(brood, parent, outcome_of_unmade()));
-  rows_.write(parent.job, brood);
+  keep_brood(parent.job, brood);
 }
 
 void Exchange::turn_back(JobId parent, StepIndex step, TimePoint now) {
   Brood brood = brood_of(parent, step);
   brood.turned_back = true;
-  rows_.write(parent, brood);
+  keep_brood(parent, brood);
   for (const JobId child : rows_.unsettled(parent, step)) {
     send({.job = child, .parent_turned_back = true}, now);
   }
@@ -143,22 +144,22 @@ void Exchange::turn_back(JobId parent, StepIndex step, TimePoint now) {
 void Exchange::listen_for_children(const Change& change, const StepWait& said) {
   const bool wants_next = said.children->until == ChildWait::Until::another_settled;
   const auto beyond = wants_next ? std::optional(said.children->seen) : std::nullopt;
-  const auto kept = rows_.brood(change.job, said.step);
+  const auto kept = find_brood(change.job, said.step);
   Brood brood = kept.value_or(Brood{.counts = {.step = said.step}});
   brood.beyond = beyond;
   // Also of a step without any: that there are none comes with the job (E6).
-  if (!kept || kept->beyond != beyond) rows_.write(change.job, brood);
+  if (!kept || kept->beyond != beyond) keep_brood(change.job, brood);
   tell_parent(change.job, brood, change.now());
 }
 
 void Exchange::hear(JobId child, const engine::ForParent& said, TimePoint now) {
   const auto& [parent, outcome] = said;
-  auto brood = rows_.brood(parent.job, parent.step);
+  auto brood = find_brood(parent.job, parent.step);
   if (!brood) return;  // the parent is gone
   if (!outcome) {
     if (brood->turned_back) send({.job = child, .parent_turned_back = true}, now);
   } else if (settle(*brood, parent, *outcome)) {
-    rows_.write(parent.job, *brood);
+    keep_brood(parent.job, *brood);
     tell_parent(parent.job, *brood, now);
   }
 }
@@ -179,7 +180,23 @@ void Exchange::tell_parent(JobId parent, const Brood& brood, TimePoint now) {
 }
 
 Brood Exchange::brood_of(JobId parent, StepIndex step) {
-  return rows_.brood(parent, step).value_or(Brood{.counts = {.step = step}});
+  return find_brood(parent, step).value_or(Brood{.counts = {.step = step}});
+}
+
+std::optional<Brood> Exchange::find_brood(JobId parent, StepIndex step) {
+  if (unwritten_brood_ && unwritten_brood_->is_of(parent, step)) return unwritten_brood_->brood;
+  return rows_.brood(parent, step);
+}
+
+/// The children of one step come many in a row, and its counts are written once for all of them.
+void Exchange::keep_brood(JobId parent, const Brood& brood) {
+  if (unwritten_brood_ && !unwritten_brood_->is_of(parent, brood.counts.step)) flush_brood();
+  unwritten_brood_ = UnwrittenBrood{parent, brood};
+}
+
+void Exchange::flush_brood() {
+  if (unwritten_brood_) rows_.write(unwritten_brood_->parent, unwritten_brood_->brood);
+  unwritten_brood_.reset();
 }
 
 void Exchange::send(Mail mail, TimePoint now) {
@@ -202,6 +219,7 @@ void Exchange::tell_of_permits(BatchResult& result) {
 }
 
 void Exchange::tell(BatchResult& result) {
+  flush_brood();
   tell_of_permits(result);
   result.woke = result.woke || made_jobs_;
   result.bundled = bundled_;

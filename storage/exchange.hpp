@@ -165,13 +165,25 @@ class Exchange {
                             const engine::ChildOutcome& outcome);
   void tell_parent(JobId parent, const Brood& brood, TimePoint now);
   [[nodiscard]] Brood brood_of(JobId parent, engine::StepIndex step);
+  [[nodiscard]] std::optional<Brood> find_brood(JobId parent, engine::StepIndex step);
+  void keep_brood(JobId parent, const Brood& brood);
+  void flush_brood();
   void send(Mail mail, TimePoint now);
+
+  struct UnwrittenBrood {
+    JobId parent;
+    Brood brood;
+    [[nodiscard]] bool is_of(JobId job, engine::StepIndex step) const {
+      return parent == job && brood.counts.step == step;
+    }
+  };
 
   ExchangeRows& rows_;
   LetterRows& letters_;
   Permits permits_;
   std::vector<engine::GivenEvent> given_;  // of the change: those whose wait it says again
   std::vector<Mail> mail_;
+  std::optional<UnwrittenBrood> unwritten_brood_;
   bool made_jobs_ = false;  // that nobody has in memory
   std::optional<engine::EventNumber> bundled_;
 };

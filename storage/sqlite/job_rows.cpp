@@ -41,6 +41,7 @@ JobRows::JobRows(Database& database, JournalEnds& ends)
       permits_(database) {}
 
 std::optional<LoadedJob> JobRows::load(JobId id) {
+  last_brood_.reset();
   std::optional<LoadedJob> job = load_without_permits(id);
   if (job && !job->head.settled_at) job->mail.permits = permits_.permits_of(id);
   return job;
@@ -59,6 +60,7 @@ std::optional<LoadedJob> JobRows::load_without_permits(JobId id) {
 std::vector<LoadedJob> JobRows::load_all(std::span<const JobId> ids) {
   std::vector<LoadedJob> jobs;
   jobs.reserve(ids.size());
+  last_brood_.reset();
   const bool has_permits = !ids.empty() && permits_.has_any_permit();
   for (const JobId id : ids) {
     auto job = has_permits ? load(id) : load_without_permits(id);
@@ -82,8 +84,12 @@ LoadedJob JobRows::complete(Found found) {
     if (imported.next()) job.imported_at = time_of(imported.integer(0));
   }
   if (found.parent) {
-    const auto brood = children_.brood(*found.parent, found.parent_step);
-    job.mail.parent_turned_back = brood && brood->turned_back;
+    const std::pair step(*found.parent, found.parent_step);
+    if (!last_brood_ || last_brood_->step != step) {
+      const auto brood = children_.brood(step.first, step.second);
+      last_brood_ = LastBrood{step, brood && brood->turned_back};
+    }
+    job.mail.parent_turned_back = last_brood_->turned_back;
   }
   // What has not run has neither waited nor started anything, but for the instance of a saga, which
   // begins by waiting.

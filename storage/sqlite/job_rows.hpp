@@ -49,6 +49,12 @@ class JobRows {
   void append_end(JobId id, bool settled, std::string_view last_rows, std::uint64_t after,
                   std::vector<engine::StoredRow>& rows);
 
+  /// Siblings are claimed together. It is valid within one load.
+  struct LastBrood {
+    std::pair<JobId, engine::StepIndex> step;
+    bool turned_back = false;
+  };
+  std::optional<LastBrood> last_brood_;
   JournalEnds& ends_;
 
   Statement job_;

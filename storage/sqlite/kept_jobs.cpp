@@ -11,10 +11,11 @@ constexpr std::string_view insert_body =
 constexpr std::string_view insert_imported =
     "INSERT INTO imported_job (job, succeeded, at) VALUES (?, ?, ?)";
 
+constexpr std::string_view select_is_kept =
+    "SELECT 1 FROM body_job WHERE job = ?1 UNION ALL SELECT 1 FROM imported_job WHERE job = ?1";
 constexpr std::string_view add_offset = R"sql(
 UPDATE job SET settled_at = settled_at + ?2
-WHERE id = ?1 AND settled_at < ?2 / 2 AND (EXISTS (SELECT 1 FROM body_job WHERE body_job.job = ?1)
-  OR EXISTS (SELECT 1 FROM imported_job WHERE imported_job.job = ?1)))sql";
+WHERE id = ?1 AND settled_at < ?2 / 2)sql";
 
 constexpr std::string_view drop_offset =
     "UPDATE job SET settled_at = settled_at - ?2 WHERE id = ?1 AND settled_at >= ?2 / 2";
@@ -47,6 +48,7 @@ std::optional<JobId> first_job_in(Rows&& found) {
 KeptJobs::KeptJobs(Database& database)
     : insert_body_(database, insert_body),
       insert_imported_(database, insert_imported),
+      is_kept_(database, select_is_kept),
       add_offset_(database, add_offset),
       drop_offset_(database, drop_offset),
       keeper_(database, select_keeper),
@@ -70,7 +72,10 @@ void KeptJobs::add_imported(const engine::ImportedJob& job, TimePoint now) {
   keep(job.id);
 }
 
-void KeptJobs::keep(JobId job) { add_offset_.run(job.value, kept_offset); }
+void KeptJobs::keep(JobId job) {
+  const bool is_kept = is_kept_.query(job.value).next();
+  if (is_kept) add_offset_.run(job.value, kept_offset);
+}
 
 std::optional<JobId> KeptJobs::keeper_of(JobId job) {
   return first_job_in(keeper_.query(job.value));

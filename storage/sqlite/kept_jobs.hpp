@@ -36,6 +36,7 @@ class KeptJobs {
  private:
   Statement insert_body_;
   Statement insert_imported_;
+  Statement is_kept_;
   Statement add_offset_;
   Statement drop_offset_;
   Statement keeper_;
