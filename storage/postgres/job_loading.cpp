@@ -1,0 +1,114 @@
+#include "storage/postgres/job_loading.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "storage/postgres/columns.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+/// Runs `select` for each `asked.id`. The first column is the id's position, from 0. `OFFSET 0`
+/// keeps it one index lookup per id, whatever the table's statistics say. Rows are sorted here and
+/// not by the server.
+Rows send_for_each_job(Connection& connection, std::span<const JobId> ids,
+                       const std::string& select) {
+  if (ids.empty()) return {};
+  return connection.send(
+      "SELECT asked.place - 1, found.* FROM unnest($1) WITH ORDINALITY AS asked (id, place), "
+      "LATERAL (" +
+          select + " OFFSET 0) AS found",
+      ids);
+}
+
+std::size_t asked_position(const Row& row) { return row.get<std::size_t>(0); }
+
+}  // namespace
+
+MailLoading::MailLoading(Connection& connection, std::span<const JobId> ids)
+    : ids_(ids.begin(), ids.end()) {
+  const auto send = [&](std::string_view columns, std::string_view rest) {
+    return send_for_each_job(connection, ids, select_sql(columns, rest));
+  };
+  events_ = send(given_event_columns, "FROM event WHERE given_to = asked.id AND NOT recorded");
+  letters_ = send(given_letter_columns, R"(
+    FROM letter, LATERAL (SELECT * FROM message WHERE number = letter.message OFFSET 0) AS message
+    WHERE letter.job = asked.id AND letter.state = 1)");
+  broods_ = send(brood_columns, R"(,
+    (SELECT number FROM journal WHERE job = brood.parent ORDER BY number DESC LIMIT 1)
+    FROM brood WHERE parent = asked.id)");
+  turned_back_ = send("", R"(FROM job WHERE id = asked.id AND parent IS NOT NULL AND
+    (SELECT turned_back FROM brood WHERE brood.parent = job.parent AND step = job.parent_step))");
+  permits_ = send(permit_columns, "FROM permit WHERE job = asked.id");
+}
+
+std::vector<Mail> MailLoading::mail() const {
+  std::vector<Mail> all;
+  all.reserve(ids_.size());
+  for (const JobId id : ids_) all.push_back({.job = id});
+  const auto mail_in = [&all](const Row& row) -> Mail& { return all.at(asked_position(row)); };
+  for (const Row& row : events_) mail_in(row).posts.push_back(read_given_event(row, 1));
+  for (const Row& row : letters_) mail_in(row).posts.push_back(read_given_letter(row, 1));
+  for (const Row& row : broods_) {
+    engine::ChildCounts& counts = mail_in(row).children.emplace_back(read_brood(row, 1).counts);
+    row.read(1 + count_columns(brood_columns), counts.as_of_row);
+  }
+  for (const Row& row : turned_back_) mail_in(row).parent_turned_back = true;
+  for (const Row& row : permits_) mail_in(row).permits.push_back(read_permit(row, 1));
+  for (Mail& one : all) {
+    std::ranges::sort(one.posts, {}, [](const auto& post) { return post.event.number; });
+    std::ranges::sort(one.children, {}, &engine::ChildCounts::step);
+    std::ranges::sort(one.permits, {}, &engine::Permit::slot);
+  }
+  return all;
+}
+
+JobLoading::JobLoading(Connection& connection, std::span<const JobId> ids)
+    : heads_(send_for_each_job(connection, ids,
+                               select_sql(head_columns,
+                                          ", id, tenant, name, key, imported_at "
+                                          "FROM job WHERE id = asked.id"))),
+      journals_(send_for_each_job(connection, ids,
+                                  "SELECT number, at, bytes FROM journal WHERE job = asked.id")),
+      mail_(connection, ids) {}
+
+std::vector<LoadedJob> JobLoading::jobs() const {
+  std::vector<Mail> mail = mail_.mail();
+  std::vector<LoadedJob> jobs(mail.size());
+  for (const Row& row : heads_) {
+    LoadedJob& job = jobs.at(asked_position(row));
+    job.head = read_head(row, 1);
+    row.read(1 + count_columns(head_columns), job.id, job.tenant, job.name, job.key,
+             job.imported_at);
+    job.mail = std::move(mail.at(asked_position(row)));
+    job.mail.job = {};  // as in the other stores
+  }
+  for (const Row& row : journals_) {
+    LoadedJob& job = jobs.at(asked_position(row));
+    engine::StoredRow stored;
+    row.read(1, stored.number, stored.at, stored.entries);
+    if (stored.number == 0) {
+      job.definition = std::move(stored.entries);
+    } else {
+      job.rows.push_back(std::move(stored));
+    }
+  }
+  std::erase_if(jobs, [](const LoadedJob& job) { return job.id == JobId{}; });
+  for (LoadedJob& job : jobs) std::ranges::sort(job.rows, {}, &engine::StoredRow::number);
+  return jobs;
+}
+
+std::vector<LoadedJob> load_jobs(Connection& connection, std::span<const JobId> ids) {
+  const JobLoading loading(connection, ids);
+  connection.sync();
+  return loading.jobs();
+}
+
+std::vector<Mail> load_mail(Connection& connection, std::span<const JobId> ids) {
+  const MailLoading loading(connection, ids);
+  connection.sync();
+  return loading.mail();
+}
+
+}  // namespace stepd::storage::postgres
