@@ -59,10 +59,48 @@ struct AuditFilter {
   std::optional<std::int64_t> before{};  // a number
 };
 
+/// A browser session or an invitation to one, without its secret.
+struct SessionRow {
+  std::string hash{};  // of the secret
+  std::string actor{};
+  std::string role{};
+  std::vector<std::string> tenants{};  // none: all
+  std::string token{};                 // the id of the token that it was begun with; empty: none
+  bool is_invitation = false;
+  friend bool operator==(const SessionRow&, const SessionRow&) = default;
+};
+
+/// What an access store adds when several hosts write to it (N14). Threads and failures as in
+/// `AccessStore`.
+class SharedAccess {
+ public:
+  virtual ~SharedAccess() = default;
+
+  [[nodiscard]] virtual std::optional<TokenRow> token(const std::string& id) = 0;
+  /// Writes only `used_on`, so that it cannot undo another host's revocation.
+  virtual void note_use(const std::string& id, engine::TimePoint day) = 0;
+  /// An earlier revocation keeps its time. Absent: there is no such token.
+  virtual std::optional<TokenRow> revoke(const std::string& id, engine::TimePoint at) = 0;
+
+  /// It lasts for `lifetime` by the database's clock. Beyond `of_one_actor_max`, the actor's
+  /// sessions that end first are removed.
+  virtual void begin_session(const SessionRow& session, engine::Duration lifetime,
+                             std::size_t of_one_actor_max) = 0;
+  /// Absent once it has ended. An invitation is found only once, by any host.
+  [[nodiscard]] virtual std::optional<SessionRow> use_session(const std::string& hash) = 0;
+  virtual void end_session(const std::string& hash) = 0;
+
+  /// False: another host has taken the row's number, and nothing was written.
+  [[nodiscard]] virtual bool try_append(const AuditRow& row) = 0;
+};
+
 /// Any thread. What is written is on disk when it returns; failures are StoreErrors.
 class AccessStore {
  public:
   virtual ~AccessStore() = default;
+
+  /// Null: only this process writes to the store.
+  [[nodiscard]] virtual SharedAccess* shared() = 0;
 
   [[nodiscard]] virtual std::vector<TokenRow> tokens() = 0;
   /// In place of the one of its id.

@@ -19,6 +19,7 @@ class SqliteAccess final : public AccessStore {
   SqliteAccess(const std::filesystem::path& folder, sqlite::Database::Access access);
   ~SqliteAccess() override { locks_.release(); }
 
+  [[nodiscard]] SharedAccess* shared() override { return nullptr; }
   [[nodiscard]] std::vector<TokenRow> tokens() override;
   void keep(const TokenRow& token) override;
   void append(const AuditRow& row) override;

@@ -1,0 +1,97 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "storage/postgres/read_transaction.hpp"
+#include "storage/store.hpp"
+
+namespace stepd::storage {
+
+/// Reads the tables that a `PostgresStore` has created. Each call sees one snapshot, and throws
+/// `away` while the database cannot be reached.
+///
+/// Lists by name order strings of 400 bytes or more by their first 368 bytes and then by a hash.
+class PostgresReader final : public Reader {
+ public:
+  /// Any thread. It connects when it is first used.
+  explicit PostgresReader(std::string url, std::size_t connections_max = 4)
+      : source_(std::move(url), connections_max) {}
+  /// Reads within the transaction that is open on this connection, which it borrows. One thread.
+  explicit PostgresReader(postgres::Connection& open) : source_(open) {}
+
+  [[nodiscard]] std::vector<JobLine> page(const JobFilter& filter, std::optional<JobId> before,
+                                          std::size_t limit) override;
+  [[nodiscard]] FoundJobs search(const JobSearch& search) override;
+  [[nodiscard]] std::optional<LoadedJob> find(JobId id) override;
+  [[nodiscard]] std::vector<engine::StoredRow> journal(JobId id, std::uint64_t after,
+                                                       std::size_t limit) override;
+  [[nodiscard]] std::vector<engine::StepBlob> blobs(JobId id, engine::StepIndex step) override;
+  [[nodiscard]] std::vector<ChildLine> children(JobId parent,
+                                                const std::optional<ChildPlace>& after,
+                                                std::size_t limit) override;
+  [[nodiscard]] std::optional<ChildLine> child(JobId parent, const ChildPlace& place) override;
+  [[nodiscard]] std::vector<ChildLine> settled_children(JobId parent, engine::StepIndex step,
+                                                        std::uint32_t after,
+                                                        std::size_t limit) override;
+  [[nodiscard]] std::vector<EventLine> events(const EventFilter& filter,
+                                              std::optional<engine::EventNumber> before,
+                                              std::size_t limit) override;
+  [[nodiscard]] std::vector<MessageLine> messages(const MessageFilter& filter,
+                                                  std::optional<engine::EventNumber> before,
+                                                  std::size_t limit) override;
+  [[nodiscard]] std::optional<MessageLine> message(const std::string& tenant,
+                                                   const std::string& id) override;
+  [[nodiscard]] std::vector<LetterLine> letters(const std::string& tenant,
+                                                const std::string& message,
+                                                std::size_t limit) override;
+  [[nodiscard]] std::vector<LetterLine> open_letters(JobId instance, std::size_t limit) override;
+  [[nodiscard]] std::vector<LetterLine> dead_letters(const LetterFilter& filter,
+                                                     std::optional<engine::EventNumber> before,
+                                                     std::size_t limit) override;
+  [[nodiscard]] std::optional<LetterLine> dead_letter(const std::string& tenant,
+                                                      engine::EventNumber number) override;
+  [[nodiscard]] std::vector<InstanceLine> instances(const InstanceFilter& filter,
+                                                    const std::optional<InstancePlace>& after,
+                                                    std::size_t limit) override;
+  [[nodiscard]] std::optional<InstanceLine> instance(const std::string& tenant,
+                                                     const InstancePlace& place) override;
+  [[nodiscard]] std::vector<engine::Subscription> subscriptions() override;
+  [[nodiscard]] std::vector<engine::ScheduleTrouble> schedule_troubles() override;
+  [[nodiscard]] std::uint64_t definitions_revision() override;
+  [[nodiscard]] std::vector<engine::StoredDefinition> definitions(
+      const std::string& tenant, engine::DefinitionKind kind) override;
+  [[nodiscard]] std::vector<engine::StoredDefinition> due_schedules(TimePoint until,
+                                                                    std::size_t limit) override;
+  [[nodiscard]] std::optional<engine::StoredDefinition> definition(
+      const engine::DefinitionKey& key) override;
+  [[nodiscard]] std::optional<Duplicate> job_of_key(const std::string& tenant,
+                                                    const engine::SubmitKey& key,
+                                                    TimePoint now) override;
+  [[nodiscard]] std::vector<DerivedLine> derived(JobId origin, std::size_t limit) override;
+  [[nodiscard]] std::optional<JobId> undo_of(JobId origin) override;
+  [[nodiscard]] std::vector<Count> counts() override;
+  [[nodiscard]] Facts facts() override;
+  [[nodiscard]] std::vector<TenantLine> tenants(const std::string& after,
+                                                std::size_t limit) override;
+  [[nodiscard]] std::optional<JobId> oldest_unsettled() override;
+  [[nodiscard]] std::optional<engine::SemaphorePolicy> policy(
+      const engine::SemaphoreOwner& owner) override;
+  [[nodiscard]] std::optional<Semaphore> semaphore(const SemaphoreName& name) override;
+  [[nodiscard]] std::vector<Semaphore> key_semaphores(const engine::SemaphoreOwner& owner,
+                                                      const std::optional<std::string>& after,
+                                                      std::size_t limit) override;
+  [[nodiscard]] std::vector<Semaphore> open_breakers(std::size_t limit) override;
+  [[nodiscard]] std::vector<engine::Permit> waiters(const SemaphoreName& name,
+                                                    std::size_t limit) override;
+  [[nodiscard]] std::vector<engine::Permit> holders(const SemaphoreName& name,
+                                                    std::size_t limit) override;
+  [[nodiscard]] std::optional<TimePoint> next_admission() override;
+  [[nodiscard]] std::vector<engine::StoredDefinition> definitions_of_kind(
+      engine::DefinitionKind kind) override;
+
+ private:
+  postgres::ReadSource source_;
+};
+
+}  // namespace stepd::storage

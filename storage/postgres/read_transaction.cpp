@@ -1,0 +1,37 @@
+#include "storage/postgres/read_transaction.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+constexpr const char* prefer_index_order = R"(
+SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+  set_config('enable_sort', 'off', true), set_config('enable_incremental_sort', 'off', true),
+  set_config('max_parallel_workers_per_gather', '0', true), set_config('jit', 'off', true))";
+
+/// The server gives up a little earlier, so that an abandoned statement does not keep running.
+constexpr std::chrono::seconds read_silence_max{10};
+constexpr const char* limit_read_time = ", set_config('statement_timeout', '9s', true)";
+
+}  // namespace
+
+ReadTransaction::ReadTransaction(ConnectionPool& pool)
+    : borrowed_(pool.borrow()), connection_(*borrowed_) {
+  connection_.send("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
+  connection_.send(std::string(prefer_index_order) + limit_read_time);
+}
+
+ReadTransaction::ReadTransaction(Connection& open) : connection_(open) {
+  connection_.send(prefer_index_order);
+}
+
+void ReadTransaction::finish() {
+  if (borrowed_) connection_.send("COMMIT");
+  connection_.sync();
+}
+
+ReadSource::ReadSource(std::string url, std::size_t connections_max)
+    : pool_(std::make_unique<ConnectionPool>(
+          ConnectionOptions{.url = std::move(url), .silence_max = read_silence_max},
+          connections_max)) {}
+
+}  // namespace stepd::storage::postgres
