@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "host/access/secret_text.hpp"
+#include "storage/store.hpp"
 
 namespace stepd::access {
 
@@ -10,7 +11,7 @@ Access::Access(storage::AccessStore& kept, const runtime::Clock& clock, std::str
                Audit::Report report)
     : store(kept),
       tokens(kept, clock),
-      sessions(clock),
+      sessions(clock, kept.shared(), file_token),
       audit(kept, clock, report),
       clock_(clock),
       file_token_(std::move(file_token)),
@@ -18,7 +19,7 @@ Access::Access(storage::AccessStore& kept, const runtime::Clock& clock, std::str
 
 std::variant<Caller, Denial> Access::identify(std::string_view secret) {
   if (!file_token_.empty() && same_secret(secret, file_token_)) {
-    return Caller{.actor = "token_file", .role = Role::administer};
+    return Caller{.actor = file_token_actor, .role = Role::administer};
   }
   if (auto token = tokens.shown(secret)) {
     std::string actor = "token:" + token->name;
@@ -31,11 +32,22 @@ std::variant<Caller, Denial> Access::identify(std::string_view secret) {
   }
   auto caller = sessions.shown(secret);
   if (!caller) return Denial{.why = "token_unknown"};
-  if (!still_admits(*caller)) return Denial{caller->actor, "session_ended"};
+  if (!admits(*caller)) return Denial{caller->actor, "session_ended"};
   return *std::move(caller);
 }
 
-bool Access::still_admits(const Caller& caller) {
+bool Access::still_admits(const Caller& caller) try {
+  return admits(caller);
+} catch (const storage::StoreError&) {
+  return false;
+}
+
+std::chrono::milliseconds Access::recheck_interval() const {
+  constexpr std::chrono::milliseconds within_a_second{900};
+  return store.shared() != nullptr ? within_a_second - cached_for : within_a_second;
+}
+
+bool Access::admits(const Caller& caller) {
   return (caller.token.empty() || tokens.is_active(caller.token)) &&
          (caller.session.empty() || sessions.goes_on(caller));
 }

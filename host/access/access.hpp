@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -23,10 +24,13 @@ class Access {
   Access(storage::AccessStore& kept, const runtime::Clock& clock, std::string file_token,
          Audit::Report report);
 
-  /// By a token, a session or an invitation to one; its door is not filled in.
+  /// By a token, a session or an invitation to one; its door is not filled in. Throws StoreError
+  /// while a shared store cannot be read.
   [[nodiscard]] std::variant<Caller, Denial> identify(std::string_view secret);
-  /// Whether what has let it in still would.
+  /// Whether what has let it in still would. False while a shared store cannot be read.
   [[nodiscard]] bool still_admits(const Caller& caller);
+  /// A stream that asks that so often ends within a second of its token or session (X7).
+  [[nodiscard]] std::chrono::milliseconds recheck_interval() const;
 
   /// Notes that somebody was turned away at the door. True: too often from that address (X8).
   [[nodiscard]] bool turned_away(Deed deed);
@@ -37,6 +41,8 @@ class Access {
   Audit audit;
 
  private:
+  [[nodiscard]] bool admits(const Caller& caller);
+
   const runtime::Clock& clock_;
   const std::string file_token_;
   const Audit::Report report_;

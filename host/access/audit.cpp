@@ -38,15 +38,21 @@ Audit::Audit(storage::AccessStore& store, const runtime::Clock& clock, Report re
 std::int64_t Audit::append(std::int64_t answers, Deed deed) {
   cut_short(deed, 4096);
   const std::scoped_lock lock(mutex_);
-  const storage::AuditRow last = store_.last().value_or(storage::AuditRow{});
-  storage::AuditRow row{.number = last.number + 1,
-                        .at = clock_.now().wall,
-                        .deed = std::move(deed),
-                        .answers = answers,
-                        .previous = last.hash};
-  row.hash = hash_of_row(row);
-  store_.append(row);
-  return row.number;
+  storage::SharedAccess* const shared = store_.shared();
+  storage::AuditRow row{.deed = std::move(deed), .answers = answers};
+  // A try fails only because another host's has succeeded.
+  constexpr int tries_max = 1000;
+  for (int tries = 0; tries < tries_max; ++tries) {
+    storage::AuditRow last = store_.last().value_or(storage::AuditRow{});
+    row.number = last.number + 1;
+    row.at = clock_.now().wall;
+    row.previous = std::move(last.hash);
+    row.hash = hash_of_row(row);
+    if (shared == nullptr) store_.append(row);
+    if (shared == nullptr || shared->try_append(row)) return row.number;
+  }
+  throw storage::StoreError(storage::StoreError::Kind::away,
+                            "other hosts keep the audit log busy; try again");
 }
 
 std::int64_t Audit::announce(Deed deed) { return append(0, std::move(deed)); }

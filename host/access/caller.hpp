@@ -11,6 +11,8 @@ namespace stepd::access {
 
 using operations::Role;
 
+inline constexpr const char* file_token_actor = "token_file";
+
 /// Who asks, as far as the door can vouch for it.
 struct Caller {
   std::string actor{};  // "uid:1000", "token:ci", "token_file"; empty: nobody knows

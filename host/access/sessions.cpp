@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "host/access/secret_text.hpp"
+#include "host/access/tokens.hpp"
 
 namespace stepd::access {
 
@@ -22,6 +23,16 @@ std::string Sessions::begin(const Caller& caller) {
 
 void Sessions::hold(const std::string& hash, Caller caller, engine::Duration span) {
   constexpr std::size_t of_one_actor_max = 100;
+  if (shared_ != nullptr) {
+    const bool is_of_file = caller.actor == file_token_actor;
+    return shared_->begin_session({.hash = hash,
+                                   .actor = caller.actor,
+                                   .role = std::string(name_of(caller.role)),
+                                   .tenants = caller.tenants,
+                                   .token = is_of_file ? proof_of_file_token(hash) : caller.token,
+                                   .is_invitation = caller.session.empty()},
+                                  span, of_one_actor_max);
+  }
   const engine::SteadyPoint now = clock_.steady();
   const std::scoped_lock lock(mutex_);
   std::erase_if(held_, [now](const auto& each) { return each.second.until <= now; });
@@ -34,25 +45,53 @@ void Sessions::hold(const std::string& hash, Caller caller, engine::Duration spa
 }
 
 void Sessions::end(const Caller& caller) {
+  if (shared_ != nullptr) shared_->end_session(caller.session);
   const std::scoped_lock lock(mutex_);
   held_.erase(caller.session);
 }
 
 std::optional<Caller> Sessions::shown(std::string_view secret) {
-  const std::string hash = hash_of(secret);
-  const std::scoped_lock lock(mutex_);
-  const auto found = held_.find(hash);
-  if (found == held_.end() || found->second.until <= clock_.steady()) return std::nullopt;
-  Caller caller = found->second.caller;
-  caller.is_invited = caller.session.empty();
-  if (caller.is_invited) held_.erase(found);
+  std::optional<Caller> caller = find(hash_of(secret));
+  if (caller) caller->is_invited = caller->session.empty();
   return caller;
 }
 
-bool Sessions::goes_on(const Caller& caller) {
+bool Sessions::goes_on(const Caller& caller) { return find(caller.session).has_value(); }
+
+/// It uses an invitation up.
+std::optional<Caller> Sessions::find(const std::string& hash) {
+  {
+    const std::scoped_lock lock(mutex_);
+    const auto found = held_.find(hash);
+    if (found != held_.end() && clock_.steady() < found->second.until) {
+      Caller caller = found->second.caller;
+      if (caller.session.empty()) held_.erase(found);
+      return caller;
+    }
+  }
+  return shared_ != nullptr ? find_shared(hash) : std::nullopt;
+}
+
+std::optional<Caller> Sessions::find_shared(const std::string& hash) {
+  const engine::SteadyPoint now = clock_.steady();
+  std::optional<storage::SessionRow> row = shared_->use_session(hash);
+  if (!row) return std::nullopt;
+  const bool is_of_file = row->actor == file_token_actor;
+  if (is_of_file && !same_secret(row->token, proof_of_file_token(hash))) return std::nullopt;
+  Caller caller{.actor = row->actor,
+                .role = operations::parse_role(row->role).value_or(Role::none),
+                .tenants = row->tenants,
+                .token = is_of_file ? "" : row->token,
+                .session = row->is_invitation ? "" : hash};
+  if (row->is_invitation) return caller;
   const std::scoped_lock lock(mutex_);
-  const auto found = held_.find(caller.session);
-  return found != held_.end() && clock_.steady() < found->second.until;
+  std::erase_if(held_, [now](const auto& each) { return each.second.until <= now; });
+  held_.insert_or_assign(hash, Held{caller, now + cached_for});
+  return caller;
+}
+
+std::string Sessions::proof_of_file_token(const std::string& hash) const {
+  return hash_of(hash + file_token_);
 }
 
 }  // namespace stepd::access

@@ -6,17 +6,22 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "host/access/caller.hpp"
 #include "host/runtime/clock.hpp"
+#include "storage/access_store.hpp"
 
 namespace stepd::access {
 
-/// What browsers show in place of a token (X9); in memory, by hash. Any thread.
+/// What browsers show in place of a token (X9); kept by hash, in memory or in a shared store
+/// (N14). Any thread. On a shared store every call may throw StoreError.
 class Sessions {
  public:
-  /// The clock is borrowed and outlives it.
-  explicit Sessions(const runtime::Clock& clock) : clock_(clock) {}
+  /// The clock and the store, if there is one, are borrowed and outlive it. A stored session that
+  /// was begun with the token file counts only where `file_token` is the same.
+  Sessions(const runtime::Clock& clock, storage::SharedAccess* shared, std::string file_token)
+      : clock_(clock), shared_(shared), file_token_(std::move(file_token)) {}
 
   /// A secret that stands for the caller once, within a minute: it may stand in an address.
   [[nodiscard]] std::string invite(const Caller& caller);
@@ -33,10 +38,15 @@ class Sessions {
     engine::SteadyPoint until;
   };
   void hold(const std::string& hash, Caller caller, engine::Duration span);
+  [[nodiscard]] std::optional<Caller> find(const std::string& hash);
+  [[nodiscard]] std::optional<Caller> find_shared(const std::string& hash);
+  [[nodiscard]] std::string proof_of_file_token(const std::string& hash) const;
 
   const runtime::Clock& clock_;
-  std::mutex mutex_;  // guards held_
-  std::map<std::string, Held> held_;
+  storage::SharedAccess* const shared_;
+  const std::string file_token_;
+  std::mutex mutex_;                  // guards held_
+  std::map<std::string, Held> held_;  // of a shared store: a cache, without invitations
 };
 
 }  // namespace stepd::access

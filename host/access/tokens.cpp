@@ -30,8 +30,9 @@ std::string_view id_of_token(std::string_view text) {
 }
 
 Tokens::Tokens(storage::AccessStore& store, const runtime::Clock& clock)
-    : store_(store), clock_(clock) {
-  for (const storage::TokenRow& row : store.tokens()) by_id_.emplace(row.id, row);
+    : store_(store), shared_(store.shared()), clock_(clock) {
+  if (shared_ != nullptr) return;
+  for (const storage::TokenRow& row : store.tokens()) by_id_.emplace(row.id, Cached{row});
 }
 
 Tokens::Made Tokens::add(storage::TokenRow wanted) {
@@ -39,53 +40,96 @@ Tokens::Made Tokens::add(storage::TokenRow wanted) {
   std::string token = std::string(token_mark) + wanted.id + "_" + random_digits(32);
   wanted.hash = hash_of(token);
   wanted.made_at = clock_.now().wall;
-  const std::scoped_lock lock(mutex_);
   store_.keep(wanted);
-  by_id_[wanted.id] = wanted;
+  if (shared_ == nullptr) {
+    const std::scoped_lock lock(mutex_);
+    by_id_[wanted.id] = {wanted};
+  }
   return {std::move(wanted), std::move(token)};
 }
 
 std::optional<storage::TokenRow> Tokens::revoke(std::string_view id) {
+  if (shared_ != nullptr) return revoke_shared(std::string(id));
   const std::scoped_lock lock(mutex_);
   const auto found = by_id_.find(id);
   if (found == by_id_.end()) return std::nullopt;
-  storage::TokenRow& row = found->second;
+  storage::TokenRow& row = found->second.row;
   if (!row.revoked_at) row.revoked_at = clock_.now().wall;
   store_.keep(row);
   return row;
 }
 
+std::optional<storage::TokenRow> Tokens::revoke_shared(const std::string& id) {
+  const engine::TimePoint now = clock_.now().wall;
+  {
+    const std::scoped_lock lock(mutex_);
+    revoked_here_.emplace(id, now);
+  }
+  std::optional<storage::TokenRow> row = shared_->revoke(id, now);
+  const std::scoped_lock lock(mutex_);
+  if (!row) revoked_here_.erase(id);
+  return row;
+}
+
+void Tokens::apply_own_revocation(storage::TokenRow& row) const {
+  const auto revoked = revoked_here_.find(row.id);
+  if (!row.revoked_at && revoked != revoked_here_.end()) row.revoked_at = revoked->second;
+}
+
+/// Of a shared store as it is recorded: a revocation that failed is still to be repeated.
 std::vector<storage::TokenRow> Tokens::all() {
+  if (shared_ != nullptr) return store_.tokens();
   const std::scoped_lock lock(mutex_);
   std::vector<storage::TokenRow> rows;
-  for (const auto& [id, row] : by_id_) rows.push_back(row);
+  for (const auto& [id, cached] : by_id_) rows.push_back(cached.row);
   std::ranges::stable_sort(rows, {}, &storage::TokenRow::made_at);
   return rows;
+}
+
+/// That there is no such token is not cached, so a new one works on every host at once.
+std::optional<storage::TokenRow> Tokens::find(std::string_view id) {
+  const engine::SteadyPoint now = clock_.steady();
+  std::unique_lock lock(mutex_);
+  auto found = by_id_.find(id);
+  if (shared_ != nullptr && (found == by_id_.end() || now - found->second.asked_at >= cached_for)) {
+    lock.unlock();
+    std::optional<storage::TokenRow> read = shared_->token(std::string(id));
+    if (!read) return std::nullopt;
+    lock.lock();
+    found = by_id_.insert_or_assign(std::string(id), Cached{*std::move(read), now}).first;
+  }
+  if (found == by_id_.end()) return std::nullopt;
+  apply_own_revocation(found->second.row);
+  return found->second.row;
+}
+
+void Tokens::note_use(const std::string& id, engine::TimePoint day) try {
+  std::unique_lock lock(mutex_);
+  storage::TokenRow& row = by_id_.at(id).row;
+  row.used_on = day;
+  if (shared_ == nullptr) return store_.keep(row);
+  lock.unlock();
+  shared_->note_use(id, day);
+} catch (const storage::StoreError&) {
+  // A full disk keeps nobody from looking at it; the day is written with the next one.
 }
 
 std::optional<storage::TokenRow> Tokens::shown(std::string_view token) {
   if (!is_shaped_as_token(token)) return std::nullopt;
   const std::string hash = hash_of(token);
+  std::optional<storage::TokenRow> row = find(id_of_token(token));
+  if (!row || !same_secret(row->hash, hash)) return std::nullopt;
   const engine::TimePoint now = clock_.now().wall;
   const engine::TimePoint today = std::chrono::floor<std::chrono::days>(now);
-  const std::scoped_lock lock(mutex_);
-  const auto found = by_id_.find(id_of_token(token));
-  if (found == by_id_.end() || !same_secret(found->second.hash, hash)) return std::nullopt;
-  storage::TokenRow& row = found->second;
-  if (row.used_on == today || state_of(row, now) != TokenState::active) return row;
-  row.used_on = today;
-  try {
-    store_.keep(row);
-  } catch (const storage::StoreError&) {
-    // A full disk keeps nobody from looking at it; the day is written with the next one.
-  }
+  if (row->used_on == today || state_of(*row, now) != TokenState::active) return row;
+  row->used_on = today;
+  note_use(row->id, today);
   return row;
 }
 
 bool Tokens::is_active(std::string_view id) {
-  const std::scoped_lock lock(mutex_);
-  const auto found = by_id_.find(id);
-  return found != by_id_.end() && state_of(found->second, clock_.now().wall) == TokenState::active;
+  const std::optional<storage::TokenRow> row = find(id);
+  return row && state_of(*row, clock_.now().wall) == TokenState::active;
 }
 
 }  // namespace stepd::access

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -12,6 +13,9 @@
 
 namespace stepd::access {
 
+/// How long a host relies on a token or session that it has read from a shared store.
+inline constexpr std::chrono::milliseconds cached_for{400};
+
 enum class TokenState : std::uint8_t { active, expired, revoked };
 [[nodiscard]] TokenState state_of(const storage::TokenRow& token, engine::TimePoint now);
 [[nodiscard]] std::string_view name_of(TokenState state);
@@ -21,7 +25,8 @@ enum class TokenState : std::uint8_t { active, expired, revoked };
 [[nodiscard]] std::string_view id_of_token(std::string_view text);
 
 /// All tokens there are; one reads `stepd_ID_SECRET` (X7). Any thread. What changes one throws
-/// StoreError.
+/// StoreError. On a shared store so does any call, unless the token was read within `cached_for`:
+/// nobody is admitted on older knowledge (N14).
 class Tokens {
  public:
   /// Both are borrowed and outlive it.
@@ -43,10 +48,22 @@ class Tokens {
   [[nodiscard]] bool is_active(std::string_view id);
 
  private:
+  struct Cached {
+    storage::TokenRow row;
+    engine::SteadyPoint asked_at{};
+  };
+  [[nodiscard]] std::optional<storage::TokenRow> find(std::string_view id);
+  [[nodiscard]] std::optional<storage::TokenRow> revoke_shared(const std::string& id);
+  void note_use(const std::string& id, engine::TimePoint day);
+  /// With the mutex held.
+  void apply_own_revocation(storage::TokenRow& row) const;
+
   storage::AccessStore& store_;
+  storage::SharedAccess* const shared_;
   const runtime::Clock& clock_;
-  std::mutex mutex_;  // guards by_id_, and is held until a change is on disk
-  std::map<std::string, storage::TokenRow, std::less<>> by_id_;
+  std::mutex mutex_;  // guards the rest; held until a change is on disk, unless the store is shared
+  std::map<std::string, Cached, std::less<>> by_id_;       // all, unless the store is shared
+  std::map<std::string, engine::TimePoint> revoked_here_;  // of a shared store, stored or not
 };
 
 }  // namespace stepd::access

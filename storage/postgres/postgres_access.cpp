@@ -63,12 +63,13 @@ FROM (SELECT * FROM invitation
       UNION ALL SELECT * FROM session WHERE hash = $1 AND NOT is_invitation) AS found
 WHERE ends_at > now())";
 
-/// The oldest rows, up to the first that is not older than $1. The last row always stays.
+/// At most $2 of the oldest rows, up to the first that is not older than $1.
 constexpr const char* remove_audit_rows = R"(
 WITH oldest AS (SELECT number, at FROM audit ORDER BY number LIMIT $2 + 1)
 DELETE FROM audit WHERE number < (
   SELECT coalesce(min(number) FILTER (WHERE at >= $1),
-                  CASE WHEN count(*) > $2 THEN max(number) END)
+                  CASE WHEN (SELECT at FROM audit ORDER BY number DESC LIMIT 1) >= $1
+                       THEN max(number) END)
   FROM oldest))";
 
 TokenRow read_token(const Row& row, int first) {

@@ -1,0 +1,200 @@
+#include "storage/postgres/postgres_reader.hpp"
+
+#include <algorithm>
+
+#include "storage/key_holder.hpp"
+#include "storage/postgres/columns.hpp"
+#include "storage/postgres/job_loading.hpp"
+
+namespace stepd::storage {
+namespace postgres {
+namespace {
+
+constexpr const char* select_key_line = R"(
+SELECT held.job, held.content, coalesce(held.word, job.word),
+  coalesce(held.settled_at, job.settled_at)
+FROM (SELECT * FROM job_key WHERE short(key) = short($2) AND tenant = $1
+      ORDER BY job DESC LIMIT 1) AS held
+  LEFT JOIN job ON job.id = held.job)";
+
+constexpr const char* select_last_undo_line = R"(
+WITH RECURSIVE undo (job, depth) AS (
+  SELECT job, 1 FROM derived WHERE origin = $1 AND kind = 1
+  UNION ALL
+  SELECT next.job, depth + 1 FROM undo,
+    LATERAL (SELECT job FROM derived WHERE origin = undo.job AND kind = 1 OFFSET 0) AS next)
+SELECT job FROM undo ORDER BY depth DESC LIMIT 1)";
+
+/// Of the tables in the store's schema.
+constexpr const char* select_store_facts = R"(
+SELECT current_setting('server_version'),
+  (SELECT sum(pg_total_relation_size(oid))::bigint FROM pg_class WHERE relkind = 'r'
+     AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'commit_log'::regclass)),
+  (SELECT count(*) FROM job WHERE attention),
+  count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2)
+FROM letter WHERE state = 3)";
+static_assert(static_cast<int>(DeadReason::no_instance) == 2);
+
+/// One look into each of three indexes finds the next tenant.
+constexpr const char* select_tenant_lines = R"(
+WITH RECURSIVE named (name, place) AS (
+  SELECT $1, 0
+  UNION ALL
+  SELECT least((SELECT tenant FROM job WHERE tenant > named.name ORDER BY 1 LIMIT 1),
+               (SELECT tenant FROM message WHERE tenant > named.name ORDER BY 1 LIMIT 1),
+               (SELECT tenant FROM event WHERE tenant > named.name ORDER BY 1 LIMIT 1),
+               CASE WHEN named.name < 'default' THEN 'default'::bytea END), place + 1
+  FROM named WHERE name IS NOT NULL AND place < $2)
+SELECT name, (SELECT count(*) FROM job WHERE attention AND tenant = named.name), dead.*
+FROM named, LATERAL (SELECT count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2)
+                     FROM letter WHERE state = 3 AND tenant = named.name) AS dead
+WHERE place > 0 AND name IS NOT NULL ORDER BY place)";
+
+/// The words from 0 to 6 are those of unsettled jobs.
+constexpr const char* select_oldest_unsettled = R"(
+WITH RECURSIVE above (id) AS (
+  SELECT origin FROM derived WHERE (SELECT settled_at IS NULL FROM job WHERE job.id = derived.job)
+  UNION
+  SELECT next.origin FROM above,
+    LATERAL (SELECT origin FROM derived WHERE job = above.id OFFSET 0) AS next)
+SELECT least(
+  (SELECT min(oldest.id) FROM generate_series(0, 6) AS unsettled (word),
+     LATERAL (SELECT id FROM job WHERE shown BETWEEN unsettled.word AND unsettled.word
+              ORDER BY shown, id LIMIT 1) AS oldest),
+  (SELECT min(first_job) FROM bundle), (SELECT min(id) FROM above)))";
+static_assert(static_cast<int>(engine::JobWord::succeeded) == 7);
+
+}  // namespace
+}  // namespace postgres
+
+using postgres::clamped;
+using postgres::select_sql;
+
+std::optional<LoadedJob> PostgresReader::find(JobId id) {
+  postgres::ReadTransaction reading = source_.begin();
+  const postgres::JobLoading loading(reading.connection(), {&id, 1});
+  reading.finish();
+  std::vector<LoadedJob> jobs = loading.jobs();
+  if (jobs.empty()) return std::nullopt;
+  return std::move(jobs.front());
+}
+
+/// Rows of a removed job may be left for `expire`, so this and the next two look for the job first.
+std::vector<engine::StoredRow> PostgresReader::journal(JobId id, std::uint64_t after,
+                                                       std::size_t limit) {
+  constexpr const char* select = R"(
+    SELECT number, at, bytes FROM journal
+    WHERE job = $1 AND number > $2 AND EXISTS (SELECT FROM job WHERE id = $1)
+    ORDER BY number LIMIT $3)";
+  std::vector<engine::StoredRow> rows;
+  for (const postgres::Row& row : source_.query(select, id, clamped(after), clamped(limit))) {
+    engine::StoredRow& stored = rows.emplace_back();
+    row.read(0, stored.number, stored.at, stored.entries);
+  }
+  return rows;
+}
+
+std::vector<engine::StepBlob> PostgresReader::blobs(JobId id, engine::StepIndex step) {
+  constexpr const char* select = R"(
+    SELECT step, phase, kind, key, bytes FROM step_blob
+    WHERE job = $1 AND step = $2 AND EXISTS (SELECT FROM job WHERE id = $1)
+    ORDER BY phase, kind, key)";
+  std::vector<engine::StepBlob> blobs;
+  for (const postgres::Row& row : source_.query(select, id, step)) {
+    engine::StepBlob& blob = blobs.emplace_back();
+    row.read(0, blob.step, blob.phase, blob.kind, blob.key, blob.bytes);
+  }
+  return blobs;
+}
+
+std::vector<ChildLine> PostgresReader::children(JobId parent,
+                                                const std::optional<ChildPlace>& after,
+                                                std::size_t limit) {
+  constexpr std::string_view rest = R"(,
+      coalesce(child.word, (SELECT shown FROM job WHERE job.id = child.job))
+    FROM child WHERE parent = $1 AND (step, short(key)) > ($2, short($3))
+      AND EXISTS (SELECT FROM job WHERE id = $1)
+    ORDER BY step, short(key) LIMIT $4)";
+  const std::int64_t step = after ? std::int64_t{after->step} : -1;
+  std::vector<ChildLine> lines;
+  for (const postgres::Row& row :
+       source_.query(select_sql(postgres::child_columns, rest), parent, step,
+                     after ? after->key : std::string(), clamped(limit))) {
+    ChildLine& line = lines.emplace_back(read_child(row));
+    row.read(postgres::count_columns(postgres::child_columns), line.word);
+  }
+  return lines;
+}
+
+std::optional<ChildLine> PostgresReader::child(JobId parent, const ChildPlace& place) {
+  constexpr std::string_view named =
+      "FROM child WHERE parent = $1 AND step = $2 AND short(key) = short($3)";
+  return read_first(
+      source_.query(select_sql(postgres::child_columns, named), parent, place.step, place.key),
+      postgres::read_child);
+}
+
+std::vector<ChildLine> PostgresReader::settled_children(JobId parent, engine::StepIndex step,
+                                                        std::uint32_t after, std::size_t limit) {
+  constexpr std::string_view settled = R"(
+    FROM child WHERE parent = $1 AND step = $2 AND number > 0 AND number > $3
+    ORDER BY number LIMIT $4)";
+  return read_all(source_.query(select_sql(postgres::child_columns, settled), parent, step, after,
+                                clamped(limit)),
+                  postgres::read_child);
+}
+
+std::optional<Duplicate> PostgresReader::job_of_key(const std::string& tenant,
+                                                    const engine::SubmitKey& key, TimePoint now) {
+  const postgres::Rows found = source_.query(postgres::select_key_line, tenant, key.key);
+  if (found.empty()) return std::nullopt;
+  KeyHolder holder;
+  found.front().read(0, holder.job.id, holder.job.content.bytes, holder.word, holder.settled_at);
+  if (gives_way(holder, key, now)) return std::nullopt;
+  return std::move(holder.job);
+}
+
+std::vector<DerivedLine> PostgresReader::derived(JobId origin, std::size_t limit) {
+  constexpr const char* select = R"(
+    SELECT kind, job FROM (SELECT * FROM derived WHERE origin = $1 OFFSET 0) AS made
+    ORDER BY job LIMIT $2)";
+  std::vector<DerivedLine> lines;
+  for (const postgres::Row& row : source_.query(select, origin, clamped(limit))) {
+    DerivedLine& line = lines.emplace_back();
+    row.read(0, line.kind, line.job);
+  }
+  return lines;
+}
+
+std::optional<JobId> PostgresReader::undo_of(JobId origin) {
+  const postgres::Rows found = source_.query(postgres::select_last_undo_line, origin);
+  if (found.empty()) return std::nullopt;
+  return found.front().get<JobId>(0);
+}
+
+Facts PostgresReader::facts() {
+  postgres::ReadTransaction reading = source_.begin();
+  Facts facts{.place = postgres::describe(reading.connection().url())};
+  std::string version;  // "15.4 (Debian 15.4-1)"
+  reading.finish_with(postgres::select_store_facts)
+      .front()
+      .read(0, version, facts.bytes, facts.attention, facts.dead_letters, facts.early_letters);
+  facts.backend = "postgresql " + version.substr(0, version.find(' '));
+  return facts;
+}
+
+std::vector<TenantLine> PostgresReader::tenants(const std::string& after, std::size_t limit) {
+  std::vector<TenantLine> lines;
+  for (const postgres::Row& row :
+       source_.query(postgres::select_tenant_lines, after, clamped(limit))) {
+    TenantLine& line = lines.emplace_back();
+    row.read(0, line.name, line.attention, line.dead_letters, line.early_letters);
+  }
+  return lines;
+}
+
+std::optional<JobId> PostgresReader::oldest_unsettled() {
+  return source_.query(postgres::select_oldest_unsettled).front().get<std::optional<JobId>>(0);
+}
+
+}  // namespace stepd::storage
