@@ -36,8 +36,8 @@ struct MovedFolder {
 /// Absent: the folder has no SQLite store, or one without a mark.
 [[nodiscard]] std::optional<MovedFolder> moved_folder(const std::filesystem::path& folder);
 
-/// For a host that is to run on PostgreSQL with this state folder. Throws if a move or its reversal
-/// was interrupted: the host would create an empty store where the jobs are to go.
-void require_move_finished(const std::filesystem::path& folder);
+/// For a host that is to run on this database with this state folder. If the folder is marked, it
+/// throws unless the database holds the folder's jobs: the host would create an empty store there.
+void require_moved_to(const std::filesystem::path& folder, const std::string& url);
 
 }  // namespace stepd::storage

@@ -52,7 +52,7 @@ std::vector<engine::StoredDefinition> PostgresReader::definitions(const std::str
                                                                   engine::DefinitionKind kind) {
   constexpr std::string_view all = postgres::definition_columns;
   constexpr std::string_view but_content = all.substr(0, all.rfind(',') + 1);
-  return definitions_by_key(source_.query(
+  return postgres::definitions_by_key(source_.query(
       select_sql(but_content, "NULL::bytea FROM definition WHERE kind = $1 AND tenant = $2"), kind,
       tenant));
 }
@@ -60,7 +60,7 @@ std::vector<engine::StoredDefinition> PostgresReader::definitions(const std::str
 std::vector<engine::StoredDefinition> PostgresReader::definitions_of_kind(
     engine::DefinitionKind kind) {
   constexpr std::string_view live = "FROM definition WHERE kind = $1 AND deleted_at IS NULL";
-  return definitions_by_key(source_.query(select_sql(postgres::definition_columns, live), kind));
+  return postgres::definitions_by_key(source_.query(select_sql(postgres::definition_columns, live), kind));
 }
 
 std::vector<engine::StoredDefinition> PostgresReader::due_schedules(TimePoint until,
@@ -135,12 +135,12 @@ std::vector<Semaphore> PostgresReader::open_breakers(std::size_t limit) {
 std::vector<engine::Permit> PostgresReader::waiters(const SemaphoreName& name, std::size_t limit) {
   using enum engine::PermitState;
   const engine::PermitState state = name.key ? waiting_for_key : waiting;
-  return permits_in_states(source_, name, {state, state}, limit);
+  return postgres::permits_in_states(source_, name, {state, state}, limit);
 }
 
 std::vector<engine::Permit> PostgresReader::holders(const SemaphoreName& name, std::size_t limit) {
   using enum engine::PermitState;
-  return permits_in_states(source_, name, {name.key ? waiting : granted, used}, limit);
+  return postgres::permits_in_states(source_, name, {name.key ? waiting : granted, used}, limit);
 }
 
 std::optional<TimePoint> PostgresReader::next_admission() {

@@ -185,7 +185,7 @@ std::vector<JobLine> PostgresReader::page(const JobFilter& filter, std::optional
   const JobSearch search{
       .filter = filter, .before = before, .limit = limit, .examined_max = postgres::above_all};
   std::vector<JobLine> lines;
-  for (const postgres::Rows& rows : run_walks(source_.begin(), search, postgres::page_sql)) {
+  for (const postgres::Rows& rows : postgres::run_walks(source_.begin(), search, postgres::page_sql)) {
     for (const postgres::Row& row : rows) lines.push_back(postgres::read_job_line(row));
   }
   postgres::keep_newest_lines(lines, limit);
@@ -195,7 +195,7 @@ std::vector<JobLine> PostgresReader::page(const JobFilter& filter, std::optional
 FoundJobs PostgresReader::search(const JobSearch& search) {
   constexpr int matches_column = postgres::count_columns(postgres::job_line_columns);
   const std::vector<postgres::Rows> walks =
-      run_walks(source_.begin(), search, postgres::search_sql);
+      postgres::run_walks(source_.begin(), search, postgres::search_sql);
   FoundJobs found;
   for (const postgres::Rows& rows : walks) {
     std::size_t examined = 0;

@@ -105,7 +105,7 @@ std::vector<LetterLine> PostgresReader::letters(const std::string& tenant,
       SELECT * FROM letter WHERE message BETWEEN sent.number AND sent.number
       ORDER BY message, number LIMIT $3) AS letter
     WHERE sent.tenant = $1 AND short(sent.id) = short($2))";
-  return letter_lines(source_.begin(), of_message, tenant, message, clamped(limit));
+  return postgres::letter_lines(source_.begin(), of_message, tenant, message, clamped(limit));
 }
 
 std::vector<LetterLine> PostgresReader::open_letters(JobId instance, std::size_t limit) {
@@ -115,7 +115,7 @@ std::vector<LetterLine> PostgresReader::open_letters(JobId instance, std::size_t
         AND state BETWEEN open.state AND open.state
       ORDER BY state, number LIMIT $2) AS letter
     ORDER BY letter.number LIMIT $2)";
-  return letter_lines(source_.begin(), of_instance, instance, clamped(limit));
+  return postgres::letter_lines(source_.begin(), of_instance, instance, clamped(limit));
 }
 
 std::vector<LetterLine> PostgresReader::dead_letters(const LetterFilter& filter,
@@ -126,14 +126,14 @@ std::vector<LetterLine> PostgresReader::dead_letters(const LetterFilter& filter,
       AND ($3 = '' OR subscriber = $3)
       AND ($4 = '' OR $4 = (SELECT type FROM message AS its WHERE its.number = letter.message))
     ORDER BY tenant DESC, number DESC LIMIT $5)";
-  return letter_lines(source_.begin(), dead, filter.tenant, postgres::number_bound(before),
+  return postgres::letter_lines(source_.begin(), dead, filter.tenant, postgres::number_bound(before),
                       filter.subscriber, filter.type, clamped(limit));
 }
 
 std::optional<LetterLine> PostgresReader::dead_letter(const std::string& tenant,
                                                       engine::EventNumber number) {
   std::vector<LetterLine> found =
-      letter_lines(source_.begin(), "FROM letter WHERE number = $2 AND state = 3 AND tenant = $1",
+      postgres::letter_lines(source_.begin(), "FROM letter WHERE number = $2 AND state = 3 AND tenant = $1",
                    tenant, number);
   if (found.empty()) return std::nullopt;
   return std::move(found.front());

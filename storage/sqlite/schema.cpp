@@ -6,6 +6,7 @@
 #include "storage/sqlite/schema_14.hpp"
 #include "storage/sqlite/schema_15.hpp"
 #include "storage/store.hpp"
+#include "storage/sqlite/move_mark.hpp"
 
 namespace stepd::storage::sqlite {
 namespace {
@@ -445,6 +446,7 @@ void require_ours(Database& database, std::span<const Migration> known) {
   const std::int64_t owner = database.number("PRAGMA application_id");
   const std::int64_t version = database.number("PRAGMA user_version");
   const std::int64_t tables = database.number("SELECT count(*) FROM sqlite_schema");
+  refuse_if_moved(database);
   if (owner == backup_id) {
     refuse(database,
            "is a backup: move it out of the state folder, and have it put back by `stepd --restore "
