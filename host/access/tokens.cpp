@@ -91,12 +91,20 @@ std::optional<storage::TokenRow> Tokens::find(std::string_view id) {
   const engine::SteadyPoint now = clock_.steady();
   std::unique_lock lock(mutex_);
   auto found = by_id_.find(id);
-  if (shared_ != nullptr && (found == by_id_.end() || now - found->second.asked_at >= cached_for)) {
+  const bool is_known = found != by_id_.end();
+  if (shared_ != nullptr && (!is_known || now - found->second.asked_at >= cached_for)) {
+    const bool outlasts_outage = is_known && found->second.row.role == "observe" &&
+                                 now - found->second.asked_at < observer_cached_for;
     lock.unlock();
-    std::optional<storage::TokenRow> read = shared_->token(std::string(id));
-    if (!read) return std::nullopt;
-    lock.lock();
-    found = by_id_.insert_or_assign(std::string(id), Cached{*std::move(read), now}).first;
+    try {
+      std::optional<storage::TokenRow> read = shared_->token(std::string(id));
+      if (!read) return std::nullopt;
+      lock.lock();
+      found = by_id_.insert_or_assign(std::string(id), Cached{*std::move(read), now}).first;
+    } catch (const storage::StoreError& error) {
+      if (error.kind != storage::StoreError::Kind::away || !outlasts_outage) throw;
+      lock.lock();
+    }
   }
   if (found == by_id_.end()) return std::nullopt;
   apply_own_revocation(found->second.row);

@@ -15,6 +15,9 @@ namespace stepd::access {
 
 /// How long a host relies on a token or session that it has read from a shared store.
 inline constexpr std::chrono::milliseconds cached_for{400};
+/// The same for a token of the role `observe` while the store is away, so that monitoring can read
+/// the metrics that report the outage.
+inline constexpr std::chrono::minutes observer_cached_for{5};
 
 enum class TokenState : std::uint8_t { active, expired, revoked };
 [[nodiscard]] TokenState state_of(const storage::TokenRow& token, engine::TimePoint now);
@@ -25,8 +28,7 @@ enum class TokenState : std::uint8_t { active, expired, revoked };
 [[nodiscard]] std::string_view id_of_token(std::string_view text);
 
 /// All tokens there are; one reads `stepd_ID_SECRET` (X7). Any thread. What changes one throws
-/// StoreError. On a shared store so does any call, unless the token was read within `cached_for`:
-/// nobody is admitted on older knowledge (N14).
+/// StoreError. On a shared store so does any call, unless the token was read recently (N14).
 class Tokens {
  public:
   /// Both are borrowed and outlive it.

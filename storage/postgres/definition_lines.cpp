@@ -60,7 +60,8 @@ std::vector<engine::StoredDefinition> PostgresReader::definitions(const std::str
 std::vector<engine::StoredDefinition> PostgresReader::definitions_of_kind(
     engine::DefinitionKind kind) {
   constexpr std::string_view live = "FROM definition WHERE kind = $1 AND deleted_at IS NULL";
-  return postgres::definitions_by_key(source_.query(select_sql(postgres::definition_columns, live), kind));
+  return postgres::definitions_by_key(
+      source_.query(select_sql(postgres::definition_columns, live), kind));
 }
 
 std::vector<engine::StoredDefinition> PostgresReader::due_schedules(TimePoint until,

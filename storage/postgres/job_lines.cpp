@@ -185,7 +185,8 @@ std::vector<JobLine> PostgresReader::page(const JobFilter& filter, std::optional
   const JobSearch search{
       .filter = filter, .before = before, .limit = limit, .examined_max = postgres::above_all};
   std::vector<JobLine> lines;
-  for (const postgres::Rows& rows : postgres::run_walks(source_.begin(), search, postgres::page_sql)) {
+  for (const postgres::Rows& rows :
+       postgres::run_walks(source_.begin(), search, postgres::page_sql)) {
     for (const postgres::Row& row : rows) lines.push_back(postgres::read_job_line(row));
   }
   postgres::keep_newest_lines(lines, limit);

@@ -126,15 +126,16 @@ std::vector<LetterLine> PostgresReader::dead_letters(const LetterFilter& filter,
       AND ($3 = '' OR subscriber = $3)
       AND ($4 = '' OR $4 = (SELECT type FROM message AS its WHERE its.number = letter.message))
     ORDER BY tenant DESC, number DESC LIMIT $5)";
-  return postgres::letter_lines(source_.begin(), dead, filter.tenant, postgres::number_bound(before),
-                      filter.subscriber, filter.type, clamped(limit));
+  return postgres::letter_lines(source_.begin(), dead, filter.tenant,
+                                postgres::number_bound(before), filter.subscriber, filter.type,
+                                clamped(limit));
 }
 
 std::optional<LetterLine> PostgresReader::dead_letter(const std::string& tenant,
                                                       engine::EventNumber number) {
-  std::vector<LetterLine> found =
-      postgres::letter_lines(source_.begin(), "FROM letter WHERE number = $2 AND state = 3 AND tenant = $1",
-                   tenant, number);
+  std::vector<LetterLine> found = postgres::letter_lines(
+      source_.begin(), "FROM letter WHERE number = $2 AND state = 3 AND tenant = $1", tenant,
+      number);
   if (found.empty()) return std::nullopt;
   return std::move(found.front());
 }

@@ -1,0 +1,223 @@
+#include "storage/move/store_copy.hpp"
+
+#include <array>
+
+#include "storage/move/table_copy.hpp"
+#include "storage/postgres/postgres_access.hpp"
+#include "storage/sqlite/job_columns.hpp"
+#include "storage/sqlite/job_rows.hpp"
+#include "storage/sqlite/sqlite_access.hpp"
+#include "storage/sqlite/sqlite_store.hpp"
+
+namespace stepd::storage::move {
+namespace {
+
+using postgres::Connection;
+using sqlite::Database;
+using sqlite::Statement;
+
+/// A PostgreSQL table, its columns as `TableCopy` takes them, and the SQLite query of its rows.
+struct TableSource {
+  const char* table;
+  const char* columns;
+  const char* select;
+};
+
+static_assert(kind_name(engine::DefinitionKind{0}) == "workflow" &&
+              kind_name(engine::DefinitionKind{1}) == "subscription" &&
+              kind_name(engine::DefinitionKind{2}) == "queue" &&
+              kind_name(engine::DefinitionKind{3}) == "limit" &&
+              kind_name(engine::DefinitionKind{4}) == "schedule");
+static_assert(static_cast<int>(engine::PermitState::used) == 3);
+
+/// All but `job` and `journal`.
+constexpr std::array<TableSource, 21> table_sources{{
+    {"era", "first_job name", "SELECT first_job, name FROM era"},
+    {"step_blob", "job step phase kind key$ bytes$",
+     "SELECT job, step, phase, kind, key, bytes FROM step_blob"},
+    {"job_tag", "job tenant$ tag$", "SELECT job, tenant, tag FROM job_tag"},
+    {"job_key", "tenant$ key$ job content$ word settled_at",
+     "SELECT tenant, key, job, content, word, settled_at FROM job_key"},
+    {"derived", "origin request$ kind job content$",
+     "SELECT origin, request_id, kind, job, content FROM derived_job"},
+    {"reliance", "origin job", "SELECT job, rerun FROM kept_from"},
+    {"removed_parent", "job",
+     "SELECT job FROM removed_parent UNION SELECT job FROM removed_body_parent"},
+    {"brood", "parent step spawned settled unsuccessful beyond turned_back?",
+     "SELECT parent, step, spawned, settled, unsuccessful, beyond, cancelled FROM brood"},
+    {"child", "parent step key$ job number word output$ error_code$ error_message$",
+     R"(SELECT parent, step, key, job, coalesce(number, 0), word, output, error_code, error_message
+        FROM child)"},
+    {"event", "number tenant$ id$ key$ data$ at addressee sender given_to step call recorded?",
+     R"(SELECT number, tenant, id, key, data, at, job, by_job, given_to, coalesce(given_step, 0),
+          coalesce(given_call, 0), recorded FROM event)"},
+    {"event_wait", "job step number tenant$ key$ call outermost",
+     R"(SELECT job, step, coalesce(number, 0),
+          coalesce(tenant, (SELECT tenant FROM job WHERE id = wait.job)), key, call, outermost
+        FROM wait)"},
+    {"message",
+     "number tenant$ id$ type$ correlation$ body$ headers$ at sender recipient$ chain may_repeat? "
+     "letters keyed_by_id?",
+     R"(SELECT number, tenant, id, type, correlation, body, headers, at, by_job, addressee, chain,
+          may_repeat, coalesce(letters, 0), keyed_by_id FROM message)"},
+    {"letter",
+     "number message subscriber$ starts? state job given_call reason awaits$ error_code$ "
+     "error_message$ error_details$ died_at replayed? keys_spent? tenant$",
+     R"(SELECT number, message, subscriber, starts, state, job, given_call, reason, awaits,
+          error_code, error_message, '', died_at, replayed, keys_spent,
+          (SELECT tenant FROM message WHERE message.number = letter.message) FROM letter)"},
+    {"bundle", "message first_job last_job letters bytes$",
+     "SELECT message, first_job, last_job, letters, bytes FROM bundle"},
+    {"instance", "tenant$ saga$ correlation$ job ended_at",
+     "SELECT tenant, saga, correlation, job, ended_at FROM instance"},
+    {"observation", "job tenant$ saga$ type$ value$",
+     "SELECT job, tenant, saga, type, value FROM observed"},
+    {"subscription",
+     "number tenant$ subscriber$ type$ starts? joins? restarts? only_there? named_by$ observed_in$ "
+     "workflow$ saga? once? by_plugin? silenced?",
+     R"(SELECT number, tenant, subscriber, type, starts, joins, restarts, only_there, named_by,
+          observed_in, workflow, saga, once, by_plugin, silenced FROM subscription)"},
+    {"definition",
+     "tenant$ kind name$ version content$ applied? at deleted_at paused? writes due last_at "
+     "last_job unbroken_since missed error$",
+     R"(SELECT tenant, CASE kind WHEN 'workflow' THEN 0 WHEN 'subscription' THEN 1
+            WHEN 'queue' THEN 2 WHEN 'limit' THEN 3 WHEN 'schedule' THEN 4 END,
+          name, version, content, applied, at, deleted_at, paused, writes, due, last_at, last_job,
+          unbroken_since, missed, error FROM definition)"},
+    {"semaphore_policy",
+     "tenant$ kind name$ paused? concurrency spacing burst breaker_failures breaker_pause "
+     "key_concurrency key_spacing key_burst key_breaker_failures key_breaker_pause",
+     R"(SELECT tenant, kind, name, whole.paused, whole.concurrency, whole.interval, whole.burst,
+          whole.breaker_failures, whole.breaker_pause, keyed.concurrency, keyed.interval,
+          keyed.burst, keyed.breaker_failures, keyed.breaker_pause
+        FROM semaphore_policy AS whole JOIN semaphore_policy AS keyed USING (tenant, kind, name)
+        WHERE whole.per_key = 0 AND keyed.per_key = 1)"},
+    {"semaphore",
+     "tenant$ kind name$ has_key? key$ waiting waiting_first granted used waiting_for_keys "
+     "contending full_at failures failed_at open? trial due",
+     R"(SELECT tenant, kind, name, key <> '', substr(CAST(key AS BLOB), 2), waiting, waiting_first,
+          granted, used, waiting_for_keys, contending, full_at, failures, failed_at, open, trial,
+          due FROM semaphore)"},
+    {"permit",
+     "job slot ticket tenant$ kind name$ has_key? key$ state since turn first? patient? cancelled?",
+     R"(SELECT job, slot, ticket, tenant, kind, name, key IS NOT NULL, key, iif(used, 3, stage),
+          since, turn, NOT later, patient, cancelled FROM permit)"},
+}};
+
+/// What a `LoadedJob` does not have.
+constexpr std::string_view select_job_links = R"sql(
+SELECT id, job.parent, parent_step, outermost, made_by IS NOT NULL, made_by
+FROM job LEFT JOIN body_job ON body_job.job = job.id ORDER BY id)sql";
+
+constexpr std::string_view select_highest_job = R"sql(
+SELECT max(highest_removed, coalesce((SELECT max(id) FROM job), 0),
+  coalesce((SELECT max(last_job) FROM bundle), 0))
+FROM host)sql";
+
+/// SQLite numbers each kind of row by itself, and never reuses those in `sqlite_sequence`.
+constexpr std::string_view select_highest_number = R"sql(
+SELECT max(coalesce((SELECT max(seq) FROM sqlite_sequence), 0),
+  coalesce((SELECT max(number) FROM wait), 0)))sql";
+
+void copy_table(Database& source, Connection& connection, const TableSource& table) {
+  TableCopy copy(connection, table.table, table.columns);
+  Statement select(source, table.select);
+  for (sqlite::Rows found = select.query(); found.next();) {
+    copy.add_rest(found);
+    copy.end_row();
+  }
+  copy.flush();
+}
+
+void copy_journal(TableCopy& journal, const LoadedJob& job) {
+  journal.add(job.id, 0, job.rows.front().at, job.definition);
+  journal.end_row();
+  for (const engine::StoredRow& row : job.rows) {
+    journal.add(job.id, row.number, row.at, row.entries);
+    journal.end_row();
+  }
+}
+
+/// Arrays do not pass through `unnest`, and few jobs have one.
+void copy_needs(Database& source, Connection& connection) {
+  constexpr std::size_t statements_max = 1000;
+  Statement needing(source, "SELECT id, needs FROM job WHERE needs <> ''");
+  Statement also(source, "SELECT type FROM also_needed WHERE job = ? ORDER BY type");
+  std::size_t sent = 0;
+  for (sqlite::Rows job = needing.query(); job.next();) {
+    std::vector<std::string> needs{job.bytes(1)};
+    for (sqlite::Rows more = also.query(job.integer(0)); more.next();) {
+      needs.push_back(more.bytes(0));
+    }
+    connection.send("UPDATE job SET needs = $2 WHERE id = $1", job.integer(0), needs);
+    if (++sent % statements_max == 0) connection.sync();
+  }
+  connection.sync();
+}
+
+void copy_job_rows(Database& source, Connection& connection, postgres::Totals& totals) {
+  sqlite::UnfiledLines ends(source);
+  sqlite::JobRows rows(source, ends);
+  TableCopy heads(connection, "job",
+                  "id tenant$ name$ key$ word shown due wait attention? settled_at priority target "
+                  "imported_at parent parent_step outermost made_by$");
+  TableCopy journal(connection, "journal", "job number at bytes$");
+  Statement select(source, select_job_links);
+  for (sqlite::Rows links = select.query(); links.next();) {
+    const std::optional<LoadedJob> job = rows.load({links.integer(0)});
+    if (!job) continue;
+    const engine::JobHead& head = job->head;
+    const engine::JobWord shown = sqlite::shown_word(head.word, job->rows.back().number);
+    ++totals.jobs.at(static_cast<std::size_t>(shown));
+    heads.add(job->id, job->tenant, job->name, job->key, head.word, shown, head.due, head.wait,
+              head.attention, head.settled_at, head.priority, head.target, job->imported_at,
+              links.maybe_integer(1), links.maybe_integer(2), links.maybe_integer(3),
+              links.integer(4) != 0 ? std::optional(links.view(5)) : std::nullopt);
+    heads.end_row();
+    copy_journal(journal, *job);
+  }
+  heads.flush();
+  journal.flush();
+  copy_needs(source, connection);
+}
+
+/// A folder from before there were tokens has no such file.
+void copy_access(const std::filesystem::path& folder, Connection& connection) {
+  if (!std::filesystem::exists(access_file(folder))) return;
+  for (const TokenRow& token : SqliteAccess(folder, Database::Access::read).tokens()) {
+    postgres::send_token(connection, token);
+  }
+  connection.sync();
+  Database source(access_file(folder), Database::Access::read);
+  copy_table(source, connection,
+             {"audit",
+              "number at actor$ on_behalf_of$ door$ tenant$ verb$ object$ details$ request$ "
+              "reason$ outcome$ answers previous$ hash$",
+              "SELECT * FROM audit"});
+}
+
+}  // namespace
+
+postgres::Totals copy_store(const std::filesystem::path& folder, Connection& connection) {
+  Database source(sqlite_file(folder), Database::Access::read);
+  postgres::Totals totals{
+      .last_number = static_cast<std::uint64_t>(source.number(select_highest_number)),
+      .highest_id = {source.number(select_highest_job)},
+      .definitions_revision =
+          static_cast<std::uint64_t>(source.number("SELECT max(revision) FROM definition"))};
+  copy_job_rows(source, connection, totals);
+  for (const TableSource& table : table_sources) copy_table(source, connection, table);
+  copy_access(folder, connection);
+  return totals;
+}
+
+std::map<std::string, std::int64_t> count_source_rows(Database& source) {
+  std::map<std::string, std::int64_t> counts{{"job", source.number("SELECT count(*) FROM job")}};
+  for (const TableSource& table : table_sources) {
+    counts[table.table] =
+        source.number(std::string("SELECT count(*) FROM (").append(table.select).append(")"));
+  }
+  return counts;
+}
+
+}  // namespace stepd::storage::move
