@@ -42,18 +42,26 @@ std::string on_one_line(const char* message) {
 std::string describe(const std::string& url) {
   const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
       PQconninfoParse(url.c_str(), nullptr), PQconninfoFree);
-  if (!options) {
-    throw StoreError(Kind::broken,
-                     "the store's URL cannot be read: write postgresql://USER@HOST:PORT/DATABASE, "
-                     "and percent-encode special characters");
-  }
   const auto value_of = [&options](std::string_view keyword, const char* otherwise) {
+    if (!options) return std::string(otherwise);
     const PQconninfoOption* option = options.get();
     while (option->keyword != nullptr && option->keyword != keyword) ++option;
     return std::string(option->val != nullptr ? option->val : otherwise);
   };
-  return value_of("host", "localhost") + ":" + value_of("port", "5432") + "/" +
-         value_of("dbname", "");
+  const std::string port = value_of("port", "5432");
+  const std::string server = value_of("host", "localhost") + ":" + port;
+  const std::string database = value_of("dbname", "");
+  // With an unencoded @ or / in the password, parts of it end up in these.
+  const bool is_misread =
+      server.find('@', 1) != std::string::npos ||
+      port.find_first_not_of("0123456789,") != std::string::npos ||
+      (database.find('@') != std::string::npos && url.find("%40") == std::string::npos);
+  if (!options || is_misread) {
+    throw StoreError(Kind::broken,
+                     "the store's URL cannot be read: write postgresql://USER@HOST:PORT/DATABASE, "
+                     "and percent-encode special characters");
+  }
+  return server + "/" + database;
 }
 
 std::optional<std::string_view> Row::bytes(int column) const {
@@ -109,14 +117,18 @@ void Connection::connect() {
   if (is_usable()) return;
   close();
   static_cast<void>(describe(options_.url));
-  constexpr std::array<const char*, 5> keywords{"connect_timeout", "target_session_attrs",
-                                                "fallback_application_name", "dbname", nullptr};
-  const std::array<const char*, 5> values{"2", "read-write", "stepd", options_.url.c_str()};
+  // The TCP settings notice within five seconds that the server's machine is gone.
+  constexpr std::array<const char*, 9> keywords{
+      "connect_timeout",  "keepalives_idle",      "keepalives_interval",       "keepalives_count",
+      "tcp_user_timeout", "target_session_attrs", "fallback_application_name", "dbname"};
+  const std::array<const char*, 9> values{"2",    "2",          "1",     "3",
+                                          "5000", "read-write", "stepd", options_.url.c_str()};
   connection_ = PQconnectdbParams(keywords.data(), values.data(), 1);
   const bool is_ready = PQstatus(connection_) == CONNECTION_OK &&
                         PQsetnonblocking(connection_, 1) == 0 &&
                         PQenterPipelineMode(connection_) == 1;
   if (!is_ready) fail(on_one_line(PQerrorMessage(connection_)));
+  PQsetErrorVerbosity(connection_, PQERRORS_TERSE);
   PQsetNoticeProcessor(
       connection_, [](void*, const char*) {}, nullptr);
 }

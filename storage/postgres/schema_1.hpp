@@ -30,13 +30,40 @@ inline constexpr std::array schema_1_cluster{
     R"(CREATE TABLE host_message (
          number bigint GENERATED ALWAYS AS IDENTITY, recipient bigint NOT NULL,
          sender bigint NOT NULL, body bytea NOT NULL, PRIMARY KEY (recipient, number)))",
-    // `news` is NULL in a void row (N12).
+    // `ordinal` counts the rows, while `number` may leap (N13). `server` is the time at which the
+    // server started. `news` is NULL in a void row (N12).
     R"(CREATE TABLE commit_log (
-         number bigint PRIMARY KEY, epoch bigint NOT NULL, serial bigint,
-         server bigint NOT NULL, job_counts bigint[] NOT NULL, last_number bigint NOT NULL,
+         number bigint PRIMARY KEY, epoch bigint NOT NULL, server bigint NOT NULL,
+         ordinal bigint NOT NULL, job_counts bigint[] NOT NULL, last_number bigint NOT NULL,
          highest_id bigint NOT NULL, definitions_revision bigint NOT NULL,
-         settings_revision bigint NOT NULL, news bytea, UNIQUE (epoch, serial))
-       WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000))",
+         settings_revision bigint NOT NULL, news bytea)
+       WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000,
+             toast_tuple_target = 8160))",
+    // The rows after the one that a host has seen; for epoch 0, which is no host's, the last row.
+    R"(CREATE FUNCTION read_log(me bigint, seen bigint, seen_epoch bigint, seen_server bigint)
+       RETURNS SETOF commit_log LANGUAGE plpgsql STABLE
+       SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$ BEGIN
+         IF me = 0 THEN
+           RETURN QUERY SELECT * FROM commit_log ORDER BY number DESC LIMIT 1;
+         ELSIF NOT EXISTS (SELECT FROM commit_log
+                           WHERE number = seen AND epoch = seen_epoch AND server = seen_server) THEN
+           RAISE SQLSTATE 'SD002' USING MESSAGE = 'row ' || seen || ' of the commit log is gone: '
+             'the database has lost commits in a failover or restore, or this host fell too far '
+             'behind. Start stepd again';
+         ELSIF NOT EXISTS (SELECT FROM host WHERE epoch = me) THEN
+           RAISE SQLSTATE 'SD001' USING MESSAGE = 'this host (epoch ' || me || ') was buried, '
+             'and other hosts take over its jobs. Start stepd again';
+         ELSE
+           RETURN QUERY SELECT * FROM commit_log WHERE number > seen ORDER BY number;
+         END IF;
+       END $$)",
+    // The lock is that of `lock_store`. What follows it sees all earlier commits.
+    R"(CREATE FUNCTION begin_write(me bigint, seen bigint, seen_epoch bigint, seen_server bigint)
+       RETURNS SETOF commit_log LANGUAGE plpgsql AS $$ BEGIN
+         PERFORM pg_advisory_xact_lock(1937007984, oid::integer)
+           FROM pg_namespace WHERE nspname = current_schema();
+         RETURN QUERY SELECT * FROM read_log(me, seen, seen_epoch, seen_server);
+       END $$)",
 };
 
 inline constexpr std::array schema_1_jobs{
@@ -57,6 +84,7 @@ inline constexpr std::array schema_1_jobs{
     "CREATE INDEX job_shown ON job (shown, id)",
     "CREATE INDEX job_tenant ON job (tenant, id)",
     "CREATE INDEX job_attention ON job (tenant, id) WHERE attention",
+    "CREATE INDEX job_attention_id ON job (id) WHERE attention",
     "CREATE INDEX job_needs ON job (id) WHERE needs IS NOT NULL",
     "CREATE INDEX job_body ON job (parent) WHERE outermost IS NOT NULL",
     R"(CREATE INDEX job_settled ON job ((word = 7), (coalesce(imported_at, settled_at)))
@@ -107,6 +135,7 @@ inline constexpr std::array schema_1_messages{
     "CREATE UNIQUE INDEX event_id ON event (tenant, short(id))",
     "CREATE INDEX event_kept ON event (tenant, short(key), number) WHERE given_to IS NULL",
     "CREATE INDEX event_given ON event (given_to) WHERE given_to IS NOT NULL AND NOT recorded",
+    "CREATE INDEX event_tenant ON event (tenant, number)",
     "CREATE INDEX event_at ON event (at)",
     R"(CREATE TABLE event_wait (
          job bigint NOT NULL, step bigint NOT NULL, number bigint NOT NULL, tenant bytea NOT NULL,
@@ -117,19 +146,22 @@ inline constexpr std::array schema_1_messages{
          number bigint PRIMARY KEY, tenant bytea NOT NULL, id bytea NOT NULL, type bytea NOT NULL,
          correlation bytea NOT NULL, body bytea NOT NULL, headers bytea NOT NULL,
          at bigint NOT NULL, sender bigint, recipient bytea NOT NULL, chain bigint NOT NULL,
-         may_repeat boolean NOT NULL, letters bigint NOT NULL))",
+         may_repeat boolean NOT NULL, letters bigint NOT NULL,
+         keyed_by_id boolean NOT NULL DEFAULT true))",
+    "CREATE INDEX message_tenant ON message (tenant, number)",
     "CREATE UNIQUE INDEX message_id ON message (tenant, short(id))",
     "CREATE INDEX message_correlation ON message (tenant, short(correlation), number)",
     "CREATE INDEX message_at ON message ((body = ''), at)",
+    // `tenant` is that of the message; it is set at least while the letter is dead.
     R"(CREATE TABLE letter (
          number bigint PRIMARY KEY, message bigint NOT NULL, subscriber bytea NOT NULL,
          starts boolean NOT NULL, state smallint NOT NULL, job bigint, given_call bigint,
          reason smallint NOT NULL, awaits bytea NOT NULL, error_code bytea NOT NULL,
          error_message bytea NOT NULL, error_details bytea NOT NULL, died_at bigint,
-         replayed boolean NOT NULL, keys_spent boolean NOT NULL))",
+         replayed boolean NOT NULL, keys_spent boolean NOT NULL, tenant bytea))",
     "CREATE INDEX letter_message ON letter (message, number)",
     "CREATE INDEX letter_open ON letter (job, state, number) WHERE state <> 2",
-    "CREATE INDEX letter_dead ON letter (number) WHERE state = 3",
+    "CREATE INDEX letter_dead ON letter (tenant, number) INCLUDE (reason) WHERE state = 3",
     "CREATE INDEX letter_early ON letter (short(subscriber), short(awaits)) WHERE awaits <> ''",
     R"(CREATE TABLE bundle (
          message bigint NOT NULL, first_job bigint NOT NULL, last_job bigint NOT NULL,
@@ -166,6 +198,8 @@ inline constexpr std::array schema_1_limits{
          unbroken_since bigint, missed bigint NOT NULL, error bytea NOT NULL))",
     "CREATE UNIQUE INDEX definition_key ON definition (kind, tenant, short(name), version)",
     "CREATE INDEX definition_due ON definition (due) WHERE due IS NOT NULL",
+    R"(CREATE INDEX definition_troubled ON definition (kind)
+       WHERE (missed > 0 OR error <> '') AND deleted_at IS NULL)",
     R"(CREATE TABLE semaphore_policy (
          tenant bytea NOT NULL, kind smallint NOT NULL, name bytea NOT NULL,
          concurrency bigint NOT NULL, spacing bigint NOT NULL, burst bigint NOT NULL,
@@ -184,7 +218,7 @@ inline constexpr std::array schema_1_limits{
          open boolean NOT NULL, trial bigint NOT NULL, due bigint) WITH (fillfactor = 50))",
     "CREATE UNIQUE INDEX semaphore_name ON semaphore (tenant, kind, name, has_key, short(key))",
     "CREATE INDEX semaphore_due ON semaphore (due) WHERE due IS NOT NULL",
-    "CREATE INDEX semaphore_open ON semaphore (tenant, kind, name) WHERE open",
+    "CREATE INDEX semaphore_open ON semaphore (tenant, kind, name, has_key, short(key)) WHERE open",
     R"(CREATE TABLE permit (
          job bigint NOT NULL, slot bigint NOT NULL, ticket bigint NOT NULL,
          tenant bytea NOT NULL, kind smallint NOT NULL, name bytea NOT NULL,

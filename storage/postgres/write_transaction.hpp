@@ -8,7 +8,8 @@ namespace stepd::storage::postgres {
 /// A transaction that has the store's lock (N2), as `CommitLog::write` hands it to its work.
 ///
 /// `BEGIN` and `begin_write` are only queued when the work starts, so that its first reads share
-/// their round trip. What the work leaves queued goes out with the log row and `COMMIT`.
+/// their round trip. What the work leaves queued goes out with the log row and `COMMIT`. See
+/// `begin_transaction` for the planner's settings.
 class WriteTransaction {
  public:
   virtual ~WriteTransaction() = default;

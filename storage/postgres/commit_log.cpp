@@ -1,0 +1,169 @@
+#include "storage/postgres/commit_log.hpp"
+
+#include <algorithm>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "storage/postgres/transaction.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+constexpr int attempts_max = 6;
+constexpr std::int64_t gap_after_restart = 1'000'000'000;
+constexpr std::chrono::milliseconds pause_before_asking_again{100};
+
+/// The connection has ended, and the server has not said that a statement failed.
+bool is_unanswered(const DatabaseError& error) {
+  return error.kind == StoreError::Kind::away && error.state.empty();
+}
+
+[[noreturn]] void refuse_empty_log(const Connection& connection) {
+  throw StoreError(StoreError::Kind::damaged,
+                   "PostgreSQL at " + describe(connection.url()) +
+                       ": the table commit_log is empty. Restore a whole dump");
+}
+
+[[noreturn]] void give_up_writing(const Connection& connection, const char* fact) {
+  throw StoreError(StoreError::Kind::away,
+                   "PostgreSQL at " + describe(connection.url()) + " cannot be used: " + fact);
+}
+
+}  // namespace
+
+Totals read_totals(Connection& connection) {
+  const Rows last = connection.query(std::string("SELECT ") + log_columns +
+                                     " FROM commit_log ORDER BY number DESC LIMIT 1");
+  if (last.empty()) refuse_empty_log(connection);
+  return read_log_row(last.front()).totals;
+}
+
+CommitLog::Transaction::Transaction(CommitLog& log, Epoch epoch) : log_(log), epoch_(epoch) {
+  begin_transaction(log.connection_);
+  unread_ = log.send_read("begin_write", epoch);
+  server_ = log.connection_.send(std::string("SELECT ") + server_start);
+}
+
+LogRow& CommitLog::Transaction::row() {
+  if (has_row_) return row_;
+  if (server_.empty()) connection().sync();
+  if (epoch_ == Epoch{}) {
+    if (unread_.empty()) refuse_empty_log(connection());
+    row_ = read_log_row(unread_.front());
+  } else {
+    for (const Row& each : unread_) log_.take(read_log_row(each));
+    row_ = log_.last_;
+  }
+  has_row_ = true;
+  const auto server = server_.front().get<std::int64_t>(0);
+  if (row_.place.server != server) raise_numbers();
+  row_.place = {.number = row_.place.number + 1, .epoch = epoch_, .server = server};
+  row_.news.reset();
+  ++row_.ordinal;
+  return row_;
+}
+
+void CommitLog::Transaction::raise_numbers() {
+  LogRow& raised = row();
+  if (std::exchange(is_raised_, true)) return;
+  raised.place.number += gap_after_restart;
+  raised.totals.last_number += gap_after_restart;
+}
+
+void CommitLog::write(Epoch epoch, const Work& work) {
+  for (int attempt = 1;; ++attempt) {
+    const bool is_last = attempt == attempts_max;
+    Transaction transaction(*this, epoch);
+    try {
+      work(transaction);
+      if (commit(transaction)) return;
+      if (is_last) give_up_writing(connection_, "the connection is lost at every commit");
+    } catch (const DatabaseError& error) {
+      if (is_lock_timeout(error)) {
+        end_frozen_sessions(connection_);
+        if (!is_last) continue;
+        give_up_writing(connection_,
+                        "another session holds a lock on the store for seconds. Look at "
+                        "pg_stat_activity; it may wait for a synchronous standby");
+      }
+      // If the server answered a moment ago, only the session may have ended. After a lost answer
+      // to COMMIT, which only `write_as_nobody` lets through, the work may not be repeated.
+      const bool is_session_lost = is_unanswered(error) && !transaction.server_.empty();
+      if (!is_session_lost || epoch == Epoch{} || is_last) throw;
+    }
+  }
+}
+
+/// False: the connection was lost, and nothing is stored.
+bool CommitLog::commit(Transaction& transaction) {
+  LogRow& row = transaction.row();
+  if (transaction.is_discarded_) return true;
+  row.news = std::move(transaction.news_);
+  const LogPlace place = row.place;
+  try {
+    append(std::move(row));
+  } catch (const DatabaseError& error) {
+    if (!is_unanswered(error) || place.epoch == Epoch{}) throw;
+    return is_committed(place);
+  }
+  return true;
+}
+
+void CommitLog::append(LogRow row) {
+  insert_log_row(connection_, row);
+  const std::int64_t pruned_at_once = std::max<std::int64_t>(1, rows_kept_ / 100);
+  if (row.ordinal > rows_kept_ && row.ordinal % pruned_at_once == 0) {
+    connection_.send(R"sql(
+DELETE FROM commit_log WHERE number = ANY (ARRAY(
+  SELECT number FROM (SELECT number, ordinal FROM commit_log ORDER BY number LIMIT $1) oldest
+  WHERE ordinal <= $2)))sql",
+                     2 * pruned_at_once, row.ordinal - rows_kept_);
+  }
+  connection_.query("COMMIT");
+  last_written_ = row.place.number;
+  take(std::move(row));
+}
+
+/// COMMIT is sent only while the lock is held, so the transaction is over when another one gets the
+/// lock. The void row shows that this server is the primary, and that a synchronous standby has all
+/// rows before it.
+bool CommitLog::is_committed(const LogPlace& place) {
+  unanswered_ = place;
+  while (true) {
+    try {
+      try {
+        Transaction check(*this, place.epoch);
+        append(check.row());
+        return !std::exchange(unanswered_, std::nullopt).has_value();
+      } catch (const DatabaseError& error) {
+        if (!is_lock_timeout(error)) throw;
+        end_frozen_sessions(connection_);
+      }
+    } catch (const StoreError& error) {
+      if (error.kind != StoreError::Kind::away && error.kind != StoreError::Kind::full) throw;
+      std::this_thread::sleep_for(pause_before_asking_again);
+    }
+  }
+}
+
+void CommitLog::read(Epoch epoch) {
+  const Rows unread = send_read("read_log", epoch);
+  connection_.sync();
+  for (const Row& each : unread) take(read_log_row(each));
+}
+
+Rows CommitLog::send_read(const char* function, Epoch epoch) {
+  return connection_.send(
+      std::string("SELECT ") + log_columns + " FROM " + function + "($1, $2, $3, $4)", epoch,
+      last_.place.number, last_.place.epoch, last_.place.server);
+}
+
+void CommitLog::take(LogRow row) {
+  if (row.news && row.place == unanswered_) unanswered_.reset();
+  if (row.news && listener_) listener_(row.place.epoch, *row.news);
+  row.news.reset();
+  last_ = std::move(row);
+}
+
+}  // namespace stepd::storage::postgres

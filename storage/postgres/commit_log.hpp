@@ -1,0 +1,96 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+
+#include "storage/postgres/log_row.hpp"
+#include "storage/postgres/write_transaction.hpp"
+
+namespace stepd::storage::postgres {
+
+/// As of the last commit. It also sends what is queued.
+[[nodiscard]] Totals read_totals(Connection& connection);
+
+/// Runs the write transactions of one host, and reads those of the others in order (N2, N7). One
+/// thread at a time.
+class CommitLog {
+ public:
+  static constexpr std::int64_t rows_kept_default = 100'000;
+
+  class Transaction;
+  /// It is run again after a lock timeout or a lost connection, so it must keep nothing.
+  using Work = std::function<void(Transaction&)>;
+  /// Gets the news of each committed row once and in order, the host's own rows included.
+  using Listener = std::function<void(Epoch writer, const LogNews& news)>;
+
+  explicit CommitLog(Connection& connection, Listener listener = {},
+                     std::int64_t rows_kept = rows_kept_default)
+      : connection_(connection), listener_(std::move(listener)), rows_kept_(rows_kept) {}
+
+  /// Commits the work with a log row, unless the work discards it. If the answer to the commit is
+  /// lost, it blocks until it knows the result (N12); should that end with `fenced` or `broken`,
+  /// the commit may stand.
+  void write(Epoch epoch, const Work& work);
+  /// The same for work that belongs to no epoch, and reads no news. After `away` the commit may
+  /// stand. If it commits, reading goes on from its row.
+  void write_as_nobody(const Work& work) { write(Epoch{}, work); }
+
+  /// Reads the rows that are new, without the lock. Throws `fenced` like `write`.
+  void read(Epoch epoch);
+
+  /// As of the last row that was read or written.
+  [[nodiscard]] const Totals& totals() const { return last_.totals; }
+  [[nodiscard]] std::int64_t last_written() const { return last_written_; }
+
+ private:
+  [[nodiscard]] Rows send_read(const char* function, Epoch epoch);
+  void take(LogRow row);
+  [[nodiscard]] bool commit(Transaction& transaction);
+  void append(LogRow row);
+  [[nodiscard]] bool is_committed(const LogPlace& place);
+
+  Connection& connection_;
+  Listener listener_;
+  std::int64_t rows_kept_;
+  LogRow last_;
+  std::int64_t last_written_ = 0;
+  std::optional<LogPlace> unanswered_;  // a commit whose answer was lost, until its row is read
+};
+
+class CommitLog::Transaction final : public WriteTransaction {
+ public:
+  Transaction(CommitLog& log, Epoch epoch);
+  Transaction(const Transaction&) = delete;
+  Transaction& operator=(const Transaction&) = delete;
+  ~Transaction() override { connection().roll_back(); }
+
+  [[nodiscard]] Connection& connection() override { return log_.connection_; }
+  [[nodiscard]] Epoch epoch() const override { return epoch_; }
+  [[nodiscard]] Totals& totals() override { return row().totals; }
+  [[nodiscard]] LogNews& news() override { return news_; }
+  void discard() override { is_discarded_ = true; }
+
+  /// Waits for the lock and reads the log, unless that is done.
+  void await_lock() { static_cast<void>(row()); }
+  /// Of the log row that it will write.
+  [[nodiscard]] std::int64_t number() { return row().place.number; }
+  /// Leaves a gap that is wider than any run of lost commits (N13).
+  void raise_numbers();
+
+ private:
+  friend class CommitLog;
+  [[nodiscard]] LogRow& row();
+
+  CommitLog& log_;
+  Epoch epoch_;
+  Rows server_;
+  Rows unread_;
+  LogRow row_;
+  LogNews news_;
+  bool has_row_ = false;
+  bool is_raised_ = false;
+  bool is_discarded_ = false;
+};
+
+}  // namespace stepd::storage::postgres

@@ -1,0 +1,81 @@
+#include "storage/postgres/opening.hpp"
+
+#include <numeric>
+
+#include "storage/postgres/burial.hpp"
+#include "storage/postgres/schema.hpp"
+#include "storage/postgres/server_check.hpp"
+#include "storage/postgres/transaction.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+void require_all_settled(Connection& connection) {
+  const Rows bundled = connection.send("SELECT sum(letters)::bigint FROM bundle");
+  const Totals totals = read_totals(connection);
+  const std::int64_t unsettled = std::accumulate(
+      totals.jobs.begin(), totals.jobs.begin() + static_cast<int>(engine::JobWord::succeeded),
+      bundled.front().get<std::int64_t>(0));
+  if (unsettled == 0) return;
+  throw StoreError(StoreError::Kind::broken,
+                   "PostgreSQL at " + describe(connection.url()) +
+                       ": the store is a copy, or was restored or upgraded, and has unsettled "
+                       "jobs (" +
+                       std::to_string(unsettled) +
+                       "). They would run twice if the original runs, too. If it will never run "
+                       "again, run `stepd --moved` once with the same store, and start as before");
+}
+
+/// It ends no session that holds the lock: that may be `stepd --move-jobs`.
+void create_store(Connection& connection) try {
+  begin_transaction(connection);
+  connection.send("SET LOCAL lock_timeout = '10s'");
+  lock_store(connection);
+  if (!find_store(connection)) {
+    create_schema(connection);
+    write_first_log_row(connection, 1, {});
+  }
+  connection.query("COMMIT");
+} catch (const DatabaseError& error) {
+  if (!is_lock_timeout(error)) throw;
+  throw StoreError(StoreError::Kind::away,
+                   "PostgreSQL at " + describe(connection.url()) +
+                       ": another stepd is creating the store, or moving jobs into it. Wait for "
+                       "it, or end it if it hangs");
+}
+
+/// The hosts on record are the original's. It may have used higher numbers since the copy was made.
+void take_over_copy(Connection& connection, bool is_moved) {
+  CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
+    const auto store = find_store(connection);
+    if (!store || !store->is_copy) return transaction.discard();
+    if (!is_moved) require_all_settled(connection);
+    transaction.raise_numbers();
+    renew_mark(connection);
+    std::vector<Epoch> ended;
+    for (const Row& row : connection.query("DELETE FROM host RETURNING epoch")) {
+      ended.push_back(row.get<Epoch>(0));
+    }
+    clear_up_after(transaction, ended);
+  });
+}
+
+}  // namespace
+
+void require_usable(const std::string& url, const PostgresOptions& options) {
+  Connection connection({.url = url});
+  require_fit_server(connection, options.needs_fsync);
+  const auto store = find_store(connection);
+  if (store && store->is_copy && !options.is_moved) require_all_settled(connection);
+}
+
+bool open_store(Connection& connection, const PostgresOptions& options) {
+  require_fit_server(connection, options.needs_fsync);
+  const auto store = find_store(connection);
+  if (!store) create_store(connection);
+  if (!store || !store->is_copy) return false;
+  take_over_copy(connection, options.is_moved);
+  return true;
+}
+
+}  // namespace stepd::storage::postgres

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "storage/postgres/commit_log.hpp"
+
+namespace stepd::storage {
+
+struct PostgresOptions {
+  bool is_moved = false;    // of a copied store: the original is idle for good (D7)
+  bool needs_fsync = true;  // tests do without
+  std::int64_t log_rows_kept = postgres::CommitLog::rows_kept_default;
+};
+
+namespace postgres {
+
+/// Throws what `open_store` would, but changes nothing.
+void require_usable(const std::string& url, const PostgresOptions& options = {});
+
+/// Checks the server, and creates the store if there is none; several hosts may do so at once.
+/// True: it was a copy, and is now a store of its own, without hosts (D7).
+bool open_store(Connection& connection, const PostgresOptions& options);
+
+}  // namespace postgres
+}  // namespace stepd::storage

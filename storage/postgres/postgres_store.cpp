@@ -1,0 +1,266 @@
+#include "storage/postgres/postgres_store.hpp"
+
+#include "storage/postgres/burial.hpp"
+#include "storage/postgres/job_loading.hpp"
+#include "storage/postgres/joining.hpp"
+#include "storage/postgres/transaction.hpp"
+#include "storage/postgres/writes.hpp"
+
+namespace stepd::storage {
+
+using LogTransaction = postgres::CommitLog::Transaction;
+
+PostgresStore::PostgresStore(std::string url, const PostgresOptions& options)
+    : connection_({.url = std::move(url), .interrupted = &interrupted_}),
+      was_copy_(postgres::open_store(connection_, options)),
+      log_(
+          connection_,
+          [this](Epoch writer, const postgres::LogNews& news) { take_news(writer, news); },
+          options.log_rows_kept) {}
+
+/// Like a restart on SQLite, it frees the jobs and leaves their due times alone.
+Epoch PostgresStore::acquire(engine::StoreName name) {
+  Membership membership;
+  log_.write_as_nobody([&](LogTransaction& transaction) {
+    connection_.send("DELETE FROM host");
+    connection_.send("DELETE FROM host_message");
+    connection_.send("UPDATE job SET holder = NULL WHERE holder IS NOT NULL");
+    membership = postgres::add_host(transaction, {}, name);
+  });
+  begin_epoch(membership);
+  return epoch_;
+}
+
+Membership PostgresStore::join(const HostIdentity& identity, engine::StoreName name) {
+  Membership membership;
+  log_.write_as_nobody([&](LogTransaction& transaction) {
+    membership = postgres::add_host(transaction, identity, name);
+  });
+  begin_epoch(membership);
+  return membership;
+}
+
+void PostgresStore::begin_epoch(const Membership& membership) {
+  epoch_ = membership.epoch;
+  due_.forget();
+  held_.clear();
+  unreported_ = {};
+  settings_reported_ = membership.settings_revision;
+}
+
+void PostgresStore::leave(Epoch epoch) {
+  require_own(epoch);
+  log_.write_as_nobody([&](LogTransaction& transaction) {
+    const postgres::Rows deleted = connection_.query("DELETE FROM host WHERE epoch = $1", epoch);
+    if (deleted.affected() == 0) return transaction.discard();
+    postgres::clear_up_after(transaction, {epoch});
+  });
+  begin_epoch({});
+}
+
+void PostgresStore::require_own(Epoch epoch) const {
+  if (epoch != epoch_ || epoch == Epoch{}) throw postgres::buried_error(epoch);
+}
+
+void PostgresStore::write(Epoch epoch, const postgres::CommitLog::Work& work) {
+  require_own(epoch);
+  log_.write(epoch, work);
+}
+
+std::vector<engine::Era> PostgresStore::eras() {
+  std::vector<engine::Era> eras;
+  for (const auto& row : connection_.query("SELECT first_job, name FROM era ORDER BY first_job")) {
+    eras.push_back({row.get<JobId>(0), row.get<engine::StoreName>(1)});
+  }
+  return eras;
+}
+
+engine::StoreName PostgresStore::lineage() {
+  return connection_.query("SELECT lineage FROM store").front().get<engine::StoreName>(0);
+}
+
+JobId PostgresStore::highest_id() { return postgres::read_totals(connection_).highest_id; }
+
+std::optional<engine::EventNumber> PostgresStore::last_bundled() {
+  const postgres::Rows last = connection_.query("SELECT max(message) FROM bundle");
+  return last.front().get<std::optional<engine::EventNumber>>(0);
+}
+
+BatchResult PostgresStore::commit(Epoch epoch, std::span<const NewJob> submits,
+                                  std::span<const Change> changes,
+                                  std::span<const Posting> postings) {
+  BatchResult result;
+  write(epoch, [&](LogTransaction& transaction) {
+    result = postgres::write_batch(transaction, submits, changes, postings);
+  });
+  note_holders(submits, changes, result);
+  return result;
+}
+
+void PostgresStore::note_holders(std::span<const NewJob> submits, std::span<const Change> changes,
+                                 const BatchResult& result) {
+  for (std::size_t at = 0; at < submits.size(); ++at) {
+    const NewJob& job = submits[at];
+    const bool is_stored = std::holds_alternative<Committed>(result.submits.at(at));
+    if (is_stored && job.claimed && !job.head.settled_at) held_.insert(job.id.value);
+  }
+  for (std::size_t at = 0; at < changes.size(); ++at) {
+    const Change& change = changes[at];
+    if (!std::holds_alternative<Committed>(result.changes.at(at))) continue;
+    // A job that nobody holds may have lost its due time.
+    if (change.head && !held_.contains(change.job.value)) due_.forget();
+    const bool settles = change.head && change.head->settled_at;
+    if (change.release || change.remove || settles) held_.erase(change.job.value);
+  }
+}
+
+bool PostgresStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
+  bool found = false;
+  write(epoch,
+        [&](LogTransaction& transaction) { found = postgres::open_bundle(transaction, up_to); });
+  return found;
+}
+
+Claim PostgresStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) {
+  require_own(epoch);
+  if (!due_.prepare(connection_, now, ask)) return {.next_due = due_.next_due(ask)};
+  postgres::DueJobs::Choice choice;
+  std::vector<LoadedJob> jobs;
+  log_.write(epoch, [&](LogTransaction& transaction) {
+    transaction.await_lock();
+    choice = due_.choose(connection_, ask);
+    jobs.clear();
+    if (choice.jobs.empty()) return transaction.discard();
+    connection_.send("UPDATE job SET holder = $1, target = 0 WHERE id = ANY ($2)", epoch,
+                     choice.jobs);
+    jobs = postgres::load_jobs(connection_, choice.jobs);
+  });
+  due_.keep(std::move(choice));
+  for (const LoadedJob& job : jobs) held_.insert(job.id.value);
+  return {.jobs = std::move(jobs), .next_due = due_.next_due(ask)};
+}
+
+std::optional<LoadedJob> PostgresStore::load(Epoch epoch, JobId id) {
+  return load_shared(epoch, id).job;
+}
+
+SharedLoad PostgresStore::load_shared(Epoch epoch, JobId id) {
+  SharedLoad loaded;
+  std::optional<postgres::ClaimGroup> taken_from;
+  write(epoch, [&](LogTransaction& transaction) {
+    const postgres::Rows found = connection_.query(
+        "SELECT holder, settled_at IS NOT NULL, tenant, priority, target FROM job WHERE id = $1",
+        id);
+    loaded = {};
+    taken_from.reset();
+    if (found.empty()) return transaction.discard();
+    std::optional<Epoch> holder;
+    bool is_settled = false;
+    postgres::ClaimGroup group;
+    found.front().read(0, holder, is_settled, group.tenant, group.priority, group.target);
+    if (holder || is_settled) {
+      transaction.discard();
+    } else {
+      connection_.send("UPDATE job SET holder = $1, target = 0 WHERE id = $2", epoch, id);
+      taken_from = std::move(group);
+    }
+    loaded.held_elsewhere = holder && holder != epoch;
+    if (loaded.held_elsewhere) return;
+    for (LoadedJob& job : postgres::load_jobs(connection_, {&id, 1})) loaded.job = std::move(job);
+  });
+  if (taken_from) {
+    held_.insert(id.value);
+    due_.doubt(*taken_from);
+  }
+  return loaded;
+}
+
+void PostgresStore::move_waits(Epoch epoch, TimePoint now, engine::Duration leap) {
+  write(epoch, [&](LogTransaction& transaction) { postgres::move_waits(transaction, now, leap); });
+  due_.forget();
+}
+
+std::size_t PostgresStore::offer(Epoch epoch, const std::set<std::string>& types, TimePoint now,
+                                 std::size_t limit) {
+  std::size_t found = 0;
+  write(epoch, [&](LogTransaction& transaction) {
+    found = postgres::offer(transaction, types, now, limit);
+  });
+  return found;
+}
+
+std::size_t PostgresStore::expire(Epoch epoch, const Expiry& expiry, std::size_t limit) {
+  std::size_t removed = 0;
+  write(epoch, [&](LogTransaction& transaction) {
+    removed = postgres::expire(transaction, expiry, limit);
+  });
+  return removed;
+}
+
+void PostgresStore::confirm_settings(Epoch epoch, std::uint64_t revision) {
+  require_own(epoch);
+  const postgres::Rows updated = postgres::run_without_lock(
+      connection_,
+      "UPDATE host SET settings_revision = greatest(settings_revision, $2) WHERE epoch = $1", epoch,
+      revision);
+  if (updated.affected() == 0) throw postgres::buried_error(epoch);
+}
+
+void PostgresStore::take_news(Epoch writer, const postgres::LogNews& news) {
+  due_.note(news);
+  if (writer == epoch_) return;
+  unreported_.has_due_jobs = unreported_.has_due_jobs || !news.due.empty();
+  unreported_.mail.insert(news.mail.begin(), news.mail.end());
+  unreported_.rows.insert(unreported_.rows.end(), news.rows.begin(), news.rows.end());
+}
+
+News PostgresStore::news(Epoch epoch, NewsWanted wanted) {
+  require_own(epoch);
+  if (wanted.read_log) log_.read(epoch);
+  News news{.mail = read_mail(), .has_due_jobs = unreported_.has_due_jobs};
+  if (wanted.rows) news.rows = read_rows();
+  const std::uint64_t revision = log_.totals().settings_revision;
+  if (std::exchange(settings_reported_, revision) != revision) news.settings_revision = revision;
+  unreported_ = {};
+  return news;
+}
+
+std::vector<Mail> PostgresStore::read_mail() {
+  std::vector<JobId> jobs;
+  std::ranges::copy_if(unreported_.mail, std::back_inserter(jobs),
+                       [this](JobId job) { return held_.contains(job.value); });
+  if (jobs.empty()) return {};
+  postgres::begin_transaction(connection_, postgres::Snapshot::one);
+  const postgres::MailLoading loading(connection_, jobs);
+  connection_.query("COMMIT");
+  std::vector<Mail> mail = loading.mail();
+  for (Mail& each : mail) {
+    std::erase_if(each.permits, [](const engine::Permit& permit) {
+      return permit.state != engine::PermitState::granted &&
+             permit.state != engine::PermitState::dropped && !permit.cancelled;
+    });
+  }
+  std::erase_if(mail, [](const Mail& each) { return each == Mail{.job = each.job}; });
+  return mail;
+}
+
+/// Those of a job that has been removed meanwhile are left out.
+std::vector<JournalNews> PostgresStore::read_rows() {
+  if (unreported_.rows.empty()) return {};
+  const postgres::Rows found = postgres::run_without_lock(connection_, R"sql(
+SELECT wanted.job, wanted.number, at, bytes
+FROM unnest($1, $2) WITH ORDINALITY wanted(job, number, n), LATERAL (
+  SELECT at, bytes FROM journal WHERE job = wanted.job AND number = wanted.number LIMIT 1) found
+ORDER BY n)sql",
+                                                          std::views::keys(unreported_.rows),
+                                                          std::views::values(unreported_.rows));
+  std::vector<JournalNews> rows;
+  rows.reserve(found.size());
+  for (const postgres::Row& row : found) {
+    JournalNews& each = rows.emplace_back();
+    row.read(0, each.job, each.row.number, each.row.at, each.row.entries);
+  }
+  return rows;
+}
+
+}  // namespace stepd::storage

@@ -1,0 +1,86 @@
+#pragma once
+
+#include <atomic>
+#include <set>
+#include <string>
+#include <unordered_set>
+#include <utility>
+#include <vector>
+
+#include "storage/hosts.hpp"
+#include "storage/postgres/commit_log.hpp"
+#include "storage/postgres/due_jobs.hpp"
+#include "storage/postgres/opening.hpp"
+
+namespace stepd::storage {
+
+/// The writing side of a store in PostgreSQL, on one connection. What it keeps in memory follows
+/// from committed transactions only.
+class PostgresStore final : public SharedStore {
+ public:
+  /// Checks the server, and creates the store if the schema is empty. Throws `away` if waiting may
+  /// help, such as for a server that is not up yet; any other error needs an operator.
+  explicit PostgresStore(std::string url, const PostgresOptions& options = {});
+
+  /// The store was a copy until this object opened it (D7).
+  [[nodiscard]] bool was_copy() const { return was_copy_; }
+
+  using Store::acquire;
+  using Store::claim;
+  using Store::commit;
+
+  [[nodiscard]] Epoch acquire(engine::StoreName name) override;
+  [[nodiscard]] Membership join(const HostIdentity& identity, engine::StoreName name) override;
+  void leave(Epoch epoch) override;
+  [[nodiscard]] std::vector<engine::Era> eras() override;
+  [[nodiscard]] engine::StoreName lineage() override;
+
+  [[nodiscard]] BatchResult commit(Epoch epoch, std::span<const NewJob> submits,
+                                   std::span<const Change> changes,
+                                   std::span<const Posting> postings) override;
+  bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
+  [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
+  [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) override;
+  [[nodiscard]] std::optional<LoadedJob> load(Epoch epoch, JobId id) override;
+  [[nodiscard]] SharedLoad load_shared(Epoch epoch, JobId id) override;
+  void move_waits(Epoch epoch, TimePoint now, engine::Duration leap) override;
+  std::size_t offer(Epoch epoch, const std::set<std::string>& types, TimePoint now,
+                    std::size_t limit) override;
+  std::size_t expire(Epoch epoch, const Expiry& expiry, std::size_t limit) override;
+  bool tidy(Lull) override { return false; }
+  [[nodiscard]] JobId highest_id() override;
+
+  [[nodiscard]] News news(Epoch epoch, NewsWanted wanted) override;
+  [[nodiscard]] Epoch fencing_token() const override { return {log_.last_written()}; }
+  void confirm_settings(Epoch epoch, std::uint64_t revision) override;
+  void interrupt() override { interrupted_.store(true); }
+
+ private:
+  /// What the log has told since the last call of `news`.
+  struct Unreported {
+    std::set<JobId> mail{};
+    std::vector<std::pair<JobId, std::uint64_t>> rows{};
+    bool has_due_jobs = false;
+  };
+
+  void require_own(Epoch epoch) const;
+  void write(Epoch epoch, const postgres::CommitLog::Work& work);
+  void begin_epoch(const Membership& membership);
+  void take_news(Epoch writer, const postgres::LogNews& news);
+  void note_holders(std::span<const NewJob> submits, std::span<const Change> changes,
+                    const BatchResult& result);
+  [[nodiscard]] std::vector<Mail> read_mail();
+  [[nodiscard]] std::vector<JournalNews> read_rows();
+
+  std::atomic<bool> interrupted_ = false;
+  postgres::Connection connection_;
+  bool was_copy_;
+  postgres::CommitLog log_;
+  Epoch epoch_{};  // 0: it has not joined, or has left
+  postgres::DueJobs due_;
+  std::unordered_set<std::int64_t> held_;  // the ids of this host's jobs
+  Unreported unreported_;
+  std::uint64_t settings_reported_ = 0;
+};
+
+}  // namespace stepd::storage

@@ -1,0 +1,169 @@
+#include "storage/postgres/schema.hpp"
+
+#include <string_view>
+#include <vector>
+
+#include "storage/postgres/access_schema.hpp"
+#include "storage/postgres/log_row.hpp"
+#include "storage/postgres/schema_1.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+// A restored dump has another cluster or table, and CREATE DATABASE ... TEMPLATE another database.
+constexpr const char* current_mark = R"sql(concat_ws('/',
+  (SELECT system_identifier FROM pg_control_system()),
+  (SELECT oid FROM pg_database WHERE datname = current_database()), 'commit_log'::regclass::oid)
+)sql";
+
+constexpr const char* select_schema = R"sql(
+SELECT quote_ident(current_schema()), quote_ident(current_user), current_setting('search_path'),
+  has_schema_privilege(current_schema(), 'CREATE'),
+  EXISTS (SELECT FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace
+          WHERE proname = 'begin_write' AND nspname = current_schema()))sql";
+
+// Those of extensions are nobody's data.
+constexpr const char* select_tables = R"sql(
+SELECT relname, has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT')
+  AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE'),
+  quote_ident(pg_get_userbyid(relowner))
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+WHERE nspname = current_schema() AND relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT EXISTS (
+  SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
+ORDER BY relname)sql";
+
+struct SchemaFacts {
+  std::optional<std::string> name{};
+  std::string role{};
+  std::string search_path{};
+  bool may_create = false;
+  bool has_store = false;
+};
+
+std::vector<std::string_view> schema_statements() {
+  std::vector<std::string_view> all;
+  const auto add = [&all](const auto& part) { all.insert(all.end(), part.begin(), part.end()); };
+  add(schema_1_cluster);
+  add(schema_1_jobs);
+  add(schema_1_messages);
+  add(schema_1_limits);
+  add(schema_1_access);
+  return all;
+}
+
+std::vector<std::string_view> table_names() {
+  constexpr std::string_view prefix = "CREATE TABLE ";
+  std::vector<std::string_view> names;
+  for (std::string_view statement : schema_statements()) {
+    if (!statement.starts_with(prefix)) continue;
+    statement.remove_prefix(prefix.size());
+    names.push_back(statement.substr(0, statement.find(' ')));
+  }
+  return names;
+}
+
+[[noreturn]] void refuse_schema(const Connection& connection, const std::string& fact) {
+  throw StoreError(StoreError::Kind::broken,
+                   "PostgreSQL at " + describe(connection.url()) + ": " + fact);
+}
+
+std::string own_schema_remedy(const SchemaFacts& schema) {
+  return "Give stepd an empty database that its role owns, or an empty schema: CREATE SCHEMA " +
+         schema.role + " AUTHORIZATION " + schema.role;
+}
+
+void require_empty(const Connection& connection, const SchemaFacts& schema, const Rows& tables) {
+  const std::string name = schema.name.value_or("");
+  if (!tables.empty()) {
+    refuse_schema(connection,
+                  "the schema " + name + " holds tables that are not stepd's, such as " +
+                      tables.front().get<std::string>(0) + ". " + own_schema_remedy(schema));
+  }
+  if (schema.may_create) return;
+  refuse_schema(connection, "the role " + schema.role + " may not create tables in the schema " +
+                                name + ". " + own_schema_remedy(schema));
+}
+
+void require_rights(const Connection& connection, const SchemaFacts& schema, const Rows& tables) {
+  const std::vector<std::string_view> ours = table_names();
+  const auto denied = std::ranges::find_if(tables, [&ours](const Row& table) {
+    return !table.get<bool>(1) && std::ranges::count(ours, table.get<std::string_view>(0)) != 0;
+  });
+  if (denied == tables.end()) return;
+  refuse_schema(connection, "the role " + schema.role + " may not read and write the table " +
+                                denied->get<std::string>(0) + ". Connect as its owner, " +
+                                denied->get<std::string>(2) + ": all hosts use the same role");
+}
+
+}  // namespace
+
+std::optional<StoreRow> find_store(Connection& connection) {
+  // In this order, so that a store which is created meanwhile does not look like foreign tables.
+  const Rows tables = connection.send(select_tables);
+  SchemaFacts schema;
+  connection.query(select_schema)
+      .front()
+      .read(0, schema.name, schema.role, schema.search_path, schema.may_create, schema.has_store);
+  if (!schema.name) {
+    refuse_schema(connection, "the role " + schema.role +
+                                  " may use no schema of its search path (" + schema.search_path +
+                                  "). " + own_schema_remedy(schema));
+  }
+  if (!schema.has_store) {
+    require_empty(connection, schema, tables);
+    return std::nullopt;
+  }
+  require_rights(connection, schema, tables);
+  const Rows version = connection.query("SELECT schema_version FROM store");
+  if (version.size() != 1) {
+    throw StoreError(StoreError::Kind::damaged,
+                     "PostgreSQL at " + describe(connection.url()) +
+                         ": the table store does not have exactly one row. Restore a whole dump");
+  }
+  if (const auto found = version.front().get<std::uint32_t>(0); found > schema_version) {
+    refuse_schema(connection, "the store has schema version " + std::to_string(found) +
+                                  ", from a newer stepd; this one knows version " +
+                                  std::to_string(schema_version) + ". Install the newer stepd");
+  }
+  StoreRow store;
+  connection
+      .query(std::string("SELECT mark <> ") + current_mark + ", moved_from, was_joined FROM store")
+      .front()
+      .read(0, store.is_copy, store.moved_from, store.was_joined);
+  return store;
+}
+
+/// The first key is "step" in ASCII.
+void lock_store(Connection& connection) {
+  connection.send(R"sql(
+SELECT pg_advisory_xact_lock(1937007984, oid::integer)
+FROM pg_namespace WHERE nspname = current_schema())sql");
+}
+
+void create_schema(Connection& connection, engine::StoreName lineage,
+                   const std::optional<std::string>& moved_from) {
+  for (const std::string_view statement : schema_statements()) {
+    connection.send(std::string(statement));
+  }
+  connection.send(std::string("INSERT INTO store VALUES ($1, $2, ") + current_mark + ", $3, false)",
+                  schema_version, lineage, moved_from);
+}
+
+void write_first_log_row(Connection& connection, std::int64_t number, const Totals& totals) {
+  insert_log_row(connection, {.place = {.number = number}, .ordinal = 1, .totals = totals});
+  connection.send(std::string("UPDATE commit_log SET server = ") + server_start);
+}
+
+void drop_schema(Connection& connection) {
+  connection.send("DROP FUNCTION begin_write, read_log");
+  for (const std::string_view table : table_names()) {
+    connection.send(std::string("DROP TABLE ").append(table));
+  }
+  connection.send("DROP FUNCTION short");
+}
+
+void renew_mark(Connection& connection) {
+  connection.send(std::string("UPDATE store SET mark = ") + current_mark);
+}
+
+}  // namespace stepd::storage::postgres

@@ -1,0 +1,41 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "storage/postgres/connection.hpp"
+#include "storage/postgres/totals.hpp"
+
+/// Finds, creates and drops a store. It lives in the first schema of the connection's search path.
+/// The functions that return nothing only queue statements, for the caller's open transaction.
+namespace stepd::storage::postgres {
+
+inline constexpr std::uint32_t schema_version = 1;
+
+/// The row of the table `store`.
+struct StoreRow {
+  bool is_copy = false;  // it was restored from a dump, or its database was cloned (D7)
+  std::optional<std::string> moved_from{};
+  bool was_joined = false;
+};
+
+/// Absent: the schema is empty, and a store can be created in it. Throws `broken` if there is no
+/// schema, a right is missing, the tables are another program's, or a newer stepd's (N10).
+[[nodiscard]] std::optional<StoreRow> find_store(Connection& connection);
+
+/// The lock of all write transactions (N2). It can be taken before the store exists.
+void lock_store(Connection& connection);
+
+/// All tables and functions, and the row of `store`. `write_first_log_row` must follow.
+void create_schema(Connection& connection, engine::StoreName lineage = {},
+                   const std::optional<std::string>& moved_from = {});
+/// `number` is above 0; epochs and fencing tokens will be higher.
+void write_first_log_row(Connection& connection, std::int64_t number, const Totals& totals);
+/// Drops all that `create_schema` has made.
+void drop_schema(Connection& connection);
+
+/// From now on the store is an original (D7).
+void renew_mark(Connection& connection);
+
+}  // namespace stepd::storage::postgres
