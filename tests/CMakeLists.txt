@@ -28,13 +28,14 @@ endforeach()
 add_custom_target(threaded_tests)
 add_custom_target(more_threaded_tests)
 
-# stepd_add_test(<folder> [THREADS|MORE_THREADS] [TOGETHER] [FULL] LIBRARIES <library>...): every
-# .cpp in tests/<folder> is one executable, <folder>_test, whose test cases ctest knows one by one.
+# stepd_add_test(<folder> [THREADS|MORE_THREADS] [TOGETHER] [FULL] [EXCEPT <spec>...]
+# LIBRARIES <library>...): every .cpp in tests/<folder> is one executable, <folder>_test, whose test
+# cases ctest knows one by one, except those that match a Catch2 test spec in EXCEPT.
 # THREADS, MORE_THREADS: the thread sanitizer runs it too. TOGETHER: all cases are one test, for
 # they share servers that take seconds to start. FULL: compiled as the product is, because the code
 # under test is in headers or the tests compute for long.
 function(stepd_add_test folder)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS;MORE_THREADS;TOGETHER;FULL" "" "LIBRARIES")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS;MORE_THREADS;TOGETHER;FULL" "" "EXCEPT;LIBRARIES")
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cpp)
   if(NOT sources)
     return()
@@ -64,8 +65,10 @@ function(stepd_add_test folder)
     endif()
     return()
   endif()
+  list(TRANSFORM arg_EXCEPT PREPEND "~")
   # Without NoTests a name that matches no test case would pass.
-  catch_discover_tests(${folder}_test TEST_PREFIX "${folder}/" EXTRA_ARGS -w NoTests ${properties})
+  catch_discover_tests(${folder}_test TEST_SPEC ${arg_EXCEPT} TEST_PREFIX "${folder}/"
+    EXTRA_ARGS -w NoTests ${properties})
 endfunction()
 
 stepd_add_test(sdk MORE_THREADS FULL
@@ -89,7 +92,12 @@ set_source_files_properties(definition/job_schema_test.cpp rules/step_matrix_tes
 stepd_add_test(schedule LIBRARIES stepd_schedule)
 set_source_files_properties(schedule/reference_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
-stepd_add_test(storage THREADS LIBRARIES stepd_storage)
+stepd_add_test(storage THREADS EXCEPT *InPostgres [postgres] LIBRARIES stepd_storage)
+add_test(NAME "storage/the conformance suite on PostgreSQL"
+  COMMAND storage_test -w NoTests *InPostgres)
+add_test(NAME "storage/hosts on one PostgreSQL" COMMAND storage_test -w NoTests [postgres])
+set_tests_properties("storage/the conformance suite on PostgreSQL" "storage/hosts on one PostgreSQL"
+  PROPERTIES COST 300 TIMEOUT 600)
 stepd_add_test(call THREADS LIBRARIES stepd_call Threads::Threads)
 stepd_add_test(plugin THREADS LIBRARIES stepd_plugin_host)
 add_subdirectory(plugin)

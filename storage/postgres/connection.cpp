@@ -79,6 +79,7 @@ void Connection::sync() {
   if (queued_.empty()) return;
   const std::vector<Statement> statements = std::exchange(queued_, {});
   connect();
+  ++round_trips_;
   try {
     run(statements);
   } catch (const DatabaseError& error) {

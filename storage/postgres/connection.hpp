@@ -121,6 +121,8 @@ class Connection {
   void roll_back() noexcept;
   /// Like `sync` with nothing queued, but it connects.
   void connect();
+  /// How often `sync` has sent something.
+  [[nodiscard]] std::uint64_t round_trips() const { return round_trips_; }
   [[nodiscard]] const std::string& url() const { return options_.url; }
 
  private:
@@ -143,6 +145,7 @@ class Connection {
   ConnectionOptions options_;
   pg_conn* connection_ = nullptr;
   std::vector<Statement> queued_;
+  std::uint64_t round_trips_ = 0;
 };
 
 }  // namespace stepd::storage::postgres

@@ -24,6 +24,7 @@ class PostgresStore final : public SharedStore {
 
   /// The store was a copy until this object opened it (D7).
   [[nodiscard]] bool was_copy() const { return was_copy_; }
+  [[nodiscard]] std::uint64_t round_trips() const { return connection_.round_trips(); }
 
   using Store::acquire;
   using Store::claim;

@@ -114,6 +114,8 @@ inline constexpr std::array schema_1_jobs{
     R"(CREATE TABLE reliance (
          origin bigint NOT NULL, job bigint NOT NULL, PRIMARY KEY (origin, job)))",
     "CREATE INDEX reliance_job ON reliance (job)",
+    // A removed job whose bodies or rows of children are left for `expire`.
+    "CREATE TABLE removed_parent (job bigint PRIMARY KEY)",
     R"(CREATE TABLE brood (
          parent bigint NOT NULL, step bigint NOT NULL, spawned bigint NOT NULL,
          settled bigint NOT NULL, unsuccessful bigint NOT NULL, beyond bigint,
@@ -133,13 +135,16 @@ inline constexpr std::array schema_1_messages{
          data bytea NOT NULL, at bigint NOT NULL, addressee bigint, sender bigint,
          given_to bigint, step bigint NOT NULL, call bigint NOT NULL, recorded boolean NOT NULL))",
     "CREATE UNIQUE INDEX event_id ON event (tenant, short(id))",
-    "CREATE INDEX event_kept ON event (tenant, short(key), number) WHERE given_to IS NULL",
+    R"(CREATE INDEX event_kept ON event (tenant, short(key), coalesce(addressee, 0), number)
+       WHERE given_to IS NULL)",
     "CREATE INDEX event_given ON event (given_to) WHERE given_to IS NOT NULL AND NOT recorded",
     "CREATE INDEX event_tenant ON event (tenant, number)",
     "CREATE INDEX event_at ON event (at)",
     R"(CREATE TABLE event_wait (
          job bigint NOT NULL, step bigint NOT NULL, number bigint NOT NULL, tenant bytea NOT NULL,
-         key bytea NOT NULL, call bigint NOT NULL, PRIMARY KEY (job, step)))",
+         key bytea NOT NULL, call bigint NOT NULL, outermost bigint, PRIMARY KEY (job, step)))",
+    R"(CREATE INDEX event_wait_body ON event_wait (outermost, short(key), number)
+       WHERE outermost IS NOT NULL)",
     "CREATE INDEX event_wait_key ON event_wait (tenant, short(key), number) WHERE key <> ''",
     // `body` is empty once it has expired; only then does `letters` hold their count.
     R"(CREATE TABLE message (
@@ -162,6 +167,7 @@ inline constexpr std::array schema_1_messages{
     "CREATE INDEX letter_message ON letter (message, number)",
     "CREATE INDEX letter_open ON letter (job, state, number) WHERE state <> 2",
     "CREATE INDEX letter_dead ON letter (tenant, number) INCLUDE (reason) WHERE state = 3",
+    "CREATE INDEX letter_died ON letter (died_at) WHERE state = 3",
     "CREATE INDEX letter_early ON letter (short(subscriber), short(awaits)) WHERE awaits <> ''",
     R"(CREATE TABLE bundle (
          message bigint NOT NULL, first_job bigint NOT NULL, last_job bigint NOT NULL,

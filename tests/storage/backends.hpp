@@ -3,8 +3,10 @@
 #include <memory>
 
 #include "storage/memory/memory_store.hpp"
+#include "storage/postgres/postgres_reader.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
+#include "tests/storage/postgres_schema.hpp"
 #include "tests/storage/record_builders.hpp"
 #include "tests/support/temporary_folder.hpp"
 
@@ -44,6 +46,21 @@ class InSqlite {
   std::unique_ptr<SqliteReader> reader_;
 };
 
+/// ctest runs all its cases as one test, which starts one server.
+class InPostgres {
+ public:
+  PostgresStore& store() { return *store_; }
+  Reader& reader() { return reader_; }
+  PostgresSchema& schema() { return schema_; }
+  void restart() { store_ = std::make_unique<PostgresStore>(schema_.url(), without_fsync); }
+
+ private:
+  PostgresSchema schema_;
+  std::unique_ptr<PostgresStore> store_ =
+      std::make_unique<PostgresStore>(schema_.url(), without_fsync);
+  PostgresReader reader_{schema_.url()};
+};
+
 }  // namespace stepd::storage::testing
 
 /// Commits of a test that is about something else.
@@ -62,4 +79,4 @@ inline const ChangeResult conflict{Conflict{}};
 
 #define STORE_TEST_CASE(name)                                                \
   TEMPLATE_TEST_CASE(name, "[storage]", ::stepd::storage::testing::InMemory, \
-                     ::stepd::storage::testing::InSqlite)
+                     ::stepd::storage::testing::InSqlite, ::stepd::storage::testing::InPostgres)
