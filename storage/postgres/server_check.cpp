@@ -84,7 +84,7 @@ void connect_or_explain(Connection& connection) try {
 
 }  // namespace
 
-std::string server_problem(const ServerFacts& facts) {
+std::string server_problem(const ServerSettings& facts) {
   if (facts.version < major_version_min * version_unit) {
     return "the server has version " + std::to_string(facts.version / version_unit) +
            ", and stepd needs " + std::to_string(major_version_min) +
@@ -101,9 +101,9 @@ std::string server_problem(const ServerFacts& facts) {
   return {};
 }
 
-ServerFacts read_server_facts(Connection& connection) {
+ServerSettings read_server_settings(Connection& connection) {
   connect_or_explain(connection);
-  ServerFacts facts;
+  ServerSettings facts;
   const Rows settings = connection.query(R"sql(
 SELECT current_setting('server_version_num')::integer, current_setting('fsync') = 'on',
   current_setting('synchronous_commit') <> 'off')sql");
@@ -112,7 +112,7 @@ SELECT current_setting('server_version_num')::integer, current_setting('fsync') 
 }
 
 void require_fit_server(Connection& connection, bool needs_fsync) {
-  ServerFacts facts = read_server_facts(connection);
+  ServerSettings facts = read_server_settings(connection);
   facts.has_fsync = facts.has_fsync || !needs_fsync;
   const std::string problem = server_problem(facts);
   if (problem.empty()) return;
