@@ -16,7 +16,8 @@ void begin_era(Connection& connection, const engine::Era& era) {
   connection.send(R"sql(
 DELETE FROM era WHERE first_job < (
   SELECT max(first_job) FROM era
-  WHERE first_job <= least($1, (SELECT min(id) FROM job), (SELECT min(first_job) FROM bundle))))sql",
+  WHERE first_job <= least($1, (SELECT min(id) FROM job),
+                           (SELECT min(first_job) FROM bundle))))sql",
                   era.first_job);
 }
 
