@@ -1,0 +1,25 @@
+#pragma once
+
+#include <cstddef>
+#include <set>
+#include <span>
+#include <string>
+
+#include "storage/postgres/write_transaction.hpp"
+
+/// The writes of `Store`, which describes them, as the work of one transaction. They keep its
+/// totals and news, and `job.holder`. Their last statements are left queued, and all but
+/// `write_batch` discard a transaction that has changed nothing.
+namespace stepd::storage::postgres {
+
+[[nodiscard]] BatchResult write_batch(WriteTransaction& transaction,
+                                      std::span<const NewJob> submits,
+                                      std::span<const Change> changes,
+                                      std::span<const Posting> postings);
+bool open_bundle(WriteTransaction& transaction, engine::EventNumber up_to);
+std::size_t expire(WriteTransaction& transaction, const Expiry& expiry, std::size_t limit);
+std::size_t offer(WriteTransaction& transaction, const std::set<std::string>& types, TimePoint now,
+                  std::size_t limit);
+void move_waits(WriteTransaction& transaction, TimePoint now, engine::Duration leap);
+
+}  // namespace stepd::storage::postgres
