@@ -1,0 +1,122 @@
+#include "storage/postgres/child_rows.hpp"
+
+#include <utility>
+
+#include "storage/postgres/columns.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+constexpr std::string_view write_brood_sql = R"(
+  INSERT INTO brood (parent, step, spawned, settled, unsuccessful, beyond, turned_back)
+  SELECT * FROM unnest($*)
+  ON CONFLICT (parent, step) DO UPDATE SET spawned = excluded.spawned, settled = excluded.settled,
+    unsuccessful = excluded.unsuccessful, beyond = excluded.beyond,
+    turned_back = excluded.turned_back)";
+
+constexpr std::string_view write_child_sql = R"(
+  INSERT INTO child (parent, step, key, job, number, word, output, error_code, error_message,
+    error_details)
+  SELECT * FROM unnest($*)
+  ON CONFLICT (parent, step, short(key)) DO UPDATE SET number = excluded.number,
+    word = excluded.word, output = excluded.output, error_code = excluded.error_code,
+    error_message = excluded.error_message, error_details = excluded.error_details)";
+
+constexpr std::string_view unsettled_children_sql =
+    "SELECT job FROM child WHERE parent = $1 AND step = $2 AND word IS NULL ORDER BY key";
+
+constexpr Lookup brood_by_step{"parent, step", brood_columns,
+                               "FROM brood WHERE parent = wanted.parent AND step = wanted.step"};
+
+constexpr Lookup child_by_name{"parent, step, key", "job, number", R"(
+  FROM child
+  WHERE parent = wanted.parent AND step = wanted.step AND short(key) = short(wanted.key))"};
+
+constexpr Lookup child_by_number{"parent, step, number", "true", R"(
+  FROM child
+  WHERE parent = wanted.parent AND step = wanted.step AND number = wanted.number AND number > 0)"};
+
+ChildLine read_child_number(const Row& row, int first) {
+  ChildLine child;
+  row.read(first, child.job, child.number);
+  return child;
+}
+
+}  // namespace
+
+ChildRows::ChildRows(RowBuffer& buffer)
+    : buffer_(buffer),
+      write_brood_(buffer, write_brood_sql),
+      write_child_(buffer, write_child_sql),
+      broods_(buffer, brood_by_step, read_by(read_brood),
+              [this](const Step& step, const auto& brood) { write_brood(step, brood); }),
+      children_(buffer, child_by_name, read_by(read_child_number),
+                [this](const Name& name, const auto& child) { write_child(name, child); }),
+      is_numbered_(buffer, child_by_number, read_column) {}
+
+std::optional<Brood> ChildRows::brood(JobId parent, engine::StepIndex step) {
+  return broods_.get({parent, step});
+}
+
+void ChildRows::write(JobId parent, const Brood& brood) {
+  broods_.put({parent, brood.counts.step}, brood);
+}
+
+bool ChildRows::add(const engine::ParentLink& link, JobId child) {
+  const Name name{link.job, link.step, link.key};
+  if (children_.get(name)) return false;
+  children_.put(name, ChildLine{.job = child});
+  return true;
+}
+
+bool ChildRows::settle(const engine::ParentLink& link, std::uint32_t number,
+                       const engine::ChildOutcome& outcome) {
+  const Name name{link.job, link.step, link.key};
+  const std::optional<ChildLine>& child = children_.get(name);
+  if (!child || child->number != 0) return false;
+  children_.put(name, ChildLine{.job = child->job, .number = number, .outcome = outcome});
+  is_numbered_.forget({link.job, link.step, number});
+  return true;
+}
+
+std::vector<JobId> ChildRows::unsettled(JobId parent, engine::StepIndex step) {
+  std::vector<JobId> jobs;
+  for (const Row& row : buffer_.query(std::string(unsettled_children_sql), parent, step)) {
+    jobs.push_back(row.get<JobId>(0));
+  }
+  return jobs;
+}
+
+void ChildRows::add_settled(JobId parent, const ChildLine& child) {
+  const Name name{parent, child.step, child.key};
+  if (children_.get(name)) return;
+  if (std::exchange(is_numbered_.get({parent, child.step, child.number}), true)) return;
+  children_.put(name, child);
+}
+
+void ChildRows::note_removed(JobId parent) {
+  const auto is_its = [parent](const auto& key) { return std::get<JobId>(key) == parent; };
+  broods_.refresh(is_its);
+  children_.refresh(is_its);
+  is_numbered_.refresh(is_its);
+}
+
+void ChildRows::write_brood(const Step& step, const std::optional<Brood>& brood) {
+  if (!brood) return;
+  const engine::ChildCounts& counts = brood->counts;
+  write_brood_.add(step, counts.spawned, counts.settled, counts.unsuccessful, brood->beyond,
+                   brood->turned_back);
+}
+
+void ChildRows::write_child(const Name& name, const std::optional<ChildLine>& child) {
+  if (!child) return;
+  const engine::ChildOutcome outcome = child->outcome.value_or(engine::ChildOutcome{});
+  const auto if_settled = [&child](const auto& value) {
+    return child->outcome ? std::optional(value) : std::nullopt;
+  };
+  write_child_.add(name, child->job, child->number, if_settled(outcome.word),
+                   if_settled(outcome.output), if_settled(outcome.error.code),
+                   if_settled(outcome.error.message), if_settled(outcome.error.details));
+}
+
+}  // namespace stepd::storage::postgres

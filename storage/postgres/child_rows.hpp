@@ -1,0 +1,52 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "storage/exchange.hpp"
+#include "storage/postgres/row_cache.hpp"
+
+namespace stepd::storage::postgres {
+
+/// The jobs that steps have started, within one transaction. `ExchangeRows` describes the
+/// operations.
+class ChildRows {
+ public:
+  explicit ChildRows(RowBuffer& buffer);
+
+  void want_brood(JobId parent, engine::StepIndex step) { broods_.want({parent, step}); }
+  void want(const engine::ParentLink& link) { children_.want({link.job, link.step, link.key}); }
+  void want_number(const engine::ParentLink& link, std::uint32_t number) {
+    is_numbered_.want({link.job, link.step, number});
+  }
+
+  [[nodiscard]] std::optional<Brood> brood(JobId parent, engine::StepIndex step);
+  void write(JobId parent, const Brood& brood);
+  [[nodiscard]] bool add(const engine::ParentLink& link, JobId child);
+  [[nodiscard]] bool settle(const engine::ParentLink& link, std::uint32_t number,
+                            const engine::ChildOutcome& outcome);
+  [[nodiscard]] std::vector<JobId> unsettled(JobId parent, engine::StepIndex step);
+  void add_settled(JobId parent, const ChildLine& child);
+
+  /// The job's broods and children are being deleted.
+  void note_removed(JobId parent);
+
+ private:
+  using Step = std::tuple<JobId, engine::StepIndex>;
+  using Name = std::tuple<JobId, engine::StepIndex, std::string>;
+
+  void write_brood(const Step& step, const std::optional<Brood>& brood);
+  void write_child(const Name& name, const std::optional<ChildLine>& child);
+
+  RowBuffer& buffer_;
+  BulkStatement write_brood_;
+  BulkStatement write_child_;
+  Cache<Step, std::optional<Brood>> broods_;
+  Cache<Name, std::optional<ChildLine>> children_;  // fetched without their outcomes
+  Cache<std::tuple<JobId, engine::StepIndex, std::uint32_t>, bool> is_numbered_;
+};
+
+}  // namespace stepd::storage::postgres

@@ -1,0 +1,247 @@
+#include "storage/postgres/event_rows.hpp"
+
+#include <utility>
+
+#include "storage/postgres/columns.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+constexpr std::string_view write_wait_sql = R"(
+  INSERT INTO event_wait (job, step, call, number, tenant, key, outermost) SELECT * FROM unnest($*)
+  ON CONFLICT (job, step) DO UPDATE SET call = excluded.call, number = excluded.number,
+    key = excluded.key, outermost = excluded.outermost)";
+
+constexpr std::string_view delete_wait_sql = R"(
+  DELETE FROM event_wait USING unnest($*) AS gone (job, step)
+  WHERE event_wait.job = gone.job AND event_wait.step = gone.step)";
+
+constexpr Lookup wait_by_place{"job, step", "call, number, tenant, key, outermost",
+                               "FROM event_wait WHERE job = wanted.job AND step = wanted.step"};
+
+// An event that is addressed to a job also goes to the jobs that run its bodies (F7).
+constexpr Lookup oldest_wait{"tenant, key, job", "job, step, call, number, tenant, key, outermost",
+                             R"(
+  FROM (
+    (SELECT * FROM event_wait WHERE wanted.job IS NULL AND tenant = wanted.tenant
+       AND short(key) = short(wanted.key) AND key <> '' ORDER BY number LIMIT 1)
+    UNION ALL
+    (SELECT * FROM event_wait WHERE job = wanted.job AND key = wanted.key)
+    UNION ALL
+    (SELECT * FROM event_wait WHERE outermost = wanted.job AND short(key) = short(wanted.key)
+     ORDER BY number LIMIT 1)) AS candidate
+  ORDER BY number LIMIT 1)"};
+
+constexpr std::string_view insert_event_sql = R"(
+  INSERT INTO event (number, given_to, step, call, recorded, tenant, id, key, data, at, addressee,
+    sender)
+  SELECT * FROM unnest($*))";
+
+constexpr std::string_view update_event_sql = R"(
+  UPDATE event SET given_to = new.given_to, step = new.step, call = new.call,
+    recorded = new.recorded
+  FROM unnest($*) AS new (number, given_to, step, call, recorded) WHERE event.number = new.number)";
+
+constexpr std::string_view whole_event_columns =
+    "tenant, sender, step, call, recorded, number, id, key, data, at, addressee, given_to";
+
+constexpr Lookup event_by_number{"number", whole_event_columns,
+                                 "FROM event WHERE number = wanted.number"};
+
+constexpr Lookup event_by_id{
+    "tenant, id", whole_event_columns,
+    "FROM event WHERE tenant = wanted.tenant AND short(id) = short(wanted.id)"};
+
+constexpr Lookup events_given_to{"job", whole_event_columns,
+                                 "FROM event WHERE given_to = wanted.job AND NOT recorded"};
+
+constexpr Lookup oldest_kept_event{"tenant, key, job, outermost", whole_event_columns, R"(
+  FROM unnest(ARRAY[0, wanted.job, wanted.outermost]) AS taker (job), LATERAL (
+    SELECT * FROM event WHERE tenant = wanted.tenant AND short(key) = short(wanted.key)
+      AND coalesce(addressee, 0) = taker.job AND given_to IS NULL
+    ORDER BY number LIMIT 1) AS candidate
+  ORDER BY number LIMIT 1)"};
+
+engine::TakenEvent as_taken(const EventLine& line) {
+  return {line.number, line.id, line.key, line.data, line.at};
+}
+
+/// Matches the keys of a cache that begin with this tenant and event key.
+auto on_event_key(const std::string& tenant, const std::string& key) {
+  return
+      [&](const auto& queue) { return std::get<1>(queue) == key && std::get<0>(queue) == tenant; };
+}
+
+}  // namespace
+
+WaitRows::WaitRows(RowBuffer& buffer, JobRows& jobs)
+    : buffer_(buffer),
+      jobs_(jobs),
+      write_(buffer, write_wait_sql),
+      delete_(buffer, delete_wait_sql),
+      waits_(buffer, wait_by_place, read_by(read_wait),
+             [this](const Place& place, const std::optional<Wait>& wait) { write(place, wait); }),
+      oldest_(buffer, oldest_wait,
+              [this](const Queue&, std::optional<Oldest>& oldest, const Row& row) {
+                read_oldest(oldest, row);
+              }) {}
+
+WaitRows::Wait WaitRows::read_wait(const Row& row, int first) {
+  Wait wait;
+  row.read(first, wait.call, wait.number, wait.tenant, wait.key, wait.outermost);
+  return wait;
+}
+
+void WaitRows::read_oldest(std::optional<Oldest>& oldest, const Row& row) {
+  const Place place{row.get<JobId>(1), row.get<engine::StepIndex>(2)};
+  Wait wait = read_wait(row, 3);
+  oldest = Oldest{place, wait.number};
+  waits_.learn(place, std::move(wait));
+  jobs_.want(std::get<JobId>(place));
+}
+
+void WaitRows::write(const Place& place, const std::optional<Wait>& wait) {
+  if (!wait) return delete_.add(place);
+  write_.add(place, wait->call, wait->number, wait->tenant, wait->key, wait->outermost);
+}
+
+std::optional<EventWait> WaitRows::first(const SentEvent& event) {
+  const Queue queue = queue_of(event);
+  while (const std::optional<Oldest> oldest = oldest_.get(queue)) {
+    const auto [job, step] = oldest->place;
+    const std::optional<Wait>& wait = waits_.get(oldest->place);
+    if (wait && wait->number == oldest->number) return EventWait{job, step, wait->call};
+    oldest_.forget(queue);
+  }
+  return std::nullopt;
+}
+
+std::optional<std::uint64_t> WaitRows::call_waiting(JobId job, engine::StepIndex step) {
+  const std::optional<Wait>& wait = waits_.get({job, step});
+  return wait ? std::optional(wait->call) : std::nullopt;
+}
+
+void WaitRows::begin(const EventWait& wait, const std::string& key) {
+  const JobRow* job = jobs_.find(wait.job);
+  if (job == nullptr) return;
+  waits_.put({wait.job, wait.step},
+             Wait{wait.call, buffer_.next_number(), job->tenant, key, job->outermost});
+  if (!key.empty()) oldest_.refresh(on_event_key(job->tenant, key));
+}
+
+void WaitRows::note_removed(JobId job) {
+  waits_.refresh([job](const Place& place) { return std::get<JobId>(place) == job; });
+}
+
+EventRows::EventRows(RowBuffer& buffer, JobRows& jobs)
+    : buffer_(buffer),
+      jobs_(jobs),
+      delete_(buffer, "DELETE FROM event WHERE number = ANY($1)"),
+      insert_(buffer, insert_event_sql),
+      update_(buffer, update_event_sql),
+      events_(buffer, event_by_number, read_by(read_whole),
+              [this](Number number, std::optional<Event>& event) { write(number, event); }),
+      numbers_(buffer, event_by_id,
+               [this](const auto&, auto& number, const Row& row) { number = learn(row); }),
+      given_(buffer, events_given_to,
+             [this](JobId, auto& numbers, const Row& row) { numbers.insert(learn(row)); }),
+      oldest_(buffer, oldest_kept_event,
+              [this](const Queue&, auto& number, const Row& row) { number = learn(row); }) {}
+
+EventRows::Event EventRows::read_whole(const Row& row, int first) {
+  Event event;
+  event.line = read_event(
+      row, row.read(first, event.tenant, event.sender, event.step, event.call, event.recorded));
+  return event;
+}
+
+engine::EventNumber EventRows::learn(const Row& row) {
+  Event event = read_whole(row, 1);
+  const Number number = event.line.number;
+  events_.learn(number, std::move(event));
+  return number;
+}
+
+void EventRows::write(Number number, std::optional<Event>& event) {
+  if (!event) return delete_.add(number);
+  const EventLine& line = event->line;
+  const auto changing = std::tie(number, line.given_to, event->step, event->call, event->recorded);
+  if (std::exchange(event->is_inserted, true)) return update_.add(changing);
+  insert_.add(changing, event->tenant, line.id, line.key, line.data, line.at, line.job,
+              event->sender);
+}
+
+void EventRows::want_first(JobId job, const std::string& key) {
+  if (const JobRow* row = jobs_.peek(job)) oldest_.want({row->tenant, key, job, row->outermost});
+}
+
+std::optional<EventLine> EventRows::find(const std::string& tenant, const std::string& id) {
+  const std::optional<Number> number = numbers_.get({tenant, id});
+  if (!number) return std::nullopt;
+  const std::optional<Event>& event = events_.get(*number);
+  return event ? std::optional(event->line) : std::nullopt;
+}
+
+engine::EventNumber EventRows::insert(const SentEvent& event) {
+  const Number number = buffer_.next_number();
+  events_.put(number, Event{.tenant = event.tenant,
+                            .sender = event.by,
+                            .line = {number, event.id, event.key, event.data, event.at, event.job},
+                            .is_inserted = false});
+  numbers_.put({event.tenant, event.id}, number);
+  oldest_.refresh(on_event_key(event.tenant, event.key));
+  return number;
+}
+
+bool EventRows::remove(Number number) {
+  std::optional<Event>& event = events_.get(number);
+  if (!event) return false;
+  if (jobs_.is_unsettled(event->sender)) {
+    if (event->line.given_to) return false;
+    // As if its sender had taken it: the id stays, and no wait finds it.
+    event->line.given_to = event->sender;
+    event->recorded = true;
+    events_.edit(number);
+    return false;
+  }
+  if (event->line.given_to && !event->recorded) return false;
+  events_.put(number, std::nullopt);
+  return true;
+}
+
+std::optional<engine::TakenEvent> EventRows::first(JobId job, const std::string& key) {
+  const JobRow* row = jobs_.find(job);
+  if (row == nullptr) return std::nullopt;
+  const Queue queue{row->tenant, key, job, row->outermost};
+  while (const std::optional<Number> oldest = oldest_.get(queue)) {
+    const std::optional<Event>& event = events_.get(*oldest);
+    if (event && !event->line.given_to) return as_taken(event->line);
+    oldest_.forget(queue);
+  }
+  return std::nullopt;
+}
+
+void EventRows::give(Number number, const EventWait& to) {
+  std::optional<Event>& event = events_.edit(number);
+  if (!event) return;
+  event->line.given_to = to.job;
+  event->step = to.step;
+  event->call = to.call;
+  if (std::set<Number>* given = given_.peek(to.job)) given->insert(number);
+}
+
+void EventRows::take(Number number) {
+  if (std::optional<Event>& event = events_.edit(number)) event->recorded = true;
+}
+
+std::vector<engine::GivenEvent> EventRows::given(JobId job) {
+  std::vector<engine::GivenEvent> given;
+  for (const Number number : given_.get(job)) {
+    const std::optional<Event>& event = events_.get(number);
+    if (!event || event->recorded) continue;
+    given.push_back({event->step, event->call, as_taken(event->line)});
+  }
+  return given;
+}
+
+}  // namespace stepd::storage::postgres

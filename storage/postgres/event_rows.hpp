@@ -1,0 +1,111 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "storage/exchange.hpp"
+#include "storage/postgres/job_rows.hpp"
+
+namespace stepd::storage::postgres {
+
+/// The waits of steps for events and letters, within one transaction. `ExchangeRows` describes the
+/// operations.
+class WaitRows {
+ public:
+  WaitRows(RowBuffer& buffer, JobRows& jobs);
+
+  void want(JobId job, engine::StepIndex step) { waits_.want({job, step}); }
+  void want_first(const SentEvent& event) { oldest_.want(queue_of(event)); }
+
+  [[nodiscard]] std::optional<EventWait> first(const SentEvent& event);
+  [[nodiscard]] std::optional<std::uint64_t> call_waiting(JobId job, engine::StepIndex step);
+  void begin(const EventWait& wait, const std::string& key);
+  void end(JobId job, engine::StepIndex step) { waits_.put({job, step}, std::nullopt); }
+
+  /// Saves a lookup: a job that has just been inserted does not wait.
+  void note_new(JobId job) { waits_.learn({job, 0}, std::nullopt); }
+  /// The job's waits are being deleted.
+  void note_removed(JobId job);
+
+ private:
+  struct Wait {
+    std::uint64_t call = 0;
+    engine::EventNumber number{};
+    std::string tenant{};
+    std::string key{};
+    std::optional<JobId> outermost{};
+  };
+  using Place = std::tuple<JobId, engine::StepIndex>;
+  using Queue = std::tuple<std::string, std::string, std::optional<JobId>>;  // tenant, key, job
+  struct Oldest {
+    Place place{};
+    engine::EventNumber number{};
+  };
+
+  [[nodiscard]] static Queue queue_of(const SentEvent& event) {
+    return {event.tenant, event.key, event.job};
+  }
+  [[nodiscard]] static Wait read_wait(const Row& row, int first);
+  void read_oldest(std::optional<Oldest>& oldest, const Row& row);
+  void write(const Place& place, const std::optional<Wait>& wait);
+
+  RowBuffer& buffer_;
+  JobRows& jobs_;
+  BulkStatement write_;
+  BulkStatement delete_;
+  Cache<Place, std::optional<Wait>> waits_;
+  Cache<Queue, std::optional<Oldest>> oldest_;  // the wait that it names may have ended since
+};
+
+/// Events, within one transaction. `ExchangeRows` describes the operations.
+class EventRows {
+ public:
+  EventRows(RowBuffer& buffer, JobRows& jobs);
+
+  void want(const std::string& tenant, const std::string& id) { numbers_.want({tenant, id}); }
+  void want_given(JobId job) { given_.want(job); }
+  /// Ignored unless the job has been fetched.
+  void want_first(JobId job, const std::string& key);
+
+  [[nodiscard]] std::optional<EventLine> find(const std::string& tenant, const std::string& id);
+  [[nodiscard]] engine::EventNumber insert(const SentEvent& event);
+  bool remove(engine::EventNumber number);
+  [[nodiscard]] std::optional<engine::TakenEvent> first(JobId job, const std::string& key);
+  void give(engine::EventNumber number, const EventWait& to);
+  void take(engine::EventNumber number);
+  [[nodiscard]] std::vector<engine::GivenEvent> given(JobId job);
+
+ private:
+  using Number = engine::EventNumber;
+  struct Event {
+    std::string tenant{};
+    std::optional<JobId> sender{};
+    engine::StepIndex step = 0;  // of `line.given_to`, like the next
+    std::uint64_t call = 0;
+    bool recorded = false;
+    EventLine line{};
+    bool is_inserted = true;
+  };
+  /// Tenant, key, the job and its outermost.
+  using Queue = std::tuple<std::string, std::string, JobId, std::optional<JobId>>;
+
+  [[nodiscard]] static Event read_whole(const Row& row, int first);
+  Number learn(const Row& row);
+  void write(Number number, std::optional<Event>& event);
+
+  RowBuffer& buffer_;
+  JobRows& jobs_;
+  BulkStatement delete_;  // before the insert, which may take over an id
+  BulkStatement insert_;
+  BulkStatement update_;
+  Cache<Number, std::optional<Event>> events_;
+  Cache<std::tuple<std::string, std::string>, std::optional<Number>> numbers_;  // by tenant and id
+  Cache<JobId, std::set<Number>> given_;        // some may have been taken since
+  Cache<Queue, std::optional<Number>> oldest_;  // it may have been given or removed since
+};
+
+}  // namespace stepd::storage::postgres

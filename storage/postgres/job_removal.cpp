@@ -1,0 +1,212 @@
+#include "storage/postgres/job_removal.hpp"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "storage/storable.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+constexpr std::string_view settle_key_sql = R"(
+  UPDATE job_key SET word = gone.word, settled_at = gone.settled_at
+  FROM unnest($*) AS gone (tenant, key, job, word, settled_at)
+  WHERE short(job_key.key) = short(gone.key) AND job_key.tenant = gone.tenant
+    AND job_key.job = gone.job)";
+
+// Up to 500 children go at once. The rows of `derived` that lead from an undo to the next stay for
+// as long as the job exists that is undone, and go with that.
+constexpr std::string_view delete_rest_sql = R"(
+  WITH RECURSIVE
+    forgotten (id) AS (
+      SELECT id FROM unnest($1) AS gone (id)
+      WHERE NOT EXISTS (SELECT FROM derived WHERE job = gone.id AND kind = 1 OFFSET 0)
+      UNION
+      SELECT undo.job FROM forgotten, LATERAL (
+        SELECT job FROM derived WHERE origin = forgotten.id AND kind = 1
+          AND NOT EXISTS (SELECT FROM job WHERE id = derived.job) OFFSET 0) AS undo),
+    derivations AS (DELETE FROM derived WHERE origin = ANY(ARRAY(SELECT id FROM forgotten))),
+    reliances AS (DELETE FROM reliance WHERE job = ANY($1)),
+    journals AS (DELETE FROM journal WHERE job = ANY($1)),
+    blobs AS (DELETE FROM step_blob WHERE job = ANY($1)),
+    tags AS (DELETE FROM job_tag WHERE job = ANY($1)),
+    waits AS (DELETE FROM event_wait WHERE job = ANY($1)),
+    broods AS (DELETE FROM brood WHERE parent = ANY($1))
+  DELETE FROM child WHERE parent = ANY(ARRAY(
+    SELECT id FROM unnest($1) AS gone (id)
+    WHERE NOT EXISTS (SELECT FROM child WHERE parent = gone.id OFFSET 500))))";
+
+constexpr std::string_view note_parent_sql = R"(
+  INSERT INTO removed_parent (job) SELECT id FROM unnest($1) AS gone (id)
+  WHERE EXISTS (SELECT FROM child WHERE parent = gone.id OFFSET 0)
+    OR EXISTS (SELECT FROM job WHERE parent = gone.id AND outermost IS NOT NULL OFFSET 0)
+  ON CONFLICT DO NOTHING)";
+
+// An unsettled job for whose sake `wanted.id` stays. Above a job are its parent and the job that it
+// undoes, and so on upwards. It stays for those, and for jobs that come from it or from them, or
+// that keep what they did.
+constexpr std::string_view referrer_sql = R"((
+  WITH RECURSIVE above (id) AS (
+    SELECT wanted.id
+    UNION
+    SELECT next.id FROM above, LATERAL (
+      SELECT parent FROM job WHERE id = above.id AND parent IS NOT NULL
+      UNION ALL
+      SELECT origin FROM derived WHERE job = above.id AND kind = 1 OFFSET 0) AS next (id))
+  SELECT other.id FROM above, LATERAL (
+    SELECT above.id WHERE above.id <> wanted.id
+    UNION ALL
+    SELECT job FROM derived WHERE origin = above.id
+    UNION ALL
+    SELECT job FROM reliance WHERE origin = above.id OFFSET 0) AS other (id)
+  WHERE (SELECT settled_at IS NULL FROM job WHERE id = other.id) LIMIT 1))";
+
+// A lookup is its columns followed by its source, so the referrer is the last column.
+constexpr Lookup ties_of_job{"id", R"(
+  EXISTS (SELECT FROM job WHERE parent = wanted.id AND outermost IS NOT NULL),
+  (SELECT count(*) FROM step_blob WHERE job = wanted.id) +
+    (SELECT least(coalesce(sum(spawned), 0), 500)::bigint FROM brood WHERE parent = wanted.id),)",
+                             referrer_sql};
+
+// The parent is asked first, for speed: it may have a great many children.
+std::string expired_jobs_sql(std::string_view has_succeeded) {
+  return std::string("SELECT id FROM job AS wanted WHERE (word = 7) = ")
+      .append(has_succeeded)
+      .append(R"(
+        AND settled_at IS NOT NULL AND outermost IS NULL AND coalesce(imported_at, settled_at) < $1
+        AND CASE WHEN (SELECT settled_at IS NULL FROM job WHERE id = wanted.parent) THEN false
+          ELSE )")
+      .append(referrer_sql)
+      .append(" IS NULL END ORDER BY coalesce(imported_at, settled_at) LIMIT $2");
+}
+static_assert(static_cast<int>(engine::JobWord::succeeded) == 7 &&
+              static_cast<int>(engine::Origin::Kind::undo) == 1);
+
+constexpr std::string_view orphans_sql = R"(
+  SELECT body.id FROM removed_parent, LATERAL (
+    SELECT id FROM job WHERE parent = removed_parent.job AND outermost IS NOT NULL LIMIT $1) AS body
+  LIMIT $1)";
+
+constexpr std::string_view sweep_children_sql = R"(
+  DELETE FROM child WHERE ctid = ANY(ARRAY(
+    SELECT left_behind.ctid FROM removed_parent, LATERAL (
+      SELECT ctid FROM child WHERE parent = removed_parent.job LIMIT $1) AS left_behind
+    LIMIT $1)))";
+
+constexpr std::string_view unnote_parents_sql = R"(
+  DELETE FROM removed_parent WHERE job = ANY(ARRAY(
+    SELECT job FROM removed_parent AS noted
+    WHERE NOT EXISTS (SELECT FROM child WHERE parent = noted.job OFFSET 0)
+      AND NOT EXISTS (SELECT FROM job WHERE parent = noted.job AND outermost IS NOT NULL OFFSET 0)
+    LIMIT $1)))";
+
+}  // namespace
+
+JobRemoval::JobRemoval(RowBuffer& buffer, JobRows& jobs, Derivations& derivations, WaitRows& waits,
+                       ChildRows& children)
+    : buffer_(buffer),
+      jobs_(jobs),
+      derivations_(derivations),
+      waits_(waits),
+      children_(children),
+      settle_key_(buffer, settle_key_sql),
+      delete_rest_(buffer, delete_rest_sql),
+      note_parent_(buffer, note_parent_sql),
+      ties_(buffer, ties_of_job, [](JobId, Ties& ties, const Row& row) {
+        row.read(1, ties.has_bodies, ties.rows, ties.referrer);
+      }) {}
+
+void JobRemoval::want(JobId id) {
+  const JobRow* job = jobs_.peek(id);
+  if (job == nullptr) return;
+  ties_.want(id);
+  if (job->outermost && job->parent) jobs_.want(*job->parent);
+}
+
+/// That nobody refers to it stays true until `refresh`, but a referrer may have settled or gone.
+std::optional<JobId> JobRemoval::referrer(JobId id) {
+  const Ties* known = ties_.peek(id);
+  if (known != nullptr && known->referrer) ties_.forget(id);
+  return ties_.get(id).referrer;
+}
+
+ChangeResult JobRemoval::remove_unless_referred(JobId id, TimePoint at) {
+  const JobRow* job = jobs_.find(id);
+  if (job == nullptr) return Conflict{};
+  if (job->outermost && job->parent && jobs_.find(*job->parent) != nullptr) {
+    return Referred{*job->parent, true};
+  }
+  if (const auto by = referrer(id)) return Referred{*by};
+  const bool has_bodies = ties_.get(id).has_bodies;
+  remove(id, at);
+  if (!has_bodies) return Committed{};
+  bodies_removed_ += remove_bodies(bodies_at_once - bodies_removed_);
+  buffer_.flush().send(std::string(unnote_parents_sql), rows_max);
+  return Committed{};
+}
+
+void JobRemoval::remove(JobId id, TimePoint at) {
+  const JobRow* job = jobs_.find(id);
+  if (job == nullptr) return;
+  rows_removed_ += ties_.get(id).rows + static_cast<std::int64_t>(job->last_row) + 2;
+  if (!job->key.empty()) {
+    settle_key_.add(job->tenant, job->key, id, job->head.word, job->head.settled_at.value_or(at));
+  }
+  delete_rest_.add(id);
+  note_parent_.add(id);
+  jobs_.remove(id);
+  derivations_.refresh();
+  waits_.note_removed(id);
+  children_.note_removed(id);
+}
+
+std::size_t JobRemoval::expire_jobs(const Expiry& expiry, std::size_t limit) {
+  const Rows succeeded =
+      buffer_.flush().send(expired_jobs_sql("true"), expiry.succeeded_before, limit);
+  const Rows others = buffer_.query(expired_jobs_sql("false"), expiry.unsuccessful_before, limit);
+  std::vector<JobId> expired;
+  for (const Rows& rows : {succeeded, others}) {
+    for (const Row& row : rows) expired.push_back(row.get<JobId>(0));
+  }
+  expired.resize(std::min(expired.size(), limit));
+  for (const JobId id : expired) {
+    jobs_.want(id);
+    ties_.want(id);
+  }
+  std::size_t removed = 0;
+  while (removed < expired.size() && has_room()) remove(expired[removed++], {});
+  return removed;
+}
+
+std::size_t JobRemoval::remove_bodies(std::size_t limit) {
+  std::size_t done = 0;
+  while (done < limit && has_room()) {
+    const Rows orphans = buffer_.query(std::string(orphans_sql), limit - done);
+    if (orphans.empty()) break;
+    for (const Row& row : orphans) {
+      jobs_.want(row.get<JobId>(0));
+      ties_.want(row.get<JobId>(0));
+    }
+    for (auto row = orphans.begin(); row != orphans.end() && has_room(); ++row, ++done) {
+      const auto id = row->get<JobId>(0);
+      if (jobs_.is_unsettled(id) || referrer(id)) {
+        jobs_.make_ordinary(id);
+      } else {
+        remove(id, {});
+      }
+    }
+  }
+  return done;
+}
+
+std::size_t JobRemoval::sweep(std::size_t limit) {
+  const auto rows = std::min(limit, static_cast<std::size_t>(rows_max));
+  const Rows children = buffer_.flush().send(std::string(sweep_children_sql), rows);
+  const Rows notes = buffer_.query(std::string(unnote_parents_sql), rows_max);
+  has_swept_ = has_swept_ || notes.affected() != 0;
+  rows_removed_ += static_cast<std::int64_t>(children.affected());
+  return children.affected();
+}
+
+}  // namespace stepd::storage::postgres

@@ -1,0 +1,131 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "storage/letter_rows.hpp"
+#include "storage/postgres/event_rows.hpp"
+#include "storage/postgres/job_rows.hpp"
+#include "storage/postgres/setting_rows.hpp"
+
+namespace stepd::storage::postgres {
+
+/// Messages, letters, bundles and instances of sagas, within one transaction.
+class CachedLetters final : public LetterRows {
+ public:
+  CachedLetters(RowBuffer& buffer, JobRows& jobs, WaitRows& waits, SettingRows& settings);
+
+  void want_message(const std::string& tenant, const std::string& id) {
+    numbers_.want({tenant, id});
+  }
+  void want_letter(engine::EventNumber letter) { letters_.want(letter); }
+  void want_dead_letters(JobId job) { dead_.want(job); }
+  /// For the instances that it may reach or begin.
+  void want(const std::string& tenant, const engine::Delivery& to);
+  /// For its job's letters, but not for the messages that it publishes.
+  void want(const Change& change);
+  /// Once that has been fetched: for the letters that its job may be given next.
+  void want_next_letters(const Change& change);
+
+  /// A rerun of the job that a message made stands for that job: the letter is no longer dead
+  /// (M16).
+  void revive(JobId origin, JobId rerun);
+
+  std::optional<MessageLine> message(const std::string& tenant, const std::string& id) override;
+  std::optional<engine::EventNumber> insert(const SentMessage& message) override;
+  engine::EventNumber restore(const engine::GivenUp& given_up) override;
+  void write(const LetterRow& letter) override;
+  void remove_letter(engine::EventNumber number) override;
+  std::optional<LetterRow> letter(engine::EventNumber number) override;
+  std::optional<LetterRow> letter(const std::string& tenant, const std::string& message,
+                                  const std::string& subscriber) override;
+  std::vector<LetterRow> open_letters(JobId instance) override;
+  std::vector<LetterRow> early_letters(const InstanceName& name) override;
+  std::optional<engine::GivenEvent> first_letter(JobId instance) override;
+  std::vector<engine::GivenEvent> given_letters(JobId instance) override;
+  void give_letter(engine::EventNumber number, std::uint64_t call) override;
+  void take_letter(engine::EventNumber number) override;
+  void write(const Bundle& bundle) override;
+  std::optional<Bundle> take_bundle(engine::EventNumber up_to) override;
+
+  std::optional<InstanceLine> instance(const InstanceName& name) override;
+  void write(const InstanceName& name, const InstanceLine& instance) override;
+  void remove(const InstanceName& name) override;
+  void write(JobId instance, const engine::Observations& observed) override;
+  std::vector<JobId> observers(const std::string& tenant, const std::string& saga,
+                               const engine::Observed& of) override;
+
+  void write(const engine::Subscription& subscription) override { settings_.write(subscription); }
+  bool remove(const engine::Subscription& subscription) override {
+    return settings_.remove(subscription);
+  }
+  std::uint64_t definitions_revision() override { return buffer_.totals().definitions_revision; }
+  void write(const engine::StoredDefinition& definition, std::uint64_t revision) override {
+    settings_.write(definition, revision);
+  }
+  std::optional<engine::StoredDefinition> definition(const engine::DefinitionKey& key) override {
+    return settings_.definition(key);
+  }
+  void write(const engine::DefinitionKey& schedule,
+             const engine::ScheduleProgress& progress) override {
+    settings_.write(schedule, progress);
+  }
+
+ private:
+  using Number = engine::EventNumber;
+  using Numbers = std::set<Number>;  // as an index: some letters may have left it since
+  using Name = std::tuple<std::string, std::string, std::string>;
+  using Observation = std::tuple<std::string, std::string, std::string, std::string>;
+  struct Content {
+    std::string tenant{};
+    engine::GivenEvent heard{};  // the fields that come from the message
+  };
+  /// An instance's given letters, and the first ones that wait for it.
+  struct Inbox {
+    Numbers letters{};
+    int waiting_read = 0;
+    std::optional<Number> read_up_to{};  // later ones may wait unread; absent: none does
+  };
+
+  [[nodiscard]] static Content read_content(const Row& row, int first);
+  Number learn(const Row& row);
+  void read_inbox(Inbox& inbox, const Row& row);
+  void want_instance(JobId instance);
+  Number insert(const SentMessage& message, bool keyed_by_id);
+  template <class Fits>
+  [[nodiscard]] std::vector<LetterRow> letters_that(const Numbers& numbers, const Fits& fits);
+  [[nodiscard]] engine::GivenEvent as_heard(const LetterRow& letter, JobId instance);
+  void write_letter(Number number, const std::optional<LetterRow>& letter);
+  void write_instance(const Name& name, const std::optional<InstanceLine>& instance);
+  void write_observations(JobId instance, const engine::Observations& observed);
+
+  RowBuffer& buffer_;
+  JobRows& jobs_;
+  WaitRows& waits_;
+  SettingRows& settings_;
+  BulkStatement insert_message_;  // before the letters, which read its tenant
+  BulkStatement write_letter_;
+  BulkStatement delete_letter_;
+  BulkStatement insert_bundle_;
+  BulkStatement write_instance_;
+  BulkStatement delete_instance_;
+  BulkStatement delete_observations_;
+  BulkStatement insert_observation_;
+  Cache<std::tuple<std::string, std::string>, std::optional<Number>> numbers_;  // by tenant and id
+  Cache<Number, std::optional<MessageLine>> lines_;
+  Cache<Number, Content> contents_;
+  Cache<Number, std::optional<LetterRow>> letters_;
+  Cache<Name, std::optional<Number>> delivered_;  // by tenant, message id and subscriber
+  Cache<JobId, Inbox> inboxes_;
+  Cache<JobId, Numbers> dead_;
+  Cache<Name, Numbers> early_;  // by tenant, saga and correlation id, like the next
+  Cache<Name, std::optional<InstanceLine>> instances_;
+  Cache<JobId, engine::Observations> observed_;    // only what this transaction has written
+  Cache<Observation, std::set<JobId>> observers_;  // by tenant, saga, type and value
+};
+
+}  // namespace stepd::storage::postgres

@@ -1,0 +1,65 @@
+#include "storage/postgres/row_cache.hpp"
+
+namespace stepd::storage::postgres {
+
+/// Every statement here is meant to probe an index once for each row of its arrays. A table that
+/// has grown since it was last analysed would otherwise be scanned while the store's lock is held.
+RowBuffer::RowBuffer(WriteTransaction& transaction) : transaction_(transaction) {
+  transaction.connection().send(R"(
+    SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+      set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
+      set_config('jit', 'off', true))");
+}
+
+Connection& RowBuffer::flush() {
+  Connection& connection = transaction_.connection();
+  for (BufferedRows* cache : caches_) cache->write_back();
+  for (BulkStatement* statement : statements_) statement->send(connection);
+  return connection;
+}
+
+void RowBuffer::fetch() {
+  Connection& connection = flush();
+  for (BufferedRows* cache : caches_) cache->send_lookups(connection);
+  connection.sync();
+  for (BufferedRows* cache : caches_) cache->read_answers();
+}
+
+bool ColumnArrays::is_full() const {
+  std::size_t bytes = 0;
+  for (const Array& column : parts_.back()) bytes += column.bytes();
+  return bytes >= part_bytes;
+}
+
+std::vector<Rows> ColumnArrays::send(Connection& connection, std::string_view sql) {
+  if (parts_.empty()) return {};
+  std::string numbers = "$1";
+  for (std::size_t column = 2; column <= parts_.front().size(); ++column) {
+    numbers.append(", $").append(std::to_string(column));
+  }
+  std::string statement(sql);
+  if (const std::size_t all = statement.find("$*"); all != std::string::npos) {
+    statement.replace(all, 2, numbers);
+  }
+  std::vector<Rows> results;
+  for (const std::vector<Array>& part : std::exchange(parts_, {})) {
+    std::vector<Parameter> parameters;
+    parameters.reserve(part.size());
+    for (const Array& column : part) parameters.push_back(column.parameter());
+    results.push_back(connection.send_with(statement, std::move(parameters)));
+  }
+  return results;
+}
+
+/// `OFFSET 0` keeps the planner from turning the subquery into a join that it may reorder.
+std::string Lookup::sql() const {
+  return std::string("SELECT wanted.place, found.* FROM unnest($*) AS wanted (place, ")
+      .append(key_names)
+      .append("), LATERAL (SELECT ")
+      .append(columns)
+      .append(" ")
+      .append(source)
+      .append(" OFFSET 0) AS found");
+}
+
+}  // namespace stepd::storage::postgres
