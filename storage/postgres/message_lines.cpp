@@ -168,7 +168,8 @@ std::vector<InstanceLine> PostgresReader::instances(const InstanceFilter& filter
 std::optional<InstanceLine> PostgresReader::instance(const std::string& tenant,
                                                      const InstancePlace& place) {
   constexpr std::string_view named = R"(
-    FROM instance WHERE tenant = $1 AND short(saga) = short($2) AND short(correlation) = short($3))";
+    FROM instance WHERE tenant = $1 AND short(saga) = short($2)
+      AND short(correlation) = short($3))";
   return read_first(source_.query(select_sql(postgres::instance_columns, named), tenant, place.saga,
                                   place.correlation),
                     postgres::read_instance);

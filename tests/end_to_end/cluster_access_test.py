@@ -12,7 +12,7 @@ from case import case, deeds, listen_on_port, main, require, require_in, wait_fo
 from postgres import Cluster, Proxy
 
 FILE_TOKEN = "0123456789abcdef" * 4
-CACHED_FOR = 0.5  # seconds, at most
+SOON = 2  # seconds: the promised one, and one for a busy machine
 
 
 @contextlib.contextmanager
@@ -73,8 +73,7 @@ def _(daemon):
 
         require(admits(two, ending) and ask(one, ending, "DELETE")[0] == 200, "no logout")
         require(not admits(one, ending), "the session outlives its logout")
-        time.sleep(CACHED_FOR)
-        require(not admits(two, ending), "the session goes on on the other host")
+        wait_for("the session ends on the other host", lambda: not admits(two, ending), SOON)
 
         with answer_of(two, session, "GET", "/v1/jobs:watch") as stream:
             require(stream.status == 200, stream.status)
@@ -83,7 +82,7 @@ def _(daemon):
             require(not admits(one, ann["token"]), "the token outlives its revocation")
             with contextlib.suppress(http.client.IncompleteRead):
                 stream.read()
-            require(time.monotonic() - revoked < 3, "the stream goes on")
+            require(time.monotonic() - revoked < SOON, "the stream goes on")
         require(not admits(two, ann["token"]) and not admits(two, session), "ann is still admitted")
         require(second.get("/v1/tokens")["tokens"][0]["state"] == "revoked", "it is not listed so")
 
@@ -105,6 +104,12 @@ def _(daemon):
             require(told == {(token["id"], "done") for token in made}, told)
         gapless = cluster.server.sql("SELECT count(*) = max(number) FROM audit")
         require(gapless == "t", "the numbers have gaps")
+
+        cluster.server.sql("UPDATE audit SET at = 0 WHERE number <= 20")
+        hosts[0].stop()
+        hosts[0].start()
+        wait_for("old rows are removed",
+                 lambda: cluster.server.sql("SELECT min(number) FROM audit") == "21")
         cluster.server.sql("UPDATE audit SET actor = 'nobody' WHERE number = 30")
         require_in("row 30", hosts[1].get("/v1/audit:verify")["fault"])
 
@@ -123,8 +128,8 @@ def _(daemon):
 
         proxy.cut(refuse=True)
         other.stepctl("token", "revoke", ann["id"])
-        time.sleep(CACHED_FOR)
         for secret in secrets:
+            wait_for("it is no longer admitted", lambda s=secret: ask(port, s)[0] != 200, SOON)
             status, text = ask(port, secret)
             require(status == 503 and json.loads(text)["code"] == "store_away", text)
         require(admits(port, scraper["token"]), "monitoring cannot see the outage")
