@@ -42,7 +42,8 @@ constexpr std::string_view drop_body_sql = R"(
 constexpr std::string_view expire_message_ids_sql = R"(
   DELETE FROM message WHERE number = ANY(ARRAY(
     SELECT number FROM message WHERE (body = '') = true AND at < $1
-      AND (may_repeat AND (SELECT settled_at IS NULL FROM job WHERE id = message.sender)) IS NOT TRUE
+      AND (may_repeat AND (SELECT settled_at IS NULL FROM job WHERE id = message.sender))
+        IS NOT TRUE
     ORDER BY at LIMIT $2)))";
 
 constexpr std::string_view expire_instances_sql = R"(

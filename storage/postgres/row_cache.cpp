@@ -2,15 +2,6 @@
 
 namespace stepd::storage::postgres {
 
-/// Every statement here is meant to probe an index once for each row of its arrays. A table that
-/// has grown since it was last analysed would otherwise be scanned while the store's lock is held.
-RowBuffer::RowBuffer(WriteTransaction& transaction) : transaction_(transaction) {
-  transaction.connection().send(R"(
-    SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
-      set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
-      set_config('jit', 'off', true))");
-}
-
 Connection& RowBuffer::flush() {
   Connection& connection = transaction_.connection();
   for (BufferedRows* cache : caches_) cache->write_back();

@@ -35,7 +35,7 @@ class BufferedRows {
 /// where they are for as long as it is used.
 class RowBuffer {
  public:
-  explicit RowBuffer(WriteTransaction& transaction);
+  explicit RowBuffer(WriteTransaction& transaction) : transaction_(transaction) {}
   RowBuffer(const RowBuffer&) = delete;
   RowBuffer& operator=(const RowBuffer&) = delete;
 

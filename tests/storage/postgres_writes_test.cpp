@@ -1,0 +1,132 @@
+#include <algorithm>
+#include <catch2/catch.hpp>
+
+#include "tests/storage/backends.hpp"
+#include "tests/storage/hot_batches.hpp"
+
+using namespace stepd::storage;
+using namespace stepd::storage::testing;
+
+namespace {
+
+constexpr std::int64_t full_batch = 256;
+
+/// A store that is given full batches.
+class BusyStore {
+ public:
+  /// The round trips of a batch of `item(number)`, all of which must be stored.
+  template <class Item>
+  std::uint64_t round_trips(std::int64_t first, const Item& item) {
+    const std::uint64_t before = backend.store().round_trips();
+    commit(batch_of(first, full_batch, item));
+    REQUIRE(std::ranges::count(last.submits, SubmitResult{}) == std::ssize(last.submits));
+    REQUIRE(std::ranges::count(last.changes, committed) == std::ssize(last.changes));
+    return backend.store().round_trips() - before;
+  }
+
+  void commit(const std::vector<NewJob>& jobs) { last = backend.store().commit(epoch, jobs, {}); }
+  void commit(const std::vector<Change>& all) { last = backend.store().commit(epoch, {}, all); }
+  void commit(const std::vector<Posting>& all) {
+    last = backend.store().commit(epoch, {}, {}, all);
+  }
+
+  InPostgres backend;
+  Epoch epoch = backend.store().acquire();
+  BatchResult last;
+};
+
+}  // namespace
+
+TEST_CASE("a full batch of plain submits or steps takes two round trips", "[postgres]") {
+  BusyStore busy;
+  const auto rows_of_jobs = [&busy] {
+    return busy.backend.schema().number("SELECT sum(xmin::text::bigint)::bigint FROM job");
+  };
+
+  CHECK(busy.round_trips(1000, [](auto number) { return claimed_job(number); }) == 2);
+  CHECK(busy.round_trips(0, with_own_key) == 2);
+  CHECK(busy.round_trips(0, [](auto number) { return row(number, 2); }) == 2);
+  const auto versions = rows_of_jobs();
+  CHECK(busy.round_trips(0, [](auto number) { return row(number, 3); }) == 2);
+  CHECK(rows_of_jobs() == versions);
+  CHECK(busy.round_trips(0, [](auto n) { return row(n, 4, settled(JobWord::succeeded)); }) == 2);
+  CHECK(busy.round_trips(0, removal) == 3);
+}
+
+TEST_CASE("a full batch of children or events takes few round trips", "[postgres]") {
+  BusyStore busy;
+  busy.commit(batch_of(0, 2 * full_batch, [](auto number) { return claimed_job(number); }));
+
+  CHECK(busy.round_trips(0, [](auto number) { return spawning(number, number + 1000); }) == 2);
+  CHECK(busy.round_trips(0, [](auto number) { return settling_child(number + 1000, number); }) ==
+        2);
+  CHECK(busy.last.woke);
+
+  CHECK(busy.round_trips(full_batch, awaiting_own_event) == 3);
+  CHECK(busy.round_trips(full_batch, event_for) == 3);
+  CHECK(busy.last.mail.size() == full_batch);
+}
+
+TEST_CASE("a full batch of messages to sagas takes few round trips", "[postgres]") {
+  BusyStore busy;
+  const auto taking = [&busy](std::uint64_t row_number) {
+    return [&busy, row_number, mail = busy.last.mail](std::int64_t number) {
+      const auto posts = mail.empty() ? busy.backend.reader().find(id_of(number))->mail.posts
+                                      : mail.at(static_cast<std::size_t>(number)).posts;
+      return taking_letter(number, row_number, posts.at(0).event.number);
+    };
+  };
+
+  CHECK(busy.round_trips(0, [](auto number) { return saga_message(number, 1); }) == 2);
+  CHECK(busy.round_trips(0, [](auto number) { return saga_message(number, 2); }) == 3);
+  CHECK(busy.round_trips(0, taking(2)) == 3);
+  REQUIRE(busy.last.mail.size() == full_batch);
+  CHECK(busy.round_trips(0, taking(3)) == 2);
+  CHECK(busy.round_trips(0, [](auto number) { return saga_message(number, 3); }) == 3);
+  CHECK(busy.last.mail.size() == full_batch);
+}
+
+TEST_CASE("a full batch of permits of as many keys takes few round trips", "[postgres]") {
+  BusyStore busy;
+  busy.commit({policy_edit(0, stepd::engine::SemaphorePolicy{.per_key = {.concurrency = 1}})});
+
+  CHECK(busy.round_trips(0, [](auto number) { return asking_at_key(number, number); }) == 3);
+  CHECK(busy.round_trips(1000, [](auto n) { return asking_at_key(n, n - 1000); }) == 3);
+  CHECK(busy.round_trips(0, [](auto number) { return permit_use(number); }) == 4);
+  CHECK(busy.round_trips(0, [](auto number) { return permit_release(number); }) == 6);
+  CHECK(busy.last.mail.size() == full_batch);
+}
+
+TEST_CASE("a batch of more than 4 MiB is written in parts", "[postgres]") {
+  BusyStore busy;
+  const auto large = [](std::int64_t number) {
+    NewJob made = with_own_key(number);
+    made.key->key.append(40'000, 'k');
+    return made;
+  };
+
+  CHECK(busy.round_trips(0, large) == 2);
+  busy.commit(batch_of(0, full_batch, large));
+
+  CHECK(busy.last.submits == batch_of(0, full_batch, [](std::int64_t number) {
+          return SubmitResult{Duplicate{id_of(number), content('a')}};
+        }));
+}
+
+TEST_CASE("the children of a large parent are removed a few at a time", "[postgres]") {
+  BusyStore busy;
+  Store& store = busy.backend.store();
+  Change spawn = row(0, 2, settled(JobWord::failed));
+  spawn.children = batch_of(1, 600, [](std::int64_t number) {
+    NewJob child = job(number);
+    child.parent = {id_of(0), 0, std::to_string(number)};
+    return child;
+  });
+  busy.commit({job(0)});
+  busy.commit({spawn, removal(0)});
+
+  CHECK(store.expire(busy.epoch, {}, 400) == 400);
+  CHECK(store.expire(busy.epoch, {}, 400) == 200);
+  CHECK(store.expire(busy.epoch, {}, 400) == 0);
+  CHECK(busy.backend.schema().number("SELECT count(*) FROM removed_parent") == 0);
+}
