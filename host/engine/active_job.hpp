@@ -48,6 +48,12 @@ struct Acceptance {
   std::optional<Due> first_check{};  // of one that is prepared
 };
 
+/// A job has a ready step that only another host can call (N8).
+struct HandOver {
+  std::uint64_t target = 0;  // see JobHead
+  IndexSet last_calls{};     // the steps that this host still calls, once each
+};
+
 /// A job in memory, and what this turn has done to it so far.
 class ActiveJob {
  public:
@@ -205,6 +211,7 @@ class ActiveJob {
   bool says_more_later = false;          // its head waits until its batches are on disk
   JobHead head_on_record{};
   JobPermits permits{};
+  Rare<HandOver> hand_over{};
   std::string state_on_record{};  // of an instance, as it came with its letter: for the next call
   std::optional<Acceptance> acceptance{};  // of this turn
   // Asked before with the same request id; answered once that one's record is on disk.

@@ -80,6 +80,7 @@ Turn Engine::turn(std::span<Event> events, Now now) {
     std::visit([&state](auto& alternative) { state.on(alternative); }, event);
   }
   state.fire_timers(clock_leapt);
+  if (state.resubscribe_at && *state.resubscribe_at <= now.steady) state.subscribe_plugins();
   for (std::size_t next = 0; next < state.touched.size(); ++next) {
     if (ActiveJob* active = state.find(state.touched[next])) state.follow_up(*active);
   }
@@ -116,6 +117,9 @@ std::optional<SteadyPoint> Engine::wake_at() const {
   }
   if (state_->admit_at && (!earliest || state_->admit_look_at < *earliest)) {
     earliest = state_->admit_look_at;
+  }
+  if (state_->resubscribe_at && (!earliest || state_->resubscribe_at < earliest)) {
+    earliest = state_->resubscribe_at;
   }
   // What the end of a batch brought about goes out with the next turn.
   const bool has_more =

@@ -151,6 +151,7 @@ void Engine::State::on(CatalogueChanged& event) {
     if (!std::ranges::equal(catalogue->earlier_builds(name), builds)) types_to_offer.insert(name);
   }
   catalogue = std::move(event.catalogue);
+  update_foreign_targets();
   subscribe_plugins();
   for (auto& [id, active] : jobs) {
     // What leaves memory just now is made due by the offer, once it has left.

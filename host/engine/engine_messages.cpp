@@ -195,7 +195,10 @@ void Engine::State::edit(SubscriptionEdit edit) {
   postings.emplace_back(std::move(edit));
 }
 
+/// The other hosts do not count one that drains, and edit in its place (N8).
 void Engine::State::subscribe_plugins() {
+  resubscribe_at.reset();
+  if (draining && catalogue->has_other_hosts) return;
   for (SubscriptionEdit& wanted : subscribers.edits_for(*catalogue)) edit(std::move(wanted));
 }
 
@@ -243,7 +246,7 @@ Delivery Engine::State::delivery_of(const SentMessage& message, const Subscriber
     definition.message->replayed = replay != nullptr;
     if (!replay || !replay->keys_spent) definition.key_root = key_root_of(message, to);
   }
-  delivery.job = job_made(std::move(definition));
+  delivery.job = job_made(std::move(definition), to.workflow ? "" : std::string_view(message.type));
   return delivery;
 }
 
@@ -278,8 +281,10 @@ JobDefinition Engine::State::job_for(const SentMessage& message, const Subscribe
 }
 
 /// As the step types are today, and not when somebody subscribed (J2).
-NewJob Engine::State::job_made(JobDefinition definition) {
+NewJob Engine::State::job_made(JobDefinition definition, std::string_view message_type) {
   renew_snapshots(definition, *catalogue, settings.defaults);
+  if (catalogue->has_other_hosts && !message_type.empty())
+    prefer_subscriber(definition, message_type);
   const bool waits = definition.message->instance;
   NewJob job{.id = ids.next(now.wall),
              .tenant = definition.tenant,

@@ -165,8 +165,10 @@ bool Engine::State::needs(const JobState& job, const Permit& permit) const {
   if (permit.slot >= job.steps.size()) return false;
   const StepState& step = job.steps[permit.slot];
   if (is_used) return is_in_call(step) || held.contains(job.id);
-  return std::holds_alternative<Ready>(step.condition) &&
-         obstacle(job, permit.slot, *catalogue) == Obstacle::none &&
+  if (!std::holds_alternative<Ready>(step.condition)) return false;
+  // A request keeps its place while the job is with another host (N8).
+  const Obstacle found = obstacle(job, permit.slot, *catalogue);
+  return (found == Obstacle::none || found == Obstacle::elsewhere) &&
          permit.first == (step.phase == Phase::compensate);
 }
 

@@ -92,12 +92,13 @@ void Engine::State::follow_up(ActiveJob& active) {
   }
   if (!active.permits.empty()) return_permits(active);
   if (active.state().gate) pass_gates(active);
-  if (ending || is_handed_over(active)) return;
+  if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);
+  if (ending || draining) return;
   for (const StepIndex step : active.state().progress.active) {
     const StepState& state = active.state().steps[step];
     if (!std::holds_alternative<Ready>(state.condition) || active.is_queued(step)) continue;
     if (obstacle(active.state(), step, *catalogue) != Obstacle::none) continue;
-    if (!may_call(active, step)) continue;
+    if (!is_called_here(active, step) || !may_call(active, step)) continue;
     active.queue(step);
     const bool quick = lanes.is_quick(active.state().definition->steps[step].type);
     const Duration waits_since = now.steady.time_since_epoch();
@@ -127,6 +128,7 @@ void Engine::State::start_calls() {
 
 void Engine::State::start_call(ActiveJob& active, StepIndex step) {
   active.write(start(active.state(), step, rulebook()), now.wall);
+  if (active.hand_over) active.hand_over->last_calls.erase(step);
   if (!std::holds_alternative<Running>(active.state().steps[step].condition)) {
     follow_up(active);
     return;
@@ -175,6 +177,7 @@ void Engine::State::record(ActiveJob& active) {
   const bool release = rests && write_head;
   const bool goes_on_elsewhere = is_handed_over(active) && head.due == now.wall;
   if (release && head.due && !goes_on_elsewhere) head.wait = active.span();
+  if (release && active.hand_over) head.target = active.hand_over->target;
   for (const Entry& entry : active.draft().entries) {
     add_stop(active, entry);
     add_trouble(active, entry);
@@ -186,7 +189,7 @@ void Engine::State::record(ActiveJob& active) {
     forget_if_settled(active);
     return;
   }
-  if (release) note_due_in_store(head.due);
+  if (release && head.target == 0) note_due_in_store(head.due);
   active.leaving = active.leaving || release || settled || removed;
   ++active.batches_open;
   jobs_in_batch.push_back(active.state().id);
@@ -285,8 +288,9 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     const bool ready = std::holds_alternative<Ready>(state.condition);
     const auto* parked = std::get_if<Parked>(&state.condition);
     const Obstacle hindered = ready ? obstacle(job, step, *catalogue) : Obstacle::none;
+    const bool has_build = hindered == Obstacle::none || hindered == Obstacle::elsewhere;
     const bool lacks_build =
-        hindered != Obstacle::none && hindered != Obstacle::paused && hindered != Obstacle::gate;
+        !has_build && hindered != Obstacle::paused && hindered != Obstacle::gate;
     const bool is_undecidable = lacks_build && is_prepared(job);   // (P7)
     const bool is_outdated = hindered == Obstacle::version_unfit;  // (M20)
     head.attention = head.attention || is_undecidable || is_outdated || wants_attention(state);
@@ -296,8 +300,7 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     if (waits_for_type && head.needs != type) also_needs.insert(type);
     const bool waits_for_permit = active.permits.waits(step);
     lacks_permit = lacks_permit || waits_for_permit;
-    can_go_on = can_go_on || (ready && hindered == Obstacle::none && !waits_for_permit) ||
-                is_in_call(state);
+    can_go_on = can_go_on || (ready && has_build && !waits_for_permit) || is_in_call(state);
   }
   const bool is_idle = head.word == JobWord::queued || head.word == JobWord::running;
   if (is_idle && !can_go_on && (!head.needs.empty() || lacks_permit)) head.word = JobWord::waiting;
@@ -333,7 +336,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   if (active.permits.awaits_answer()) return false;
   for (const StepIndex step : job.progress.active) {
     if (is_in_call(job.steps[step])) return false;
-    if (std::holds_alternative<Ready>(job.steps[step].condition) && !is_handed_over(active) &&
+    if (std::holds_alternative<Ready>(job.steps[step].condition) && is_called_here(active, step) &&
         obstacle(job, step, *catalogue) == Obstacle::none && !active.permits.waits(step)) {
       return false;
     }

@@ -18,6 +18,7 @@
 #include "host/engine/queues_and_limits.hpp"
 #include "host/engine/subscribers.hpp"
 #include "host/engine/tenant_table.hpp"
+#include "host/model/shared_catalogue.hpp"
 #include "host/rules/job_machine.hpp"
 
 /// The inside of the engine; of no interest outside this room.
@@ -45,6 +46,7 @@ struct Engine::State {
         lanes({settings.calls_max, settings.quick_calls_max, settings.quick_below}),
         checks(settings.calls_max) {
     for (const auto& [name, type] : catalogue->types) types_to_offer.insert(name);
+    foreign_targets = targets_elsewhere(*catalogue);
     for (const Subscription& each : settings.subscriptions) subscribers.put(each);
     subscribe_plugins();
     for (const StoredDefinition& each : settings.queues_and_limits) semaphores.put(each, {});
@@ -110,7 +112,7 @@ struct Engine::State {
                                      const LetterAsked* replay = nullptr);
   [[nodiscard]] JobDefinition job_for(const SentMessage& message, const Subscriber& to,
                                       const std::string& name) const;
-  [[nodiscard]] NewJob job_made(JobDefinition definition);
+  [[nodiscard]] NewJob job_made(JobDefinition definition, std::string_view message_type = {});
   void publish(ActiveJob& active, StepIndex step, const Outcome& outcome);
   void note_observed(ActiveJob& active, const std::string& state);
   void give_up(ActiveJob& active, const Letter& letter, const Error& error);
@@ -162,8 +164,22 @@ struct Engine::State {
   /// So many more jobs it may take in and leave the others their part; of use with `shares_work`.
   [[nodiscard]] std::size_t room_beside_others() const;
   void claim_beside_others();
-  /// Its ready steps are left to another host: it is set aside as soon as no call of it runs.
-  [[nodiscard]] bool is_handed_over(const ActiveJob&) const { return draining; }
+
+  // Hosts with different plugins (engine_builds.cpp)
+  /// It is left to another host, and set aside as soon as its last calls here are over.
+  [[nodiscard]] bool is_handed_over(const ActiveJob& active) const {
+    return draining || static_cast<bool>(active.hand_over);
+  }
+  /// The ready step is not left to the job's next host.
+  [[nodiscard]] bool is_called_here(const ActiveJob& active, StepIndex step) const {
+    return !draining && (!active.hand_over || active.hand_over->last_calls.contains(step));
+  }
+  void plan_hand_over(ActiveJob& active) const;
+  void update_foreign_targets();
+  /// Lets the job of a message be made for a build that subscribes to its type.
+  void prefer_subscriber(JobDefinition& definition, std::string_view message_type) const;
+  /// After the subscriptions were reloaded: another host may have edited those of our plugins.
+  void check_subscriptions();
 
   void give(ActiveJob& active, GivenEvent post);
   void read(ActiveJob& active, Mail& mail);
@@ -321,6 +337,7 @@ struct Engine::State {
   SteadyPoint store_look_at{};
   std::set<std::string> types_to_offer;
   Subscribers subscribers;
+  std::optional<SteadyPoint> resubscribe_at;  // see check_subscriptions
   QueuesAndLimits semaphores;
   std::optional<TimePoint> admit_at;  // see storage::BatchResult
   SteadyPoint admit_look_at{};

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "host/model/codec.hpp"
+#include "host/model/shared_catalogue.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -26,7 +27,7 @@ bool has_type(const std::vector<Hears>& all, const std::string& type) {
 std::vector<Hears> heard_by(const StepType& loaded, const Catalogue& catalogue) {
   std::vector<Hears> all = loaded.hears;
   if (!loaded.message_saga) return all;
-  for (const auto& [earlier, withdrawn] : catalogue.earlier_builds(loaded.name)) {
+  for (const auto& [earlier, withdrawn, loaded_elsewhere] : catalogue.earlier_builds(loaded.name)) {
     const bool is_taken_over =
         loaded.accepts_from <= earlier.accepts_from && earlier.version <= loaded.version;
     if (withdrawn || is_taken_over) continue;
@@ -78,6 +79,7 @@ std::vector<const Subscriber*> Subscribers::of(std::string_view type, std::strin
 std::vector<SubscriptionEdit> Subscribers::edits_for(const Catalogue& catalogue) const {
   std::vector<SubscriptionEdit> edits;
   for (const auto& [name, type] : catalogue.types) {
+    if (!is_leading(type, catalogue)) continue;
     for (const Hears& hears : heard_by(type, catalogue)) {
       Subscription wanted{
           .subscriber = name, .hears = hears, .saga = type.message_saga, .by_plugin = true};
@@ -89,7 +91,7 @@ std::vector<SubscriptionEdit> Subscribers::edits_for(const Catalogue& catalogue)
   for (const auto& [type, all] : by_type_) {
     for (const Subscriber& one : all) {
       const StepType* loaded = one.as.by_plugin ? catalogue.find(one.as.subscriber) : nullptr;
-      if (!loaded) continue;
+      if (!loaded || !is_leading(*loaded, catalogue)) continue;
       if (!has_type(heard_by(*loaded, catalogue), type)) edits.push_back({one.as, true});
     }
   }

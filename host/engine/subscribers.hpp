@@ -34,7 +34,7 @@ class Subscribers {
   [[nodiscard]] bool restarts(std::string_view saga) const;
 
   /// What the loaded plugins hear of and is not on record so, and what they have stopped to hear
-  /// of.
+  /// of. Those of which another host has a higher version are left to that host (N8).
   [[nodiscard]] std::vector<SubscriptionEdit> edits_for(const Catalogue& catalogue) const;
 
  private:

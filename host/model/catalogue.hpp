@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -43,13 +44,18 @@ struct StepType {
   bool message_saga = false;   // goes on from letter to letter, in a job for each instance
   std::vector<Hears> hears{};  // it is a subscriber: a consumer, or a saga
   bool elsewhere = false;      // only other hosts have this build (N8)
+
+  [[nodiscard]] bool subscribes_to(std::string_view message_type) const {
+    return std::ranges::find(hears, message_type, &Hears::type) != hears.end();
+  }
   friend bool operator==(const StepType&, const StepType&) = default;
 };
 
-/// A build that takes no new jobs any more and can be called all the same.
+/// A build that takes no new jobs on this host and can be called all the same.
 struct EarlierBuild {
   StepType type{};
   bool withdrawn = false;  // with its whole plugin: it undoes what it did, and executes nothing
+  bool loaded_elsewhere = false;  // it takes new jobs on another host (N8)
   friend bool operator==(const EarlierBuild&, const EarlierBuild&) = default;
 };
 
@@ -60,6 +66,7 @@ struct Catalogue {
   std::map<std::string, std::vector<EarlierBuild>, std::less<>> earlier{};  // the latest first
   std::vector<Database> databases{};                          // of applications, that jobs may name
   std::map<std::string, SecretGrant, std::less<>> secrets{};  // likewise
+  bool has_other_hosts = false;                               // see with_other_hosts
 
   [[nodiscard]] const StepType* find(std::string_view name) const {
     const auto found = types.find(name);

@@ -7,8 +7,8 @@
 #include <system_error>
 #include <utility>
 
+#include "host/model/plugin_version.hpp"
 #include "host/plugin/plugin_start.hpp"
-#include "host/plugin/plugin_version.hpp"
 
 namespace stepd::plugin {
 
@@ -70,6 +70,7 @@ PluginRegistry::~PluginRegistry() = default;
 PluginRegistry::Loading PluginRegistry::load(const std::vector<std::filesystem::path>& files) {
   const std::lock_guard one_at_a_time(loading_);
   Loading loading;
+  if (settings_->other_hosts) other_hosts_ = settings_->other_hosts();
   std::vector<std::string> ids;
   for (const auto& file : files) look_at(file, ids, loading);
   std::vector<std::filesystem::path> gone;
@@ -160,7 +161,7 @@ std::vector<const Candidate*> PluginRegistry::candidates_of(const std::string& i
   }
   std::ranges::sort(known, [this](const KnownFile* left, const KnownFile* right) {
     const auto order =
-        compare_versions(left->candidate.note.version, right->candidate.note.version);
+        engine::compare_versions(left->candidate.note.version, right->candidate.note.version);
     if (order != 0) return order > 0;
     const bool left_runs = takes_jobs(left->candidate);
     return left_runs != takes_jobs(right->candidate) ? left_runs : left->place < right->place;
@@ -200,7 +201,7 @@ PluginRegistry::Build PluginRegistry::choose(const std::string& id, Loading& loa
   for (const Candidate* candidate : candidates_of(id)) {
     const Build stays = !chosen && some_refused ? stand_in(id) : nullptr;
     if (stays && stays->module.hash != candidate->module.hash &&
-        compare_versions(stays->line.version, candidate->note.version) > 0) {
+        engine::compare_versions(stays->line.version, candidate->note.version) > 0) {
       chosen = stays;
     }
     if (chosen) {

@@ -126,6 +126,7 @@ class PluginRegistry final {
   [[nodiscard]] std::string clash(const PluginBuild& build) const;
   [[nodiscard]] std::string clash_with_absent(const PluginBuild& build) const;
   [[nodiscard]] std::string clash_with_withdrawn(const PluginBuild& build) const;
+  [[nodiscard]] std::string clash_with_other_hosts(const PluginBuild& build) const;
   [[nodiscard]] bool jobs_know_of(engine::TimePoint withdrawn) const;
   [[nodiscard]] std::set<std::string> new_types(const PluginBuild& build) const;
   [[nodiscard]] std::size_t came_in(const PluginBuild& build) const;
@@ -153,6 +154,7 @@ class PluginRegistry final {
   const engine::TimePoint began_;
   std::optional<engine::TimePoint> oldest_job_;     // of the unsettled ones, when last heard of
   std::map<engine::ModuleHash, std::string> back_;  // builds that were taken back, and why
+  std::vector<OtherHost> other_hosts_;              // as of the last load
   std::vector<Build> here_;  // all that have run in this process: they are never let go
   std::map<engine::ModuleHash, std::future<Opened>> ahead_;  // while loading: several at a time
 

@@ -22,6 +22,11 @@
 
 namespace stepd::plugin {
 
+struct OtherHost {
+  std::string name{};
+  engine::Catalogue catalogue{};
+};
+
 struct RegistrySettings {
   std::filesystem::path modules;  // where the copies are kept: <state>/modules
   ProbeCommand probe;
@@ -42,6 +47,8 @@ struct RegistrySettings {
   std::optional<engine::TimePoint> oldest_job;
   // The same at any time, while plugins are loaded; absent: as it was when last heard of.
   std::function<std::optional<engine::TimePoint>()> oldest_job_now{};
+  // What the other live hosts of a shared store offer; absent: there are none. It does not throw.
+  std::function<std::vector<OtherHost>()> other_hosts{};
   bool dev = false;  // other bytes may come under the id and version of a build that has run
   // What a plugin says outside of calls. Any thread, also while plugins are loaded.
   std::function<void(std::string_view plugin, std::int32_t level, std::string_view message)> log;

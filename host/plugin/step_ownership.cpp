@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <set>
 
+#include "host/model/shared_catalogue.hpp"
 #include "host/plugin/plugin_registry.hpp"
 
 /// Which plugin has a step type that several offer, also before all of them are back.
@@ -36,7 +37,27 @@ std::string PluginRegistry::clash(const PluginBuild& build) const {
            " offers already; remove one of the two";
   }
   auto fact = clash_with_absent(build);
-  return fact.empty() ? clash_with_withdrawn(build) : fact;
+  if (fact.empty()) fact = clash_with_withdrawn(build);
+  return fact.empty() ? clash_with_other_hosts(build) : fact;
+}
+
+/// Jobs would go to either plugin by chance (N8). Types that this host offers already stay.
+std::string PluginRegistry::clash_with_other_hosts(const PluginBuild& build) const {
+  const auto loaded = loaded_.find(build.line.id);
+  for (const std::string& type : build.line.step_types) {
+    if (loaded != loaded_.end() && !common({type}, loaded->second->line.step_types).empty())
+      continue;
+    for (const OtherHost& host : other_hosts_) {
+      const engine::StepType* other = host.catalogue.find(type);
+      if (other == nullptr || engine::plugin_id_of(*other) == build.line.id) continue;
+      return offers(type)
+          .append(other->plugin)
+          .append(" offers on host ")
+          .append(host.name)
+          .append("; remove one of the two, or drain that host, and touch this file");
+    }
+  }
+  return {};
 }
 
 /// With those of an earlier process that are not back.

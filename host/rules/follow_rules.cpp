@@ -29,29 +29,50 @@ bool takes_over(const StepType& type, const StepTypeSnapshot& recorded) {
   return type.accepts_from <= recorded.version && recorded.version <= type.version;
 }
 
-/// Of the builds of a type, the loaded one first and then the latest, the first that `fits(type,
-/// withdrawn)`; null: none does.
+/// The first build of a type that `fits(type, withdrawn)`: this host's before those of others, and
+/// the loaded one before the latest of the rest. Null: none does.
 template <class Fits>
 const StepType* first_build(const Catalogue& catalogue, const std::string& name, const Fits& fits) {
   const StepType* loaded = catalogue.find(name);
-  if (loaded && fits(*loaded, false)) return loaded;
-  for (const auto& [type, withdrawn] : catalogue.earlier_builds(name)) {
-    if (fits(type, withdrawn)) return &type;
+  if (loaded && !fits(*loaded, false)) loaded = nullptr;
+  if (loaded && !loaded->elsewhere) return loaded;
+  for (const EarlierBuild& build : catalogue.earlier_builds(name)) {
+    if (loaded && build.type.elsewhere) break;
+    if (fits(build.type, build.withdrawn)) return &build.type;
   }
-  return nullptr;
+  return loaded;
 }
 
-/// The build that the job's pin names; null: it is not there.
+/// The type of the message that the step handles as a subscriber; empty: it handles none.
+std::string_view handled_type(const JobState& job, StepIndex step) {
+  const std::optional<MessageLink>& link = job.definition->message;
+  if (!link || link->subscriber != job.definition->steps[step].type) return {};
+  if (!link->instance) return link->type;
+  const std::optional<Letter>& letter = job.steps[step].letter;
+  return letter ? std::string_view(letter->type) : std::string_view();
+}
+
+/// The build that the job's pin names; null: it is not there. Another host's newer build may have
+/// subscribed to a message that this host's does not know (N8).
 const StepType* pinned_build(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   const StepTypeSnapshot* recorded = snapshot(job, step);
   if (!recorded) return nullptr;
   const bool executes = job.steps[step].phase == Phase::execute;
-  return first_build(catalogue, job.definition->steps[step].type,
-                     [&](const StepType& type, bool withdrawn) {
-                       if (withdrawn && executes) return false;
-                       if (recorded->build) return type.module == *recorded->build;
-                       return job.definition->pin == Pin::latest || takes_over(type, *recorded);
-                     });
+  const std::string& name = job.definition->steps[step].type;
+  const auto fits = [&](const StepType& type, bool withdrawn) {
+    if (withdrawn && executes) return false;
+    if (recorded->build) return type.module == *recorded->build;
+    return job.definition->pin == Pin::latest || takes_over(type, *recorded);
+  };
+  const std::string_view handled = catalogue.has_other_hosts ? handled_type(job, step) : "";
+  if (!handled.empty()) {
+    const StepType* subscriber =
+        first_build(catalogue, name, [&](const StepType& type, bool withdrawn) {
+          return fits(type, withdrawn) && type.subscribes_to(handled);
+        });
+    if (subscriber) return subscriber;
+  }
+  return first_build(catalogue, name, fits);
 }
 
 /// The build that executed the step, if the next call is about what that did; null: it is not, or
@@ -188,7 +209,9 @@ const StepType* build_for(const JobState& job, StepIndex step, const Catalogue& 
 Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   if (job.paused) return Obstacle::paused;
   if (job.gate && transaction_of(*job.definition) != step) return Obstacle::gate;
-  if (build_for(job, step, catalogue)) return Obstacle::none;
+  if (const StepType* build = build_for(job, step, catalogue)) {
+    return build->elsewhere ? Obstacle::elsewhere : Obstacle::none;
+  }
   const StepTypeSnapshot* recorded = snapshot(job, step);
   if (recorded && recorded->build) return Obstacle::build_missing;
   const bool is_loaded = catalogue.find(job.definition->steps[step].type) != nullptr;

@@ -90,7 +90,8 @@ using Decision = std::variant<Entries, Ignored, Refused>;
 /// last of all.
 [[nodiscard]] Entries follow(const JobState& job, const Rulebook& rules);
 
-/// The build that would run the step's next call; null: none is there. Points into the catalogue.
+/// The build that would run the step's next call; null: none is there. Points into the catalogue,
+/// and may be another host's.
 [[nodiscard]] const StepType* build_for(const JobState& job, StepIndex step,
                                         const Catalogue& catalogue);
 
@@ -101,7 +102,8 @@ enum class Obstacle : std::uint8_t {
   type_missing,
   version_unfit,
   build_missing,
-  gate
+  gate,
+  elsewhere  // another host has its build (N8)
 };
 [[nodiscard]] Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogue);
 

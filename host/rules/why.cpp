@@ -4,6 +4,7 @@
 
 #include "host/model/flow.hpp"
 #include "host/model/names.hpp"
+#include "host/model/shared_catalogue.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/rules.hpp"
@@ -33,6 +34,22 @@ std::string settled_of(std::span<const ChildCounts> children, StepIndex step) {
   if (counts == children.end()) return {};
   return "; " + std::to_string(counts->settled) + " of " + std::to_string(counts->spawned) +
          " so far";
+}
+
+std::string waiting_for_host(const JobState& job, StepIndex step, const StepType& build) {
+  const bool is_bound =
+      job.steps[step].phase != Phase::execute && job.steps[step].bound_to == build.module;
+  return "waiting for a host that has step type " + build.name + " of plugin " + build.plugin +
+         (is_bound ? ", the build that executed the step" : "");
+}
+
+/// The builds of one step type alone.
+Catalogue builds_of(const std::string& type, const Catalogue& catalogue) {
+  Catalogue builds;
+  if (const StepType* loaded = catalogue.find(type)) builds.types.emplace(type, *loaded);
+  const auto earlier = catalogue.earlier_builds(type);
+  builds.earlier[type].assign(earlier.begin(), earlier.end());
+  return builds;
 }
 
 /// One answer for each condition a step can be in; steps at an end have none.
@@ -72,6 +89,10 @@ class StepReason {
                           "cancel the job and submit it again");
       case Obstacle::gate:
         return at_gate();
+      case Obstacle::elsewhere:
+        if (awaited_ != nullptr) break;
+        return reason("waiting_for_host",
+                      waiting_for_host(job_, index_, *build_for(job_, index_, catalogue_)));
       case Obstacle::none:
         break;
     }
@@ -340,6 +361,25 @@ const Permit* awaited_permit(const JobState& job, StepIndex step, std::span<cons
   const auto found = std::ranges::lower_bound(permits, slot, {}, &Permit::slot);
   const bool waits = found != permits.end() && found->slot == slot && is_waiting(found->state);
   return waits ? &*found : nullptr;
+}
+
+std::optional<AwaitedHosts> awaited_hosts(const JobState& job, StepIndex step,
+                                          std::span<const Catalogue> hosts) {
+  if (!std::holds_alternative<Ready>(job.steps[step].condition)) return std::nullopt;
+  std::vector<Catalogue> all;
+  all.reserve(hosts.size());
+  for (const Catalogue& host : hosts)
+    all.push_back(builds_of(job.definition->steps[step].type, host));
+  AwaitedHosts awaited;
+  for (std::size_t at = 0; at < all.size(); ++at) {
+    const Catalogue seen = with_other_hosts(all[at], all);
+    const Obstacle found = obstacle(job, step, seen);
+    if (found == Obstacle::none) awaited.hosts.push_back(at);
+    if (found != Obstacle::elsewhere) continue;
+    awaited.message = waiting_for_host(job, step, *build_for(job, step, seen));
+  }
+  if (awaited.message.empty()) return std::nullopt;
+  return awaited;
 }
 
 std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,

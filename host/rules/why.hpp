@@ -35,6 +35,16 @@ struct Reason {
 [[nodiscard]] const Permit* awaited_permit(const JobState& job, StepIndex step,
                                            std::span<const Permit> permits);
 
+/// A ready step that only some hosts can call (N8, N15).
+struct AwaitedHosts {
+  std::vector<std::size_t> hosts{};  // positions in the list of catalogues; not empty
+  std::string message{};             // for the reason `waiting_for_host`
+};
+/// `hosts` are the catalogues of the hosts that take jobs, each with its own builds alone. Absent:
+/// the step is not ready, or all or none of them can call it.
+[[nodiscard]] std::optional<AwaitedHosts> awaited_hosts(const JobState& job, StepIndex step,
+                                                        std::span<const Catalogue> hosts);
+
 /// An error in one line, nothing said twice; empty when there is nothing to say.
 [[nodiscard]] std::string in_words(const Error& error);
 /// Why the job turned back, or is to: "step in was abandoned: account_closed: B-7 is closed".

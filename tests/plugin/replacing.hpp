@@ -45,7 +45,8 @@ struct Replacing : PluginsAtHand {
   }
   [[nodiscard]] std::vector<std::string> earlier() const {
     std::vector<std::string> builds;
-    for (const auto& [type, withdrawn] : registry->catalogue()->earlier_builds("good.echo")) {
+    for (const auto& [type, withdrawn, elsewhere] :
+         registry->catalogue()->earlier_builds("good.echo")) {
       builds.push_back(type.plugin.substr(type.plugin.find(' ') + 1) +
                        (withdrawn ? ", withdrawn" : ""));
     }

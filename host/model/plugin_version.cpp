@@ -1,8 +1,8 @@
-#include "host/plugin/plugin_version.hpp"
+#include "host/model/plugin_version.hpp"
 
 #include <algorithm>
 
-namespace stepd::plugin {
+namespace stepd::engine {
 namespace {
 
 std::string_view take_until(std::string_view& text, char mark) {
@@ -47,4 +47,4 @@ std::strong_ordering compare_versions(std::string_view left, std::string_view ri
   return compare_dotted(left, right);
 }
 
-}  // namespace stepd::plugin
+}  // namespace stepd::engine

@@ -1,9 +1,9 @@
-#include "host/plugin/plugin_version.hpp"
+#include "host/model/plugin_version.hpp"
 
 #include <array>
 #include <catch2/catch.hpp>
 
-using stepd::plugin::compare_versions;
+using stepd::engine::compare_versions;
 
 TEST_CASE("versions are ordered as people order them") {
   constexpr std::array rising{"",

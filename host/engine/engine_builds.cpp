@@ -1,0 +1,60 @@
+#include <algorithm>
+
+#include "host/definition/step_snapshot.hpp"
+#include "host/engine/engine_state.hpp"
+
+/// Hosts with different plugins: handing a job to the host that has its build (N8).
+namespace stepd::engine {
+
+/// The step that has waited longest chooses the next host. Each host first calls the steps that are
+/// ready for it, so every hand-over is followed by progress. A step that waits for a permit chooses
+/// none: no host could call it.
+void Engine::State::plan_hand_over(ActiveJob& active) const {
+  const JobState& job = active.state();
+  IndexSet ready_here;
+  std::optional<StepIndex> oldest;
+  for (const StepIndex step : job.progress.active) {
+    if (!std::holds_alternative<Ready>(job.steps[step].condition)) continue;
+    const Obstacle found = obstacle(job, step, *catalogue);
+    if (found == Obstacle::none) ready_here.insert(step);
+    if (found != Obstacle::elsewhere || active.permits.waits(step)) continue;
+    if (!oldest || job.steps[step].ready_since < job.steps[*oldest].ready_since) oldest = step;
+  }
+  if (!oldest) {
+    active.hand_over = {};
+    return;
+  }
+  if (!active.hand_over) active.hand_over = HandOver{.last_calls = std::move(ready_here)};
+  active.hand_over->target =
+      target_of(*build_for(job, *oldest, *catalogue), job.steps[*oldest].phase == Phase::execute);
+}
+
+/// Jobs that were left to a host that has gone may be claimed now.
+void Engine::State::update_foreign_targets() {
+  std::vector<std::uint64_t> targets = targets_elsewhere(*catalogue);
+  if (targets == foreign_targets) return;
+  foreign_targets = std::move(targets);
+  note_store_grew();
+}
+
+void Engine::State::prefer_subscriber(JobDefinition& definition,
+                                      std::string_view message_type) const {
+  StepDefinition& step = definition.steps.front();
+  if (!definition.message || definition.message->subscriber != step.type) return;
+  const StepType* loaded = catalogue->find(step.type);
+  if (loaded == nullptr || loaded->subscribes_to(message_type)) return;
+  for (const EarlierBuild& build : catalogue->earlier_builds(step.type)) {
+    if (!build.loaded_elsewhere || !build.type.subscribes_to(message_type)) continue;
+    step.snapshot = snapshot_of(build.type, step, settings.defaults, definition.pin);
+    return;
+  }
+}
+
+/// The other host may know of a newer build than this one has heard of. A second later both know
+/// the same catalogues, so they do not undo each other's edits.
+void Engine::State::check_subscriptions() {
+  if (resubscribe_at || subscribers.edits_for(*catalogue).empty()) return;
+  resubscribe_at = now.steady + std::chrono::seconds(1);
+}
+
+}  // namespace stepd::engine
