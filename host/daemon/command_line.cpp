@@ -2,11 +2,13 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <span>
 #include <sstream>
 #include <string_view>
 #include <vector>
 
 #include "host/daemon/exit_codes.hpp"
+#include "host/daemon/store_config.hpp"
 #include "host/text/spelling.hpp"
 
 namespace stepd::daemon {
@@ -49,21 +51,71 @@ Command say(const CLI::App& app, const CLI::ParseError& error) {
   return Say{.text = "stepd: " + err.str(), .exit_code = exit_usage};
 }
 
+/// Messages quote arguments, and a URL among them may hold a password.
+Command without_urls(Command command, std::span<const char* const> arguments) {
+  std::string& text = std::get<Say>(command).text;
+  for (const std::string_view argument : arguments) {
+    const std::size_t scheme_end = argument.find("://");
+    if (scheme_end == argument.npos || scheme_end + 3 == argument.size()) continue;
+    const std::string_view rest = argument.substr(scheme_end);
+    for (auto at = text.find(rest); at != text.npos; at = text.find(rest, at + 1)) {
+      text.replace(at, rest.size(), "://...");
+    }
+  }
+  return command;
+}
+
+void add_plugin_options(CLI::App& app, Overrides& to) {
+  app.add_option("--in-process", to.in_process,
+                 "Run the plugin with this id inside the daemon's process, where it can crash the "
+                 "daemon; \"*\" for all; repeatable (default: each plugin runs in its own process)")
+      ->allow_extra_args(false);
+  app.add_flag("--real-steps", to.real_steps,
+               "Allow `stepctl job test --real` to call real step code, with real side effects");
+  app.add_flag(
+      "--dev", to.dev,
+      "Accept a changed plugin build that has the same version as one that has already run");
+}
+
+void add_store_options(CLI::App& app, Overrides& to) {
+  app.add_option("--store", to.store,
+                 "Keep jobs in PostgreSQL, which several hosts can share: "
+                 "postgresql://USER@HOST/DATABASE (default: SQLite in the state folder)")
+      ->type_name("URL");
+  app.add_option("--host-name", to.host_name,
+                 "This host's name among those of the store (default: the machine's name)");
+}
+
 /// What is done in place of running; one at a time.
 void add_errands(CLI::App& app, Run& run) {
   CLI::Option* check = app.add_flag("--check-config", run.check_config,
                                     "Print the effective configuration, or its errors, and exit");
   CLI::Option* moved = app.add_flag(
       "--moved", run.moved,
-      "Record that the original of a copied state folder will never run again, and exit");
+      "Record that the original of a copied state folder or restored database dump will never run "
+      "again, and exit");
   CLI::Option* doctor = app.add_flag("--doctor", run.doctor,
                                      "Check the state folder as `stepctl doctor` does, and exit")
                             ->excludes(check, moved);
-  app.add_option("--restore", run.restore,
-                 "Restore a `stepctl backup` file into a state folder that has no jobs, and exit")
-      ->check((CLI::ExistingFile | CLI::IsMember({"-"})).description("FILE or -"))
-      ->type_name("")
-      ->excludes(check, moved, doctor);
+  CLI::Option* restore =
+      app.add_option(
+             "--restore", run.restore,
+             "Restore a `stepctl backup` file into a state folder that has no jobs, and exit")
+          ->check((CLI::ExistingFile | CLI::IsMember({"-"})).description("FILE or -"))
+          ->type_name("")
+          ->excludes(check, moved, doctor);
+  const auto add_move = [&](const char* name, std::string& url, const char* help) {
+    return app.add_option(name, url, help)
+        ->check([](const std::string& given) { return fault_of_store_url(given); })
+        ->type_name("URL")
+        ->excludes(check, moved, doctor, restore);
+  };
+  CLI::Option* move = add_move(
+      "--move-jobs", run.move_jobs,
+      "Move the jobs of a stopped state folder into an empty PostgreSQL database, and exit");
+  add_move("--take-back-jobs", run.take_back_jobs,
+           "Undo --move-jobs, if no host has started on that database yet, and exit")
+      ->excludes(move);
 }
 
 }  // namespace
@@ -93,28 +145,23 @@ Command parse_command_line(int argc, const char* const* argv) {
                  "unix:<state>/stepd.sock). Requests over TCP and TLS need a token")
       ->allow_extra_args(false);
   app.add_option("--config", config_file, "The configuration file");
+  add_store_options(app, to);
   add_errands(app, run);
   app.add_option("--workers", to.workers, "Maximum number of concurrent calls (default: 64)")
       ->check(CLI::Range(std::size_t{1}, workers_max));
   app.add_option("--log-level", to.log_level, "debug, info, warn, error or off (default: info)")
       ->check(CLI::IsMember({"debug", "info", "warn", "error", "off"}));
-  app.add_option("--in-process", to.in_process,
-                 "Run the plugin with this id inside the daemon's process, where it can crash the "
-                 "daemon; \"*\" for all; repeatable (default: each plugin runs in its own process)")
-      ->allow_extra_args(false);
-  app.add_flag("--real-steps", to.real_steps,
-               "Allow `stepctl job test --real` to call real step code, with real side effects");
-  app.add_flag(
-      "--dev", to.dev,
-      "Accept a changed plugin build that has the same version as one that has already run");
+  add_plugin_options(app, to);
   // For stepd itself alone.
   app.add_option("--probe-plugin", probed)->group("");
   app.add_option("--restarts", run.restarts)->group("");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
-    return say(app, error);
+    return without_urls(say(app, error), {argv, static_cast<std::size_t>(argc)});
   }
+  // CLI11 takes an empty value for none, and an unset variable must not select SQLite.
+  if (app.count("--store") != 0 && !to.store) to.store.emplace();
   if (!probed.empty()) return Probe{.module = probed};
   if (!state_dir.empty()) to.state_dir = state_dir;
   if (!config_file.empty()) to.config_file = config_file;

@@ -13,9 +13,11 @@ namespace stepd::daemon {
 struct Run {
   Overrides overrides;
   bool check_config = false;
-  bool moved = false;   // take the state folder over and end
-  bool doctor = false;  // examine it and end
-  std::string restore;  // fill it from this backup and end
+  bool moved = false;          // take the state folder over and end
+  bool doctor = false;         // examine it and end
+  std::string restore;         // fill it from this backup and end
+  std::string move_jobs;       // copy its jobs into the PostgreSQL of this URL and end
+  std::string take_back_jobs;  // undo that and end
   std::size_t restarts = 0;
 };
 /// Judge one module in place of running (see plugin::probe_main).

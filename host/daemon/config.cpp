@@ -16,6 +16,7 @@
 #include "host/daemon/door_config.hpp"
 #include "host/daemon/process_config.hpp"
 #include "host/daemon/secret_config.hpp"
+#include "host/daemon/store_config.hpp"
 #include "host/daemon/toml_reader.hpp"
 #include "host/daemon/traces_config.hpp"
 #include "host/http/text.hpp"
@@ -178,6 +179,7 @@ void read_all(TomlReader& at, Config& config, const fs::path& base) {
   config.kill_after = at.span("kill_after").value_or(config.kill_after);
   if (const auto ids = at.texts("in_process")) take_in_process(config, *ids);
   if (const auto names = at.texts("environment")) config.environment = *names;
+  at.table("store", [&](TomlReader& table) { read_store(table, config.store, base); });
   at.table("retention", [&](TomlReader& table) { read_retention(table, config.retention); });
   at.table("limits", [&](TomlReader& table) { read_limits(table, config.limits); });
   at.table("retry", [&](TomlReader& retry) {
@@ -361,6 +363,7 @@ LoadedConfig load_config(const Overrides& overrides, const Surroundings& surroun
   loaded.file = overrides.config_file.value_or(default_file(loaded.config.state_dir));
   if (!loaded.file.empty()) read_file(loaded);
   override(loaded, overrides);
+  complete_store(loaded, overrides);
   complete(loaded, surroundings);
   return loaded;
 }
@@ -405,6 +408,7 @@ std::string to_toml(const Config& config) {
           "\nkeys = " + in_quotes(http::to_text(config.retention.keys)) +
           "\nmessages = " + in_quotes(http::to_text(config.retention.messages)) +
           "\ndead_letters = " + in_quotes(http::to_text(config.retention.dead_letters)) + "\n";
+  text += store_table(config.store);
   text += limits_table(config.limits);
   text += signatures_table(config.trust);
   text += process_tables(config);

@@ -59,15 +59,16 @@ struct TracesConfig {
   std::string service = "stepd";
 };
 
-/// All that can be set. What a source leaves out keeps what the one before it said: defaults, then
-/// the configuration file, then the command line.
 /// The table `[store]`.
 struct StoreConfig {
   std::string url;        // of PostgreSQL, and may hold a password; empty: SQLite in `state_dir`
   std::string host_name;  // as `stepctl host list` shows it
   engine::Duration lease = std::chrono::seconds(10);
+  std::filesystem::path url_file{};  // that `url` was read from; empty: none
 };
 
+/// All that can be set. What a source leaves out keeps what the one before it said: defaults, then
+/// the configuration file, then the command line.
 struct Config {
   StoreConfig store;
   std::filesystem::path state_dir;
@@ -120,6 +121,8 @@ struct Overrides {
   std::optional<std::size_t> workers;
   std::optional<std::string> log_level;
   std::vector<std::string> in_process;
+  std::optional<std::string> store;
+  std::optional<std::string> host_name;
   bool real_steps = false;
   bool dev = false;
 };

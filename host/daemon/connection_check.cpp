@@ -158,7 +158,11 @@ std::vector<http::Finding> ConnectionCheck::findings() {
   std::vector<Endpoint> called;
   std::vector<engine::CallRequest> requests;
   for (Endpoint& endpoint : endpoints_of(config_)) {
-    if (const engine::StepType* type = catalogue->find(endpoint.step_type)) {
+    const engine::StepType* type = catalogue->find(endpoint.step_type);
+    if (type != nullptr && type->elsewhere) {
+      findings.push_back(endpoint.finding(
+          Verdict::ok, "not checked, because only other hosts have the plugin " + endpoint.driver));
+    } else if (type != nullptr) {
       requests.push_back(request_for(endpoint, *type));
       called.push_back(std::move(endpoint));
     } else {

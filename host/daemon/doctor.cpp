@@ -8,11 +8,14 @@
 
 #include "host/access/audit.hpp"
 #include "host/daemon/standing_jobs.hpp"
+#include "host/daemon/store_doctor.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/system/file_descriptor.hpp"
 #include "host/text/blotter.hpp"
 #include "host/text/instant.hpp"
+#include "storage/postgres/postgres_access.hpp"
+#include "storage/postgres/postgres_reader.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
@@ -64,11 +67,15 @@ class Doctor {
   explicit Doctor(const Patient& patient) : patient_(patient), folder_(patient.config.state_dir) {}
 
   std::vector<http::Finding> findings() && {
-    run("store", &Doctor::store, restore_it);
-    run("audit", &Doctor::audit,
-        "stop stepd and move access.db away: it begins another, without tokens");
-    run("disk", &Doctor::disk, "make room, or look at the disk (dmesg)");
-    run("clock", &Doctor::clock);
+    if (is_shared()) {
+      shared_store();
+    } else {
+      run("store", &Doctor::store, restore_it);
+      run("audit", &Doctor::audit,
+          "stop stepd and move access.db away: it begins another, without tokens");
+      run("disk", &Doctor::disk, "make room, or look at the disk (dmesg)");
+      run("clock", &Doctor::clock);
+    }
     run("folders", &Doctor::folders);
     run("plugins", &Doctor::plugins);
     run("databases", &Doctor::databases);
@@ -101,6 +108,36 @@ class Doctor {
     findings_.push_back({check_, state, std::move(fact), std::move(remedy)});
   }
 
+  [[nodiscard]] bool is_shared() const { return !patient_.config.store.url.empty(); }
+  [[nodiscard]] std::unique_ptr<storage::Reader> open_reader() const {
+    if (is_shared()) return std::make_unique<storage::PostgresReader>(patient_.config.store.url);
+    return std::make_unique<storage::SqliteReader>(folder_, 1);
+  }
+
+  void shared_store() {
+    SharedStoreReport report = examine_shared_store(patient_.config);
+    findings_ = std::move(report.findings);
+    is_readable_ = report.is_readable;
+    run("store", &Doctor::shared_jobs, "restore the database from a backup");
+    if (is_readable_) run("audit", &Doctor::shared_audit);
+  }
+
+  std::string shared_jobs() {
+    if (!patient_.storage_trouble.empty()) note(State::fault, patient_.storage_trouble, {});
+    if (!is_readable_) return {};
+    const std::size_t count = read_unsettled();
+    constexpr std::size_t types_named_max = 20;
+    for (const auto& [type, jobs] : needed_) {
+      if (examined_.awaited_types.size() < types_named_max) examined_.awaited_types.push_back(type);
+    }
+    return "the journals of " + std::to_string(count) + " unsettled jobs can be read";
+  }
+
+  std::string shared_audit() {
+    storage::PostgresAccess kept(patient_.config.store.url);
+    return audit_chain(kept, "the database");
+  }
+
   std::string store() {
     if (!patient_.storage_trouble.empty()) note(State::fault, patient_.storage_trouble, {});
     examined_ = storage::examine_jobs(folder_, patient_.goes_on);
@@ -110,7 +147,8 @@ class Doctor {
   }
 
   std::size_t read_unsettled() {
-    storage::SqliteReader reader(folder_, 1);
+    const auto opened = open_reader();
+    storage::Reader& reader = *opened;
     storage::JobFilter unsettled;
     for (std::uint8_t word = 0; !engine::is_settled(engine::JobWord{word}); ++word) {
       unsettled.words.push_back(engine::JobWord{word});
@@ -160,11 +198,14 @@ class Doctor {
     if (!fs::exists(storage::access_file(folder_))) return "there is none yet";
     storage::SqliteAccess kept(folder_, storage::sqlite::Database::Access::read);
     last_backup_ = last_backup(kept);
+    return audit_chain(kept, storage::access_file(folder_).string());
+  }
+
+  std::string audit_chain(storage::AccessStore& kept, const std::string& place) {
     const access::ChainVerdict verdict = access::verify_chain(kept, {});
     if (!verdict.fault.empty()) {
       note(State::fault, verdict.fault,
-           "find out who can write " + storage::access_file(folder_).string() +
-               ", and compare it with that of a backup");
+           "find out who can write " + place + ", and compare it with that of a backup");
     }
     return "the chain of its " + std::to_string(verdict.rows) + " rows holds";
   }
@@ -218,6 +259,7 @@ class Doctor {
            "make it, or name another");
     }
     look_at(patient_.config.tls.key, S_IRWXO, "open");
+    look_at(patient_.config.store.url_file, S_IRWXO, "open");
     for (const auto& [name, place] : patient_.config.secrets) look_at(place.file, S_IRWXO, "open");
     return "no other user can read the jobs or put a plugin there";
   }
@@ -285,8 +327,7 @@ class Doctor {
       }
     };
     add(patient_.connections);
-    storage::SqliteReader reader(folder_, 1);
-    add(stalled_standing_jobs(patient_.config, reader, patient_.now));
+    if (is_readable_) add(stalled_standing_jobs(patient_.config, *open_reader(), patient_.now));
     return {};
   }
 
@@ -348,6 +389,7 @@ class Doctor {
   }
 
   std::string backup() {
+    if (is_shared()) return "not checked: back up PostgreSQL with pg_dump or continuous archiving";
     std::string last =
         last_backup_ ? "the last one is of " + to_the_minute(*last_backup_) : "none has been made";
     if (last_backup_ < patient_.now - std::chrono::days(2))
@@ -359,6 +401,7 @@ class Doctor {
   const fs::path& folder_;
   const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
   std::string check_;
+  bool is_readable_ = true;  // the store
   storage::Examined examined_;
   std::map<std::string, TenantsJob> lacking_secrets_;  // a job for each complaint
   std::map<std::string, TypeNeeded> needed_;           // by step type

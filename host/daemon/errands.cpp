@@ -14,6 +14,9 @@
 #include "host/daemon/work_folder.hpp"
 #include "host/system/file_descriptor.hpp"
 #include "host/text/instant.hpp"
+#include "storage/move/move_jobs.hpp"
+#include "storage/postgres/postgres_store.hpp"
+#include "storage/postgres/server_facts.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 
@@ -74,15 +77,57 @@ engine::TimePoint revoke_all(const fs::path& folder, const std::string& digits) 
   return made_at;
 }
 
+void take_over_dump(const std::string& url) {
+  const std::string place = storage::postgres::describe(url);
+  storage::postgres::Connection connection({.url = url});
+  if (!storage::postgres::server_facts(connection).has_store) {
+    throw std::runtime_error("there are no jobs in PostgreSQL at " + place +
+                             "; restore the dump first, or name another database (--store)");
+  }
+  const storage::PostgresStore store(url, {.is_moved = true});
+  log::info("jobs go on here once stepd is started" + log::field("store", place));
+}
+
 }  // namespace
 
-void take_over_moved(const fs::path& state_dir) {
+void move_to_postgres(const Config& config, const std::string& url) {
+  require_jobs(config.state_dir);
+  const storage::MoveReport report = storage::move_jobs(config.state_dir, url);
+  if (report.was_done_before) {
+    std::cout << "The jobs of " << config.state_dir.string() << " are in " << report.place
+              << " already.\n";
+  } else {
+    std::cout << "Moved to " << report.place << " and compared: " << report.jobs << " jobs ("
+              << report.unsettled_jobs << " unsettled), " << report.messages << " messages, "
+              << report.tokens << " tokens, " << report.audit_rows << " audit rows.\n";
+  }
+  std::cout << "Start stepd on this state folder with --store URL. Until a host has started, "
+               "--take-back-jobs URL undoes the move.\n";
+}
+
+void take_back_from_postgres(const Config& config, const std::string& url) {
+  require_jobs(config.state_dir);
+  const bool was_moved = storage::take_back_jobs(config.state_dir, url);
+  std::cout << "The jobs of " << config.state_dir.string()
+            << (was_moved ? " are back in SQLite. Start stepd without --store.\n"
+                          : " have not been moved; nothing was changed.\n");
+}
+
+void take_over_moved(const Config& config) {
+  if (!config.store.url.empty()) return take_over_dump(config.store.url);
+  const fs::path& state_dir = config.state_dir;
   require_jobs(state_dir);
   const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
   log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
 }
 
 void restore(const Config& config, const fs::path& backup) {
+  if (!config.store.url.empty()) {
+    throw std::runtime_error(
+        "--restore fills a SQLite store, and this one is PostgreSQL: restore what pg_dump has "
+        "written with pg_restore, then run stepd --moved. To bring in a file of `stepctl backup`, "
+        "restore it without [store] and --store, then use --moved and --move-jobs");
+  }
   const fs::path& folder = config.state_dir;
   const storage::sqlite::FolderLock lock(folder);
   for (const char* name : {"stepd.db", "stepd.db-wal", "access.db", "access.db-wal", "modules"}) {
@@ -114,7 +159,7 @@ void restore(const Config& config, const fs::path& backup) {
 }
 
 bool print_findings(const Config& config) {
-  require_jobs(config.state_dir);
+  if (config.store.url.empty()) require_jobs(config.state_dir);
   const auto findings = examine({.config = config, .now = runtime::SystemClock().now().wall});
   for (const auto& [check, state, fact, remedy] : findings) {
     std::cout << std::left << std::setw(9) << name_of(state) << std::setw(13) << check << fact

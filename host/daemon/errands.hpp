@@ -1,14 +1,19 @@
 #pragma once
 
 #include <filesystem>
+#include <string>
 
 #include "host/daemon/config.hpp"
 
 /// What stepd does to a state folder in place of running. All throw std::runtime_error.
 namespace stepd::daemon {
 
-/// The state folder was moved from elsewhere, and nobody else goes on with its jobs.
-void take_over_moved(const std::filesystem::path& state_dir);
+/// The state folder or database was moved from elsewhere, and nobody else goes on with its jobs.
+void take_over_moved(const Config& config);
+
+/// Moves the SQLite store of the state folder into PostgreSQL, or undoes that.
+void move_to_postgres(const Config& config, const std::string& url);
+void take_back_from_postgres(const Config& config, const std::string& url);
 
 /// Fills a state folder that has no jobs from a backup (X38).
 void restore(const Config& config, const std::filesystem::path& backup);

@@ -15,6 +15,11 @@ namespace stepd::daemon {
 LiveUpkeep::LiveUpkeep(Parts parts) : at_(parts) { WorkFolder::clear(at_.config.state_dir); }
 
 LiveUpkeep::Backup LiveUpkeep::back_up() {
+  if (!at_.config.store.url.empty()) {
+    http::refuse(409, "backup_unsupported",
+                 "the jobs are in PostgreSQL, which stepd does not back up: use pg_dump, or the "
+                 "server's continuous archiving");
+  }
   const std::unique_lock alone(backing_up_, std::try_to_lock);
   if (!alone)
     http::refuse(409, "backup_under_way", "another backup is being made: ask again once it is");
@@ -85,6 +90,7 @@ LiveUpkeep::Figures LiveUpkeep::figures() {
   Figures figures{.free_bytes = std::filesystem::space(at_.config.state_dir).available,
                   .spans_dropped = at_.spans.dropped()};
   if (at_.certificate != nullptr) figures.certificate_ends = at_.certificate->in_force().ends_at;
+  if (!at_.config.store.url.empty()) return figures;
   try {
     figures.last_backup = last_backup(at_.audit);
   } catch (const storage::StoreError&) {

@@ -22,6 +22,7 @@
 #include "host/plugin/probe.hpp"
 #include "host/runtime/crash_mark.hpp"
 #include "host/workshop/workshop_main.hpp"
+#include "storage/postgres/connection.hpp"
 
 /// Read by jemalloc: more of what other threads have freed waits for reuse, so that fewer threads
 /// meet at one lock.
@@ -70,14 +71,17 @@ int print(const LoadedConfig& loaded) {
 /// On a new machine, or outside of the unit, these files are not there.
 bool concerns_serving_alone(const ConfigProblem& problem) {
   return problem.place == "tls" || (problem.place == "listen" && problem.key == "token_file") ||
-         problem.key.ends_with(".credential");
+         problem.key.ends_with(".credential") ||
+         (problem.place == "store" && problem.key == "host_name");
 }
 
 /// Also where no daemon could start.
-int examine_or_restore(const Run& command, const Config& config) {
+int run_errand(const Run& command, const Config& config) {
   try {
     if (command.doctor) return print_findings(config) ? exit_ok : exit_failed;
-    restore(config, command.restore);
+    if (!command.move_jobs.empty()) move_to_postgres(config, command.move_jobs);
+    if (!command.take_back_jobs.empty()) take_back_from_postgres(config, command.take_back_jobs);
+    if (!command.restore.empty()) restore(config, command.restore);
     return exit_ok;
   } catch (const std::runtime_error& error) {
     std::cerr << "stepd: " << error.what() << "\n";
@@ -85,17 +89,22 @@ int examine_or_restore(const Run& command, const Config& config) {
   }
 }
 
+std::string place_of_store(const Config& config) {
+  if (config.store.url.empty()) return "the disk under " + config.state_dir.string();
+  return "PostgreSQL at " + storage::postgres::describe(config.store.url);
+}
+
 int run(const Run& command, int argc, char** argv) {
   auto loaded = load_config(command.overrides, surroundings_of_process());
-  if (command.doctor || command.moved || !command.restore.empty()) {
-    std::erase_if(loaded.problems, concerns_serving_alone);
-  }
+  const bool is_errand = command.doctor || !command.restore.empty() || !command.move_jobs.empty() ||
+                         !command.take_back_jobs.empty();
+  if (is_errand || command.moved) std::erase_if(loaded.problems, concerns_serving_alone);
   tell(loaded.problems);
   if (!loaded.problems.empty()) return exit_usage;
   // What stepd makes is its own: jobs carry what others may not read.
   ::umask(077);
   log::set_up({.level = loaded.config.log_level, .format = loaded.config.log_format});
-  if (command.doctor || !command.restore.empty()) return examine_or_restore(command, loaded.config);
+  if (is_errand) return run_errand(command, loaded.config);
   const auto in_the_way = obstacles(loaded.config, command.moved);
   tell(in_the_way);
   if (!in_the_way.empty()) return exit_failed;
@@ -104,7 +113,7 @@ int run(const Run& command, int argc, char** argv) {
   const auto began = std::chrono::steady_clock::now();
   try {
     if (command.moved) {
-      take_over_moved(loaded.config.state_dir);
+      take_over_moved(loaded.config);
       return exit_ok;
     }
     const RaisedFileLimit open_files;
@@ -126,7 +135,7 @@ int run(const Run& command, int argc, char** argv) {
   const auto restarts = was_well ? 1 : command.restarts + 1;
   if (restarts > restarts_max) {
     log::error("gave up: the storage broke " + std::to_string(restarts_max + 1) +
-               " times in a row; look at the disk under " + loaded.config.state_dir.string());
+               " times in a row; look at " + place_of_store(loaded.config));
     log::flush();
     runtime::exit_blaming_nobody(exit_failed);
   }

@@ -2,14 +2,18 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <system_error>
 
 #include "host/contained/plugin_program.hpp"
 #include "host/http/listener.hpp"
+#include "storage/move/move_jobs.hpp"
+#include "storage/postgres/server_facts.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
+#include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 #include "storage/store.hpp"
 
@@ -27,6 +31,49 @@ std::string fault_of_folder(fs::path folder) {
                     : ::access(folder.c_str(), W_OK | X_OK) != 0 ? errno
                                                                  : 0;
   return error == 0 ? "" : folder.string() + ": " + std::generic_category().message(error);
+}
+
+/// As the package's first start leaves it.
+bool is_unused_sqlite_store(const fs::path& folder) {
+  try {
+    storage::require_usable(folder, true);
+    storage::SqliteReader reader(folder, 1);
+    const auto subscriptions = reader.subscriptions();
+    return reader.page({}, {}, 1).empty() && reader.tenants({}, 2).size() == 1 &&
+           reader.messages({.tenant = "default"}, {}, 1).empty() &&
+           reader.events({.tenant = "default"}, {}, 1).empty() &&
+           reader.definitions_revision() == 0 &&
+           std::ranges::all_of(subscriptions, &engine::Subscription::by_plugin);
+  } catch (const storage::StoreError&) {
+    return false;
+  }
+}
+
+/// The daemon itself reports a server that it cannot use.
+bool is_known_to_be_empty(const std::string& url) {
+  try {
+    storage::postgres::Connection connection({.url = url});
+    return !storage::postgres::server_facts(connection).has_store;
+  } catch (const storage::StoreError&) {
+    return false;
+  }
+}
+
+/// Why a host on PostgreSQL would leave the jobs of this folder behind; empty: it would not.
+std::string fault_of_jobs_left(const Config& config) {
+  const fs::path& folder = config.state_dir;
+  if (!fs::exists(storage::sqlite_file(folder))) return {};
+  storage::require_move_finished(folder);
+  const auto moved = storage::moved_folder(folder);
+  if (moved && is_known_to_be_empty(config.store.url)) {
+    return "the jobs of " + folder.string() + " were moved to " + moved->place + ", but " +
+           storage::postgres::describe(config.store.url) +
+           " holds no store; correct the URL, or choose another folder (--state-dir)";
+  }
+  if (moved || is_unused_sqlite_store(folder)) return {};
+  return storage::sqlite_file(folder).string() +
+         " holds a SQLite store, which would be left behind; move it with stepd --move-jobs URL, "
+         "or choose another folder (--state-dir)";
 }
 
 void look_at_state(const Config& config, bool is_moved, std::vector<ConfigProblem>& problems) {
@@ -50,6 +97,10 @@ void look_at_state(const Config& config, bool is_moved, std::vector<ConfigProble
     }
   }
   try {
+    if (!config.store.url.empty()) {
+      if (const auto fault = fault_of_jobs_left(config); !fault.empty()) note(fault);
+      return;
+    }
     storage::require_usable(folder, is_moved);
     if (fs::exists(storage::access_file(folder))) {
       const storage::SqliteAccess opened(folder, storage::sqlite::Database::Access::read);

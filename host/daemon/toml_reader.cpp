@@ -73,6 +73,9 @@ std::string remedy_for(const std::filesystem::path& file, std::size_t line) {
     }
   }
   if (value.empty() || value.find_first_of("\"'[{") != value.npos) return {};
+  if (value.find("://") != value.npos && value.find_first_of("@?") != value.npos) {
+    value = "...";  // it may hold a password
+  }
   return "; a string needs straight quotes: " +
          std::string(trimmed(std::string_view(text).substr(0, sign))) + " = " + in_quotes(value);
 }

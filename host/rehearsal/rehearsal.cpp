@@ -285,13 +285,19 @@ std::string plain_run(const RehearsalSetting& setting, const PathResult& result)
          "other paths say little";
 }
 
-/// The job is played alone: nobody gets a job for what its steps publish.
+/// The job is played alone: nobody gets a job for what its steps publish, and the step types of
+/// other hosts are played here (N8).
 RehearsalSetting unheard(const RehearsalSetting& setting) {
   const auto hears = [](const auto& type) { return !type.second.hears.empty(); };
   RehearsalSetting alone = setting;
-  if (std::ranges::none_of(setting.catalogue->types, hears)) return alone;
+  const bool is_shared = setting.catalogue->has_other_hosts;
+  if (!is_shared && std::ranges::none_of(setting.catalogue->types, hears)) return alone;
   auto catalogue = std::make_shared<Catalogue>(*setting.catalogue);
-  for (auto& [name, type] : catalogue->types) type.hears.clear();
+  for (auto& [name, type] : catalogue->types) {
+    type.hears.clear();
+    type.elsewhere = false;
+  }
+  if (std::exchange(catalogue->has_other_hosts, false)) catalogue->earlier.clear();
   alone.catalogue = std::move(catalogue);
   return alone;
 }

@@ -17,7 +17,7 @@ set(CPACK_DEBIAN_STEPD_PACKAGE_NAME stepd)
 set(CPACK_DEBIAN_STEPD_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_STEPD_PACKAGE_SHLIBDEPS ON)
 # No library that speaks TLS needs to know whom to trust; the steps that do would trust nobody.
-set(CPACK_DEBIAN_STEPD_PACKAGE_DEPENDS "adduser, ca-certificates, tzdata")
+set(CPACK_DEBIAN_STEPD_PACKAGE_DEPENDS "adduser, ca-certificates, libpq5 (>= 14), tzdata")
 set(CPACK_DEBIAN_STEPD_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_STEPD_PACKAGE_CONTROL_EXTRA postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_STEPD_PACKAGE_CONTROL_EXTRA
