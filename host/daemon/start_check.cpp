@@ -10,7 +10,6 @@
 #include "host/contained/plugin_program.hpp"
 #include "host/http/listener.hpp"
 #include "storage/move/move_jobs.hpp"
-#include "storage/postgres/server_facts.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
@@ -49,28 +48,12 @@ bool is_unused_sqlite_store(const fs::path& folder) {
   }
 }
 
-/// The daemon itself reports a server that it cannot use.
-bool is_known_to_be_empty(const std::string& url) {
-  try {
-    storage::postgres::Connection connection({.url = url});
-    return !storage::postgres::server_facts(connection).has_store;
-  } catch (const storage::StoreError&) {
-    return false;
-  }
-}
-
 /// Why a host on PostgreSQL would leave the jobs of this folder behind; empty: it would not.
 std::string fault_of_jobs_left(const Config& config) {
   const fs::path& folder = config.state_dir;
   if (!fs::exists(storage::sqlite_file(folder))) return {};
-  storage::require_move_finished(folder);
-  const auto moved = storage::moved_folder(folder);
-  if (moved && is_known_to_be_empty(config.store.url)) {
-    return "the jobs of " + folder.string() + " were moved to " + moved->place + ", but " +
-           storage::postgres::describe(config.store.url) +
-           " holds no store; correct the URL, or choose another folder (--state-dir)";
-  }
-  if (moved || is_unused_sqlite_store(folder)) return {};
+  storage::require_moved_to(folder, config.store.url);
+  if (storage::moved_folder(folder) || is_unused_sqlite_store(folder)) return {};
   return storage::sqlite_file(folder).string() +
          " holds a SQLite store, which would be left behind; move it with stepd --move-jobs URL, "
          "or choose another folder (--state-dir)";

@@ -80,7 +80,7 @@ class SharedStoreDoctor {
     note("postgresql", Level::warning,
          "the snapshot of process " + process + " (" + oldest.application + ") is " +
              std::to_string(oldest.transactions) + " transactions old and holds back vacuum",
-         "let its transaction end, or end it: SELECT pg_terminate_backend(" + process + ")");
+         "let its transaction end, or call pg_terminate_backend(" + process + ")");
   }
 
   void clock(engine::Duration ahead, engine::Duration round_trip) {

@@ -3,7 +3,6 @@
 
 import json
 import sys
-import time
 
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
 from notes_plugin import CONFIG, all_notes, publish
@@ -63,7 +62,9 @@ def rests_while_limits_are_paused(cluster):
     job = submit(first, on_both("limited"))
     wait_for_reasons(first, job, "waiting_for_limit", "waiting_for_limit")
     before = int(cluster.server.sql("SELECT max(number) FROM commit_log"))
-    time.sleep(1)
+    beats = int(cluster.server.sql("SELECT sum(beat) FROM host"))
+    wait_for("a second of heartbeats",
+             lambda: int(cluster.server.sql("SELECT sum(beat) FROM host")) > beats + 4)
     writes = int(cluster.server.sql("SELECT max(number) FROM commit_log")) - before
     require(writes < 8, f"{writes} writes for a job that cannot go on")
     for name in ("notes", "versions"):
@@ -83,7 +84,8 @@ def _(daemon):
         jobs = [submit(host, on_both("both"), "--strict") for host in cluster.hosts * 3]
         for job in jobs:
             wait_for_state(first, job, "succeeded")
-            require(sorted(call[0] for call in calls(first, job)) == list("abcd"), calls(first, job))
+            made = calls(first, job)
+            require(sorted(call[0] for call in made) == list("abcd"), made)
         require(len(all_notes(daemon)) == 2 * len(jobs), all_notes(daemon))
         tested = first.stepctl("--output", "json", "job", "test", "-", given=json.dumps(
             {"steps": [step("it", "notes.act", {"what": "played"})]}))
