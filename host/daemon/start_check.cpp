@@ -49,10 +49,8 @@ bool is_unused_sqlite_store(const fs::path& folder) {
 }
 
 /// Why a host on PostgreSQL would leave the jobs of this folder behind; empty: it would not.
-std::string fault_of_jobs_left(const Config& config) {
-  const fs::path& folder = config.state_dir;
+std::string fault_of_jobs_left(const fs::path& folder) {
   if (!fs::exists(storage::sqlite_file(folder))) return {};
-  storage::require_moved_to(folder, config.store.url);
   if (storage::moved_folder(folder) || is_unused_sqlite_store(folder)) return {};
   return storage::sqlite_file(folder).string() +
          " holds a SQLite store, which would be left behind; move it with stepd --move-jobs URL, "
@@ -81,7 +79,7 @@ void look_at_state(const Config& config, bool is_moved, std::vector<ConfigProble
   }
   try {
     if (!config.store.url.empty()) {
-      if (const auto fault = fault_of_jobs_left(config); !fault.empty()) note(fault);
+      if (const auto fault = fault_of_jobs_left(folder); !fault.empty()) note(fault);
       return;
     }
     storage::require_usable(folder, is_moved);

@@ -54,7 +54,7 @@ std::string PluginRegistry::clash_with_other_hosts(const PluginBuild& build) con
           .append(other->plugin)
           .append(" offers on host ")
           .append(host.name)
-          .append("; remove one of the two, or drain that host, and touch this file");
+          .append("; remove one of the two, or drain that host");
     }
   }
   return {};

@@ -44,7 +44,16 @@ def _(daemon):
         server, host = cluster.server, cluster.hosts[0]
 
         def refused(words, *flags):
-            says(host, 1, words, *flags)
+            """It exits, or logs why it waits."""
+            host.log.write_text("", encoding="utf-8")
+            host.command, plain = [*host.command, *flags], host.command
+            host.launch()
+            host.command = plain
+            wait_for("stepd ends or waits", lambda: host.ended(within=0.01)
+                     or "waiting for the database" in host.last_words())
+            host.kill()
+            require_in(words, without_passwords(host.last_words()))
+            require("listening" not in host.last_words(), host.last_words())
             says(host, 1, ["fault", *words], "--doctor", *flags)
 
         refused(["password authentication failed"], "--store", server.url_of(password=WRONG))

@@ -135,7 +135,6 @@ def _(daemon):
         first.stepctl("host", "drain", "host1")
         wait_for("host1 is drained",
                  lambda: second.get("/v1/hosts/host1")["state"] == "drained")
-        (second.place / "plugins/same_type.so").touch()
         plugin(second, "test.same_type")
         wait_for("host2 no longer counts host1", lambda: second.get(
             "/v1/step-types/good.echo")["plugin"].startswith("test.same_type"))
