@@ -16,7 +16,7 @@
 #include "host/text/instant.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/postgres/postgres_store.hpp"
-#include "storage/postgres/server_facts.hpp"
+#include "storage/postgres/server_condition.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 
@@ -80,7 +80,7 @@ engine::TimePoint revoke_all(const fs::path& folder, const std::string& digits) 
 void take_over_dump(const std::string& url) {
   const std::string place = storage::postgres::describe(url);
   storage::postgres::Connection connection({.url = url});
-  if (!storage::postgres::server_facts(connection).has_store) {
+  if (!storage::postgres::server_condition(connection).has_store) {
     throw std::runtime_error("there are no jobs in PostgreSQL at " + place +
                              "; restore the dump first, or name another database (--store)");
   }

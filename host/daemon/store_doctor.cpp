@@ -10,9 +10,9 @@
 #include "host/model/codec.hpp"
 #include "host/model/shared_catalogue.hpp"
 #include "host/runtime/clock.hpp"
+#include "storage/postgres/opening.hpp"
 #include "storage/postgres/postgres_hosts.hpp"
-#include "storage/postgres/schema.hpp"
-#include "storage/postgres/server_facts.hpp"
+#include "storage/postgres/server_condition.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -51,18 +51,13 @@ class SharedStoreDoctor {
   }
 
   void server() {
+    postgres::require_usable(config_.store.url);
     postgres::Connection connection({config_.store.url, std::chrono::seconds(10)});
-    const postgres::ServerFacts facts = postgres::server_facts(connection);
+    const postgres::ServerCondition facts = postgres::server_condition(connection);
     const engine::Duration ahead = runtime::SystemClock().now().wall - facts.now;
     const std::string name =
         "PostgreSQL " + facts.version + " at " + postgres::describe(config_.store.url);
     report_.is_readable = facts.has_store;
-    try {
-      postgres::require_usable(connection, false);
-    } catch (const storage::StoreError& error) {
-      note("postgresql", Level::fault, error.what());
-      report_.is_readable = false;
-    }
     if (!facts.has_store) {
       note("postgresql", Level::warning, name + " holds no store yet", "start a host on it");
     }

@@ -44,27 +44,18 @@ def _(daemon):
         server, host = cluster.server, cluster.hosts[0]
 
         def refused(words, *flags):
-            """It exits, or logs why it waits."""
-            host.log.write_text("", encoding="utf-8")
-            host.command, plain = [*host.command, *flags], host.command
-            host.launch()
-            host.command = plain
-            wait_for("stepd ends or waits", lambda: host.ended(within=0.01)
-                     or "waiting for the database" in host.last_words())
-            host.kill()
-            require_in(words, without_passwords(host.last_words()))
-            require("listening" not in host.last_words(), host.last_words())
+            says(host, 1, words, *flags)
             says(host, 1, ["fault", *words], "--doctor", *flags)
 
         refused(["password authentication failed"], "--store", server.url_of(password=WRONG))
         refused(["absent", "does not exist"], "--store", server.url_of("absent"))
         server.sql(f"CREATE ROLE guest LOGIN PASSWORD '{PASSWORD}'")
-        refused(["CREATE"], "--store", server.url_of(role="guest"))
+        refused(["guest may not create tables"], "--store", server.url_of(role="guest"))
 
         shadow(server, "current_setting(name text) RETURNS text",
                "CASE name WHEN 'server_version_num' THEN '110022' WHEN 'server_version' "
                "THEN '11.22' ELSE pg_catalog.current_setting(name) END")
-        refused(["11", "or newer"])
+        refused(["version 11", "or later"])
         server.sql("DROP FUNCTION public.current_setting; ALTER ROLE stepd RESET search_path")
 
         server.restart(default_transaction_read_only="on")
@@ -79,7 +70,10 @@ def _(daemon):
         server.sql("UPDATE store SET schema_version = 1000")
         refused(["1000", "newer"])
         server.stop()
-        refused([str(server.folder)])
+        says(host, 1, ["fault", str(server.folder)], "--doctor")
+        host.launch()
+        wait_for("it waits for the server", lambda: "waiting for the database" in host.last_words())
+        require_in(str(server.folder), without_passwords(host.last_words()))
 
 
 @case("a full PostgreSQL acknowledges nothing and a wrong clock is reported")
@@ -171,7 +165,7 @@ def _(daemon):
         says(daemon, 0, "back in SQLite", "--take-back-jobs", server.url)
         says(daemon, 0, "1 jobs", "--move-jobs", server.url)
         copy = server.new_database("copy")
-        says(daemon, 1, ["were moved to", "holds no store"], "--store", copy)
+        says(daemon, 1, ["were moved to", "does not hold them"], "--store", copy)
 
         host = cluster.add(url=copy)
         says(host, 1, "there are no jobs", "--moved")

@@ -16,7 +16,7 @@ struct OldestSnapshot {
 };
 
 /// What the doctor reports of a server.
-struct ServerFacts {
+struct ServerCondition {
   std::string version{};
   bool has_store = false;
   TimePoint now{};
@@ -25,6 +25,6 @@ struct ServerFacts {
 };
 
 /// Changes nothing, and needs neither the schema nor special rights.
-[[nodiscard]] ServerFacts server_facts(Connection& connection);
+[[nodiscard]] ServerCondition server_condition(Connection& connection);
 
 }  // namespace stepd::storage::postgres

@@ -1,11 +1,11 @@
-#include "storage/postgres/server_facts.hpp"
+#include "storage/postgres/server_condition.hpp"
 
 #include <chrono>
 
 namespace stepd::storage::postgres {
 
-ServerFacts server_facts(Connection& connection) {
-  ServerFacts facts;
+ServerCondition server_condition(Connection& connection) {
+  ServerCondition facts;
   const Rows oldest = connection.query(R"(
     SELECT pid, application_name, greatest(age(backend_xmin), age(backend_xid)) AS transactions
     FROM pg_stat_activity
