@@ -46,6 +46,7 @@ MAY_INCLUDE = {
     "host/plugin": ("sdk", "host/call", "host/system", *ENGINE),
     "host/contained": ("sdk", *PLUGIN),
     "host/runtime": ("host/schedule", "storage", *PLUGIN),
+    "host/cluster": ("host/operations", *RUNTIME),
     "host/rehearsal": ("storage/memory", *RUNTIME),
     "host/workshop": ("sdk", "host/rehearsal", "host/runtime", "host/contained", *PLUGIN),
     "host/access": ("host/operations", *RUNTIME),
@@ -54,7 +55,7 @@ MAY_INCLUDE = {
     "host/daemon": (
         "host/dtm", "host/api", "host/http", "host/access", "host/workshop", "host/rehearsal",
         "host/contained", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
-        *RUNTIME,
+        "host/cluster", *RUNTIME,
     ),
     "plugins": ("sdk",),
     "plugins/dtm": ("sdk", "plugins/http"),
@@ -64,7 +65,7 @@ MAY_INCLUDE = {
     "tools/stepctl": ("host/operations", "host/text"),
     "tools/bench": (
         "host/http", "host/contained", "storage/memory", "storage/postgres", "storage/sqlite",
-        "sdk", *RUNTIME,
+        "host/cluster", "sdk", *RUNTIME,
     ),
     "tests": EVERYTHING,
 }

@@ -35,7 +35,8 @@ struct JobExists {
 struct KeyTaken {
   engine::JobId id;
 };
-/// Nothing was recorded: the disk is full, the file damaged, the host ending. The message says it.
+/// Nothing was recorded: the disk is full, the file damaged, the database away or the host ending.
+/// The message says which.
 struct NotStored {
   std::string message;
 };
@@ -102,6 +103,8 @@ struct HostHealth {
   std::size_t calls_running = 0;
   std::string storage_trouble;
   bool ending = false;
+  bool store_away = false;      // the trouble is that a shared database cannot be reached
+  std::string clock_trouble{};  // this machine's clock is far from the database's (N11)
 };
 
 /// A step type: what its calls have come to, and how many there are now.

@@ -1,0 +1,1 @@
+stepd_add_room(stepd_cluster LIBRARIES stepd_runtime stepd_operations)
