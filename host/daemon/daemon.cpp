@@ -1,7 +1,6 @@
 #include "host/daemon/daemon.hpp"
 
 #include <algorithm>
-#include <cerrno>
 #include <filesystem>
 #include <memory>
 #include <mutex>
@@ -19,6 +18,8 @@
 #include "host/daemon/live_upkeep.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/open_files.hpp"
+#include "host/daemon/open_store.hpp"
+#include "host/daemon/other_hosts.hpp"
 #include "host/daemon/settings.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/token_file.hpp"
@@ -35,9 +36,6 @@
 #include "host/runtime/scheduler.hpp"
 #include "host/runtime/secret_caller.hpp"
 #include "host/runtime/store_name.hpp"
-#include "storage/sqlite/sqlite_access.hpp"
-#include "storage/sqlite/sqlite_reader.hpp"
-#include "storage/sqlite/sqlite_store.hpp"
 
 namespace stepd::daemon {
 
@@ -79,42 +77,6 @@ runtime::SchedulerSettings scheduler_settings(const Config& config) {
           }};
 }
 
-/// The job file, as it is written and as it is read; and that of tokens and audit.
-struct Storage {
-  explicit Storage(const std::filesystem::path& folder)
-      : store(folder), reader(folder), access(folder, storage::sqlite::Database::Access::write) {}
-  storage::SqliteStore store;
-  storage::SqliteReader reader;
-  storage::SqliteAccess access;
-};
-
-bool is_for_want_of_room(const std::error_code& code) {
-  return code.value() == ENOSPC || code.value() == EDQUOT;
-}
-
-/// Does `work` again until the disk has room for it; an end when one was asked for meanwhile.
-/// `on_full` is called with the reason after each failed try.
-template <typename Work, typename OnFull>
-std::optional<End> when_there_is_room(EndWatch& ends, const Work& work, const OnFull& on_full) {
-  constexpr std::chrono::seconds until_next_try(2);
-  while (true) {
-    std::string reason;
-    try {
-      work();
-      return std::nullopt;
-    } catch (const storage::StoreError& error) {
-      if (error.kind != storage::StoreError::Kind::full) throw;
-      reason = error.what();
-    } catch (const std::system_error& error) {
-      if (!is_for_want_of_room(error.code())) throw;
-      reason = error.what();
-    }
-    log::error("cannot start before there is room" + field("reason", reason));
-    on_full(reason);
-    if (auto end = ends.wait(until_next_try)) return end;
-  }
-}
-
 /// The folder within the state is stepd's own to make. Any other is there, or misspelt.
 std::vector<std::filesystem::path> plugins_folders(const Config& config) {
   const auto own = config.state_dir / "plugins";
@@ -154,12 +116,14 @@ std::unique_ptr<http::Certificate> certificate_of(const Config& config, access::
 /// All of it, in the order it depends on each other; taken down in the reverse order.
 class Daemon {
  public:
-  Daemon(const Config& config, const RaisedFileLimit& files, EndWatch& ends, Storage& storage)
+  Daemon(const Config& config, const RaisedFileLimit& files, EndWatch& ends, OpenStore& storage)
       : config_(config),
         files_(files),
         ends_(ends),
-        reader_(storage.reader),
-        access_(storage.access, clock_,
+        storage_(storage),
+        reader_(storage.reader()),
+        clock_(storage.clock()),
+        access_(storage.access(), clock_,
                 config.token_file.empty() ? "" : read_token(config.token_file), log::warn),
         secrets_(secrets_of(config, access_.audit)),
         certificate_(certificate_of(config, access_.audit)),
@@ -169,16 +133,14 @@ class Daemon {
         containment_(process_settings(config, files.before(), secrets_)),
         folders_(plugins_folders(config)),
         registry_(registry_settings()),
-        host_({.store = storage.store,
-               .reader = storage.reader,
-               .clock = clock_,
-               .counters = counters_},
+        host_({.store = storage.store(), .reader = reader_, .clock = clock_, .counters = counters_},
               host_settings(config, mark_.found().call), load_plugins()),
+        member_(storage.member_for(host_, [this] { look_at_refused_plugins(); })),
         modules_(registry_, config.limits),
         caller_(modules_, *secrets_),
-        flows_(caller_, storage.reader, clock_, config.limits),
+        flows_(caller_, reader_, clock_, config.limits),
         runner_({.caller = flows_,
-                 .sink = host_,
+                 .sink = member_ ? static_cast<runtime::AttemptSink&>(member_->guard()) : host_,
                  .clock = clock_,
                  .counters = counters_,
                  .log = log_of_calls(secrets_)},
@@ -187,8 +149,13 @@ class Daemon {
         connections_(config, host_, caller_),
         standing_jobs_(config, host_),
         scheduler_(host_, scheduler_settings(config)),
-        upkeep_({config, host_, storage.access, spans_, connections_, certificate_.get()}),
-        server_(host_, access_, http_settings(config, tested_, upkeep_, certificate_.get())) {}
+        upkeep_({config, host_, storage.access(), spans_, connections_, certificate_.get()}),
+        server_(host_, access_, http_settings(config, tested_, upkeep_, certificate_.get())) {
+    if (member_) member_->guard().wrap(runner_);
+  }
+  ~Daemon();
+  Daemon(const Daemon&) = delete;
+  Daemon& operator=(const Daemon&) = delete;
 
   Ended run();
 
@@ -198,11 +165,14 @@ class Daemon {
   runtime::LiveHost::Plugins plugins() {
     return {.catalogue = registry_.catalogue(), .lines = builds_.blotted(registry_.lines())};
   }
+  void offer_plugins() { member_ ? member_->offer(plugins()) : host_.offer(plugins()); }
   void forget_builds();
+  void look_at_refused_plugins();
+  void on_away(const std::string& reason);
   void keep_audit();
   void on_trouble(const std::string& trouble);
   void on_plugin_files(const plugin::FolderWatch::News& news);
-  void start_host();
+  [[nodiscard]] bool start_host();
   void listen();
   void log_listening();
   Ended serve();
@@ -211,8 +181,9 @@ class Daemon {
   const Config& config_;
   const RaisedFileLimit& files_;
   EndWatch& ends_;
+  OpenStore& storage_;
   storage::Reader& reader_;
-  const runtime::SystemClock clock_;
+  const runtime::Clock& clock_;
   access::Access access_;
   const SharedSecrets secrets_;
   const std::unique_ptr<http::Certificate> certificate_;
@@ -226,6 +197,7 @@ class Daemon {
   runtime::StepCounters counters_;
   TroubleLog troubles_;  // the host's to write
   runtime::LiveHost host_;
+  const std::unique_ptr<cluster::Member> member_;  // null on SQLite
   runtime::ModuleCaller modules_;
   runtime::SecretCaller caller_;
   runtime::FlowCaller flows_;
@@ -240,6 +212,13 @@ class Daemon {
   std::string audit_head_;  // as the log has it
 };
 
+/// Also after an exception: the member's threads use what is destroyed before it.
+Daemon::~Daemon() {
+  if (!member_) return;
+  host_.stop(engine::Duration::zero());
+  static_cast<void>(member_->stop());
+}
+
 plugin::RegistrySettings Daemon::registry_settings() {
   auto settings = daemon::registry_settings(config_, containment_, secrets_);
   settings.oldest_job = oldest_job(reader_);
@@ -250,6 +229,9 @@ plugin::RegistrySettings Daemon::registry_settings() {
       return engine::TimePoint{};  // nobody knows: there may be one of any age
     }
   };
+  if (storage::Hosts* hosts = storage_.hosts()) {
+    settings.other_hosts = [this, hosts] { return other_hosts(*hosts, storage_.place()); };
+  }
   settings.crashed = mark_.found().build;
   settings.now = [this] { return clock_.now().wall; };
   settings.look_again = [this](const auto& file) { folders_.look_again(file); };
@@ -274,7 +256,7 @@ void Daemon::on_plugin_files(const plugin::FolderWatch::News& news) {
   {
     const std::lock_guard one_after_the_other(offering_);
     builds_.tell(registry_.load(news.files));
-    host_.offer(plugins());
+    offer_plugins();
     registry_.retire_replaced();
   }
   forget_builds();
@@ -286,7 +268,7 @@ void Daemon::forget_builds() {
   try {
     const auto oldest = std::min(oldest_job(reader_).value_or(now), now);
     const std::lock_guard one_after_the_other(offering_);
-    if (registry_.forget_builds(oldest)) host_.offer(plugins());
+    if (registry_.forget_builds(oldest)) offer_plugins();
   } catch (const std::exception& error) {
     log::warn("replaced builds not looked at" + field("reason", error.what()));
   }
@@ -295,6 +277,7 @@ void Daemon::forget_builds() {
 /// Whoever can write the audit can compute its hashes anew: only one that was kept elsewhere proves
 /// anything (X13).
 void Daemon::keep_audit() {
+  if (host_.health().store_away) return;
   try {
     access_.store.remove_before(clock_.now().wall - config_.audit.kept);
     const auto last = access_.store.last();
@@ -305,11 +288,21 @@ void Daemon::keep_audit() {
   }
 }
 
-/// A plugin may have been refused because there was no room for what is kept of it.
 void Daemon::on_trouble(const std::string& trouble) {
   log_trouble(trouble);
   if (!trouble.empty()) return;
   scheduler_.wake();
+  look_at_refused_plugins();
+}
+
+void Daemon::on_away(const std::string& reason) {
+  if (!reason.empty()) return log::error("database unreachable" + field("reason", reason));
+  log::info("database reachable again");
+  scheduler_.wake();
+}
+
+/// A plugin may have been refused for lack of room, or because another host had one of its types.
+void Daemon::look_at_refused_plugins() {
   const auto lines = registry_.lines();
   const bool some_refused = std::ranges::any_of(lines, [](const plugin::PluginLine& line) {
     return line.standing == plugin::Standing::refused;
@@ -334,16 +327,21 @@ void Daemon::listen() {
   log_listening();
 }
 
-void Daemon::start_host() {
+/// False: it cannot join the other hosts yet.
+bool Daemon::start_host() {
+  if (member_ && !member_->try_join()) return false;
   host_.start(
-      runner_,
+      member_ ? static_cast<runtime::AttemptRunner&>(member_->guard()) : runner_,
       {.on_loss = [this](runtime::HostLoss loss,
                          const std::string& message) { ends_.lost(loss, message); },
        .on_trouble = [this](const std::string& trouble) { on_trouble(trouble); },
        .on_step_trouble =
            [this](const engine::StepTrouble& trouble) { troubles_.tell(trouble, clock_.steady()); },
        .on_spans = [this](auto spans) { spans_.add(std::move(spans)); },
-       .on_definitions = [this] { scheduler_.wake(); }});
+       .on_definitions = [this] { scheduler_.wake(); },
+       .on_away = [this](const std::string& reason) { on_away(reason); }});
+  if (member_) member_->start();
+  return true;
 }
 
 Ended Daemon::run() {
@@ -364,8 +362,9 @@ Ended Daemon::serve() {
     host_.wait_for_room(reason);
     listen();
   };
-  const auto asked = when_there_is_room(
-      ends_, [this] { start_host(); }, answer_reads);
+  auto asked = repeat_until_done(
+      ends_, [this] { return start_host(); }, answer_reads);
+  if (!asked && member_) asked = repeat_until_done(ends_, [this] { return member_->is_ready(); });
   if (asked) return end(*asked);
   const bool has_waited = is_listening_;
   access_.audit.note(
@@ -394,6 +393,7 @@ Ended Daemon::end(const End& end) {
     log::error("cannot go on" + field("reason", end.message));
   }
   ends_.let_signals_kill();
+  if (member_) member_->stop_waiting();
   folders_.stop();
   const bool tests_over = tested_.end(config_.stop_grace);
   upkeep_.stop();
@@ -413,6 +413,11 @@ Ended Daemon::end(const End& end) {
     log::flush();
     runtime::exit_blaming_nobody(exit_ok);
   }
+  if (member_ && !member_->stop()) {
+    log::warn("ended while the database did not answer");
+    log::flush();
+    runtime::exit_blaming_nobody(exit_ok);
+  }
   runner_.shut_down();
   for (const auto& plugin : registry_.quiesce(plugins_end_within)) {
     log::warn("plugin did not end in time plugin=" + plugin);
@@ -421,28 +426,20 @@ Ended Daemon::end(const End& end) {
   return Ended::in_order;
 }
 
-std::unique_ptr<Storage> open_storage(const Config& config) {
-  auto storage = std::make_unique<Storage>(config.state_dir);
-  if (storage->store.is_another_file()) {
-    log::warn("state folder copied or moved, a store of its own from here on" +
-              field("state_dir", config.state_dir.string()));
-  }
-  return storage;
-}
-
 }  // namespace
 
 Ended run_daemon(const Config& config, const RaisedFileLimit& files) {
   // All are leaked on every way out but the orderly one: with calls under way nothing can be taken
   // down.
   auto ends = std::make_unique<EndWatch>();
-  std::unique_ptr<Storage> storage;
+  std::unique_ptr<OpenStore> storage;
   std::unique_ptr<Daemon> daemon;
   const auto construct = [&] {
-    if (!storage) storage = open_storage(config);
+    if (!storage) storage = std::make_unique<OpenStore>(config);
     daemon = std::make_unique<Daemon>(config, files, *ends, *storage);
+    return true;
   };
-  const auto asked = when_there_is_room(*ends, construct, [](const std::string&) {});
+  const auto asked = repeat_until_done(*ends, construct);
   if (asked) {
     log::info("ending" + field("reason", asked->message));
     return Ended::in_order;

@@ -17,6 +17,9 @@ constexpr std::chrono::milliseconds quiet_after{250};
 // Mail to the committer is bounded by the engine's window, never by waiting.
 constexpr std::size_t mailbox_capacity = 1024;
 
+constexpr std::chrono::milliseconds reconnect_after{100};
+constexpr std::chrono::seconds interrupt_after{2};  // at the end, without progress
+
 }  // namespace
 
 engine::Duration expiry_interval(const Retention& retention) {
@@ -35,6 +38,7 @@ Committer::Committer(Surroundings surroundings, CommitterSettings settings, List
       pause_(settings.pause_first),
       expiry_({.interval = expiry_interval(settings.retention), .removed_max = settings.expire_max},
               surroundings.clock.now().steady),
+      progress_at_(surroundings.clock.steady()),
       thread_([this] { run(); }) {}
 
 Committer::~Committer() { stop(); }
@@ -45,8 +49,17 @@ void Committer::post(engine::Turn turn) {
 
 void Committer::stop() {
   mailbox_.close();
-  if (thread_.joinable()) thread_.join();
+  if (!thread_.joinable()) return;
+  if (at_.log != nullptr) {
+    const auto ended = ended_.get_future();
+    while (ended.wait_for(reconnect_after) != std::future_status::ready) {
+      if (blocked_for() > interrupt_after) at_.log->store().interrupt();
+    }
+  }
+  thread_.join();
 }
+
+engine::Duration Committer::blocked_for() const { return at_.clock.steady() - progress_at_.load(); }
 
 std::string Committer::trouble() const {
   const std::scoped_lock lock(trouble_mutex_);
@@ -64,6 +77,7 @@ void Committer::run() {
     } else {
       mailbox_.take(turns, wake_at());
     }
+    if (at_.log != nullptr) progress_at_ = at_.clock.steady();
     absorb(turns);
     if (last && blocked_) retry_at_.reset();
     work(last);
@@ -71,6 +85,15 @@ void Committer::run() {
     if (last && (lost_ || blocked_ || (turns_.empty() && requests_.empty()))) break;
   }
   answer_publishers();
+  if (at_.log != nullptr && leaves_ && !lost_ && !blocked_) leave();
+  ended_.set_value();
+}
+
+/// If it fails, the other hosts bury this one.
+void Committer::leave() try {
+  at_.log->store().leave(settings_.epoch);
+} catch (const storage::StoreError& error) {
+  say_trouble(error.what());
 }
 
 bool Committer::has_work() const {
@@ -81,8 +104,14 @@ bool Committer::busy() const { return !lost_ && !blocked_ && has_work(); }
 
 std::optional<engine::SteadyPoint> Committer::wake_at() const {
   if (lost_) return std::nullopt;
-  if (blocked_) return retry_at_;
+  if (blocked_ && at_.log == nullptr) return retry_at_;
+  if (blocked_) {
+    // It must not look hung while it waits for room.
+    const engine::SteadyPoint soon = at_.clock.steady() + std::chrono::seconds(1);
+    return std::min(retry_at_.value_or(soon), soon);
+  }
   engine::SteadyPoint earliest = expiry_.due();
+  if (at_.log != nullptr) earliest = std::min(earliest, at_.log->read_at());
   if (retry_at_) earliest = std::min(earliest, *retry_at_);
   if (unbundle_at_) earliest = std::min(earliest, *unbundle_at_);
   if (tidy_at_) earliest = std::min(earliest, *tidy_at_);
@@ -134,18 +163,28 @@ void Committer::work(bool last) {
   blocked_ = false;
   told_engine_ = false;
   try {
+    follow_log();
     commit_next();
     serve_requests();
+    if (!last && looks_for_bundles_.load()) adopt_bundles();
     if (!last && !unbundlings_.empty()) open_bundle();
     if (holding_.load()) recovered();
     if (told_engine_) at_.inbox.wake();
     if (!last) keep_house();
+    follow_log();
+    if (away_.load()) database_is_back();
   } catch (const storage::StoreError& error) {
     on_error(error);
     at_.inbox.wake();
   } catch (const std::exception& error) {
     lose(StoreLoss::broken, error.what());
   }
+}
+
+void Committer::follow_log() {
+  if (at_.log == nullptr) return;
+  progress_at_ = at_.clock.steady();
+  at_.log->catch_up();
 }
 
 void Committer::commit_next() {
@@ -161,7 +200,12 @@ void Committer::commit_next() {
     recovered();
     tidy_soon();
   }
+  if (recorded != 0 && at_.log != nullptr) {
+    at_.log->note_write();
+    at_.log->take_news();
+  }
   carry_out(std::exchange(batch_, Batch{}).conclude(at_.feed.heard()));
+  follow_log();
 }
 
 void Committer::carry_out(Consequences consequences) {
@@ -194,7 +238,11 @@ void Committer::carry_out(Consequences consequences) {
 }
 
 void Committer::serve_requests() {
-  while (!requests_.empty() && serve(requests_.front())) requests_.pop_front();
+  for (bool is_done = true; is_done && !requests_.empty();) {
+    is_done = serve(requests_.front());
+    if (is_done) requests_.pop_front();
+    follow_log();
+  }
 }
 
 /// False: there is more to do for it, after whatever else has collected meanwhile.
@@ -202,11 +250,17 @@ bool Committer::serve(const engine::StoreRequest& request) {
   const auto now = at_.clock.now().wall;
   if (const auto* claim = std::get_if<engine::ClaimJobs>(&request)) {
     auto claimed = at_.store.claim(settings_.epoch, now, *claim);
-    put_event(engine::JobsClaimed{.jobs = std::move(claimed.jobs), .next_due = claimed.next_due});
-  } else if (const auto* load = std::get_if<engine::LoadJob>(&request)) {
-    put_event(engine::JobLoaded{.id = load->id, .job = at_.store.load(settings_.epoch, load->id)});
+    put_event(engine::JobsClaimed{
+        .jobs = std::move(claimed.jobs),
+        .next_due = claimed.next_due,
+        .fencing_token = at_.log != nullptr ? at_.log->store().fencing_token() : engine::Epoch{}});
+  } else if (const auto* wanted = std::get_if<engine::LoadJob>(&request)) {
+    load(wanted->id);
+  } else if (const auto* confirm = std::get_if<engine::ConfirmSettings>(&request)) {
+    if (at_.log != nullptr) at_.log->store().confirm_settings(settings_.epoch, confirm->revision);
   } else if (const auto* move = std::get_if<engine::MoveWaits>(&request)) {
-    at_.store.move_waits(settings_.epoch, now, move->by);
+    // Every host sees a leap of the database's clock, and would move the waits once more (N11).
+    at_.store.move_waits(settings_.epoch, now, at_.log != nullptr ? engine::Duration{} : move->by);
     tidy_soon();
     put_event(engine::WaitsMoved{});
   } else if (const auto* offer = std::get_if<engine::OfferTypes>(&request)) {
@@ -215,6 +269,23 @@ bool Committer::serve(const engine::StoreRequest& request) {
            settings_.offer_max;
   }
   return true;
+}
+
+void Committer::load(engine::JobId id) {
+  if (at_.log == nullptr) {
+    return put_event(engine::JobLoaded{.id = id, .job = at_.store.load(settings_.epoch, id)});
+  }
+  storage::SharedLoad loaded = at_.log->store().load_shared(settings_.epoch, id);
+  put_event(engine::JobLoaded{.id = id,
+                              .job = std::move(loaded.job),
+                              .held_elsewhere = loaded.held_elsewhere,
+                              .fencing_token = at_.log->store().fencing_token()});
+}
+
+/// If the read fails, `database_is_back` asks for it again.
+void Committer::adopt_bundles() {
+  looks_for_bundles_ = false;
+  if (const auto last = at_.store.last_bundled()) open_later({.up_to = *last});
 }
 
 /// Those that nobody waits for are opened on the way to the next: only publishers take up room.
@@ -250,6 +321,7 @@ void Committer::answer_publishers() {
 }
 
 void Committer::put_event(engine::Event event) {
+  if (at_.log != nullptr) return at_.log->keep(std::move(event));
   told_engine_ = true;
   at_.inbox.put_quietly([&](EngineMail& mail) { mail.events.push_back(std::move(event)); });
 }
@@ -300,8 +372,9 @@ void Committer::tidy(storage::Lull lull) {
 void Committer::on_error(const storage::StoreError& error) {
   switch (error.kind) {
     case storage::StoreError::Kind::full:
-    case storage::StoreError::Kind::away:
       return hold(error.what());
+    case storage::StoreError::Kind::away:
+      return wait_for_database(error.what());
     case storage::StoreError::Kind::fenced:
       return lose(StoreLoss::fenced, error.what());
     case storage::StoreError::Kind::refused:  // of a claim or a load: what is stored is damaged
@@ -311,8 +384,7 @@ void Committer::on_error(const storage::StoreError& error) {
   }
 }
 
-void Committer::hold(const std::string& message) {
-  say_full(message);
+void Committer::answer_open_submits(const std::string& message) {
   batch_.give_up_submits(message);
   if (!batch_.empty() && batch_.open() == 0) {
     carry_out(std::exchange(batch_, Batch{}).conclude(at_.feed.heard()));
@@ -320,18 +392,44 @@ void Committer::hold(const std::string& message) {
   at_.desk.deliver(batch_.submit_answers());
   for (auto& waiting : turns_) refuse_submits(waiting);
   answer_publishers();
+}
+
+void Committer::give_up_waiters(const std::string& message) {
+  at_.desk.give_up(
+      Question::verb,
+      message +
+          ". What you asked for is not recorded yet; ask again later with the same request id");
+  at_.desk.give_up(
+      Question::event,
+      message + ". The event is not recorded yet; send it again later with the same id");
+}
+
+/// It stays blocked even with nothing held, because the log has to be read.
+void Committer::wait_for_database(const std::string& message) {
+  say_trouble(message);
+  if (!away_.exchange(true) && listeners_.on_away) listeners_.on_away(message);
+  answer_open_submits(message);
+  blocked_ = true;
+  holding_.store(true);
+  give_up_waiters(message);
+  retry_at_ = at_.clock.now().steady + reconnect_after;
+}
+
+void Committer::database_is_back() {
+  holding_.store(false);
+  away_.store(false);
+  if (!full_) say_trouble({});
+  look_for_bundles();
+  if (listeners_.on_away) listeners_.on_away({});
+}
+
+void Committer::hold(const std::string& message) {
+  if (away_.load()) database_is_back();
+  say_full(message);
+  answer_open_submits(message);
   blocked_ = !batch_.empty() || has_work();
   holding_.store(blocked_);
-  if (blocked_) {
-    at_.desk.give_up(Question::verb,
-                     message +
-                         ". What you asked for is not recorded yet; ask again later with the "
-                         "same request id");
-    at_.desk.give_up(Question::event,
-                     message +
-                         ". The event is not recorded yet; send it again later with the "
-                         "same id");
-  }
+  if (blocked_) give_up_waiters(message);
   // With nothing held the next submit tries by itself; until one does, this is all that is known.
   retry_at_ = at_.clock.now().steady + (blocked_ ? pause_ : settings_.pause_max);
   expiry_.wait_until(*retry_at_);

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <deque>
 #include <functional>
+#include <future>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -18,6 +19,7 @@
 #include "host/runtime/clock.hpp"
 #include "host/runtime/engine_inbox.hpp"
 #include "host/runtime/expiry_pace.hpp"
+#include "host/runtime/log_follower.hpp"
 #include "host/runtime/news_feed.hpp"
 #include "host/runtime/reply_desk.hpp"
 #include "storage/store.hpp"
@@ -57,7 +59,7 @@ enum class StoreLoss : std::uint8_t { broken, fenced };
 /// Owns the writing side of the store: records what the engine decides, several turns in one
 /// transaction, and only then lets it happen (D1). It takes whatever has collected as soon as it is
 /// free; it never waits for more. A full disk is waited out: submits are answered at once, changes
-/// are held until there is room (D4).
+/// are held until there is room (D4). So is a shared database that cannot be reached.
 class Committer {
  public:
   /// Borrowed; all outlive the committer.
@@ -68,6 +70,7 @@ class Committer {
     NewsFeed& feed;
     EngineInbox& inbox;
     const Clock& clock;
+    LogFollower* log = nullptr;  // present exactly if the store is shared
   };
 
   /// Called on the committer's thread; must not block.
@@ -77,6 +80,8 @@ class Committer {
     std::function<void(const std::string&)> on_trouble;
     std::function<void(const engine::StepTrouble&)> on_step_trouble{};  // may be absent
     std::function<void(std::vector<engine::TraceSpan>)> on_spans{};  // needed where traces are on
+    // The database cannot be reached, and why; or empty: it is back. May be absent.
+    std::function<void(const std::string&)> on_away{};
   };
   Committer(Surroundings surroundings, CommitterSettings settings, Listeners listeners);
   ~Committer();
@@ -86,8 +91,20 @@ class Committer {
   /// The engine's thread. Always taken: the engine's window bounds what can be on its way.
   void post(engine::Turn turn);
 
-  /// Records what has been posted and ends. Nobody posts any more; may be called twice.
+  /// Records what has been posted and ends. Nobody posts any more; may be called twice. It gives up
+  /// on a shared database that does not answer.
   void stop();
+  /// Before `stop`, if no call runs: its last write frees the host's jobs in a shared store.
+  void leave_at_end() { leaves_ = true; }
+
+  /// Any thread. Another host may have left message bundles unopened.
+  void look_for_bundles() { looks_for_bundles_ = true; }
+
+  /// Any thread. The last try has not reached the shared database.
+  [[nodiscard]] bool is_away() const { return away_.load(); }
+  /// Any thread. With a shared store, how long the current store operation has taken, to within a
+  /// second.
+  [[nodiscard]] engine::Duration blocked_for() const;
 
   /// Any thread. What is wrong with the storage; empty when all is well.
   [[nodiscard]] std::string trouble() const;
@@ -111,6 +128,10 @@ class Committer {
   void carry_out(Consequences consequences);
   void serve_requests();
   [[nodiscard]] bool serve(const engine::StoreRequest& request);
+  void load(engine::JobId id);
+  void follow_log();
+  void adopt_bundles();
+  void leave();
   void open_later(Unbundling bundles);
   void open_bundle();
   void answer_publishers();
@@ -121,6 +142,10 @@ class Committer {
   void tidy(storage::Lull lull);
   void on_error(const storage::StoreError& error);
   void hold(const std::string& message);
+  void wait_for_database(const std::string& message);
+  void database_is_back();
+  void answer_open_submits(const std::string& message);
+  void give_up_waiters(const std::string& message);
   void lose(StoreLoss loss, const std::string& message);
   void recovered();
   void say_full(const std::string& message);
@@ -153,6 +178,11 @@ class Committer {
   bool told_engine_ = false;
 
   std::atomic<bool> holding_{false};
+  std::atomic<bool> away_{false};
+  std::atomic<bool> leaves_{false};
+  std::atomic<bool> looks_for_bundles_{false};
+  std::atomic<engine::SteadyPoint> progress_at_;  // kept only with a shared store
+  std::promise<void> ended_;
   mutable std::mutex trouble_mutex_;  // guards trouble_
   std::string trouble_;
 

@@ -44,6 +44,11 @@ engine::Engine::Load EngineThread::load() const {
           .calls = calls_.load(std::memory_order_relaxed)};
 }
 
+engine::Duration EngineThread::silent_for() {
+  at_.inbox.wake();
+  return at_.clock.steady() - turned_at_.load(std::memory_order_relaxed);
+}
+
 StepsByType EngineThread::steps_now() {
   constexpr std::chrono::seconds waited_for_at_most{1};
   std::promise<StepsByType> promise;
@@ -79,7 +84,9 @@ void EngineThread::turn(EngineMail& mail) {
   do {
     const auto piece = rest.first(std::min(rest.size(), events_at_a_time));
     rest = rest.subspan(piece.size());
-    auto turn = engine_->turn(piece, at_.clock.now());
+    const engine::Now now = at_.clock.now();
+    turned_at_.store(now.steady, std::memory_order_relaxed);
+    auto turn = engine_->turn(piece, now);
     const bool says_something = turn.batch != 0 || !turn.effects.empty() || !turn.requests.empty();
     if (says_something) at_.hand_on(std::move(turn));
   } while (!rest.empty());

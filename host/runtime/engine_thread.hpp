@@ -44,6 +44,10 @@ class EngineThread {
   /// Any other thread: waits for the engine to look; nothing when it has ended or is very busy.
   [[nodiscard]] StepsByType steps_now();
 
+  /// Any other thread. The time since the last turn. It causes another turn, so the answer stays
+  /// below the interval between two calls unless the engine hangs.
+  [[nodiscard]] engine::Duration silent_for();
+
  private:
   void run();
   void turn(EngineMail& mail);
@@ -53,6 +57,7 @@ class EngineThread {
   const Surroundings at_;
   std::atomic<std::size_t> jobs_{0};
   std::atomic<std::size_t> calls_{0};
+  std::atomic<engine::SteadyPoint> turned_at_{at_.clock.steady()};
 
   bool winding_down_ = false;  // the engine's thread alone
 

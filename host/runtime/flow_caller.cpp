@@ -1,27 +1,60 @@
 #include "host/runtime/flow_caller.hpp"
 
+#include <condition_variable>
 #include <exception>
+#include <mutex>
 #include <utility>
 
 #include "host/runtime/flow_step.hpp"
 
 namespace stepd::runtime {
 
+namespace {
+
+engine::Outcome run_phase(const FlowCall& call) {
+  return call.request.phase == engine::Phase::compensate ? compensate_flow(call)
+                                                         : execute_flow(call);
+}
+
+engine::Outcome unreadable_records(const std::exception& error) {
+  return {.kind = engine::OutcomeKind::retry,
+          .error = {"host_trouble",
+                    std::string("the step's records could not be read: ") + error.what()}};
+}
+
+/// False: the call is to stop.
+bool wait_for_database(const std::stop_token& stop) {
+  constexpr std::chrono::milliseconds pause{100};
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any().wait_for(lock, stop, pause, [] { return false; });
+  return !stop.stop_requested();
+}
+
+}  // namespace
+
 engine::Outcome run_flow(const FlowCall& call) {
   try {
-    return call.request.phase == engine::Phase::compensate ? compensate_flow(call)
-                                                           : execute_flow(call);
+    return run_phase(call);
   } catch (const std::exception& error) {
-    return {.kind = engine::OutcomeKind::retry,
-            .error = {"host_trouble",
-                      std::string("the step's records could not be read: ") + error.what()}};
+    return unreadable_records(error);
   }
 }
 
+/// A flow's call writes nothing, so it is repeated while the database is away.
 engine::Outcome FlowCaller::run(const engine::CallRequest& request, plugin::CallPorts& ports,
                                 std::stop_token stop) {
   if (!request.flow_job) return caller_.run(request, ports, std::move(stop));
-  return run_flow({request, reader_, limits_, clock_.now().wall, std::move(stop)});
+  while (true) {
+    try {
+      return run_phase({request, reader_, limits_, clock_.now().wall, stop});
+    } catch (const storage::StoreError& error) {
+      const bool is_away = error.kind == storage::StoreError::Kind::away;
+      if (!is_away || !wait_for_database(stop)) return unreadable_records(error);
+    } catch (const std::exception& error) {
+      return unreadable_records(error);
+    }
+  }
 }
 
 }  // namespace stepd::runtime

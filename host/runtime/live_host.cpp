@@ -17,6 +17,10 @@ std::vector<SubmitAnswer> all_not_stored(std::size_t count, const std::string& m
   return std::vector<SubmitAnswer>(count, NotStored{message});
 }
 
+bool names_a_queue(const JobOffer& offer) {
+  return offer.definition->admission && !offer.definition->admission->queue.empty();
+}
+
 }  // namespace
 
 LiveHost::LiveHost(Surroundings surroundings, HostSettings settings, Plugins plugins)
@@ -28,11 +32,16 @@ LiveHost::LiveHost(Surroundings surroundings, HostSettings settings, Plugins plu
 
 LiveHost::~LiveHost() { stop(engine::Duration::zero()); }
 
-void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
-  if (!waiting_.load()) listeners_ = std::move(listeners);  // else other threads read them
+engine::Epoch LiveHost::take_store() {
   const auto epoch = at_.store.acquire(random_store_name());
   // The clock may have been set back while no host ran.
   at_.store.move_waits(epoch, at_.clock.now().wall, engine::Duration::zero());
+  return epoch;
+}
+
+void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
+  if (!waiting_.load()) listeners_ = std::move(listeners);  // else other threads read them
+  const auto epoch = peers_ != nullptr ? take_shared_store() : take_store();
   settings_.engine.epoch = epoch;
   settings_.engine.highest_id = at_.store.highest_id();
   settings_.engine.eras = at_.store.eras();
@@ -44,13 +53,20 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
   settings_.committer.epoch = epoch;
   settings_.committer.bundled = at_.store.last_bundled();
   auto engine = std::make_unique<engine::Engine>(settings_.engine, catalogue());
+  if (shared_ != nullptr) {
+    log_ = std::make_unique<LogFollower>(
+        LogFollower::Surroundings{*shared_, at_.reader, feed_, inbox_, at_.clock,
+                                  listeners_.on_definitions},
+        epoch, settings_.engine.definitions_revision);
+  }
   committer_ = std::make_unique<Committer>(
       Committer::Surroundings{.store = at_.store,
                               .runner = runner,
                               .desk = desk_,
                               .feed = feed_,
                               .inbox = inbox_,
-                              .clock = at_.clock},
+                              .clock = at_.clock,
+                              .log = log_.get()},
       settings_.committer,
       Committer::Listeners{.on_loss =
                                [this](StoreLoss loss, const std::string& message) {
@@ -60,7 +76,8 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
                                },
                            .on_trouble = listeners_.on_trouble,
                            .on_step_trouble = listeners_.on_step_trouble,
-                           .on_spans = listeners_.on_spans});
+                           .on_spans = listeners_.on_spans,
+                           .on_away = listeners_.on_away});
   engine_ = std::make_unique<EngineThread>(
       std::move(engine),
       EngineThread::Surroundings{
@@ -97,6 +114,7 @@ bool LiveHost::stop(engine::Duration grace) {
   close_doors("stepd is ending; nothing was recorded; submit again once it is back");
   all_over_ = !lost && engine_->wind_down(at_.clock.now().steady + grace);
   engine_->stop();
+  if (all_over_) committer_->leave_at_end();
   committer_->stop();
   closed_.store(true);
   for (const auto kind : {Question::submit, Question::verb, Question::blob, Question::event}) {
@@ -153,7 +171,7 @@ std::string LiveHost::damage() const {
 
 std::optional<std::string> LiveHost::write_obstacle() const {
   if (damaged_.load()) return damage();
-  if (!waiting_.load()) return std::nullopt;
+  if (!waiting_.load()) return outage();
   const std::scoped_lock lock(mutex_);
   return no_room_;
 }
@@ -161,6 +179,11 @@ std::optional<std::string> LiveHost::write_obstacle() const {
 std::vector<SubmitAnswer> LiveHost::submit(std::vector<JobOffer> offers) {
   if (const auto obstacle = write_obstacle()) {
     return all_not_stored(offers.size(), "not recorded: " + *obstacle);
+  }
+  try {
+    if (log_ && std::ranges::any_of(offers, names_a_queue)) learn_queues();
+  } catch (const storage::StoreError& error) {
+    return all_not_stored(offers.size(), std::string("not recorded: ") + error.what());
   }
   // Opened before looking: whoever gives up on questions afterwards finds this one.
   const auto count = offers.size();
@@ -197,13 +220,20 @@ std::vector<SubmitAnswer> LiveHost::submit(std::vector<JobOffer> offers) {
 
 std::vector<engine::Verdict> LiveHost::act_on_each(std::vector<engine::JobId> jobs,
                                                    const engine::Verb& verb) {
-  const auto refused = [&jobs](Why why, const std::string& message) {
-    return std::vector<engine::Verdict>(jobs.size(), engine::Refused{why, message});
+  std::vector<engine::VerbRequested> verbs;
+  verbs.reserve(jobs.size());
+  for (const engine::JobId job : jobs) verbs.push_back({.job = job, .verb = verb});
+  return peers_ != nullptr ? peers_->act(std::move(verbs)) : act_here(std::move(verbs));
+}
+
+std::vector<engine::Verdict> LiveHost::act_here(std::vector<engine::VerbRequested> verbs) {
+  const auto refused = [&verbs](Why why, const std::string& message) {
+    return std::vector<engine::Verdict>(verbs.size(), engine::Refused{why, message});
   };
   if (const auto obstacle = write_obstacle()) {
     return refused(Why::not_stored, "not recorded: " + *obstacle);
   }
-  const auto ticket = desk_.open(Question::verb, jobs.size());
+  const auto ticket = desk_.open(Question::verb, verbs.size());
   if (refusing_.load() || committer_->holding()) {
     desk_.withdraw(ticket);
     if (refusing_.load()) return refused(Why::ending, refusal());
@@ -212,8 +242,9 @@ std::vector<engine::Verdict> LiveHost::act_on_each(std::vector<engine::JobId> jo
   }
   const bool put = inbox_.put_when_room([&](EngineMail& mail) {
     auto token = ticket.first;
-    for (const engine::JobId job : jobs) {
-      mail.events.emplace_back(engine::VerbRequested{.reply = token++, .job = job, .verb = verb});
+    for (engine::VerbRequested& verb : verbs) {
+      verb.reply = token++;
+      mail.events.emplace_back(std::move(verb));
     }
   });
   if (!put) {
@@ -221,7 +252,7 @@ std::vector<engine::Verdict> LiveHost::act_on_each(std::vector<engine::JobId> jo
     return refused(Why::ending, refusal());
   }
   std::vector<engine::Verdict> verdicts;
-  verdicts.reserve(jobs.size());
+  verdicts.reserve(verbs.size());
   for (auto& reply : ticket.wait->wait()) {
     verdicts.push_back(std::get<engine::Verdict>(std::move(reply)));
   }
@@ -232,6 +263,7 @@ void LiveHost::tell(engine::JobId job, engine::Verb verb, std::string tenant) {
   constexpr engine::ReplyToken nobody = 0;
   // A host that takes in nothing any more asks the database once it is back.
   if (waiting_.load()) return;
+  if (peers_ != nullptr) return peers_->tell({nobody, job, std::move(verb), std::move(tenant)});
   static_cast<void>(inbox_.put_when_room([&](EngineMail& mail) {
     mail.events.emplace_back(
         engine::VerbRequested{nobody, job, std::move(verb), std::move(tenant)});
@@ -259,17 +291,18 @@ EventAnswer LiveHost::see_to(engine::LetterAsked letter) {
 }
 
 EventAnswer LiveHost::edit(engine::SubscriptionEdit subscription) {
-  return record(engine::SubscriptionAsked{{}, std::move(subscription)}, false);
+  return confirmed(record(engine::SubscriptionAsked{{}, std::move(subscription)}, false));
 }
 
 EventAnswer LiveHost::define(engine::DefinitionEdit definitions) {
   EventAnswer answer = record(engine::DefinitionsAsked{{}, std::move(definitions)}, false);
   if (!waiting_.load() && listeners_.on_definitions) listeners_.on_definitions();
-  return answer;
+  return confirmed(std::move(answer));
 }
 
 std::vector<EventAnswer> LiveHost::fire(std::vector<engine::FiringAsked> firings) {
   if (firings.empty()) return {};
+  learn_queues();
   return record_each(std::span(firings), false);
 }
 
@@ -327,6 +360,7 @@ HostHealth LiveHost::health() const {
   HostHealth health;
   health.started_at = started_at_;
   health.ending = refusing_.load();
+  if (peers_ != nullptr) health.clock_trouble = peers_->clock_trouble();
   if (waiting_.load()) {
     health.storage_trouble = write_obstacle().value_or("");
     return health;
@@ -336,12 +370,19 @@ HostHealth LiveHost::health() const {
   health.jobs_in_memory = load.jobs;
   health.calls_running = load.calls;
   health.storage_trouble = damaged_.load() ? damage() : committer_->trouble();
+  if (auto reason = damaged_.load() ? std::nullopt : outage()) {
+    health.storage_trouble = *std::move(reason);
+    health.store_away = true;
+  }
   return health;
 }
 
 std::vector<StepLoad> LiveHost::step_loads() {
   std::map<std::string, StepLoad, std::less<>> loads;
-  for (const auto& [name, type] : catalogue()->types) loads[name];
+  const auto known = catalogue();
+  for (const auto& [name, type] : known->types) {
+    if (!type.elsewhere) loads[name];
+  }
   if (!waiting_.load() && is_up()) {
     for (const auto& [type, steps] : engine_->steps_now()) {
       StepLoad& load = loads[type];
@@ -363,7 +404,9 @@ std::vector<StepLoad> LiveHost::step_loads() {
 
 std::unique_ptr<Host::Subscription> LiveHost::subscribe(
     std::function<void(const JobNews&)> on_news) {
-  return feed_.subscribe(std::move(on_news));
+  auto subscription = feed_.subscribe(std::move(on_news));
+  if (!waiting_.load() && log_) log_->wait_for_skipped_rows();
+  return subscription;
 }
 
 void LiveHost::ended(std::vector<engine::CallReported> reports) {

@@ -15,6 +15,7 @@
 #include "host/runtime/engine_inbox.hpp"
 #include "host/runtime/engine_thread.hpp"
 #include "host/runtime/host.hpp"
+#include "host/runtime/log_follower.hpp"
 #include "host/runtime/news_feed.hpp"
 #include "host/runtime/reply_desk.hpp"
 #include "storage/store.hpp"
@@ -33,6 +34,29 @@ enum class HostLoss : std::uint8_t {
   storage_broken,  // another process may fare better
   fenced,          // another host has taken over
   engine_failed    // a bug
+};
+
+/// What a host on a shared store needs from its membership (host/cluster). Any thread.
+class Peers {
+ public:
+  virtual ~Peers() = default;
+
+  [[nodiscard]] virtual storage::Hosts& hosts() = 0;
+  /// All zero until the host has joined.
+  [[nodiscard]] virtual storage::Membership membership() const = 0;
+  /// See HostsChanged.
+  [[nodiscard]] virtual bool shares_work() const = 0;
+  /// See HostHealth.
+  [[nodiscard]] virtual std::string clock_trouble() const = 0;
+
+  /// Carries out each verb on the host that holds its job (N7). One verdict for each, in order.
+  [[nodiscard]] virtual std::vector<engine::Verdict> act(
+      std::vector<engine::VerbRequested> verbs) = 0;
+  /// Likewise, without waiting.
+  virtual void tell(engine::VerbRequested verb) = 0;
+  /// Waits until all hosts decide by the settings now on record (N14). Absent: they do; otherwise
+  /// why that is not known.
+  [[nodiscard]] virtual std::optional<std::string> wait_for_confirmation() = 0;
 };
 
 /// The running host: the engine's thread and the committer's, and what leads into them. `start`,
@@ -62,6 +86,8 @@ class LiveHost final : public Host, public AttemptSink {
     std::function<void(const engine::StepTrouble&)> on_step_trouble{};  // may be absent
     std::function<void(std::vector<engine::TraceSpan>)> on_spans{};  // needed where traces are on
     std::function<void()> on_definitions{};  // they may have changed. May be absent
+    // The database cannot be reached, and why; or empty: it is back. May be absent.
+    std::function<void(const std::string&)> on_away{};
   };
   /// Takes over the jobs of the store and begins. Throws StoreError. The runner is borrowed and
   /// outlives `stop`.
@@ -80,8 +106,23 @@ class LiveHost final : public Host, public AttemptSink {
   bool stop(engine::Duration grace);
 
   /// One answer for each, in order; many of them cost few commits. NotPossible: the schedule has
-  /// changed (`not_found`), or the store refuses one of its jobs.
+  /// changed (`not_found`), or the store refuses one of its jobs. Throws StoreError.
   [[nodiscard]] std::vector<EventAnswer> fire(std::vector<engine::FiringAsked> firings);
+
+  /// Before any other use: the store is this shared one, and `peers` joins it before `start`. Both
+  /// are borrowed. The next five functions are for `peers`.
+  void share(storage::SharedStore& store, Peers& peers);
+  /// Like `Peers::act`, but a job that another host holds is refused as `held_elsewhere`.
+  [[nodiscard]] std::vector<engine::Verdict> act_here(std::vector<engine::VerbRequested> verbs);
+  /// This and the rest only after `start`.
+  void hosts_changed(const engine::HostsChanged& change);
+  /// How long the engine or the committer has done nothing, if it is asked regularly (N3).
+  [[nodiscard]] engine::Duration stuck_for();
+  /// To be called regularly. Once a store operation has blocked for 5 s, those who wait are told to
+  /// ask again (N12). If `calls_must_end`, calls stop waiting for their records as well (N4).
+  void release_waiters(bool calls_must_end);
+  /// The host's epoch has ended (N2).
+  void fence(const std::string& message) { lose(HostLoss::fenced, message); }
 
   [[nodiscard]] engine::Duration keys_kept() const override {
     return settings_.committer.retention.keys;
@@ -102,6 +143,8 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] std::shared_ptr<const engine::Catalogue> catalogue() const override;
   [[nodiscard]] std::vector<plugin::PluginLine> plugins() const override;
   [[nodiscard]] storage::Reader& reader() override { return at_.reader; }
+  [[nodiscard]] storage::Hosts* hosts() override;
+  [[nodiscard]] engine::Epoch epoch() const override;
   [[nodiscard]] HostHealth health() const override;
   [[nodiscard]] std::vector<StepLoad> step_loads() override;
   void found_damage(const std::string& what) override;
@@ -118,6 +161,14 @@ class LiveHost final : public Host, public AttemptSink {
 
  private:
   class Answers;
+  [[nodiscard]] engine::Epoch take_store();
+  [[nodiscard]] engine::Epoch take_shared_store();
+  /// Why a shared database takes no write now. Only once the host is up.
+  [[nodiscard]] std::optional<std::string> outage() const;
+  /// Waits until the engine knows the queues on record, which another host may just have defined
+  /// (N14). Throws StoreError.
+  void learn_queues();
+  [[nodiscard]] EventAnswer confirmed(EventAnswer answer);
   [[nodiscard]] engine::BlobStatus save(engine::BlobOffered offered);
   /// `by_call`: a step's call may still send while the host ends; nobody else may.
   [[nodiscard]] EventAnswer send_of_call(engine::EventSent event);
@@ -129,7 +180,7 @@ class LiveHost final : public Host, public AttemptSink {
   void close_doors(const std::string& why);
   [[nodiscard]] std::string refusal() const;
   [[nodiscard]] std::string damage() const;
-  /// Why no request can be recorded: the store is damaged, or the start waits for room.
+  /// Why no request can be recorded: the store is damaged or away, or the start waits for room.
   [[nodiscard]] std::optional<std::string> write_obstacle() const;
   [[nodiscard]] bool is_up() const { return committer_ != nullptr; }
 
@@ -154,7 +205,11 @@ class LiveHost final : public Host, public AttemptSink {
   bool all_over_ = true;
   bool stopped_ = false;
 
+  storage::SharedStore* shared_ = nullptr;  // this and the next are set together
+  Peers* peers_ = nullptr;
+
   Listeners listeners_;
+  std::unique_ptr<LogFollower> log_;
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<EngineThread> engine_;
 };

@@ -74,6 +74,7 @@ class LiveHost::Answers final {
     engine::QueueLookup queues = stored_queues(reader_, call_.tenant);
     const std::vector<text::Problem> unfit = engine::check_queues(validated.definition, queues);
     if (!unfit.empty()) return told(unfit);
+    if (validated.definition.admission) host_.learn_queues();
     return std::make_shared<const engine::JobDefinition>(std::move(validated.definition));
   }
 

@@ -79,6 +79,12 @@ void Scheduler::run(const std::stop_token& stop) {
     std::optional<engine::Duration> pause = retry_after_max;
     try {
       pause = look();
+    } catch (const storage::StoreError& error) {
+      if (error.kind == storage::StoreError::Kind::away) {
+        pause = retry_after_min;  // the committer reports the outage
+      } else {
+        settings_.on_failure(error.what());
+      }
     } catch (const std::exception& error) {
       settings_.on_failure(error.what());
     }

@@ -1,0 +1,172 @@
+#include "host/cluster/lease_guard.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "host/runtime/work_floor.hpp"
+#include "storage/store.hpp"
+
+namespace stepd::cluster {
+namespace {
+
+/// Whether the outcome stands although the call was asked to stop.
+bool is_conclusive(const engine::Outcome& outcome) {
+  using Kind = engine::OutcomeKind;
+  if (outcome.kind == Kind::suspended) return outcome.wait.has_value();
+  return outcome.kind == Kind::succeeded || outcome.kind == Kind::refused ||
+         outcome.kind == Kind::failed || outcome.kind == Kind::no_effect ||
+         outcome.kind == Kind::not_started;
+}
+
+engine::Outcome lost_with_lease(const engine::Usage& used) {
+  return {.kind = engine::OutcomeKind::lost,
+          .error = {"lost", "the call was stopped because its host could not renew its lease", {}},
+          .used = used};
+}
+
+}  // namespace
+
+LeaseGuard::LeaseGuard(Surroundings surroundings, engine::Duration lease)
+    : at_(std::move(surroundings)), lease_(lease) {}
+
+void LeaseGuard::start(std::vector<engine::BoxedCall> requests) {
+  const std::scoped_lock in_order(runner_mutex_);
+  {
+    const std::scoped_lock lock(mutex_);
+    std::ranges::move(requests, std::back_inserter(held_));
+    requests = admit_held();
+  }
+  if (!requests.empty()) runner_->start(std::move(requests));
+}
+
+/// The lease is checked again once the timer is armed. So a process that is frozen at any point
+/// either sees that its lease is over or is killed.
+std::vector<engine::BoxedCall> LeaseGuard::admit_held() {
+  if (held_.empty()) return {};
+  if (!is_armed_ && allows_calls()) {
+    at_.kill_at(lease_.kill_at());
+    is_armed_ = true;
+  }
+  if (!is_armed_ || !allows_calls()) return {};
+  for (const engine::BoxedCall& call : held_) running_.emplace(call->id, Stopped::no);
+  return std::exchange(held_, {});
+}
+
+void LeaseGuard::disarm_if_idle() {
+  if (running_.empty() && std::exchange(is_armed_, false)) at_.kill_at(std::nullopt);
+}
+
+void LeaseGuard::renew(engine::SteadyPoint sent_at) {
+  {
+    const std::scoped_lock lock(mutex_);
+    lease_.renew(sent_at);
+    if (is_armed_) at_.kill_at(lease_.kill_at());
+    if (held_.empty()) return;
+  }
+  start({});
+}
+
+void LeaseGuard::revoke() {
+  {
+    const std::scoped_lock lock(mutex_);
+    is_revoked_ = true;
+  }
+  enforce();
+}
+
+LeaseGuard::Standing LeaseGuard::enforce() {
+  const std::scoped_lock in_order(runner_mutex_);
+  std::unique_lock lock(mutex_);
+  disarm_if_idle();
+  const Standing standing{.allows_calls = allows_calls(),
+                          .running = running_.size(),
+                          .is_overdue = !running_.empty() && now() > lease_.kill_at()};
+  if (standing.allows_calls) return standing;
+  std::vector<engine::CallId> calls;
+  for (auto& [call, stopped] : running_) {
+    if (std::exchange(stopped, Stopped::by_lease) != Stopped::by_lease) calls.push_back(call);
+  }
+  lock.unlock();
+  stopped_.notify_all();
+  for (const engine::CallId& call : calls) runner_->stop(call, engine::StopCause::shutdown);
+  return standing;
+}
+
+std::size_t LeaseGuard::running() const {
+  const std::scoped_lock lock(mutex_);
+  return running_.size();
+}
+
+void LeaseGuard::stop(const engine::CallId& call, engine::StopCause cause) {
+  const std::scoped_lock in_order(runner_mutex_);
+  std::unique_lock lock(mutex_);
+  const bool was_held = std::erase_if(held_, [&call](const engine::BoxedCall& held) {
+                          return held->id == call;
+                        }) != 0;
+  lock.unlock();
+  if (was_held) return at_.sink.ended({{call, runtime::stopped_before_it_began()}});
+  runner_->stop(call, cause);
+  note_stop(call);
+}
+
+void LeaseGuard::note_stop(const engine::CallId& call) {
+  const std::scoped_lock lock(mutex_);
+  const auto found = running_.find(call);
+  if (found == running_.end() || found->second != Stopped::no) return;
+  found->second = Stopped::by_engine;
+  stopped_.notify_all();
+}
+
+void LeaseGuard::ended(std::vector<engine::CallReported> reports) {
+  {
+    const std::scoped_lock lock(mutex_);
+    for (engine::CallReported& report : reports) {
+      const auto call = running_.extract(report.call);
+      if (!call || call.mapped() != Stopped::by_lease || is_conclusive(report.outcome)) continue;
+      report.outcome = lost_with_lease(report.outcome.used);
+    }
+    // Within the lease the timer is left to `enforce`, which saves two system calls for each call.
+    if (running_.empty() && !allows_calls()) disarm_if_idle();
+  }
+  at_.sink.ended(std::move(reports));
+}
+
+void LeaseGuard::overran(engine::CallOverran overran) {
+  at_.sink.overran(overran);
+  note_stop(overran.call);
+}
+
+/// A record waits for its commit anyway, and an event has an id, so it can be sent again.
+plugin::HostAnswer LeaseGuard::answer(const engine::CallRequest& call,
+                                      plugin::CallQuestion question) {
+  if (std::holds_alternative<plugin::SaveRecord>(question)) {
+    return at_.sink.answer(call, std::move(question));
+  }
+  while (true) {
+    try {
+      plugin::HostAnswer answer = at_.sink.answer(call, question);
+      const auto* sent = std::get_if<plugin::SendStatus>(&answer);
+      const bool is_put_off = sent != nullptr && *sent == plugin::SendStatus::not_now;
+      if (!is_put_off || !at_.is_store_away() || !pause(call.id)) return answer;
+    } catch (const storage::StoreError& error) {
+      if (error.kind != storage::StoreError::Kind::away || !pause(call.id)) throw;
+    }
+  }
+}
+
+bool LeaseGuard::pause(const engine::CallId& call) {
+  constexpr std::chrono::milliseconds between_tries{100};
+  std::unique_lock lock(mutex_);
+  return !stopped_.wait_for(lock, between_tries, [&] {
+    const auto found = running_.find(call);
+    return found == running_.end() || found->second != Stopped::no;
+  });
+}
+
+void LeaseGuard::progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
+                            std::string note) {
+  at_.sink.progressed(call, std::move(step), permille, std::move(note));
+}
+
+}  // namespace stepd::cluster

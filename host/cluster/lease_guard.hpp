@@ -1,0 +1,85 @@
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "host/cluster/lease.hpp"
+#include "host/runtime/attempt_runner.hpp"
+
+namespace stepd::cluster {
+
+/// Lets calls run only within the host's lease (N4). It wraps the call runner and the runner's
+/// sink. Outside the lease it holds starts back and stops running calls, which end as `lost` (N6).
+/// It also repeats a call's questions while the database is away. Any thread.
+class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptSink {
+ public:
+  struct Surroundings {
+    runtime::AttemptSink& sink;                // borrowed
+    std::function<engine::SteadyPoint()> now;  // see Lease
+    // Sets when the process is killed, by that clock; absent: never.
+    std::function<void(std::optional<engine::SteadyPoint>)> kill_at;
+    std::function<bool()> is_store_away;
+  };
+  LeaseGuard(Surroundings surroundings, engine::Duration lease);
+
+  /// Before the first start. `runner` is borrowed and reports to this guard.
+  void wrap(runtime::AttemptRunner& runner) { runner_ = &runner; }
+
+  [[nodiscard]] engine::SteadyPoint now() const { return at_.now(); }
+  /// See Lease. It starts the calls that were held back.
+  void renew(engine::SteadyPoint sent_at);
+  /// The epoch has ended: no call may run any more.
+  void revoke();
+
+  struct Standing {
+    bool allows_calls = false;
+    std::size_t running = 0;
+    bool is_overdue = false;  // calls run, and the process should have been killed
+  };
+  /// To be called several times a second: stops the calls once the lease requires it.
+  Standing enforce();
+  [[nodiscard]] std::size_t running() const;
+
+  void start(std::vector<engine::BoxedCall> requests) override;
+  void stop(const engine::CallId& call, engine::StopCause cause) override;
+  void shut_down() override { runner_->shut_down(); }
+
+  void ended(std::vector<engine::CallReported> reports) override;
+  void overran(engine::CallOverran overran) override;
+  [[nodiscard]] plugin::HostAnswer answer(const engine::CallRequest& call,
+                                          plugin::CallQuestion question) override;
+  void progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
+                  std::string note) override;
+
+ private:
+  enum class Stopped : std::uint8_t { no, by_engine, by_lease };
+
+  // These three need `mutex_`.
+  [[nodiscard]] bool allows_calls() const { return !is_revoked_ && lease_.allows_calls(now()); }
+  [[nodiscard]] std::vector<engine::BoxedCall> admit_held();
+  void disarm_if_idle();
+
+  void note_stop(const engine::CallId& call);
+  /// False: the call is to stop, so its question is not repeated.
+  [[nodiscard]] bool pause(const engine::CallId& call);
+
+  const Surroundings at_;
+  runtime::AttemptRunner* runner_ = nullptr;
+
+  // Taken first, and held while the runner is called, so that no stop overtakes its start.
+  std::mutex runner_mutex_;
+  mutable std::mutex mutex_;  // guards what follows
+  std::condition_variable stopped_;
+  Lease lease_;
+  bool is_revoked_ = false;
+  bool is_armed_ = false;  // always while a call runs
+  std::vector<engine::BoxedCall> held_;
+  std::map<engine::CallId, Stopped> running_;
+};
+
+}  // namespace stepd::cluster

@@ -1,0 +1,110 @@
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <filesystem>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "host/cluster/catalogue_exchange.hpp"
+#include "host/cluster/database_clock.hpp"
+#include "host/cluster/heartbeat.hpp"
+#include "host/cluster/lease_guard.hpp"
+#include "host/cluster/periodic_thread.hpp"
+#include "host/cluster/verb_relay.hpp"
+#include "host/runtime/live_host.hpp"
+#include "host/system/kill_timer.hpp"
+
+namespace stepd::cluster {
+
+/// `HostIdentity::place` of a state folder on this machine. Throws std::system_error.
+[[nodiscard]] std::string place_of(const std::filesystem::path& state_folder);
+
+/// A host's membership of a shared store. The owner's thread calls, in this order:
+///
+///   guard().wrap(runner), with a runner that reports to guard()
+///   try_join() until it is true
+///   LiveHost::start(guard(), ...)
+///   start(), then is_ready() until it is true
+///   stop_waiting(), LiveHost::stop(...), stop()
+///
+/// `offer` and the functions of Peers are for any thread.
+class Member final : public runtime::Peers {
+ public:
+  /// Borrowed; all outlive it. `clock` is the host's.
+  struct Surroundings {
+    runtime::LiveHost& host;
+    storage::SharedStore& store;
+    storage::Hosts& hosts;
+    DatabaseClock& clock;
+    Log log;
+    std::function<void()> on_others_changed;  // a host has ended or begun to drain; must not block
+  };
+  /// The caller holds the state folder's lock, and has ended the last host's processes (A8).
+  Member(Surroundings surroundings, storage::HostIdentity identity);
+
+  [[nodiscard]] LeaseGuard& guard() { return guard_; }
+
+  /// False: the hosts on record are silent, and it is too early to bury them. Call it several times
+  /// a second. Throws StoreError, and may then be called again.
+  [[nodiscard]] bool try_join();
+  void start();
+  /// All hosts know the subscriptions of this host's plugins (N14). Throws StoreError.
+  [[nodiscard]] bool is_ready();
+  /// Instead of `LiveHost::offer`.
+  void offer(runtime::LiveHost::Plugins plugins);
+  /// Those who wait for another host soon get an answer.
+  void stop_waiting();
+  /// False: a thread still waits for the database, and the destructor would wait with it.
+  [[nodiscard]] bool stop();
+
+  [[nodiscard]] storage::Hosts& hosts() override { return at_.hosts; }
+  [[nodiscard]] storage::Membership membership() const override;
+  [[nodiscard]] bool shares_work() const override { return shares_work_; }
+  [[nodiscard]] std::string clock_trouble() const override { return at_.clock.trouble(); }
+  [[nodiscard]] std::vector<engine::Verdict> act(std::vector<engine::VerbRequested> verbs) override;
+  void tell(engine::VerbRequested verb) override;
+  [[nodiscard]] std::optional<std::string> wait_for_confirmation() override;
+
+ private:
+  [[nodiscard]] bool knows_who_is_alive();
+  bool bury(engine::Epoch epoch, std::int64_t beat);
+  engine::Duration watch();
+  void follow(const storage::HostList& list);
+  engine::Duration enforce();
+
+  const Surroundings at_;
+  const storage::HostIdentity identity_;
+  plugin::KillTimer timer_;
+  LeaseGuard guard_;
+  Heartbeat heartbeat_;
+  CatalogueExchange catalogues_;
+  VerbRelay relay_;
+  std::atomic<bool> has_started_{false};
+  std::atomic<bool> shares_work_{false};
+
+  // The owner's thread:
+  bool has_logged_waiting_ = false;
+  std::optional<std::uint64_t> first_revision_;  // of the settings, after the engine's first turn
+  // The owner's thread until `start`, then the watcher's:
+  std::map<engine::Epoch, storage::HostLine> others_;
+  bool is_draining_ = false;
+  bool is_watch_failing_ = false;
+  // The enforcer's:
+  bool allowed_calls_ = true;
+
+  mutable std::mutex mutex_;  // guards the next two
+  storage::Membership membership_;
+  bool is_ending_ = false;
+  std::condition_variable ending_;
+
+  PeriodicThread beater_;
+  PeriodicThread watcher_;
+  PeriodicThread enforcer_;
+};
+
+}  // namespace stepd::cluster

@@ -1,0 +1,132 @@
+#include "host/cluster/verb_message.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "host/model/codec_bytes.hpp"
+#include "host/operations/operations.hpp"
+
+namespace stepd::cluster {
+namespace {
+
+using engine::codec::Reader;
+using engine::codec::Writer;
+
+constexpr std::uint64_t message_version = 1;
+
+template <class Archive, class Asked>
+void plain_fields(Archive& archive, Asked& asked) {
+  auto& verb = asked.verb;
+  archive(asked.job, asked.tenant, verb.kind, verb.step, verb.reason, verb.request_id, verb.actor,
+          verb.output, verb.truth, verb.priority, verb.content.bytes);
+  archive.flags(verb.latest);
+}
+
+void write_item(Writer& writer, const engine::VerbRequested& asked) {
+  plain_fields(writer, asked);
+  writer(asked.verb.replacement ? engine::encode(*asked.verb.replacement) : std::string());
+}
+
+engine::VerbRequested read_verb(Reader& reader) {
+  engine::VerbRequested asked;
+  plain_fields(reader, asked);
+  std::string replacement;
+  reader(replacement);
+  if (replacement.empty()) return asked;
+  asked.verb.replacement =
+      std::make_shared<const engine::JobDefinition>(engine::decode_definition(replacement));
+  return asked;
+}
+
+void write_item(Writer& writer, const engine::Verdict& verdict) {
+  writer.flags(std::holds_alternative<engine::Accepted>(verdict));
+  if (const auto* accepted = std::get_if<engine::Accepted>(&verdict)) {
+    writer(accepted->job);
+    return writer.flags(accepted->changed);
+  }
+  const auto& refused = std::get<engine::Refused>(verdict);
+  writer(refused.why, refused.message, refused.hints.size());
+  for (const engine::Hint& hint : refused.hints) writer(hint.operation, hint.about);
+}
+
+/// A hint borrows its operation's name, here from the table of operations.
+engine::Hints read_hints(Reader& reader) {
+  engine::Hints hints;
+  std::size_t count = 0;
+  for (reader(count); count != 0; --count) {
+    std::string name;
+    std::string about;
+    reader(name, about);
+    const auto known = std::ranges::find(operations::all(), name, &operations::Operation::id);
+    if (known != operations::all().end()) hints.push_back({known->id, std::move(about)});
+  }
+  return hints;
+}
+
+engine::Verdict read_verdict(Reader& reader) {
+  bool is_accepted = false;
+  reader.flags(is_accepted);
+  if (is_accepted) {
+    engine::Accepted accepted;
+    reader(accepted.job);
+    reader.flags(accepted.changed);
+    return accepted;
+  }
+  engine::Refused refused;
+  reader(refused.why, refused.message);
+  refused.hints = read_hints(reader);
+  return refused;
+}
+
+template <class Item>
+void write_items(Writer& writer, const std::vector<Item>& items) {
+  writer(items.size());
+  for (const Item& item : items) write_item(writer, item);
+}
+
+template <class Item>
+std::vector<Item> read_items(Reader& reader, Item (*read_item)(Reader&)) {
+  std::vector<Item> items;
+  std::size_t count = 0;
+  for (reader(count); count != 0; --count) items.push_back(read_item(reader));
+  return items;
+}
+
+}  // namespace
+
+std::string encode_message(const VerbMessage& message) {
+  Writer writer;
+  writer.version(message_version);
+  writer.flags(std::holds_alternative<ForwardedVerbs>(message));
+  if (const auto* forwarded = std::get_if<ForwardedVerbs>(&message)) {
+    writer(forwarded->ticket, forwarded->expires_at);
+    write_items(writer, forwarded->verbs);
+  } else {
+    const auto& returned = std::get<ReturnedVerdicts>(message);
+    writer(returned.ticket);
+    write_items(writer, returned.verdicts);
+  }
+  return writer.take();
+}
+
+VerbMessage decode_message(std::string_view bytes) {
+  Reader reader("message from another host", bytes);
+  reader.version(message_version);
+  bool has_verbs = false;
+  std::uint64_t ticket = 0;
+  reader.flags(has_verbs);
+  reader(ticket);
+  VerbMessage message;
+  if (has_verbs) {
+    engine::TimePoint expires_at;
+    reader(expires_at);
+    message = ForwardedVerbs{ticket, expires_at, read_items(reader, read_verb)};
+  } else {
+    message = ReturnedVerdicts{ticket, read_items(reader, read_verdict)};
+  }
+  reader.end();
+  return message;
+}
+
+}  // namespace stepd::cluster

@@ -1,0 +1,123 @@
+#include "host/daemon/open_store.hpp"
+
+#include <unistd.h>
+
+#include <cerrno>
+#include <system_error>
+#include <utility>
+
+#include "host/daemon/log.hpp"
+#include "host/daemon/store_config.hpp"
+#include "storage/move/move_jobs.hpp"
+#include "storage/postgres/postgres_access.hpp"
+#include "storage/postgres/postgres_hosts.hpp"
+#include "storage/postgres/postgres_reader.hpp"
+#include "storage/postgres/postgres_store.hpp"
+#include "storage/sqlite/sqlite_access.hpp"
+#include "storage/sqlite/sqlite_reader.hpp"
+#include "storage/sqlite/sqlite_store.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+void log_membership(const cluster::LogLine& line) {
+  std::string text(line.event);
+  for (const auto& [name, value] : line.fields) text += log::field(name, value);
+  if (line.level == cluster::LogLine::Level::warning) return log::warn(text);
+  log::info(text);
+}
+
+bool is_for_want_of_room(const std::error_code& code) {
+  return code.value() == ENOSPC || code.value() == EDQUOT;
+}
+
+}  // namespace
+
+OpenStore::OpenStore(const Config& config) {
+  config.store.url.empty() ? open_sqlite(config) : open_postgres(config);
+}
+
+void OpenStore::open_sqlite(const Config& config) {
+  auto store = std::make_unique<storage::SqliteStore>(config.state_dir);
+  const bool is_another_file = store->is_another_file();
+  store_ = std::move(store);
+  reader_ = std::make_unique<storage::SqliteReader>(config.state_dir);
+  access_ = std::make_unique<storage::SqliteAccess>(config.state_dir,
+                                                    storage::sqlite::Database::Access::write);
+  if (!is_another_file) return;
+  log::warn("state folder copied or moved, a store of its own from here on" +
+            log::field("state_dir", config.state_dir.string()));
+}
+
+void OpenStore::open_postgres(const Config& config) {
+  const std::string& url = config.store.url;
+  lock_.emplace(config.state_dir);
+  storage::require_moved_to(config.state_dir, url);
+  auto store = std::make_unique<storage::PostgresStore>(url);
+  shared_ = store.get();
+  store_ = std::move(store);
+  reader_ = std::make_unique<storage::PostgresReader>(url);
+  access_ = std::make_unique<storage::PostgresAccess>(url);
+  hosts_ = std::make_unique<storage::PostgresHosts>(url);
+  identity_ = {.name = config.store.host_name,
+               .place = cluster::place_of(config.state_dir),
+               .version = STEPD_VERSION,
+               .configuration = shared_settings_hash(config),
+               .lease = config.store.lease,
+               .workers = static_cast<std::uint32_t>(config.workers)};
+  const engine::SteadyPoint asked_at = system_clock_.steady();
+  database_clock_.adjust(hosts_->list().now, asked_at);
+  if (::getpid() != 1) return;
+  log::warn("lease not enforced while frozen" +
+            log::field("reason",
+                       "the kernel does not kill the first process of a container; run stepd "
+                       "under an init process (docker run --init)"));
+}
+
+const runtime::Clock& OpenStore::clock() const {
+  if (shared_ != nullptr) return database_clock_;
+  return system_clock_;
+}
+
+std::unique_ptr<cluster::Member> OpenStore::member_for(runtime::LiveHost& host,
+                                                       std::function<void()> on_others_changed) {
+  if (shared_ == nullptr) return nullptr;
+  return std::make_unique<cluster::Member>(
+      cluster::Member::Surroundings{host, *shared_, *hosts_, database_clock_, log_membership,
+                                    std::move(on_others_changed)},
+      identity_);
+}
+
+std::optional<End> repeat_until_done(EndWatch& ends, const std::function<bool()>& work,
+                                     const std::function<void(const std::string&)>& on_full) {
+  using std::chrono::milliseconds;
+  std::string logged_outage;
+  while (true) {
+    milliseconds pause(25);
+    std::string no_room;
+    try {
+      if (work()) return std::nullopt;
+    } catch (const storage::StoreError& error) {
+      if (error.kind == storage::StoreError::Kind::away) {
+        pause = milliseconds(500);
+        if (std::exchange(logged_outage, error.what()) != error.what()) {
+          log::warn("waiting for the database" + log::field("reason", error.what()));
+        }
+      } else {
+        if (error.kind != storage::StoreError::Kind::full) throw;
+        no_room = error.what();
+      }
+    } catch (const std::system_error& error) {
+      if (!is_for_want_of_room(error.code())) throw;
+      no_room = error.what();
+    }
+    if (!no_room.empty()) {
+      pause = milliseconds(2000);
+      log::error("cannot start before there is room" + log::field("reason", no_room));
+      if (on_full) on_full(no_room);
+    }
+    if (auto end = ends.wait(pause)) return end;
+  }
+}
+
+}  // namespace stepd::daemon

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "host/cluster/member.hpp"
+#include "host/daemon/config.hpp"
+#include "host/daemon/end_watch.hpp"
+#include "storage/access_store.hpp"
+#include "storage/hosts.hpp"
+#include "storage/sqlite/folder_lock.hpp"
+
+namespace stepd::daemon {
+
+/// The store that the configuration names, SQLite or PostgreSQL, with the state folder's lock and
+/// the clock that goes with it. For the main thread.
+class OpenStore {
+ public:
+  /// Throws StoreError and std::system_error.
+  explicit OpenStore(const Config& config);
+
+  [[nodiscard]] storage::Store& store() { return *store_; }
+  [[nodiscard]] storage::Reader& reader() { return *reader_; }
+  [[nodiscard]] storage::AccessStore& access() { return *access_; }
+  [[nodiscard]] const runtime::Clock& clock() const;
+  /// Null on SQLite, like the next.
+  [[nodiscard]] storage::Hosts* hosts() { return hosts_.get(); }
+  [[nodiscard]] std::unique_ptr<cluster::Member> member_for(
+      runtime::LiveHost& host, std::function<void()> on_others_changed);
+  /// See HostIdentity.
+  [[nodiscard]] const std::string& place() const { return identity_.place; }
+
+ private:
+  void open_sqlite(const Config& config);
+  void open_postgres(const Config& config);
+
+  const runtime::SystemClock system_clock_;
+  cluster::DatabaseClock database_clock_{system_clock_};
+  std::optional<storage::sqlite::FolderLock> lock_;  // a SQLite store takes it itself
+  std::unique_ptr<storage::Store> store_;
+  std::unique_ptr<storage::Reader> reader_;
+  std::unique_ptr<storage::AccessStore> access_;
+  storage::SharedStore* shared_ = nullptr;  // `store_`, if it is one
+  std::unique_ptr<storage::Hosts> hosts_;
+  storage::HostIdentity identity_;
+};
+
+/// Repeats a part of the start until it returns true, and waits out a full disk and a database that
+/// cannot be reached. `on_full` is called with the reason after each try that found no room. The
+/// answer is an end that came meanwhile. Other errors are thrown.
+[[nodiscard]] std::optional<End> repeat_until_done(
+    EndWatch& ends, const std::function<bool()>& work,
+    const std::function<void(const std::string&)>& on_full = {});
+
+}  // namespace stepd::daemon
