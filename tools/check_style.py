@@ -29,7 +29,8 @@ TIMELESS = ("host/", "storage/", "sdk/include/stepd/", "tests/model/", "tests/de
             "tests/rules/", "tests/engine/", "tests/storage/", "tests/runtime/",
             "tests/simulation/", "tests/http/", "tests/api/", "plugins/", "tools/stepctl/")
 MAY_ASK_TIME = re.compile(
-    r"host/(runtime|contained)/[a-z_]*clock[a-z_]*\.(cpp|hpp)|host/system/thread_clock\.cpp"
+    r"host/(runtime|contained)/[a-z_]*clock[a-z_]*\.(cpp|hpp)"
+    r"|host/system/(thread_clock|kill_timer)\.cpp"
     r"|sdk/include/stepd/(testing/.*|client/[a-z_]*clock\.hpp)")
 _WALL_CLOCK = re.compile(
     r"system_clock\s*::\s*now|\bgettimeofday\s*\(|\bclock_gettime\s*\("

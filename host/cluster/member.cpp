@@ -256,7 +256,7 @@ std::optional<std::string> Member::wait_for_confirmation() try {
     std::unique_lock lock(mutex_);
     if (at_.clock.steady() - began > behind->identity.lease + beyond_lease ||
         ending_.wait_for(lock, pause, [this] { return is_ending_; })) {
-      return "host " + behind->identity.name + " has not confirmed it; repeat the request";
+      return "host " + behind->identity.name + " has not confirmed it";
     }
     pause = std::min(pause * 3 / 2, pause_max);
   }

@@ -74,8 +74,11 @@ void LiveHost::learn_queues() {
                             "this host has not read the current queues from the database in 5 s");
 }
 
+/// What is no longer there may have been removed by an earlier try of the same request.
 EventAnswer LiveHost::confirmed(EventAnswer answer) {
-  if (peers_ == nullptr || !std::holds_alternative<Done>(answer)) return answer;
+  const auto* refusal = std::get_if<NotPossible>(&answer);
+  const bool is_gone = refusal != nullptr && refusal->not_found;
+  if (peers_ == nullptr || !(is_gone || std::holds_alternative<Done>(answer))) return answer;
   const auto doubt = peers_->wait_for_confirmation();
   if (!doubt) return answer;
   return StoreUnsure{"the change is stored, but may not be in effect on all hosts yet: " + *doubt};
