@@ -173,7 +173,8 @@ def _(daemon):
         cluster.server.stop(crash=True)
         late.launch()
         wait_for("the outage is logged", lambda: "database unreachable" in log_of(two))
-        status, text = post(two, "/v1/jobs", {"name": "refused", "steps": [step("it", "demo.noop")]})
+        status, text = post(two, "/v1/jobs",
+                            {"name": "refused", "steps": [step("it", "demo.noop")]})
         require(status == 503, f"{status} {text}")
         require(not one.ended(within=LEASE + 1), "it did not survive the outage")
         require_in("waiting for the database", log_of(late))
