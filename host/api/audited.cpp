@@ -96,6 +96,7 @@ Announced::Announced(const Scope& scope, access::Deed deed) : audit_(scope.acces
   try {
     number_ = audit_.announce(by_caller(scope, std::move(deed)));
   } catch (const storage::StoreError& error) {
+    if (error.kind == storage::StoreError::Kind::away) throw;
     refuse(507, "not_stored",
            std::string("not recorded: no change is made while the audit log cannot be written: ") +
                error.what());

@@ -4,6 +4,7 @@
 
 #include "host/api/job_refused.hpp"
 #include "host/api/job_wait.hpp"
+#include "host/api/posting.hpp"
 #include "host/api/routes.hpp"
 #include "host/definition/validate.hpp"
 #include "host/http/json_writer.hpp"
@@ -66,7 +67,7 @@ engine::JobState run(const Errand& errand, const Scope& scope, const Request& re
   offers.push_back(std::move(offer));
   const auto answers = scope.host.submit(std::move(offers));
   const auto* accepted = std::get_if<runtime::JobAccepted>(&answers.at(0));
-  if (!accepted) refuse(503, "not_stored", "the job for the database could not be recorded");
+  if (!accepted) refuse_for_now(scope.host, "the job for the database could not be recorded");
   auto job = wait_for_job(scope.host, accepted->id, longest,
                           [](const engine::JobState& state) { return state.settled.has_value(); });
   if (job && job->settled) return *std::move(job);

@@ -42,7 +42,7 @@ std::optional<engine::JobId> job_to_rerun(storage::Reader& reader,
 engine::JobId rerun(const Scope& scope, engine::JobId job, const engine::Verb& verb) {
   const engine::Verdict verdict = scope.host.act(job, verb);
   if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
-    throw Refusal(problem_of(*refused));
+    throw Refusal(problem_of(scope.host, *refused));
   }
   return std::get<engine::Accepted>(verdict).job;
 }

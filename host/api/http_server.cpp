@@ -5,6 +5,7 @@
 #include <mutex>
 
 #include "host/api/guard.hpp"
+#include "host/api/posting.hpp"
 #include "host/http/connection.hpp"
 #include "host/model/codec.hpp"
 #include "storage/store.hpp"
@@ -13,6 +14,10 @@ namespace stepd::http {
 namespace {
 
 Problem broken(const storage::StoreError& error) {
+  if (error.kind == storage::StoreError::Kind::away) {
+    return store_away(std::string("the database is not available; try again later: ") +
+                      error.what());
+  }
   const bool full = error.kind == storage::StoreError::Kind::full;
   return {.status = full ? 507 : 503,
           .code = full ? "storage_full" : "storage",
@@ -35,7 +40,8 @@ Handler handler_of(const Api& api, access::Access& access, const HttpSettings& s
       try {
         return api.answer(head, body, guard.admit(head));
       } catch (const storage::StoreError& error) {
-        report(failure(head, error));
+        // The host logs an outage once; each request would log it again.
+        if (error.kind != storage::StoreError::Kind::away) report(failure(head, error));
         return reply_to(broken(error));
       } catch (const engine::UnreadableRecord& error) {
         report(failure(head, error));

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <set>
 
+#include "host/api/hosts/host_reasons.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/why.hpp"
 
@@ -26,8 +27,7 @@ void look_at(runtime::Host& host, ListedJob& job, bool explained) {
     JobWord& word = job.line.head.word;
     word = engine::word_of(state, loaded->head);
     if (!explained || word == JobWord::running || word == JobWord::compensating) return;
-    const auto reasons =
-        engine::why(state, *host.catalogue(), loaded->mail.children, loaded->mail.permits);
+    const auto reasons = why_on_any_host(state, *host.catalogue(), loaded->mail);
     if (reasons.empty()) return;
     // A settled job's first reason is that it has settled; the last is why it needs attention.
     job.waits_for = (engine::is_settled(word) ? reasons.back() : reasons.front()).message;

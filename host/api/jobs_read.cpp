@@ -1,4 +1,5 @@
 #include "host/api/explain/blocking_child.hpp"
+#include "host/api/hosts/host_reasons.hpp"
 #include "host/api/job_page.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
@@ -125,7 +126,13 @@ Answer show_why(const Scope& scope, Request& request) {
   json.begin_object();
   json.member("id", engine::to_text(job.id));
   json.member("state", engine::name_of(engine::word_of(job, loaded.head)));
-  write_reasons(json, "reasons", why_with_bodies(scope, job, loaded.mail));
+  std::vector<engine::Reason> reasons = why_with_bodies(scope, job, loaded.mail);
+  if (storage::Hosts* hosts = scope.host.hosts()) {
+    const HostReasons of_hosts(*hosts, job);
+    of_hosts.write_holder(json);
+    reasons = of_hosts.added_to(std::move(reasons));
+  }
+  write_reasons(json, "reasons", reasons);
   json.end_object();
   return reply;
 }

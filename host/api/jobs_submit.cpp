@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "host/api/job_offer.hpp"
+#include "host/api/posting.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/model/names.hpp"
@@ -77,10 +78,7 @@ class VerdictOf {
                    .id = std::move(id)};
   }
   Verdict operator()(const runtime::NotStored& answer) const {
-    const bool ending = host_.health().ending;
-    return Problem{.status = ending ? 503 : 507,
-                   .code = ending ? "ending" : "not_stored",
-                   .detail = answer.message};
+    return not_stored(host_, answer.message);
   }
   Verdict operator()(const runtime::NotStorable& answer) const {
     return Problem{.status = 422, .code = "not_storable", .detail = answer.message};

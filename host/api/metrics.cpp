@@ -10,10 +10,12 @@
 #include <filesystem>
 #include <fstream>
 #include <initializer_list>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "host/api/definitions/admission_figures.hpp"
+#include "host/api/hosts/host_state.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/upkeep.hpp"
 #include "host/model/names.hpp"
@@ -108,7 +110,6 @@ class Page {
 };
 
 void write_jobs(Page& page, runtime::Host& host) {
-  const runtime::HostHealth health = host.health();
   const storage::Facts facts = host.reader().facts();
   page.family("jobs", "gauge", "Jobs on record, by state.");
   std::array<std::uint64_t, static_cast<std::size_t>(engine::JobWord::discarded) + 1> jobs{};
@@ -121,10 +122,7 @@ void write_jobs(Page& page, runtime::Host& host) {
   page.gauge("dead_letters", "Failed deliveries, excluding early letters.", facts.dead_letters);
   page.gauge("early_letters", "Dead letters that wait for their saga instance to start.",
              facts.early_letters);
-  page.gauge("jobs_in_memory", "Jobs that the daemon is at work on.", health.jobs_in_memory);
-  page.gauge("store_size_bytes", "Size of the job file.", facts.bytes);
-  page.gauge("store_trouble", "1: nothing is accepted, for the store cannot be written.",
-             health.storage_trouble.empty() ? 0 : 1);
+  page.gauge("store_size_bytes", "Size of the job store.", facts.bytes);
 }
 
 void write_queues(Page& page, storage::Reader& reader) {
@@ -151,6 +149,40 @@ void write_schedules(Page& page, const ScheduleFigures& figures) {
   for (const auto& [name, missed] : figures.missed) page.sample(missed, {{"schedule", name}});
   page.gauge("schedules_failing", "Schedules whose last firing was refused.",
              figures.failing.size());
+}
+
+/// Without samples unless the store is shared.
+void write_hosts(Page& page, runtime::Host& host) {
+  storage::Hosts* hosts = host.hosts();
+  const storage::HostList list = hosts == nullptr ? storage::HostList{} : hosts->list();
+  page.family("hosts", "gauge", "Hosts of a shared store, by state.");
+  for (const HostState state : host_states) {
+    if (hosts != nullptr) page.sample(count_hosts(list, state), {{"state", name_of(state)}});
+  }
+  page.family("host_jobs_held", "gauge", "Jobs of a shared store that this host holds.");
+  if (const storage::HostLine* own = host_with(list, host.epoch())) page.sample(own->jobs_held);
+}
+
+/// The figures that are read from the store. Absent: the database is away.
+std::optional<Page> recorded_figures(runtime::Host& host) try {
+  Page page;
+  write_jobs(page, host);
+  write_queues(page, host.reader());
+  write_limits(page, host.reader());
+  write_schedules(page, schedule_figures(host.reader()));
+  write_hosts(page, host);
+  return page;
+} catch (const storage::StoreError& error) {
+  if (error.kind != storage::StoreError::Kind::away) throw;
+  return std::nullopt;
+}
+
+void write_health(Page& page, const runtime::HostHealth& health) {
+  page.gauge("jobs_in_memory", "Jobs that the daemon is at work on.", health.jobs_in_memory);
+  page.gauge("store_trouble", "1: nothing is accepted, for the store cannot be written.",
+             health.storage_trouble.empty() && !health.store_away ? 0 : 1);
+  page.gauge("store_away", "1: the database cannot be reached or is read-only.",
+             health.store_away ? 1 : 0);
 }
 
 void write_plugins(Page& page, const std::vector<plugin::PluginLine>& lines) {
@@ -217,13 +249,17 @@ void write_requests(Page& page, const Scope& scope) {
   page.sample(scope.access.audit.refusals());
 }
 
-void write_upkeep(Page& page, const Upkeep::Figures& figures) {
+void write_upkeep(Page& page, const Scope& scope) {
+  const Upkeep::Figures figures = scope.settings.upkeep->figures();
   const auto seconds = [](engine::TimePoint time) {
     return std::chrono::floor<std::chrono::seconds>(time.time_since_epoch()).count();
   };
   page.gauge("store_free_bytes", "Room on the disk of the state folder.", figures.free_bytes);
-  page.gauge("backup_last_success_timestamp_seconds", "When the last backup began; 0: never.",
-             seconds(figures.last_backup.value_or(engine::TimePoint{})));
+  // A shared store is backed up with the database's own tools.
+  if (scope.host.hosts() == nullptr) {
+    page.gauge("backup_last_success_timestamp_seconds", "When the last backup began; 0: never.",
+               seconds(figures.last_backup.value_or(engine::TimePoint{})));
+  }
   page.family("certificate_expiry_timestamp_seconds", "gauge", "When the one in force ends.");
   if (figures.certificate_ends) page.sample(seconds(*figures.certificate_ends));
   page.family("spans_dropped_total", "counter", "Spans that no collector has taken.");
@@ -253,18 +289,18 @@ void write_process(Page& page, const runtime::HostHealth& health, engine::TimePo
 }  // namespace
 
 Answer show_metrics(const Scope& scope, Request&) {
-  Page page;
+  runtime::HostHealth health = scope.host.health();
+  std::optional<Page> recorded = health.store_away ? std::nullopt : recorded_figures(scope.host);
+  health.store_away = !recorded;
+  Page page = std::move(recorded).value_or(Page());
   page.family("build_info", "gauge", "1; its label tells the version.");
   page.sample(1, {{"version", scope.settings.version}});
-  write_jobs(page, scope.host);
-  write_queues(page, scope.host.reader());
-  write_limits(page, scope.host.reader());
-  write_schedules(page, schedule_figures(scope.host.reader()));
+  write_health(page, health);
   write_plugins(page, scope.host.plugins());
   write_calls(page, busiest(scope.host.step_loads()));
   write_requests(page, scope);
-  write_upkeep(page, scope.settings.upkeep->figures());
-  write_process(page, scope.host.health(), scope.host.now().wall);
+  write_upkeep(page, scope);
+  write_process(page, health, scope.host.now().wall);
   return Reply{.body = std::move(page).text(),
                .content_type = "text/plain; version=0.0.4; charset=utf-8"};
 }

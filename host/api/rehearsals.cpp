@@ -254,7 +254,16 @@ void make_real(const Scope& scope, const Asked& asked, RehearsalSetting& setting
            "configuration, or start it with --real-steps");
   }
   for (engine::StepIndex step = 0; step < setting.job->steps.size(); ++step) {
-    if (!asked.outputs.contains(setting.job->steps[step].id)) setting.real.insert(step);
+    const engine::StepDefinition& definition = setting.job->steps[step];
+    if (asked.outputs.contains(definition.id)) continue;
+    const engine::StepType* type = setting.catalogue->find(definition.type);
+    if (type != nullptr && type->elsewhere) {
+      refuse(409, "step_type_elsewhere",
+             "only other hosts have the step type " + definition.type +
+                 ", and real steps run on the host that is asked: ask one of those, or give the "
+                 "step's output (see: GET /v1/hosts)");
+    }
+    setting.real.insert(step);
   }
   setting.now = [&scope] { return scope.host.now(); };
 }

@@ -421,6 +421,7 @@ void write_step_type(JsonWriter& json, const engine::StepType& type, Detail deta
   json.member("kind", engine::name_of(type.kind));
   json.member_or_null("title", type.title);
   json.member("plugin", type.plugin);
+  if (type.elsewhere) json.member("elsewhere", true);
   if (detail == Detail::whole) {
     json.member_or_null("description", type.description);
     json.member("args_schema", type.args_schema);

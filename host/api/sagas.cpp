@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "host/api/hosts/host_reasons.hpp"
 #include "host/api/render.hpp"
 #include "host/api/render_messages.hpp"
 #include "host/api/routes.hpp"
@@ -102,8 +103,11 @@ Answer show_saga(const Scope& scope, Request& request) {
   const auto job = reader.find(instance->job);
   std::vector<engine::Reason> reasons;
   if (job) {
-    reasons = engine::why(engine::fold(*job), *scope.host.catalogue(), job->mail.children,
-                          job->mail.permits);
+    const engine::JobState state = engine::fold(*job);
+    reasons = why_on_any_host(state, *scope.host.catalogue(), job->mail);
+    if (storage::Hosts* hosts = scope.host.hosts()) {
+      reasons = HostReasons(*hosts, state).added_to(std::move(reasons));
+    }
   }
   Reply reply;
   JsonWriter json(reply.body);

@@ -2,6 +2,7 @@
 #include <set>
 
 #include "host/api/definitions/admission_figures.hpp"
+#include "host/api/hosts/host_state.hpp"
 #include "host/api/resources.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/json_writer.hpp"
@@ -50,6 +51,23 @@ void write_failing_schedules(JsonWriter& json, const std::vector<engine::Definit
     json.end_object();
   }
   json.end_array();
+}
+
+void write_hosts_status(JsonWriter& json, const storage::HostList& list, engine::Epoch own) {
+  json.key("host");
+  if (const storage::HostLine* host = host_with(list, own)) {
+    json.begin_object();
+    json.member("name", host->identity.name);
+    json.member("epoch", own.value);
+    json.member("state", name_of(state_of(*host, list)));
+    json.end_object();
+  } else {
+    json.null();
+  }
+  json.key("hosts");
+  json.begin_object();
+  for (const HostState state : host_states) json.member(name_of(state), count_hosts(list, state));
+  json.end_object();
 }
 
 Reply unhealthy(std::string_view status, const std::string& detail, const access::Caller& caller) {
@@ -123,6 +141,10 @@ Answer show_status(const Scope& scope, Request&) {
   json.member("version", scope.settings.version);
   json.member("started_at", to_text(health.started_at));
   write_storage(json, facts, health.storage_trouble);
+  if (storage::Hosts* hosts = scope.host.hosts()) {
+    write_hosts_status(json, hosts->list(), scope.host.epoch());
+    json.member_or_null("clock_trouble", health.clock_trouble);
+  }
   write_counts(json, scope.host.reader().counts());
   json.member("attention", facts.attention);
   json.member("dead_letters", facts.dead_letters);
@@ -141,6 +163,7 @@ Answer show_status(const Scope& scope, Request&) {
 
 Answer show_health(const Scope& scope, Request&) {
   const runtime::HostHealth health = scope.host.health();
+  if (health.store_away) return unhealthy("store_away", health.storage_trouble, scope.caller);
   if (!health.storage_trouble.empty())
     return unhealthy("storage", health.storage_trouble, scope.caller);
   if (health.ending)

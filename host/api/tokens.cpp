@@ -1,5 +1,6 @@
 #include "host/api/audited.hpp"
 #include "host/api/json_body.hpp"
+#include "host/api/posting.hpp"
 #include "host/api/render_access.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/text.hpp"
@@ -97,6 +98,12 @@ Answer revoke_token(const Scope& scope, Request& request) {
     row = scope.access.tokens.revoke(request.subject);
   } catch (const storage::StoreError& error) {
     note(scope, request, "until_restart");
+    if (scope.host.hosts() != nullptr) {
+      const std::string detail =
+          std::string("other hosts still accept the token; revoke it again later: ") + error.what();
+      if (error.kind == storage::StoreError::Kind::away) throw Refusal(store_away(detail));
+      refuse(507, "not_stored", detail);
+    }
     refuse(507, "not_stored",
            std::string("the token is refused only until stepd ends; revoke it again once this is "
                        "mended: ") +

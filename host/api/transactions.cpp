@@ -46,7 +46,7 @@ Answer check_job(const Scope& scope, Request& request) {
   engine::Verb verb{.kind = engine::Verb::Kind::check, .request_id = fresh_id()};
   const engine::Verdict verdict = scope.host.act(id, verb);
   if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
-    throw Refusal(problem_of(*refused));
+    throw Refusal(problem_of(scope.host, *refused));
   }
   const auto job = wait_for_job(scope.host, id, wait, [](const engine::JobState& state) {
     return !engine::is_prepared(state);

@@ -4,6 +4,7 @@
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/hints.hpp"
 #include "host/api/job_refused.hpp"
+#include "host/api/posting.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
@@ -26,7 +27,7 @@ engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb
 
 }  // namespace
 
-Problem problem_of(const engine::Refused& refused) {
+Problem problem_of(const runtime::Host& host, const engine::Refused& refused) {
   const auto problem = [&refused](int status, std::string code) {
     return Problem{.status = status,
                    .code = std::move(code),
@@ -45,7 +46,7 @@ Problem problem_of(const engine::Refused& refused) {
     case engine::Refused::Why::discarded:
       return problem(409, "discarded");
     case engine::Refused::Why::not_stored:
-      return problem(507, "not_stored");
+      return host.health().store_away ? store_away(refused.message) : problem(507, "not_stored");
     case engine::Refused::Why::ending:
       return problem(503, "ending");
     case engine::Refused::Why::unsure:
@@ -103,7 +104,7 @@ Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
       refused->message += "; it waits for the " + std::string(kind_name(awaited->owner.kind)) +
                           " " + awaited->owner.name + ", which a retry does not bypass";
     }
-    throw Refusal(problem_of(*refused));
+    throw Refusal(problem_of(scope.host, *refused));
   }
   const auto& [made, changed] = std::get<engine::Accepted>(verdict);
   Reply reply;
@@ -127,7 +128,7 @@ Answer remove_job(const Scope& scope, Request& request) {
   const engine::JobId id = find_job(scope, request).id;
   const engine::Verdict verdict = scope.host.act(id, verb);
   if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
-    throw Refusal(problem_of(*refused));
+    throw Refusal(problem_of(scope.host, *refused));
   }
   scope.settings.note("job deleted job=" + engine::to_text(id) + " tenant=" + request.tenant +
                       " actor=" + in_quotes(verb.actor));

@@ -10,7 +10,7 @@
 /// What verbs about one job and verbs about many share.
 namespace stepd::http {
 
-[[nodiscard]] Problem problem_of(const engine::Refused& refused);
+[[nodiscard]] Problem problem_of(const runtime::Host& host, const engine::Refused& refused);
 
 /// Asks for it and answers as every verb is answered.
 [[nodiscard]] Answer act_on_job(const Scope& scope, Request& request, const engine::Verb& verb);

@@ -120,7 +120,7 @@ class Asking {
   void write(JobId id, const engine::Verdict& verdict) {
     if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
       host_refuses_ = host_refuses_ || is_of_the_host(refused->why);
-      return write_refused(id, problem_of(*refused));
+      return write_refused(id, problem_of(scope_.host, *refused));
     }
     ++accepted_;
     const auto& [made, changed] = std::get<engine::Accepted>(verdict);

@@ -87,8 +87,11 @@ class JobStream {
     const auto subscription =
         host_.subscribe([&mailbox](const runtime::JobNews& news) { mailbox.post(news); });
     if (!send_journal(port)) return;
+    // A row that another host wrote just as the subscription began may come without news.
+    constexpr std::chrono::milliseconds second_look = std::chrono::seconds(1);
+    auto patience = host_.hosts() == nullptr ? heartbeat_ : std::min(heartbeat_, second_look);
     while (!settled_) {
-      switch (port.wait(mailbox.descriptor(), heartbeat_)) {
+      switch (port.wait(mailbox.descriptor(), patience)) {
         case StreamPort::Wake::gone:
           return;
         case StreamPort::Wake::signal:
@@ -97,6 +100,7 @@ class JobStream {
         case StreamPort::Wake::time:
           // News may have been dropped on the way here; the journal has all of it.
           if (!port.send(": still here\n\n") || !send_journal(port)) return;
+          patience = heartbeat_;
           break;
       }
     }

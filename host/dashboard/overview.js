@@ -3,6 +3,7 @@
 import { address, ofTenant, read, readTenants } from "./access.js";
 import { mayManageLimits } from "./definitions.js";
 import { draw, make } from "./dom.js";
+import { hostLink } from "./hosts.js";
 import { number, say } from "./language.js";
 import { OPEN_STATES, SETTLED_STATES, shape, stateMark } from "./marks.js";
 import { isHourOld, note, noteHour, rates } from "./rates.js";
@@ -58,6 +59,10 @@ function openBreakers({ breakers_open: n }) {
   return finding("bad", mayManageLimits() ? make("a", { href: "/limits" }, text) : text);
 }
 
+function hostsFinding(key, n) {
+  return finding("bad", make("a", { href: "/hosts" }, say(key, { n })));
+}
+
 function failingSchedules({ status, tenants }) {
   const links = status.failing_schedules.map(({ tenant, name }, place) => [place > 0 && " · ",
     make("a", { href: ofTenant(tenant, "/schedules", { name }) },
@@ -77,6 +82,9 @@ function failingTypes() {
 function findings({ status, tenants, jobs, plugins }) {
   return [
     status.storage.trouble && finding("bad", say("need.storage"), status.storage.trouble),
+    status.clock_trouble && finding("wait", say("need.clock"), status.clock_trouble),
+    status.hosts?.silent > 0 && hostsFinding("need.silent_hosts", status.hosts.silent),
+    status.hosts?.active === 0 && hostsFinding("need.no_active_host", 0),
     status.attention > 0 && jobsInNeed({ status, tenants, jobs }),
     status.breakers_open > 0 && openBreakers(status),
     status.schedules_failing > 0 && failingSchedules({ status, tenants }),
@@ -161,7 +169,8 @@ function calls() {
 function facts(status) {
   const fact = (key, ...text) => [make("dt", {}, say(`host.${key}`)), make("dd", {}, text)];
   return make("section", { id: "host" }, make("h2", {}, say("host.title")),
-    make("dl", { class: "facts" }, fact("version", status.version),
+    make("dl", { class: "facts" }, status.host && fact("name", hostLink(status.host)),
+      fact("version", status.version),
       fact("started", moment(status.started_at), " · ", distance(status.started_at)),
       fact("storage", `${status.storage.backend}, ${bytes(status.storage.bytes)}, `,
         make("code", {}, status.storage.place)),

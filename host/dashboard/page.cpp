@@ -16,8 +16,9 @@ constexpr std::string_view rules_of_the_page =
     "Referrer-Policy: no-referrer\r\n";
 
 bool is_view(std::string_view path) {
-  constexpr std::array<std::string_view, 8> views{
-      "/", "/jobs", "/plugins", "/messages", "/workflows", "/schedules", "/queues", "/limits"};
+  constexpr std::array<std::string_view, 9> views{"/",         "/jobs",      "/plugins",
+                                                  "/messages", "/workflows", "/schedules",
+                                                  "/queues",   "/limits",    "/hosts"};
   if (std::ranges::find(views, path) != views.end()) return true;
   constexpr std::string_view job = "/jobs/";
   return path.size() > job.size() && path.starts_with(job) &&

@@ -7,6 +7,7 @@ import {
 } from "./access.js";
 import { mayManageLimits } from "./definitions.js";
 import { fit, make } from "./dom.js";
+import { hosts, learnWhetherShared, mayListHosts } from "./hosts.js";
 import { job } from "./job.js";
 import { jobs } from "./jobs.js";
 import { listen, showKeys } from "./keys.js";
@@ -21,7 +22,8 @@ import { workflows } from "./workflows.js";
 
 const VIEWS = [[/^\/$/, overview], [/^\/jobs$/, jobs], [/^\/jobs\/([^/]+)$/, job],
   [/^\/plugins$/, plugins], [/^\/messages$/, messages], [/^\/workflows$/, workflows],
-  [/^\/queues$/, queues], [/^\/limits$/, limits], [/^\/schedules$/, schedules]];
+  [/^\/queues$/, queues], [/^\/limits$/, limits], [/^\/schedules$/, schedules],
+  [/^\/hosts$/, hosts]];
 const NEWS_BREATH = 250; // milliseconds between two looks, however much happens
 
 const header = make("header");
@@ -40,7 +42,8 @@ function navigation() {
   return make("nav", {}, hasAllTenants() && link("/", "nav.status"), link("/jobs", "nav.jobs"),
     hasAllTenants() && link("/plugins", "nav.plugins"), link("/messages", "nav.messages"),
     link("/workflows", "nav.workflows"), link("/schedules", "nav.schedules"),
-    link("/queues", "nav.queues"), mayManageLimits() && link("/limits", "nav.limits"));
+    link("/queues", "nav.queues"), mayManageLimits() && link("/limits", "nav.limits"),
+    mayListHosts() && link("/hosts", "nav.hosts"));
 }
 
 function liveness() {
@@ -225,7 +228,7 @@ async function arrive() {
     return;
   }
   const isClosed = location.pathname === "/limits" ? !mayManageLimits()
-    : !hasAllTenants() && ["/", "/plugins"].includes(location.pathname);
+    : !hasAllTenants() && ["/", "/plugins", "/hosts"].includes(location.pathname);
   if (isClosed) {
     history.replaceState(null, "", inTenant("/jobs"));
   }
@@ -245,6 +248,7 @@ async function arrive() {
   look(own);
   drawHeader();
   loadTenantNames();
+  learnWhetherShared().then(drawHeader);
 }
 
 export function go(path) {

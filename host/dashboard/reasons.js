@@ -4,6 +4,7 @@
 import { stepCommand } from "./commands.js";
 import { definitionLink } from "./definitions.js";
 import { make } from "./dom.js";
+import { hostLink } from "./hosts.js";
 import { knows, language, say, word } from "./language.js";
 import { distance } from "./times.js";
 
@@ -47,5 +48,6 @@ export function reasonsList(why, job) {
       gateLink(reason),
       reason.child && [" ", make("a", { href: `/jobs/${reason.child}` }, say("flow.open"))],
       wantsEvent && make("code", { class: "typed" }, stepCommand("event", job, step).line({})));
-  }));
+  }), why.holder && make("li", { id: "holder", class: "quiet" }, say("hosts.holder"), " ",
+    hostLink(why.holder)));
 }

@@ -134,6 +134,25 @@ export default {
   "no.waits_for_no_event": "The step is not waiting for an event.",
   "no.instance": "This does not apply to an instance of a message saga.",
 
+  "nav.hosts": "Hosts", "hosts.this": "(this host)", "hosts.types": "Step types",
+  "hosts.holder": "Held by host", "host.name": "host",
+  "hosts.not_shared": "This stepd is the only host of its SQLite store. " +
+    "Several hosts need PostgreSQL.",
+  "host_state.active": "active", "host_state.draining": "draining", "host_state.drained": "drained",
+  "host_state.silent": "silent for {span}",
+  "definition.epoch": "epoch", "definition.jobs_held": "jobs held",
+  "definition.calls": "calls / workers", "definition.version": "version",
+  "definition.started": "started", "definition.heartbeat": "last heartbeat",
+  "definition.lease": "lease", "definition.plugin": "plugin", "definition.build": "build",
+  "definition_verb.drain": "Drain", "definition_verb.bury": "Bury",
+  "host_does.drain": "The host finishes its running calls and leaves its jobs to the other " +
+    "hosts. It still answers requests.",
+  "host_does.resume": "The host takes jobs again.",
+  "host_does.bury": "Its jobs continue on other hosts at once. Do this only if the machine is " +
+    "off: otherwise its calls may overlap with theirs.",
+  "need.silent_hosts": ["{n} host is silent", "{n} hosts are silent"],
+  "need.no_active_host": "No host is active, so no call starts",
+  "need.clock": "This machine's clock disagrees with the database's",
   "nav.queues": "Queues", "nav.limits": "Limits", "nav.schedules": "Schedules",
   "queue.none": "No queues. Store one with stepctl apply.",
   "limit.none": "No limits. Store one with stepctl apply.",

@@ -56,6 +56,14 @@ Told wrong_status(const DtmState& state, const std::string& wish) {
   return failure("current status '" + std::string(state.status()) + "', cannot " + wish);
 }
 
+/// Whether the same verb may be accepted when it is sent again.
+bool is_passing(const engine::Verdict& verdict) {
+  using Why = engine::Refused::Why;
+  constexpr std::array passing{Why::not_stored, Why::ending, Why::unsure, Why::held_elsewhere};
+  const auto* refused = std::get_if<engine::Refused>(&verdict);
+  return refused != nullptr && std::ranges::count(passing, refused->why) > 0;
+}
+
 std::string text_in(const json::object& object, std::string_view name) {
   const json::value* value = object.if_contains(name);
   return value != nullptr && value->is_string() ? std::string(value->get_string()) : "";
@@ -153,8 +161,12 @@ class Desk {
     if (state->waits_for_decision()) return decide(*state, transaction, true);
     if (state->status() == "prepared") {
       const engine::Verb verb{.kind = engine::Verb::Kind::submit, .request_id = fresh_id()};
-      static_cast<void>(scope_.host.act(state->job.id, verb));
+      const engine::Verdict verdict = scope_.host.act(state->job.id, verb);
       state = state_of(state->job.id);
+      // A failure would be final, but the job's holder may only be out of reach.
+      if (state->status() == "prepared" && is_passing(verdict)) {
+        refuse_for_now(scope_.host, "the submit is not on disk: send it again");
+      }
     }
     if (state->status() == "submitted" || state->status() == "succeed") {
       return outcome_of(state->job.id, transaction);
@@ -251,7 +263,7 @@ class Desk {
     if (const auto* accepted = std::get_if<runtime::JobAccepted>(&answer)) return accepted->id;
     if (const auto* existing = std::get_if<runtime::JobExists>(&answer)) return existing->id;
     if (const auto* taken = std::get_if<runtime::KeyTaken>(&answer)) return taken->id;
-    refuse(503, "not_stored", "the transaction is not on disk: send it again");
+    refuse_for_now(scope_.host, "the transaction is not on disk: send it again");
   }
 
   [[nodiscard]] DtmState state_of(engine::JobId id) const {
@@ -379,6 +391,7 @@ Told serve(const Scope& scope, const DtmRoute& route, const Desk::Asked& asked) 
   try {
     return (desk.*route.answer)();
   } catch (const Refusal& refusal) {
+    if (refusal.problem.code == "store_away") throw;
     const int status = refusal.problem.status == 503 ? 503 : 500;
     return {status, {{"message", refusal.problem.detail}}};
   }

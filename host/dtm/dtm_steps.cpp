@@ -9,6 +9,7 @@
 
 #include "host/api/job_offer.hpp"
 #include "host/api/job_wait.hpp"
+#include "host/api/posting.hpp"
 #include "host/api/request.hpp"
 #include "host/dtm/dtm_query.hpp"
 #include "host/dtm/dtm_transaction.hpp"
@@ -89,7 +90,7 @@ class BranchJob {
     if (const auto* accepted = std::get_if<runtime::JobAccepted>(&answer)) return {accepted->id};
     if (const auto* existing = std::get_if<runtime::JobExists>(&answer)) return {existing->id};
     if (const auto* taken = std::get_if<runtime::KeyTaken>(&answer)) return {taken->id, true};
-    refuse(503, "not_stored", "the branch is not on disk: ask again");
+    refuse_for_now(scope_.host, "the branch is not on disk: ask again");
   }
 
   /// Nothing: it goes on.
@@ -139,6 +140,7 @@ Reply answer_dtm_step(const Scope& scope, const Head& head, Body& body) {
     if (op == "compensate") return branch.take_back();
     return branch_reply(500, "", "op is neither action nor compensate");
   } catch (const Refusal& refusal) {
+    if (refusal.problem.code == "store_away") throw;
     return refusal.problem.status == 503 ? branch_reply(500, "", refusal.problem.detail)
                                          : branch_failed(refusal.problem.detail);
   }

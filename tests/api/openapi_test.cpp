@@ -400,6 +400,30 @@ TEST_CASE("a host in trouble says so as the OpenAPI document says") {
   CHECK(ending.json().at("status") == "ending");
 }
 
+TEST_CASE("while the database is away reads and changes answer 503 and metrics remain") {
+  Served served;
+  const std::string job = path_of(served.host.add({"a"}));
+  served.host.script([](auto& script) {
+    script.health = {.storage_trouble = "no route to the database", .store_away = true};
+    script.submit_answer = runtime::NotStored{"no route to the database"};
+    script.verdict = engine::Refused{engine::Refused::Why::not_stored, "no route to the database"};
+  });
+  const Response verb = served.post(job + ":pause", "{}");
+  const Response submit = served.post("/v1/jobs", R"({"steps":[{"id":"a","step":"demo.greet"}]})");
+  served.host.script([](auto& script) {
+    script.reader_trouble.emplace(storage::StoreError::Kind::away, "no route to the database");
+  });
+  const Response health = served.get("/v1/health");
+
+  for (const Response& response : {verb, submit, served.get(job)}) {
+    CHECK(response.status == 503);
+    CHECK(response.json().at("code") == "store_away");
+  }
+  CHECK(health.json().at("status") == "store_away");
+  CHECK(undocumented({"/v1/health", "get"}, health) == std::vector<std::string>{});
+  CHECK_THAT(served.get("/metrics").body, Catch::Contains("\nstepd_store_away 1\n"));
+}
+
 TEST_CASE("A3: a step type is shown with what is in force for it") {
   Served served;
   set_up(served);

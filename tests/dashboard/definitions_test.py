@@ -137,6 +137,7 @@ def _(daemon):
         page.click("#schedules a", "yearly")
         page.wait("document.querySelectorAll('#verbs button:disabled').length === 4")
         require("Limits" not in page.text("nav"), "a reader is offered the limits")
+        require(("Hosts" in page.text("nav")) == daemon.get("/v1/hosts")["shared"], "hosts")
         page.press("8")
         page.wait("location.pathname === '/jobs'")
         require_calm(page)

@@ -57,3 +57,25 @@ tests:
         eval_time: 250m
         exp_samples: [{labels: '{schedule="more"}', value: 1}]
       - {expr: ALERTS, eval_time: 310m, exp_samples: []}
+  # Two hosts of a shared store. Only b makes calls; then it is silent once, and a drains and loses
+  # the database.
+  - interval: 1m
+    input_series:
+      - {series: 'stepd_jobs{state="queued",instance="a"}', values: 5x60}
+      - {series: 'stepd_host_jobs_held{instance="a"}', values: 0x60}
+      - {series: 'stepd_step_calls_total{type="a.b",outcome="succeeded",instance="b"}', values: 0+1x30 30x30}
+      - {series: 'stepd_hosts{state="silent",instance="a"}', values: 0x30 1 0x30}
+      - {series: 'stepd_hosts{state="active",instance="a"}', values: 2x30 0x30}
+      - {series: 'stepd_store_trouble{instance="a"}', values: 0x30 1x30}
+      - {series: 'stepd_store_away{instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 30m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 38m
+        exp_samples:
+          - {labels: '{alertname="StepdStoreAway"}', value: 1}
+          - {labels: '{alertname="StepdHostSilent"}', value: 1}
+          - {labels: '{alertname="StepdNoActiveHost"}', value: 1}
+      - expr: count(ALERTS{alertname="StepdNothingMoves",alertstate="firing"})
+        eval_time: 50m
+        exp_samples: [{labels: '{}', value: 1}]

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "host/api/explain/permit_reason.hpp"
+#include "host/api/hosts/host_reasons.hpp"
 #include "host/runtime/child_undo.hpp"
 #include "host/runtime/flow_progress.hpp"
 #include "host/text/json_cursor.hpp"
@@ -143,7 +144,7 @@ class BlockerSearch {
     const engine::JobState job = engine::fold(*loaded);
     const engine::Mail& mail = loaded->mail;
     std::optional<Blocker> best;
-    for (Reason& reason : engine::why(job, catalogue_, mail.children, mail.permits)) {
+    for (Reason& reason : why_on_any_host(job, catalogue_, mail)) {
       if (reason.code == "condition_false") continue;
       if (reason.step.empty() && reason.code != "paused") continue;
       if (best && !waits_for_jobs(reason) && urgency_of(reason) == Urgency::normal) continue;
@@ -175,7 +176,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
   BlockerSearch search(scope.host.reader(), *catalogue);
   std::vector<Reason> reasons;
   std::size_t semaphores_read = 0;
-  for (const Reason& reason : engine::why(job, *catalogue, mail.children, mail.permits)) {
+  for (const Reason& reason : why_on_any_host(job, *catalogue, mail)) {
     const auto permit =
         semaphores_read < semaphores_read_max ? permit_of(reason, job, mail.permits) : std::nullopt;
     if (permit) ++semaphores_read;

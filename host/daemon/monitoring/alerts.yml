@@ -9,11 +9,29 @@ groups:
         annotations:
           summary: "stepd does not answer: look at its log"
       - alert: StepdStoreInTrouble
-        expr: stepd_store_trouble == 1
+        expr: stepd_store_trouble == 1 unless stepd_store_away == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "no job is accepted: stepctl doctor"
+      - alert: StepdStoreAway
+        expr: stepd_store_away == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "PostgreSQL cannot be reached or is read-only: stepctl status"
+      # A silent host is buried when its lease ends, so few scrapes see it.
+      - alert: StepdHostSilent
+        expr: max by (job) (max_over_time(stepd_hosts{state="silent"}[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "a host has missed its heartbeats: stepctl host list"
+      - alert: StepdNoActiveHost
+        expr: max by (job) (stepd_hosts{state="active"}) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "all hosts are draining and no call starts: stepctl host resume HOST"
       - alert: StepdDiskFullSoon
         expr: predict_linear(stepd_store_free_bytes[6h], 86400) < 0
         for: 30m
@@ -46,10 +64,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "steps of {{ $labels.type }} wait more than five minutes for a worker: stepctl top"
+      # On a shared store, the calls of any host count.
       - alert: StepdNothingMoves
         expr: >-
           sum without (state) (stepd_jobs{state="queued"}) > 0
           unless sum without (type, outcome) (rate(stepd_step_calls_total[5m])) > 0
+          unless (stepd_host_jobs_held and on (job) rate(stepd_step_calls_total[5m]) > 0)
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -1,5 +1,6 @@
-#include <map>
+#include <array>
 #include <sstream>
+#include <utility>
 
 #include "host/text/utf8.hpp"
 #include "host/text/whole_text.hpp"
@@ -31,60 +32,69 @@ void read_files(const Session& session, Asked& asked) {
 
 using View = ExitCode (*)(const Session&, const Answered&);
 
+constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>>({
+    {"show_why", view_why},
+    {"send_event", view_sent_event},
+    {"list_events", view_events},
+    {"publish_message", view_published},
+    {"list_messages", view_messages},
+    {"show_message", view_message},
+    {"list_dead_letters", view_dead_letters},
+    {"replay_letter", view_letter_answer},
+    {"discard_letter", view_letter_answer},
+    {"list_sagas", view_sagas},
+    {"show_saga", view_saga},
+    {"list_subscriptions", view_subscriptions},
+    {"add_subscription", view_added},
+    {"list_workflows", view_workflows},
+    {"show_workflow", view_workflow},
+    {"delete_workflow", view_definition_changes},
+    {"list_queues", view_queues},
+    {"list_limits", view_limits},
+    {"list_schedules", view_schedules},
+    {"show_queue", view_semaphore},
+    {"show_limit", view_semaphore},
+    {"show_schedule", view_schedule},
+    {"delete_queue", view_definition_changes},
+    {"delete_limit", view_definition_changes},
+    {"delete_schedule", view_definition_changes},
+    {"pause_queue", view_pause},
+    {"pause_limit", view_pause},
+    {"pause_schedule", view_pause},
+    {"resume_queue", view_pause},
+    {"resume_limit", view_pause},
+    {"resume_schedule", view_pause},
+    {"run_schedule", view_schedule_run},
+    {"backfill_schedule", view_backfill},
+    {"list_databases", view_databases},
+    {"test_database", view_database_test},
+    {"show_database_table", view_database_table},
+    {"tidy_database", view_database_tidied},
+    {"end_subscription", view_ended},
+    {"list_plugins", view_plugins},
+    {"list_step_types", view_step_types},
+    {"show_step_type", view_step_type},
+    {"show_status", view_status},
+    {"show_dashboard", view_dashboard},
+    {"add_token", view_new_token},
+    {"list_tokens", view_tokens},
+    {"list_tenants", view_tenants},
+    {"revoke_token", view_revoked},
+    {"list_audit", view_audit},
+    {"verify_audit", view_audit_verdict},
+    {"examine_host", view_findings},
+    {"list_hosts", view_hosts},
+    {"show_host", view_host},
+    {"resume_host", view_host_resumed},
+    {"bury_host", view_burial},
+});
+
 /// Null: the operation has no view.
 View view_of(std::string_view operation) {
-  static const std::map<std::string_view, View> views{{"show_why", view_why},
-                                                      {"send_event", view_sent_event},
-                                                      {"list_events", view_events},
-                                                      {"publish_message", view_published},
-                                                      {"list_messages", view_messages},
-                                                      {"show_message", view_message},
-                                                      {"list_dead_letters", view_dead_letters},
-                                                      {"replay_letter", view_letter_answer},
-                                                      {"discard_letter", view_letter_answer},
-                                                      {"list_sagas", view_sagas},
-                                                      {"show_saga", view_saga},
-                                                      {"list_subscriptions", view_subscriptions},
-                                                      {"add_subscription", view_added},
-                                                      {"list_workflows", view_workflows},
-                                                      {"show_workflow", view_workflow},
-                                                      {"delete_workflow", view_definition_changes},
-                                                      {"list_queues", view_queues},
-                                                      {"list_limits", view_limits},
-                                                      {"list_schedules", view_schedules},
-                                                      {"show_queue", view_semaphore},
-                                                      {"show_limit", view_semaphore},
-                                                      {"show_schedule", view_schedule},
-                                                      {"delete_queue", view_definition_changes},
-                                                      {"delete_limit", view_definition_changes},
-                                                      {"delete_schedule", view_definition_changes},
-                                                      {"pause_queue", view_pause},
-                                                      {"pause_limit", view_pause},
-                                                      {"pause_schedule", view_pause},
-                                                      {"resume_queue", view_pause},
-                                                      {"resume_limit", view_pause},
-                                                      {"resume_schedule", view_pause},
-                                                      {"run_schedule", view_schedule_run},
-                                                      {"backfill_schedule", view_backfill},
-                                                      {"list_databases", view_databases},
-                                                      {"test_database", view_database_test},
-                                                      {"show_database_table", view_database_table},
-                                                      {"tidy_database", view_database_tidied},
-                                                      {"end_subscription", view_ended},
-                                                      {"list_plugins", view_plugins},
-                                                      {"list_step_types", view_step_types},
-                                                      {"show_step_type", view_step_type},
-                                                      {"show_status", view_status},
-                                                      {"show_dashboard", view_dashboard},
-                                                      {"add_token", view_new_token},
-                                                      {"list_tokens", view_tokens},
-                                                      {"list_tenants", view_tenants},
-                                                      {"revoke_token", view_revoked},
-                                                      {"list_audit", view_audit},
-                                                      {"verify_audit", view_audit_verdict},
-                                                      {"examine_host", view_findings}};
-  const auto found = views.find(operation);
-  return found == views.end() ? nullptr : found->second;
+  for (const auto& [id, view] : operation_views) {
+    if (id == operation) return view;
+  }
+  return nullptr;
 }
 
 }  // namespace

@@ -55,6 +55,7 @@ struct Parser {
   void add_flags_of(CLI::App* app, ImportJobs& jobs);
   void add_flags_of(CLI::App* app, ShowJob& show);
   void add_flags_of(CLI::App* app, WriteBackup& backup);
+  void add_flags_of(CLI::App* app, DrainHost& drain);
   void add_flags_of(CLI::App* app, WatchStepTypes& watch) { add_options(app, watch); }
   template <class Kind>
   void add_flags_of(CLI::App* app, Kind& kind) {
@@ -127,6 +128,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"saga", "Inspect message saga instances"},
       {"subscription", "Manage message subscriptions"},
       {"database", "List and test application databases"},
+      {"host", "List, drain and bury the hosts that share a PostgreSQL store"},
       {"tenant", "List tenants"},
       {"token", "Manage access tokens"},
       {"audit", "Read and verify the audit log"},
@@ -154,6 +156,7 @@ void Parser::add(const operations::Operation& operation) {
       {"watch_job", &Parser::add_own<WatchJob>},
       {"list_children", &Parser::add_own<ListChildren>},
       {"back_up", &Parser::add_own<WriteBackup>},
+      {"drain_host", &Parser::add_own<DrainHost>},
       {"show_step_usage", &Parser::add_own<WatchStepTypes>}};
   const std::string& name = operation.command.name;
   const auto blank = name.find(' ');
@@ -223,6 +226,13 @@ void Parser::add_flags_of(CLI::App* app, WriteBackup& backup) {
   app->add_option("FILE", backup.file, "The file to create (must not exist); - is stdout")
       ->required()
       ->type_name("");
+}
+
+void Parser::add_flags_of(CLI::App* app, DrainHost& drain) {
+  add_options(app, drain.asked);
+  add_options(app, drain.wait, "Wait until the host holds no job and runs no call");
+  app->get_option("--timeout")
+      ->description("With --wait: the longest time to wait; the host keeps draining afterwards");
 }
 
 /// What is done with files, or with what another command asks for.
@@ -367,6 +377,7 @@ WordKind kind_of(const std::string& type_name, const CLI::App* app) {
   if (word == "NAME" && group == "schedule") return WordKind::schedule;
   if (word == "ID" || word == "JOB") return WordKind::job;
   if (word == "TYPE") return WordKind::step_type;
+  if (word == "HOST") return WordKind::host;
   if (word == "PLUGIN") return WordKind::plugin;
   return WordKind::free;
 }

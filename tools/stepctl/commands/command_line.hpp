@@ -160,13 +160,17 @@ struct WatchStepTypes {
 struct WriteBackup {
   std::string file;  // "-": stdout
 };
+struct DrainHost {
+  Asked asked{operations::operation("drain_host")};
+  Waiting wait{};
+};
 struct WriteCompletion {
   std::string shell;
 };
-using Command =
-    std::variant<Ask, ApplyFiles, SubmitJobs, PlanJob, TestJob, ListJobs, ExportJobs, ImportJobs,
-                 ShowJob, WatchJob, ListChildren, ActOnJob, WatchStepTypes, ShowPlugin, MakeKeys,
-                 SignPlugin, LockPlugins, NewPlugin, WorkHere, WriteBackup, WriteCompletion>;
+using Command = std::variant<Ask, ApplyFiles, SubmitJobs, PlanJob, TestJob, ListJobs, ExportJobs,
+                             ImportJobs, ShowJob, WatchJob, ListChildren, ActOnJob, WatchStepTypes,
+                             ShowPlugin, MakeKeys, SignPlugin, LockPlugins, NewPlugin, WorkHere,
+                             WriteBackup, DrainHost, WriteCompletion>;
 
 struct Invocation {
   Global global;

@@ -16,7 +16,8 @@ enum class WordKind : std::uint8_t {
   plugin,
   queue,
   limit,
-  schedule
+  schedule,
+  host
 };
 
 struct FlagNode {

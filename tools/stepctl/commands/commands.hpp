@@ -44,6 +44,7 @@ struct Session {
 [[nodiscard]] ExitCode run(const Session& session, const WorkHere& command);
 [[nodiscard]] ExitCode run(const Session& session, const NewPlugin& command);
 [[nodiscard]] ExitCode run(const Session& session, const WriteBackup& command);
+[[nodiscard]] ExitCode run(const Session& session, const DrainHost& command);
 
 /// Prints the problem document of an answer that is not good, behind the file it is about.
 ExitCode refuse(const Session& session, const Answer& answer, const std::string& place = {});

@@ -80,6 +80,10 @@ std::string remark_on(const json::object& plugin) {
   return warning.empty() ? types : types + " (warning: " + warning + ")";
 }
 
+std::string plugin_of_type(const json::object& type) {
+  return text_at(type, "plugin") + (true_at(type, "elsewhere") ? " (on other hosts)" : "");
+}
+
 }  // namespace
 
 ExitCode view_plugins(const Session& session, const Answered& answered) {
@@ -153,7 +157,7 @@ ExitCode view_step_types(const Session& session, const Answered& answered) {
     table.add({{text_at(type, "type")},
                {text_at(type, "version")},
                {text_at(type, "kind")},
-               {text_at(type, "plugin")},
+               {plugin_of_type(type)},
                {text_at(type, "title"), Tone::dim}});
   }
   if (!types.empty()) session.output.print(table.text(session.output.out()));
@@ -170,7 +174,7 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, "kind", text_at(type, "kind"));
   if (true_at(type, "message_saga"))
     add_line(table, "message saga", "yes (see: stepctl saga list)");
-  add_line(table, "plugin", text_at(type, "plugin"));
+  add_line(table, "plugin", plugin_of_type(type));
   add_line(table, "time-out", text_at(type, "timeout"));
   add_line(table, "heartbeat", text_at(type, "heartbeat"));
   add_line(table, "undo time-out", text_at(type, "compensate_timeout"));

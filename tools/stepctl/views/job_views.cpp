@@ -369,8 +369,10 @@ ExitCode view_why(const Session& session, const Answered& answered) {
   }
   const std::string state = text_at(reasons, "state");
   const Screen& screen = session.output.out();
+  const json::object& holder = object_at(reasons, "holder");
   session.output.print("job " + printable(text_at(reasons, "id")) + ": " +
-                       paint(printable(state), tone_of_state(state), screen) + "\n" +
+                       paint(printable(state), tone_of_state(state), screen) +
+                       (holder.empty() ? "" : ", held by host " + host_text(holder)) + "\n" +
                        reasons_text(session, reasons, answered.answer.at));
   return ExitCode::done;
 }

@@ -1,5 +1,6 @@
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/terminal/table.hpp"
+#include "tools/stepctl/views/definition_lists.hpp"
 #include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
@@ -65,6 +66,28 @@ std::string breaker_and_schedule_lines(const json::object& status, const Screen&
   return text;
 }
 
+/// Empty unless the store is shared.
+std::string host_lines(const json::object& status, const Screen& screen) {
+  const json::object& hosts = object_at(status, "hosts");
+  if (hosts.empty()) return {};
+  std::string text;
+  if (const json::object& own = object_at(status, "host"); !own.empty()) {
+    text += line("host", host_text(own) + ", " + printable(text_at(own, "state")), screen);
+  }
+  std::string counts;
+  for (const std::string state : {"active", "draining", "drained", "silent"}) {
+    if (number_at(hosts, state) > 0)
+      append_part(counts, text_at(hosts, state).append(" ").append(state));
+  }
+  const bool is_well = number_at(hosts, "active") > 0 && number_at(hosts, "silent") == 0;
+  counts = printable(counts);
+  text += line("hosts",
+               is_well ? counts : paint(counts + " (see: stepctl host list)", Tone::bad, screen),
+               screen);
+  const std::string clock = printable(text_at(status, "clock_trouble"));
+  return clock.empty() ? text : text + line("clock", paint(clock, Tone::warn, screen), screen);
+}
+
 }  // namespace
 
 ExitCode view_status(const Session& session, const Answered& answered) {
@@ -91,6 +114,7 @@ ExitCode view_status(const Session& session, const Answered& answered) {
       line("trouble",
            trouble.empty() ? paint("none", Tone::good, screen) : paint(trouble, Tone::bad, screen),
            screen);
+  text += host_lines(status, screen);
   text += line("jobs", jobs_text(object_at(status, "jobs"), screen), screen);
   if (const std::int64_t wanted = number_at(status, "attention"); wanted > 0) {
     text +=

@@ -28,6 +28,11 @@ struct Answered {
 [[nodiscard]] Cell letter_state(const json::object& letter);
 [[nodiscard]] std::string why_dead(const json::object& letter);
 
+/// "3 jobs held, 1 call running", of a host.
+[[nodiscard]] std::string host_work_text(const json::object& host);
+/// "worker-2 (epoch 17)", and for how long it has been silent, if it is.
+[[nodiscard]] std::string host_text(const json::object& host);
+
 [[nodiscard]] ExitCode view_why(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_sent_event(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_events(const Session& session, const Answered& answered);
@@ -60,6 +65,10 @@ struct Answered {
 [[nodiscard]] ExitCode view_step_types(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_step_type(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_status(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_hosts(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_host(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_host_resumed(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_burial(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_dashboard(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_new_token(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_tokens(const Session& session, const Answered& answered);
