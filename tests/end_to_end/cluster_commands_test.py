@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from case import (case, deeds, main, require, require_in, require_sqlite, step, submit, wait_for,
                   wait_for_state)
-from dtm_test import Participant, ask, branch, saga, wait_for_status
+from dtm_client import Participant, ask, branch, saga, wait_for_status
 from held_calls import (PLUGINS, Service, apply, call, reason, submit_all, wait_for_all,
                         wait_for_counts)
 from postgres import Cluster, host_states
@@ -85,7 +85,8 @@ def _(daemon):
 
         said(one, "host", "drain", "host2")
         waiting = submit(one, {"steps": [call("third")]})
-        require_in(["all hosts are draining", "stepctl host list"], said(two, "job", "why", waiting))
+        require_in(["all hosts are draining", "stepctl host list"],
+                   said(two, "job", "why", waiting))
         require_in(["host host2 (epoch", "hosts 2 drained"], said(two, "status"))
         require(as_documented(two, "Host", "host", "resume", "host1")["changed"], "not resumed")
         wait_for_state(two, waiting, "succeeded")
@@ -235,11 +236,11 @@ def _(daemon):
             require_in("cancelled", watched.result(timeout=10))
 
         success = (200, {"dtm_result": "SUCCESS"})
-        require(ask(one, "POST", "submit", saga(bank, "s", "/out", wait_result=True)) == success, "s")
         tcc = {"gid": "t", "trans_type": "tcc", "wait_result": True}
         message = {"gid": "m", "trans_type": "msg", "wait_result": True, "payloads": ["{}"],
                    "steps": [{"action": bank.at("/mail")}], "query_prepared": bank.at("/asked")}
         for host, name, body in (
+                (one, "submit", saga(bank, "s", "/out", wait_result=True)),
                 (one, "prepare", tcc), (two, "registerBranch", branch(bank, "t", "01")),
                 (one, "registerBranch", branch(bank, "t", "02")), (one, "submit", tcc),
                 (two, "prepare", message), (one, "submit", message)):
@@ -280,7 +281,7 @@ def _(daemon):
                 ("POST", "/api/dtmsvr/prepare", '{"gid": "t", "trans_type": "tcc"}'),
                 ("GET", "/api/dtmsvr/query?gid=t", None)):
             status, text = host.ask(method, path, body)
-            require((status, json.loads(text).get("code")) == (503, "store_away"), f"{path}: {text}")
+            require((status, json.loads(text).get("code")) == (503, "store_away"), path + text)
         require_in("the database is not available", said(host, "status", code=1))
         require_in("\nstepd_store_away 1\n", host.ask("GET", "/metrics")[1])
 
