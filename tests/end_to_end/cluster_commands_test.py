@@ -2,7 +2,6 @@
 """Commands and routes on several hosts of one PostgreSQL."""
 
 import json
-import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
