@@ -39,6 +39,7 @@ struct Stage::Serve {
     stage.store_->move_waits(stage.epoch_, stage.now_.wall, request.by);
     stage.post(WaitsMoved{});
   }
+  void operator()(const ConfirmSettings& /*request*/) const {}  // its store is never shared
 };
 
 Stage::Stage(storage::Store& store, std::shared_ptr<const Catalogue> catalogue, Setting setting,
