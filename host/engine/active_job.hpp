@@ -209,6 +209,7 @@ class ActiveJob {
   bool touched = false;                  // in this turn
   bool leaving = false;                  // leaves memory once its last batch is on disk
   bool says_more_later = false;          // its head waits until its batches are on disk
+  bool is_surplus = false;               // it waited for a worker when another host joined
   JobHead head_on_record{};
   JobPermits permits{};
   Rare<HandOver> hand_over{};

@@ -9,6 +9,7 @@ namespace stepd::engine {
 
 ActiveJob& Engine::State::add_job(JobState job) {
   const JobId id = job.id;
+  ids.pass(id);  // another host may have made it: its children and reruns get higher ids
   ActiveJob& active =
       *jobs.emplace(id.value, std::make_unique<ActiveJob>(std::move(job))).first->second;
   active.tenant = &tenants.add_job(active.state().definition->tenant);
@@ -19,8 +20,8 @@ void Engine::State::remove_job(ActiveJob& active) {
   const JobId id = active.state().id;
   timers.set(id, active.timer_set, std::nullopt);
   tenants.remove_job(*active.tenant);
-  const bool is_shared = tenants.with_jobs() > 1;
-  may_lack_share = may_lack_share || is_shared || active.tenant->jobs < share_beyond_window();
+  const bool has_rivals = tenants.with_jobs() > 1;
+  may_lack_share = may_lack_share || has_rivals || active.tenant->jobs < share_beyond_window();
   jobs.erase(id.value);
   if (loading.contains(id)) outdated.insert(id);
 }
@@ -39,8 +40,13 @@ void Engine::State::note_due_in_store(std::optional<TimePoint> due) {
 }
 
 /// Enough to fill all slots and have the next steps waiting, as a higher priority may. It is less
-/// than what a single tenant holds when the window is full.
+/// than what a single tenant holds when the window is full. Beside other hosts it is a tenant's
+/// share of the workers.
 std::size_t Engine::State::share_beyond_window() const {
+  if (settings.shares_work) {
+    const std::size_t sharers = std::max<std::size_t>(2, tenants.with_jobs());
+    return std::max<std::size_t>(1, settings.calls_max / sharers);
+  }
   return std::max<std::size_t>(1, std::min(2 * settings.calls_max, settings.window / 2));
 }
 

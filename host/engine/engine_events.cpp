@@ -62,6 +62,7 @@ void Engine::State::on(CallReported& event) {
   CallTrack* track = calls.find(event.call);
   if (!track || std::exchange(track->over, true)) return;
   free_slot(*track, event.outcome.kind == OutcomeKind::succeeded);
+  if (settings.shares_work && !track->quick) turnover.call_ended(event.took, now.steady);
   if (held.contains(event.call.job) && !has_call_alive(event.call.job)) held.erase(event.call.job);
   ActiveJob* active = find(event.call.job);
   if (!active) {

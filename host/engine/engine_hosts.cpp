@@ -12,27 +12,41 @@ void Engine::State::on(SettingsChanged& event) {
   semaphores = {};
   for (const StoredDefinition& each : event.queues_and_limits) semaphores.put(each, {});
   requests.emplace_back(ConfirmSettings{event.revision});
+  check_subscriptions();
 }
 
+/// A host that was alone has taken in a whole window of jobs. When another joins, it frees those
+/// that only wait for a worker.
 void Engine::State::on(HostsChanged& event) {
-  settings.shares_work = event.shares_work;
+  const bool is_joined =
+      !std::exchange(settings.shares_work, event.shares_work) && event.shares_work;
+  const bool toggles_drain = std::exchange(draining, event.draining) != event.draining;
   note_store_grew();
-  if (event.some_ended) {
-    note_admission(now.wall);
-    subscribe_plugins();
-  }
-  if (std::exchange(draining, event.draining) == event.draining) return;
+  if (event.some_ended) note_admission(now.wall);
+  if (event.some_ended || toggles_drain) subscribe_plugins();
+  if (!toggles_drain && !is_joined) return;
   for (auto& [id, active] : jobs) {
     if (active->leaving) continue;
-    lanes.take_back(active->state().id);
-    active->unqueue_all();
-    touch(*active);
+    const bool is_surplus = is_joined && active->has_queued() && !has_call_alive({id});
+    active->is_surplus = active->is_surplus || is_surplus;
+    if (toggles_drain || is_surplus) withdraw_steps(*active);
   }
 }
 
-/// All workers are busy, and half as many steps wait for one.
+void Engine::State::withdraw_steps(ActiveJob& active) {
+  if (active.has_queued()) lanes.take_back(active.state().id);
+  active.unqueue_all();
+  touch(active);
+}
+
+/// Short calls would leave workers idle during each claim, so some steps wait for them. None waits
+/// behind long calls, because another host may have a free worker.
+std::size_t Engine::State::steps_ahead() const {
+  return std::min(settings.calls_max / 2, turnover.count(now.steady));
+}
+
 std::size_t Engine::State::room_beside_others() const {
-  const std::size_t wanted = settings.calls_max + settings.calls_max / 2;
+  const std::size_t wanted = settings.calls_max + steps_ahead();
   const std::size_t load =
       lanes.taken_by_slow_calls() + lanes.waiting_for_slow_calls() + accepted_now;
   return wanted - std::min(wanted, load);
@@ -43,9 +57,9 @@ std::size_t Engine::State::room_beside_others() const {
 void Engine::State::claim_beside_others() {
   const std::size_t in_window = settings.window - std::min(settings.window, jobs.size());
   const std::size_t room = room_beside_others();
-  const bool has_idle_workers = room > settings.calls_max;
+  const bool has_idle_workers = room > steps_ahead() + settings.calls_max / 2;
   if (!has_idle_workers) claim_factor = 1;
-  const bool is_worth_a_claim = room > settings.calls_max / 4 && in_window > settings.window / 8;
+  const bool is_worth_a_claim = room > steps_ahead() / 2 && in_window > settings.window / 8;
   if (is_worth_a_claim) {
     claim_factor = is_behind && has_idle_workers ? std::min(2 * claim_factor, settings.window) : 1;
     claim_pending = true;
@@ -57,8 +71,7 @@ void Engine::State::claim_beside_others() {
   if (!may_lack_share || beyond_limit != 0 || jobs.size() >= 2 * settings.window) return;
   may_lack_share = false;
   beyond_limit = settings.calls_max;
-  const std::size_t share = settings.calls_max / std::max<std::size_t>(2, tenants.with_jobs());
-  claim({.limit = beyond_limit, .held_max = std::max<std::size_t>(1, share)});
+  claim({.limit = beyond_limit, .held_max = share_beyond_window()});
 }
 
 }  // namespace stepd::engine

@@ -177,6 +177,9 @@ void Engine::State::record(ActiveJob& active) {
   const bool release = rests && write_head;
   const bool goes_on_elsewhere = is_handed_over(active) && head.due == now.wall;
   if (release && head.due && !goes_on_elsewhere) head.wait = active.span();
+  if (release && goes_on_elsewhere) {  // it keeps its place among the due jobs (Q8)
+    head.due = std::min(now.wall, active.head_on_record.due.value_or(now.wall));
+  }
   if (release && active.hand_over) head.target = active.hand_over->target;
   for (const Entry& entry : active.draft().entries) {
     add_stop(active, entry);

@@ -13,6 +13,7 @@
 #include "host/engine/active_job.hpp"
 #include "host/engine/call_lanes.hpp"
 #include "host/engine/call_table.hpp"
+#include "host/engine/call_turnover.hpp"
 #include "host/engine/check_pace.hpp"
 #include "host/engine/engine.hpp"
 #include "host/engine/queues_and_limits.hpp"
@@ -163,16 +164,21 @@ struct Engine::State {
   [[nodiscard]] bool is_shared() const { return settings.host_number.has_value(); }
   /// So many more jobs it may take in and leave the others their part; of use with `shares_work`.
   [[nodiscard]] std::size_t room_beside_others() const;
+  /// So many steps may wait for a worker there.
+  [[nodiscard]] std::size_t steps_ahead() const;
   void claim_beside_others();
+  /// The job's steps that wait for a worker do so no longer, and the job is decided again.
+  void withdraw_steps(ActiveJob& active);
 
   // Hosts with different plugins (engine_builds.cpp)
   /// It is left to another host, and set aside as soon as its last calls here are over.
   [[nodiscard]] bool is_handed_over(const ActiveJob& active) const {
-    return draining || static_cast<bool>(active.hand_over);
+    return draining || active.is_surplus || static_cast<bool>(active.hand_over);
   }
   /// The ready step is not left to the job's next host.
   [[nodiscard]] bool is_called_here(const ActiveJob& active, StepIndex step) const {
-    return !draining && (!active.hand_over || active.hand_over->last_calls.contains(step));
+    if (draining || active.is_surplus) return false;
+    return !active.hand_over || active.hand_over->last_calls.contains(step);
   }
   void plan_hand_over(ActiveJob& active) const;
   void update_foreign_targets();
@@ -315,6 +321,7 @@ struct Engine::State {
   TenantTable tenants;
   CallTable calls;
   CallLanes lanes;
+  CallTurnover turnover;  // only beside other hosts
   CheckPace checks;
   JobTimers timers;
   std::map<JobId, std::vector<Event>> deferred;  // events for jobs that are not here just now
