@@ -32,6 +32,8 @@ class UnixConnection(http.client.HTTPConnection):
 class Daemon:
     """The stepd of `build` (a folder with bin/ and plugins/), with its state and log in `place`."""
 
+    store_flags = ()  # of every daemon; tests set them to run on PostgreSQL
+
     def __init__(self, build, place, options=(), plugins=None):
         self.build = Path(build)
         self.place = Path(place)
@@ -40,7 +42,8 @@ class Daemon:
         self.server = f"unix:{self.socket}"
         self.log = self.place / "stepd.log"
         self.command = [str(self.build / "bin/stepd"), "--state-dir", str(self.state), "--plugins",
-                        str(plugins or self.build / "plugins"), *map(str, options)]
+                        str(plugins or self.build / "plugins"), *self.store_flags,
+                        *map(str, options)]
         self._process = None
 
     def launch(self, prepare=lambda: None):
@@ -159,7 +162,7 @@ class Daemon:
         return "\n".join(self.log.read_text(encoding="utf-8", errors="replace").splitlines()[-25:])
 
 
-def wait_for(what, fact, patience=60):
+def wait_for(what, fact, patience=60, interval=0.01):
     """Looks until `fact()` is true, and answers what it found; Trouble when it stays untrue."""
     end = time.monotonic() + patience
     while True:
@@ -168,4 +171,4 @@ def wait_for(what, fact, patience=60):
             return found
         if time.monotonic() > end:
             raise Trouble(f"not within {patience} s: {what}")
-        time.sleep(0.01)
+        time.sleep(interval)

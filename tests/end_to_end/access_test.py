@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from case import case, deeds, listen_on_port, main, require, require_in, shown, submit, wait_for
+from stores import store_contents
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/operating/access.md"
 ROLES = ["none", "observe", "read", "submit", "operate", "administer"]
@@ -129,8 +130,8 @@ def _(daemon):
     of_acme = daemon.stepctl("audit", "list", "--tenant", "acme", "--since", "2020-01-01").stdout
     require("pause_job" in of_acme and "ordered twice" not in of_acme, of_acme)
     secret = file.read_bytes().split(b"_")[2]
-    for each in [daemon.log, *daemon.state.glob("*.db*")]:
-        require(secret not in each.read_bytes(), f"the token stands in {each}")
+    require(secret not in daemon.log.read_bytes(), "the token is in the log")
+    require(secret not in store_contents(daemon), "the token is in the store")
 
 
 @case("X6: the code of steps is called in a test for operators alone",

@@ -8,8 +8,10 @@ import sqlite3
 import subprocess
 import sys
 
-from case import (Daemon, case, deeds, main, require, require_in, run_stepd, small_disk, step,
-                  submit, wait_for, wait_for_state, wait_for_step)
+from case import (
+    Daemon, case, deeds, main, require, require_in, require_sqlite, run_stepd, small_disk, step,
+    submit, wait_for, wait_for_state, wait_for_step,
+)
 
 
 def elsewhere(daemon, name):
@@ -25,6 +27,7 @@ def change(file, sql):
 @case("X37 X38: a backup made amid work goes on elsewhere once somebody says so",
       plugins=("demo", "wait"))
 def _(daemon):
+    require_sqlite("SQLite backups")
     daemon.start()
     daemon.stepctl("token", "add", "ann", "--role", "read")
     saga = submit(daemon, {"steps": [step("do", "demo.undoable", {"note": "it"}),
@@ -61,6 +64,7 @@ def _(daemon):
 
 @case("X38: what is no whole backup is refused and nothing is written over")
 def _(daemon):
+    require_sqlite("SQLite backups")
     daemon.start()
     backup, bad = daemon.place / "backup", daemon.place / "bad"
     daemon.stepctl("backup", backup)
@@ -81,6 +85,7 @@ def _(daemon):
 
 @case("X38: a backup is put back from a pipe")
 def _(daemon):
+    require_sqlite("SQLite backups")
     daemon.start()
     submit(daemon, ("demo.noop",), "--wait")
     backup, copy = daemon.place / "backup", elsewhere(daemon, "copy")
@@ -93,6 +98,7 @@ def _(daemon):
 
 @case("X37: a backup has nothing of a job that was removed")
 def _(daemon):
+    require_sqlite("SQLite backups")
     daemon.start()
     job = submit(daemon, {"args": {"note": "forget me " * 9000}, "steps": [step("a", "demo.noop")]})
     wait_for_state(daemon, job, "succeeded")
@@ -107,6 +113,7 @@ def _(daemon):
 
 @case("X37: a backup to a full disk says so and leaves nothing but a line in the audit")
 def _(daemon):
+    require_sqlite("SQLite backups")
     with small_disk(daemon, daemon.place / "small", "64k"):
         daemon.start()
         refused = daemon.stepctl("backup", daemon.place / "small/backup", check=False)
@@ -124,6 +131,7 @@ def _(daemon):
 
 @case("X39: the doctor finds each ill that is planted and none in a healthy folder")
 def _(daemon):
+    require_sqlite("the SQLite file")
     daemon.start()
     submit(daemon, ("demo.noop",), "--wait")
     wait_for_state(daemon, submit(daemon, ("image.resize",)), "waiting")

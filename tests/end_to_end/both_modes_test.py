@@ -17,6 +17,7 @@ from case import (
 )
 from daemon import UnixConnection
 from recorder import collector_of
+from stores import remove_store
 
 TESTS = Path(__file__).resolve().parents[1]
 SDK = TESTS.parent / "sdk/include/stepd"
@@ -155,7 +156,7 @@ def _(daemon):
     os.mkfifo(daemon.place / "gate")
     collector_of(daemon)
     contained = run_all(daemon, in_process=False)
-    shutil.rmtree(daemon.state)
+    remove_store(daemon)
     daemon.log.unlink()
     config = daemon.place / "stepd.toml"
     config.write_text('in_process = ["*"]\n' + config.read_text(encoding="utf-8"), encoding="utf-8")

@@ -4,7 +4,7 @@
 import os
 import sys
 
-from case import case, main, require, require_in, submit, wait_for, wait_for_state
+from case import case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state
 from daemon import Trouble
 
 
@@ -30,6 +30,7 @@ def break_store(daemon):
 
 @case("D4: a daemon whose store breaks begins anew by itself, and goes on")
 def _(daemon):
+    require_sqlite("the SQLite file")
     daemon.start()
 
     break_store(daemon)

@@ -6,7 +6,7 @@ A file of cases run by hand:
     python3 tests/end_to_end/stepctl_test.py BUILD NAME     the one of that name
 
 BUILD is a folder with bin/ and plugins/, as build/dev. Ends with 0 when all passed, and with 77
-when one was skipped.
+when one was skipped. With STEPD_TEST_STORE=postgres, each case runs on a private PostgreSQL.
 """
 
 import sys
@@ -24,6 +24,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
 from daemon import Daemon, Trouble, wait_for  # noqa: E402
+from stores import chosen_store, on_postgres  # noqa: E402
 
 SKIPPED = 77
 SETTLED = {"succeeded", "compensated", "failed", "cancelled", "discarded"}
@@ -45,6 +46,12 @@ def case(name, plugins=("demo",), config=""):
 def require(holds, what):
     if not holds:
         raise AssertionError(what)
+
+
+def require_sqlite(subject):
+    """Skips the case on PostgreSQL."""
+    if on_postgres():
+        raise Skip(f"not on PostgreSQL: it is about {subject}")
 
 
 def require_in(parts, text):
@@ -91,6 +98,8 @@ def wait_for_step(daemon, job, name, state):
 @contextlib.contextmanager
 def small_disk(daemon, folder, size="64m"):
     """A file system of its own at a new folder; the daemon ends with it."""
+    if folder == daemon.state:
+        require_sqlite("the disk of the SQLite file")
     folder.mkdir()
     mount = subprocess.run(
         ["mount", "-t", "tmpfs", "-o", f"size={size},mode=700", "tmpfs", str(folder)],
@@ -148,11 +157,37 @@ def children_of(process):
             pass  # a thread has ended meanwhile, and another one has its children
 
 
+def processes_of(place):
+    """The command lines of the processes that name a folder."""
+    found = []
+    for file in Path("/proc").glob("[0-9]*/cmdline"):
+        try:
+            words = file.read_bytes().decode(errors="replace").replace("\0", " ")
+        except OSError:
+            continue  # it ended meanwhile
+        if place in words:
+            found.append(words)
+    return found
+
+
 def lives(process):
     try:
         return ") Z " not in Path(f"/proc/{process}/stat").read_text(encoding="utf-8")
     except OSError:
         return False
+
+
+def attempt(build, place, function):
+    """Runs the case, and returns the Skip that it raises, if any."""
+    with chosen_store(build, place / "state"):
+        daemon = Daemon(build, place, ["--config", place / "stepd.toml"], place / "plugins")
+        try:
+            function(daemon)
+        except Skip as why:
+            return why
+        finally:
+            daemon.kill()
+    return None
 
 
 def run(build, name):
@@ -163,24 +198,18 @@ def run(build, name):
     for plugin in plugins:
         shutil.copy(build / "plugins" / f"{plugin}.so", place / "plugins")
     (place / "stepd.toml").write_text(config.replace("PLACE", str(place)), encoding="utf-8")
-    daemon = Daemon(build, place, ["--config", place / "stepd.toml"], place / "plugins")
     try:
-        function(daemon)
-    except Skip as why:
-        shutil.rmtree(place)
-        print(f"SKIPPED {name}: {why}")
-        return SKIPPED
+        skip = attempt(build, place, function)
     except Exception as error:
         told = isinstance(error, (AssertionError, Trouble))
         print(f"FAILED {name}\n{error if told else traceback.format_exc()}\n"
               f"all is kept in {place}; the daemon's last words:")
+        daemon = Daemon(build, place)
         print(daemon.last_words() if daemon.log.exists() else "none")
         return 1
-    finally:
-        daemon.kill()
     shutil.rmtree(place)
-    print(f"passed {name}")
-    return 0
+    print(f"SKIPPED {name}: {skip}" if skip else f"passed {name}")
+    return SKIPPED if skip else 0
 
 
 def main():

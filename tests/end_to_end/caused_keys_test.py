@@ -3,25 +3,16 @@
 
 import json
 import shutil
-import sqlite3
 import sys
 
-from case import case, main, require, run_stepd, step, submit, wait_for, wait_for_state
-from notes_plugin import (
-    CONFIG, all_notes, dead_letters, edit_store, instance, noted, publish, start,
-)
+from case import case, main, require, require_sqlite, step, submit, wait_for, wait_for_state
+from notes_plugin import CONFIG, all_notes, dead_letters, instance, noted, publish, start
+from stores import back_up, count_in_store, edit_store, on_postgres, remove_store, restore
 
 
-def back_up(daemon):
-    daemon.stepctl("backup", daemon.place / "backup")
-
-
-def restore(daemon):
+def go_back(daemon):
     daemon.stop()
-    shutil.rmtree(daemon.state)
-    for flags in (("--restore", daemon.place / "backup"), ("--moved",)):
-        ended = run_stepd(daemon, *flags)
-        require(ended.returncode == 0, ended.stderr)
+    restore(daemon, daemon.place / "backup")
     daemon.start()
 
 
@@ -38,7 +29,7 @@ def _(daemon):
     daemon.stepctl("event", "send", "go")
     before = set(keys(daemon, "child", 2) + keys(daemon, "consumer", 1))
 
-    restore(daemon)
+    go_back(daemon)
     daemon.stepctl("event", "send", "go")
 
     after = set(keys(daemon, "child", 4)[2:] + keys(daemon, "consumer", 2)[1:])
@@ -58,7 +49,7 @@ def _(daemon):
     publish(daemon, "notes.say", "set", id="ada")
     noted(daemon, "due")
 
-    restore(daemon)
+    go_back(daemon)
     for count, message in ((2, "bob"), (3, "ada")):
         publish(daemon, "notes.say", "set", id=message)
         noted(daemon, "due", count)
@@ -76,7 +67,7 @@ def _(daemon):
                        "--id", "order-42")
     noted(daemon, "pay", 2)
     daemon.stop()
-    shutil.rmtree(daemon.state)
+    remove_store(daemon)
     daemon.start()
 
     publish(daemon, "notes.work", "pay", id="order-42")
@@ -136,6 +127,7 @@ def _(daemon):
 
 @case("A11: a delivery that was stored before schema 13 keeps its numbered key", (), CONFIG)
 def _(daemon):
+    require_sqlite("an old SQLite schema")
     start(daemon)
     publish(daemon, "notes.start")
     job = instance(daemon, 1)["job"]
@@ -176,9 +168,9 @@ def _(daemon):
     wait_for_state(daemon, sender, "waiting")
 
     require(daemon.get(f"/v1/jobs/{waiter}")["steps"][0]["state"] == "suspended", "a second event")
-    with sqlite3.connect(daemon.state / "stepd.db") as store:
-        bodies = store.execute("SELECT body FROM message").fetchall()
-    require(bodies == [(None,)], f"it was published again: {bodies}")
+    empty = "body = ''" if on_postgres() else "body IS NULL"
+    require(count_in_store(daemon, "message") == count_in_store(daemon, f"message WHERE {empty}")
+            == 1, "it was published again")
 
 
 @case("M2: a step's message under a used id is a dead letter that can be replayed", ("message",),

@@ -3,12 +3,12 @@
 
 import contextlib
 import json
-import sqlite3
 import sys
 import threading
 
 from case import case, main, require, step, wait_for
 from daemon import Unreachable
+from stores import count_in_store
 
 CROWD = 1000
 
@@ -25,15 +25,13 @@ def die_publishing(daemon, name):
         with contextlib.suppress(Unreachable):
             publish(daemon, name)
 
-    file = sqlite3.connect(f"file:{daemon.state}/stepd.db?mode=ro", uri=True)
-    with contextlib.closing(file):
-        publisher = threading.Thread(target=try_to_publish)
-        publisher.start()
-        while publisher.is_alive() and not file.execute("SELECT 1 FROM bundle").fetchall():
-            pass
-        daemon.kill()
-        publisher.join()
-        return bool(file.execute("SELECT 1 FROM bundle").fetchall())
+    publisher = threading.Thread(target=try_to_publish)
+    publisher.start()
+    while publisher.is_alive() and not count_in_store(daemon, "bundle"):
+        pass
+    daemon.kill()
+    publisher.join()
+    return count_in_store(daemon, "bundle") > 0
 
 
 @case("M1: a thousand subscribers get a message once though the daemon is killed amid them")

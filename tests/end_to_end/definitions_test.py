@@ -7,9 +7,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from case import (
-    Daemon, case, deeds, main, require, require_in, run_stepd, shown, step, submit, wait_for,
-    wait_for_state,
+    Daemon, case, deeds, main, require, require_in, shown, step, submit, wait_for, wait_for_state,
 )
+from stores import back_up, restore
 
 GREET = """\
 kind: workflow
@@ -142,12 +142,11 @@ def _(daemon):
     require_in("stdin:8: error: /version: greet@5 existed",
                refused(daemon, "apply", "-", given=greet("c") + "version: 5\n"))
 
-    daemon.stepctl("backup", daemon.place / "backup")
+    backup = back_up(daemon)
     daemon.kill()
     (daemon.place / "copy").mkdir()
     copy = Daemon(daemon.build, daemon.place / "copy", [], daemon.place / "plugins")
-    for flags in (("--restore", daemon.place / "backup"), ("--moved",)):
-        require(run_stepd(copy, *flags).returncode == 0, flags)
+    restore(copy, backup)
     try:
         copy.start()
         require_in("greet@7 created", apply(copy, greet("c")))

@@ -8,7 +8,10 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from case import SETTLED, case, main, require, require_in, step, submit, wait_for, wait_for_state
+from case import (
+    SETTLED, case, main, require, require_in, require_sqlite, step, submit, wait_for,
+    wait_for_state,
+)
 
 TROUBLE = "tests/contained/trouble.so"
 TABLE = Path(__file__).resolve().parents[1] / "contained/misbehaviour.md"
@@ -159,6 +162,7 @@ def _(daemon):
 @case("a plugin can hold the database and stepd goes on once its call is killed",
       config='kill_after = "100ms"')
 def _(daemon):
+    require_sqlite("the SQLite file")
     shutil.copy(daemon.build / TROUBLE, daemon.place / "plugins")
     daemon.start()
     holding = submit(daemon, {"name": "holding", "steps": [

@@ -1,8 +1,6 @@
 """The test plugin modules/notes.cpp in a daemon, and what its calls have noted."""
 
-import contextlib
 import json
-import sqlite3
 
 from case import wait_for
 
@@ -64,8 +62,3 @@ def dead_letters(daemon, count):
         return letters if len(letters) == count else None
 
     return wait_for(f"{count} dead letters", enough)
-
-
-def edit_store(daemon, script):
-    with contextlib.closing(sqlite3.connect(daemon.state / "stepd.db")) as store:
-        store.executescript(script)

@@ -228,7 +228,8 @@ def _(daemon):
     require("#workers = 64" in sample and all(line.startswith("#") for line in
                                               sample.splitlines()), f"the sample is {sample}")
     installed = Daemon(prefix, daemon.place)
-    installed.command = [str(prefix / "bin/stepd"), "--state-dir", str(installed.state)]
+    installed.command = [str(prefix / "bin/stepd"), "--state-dir", str(installed.state),
+                         *daemon.store_flags]
     installed.start()
     try:
         files = {Path(plugin["file"]) for plugin in installed.get("/v1/plugins")["plugins"]}

@@ -8,13 +8,14 @@ import time
 from datetime import datetime, timedelta, timezone
 
 from case import (
-    Daemon, case, main, require, require_in, run_stepd, shown, step, submit, wait_for,
-    wait_for_state, wait_for_step,
+    Daemon, case, main, require, require_in, shown, step, submit, wait_for, wait_for_state,
+    wait_for_step,
 )
 from held_calls import (
     PLUGINS, apply, call, reason, require_rate, start_with_service, submit_all, wait_for_all,
     wait_for_counts,
 )
+from stores import back_up, restore
 
 PER_ACCOUNT = {"key": "args.account", "concurrency": 1}
 ACCOUNTS = {"kind": "queue", "name": "accounts", "per_key": PER_ACCOUNT}
@@ -333,14 +334,13 @@ def _(daemon):
     for name in ("a0", "a2"):
         wait_for(f"{name} is removed",
                  lambda: daemon.ask("GET", f"/v1/jobs/{jobs[name]}")[0] == 404)
-    daemon.stepctl("backup", daemon.place / "backup")
+    backup = back_up(daemon)
     service.kill(daemon)
 
     (daemon.place / "copy").mkdir()
     copy = Daemon(daemon.build, daemon.place / "copy", ["--config", daemon.place / "stepd.toml"],
                   daemon.place / "plugins")
-    for flags in (("--restore", daemon.place / "backup"), ("--moved",)):
-        require(run_stepd(copy, *flags).returncode == 0, flags)
+    restore(copy, backup)
     try:
         copy.start()
         service.wait_for_active("a1", "acme0", "acme1")

@@ -11,7 +11,8 @@ import sys
 from pathlib import Path
 
 from case import (
-    SETTLED, Skip, case, main, require, shown, step, submit, wait_for, wait_for_state,
+    SETTLED, Skip, case, main, require, require_sqlite, shown, step, submit, wait_for,
+    wait_for_state,
 )
 
 RELEASED = Path(__file__).resolve().parents[1] / "released"
@@ -182,6 +183,7 @@ def check_limits(daemon, jobs):
 
 
 def open_whole(daemon, version):
+    require_sqlite("a released SQLite file")
     if platform.machine() != "x86_64":
         raise Skip("the plugin that undoes what it did is built for x86_64")
     shutil.copy(RELEASED.parent / "abi/1.0/plain_c.so", daemon.place / f"plugins/{FROZEN}.so")

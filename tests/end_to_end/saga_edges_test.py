@@ -8,9 +8,8 @@ import sys
 from case import (
     case, main, require, require_in, shown, step, submit, wait_for, wait_for_state,
 )
-from notes_plugin import (
-    CONFIG, all_notes, dead_letters, edit_store, instance, noted, publish, replace, start,
-)
+from notes_plugin import CONFIG, all_notes, dead_letters, instance, noted, publish, replace, start
+from stores import edit_store
 
 
 def begin(daemon):
@@ -142,11 +141,16 @@ def _(daemon):
     require_in("not valid UTF-8", dead_letters(daemon, 1)[0]["error"]["message"])
 
 
+def replace_state(daemon, text):
+    edit_store(daemon, f"UPDATE step_blob SET bytes = CAST('{text}' AS BLOB)",
+               postgres=f"UPDATE step_blob SET bytes = '{text}'")
+
+
 @case("M12: a saga whose state cannot be read parks and loses no message", (), CONFIG)
 def _(daemon):
     job = begin(daemon)
     daemon.stop()
-    edit_store(daemon, """UPDATE step_blob SET bytes = CAST('{"handled": "one"}' AS BLOB)""")
+    replace_state(daemon, '{"handled": "one"}')
     daemon.start()
 
     for _ in range(2):
@@ -156,7 +160,7 @@ def _(daemon):
     require(needing_attention(daemon) == [job], "it needs no attention")
     require_in(["state_unreadable", "/handled"], daemon.stepctl("job", "why", job).stdout)
     daemon.stop()
-    edit_store(daemon, """UPDATE step_blob SET bytes = CAST('{"handled": 1}' AS BLOB)""")
+    replace_state(daemon, '{"handled": 1}')
     daemon.start()
     daemon.stepctl("job", "retry", job)
     instance(daemon, 3)

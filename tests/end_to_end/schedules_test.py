@@ -3,14 +3,15 @@
 
 import contextlib
 import json
-import shutil
 import sys
 import time
 from datetime import datetime, timezone
 
-from case import (SETTLED, case, main, require, require_in, run_stepd, shown, small_disk, step,
-                  wait_for, wait_for_state)
-from notes_plugin import CONFIG, edit_store, noted, start
+from case import (
+    SETTLED, case, main, require, require_in, shown, small_disk, step, wait_for, wait_for_state,
+)
+from notes_plugin import CONFIG, noted, start
+from stores import back_up, edit_store, restore
 
 HOUR = 3600
 NOOP = {"steps": [step("it", "demo.noop")]}
@@ -212,7 +213,7 @@ def _(daemon):
     job = {"steps": [step("it", "notes.act", {"what": "fired"})]}
     hourly = {"every": "1h", "start": rfc3339(time.time() - 1.5 * HOUR), "catch_up": "all"}
     apply(daemon, notes={**hourly, "job": job})
-    daemon.stepctl("backup", daemon.place / "backup")
+    backup = back_up(daemon)
 
     def fire_two(count):
         move_due(daemon, -2 * HOUR, "notes")
@@ -222,9 +223,7 @@ def _(daemon):
     daemon.stop()
     keys = fire_two(2)
     daemon.stop()
-    shutil.rmtree(daemon.state)
-    for flags in (("--restore", daemon.place / "backup"), ("--moved",)):
-        require(run_stepd(daemon, *flags).returncode == 0, flags)
+    restore(daemon, backup)
     require(fire_two(4) == keys * 2 and keys[0] != keys[1], keys)
 
     rerun = wait_for_state(daemon, jobs(daemon, "notes")[0]["id"], "succeeded")

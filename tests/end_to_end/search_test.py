@@ -5,11 +5,11 @@ import base64
 import contextlib
 import hashlib
 import json
-import shutil
 import sqlite3
 import sys
 
 from case import case, deeds, main, require, require_in, shown, step, submit, wait_for_state
+from stores import edit_store, on_postgres, remove_store
 
 
 def tagged(daemon, tags, kind="demo.noop", args=None, state="succeeded", **more):
@@ -129,13 +129,15 @@ def _(daemon):
     daemon.stepctl("job", "delete", body)
 
 
-@case("R2: an empty page with a cursor is not the end of a list or of a bulk action")
-def _(daemon):
-    daemon.start()
-    wanted = tagged(daemon, {}, "demo.greet", {"name": "Ann"})
-    filler = tagged(daemon, {})
-    daemon.stop()
-    # Copies of a job's row are quicker than running 10,000 jobs.
+def copy_last_job(daemon):
+    """Copies of a job's row are quicker than running 10,000 jobs."""
+    if on_postgres():
+        edit_store(daemon, """
+            INSERT INTO job SELECT copy.* FROM job, generate_series(1, 10000) n,
+              jsonb_populate_record(job, jsonb_build_object('id', id + n)) copy
+            WHERE job.id = (SELECT max(id) FROM job);
+            UPDATE job SET name = 'wanted' WHERE id = (SELECT min(id) FROM job)""")
+        return
     with contextlib.closing(sqlite3.connect(daemon.state / "stepd.db")) as store, store:
         columns = ", ".join(row[1] for row in store.execute("PRAGMA table_info(job)")
                             if row[1] != "id")
@@ -145,6 +147,15 @@ def _(daemon):
             WHERE id = (SELECT max(id) FROM job)""")
         store.execute("UPDATE job SET name = 'wanted' WHERE id = (SELECT min(id) FROM job)")
         store.execute("UPDATE word SET jobs = jobs + 10000 WHERE name = 'succeeded'")
+
+
+@case("R2: an empty page with a cursor is not the end of a list or of a bulk action")
+def _(daemon):
+    daemon.start()
+    wanted = tagged(daemon, {}, "demo.greet", {"name": "Ann"})
+    filler = tagged(daemon, {})
+    daemon.stop()
+    copy_last_job(daemon)
     daemon.start()
 
     page = daemon.get("/v1/jobs?since=1d&name=wanted")
@@ -213,7 +224,7 @@ def _(daemon):
     require_in("0 jobs; 4 already there", daemon.stepctl("job", "import", "-", given=text).stderr)
 
     daemon.stop()
-    shutil.rmtree(daemon.state)
+    remove_store(daemon)
     daemon.start()
     require_in("imported 4 jobs", daemon.stepctl("job", "import", "-", given=text).stderr)
     daemon.kill()

@@ -8,6 +8,7 @@ import sys
 from case import (case, deeds, main, require, require_in, run_stepd, shown, step, submit,
                   wait_for, wait_for_state)
 from recorder import Recorder, collector_of
+from stores import store_contents
 
 SECRET = "open-sesame-4711"
 NAMED = {"$secret": "bank"}
@@ -63,6 +64,7 @@ def _(daemon):
     daemon.kill()
     for file in [daemon.log, *daemon.state.rglob("*")]:
         require(not file.is_file() or b"sesame" not in file.read_bytes(), f"it stands in {file}")
+    require(b"sesame" not in store_contents(daemon), "it is in the store")
 
 
 @case("X33: a secret is for its step types and tenants and never for what data asks", **WITH)

@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 from case import (
-    case, main, require, require_in, step, submit, wait_for_state, wait_for_step,
+    case, main, require, require_in, require_sqlite, step, submit, wait_for_state, wait_for_step,
 )
 from daemon import Daemon
 
@@ -36,6 +36,7 @@ def _(daemon):
 
 @case("D7: a copied state folder with open jobs is refused until its original is given up")
 def _(daemon):
+    require_sqlite("the SQLite file")
     daemon.start()
     job = submit(daemon, ("demo.suspend", {"milliseconds": 600_000}))
     wait_for_step(daemon, job, "it", "suspended")
@@ -65,6 +66,7 @@ def _(daemon):
 
 @case("a damaged database is refused by name and left as it is")
 def _(daemon):
+    require_sqlite("the SQLite file")
     daemon.start()
     submit(daemon, ("demo.noop",), "--wait")
     daemon.stop()
@@ -80,6 +82,7 @@ def _(daemon):
 
 @case("a database damaged behind its first page is given up with its name")
 def _(daemon):
+    require_sqlite("the SQLite file")
     daemon.start()
     jobs = "\n".join(json.dumps({"name": "n", "args": {"ballast": "A" * 2000}, "steps": [
         step("it", "demo.suspend", {"milliseconds": 600_000})]}) for _ in range(100))
@@ -96,6 +99,7 @@ def _(daemon):
 
 @case("a database of a newer schema is refused with both versions and left as it is")
 def _(daemon):
+    require_sqlite("the SQLite file")
     daemon.start()
     daemon.stop()
     database = sqlite3.connect(daemon.state / "stepd.db")

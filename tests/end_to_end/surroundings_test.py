@@ -8,8 +8,11 @@ import sqlite3
 import subprocess
 import sys
 
-from case import case, children_of, main, require, require_in, submit, wait_for, wait_for_state
+from case import (
+    case, children_of, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state,
+)
 from daemon import Daemon
+from stores import on_postgres
 
 
 def start_prepared(daemon, prepare):
@@ -86,6 +89,7 @@ def _(daemon):
 @case("D2: a plugin in the daemon's process that reads its files does not cost a job",
       plugins=("demo", "hash"), config='in_process = ["hash"]')
 def _(daemon):
+    require_sqlite("the SQLite file")
     daemon.start()
     state = daemon.state
     wait_for_state(daemon, submit(daemon, ("hash.tree", {"path": str(state)})), "succeeded")
@@ -122,6 +126,8 @@ def _(daemon):
     file.write_text("no socket", encoding="utf-8")
     require_in("is no socket", refused_alike(daemon, "--listen", f"unix:{file}"))
     require_in("Not a directory", refused_alike(daemon, "--listen", f"unix:{file}/socket"))
+    if on_postgres():
+        return
 
     daemon.state.mkdir()
     with sqlite3.connect(daemon.state / "stepd.db") as other:

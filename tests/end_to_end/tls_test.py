@@ -10,6 +10,7 @@ import subprocess
 import sys
 
 from case import case, deeds, listen_on_port, main, require, require_in, run_stepd, step
+from stores import on_postgres
 
 TLS = '[tls]\ncertificate = "shown.crt"\nkey = "shown.key"\n'
 
@@ -50,8 +51,9 @@ def _(daemon):
 
     waited = stepctl("first", "job", "submit", "-", "--wait", given=json.dumps(job))
     require(waited.returncode == 0, waited.stderr)
-    backup = stepctl("first", "backup", daemon.place / "backup")
-    require(backup.returncode == 0, backup.stderr)
+    if not on_postgres():
+        backup = stepctl("first", "backup", daemon.place / "backup")
+        require(backup.returncode == 0, backup.stderr)
     require_in("--ca-file", stepctl(None, "status").stderr)
 
     trust = ssl.create_default_context(cafile=daemon.place / "first.crt")

@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from case import case, main, require, require_in
+from case import case, main, processes_of, require, require_in
 from daemon import wait_for
 
 STORY = Path(__file__).resolve().parents[2] / "tools/quickstart_story.py"
@@ -36,19 +36,6 @@ FIGURES = {"floor", "call in the daemon's process, p50", "alone, p99", "idle, re
            "resident with its subtasks, at most", "resident with blocked jobs, at most",
            "resident with them", "jobs left prepared, decided", *COMPARED, *MAY_BE_NOUGHT}
 GAVE_UP_AFTER = 60_000  # milliseconds
-
-
-def processes_of(place):
-    """The command lines of the processes that name a folder."""
-    found = []
-    for file in Path("/proc").glob("[0-9]*/cmdline"):
-        try:
-            words = file.read_bytes().decode(errors="replace").replace("\0", " ")
-        except OSError:
-            continue  # it ended meanwhile
-        if place in words:
-            found.append(words)
-    return found
 
 
 def start_story(daemon):

@@ -13,7 +13,9 @@ import tarfile
 import uuid
 from pathlib import Path
 
-from case import Skip, case, main, require, require_in, submit, wait_for, wait_for_state
+from case import (
+    Skip, case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state,
+)
 
 RELEASED = Path(__file__).resolve().parents[1] / "released/upgrade"
 BUNDLED = ("demo", "plain_c", "sqlite")
@@ -70,6 +72,7 @@ def last_call_is_on_loaded_build(daemon, job, plugin):
 @case("A11: an upgrade from a7f0a74 runs the new bundled plugins and sagas and outbox go on",
       BUNDLED, CONFIG)
 def _(daemon):
+    require_sqlite("a released SQLite file")
     if platform.machine() != "x86_64":
         raise Skip("the released plugins are built for x86_64")
     with tarfile.open(RELEASED / "a7f0a74.tar.xz") as archive:
@@ -131,7 +134,8 @@ def _(daemon):
         folder.mkdir(parents=True)
         shutil.copy(daemon.build / file, folder)
     (prefix / folders["LIBEXECDIR"]).symlink_to(daemon.build / folders["LIBEXECDIR"])
-    daemon.command = [str(prefix / "bin/stepd"), "--state-dir", str(daemon.state)]
+    daemon.command = [str(prefix / "bin/stepd"), "--state-dir", str(daemon.state),
+                      *daemon.store_flags]
     rebuild_under_a_waiting_job(daemon, plugins / "demo.so")
 
     daemon.start()

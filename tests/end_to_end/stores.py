@@ -1,0 +1,107 @@
+"""The store of the running case: SQLite, or PostgreSQL with STEPD_TEST_STORE=postgres.
+
+Cases that edit, remove or restore their store do so through these functions, which work on both.
+"""
+
+import contextlib
+import os
+import shutil
+import sqlite3
+import subprocess
+import sys
+from pathlib import Path
+
+from daemon import Daemon, Trouble
+from postgres import Postgres, postgres_program
+
+_server = None
+
+
+@contextlib.contextmanager
+def chosen_store(build, state):
+    """Daemons that are made within this block use the store that STEPD_TEST_STORE names."""
+    global _server
+    chosen = os.environ.get("STEPD_TEST_STORE", "sqlite")
+    if chosen not in ("sqlite", "postgres"):
+        raise Trouble(f'STEPD_TEST_STORE is "{chosen}"; it must be "sqlite" or "postgres"')
+    # The cases of cluster_*_test.py start their own servers.
+    if chosen == "sqlite" or Path(sys.argv[0]).name.startswith("cluster_"):
+        yield
+        return
+    try:
+        with Postgres(build) as _server:
+            Daemon.store_flags = ("--store", _server.url)
+            yield
+            if (state / "stepd.db").exists():
+                raise Trouble("the case was to run on PostgreSQL, but there is a stepd.db")
+    finally:
+        _server, Daemon.store_flags = None, ()
+
+
+def on_postgres():
+    return _server is not None
+
+
+def edit_store(daemon, script, postgres=None):
+    """Runs SQL on the store; `postgres` replaces `script` where the two differ."""
+    if on_postgres():
+        _server.sql(postgres or script)
+        return
+    with contextlib.closing(sqlite3.connect(daemon.state / "stepd.db")) as store:
+        store.executescript(script)
+
+
+def count_in_store(daemon, rows):
+    """The result of `SELECT count(*) FROM rows`."""
+    query = f"SELECT count(*) FROM {rows}"
+    if on_postgres():
+        return int(_server.sql(query))
+    with contextlib.closing(sqlite3.connect(f"file:{daemon.state}/stepd.db?mode=ro",
+                                            uri=True)) as store:
+        return store.execute(query).fetchone()[0]
+
+
+def store_contents(daemon):
+    """Bytes in which everything stored can be found, except what is compressed."""
+    if on_postgres():
+        _server.sql("CHECKPOINT")
+        database = _server.sql("SELECT oid FROM pg_database WHERE datname = 'stepd'")
+        files = (_server.data / "base" / database).iterdir()
+    else:
+        files = daemon.state.glob("*.db*")
+    return b"".join(file.read_bytes() for file in files)
+
+
+def remove_store(daemon):
+    """Removes the state folder and the store of a stopped daemon."""
+    if daemon.state.exists():
+        shutil.rmtree(daemon.state)
+    if on_postgres():
+        _server.sql("DROP DATABASE stepd WITH (FORCE)", database="postgres")
+        _server.new_database("stepd")
+
+
+def _run(*command):
+    ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    if ended.returncode != 0:
+        raise Trouble(f"{command[0]} ended with {ended.returncode}: {ended.stderr}")
+
+
+def back_up(daemon):
+    """Returns the backup's file."""
+    file = daemon.place / "backup"
+    if on_postgres():
+        _run(postgres_program("pg_dump"), "--format=custom", "--file", file, _server.url)
+    else:
+        daemon.stepctl("backup", file)
+    return file
+
+
+def restore(daemon, file):
+    """Replaces the store of a stopped daemon. No other daemon may run."""
+    remove_store(daemon)
+    if on_postgres():
+        _run(postgres_program("pg_restore"), "--dbname", _server.url, file)
+    else:
+        _run(*daemon.command, "--restore", file)
+    _run(*daemon.command, "--moved")
