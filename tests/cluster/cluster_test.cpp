@@ -1,0 +1,127 @@
+#include <catch2/catch.hpp>
+#include <cstdlib>
+
+#include "tests/cluster/cluster_story.hpp"
+#include "tests/cluster/test_cluster.hpp"
+
+using namespace stepd::cluster_tests;
+using namespace std::chrono_literals;
+using stepd::engine::JobId;
+
+namespace {
+
+std::uint64_t from_environment(const char* name, std::uint64_t otherwise) {
+  const char* text = std::getenv(name);  // NOLINT(concurrency-mt-unsafe)
+  return text == nullptr ? otherwise : std::stoull(text);
+}
+
+}  // namespace
+
+TEST_CASE("N1 N2 N4 N5 N6 N7 N8 N9 N14: random stories of several hosts keep every rule") {
+  const std::uint64_t first = from_environment("STEPD_SEED", 0);
+  const std::uint64_t stories = from_environment("STEPD_SEEDS", first == 0 ? 48 : 1);
+  std::map<std::string, std::size_t> seen;
+  for (std::uint64_t seed = first; seed < first + stories; ++seed) {
+    const StoryResult result = play_story(seed);
+    INFO("STEPD_SEED=" << seed);
+    CHECK(result.breach == std::string());
+    for (const auto& [situation, count] : result.seen) seen[situation] += count;
+  }
+
+  if (stories < 48) return;
+  for (const char* situation :
+       {"burials", "changes of holder", "compensations", "conflicts", "fenced hosts",
+        "forwarded verbs", "full limits", "heard notes", "jobs of draining hosts",
+        "kills by the kernel", "mail for held jobs", "orderly ends", "unheard notes"}) {
+    INFO(situation);
+    CHECK(seen[situation] >= 5);
+  }
+}
+
+TEST_CASE("every bug that is planted in the shared store is found by a random story") {
+  const auto [bug, complaint] = GENERATE(table<StoreBug, const char*>({
+      {StoreBug::no_fence, "is held by the buried host"},
+      {StoreBug::loses_mail_news, "does not reach"},
+      {StoreBug::loses_due_news, "is idle"},
+      {StoreBug::confirms_early, "outdated subscriptions"},
+      {StoreBug::burial_loses_mail, "after two calm minutes"},
+      {StoreBug::buries_early, "overlap"},
+      {StoreBug::stale_fencing_token, "old fencing token"},
+      {StoreBug::shared_host_number, "a job of this id already"},
+      {StoreBug::ignores_foreign_hold, "overlap"},
+  }));
+  std::string breach;
+  for (std::uint64_t seed = 0; seed < 48 && breach.find(complaint) == std::string::npos; ++seed) {
+    breach = play_story(seed, bug).breach;
+  }
+  CHECK_THAT(breach, Catch::Contains(complaint));
+}
+
+TEST_CASE("N7: long subtasks never wait at one host while another has a free worker") {
+  TestCluster cluster(1, 4);
+
+  cluster.submit(split(4 * workers, 60s));
+  cluster.run_for(1s);
+
+  CHECK(cluster.world().judge.calls_running() == 4 * workers);
+}
+
+TEST_CASE("N7: four hosts finish short subtasks more than three times as fast as one") {
+  const auto time_with = [](std::size_t hosts) {
+    TestCluster cluster(1, hosts);
+    const auto began = cluster.world().now.steady;
+    cluster.submit(split(40 * workers, 400ms));
+    cluster.run_to_end();
+    CHECK(cluster.world().judge.calls_by_host.size() == hosts);
+    return (cluster.world().now.steady - began) / 1ms;
+  };
+
+  CHECK(3 * time_with(4) < time_with(1));
+}
+
+TEST_CASE("N7: a host that was alone hands its waiting jobs to one that joins") {
+  TestCluster cluster(1, 1);
+  for (std::size_t job = 0; job < 3 * workers; ++job) cluster.submit(part(60s));
+  cluster.run_for(1s);
+  REQUIRE(cluster.world().shared.holders().size() == 3 * workers);
+
+  cluster.start_host(1);
+  cluster.run_for(1500ms);
+
+  CHECK(cluster.world().judge.calls_running() == 2 * workers);
+  CHECK(cluster.world().shared.holders().size() == 2 * workers);
+}
+
+TEST_CASE("N3: the jobs of a killed host continue after its lease and within 1.5 s of that") {
+  TestCluster cluster(1, 2);
+  JobId job;
+  cluster.submit(part(60s), [&job](JobId id) { job = id; });
+  cluster.run_for(1s);
+  const bool is_on_first = cluster.world().shared.holder(job) == cluster.host(0).epoch();
+
+  cluster.host(is_on_first ? 0 : 1).kill();
+
+  cluster.run_for(lease_length - 500ms);
+  CHECK(cluster.world().judge.calls_running() == 0);
+  cluster.run_for(2s);
+  CHECK(cluster.world().judge.calls_running() == 1);
+}
+
+TEST_CASE("N9: a drained host holds nothing and the jobs that it frees keep their place") {
+  TestCluster cluster(1, 1);
+  SharedRecord& shared = cluster.world().shared;
+  for (std::size_t job = 0; job < 2 * workers; ++job) cluster.submit(part(3s));
+  cluster.run_for(500ms);
+  const auto drained_at = cluster.world().now.wall;
+
+  shared.set_draining(cluster.host(0).epoch(), true);
+  cluster.run_for(4s);
+
+  CHECK(shared.holders().empty());
+  const auto has_its_place = [drained_at](const auto& job) {
+    return job.second->kept.head.due && job.second->kept.head.due < drained_at;
+  };
+  CHECK(std::ranges::count_if(shared.record().jobs, has_its_place) == workers);
+  shared.set_draining(cluster.host(0).epoch(), false);
+  cluster.run_to_end();
+}
