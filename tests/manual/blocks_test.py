@@ -23,6 +23,7 @@ sys.path.insert(0, str(TREE / "tests/end_to_end"))
 from case import (  # noqa: E402
     case, listen_on_port, main, require, step, submit, wait_for, wait_for_state,
 )
+from postgres import Postgres  # noqa: E402
 
 # These tests run all of a page.
 PAGE_RUN_BY = {
@@ -45,6 +46,7 @@ NOT_RUN = {
     ("start.md", "cmake"): "needs the installed SDK; the tutorial's test does the same",
     ("start.md", "install -m"): "needs the plugin built with the installed SDK",
     ("architecture.md", "HTTP threads"): "a diagram",
+    ("guides/cluster-demo.md", "tools/"): "builds; tests/end_to_end/cluster_work_test.py runs it",
     ("guides/control-flow.md", "yaml"): "run by tests/end_to_end/control_flow_test.py",
     ("guides/definitions.md", "yaml"): "the file that the page's shell block applies",
     ("guides/limits.md", "yaml"): "the file that the page's shell block applies",
@@ -65,6 +67,7 @@ NOT_RUN = {
     ("reference/steps/databases.md", "cpp"): "fragments",
 }
 DATABASES = "reference/steps/databases.md"
+SEVERAL_HOSTS = "operating/several-hosts.md"
 # All that a shell block finds on its PATH, besides stepctl and python3.
 PROGRAMS = ("curl", "date", "gzip", "openssl", "tac", "xargs")
 BLOCK = re.compile(r"^#+ (?P<heading>[^\n]*)"
@@ -134,6 +137,7 @@ def make_certificate(place):
 @case("stepd accepts every TOML block of the manual", ())
 def _(daemon):
     make_certificate(daemon.place)
+    (daemon.place / "store.url").write_text(f"postgresql:///stepd?host={daemon.place}", "utf-8")
     require(of("toml"), "no block was found")
     for block in of("toml"):
         (daemon.place / "stepd.toml").write_text(
@@ -262,7 +266,7 @@ def _(daemon):
         r"\bID\b": lambda: submit(daemon, ("wait.event", {"key": "never"})),
     }
     for block in of("sh"):
-        if block.page != DATABASES and not is_accounted_for(block):
+        if block.page not in (DATABASES, SEVERAL_HOSTS) and not is_accounted_for(block):
             run(daemon, block, placeholders)
     for name in ("approved_transfer", "welcome", "demo.greet"):
         wait_for_state(daemon, daemon.get(f"/v1/jobs?name={name}")["jobs"][0]["id"], "succeeded")
@@ -293,9 +297,24 @@ def _(daemon):
     require("stpes" in (daemon.place / "job.json").read_text("utf-8"), "job.json is not the job")
 
 
+@case("the blocks about several hosts run as written", ())
+def _(daemon):
+    with Postgres(daemon.build) as server:
+        server.sql("DROP DATABASE stepd; DROP ROLE stepd;" + of("sql", SEVERAL_HOSTS)[0].text,
+                   database="postgres")
+        (daemon.place / "store.url").write_text(server.url_of(password="change-me"), "utf-8")
+        (daemon.place / "stepd.toml").write_text(of("toml", SEVERAL_HOSTS)[0].text, "utf-8")
+        daemon.command += ["--host-name", "worker-1"]
+        daemon.start()
+        for block in of("sh", SEVERAL_HOSTS):
+            run(daemon, block, {})
+        require(daemon.get("/v1/hosts/worker-1")["state"] == "drained", "it is not drained")
+
+
 @case("every code block of the manual is run or listed with a reason", ())
 def _(daemon):
-    checked = [*of("toml"), *of("json"), *of("sh"), *of("text"), *of("sql", DATABASES)]
+    checked = [*of("toml"), *of("json"), *of("sh"), *of("text"), *of("sql", DATABASES),
+               *of("sql", SEVERAL_HOSTS)]
     left = [str(block) for block in BLOCKS if block not in checked and not is_accounted_for(block)]
     require(not left, "run these blocks, or add them to NOT_RUN:\n" + "\n".join(left))
     for test in {**PAGE_RUN_BY, **SECTIONS_RUN_BY}.values():
