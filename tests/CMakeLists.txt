@@ -108,7 +108,7 @@ add_subdirectory(hostile)
 stepd_add_test(workshop LIBRARIES stepd_workshop)
 add_subdirectory(workshop)
 add_subdirectory(abi)
-stepd_add_test(runtime THREADS LIBRARIES stepd_runtime stepd_storage)
+stepd_add_test(runtime THREADS LIBRARIES stepd_cluster stepd_runtime stepd_storage)
 add_subdirectory(runtime/modules)
 stepd_add_test(http THREADS LIBRARIES stepd_http)
 stepd_add_test(api MORE_THREADS LIBRARIES stepd_api stepd_storage_sqlite)
@@ -161,6 +161,11 @@ add_test(NAME "long/Q2: ten thousand random stories keep every limit"
   COMMAND limits_test -w NoTests "*random stories keep*")
 set_tests_properties("long/Q2: ten thousand random stories keep every limit"
   PROPERTIES ENVIRONMENT STEPD_SEEDS=10000 TIMEOUT 7200 LABELS long)
+stepd_add_test(cluster LIBRARIES stepd_cluster stepd_storage_memory)
+add_test(NAME "long/N1: five thousand random stories of several hosts keep every rule"
+  COMMAND cluster_test -w NoTests "*random stories of*")
+set_tests_properties("long/N1: five thousand random stories of several hosts keep every rule"
+  PROPERTIES ENVIRONMENT STEPD_SEEDS=5000 TIMEOUT 7200 LABELS long)
 stepd_add_test(rehearsal MORE_THREADS LIBRARIES stepd_planted stepd_sdk)
 set_source_files_properties(enumeration/enumeration_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
@@ -246,6 +251,9 @@ add_test(NAME "crash/the audit of the order storm finds every planted lie"
 stepd_add_plugin(carts end_to_end/modules/carts.cpp)
 stepd_add_plugin(features end_to_end/modules/features.cpp)
 stepd_add_plugin(notes end_to_end/modules/notes.cpp)
+stepd_add_plugin(witness end_to_end/modules/witness.cpp)
+include(end_to_end/postgres.cmake)
+include(crash/cluster_storm.cmake)
 
 # Each case of the files in end_to_end is a test of its own, and so is each of the dashboard; the
 # name stands where it is registered.

@@ -21,7 +21,7 @@ class AdmittedPort final : public StreamPort {
 
   Wake wait(int descriptor, std::chrono::milliseconds at_most) override {
     if (caller_.token.empty() && caller_.session.empty()) return port_.wait(descriptor, at_most);
-    constexpr std::chrono::milliseconds between_looks(900);
+    const std::chrono::milliseconds between_looks = access_.recheck_interval();
     for (auto left = at_most; left.count() > 0; left -= between_looks) {
       if (!access_.still_admits(caller_)) return Wake::gone;
       const Wake wake = port_.wait(descriptor, std::min(left, between_looks));

@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 import notes_plugin
+import stores
 from case import (
     CASES, case, main, require, require_in, run_stepd, shown, step, submit, wait_for,
     wait_for_state,
@@ -205,10 +206,10 @@ def _(daemon):
         require(not is_marked(daemon), "a refused move has marked the folder")
 
         miscount = "UPDATE word SET jobs = jobs + {} WHERE code = 7"
-        notes_plugin.edit_store(daemon, miscount.format(1))
+        stores.edit_store(daemon, miscount.format(1))
         refused(daemon, ["differs", "numbers of jobs"], "--move-jobs", url)
         require(objects_in(server) == 0, "a copy that differs is stored")
-        notes_plugin.edit_store(daemon, miscount.format(-1))
+        stores.edit_store(daemon, miscount.format(-1))
 
         succeed(daemon, "--move-jobs", url)
         host = cluster.add()
