@@ -38,15 +38,15 @@ Change settles(std::int64_t number, std::int64_t parent, std::string key, JobWor
   return change;
 }
 
-using News = std::vector<std::pair<JobId, ChildCounts>>;
+using MailLines = std::vector<std::pair<JobId, ChildCounts>>;
 
 std::pair<JobId, ChildCounts> news(std::int64_t parent, ChildCounts counts) {
   return {id_of(parent), counts};
 }
 
 /// What parents in the host's memory hear.
-News told(const BatchResult& result) {
-  News news;
+MailLines told(const BatchResult& result) {
+  MailLines news;
   for (const Mail& mail : result.mail) {
     for (const ChildCounts& counts : mail.children) news.emplace_back(mail.job, counts);
   }
@@ -83,7 +83,8 @@ STORE_TEST_CASE("W3: the parent hears when all jobs that its step started have s
   CHECK(told(none).empty());
   CHECK(told(first).empty());
   CHECK(told(last) ==
-        News{news(1, {.step = 0, .spawned = 2, .settled = 2, .unsuccessful = 1, .as_of_row = 2})});
+        MailLines{
+            news(1, {.step = 0, .spawned = 2, .settled = 2, .unsuccessful = 1, .as_of_row = 2})});
 }
 
 STORE_TEST_CASE("W3 E8: the parent hears of each that settles beyond what it has seen") {
@@ -114,7 +115,8 @@ STORE_TEST_CASE("W3 E8: counts are as of the row before a spawn of the same comm
   const auto result = change(
       store, epoch, {settles(2, 1, "a", JobWord::succeeded), spawns(1, 3, {child(3, 1, "b")})});
 
-  CHECK(told(result) == News{news(1, {.step = 0, .spawned = 1, .settled = 1, .as_of_row = 2})});
+  CHECK(told(result) ==
+        MailLines{news(1, {.step = 0, .spawned = 1, .settled = 1, .as_of_row = 2})});
 }
 
 STORE_TEST_CASE("W3: a parent that is not in memory is due and finds the counts after a crash") {
@@ -145,7 +147,8 @@ STORE_TEST_CASE("W3: of a job that undoes another being compensated counts as su
   const auto last = change(store, epoch, {settles(3, 1, "b", JobWord::compensated)});
 
   CHECK(told(last) ==
-        News{news(1, {.step = 0, .spawned = 2, .settled = 2, .unsuccessful = 1, .as_of_row = 2})});
+        MailLines{
+            news(1, {.step = 0, .spawned = 2, .settled = 2, .unsuccessful = 1, .as_of_row = 2})});
 }
 
 STORE_TEST_CASE("W3: a job that another one forestalls has settled at once as failed") {
@@ -171,7 +174,8 @@ STORE_TEST_CASE("W3: a job that another one forestalls has settled at once as fa
   CHECK(kept->outcome->error.code == "not_made");
   const auto last = change(store, epoch, {settles(3, 1, "b", JobWord::succeeded)});
   CHECK(told(last) ==
-        News{news(1, {.step = 0, .spawned = 2, .settled = 2, .unsuccessful = 1, .as_of_row = 2})});
+        MailLines{
+            news(1, {.step = 0, .spawned = 2, .settled = 2, .unsuccessful = 1, .as_of_row = 2})});
 }
 
 STORE_TEST_CASE("W3: a step without jobs has none that have not settled") {
@@ -180,7 +184,7 @@ STORE_TEST_CASE("W3: a step without jobs has none that have not settled") {
   const auto epoch = store.acquire();
   submit(store, epoch, {claimed_job(1)});
 
-  CHECK(told(change(store, epoch, {spawns(1, 2, {})})) == News{news(1, {.as_of_row = 2})});
+  CHECK(told(change(store, epoch, {spawns(1, 2, {})})) == MailLines{news(1, {.as_of_row = 2})});
 }
 
 STORE_TEST_CASE("W3 E6: a job that waits for none of its own finds that with its record") {
