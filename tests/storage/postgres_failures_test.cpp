@@ -119,22 +119,19 @@ TEST_CASE("N13: a restart raises the numbers and a host whose last row is gone i
   JoinedHost idle(url);
   JoinedHost busy(url);
   busy.post(event_of_key("first", "k"));
-  server.stop();
-  CHECK(failure_of([&] { return busy.submit({job(1)}); }) == StoreError::Kind::away);
   stepd::support::detail::run_to_end(
       {.command = {"/bin/cp", "-a", data, standby}, .log = server.folder() / "log"});
-  server.start();
   busy.submit({job(1)});
   const Epoch lost_token = busy.store.fencing_token();
-  CHECK(lost_token.value > 1'000'000'000);
 
   server.stop();
+  CHECK(failure_of([&] { return idle.submit({job(2)}); }) == StoreError::Kind::away);
   std::filesystem::remove_all(data);
   std::filesystem::rename(standby, data);
   server.start();
   idle.post(event_of_key("second", "k"));
 
-  CHECK(idle.store.fencing_token() > lost_token);
+  CHECK(idle.store.fencing_token().value >= lost_token.value + 1'000'000'000);
   const auto events = PostgresReader(url).events({.tenant = "default"}, {}, 9);
   CHECK(events.at(0).number.value > events.at(1).number.value + 1'000'000'000);
   CHECK(failure_of([&] { return busy.submit({job(2)}); }) == StoreError::Kind::fenced);

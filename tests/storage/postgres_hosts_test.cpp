@@ -212,7 +212,8 @@ TEST_CASE("N7: mail that the holder has not read yet makes a job due when it is 
   holder.change(waits);
   sender.post(event_of_key("e", "paid"));
 
-  holder.change(released(row(1, 3, waiting(std::nullopt))));
+  waits.row = 3;
+  holder.change(released(waits));
 
   CHECK(holder.news().mail.empty());
   CHECK(sender.news().has_due_jobs);
