@@ -16,7 +16,8 @@ namespace {
 /// $7 words, $8 attention, $9 child, $10 not_made_by, $11 tags, $12 examined_max, and $13 the
 /// walk's own value.
 constexpr std::string_view job_matches = R"((
-  ($4 = '' OR job.tenant = $4) AND ($5 = '' OR job.name = $5) AND ($6 = '' OR job.key = $6)
+  ($4 = '' OR job.tenant BETWEEN $4 AND $4) AND ($5 = '' OR job.name = $5)
+  AND ($6 = '' OR job.key = $6)
   AND (cardinality($7) = 0 OR job.shown = ANY($7)) AND ($8 IS NULL OR job.attention = $8)
   AND ($9 IS NULL OR (job.parent IS NOT NULL) = $9)
   AND ($10 = '' OR job.made_by IS DISTINCT FROM $10)
@@ -63,11 +64,11 @@ JobWalk walk_of_key() {
 }
 
 JobWalk walk_of_tag(const std::string& tag) {
-  return {R"(FROM (SELECT job AS id FROM job_tag
-                   WHERE short(tag) = short($13) AND tenant = $4 AND job < $1 AND job >= $2
-                   ORDER BY job DESC OFFSET 0) AS tagged,
+  return {R"(FROM (SELECT tenant, job AS id FROM job_tag
+                   WHERE short(tag) = short($13) AND tenant BETWEEN $4 AND $4
+                     AND job < $1 AND job >= $2 ORDER BY tenant DESC, job DESC OFFSET 0) AS tagged,
                LATERAL (SELECT * FROM job WHERE job.id = tagged.id OFFSET 0) AS job WHERE true)",
-          "tagged.id DESC", to_parameter(tag)};
+          "tagged.tenant DESC, tagged.id DESC", to_parameter(tag)};
 }
 
 JobId upper_bound_of(const JobSearch& search) { return search.before.value_or(JobId{above_all}); }
@@ -78,8 +79,8 @@ const std::string& rarest_tag(Connection& connection, const JobSearch& search) {
   const Rows reaches =
       connection.query(R"(
     SELECT place - 1, (SELECT job FROM job_tag
-      WHERE short(job_tag.tag) = short(wanted.tag) AND tenant = $2 AND job < $3 AND job >= $4
-      ORDER BY job DESC OFFSET 1000 LIMIT 1)
+      WHERE short(job_tag.tag) = short(wanted.tag) AND tenant BETWEEN $2 AND $2
+        AND job < $3 AND job >= $4 ORDER BY tenant DESC, job DESC OFFSET 1000 LIMIT 1)
     FROM unnest($1) WITH ORDINALITY AS wanted (tag, place))",
                        search.tags, search.filter.tenant, upper_bound_of(search), search.from);
   const auto rarest =

@@ -62,10 +62,14 @@ std::vector<EventLine> PostgresReader::events(const EventFilter& filter,
     FROM event WHERE tenant BETWEEN $1 AND $1 AND number < $2 AND at >= $3
       AND ($4 = '' OR key = $4) AND (NOT $5 OR given_to IS NULL)
     ORDER BY tenant DESC, number DESC LIMIT $6)";
+  // `event_kept` orders a key's events by addressee first, so they are all read and sorted.
   constexpr std::string_view kept_of_key = R"(
-    FROM event WHERE tenant = $1 AND short(key) BETWEEN short($4) AND short($4) AND number < $2
-      AND at >= $3 AND given_to IS NULL
-    ORDER BY short(key) DESC, number DESC LIMIT $6)";
+    FROM event WHERE number = ANY(ARRAY(
+      SELECT number FROM (
+        SELECT number FROM event WHERE tenant = $1 AND short(key) BETWEEN short($4) AND short($4)
+          AND given_to IS NULL AND number < $2 AND at >= $3 ORDER BY short(key) OFFSET 0) AS kept
+      ORDER BY number DESC LIMIT $6))
+    ORDER BY number DESC)";
   const bool is_indexed = filter.kept_only && !filter.key.empty();
   return read_all(
       source_.query(select_sql(postgres::event_columns, is_indexed ? kept_of_key : of_tenant),

@@ -45,10 +45,15 @@ WITH RECURSIVE named (name, place) AS (
                (SELECT tenant FROM event WHERE tenant > named.name ORDER BY 1 LIMIT 1),
                CASE WHEN named.name < 'default' THEN 'default'::bytea END), place + 1
   FROM named WHERE name IS NOT NULL AND place < $2)
-SELECT name, (SELECT count(*) FROM job WHERE attention AND tenant = named.name), dead.*
-FROM named, LATERAL (SELECT count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2)
-                     FROM letter WHERE state = 3 AND tenant = named.name) AS dead
-WHERE place > 0 AND name IS NOT NULL ORDER BY place)";
+SELECT name, flagged.*, dead.*
+FROM (SELECT * FROM named WHERE place > 0 AND name IS NOT NULL OFFSET 0) AS named,
+  LATERAL (SELECT count(*) FROM (
+    SELECT FROM job WHERE attention AND tenant BETWEEN named.name AND named.name
+    ORDER BY tenant) AS its) AS flagged,
+  LATERAL (SELECT count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2) FROM (
+    SELECT reason FROM letter WHERE state = 3 AND tenant BETWEEN named.name AND named.name
+    ORDER BY tenant) AS its) AS dead
+ORDER BY place)";
 
 /// The words from 0 to 6 are those of unsettled jobs.
 constexpr const char* select_oldest_unsettled = R"(

@@ -66,6 +66,7 @@ const char* remedy(const Failure& failure, Kind kind) {
     case Kind::fenced:
     case Kind::broken:
     case Kind::damaged:
+    case Kind::away:
       break;
   }
   return "the disk or its file system has failed: look there, then start stepd again";
