@@ -39,28 +39,34 @@ WHERE relnamespace = current_schema()::regnamespace)sql";
 /// A reader that counts what each call costs.
 class CountedReads {
  public:
-  explicit CountedReads(bool has_statistics) {
-    schema_.connection().query("BEGIN");
-    schema_.connection().query(fill_tables);
-    if (has_statistics) {
-      schema_.connection().query(
-          "ANALYZE job, journal, job_key, job_tag, child, event, message, letter, instance, "
-          "semaphore, permit");
-    }
+  CountedReads() {
+    postgres::open_store(connection_, without_fsync);
+    connection_.query("BEGIN");
+    connection_.query(fill_tables);
+  }
+
+  void analyze() {
+    connection_.query(
+        "ANALYZE job, journal, job_key, job_tag, child, event, message, letter, instance, "
+        "semaphore, permit");
   }
 
   /// Runs `read`, which must return `lines` lines and read no more than `rows_max` rows.
   template <class Read>
   void check(const char* what, std::size_t lines, const Read& read, std::int64_t rows_max = 100) {
-    const std::int64_t before = schema_.number(select_rows_read);
+    const std::int64_t before = rows_read();
     INFO(what);
     CHECK(read(reader_).size() == lines);
-    CHECK(schema_.number(select_rows_read) - before <= rows_max);
+    CHECK(rows_read() - before <= rows_max);
   }
 
  private:
-  PostgresSchema schema_;
-  PostgresReader reader_{schema_.connection()};
+  std::int64_t rows_read() {
+    return connection_.query(select_rows_read).front().get<std::int64_t>(0);
+  }
+
+  postgres::Connection connection_{{.url = new_schema_url()}};  // a used one has dead rows
+  PostgresReader reader_{connection_};
 };
 
 void check_job_lists(CountedReads& reads) {
@@ -121,12 +127,14 @@ void check_other_lists(CountedReads& reads) {
 }
 
 TEST_CASE("a list on PostgreSQL reads little more than its page", "[postgres]") {
-  const bool has_statistics = GENERATE(false, true);
-  CAPTURE(has_statistics);
-  CountedReads reads(has_statistics);
+  CountedReads reads;
 
-  check_job_lists(reads);
-  check_other_lists(reads);
+  for (const bool has_statistics : {false, true}) {
+    CAPTURE(has_statistics);
+    if (has_statistics) reads.analyze();
+    check_job_lists(reads);
+    check_other_lists(reads);
+  }
 }
 
 }  // namespace
