@@ -9,8 +9,9 @@ namespace {
 /// In each table the 500 oldest rows are of the tenant `old`, and differ from the 4,500 others.
 constexpr const char* fill_tables = R"sql(DO $$ BEGIN
 CREATE TEMPORARY TABLE made ON COMMIT DROP AS
-  SELECT n::bigint, n <= 500 AS old, convert_to(CASE WHEN n <= 500 THEN 'old' ELSE 'new' END, 'UTF8')
-    AS tenant, convert_to(lpad(n::text, 4, '0'), 'UTF8') AS name FROM generate_series(1, 5000) AS n;
+  SELECT n::bigint, n <= 500 AS old,
+    convert_to(CASE WHEN n <= 500 THEN 'old' ELSE 'new' END, 'UTF8') AS tenant,
+    convert_to(lpad(n::text, 4, '0'), 'UTF8') AS name FROM generate_series(1, 5000) AS n;
 INSERT INTO job (id, tenant, name, key, word, shown, wait, attention, settled_at, priority, target)
   SELECT n, tenant, '', name, word, word, 0, old, n, 0, 0
   FROM made, LATERAL (SELECT CASE WHEN old THEN 9 + n % 2 ELSE 7 END AS word) AS settled;
