@@ -7,6 +7,10 @@
 ///
 /// An index entry holds 2,704 bytes and some strings have no limit, so they are indexed and
 /// compared as `short(x)`.
+///
+/// A condition `IS NOT NULL` on a column that is never NULL keeps an index from queries that do not
+/// restrict that column. If a table was empty when it was last analysed, all its indexes seem to
+/// cost the same, and the planner might otherwise read a whole index to find one row.
 namespace stepd::storage::postgres {
 
 inline constexpr std::array schema_1_cluster{
@@ -81,8 +85,8 @@ inline constexpr std::array schema_1_jobs{
     R"(CREATE INDEX job_open ON job (tenant, priority, target, due, id)
        WHERE holder IS NULL AND due IS NOT NULL)",
     "CREATE INDEX job_held ON job (holder) WHERE holder IS NOT NULL",
-    "CREATE INDEX job_shown ON job (shown, id)",
-    "CREATE INDEX job_tenant ON job (tenant, id)",
+    "CREATE INDEX job_shown ON job (shown, id) WHERE shown IS NOT NULL",
+    "CREATE INDEX job_tenant ON job (tenant, id) WHERE tenant IS NOT NULL",
     "CREATE INDEX job_attention ON job (tenant, id) WHERE attention",
     "CREATE INDEX job_attention_id ON job (id) WHERE attention",
     "CREATE INDEX job_needs ON job (id) WHERE needs IS NOT NULL",
@@ -99,7 +103,8 @@ inline constexpr std::array schema_1_jobs{
     "CREATE UNIQUE INDEX step_blob_place ON step_blob (job, step, phase, kind, short(key))",
     "CREATE TABLE job_tag (job bigint NOT NULL, tenant bytea NOT NULL, tag bytea NOT NULL)",
     "CREATE UNIQUE INDEX job_tag_job ON job_tag (job, short(tag))",
-    "CREATE INDEX job_tag_search ON job_tag (short(tag), tenant, job)",
+    R"(CREATE INDEX job_tag_search ON job_tag (short(tag), tenant, job)
+       WHERE short(tag) IS NOT NULL)",
     // `word` and `settled_at` are set once the job is gone.
     R"(CREATE TABLE job_key (
          tenant bytea NOT NULL, key bytea NOT NULL, job bigint NOT NULL, content bytea NOT NULL,
@@ -134,11 +139,12 @@ inline constexpr std::array schema_1_messages{
          number bigint PRIMARY KEY, tenant bytea NOT NULL, id bytea NOT NULL, key bytea NOT NULL,
          data bytea NOT NULL, at bigint NOT NULL, addressee bigint, sender bigint,
          given_to bigint, step bigint NOT NULL, call bigint NOT NULL, recorded boolean NOT NULL))",
-    "CREATE UNIQUE INDEX event_id ON event (tenant, short(id))",
+    "CREATE UNIQUE INDEX event_id ON event (tenant, short(id)) WHERE short(id) IS NOT NULL",
     R"(CREATE INDEX event_kept ON event (tenant, short(key), coalesce(addressee, 0), number)
        WHERE given_to IS NULL)",
     "CREATE INDEX event_given ON event (given_to) WHERE given_to IS NOT NULL AND NOT recorded",
-    "CREATE INDEX event_tenant ON event (tenant, number)",
+    R"(CREATE INDEX event_tenant ON event (tenant, number)
+       WHERE tenant IS NOT NULL AND number IS NOT NULL)",
     "CREATE INDEX event_at ON event (at)",
     R"(CREATE TABLE event_wait (
          job bigint NOT NULL, step bigint NOT NULL, number bigint NOT NULL, tenant bytea NOT NULL,
@@ -153,9 +159,11 @@ inline constexpr std::array schema_1_messages{
          at bigint NOT NULL, sender bigint, recipient bytea NOT NULL, chain bigint NOT NULL,
          may_repeat boolean NOT NULL, letters bigint NOT NULL,
          keyed_by_id boolean NOT NULL DEFAULT true))",
-    "CREATE INDEX message_tenant ON message (tenant, number)",
-    "CREATE UNIQUE INDEX message_id ON message (tenant, short(id))",
-    "CREATE INDEX message_correlation ON message (tenant, short(correlation), number)",
+    R"(CREATE INDEX message_tenant ON message (tenant, number)
+       WHERE tenant IS NOT NULL AND number IS NOT NULL)",
+    "CREATE UNIQUE INDEX message_id ON message (tenant, short(id)) WHERE short(id) IS NOT NULL",
+    R"(CREATE INDEX message_correlation ON message (tenant, short(correlation), number)
+       WHERE short(correlation) IS NOT NULL)",
     "CREATE INDEX message_at ON message ((body = ''), at)",
     // `tenant` is that of the message; it is set at least while the letter is dead.
     R"(CREATE TABLE letter (
@@ -164,7 +172,7 @@ inline constexpr std::array schema_1_messages{
          reason smallint NOT NULL, awaits bytea NOT NULL, error_code bytea NOT NULL,
          error_message bytea NOT NULL, error_details bytea NOT NULL, died_at bigint,
          replayed boolean NOT NULL, keys_spent boolean NOT NULL, tenant bytea))",
-    "CREATE INDEX letter_message ON letter (message, number)",
+    "CREATE INDEX letter_message ON letter (message, number) WHERE message IS NOT NULL",
     "CREATE INDEX letter_open ON letter (job, state, number) WHERE state <> 2",
     "CREATE INDEX letter_dead ON letter (tenant, number) INCLUDE (reason) WHERE state = 3",
     "CREATE INDEX letter_died ON letter (died_at) WHERE state = 3",
