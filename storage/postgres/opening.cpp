@@ -2,7 +2,7 @@
 
 #include <numeric>
 
-#include "storage/postgres/burial.hpp"
+#include "storage/postgres/membership.hpp"
 #include "storage/postgres/schema.hpp"
 #include "storage/postgres/server_check.hpp"
 #include "storage/postgres/transaction.hpp"

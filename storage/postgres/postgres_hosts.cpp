@@ -1,7 +1,7 @@
 #include "storage/postgres/postgres_hosts.hpp"
 
-#include "storage/postgres/burial.hpp"
 #include "storage/postgres/commit_log.hpp"
+#include "storage/postgres/membership.hpp"
 #include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage {

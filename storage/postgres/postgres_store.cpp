@@ -1,8 +1,7 @@
 #include "storage/postgres/postgres_store.hpp"
 
-#include "storage/postgres/burial.hpp"
 #include "storage/postgres/job_loading.hpp"
-#include "storage/postgres/joining.hpp"
+#include "storage/postgres/membership.hpp"
 #include "storage/postgres/transaction.hpp"
 #include "storage/postgres/writes.hpp"
 

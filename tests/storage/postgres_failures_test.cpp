@@ -1,7 +1,7 @@
 #include <catch2/catch.hpp>
 #include <future>
 
-#include "storage/postgres/joining.hpp"
+#include "storage/postgres/membership.hpp"
 #include "tests/storage/postgres_host.hpp"
 #include "tests/support/postgres_proxy.hpp"
 
