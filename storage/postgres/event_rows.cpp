@@ -14,7 +14,7 @@ constexpr std::string_view write_wait_sql = R"(
 
 constexpr std::string_view delete_wait_sql = R"(
   DELETE FROM event_wait USING unnest($*) AS gone (job, step)
-  WHERE event_wait.job = gone.job AND event_wait.step = gone.step)";
+  WHERE event_wait.job = ANY(ARRAY[gone.job]) AND event_wait.step = ANY(ARRAY[gone.step]))";
 
 constexpr Lookup wait_by_place{"job, step", "call, number, tenant, key, outermost",
                                "FROM event_wait WHERE job = wanted.job AND step = wanted.step"};
@@ -40,7 +40,8 @@ constexpr std::string_view insert_event_sql = R"(
 constexpr std::string_view update_event_sql = R"(
   UPDATE event SET given_to = new.given_to, step = new.step, call = new.call,
     recorded = new.recorded
-  FROM unnest($*) AS new (number, given_to, step, call, recorded) WHERE event.number = new.number)";
+  FROM unnest($*) AS new (number, given_to, step, call, recorded)
+  WHERE event.number = ANY(ARRAY[new.number]))";
 
 constexpr std::string_view whole_event_columns =
     "tenant, sender, step, call, recorded, number, id, key, data, at, addressee, given_to";
@@ -55,11 +56,12 @@ constexpr Lookup event_by_id{
 constexpr Lookup events_given_to{"job", whole_event_columns,
                                  "FROM event WHERE given_to = wanted.job AND NOT recorded"};
 
+// BETWEEN keeps the addressee in the order, so that no index but `event_kept` can give that.
 constexpr Lookup oldest_kept_event{"tenant, key, job, outermost", whole_event_columns, R"(
   FROM unnest(ARRAY[0, wanted.job, wanted.outermost]) AS taker (job), LATERAL (
     SELECT * FROM event WHERE tenant = wanted.tenant AND short(key) = short(wanted.key)
-      AND coalesce(addressee, 0) = taker.job AND given_to IS NULL
-    ORDER BY number LIMIT 1) AS candidate
+      AND coalesce(addressee, 0) BETWEEN taker.job AND taker.job AND given_to IS NULL
+    ORDER BY coalesce(addressee, 0), number LIMIT 1) AS candidate
   ORDER BY number LIMIT 1)"};
 
 engine::TakenEvent as_taken(const EventLine& line) {

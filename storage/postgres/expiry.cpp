@@ -37,7 +37,8 @@ constexpr std::string_view ended_messages_sql = R"(
 
 constexpr std::string_view drop_body_sql = R"(
   UPDATE message SET body = '', headers = '', letters = ended.letters
-  FROM unnest($*) AS ended (number, letters) WHERE message.number = ended.number)";
+  FROM unnest($*) AS ended (number, letters)
+  WHERE message.number = ANY(ARRAY[ended.number]))";
 
 constexpr std::string_view expire_message_ids_sql = R"(
   DELETE FROM message WHERE number = ANY(ARRAY(

@@ -12,8 +12,8 @@ namespace {
 constexpr std::string_view settle_key_sql = R"(
   UPDATE job_key SET word = gone.word, settled_at = gone.settled_at
   FROM unnest($*) AS gone (tenant, key, job, word, settled_at)
-  WHERE short(job_key.key) = short(gone.key) AND job_key.tenant = gone.tenant
-    AND job_key.job = gone.job)";
+  WHERE short(job_key.key) = ANY(ARRAY[short(gone.key)]) AND job_key.job = ANY(ARRAY[gone.job])
+    AND job_key.tenant = ANY(ARRAY[gone.tenant]))";
 
 // Up to 500 children go at once. The rows of `derived` that lead from an undo to the next stay for
 // as long as the job exists that is undone, and go with that.
@@ -25,7 +25,7 @@ constexpr std::string_view delete_rest_sql = R"(
       UNION
       SELECT undo.job FROM forgotten, LATERAL (
         SELECT job FROM derived WHERE origin = forgotten.id AND kind = 1
-          AND NOT EXISTS (SELECT FROM job WHERE id = derived.job) OFFSET 0) AS undo),
+          AND NOT EXISTS (SELECT FROM job WHERE id = derived.job OFFSET 0) OFFSET 0) AS undo),
     derivations AS (DELETE FROM derived WHERE origin = ANY(ARRAY(SELECT id FROM forgotten))),
     reliances AS (DELETE FROM reliance WHERE job = ANY($1)),
     journals AS (DELETE FROM journal WHERE job = ANY($1)),
@@ -64,7 +64,7 @@ constexpr std::string_view referrer_sql = R"((
 
 // A lookup is its columns followed by its source, so the referrer is the last column.
 constexpr Lookup ties_of_job{"id", R"(
-  EXISTS (SELECT FROM job WHERE parent = wanted.id AND outermost IS NOT NULL),
+  EXISTS (SELECT FROM job WHERE parent = wanted.id AND outermost IS NOT NULL OFFSET 0),
   (SELECT count(*) FROM step_blob WHERE job = wanted.id) +
     (SELECT least(coalesce(sum(spawned), 0), 500)::bigint FROM brood WHERE parent = wanted.id),)",
                              referrer_sql};

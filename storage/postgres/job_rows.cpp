@@ -27,11 +27,11 @@ constexpr std::string_view update_job_sql = R"(
     needs = convert_from(new.needs, 'UTF8')::bytea[]
   FROM unnest($*) AS new (id, word, shown, due, wait, attention, settled_at, priority, target,
     holder, outermost, needs)
-  WHERE job.id = new.id)";
+  WHERE job.id = ANY(ARRAY[new.id]))";
 
 constexpr std::string_view delete_row_sql = R"(
   DELETE FROM journal USING unnest($*) AS gone (job, number)
-  WHERE journal.job = gone.job AND journal.number = gone.number)";
+  WHERE journal.job = ANY(ARRAY[gone.job]) AND journal.number = ANY(ARRAY[gone.number]))";
 
 constexpr std::string_view write_checkpoint_sql = R"(
   INSERT INTO step_blob (job, step, phase, bytes, kind, key) SELECT *, 0, '' FROM unnest($*)
@@ -60,7 +60,8 @@ constexpr Lookup newest_job_of_key{
     "tenant, key",
     R"(job_key.job, job_key.content, coalesce(job_key.word, job.word),
        coalesce(job_key.settled_at, job.settled_at))",
-    R"(FROM job_key LEFT JOIN job ON job.id = job_key.job
+    R"(FROM job_key LEFT JOIN LATERAL (
+         SELECT word, settled_at FROM job WHERE id = job_key.job OFFSET 0) AS job ON true
        WHERE short(job_key.key) = short(wanted.key) AND job_key.tenant = wanted.tenant
        ORDER BY job_key.job DESC LIMIT 1)"};
 

@@ -45,9 +45,10 @@ inline constexpr std::string_view write_instance = R"(
   DO UPDATE SET job = excluded.job, ended_at = excluded.ended_at)";
 
 inline constexpr std::string_view delete_instance = R"(
-  DELETE FROM instance USING unnest($*) AS gone (tenant, saga, correlation)
-  WHERE instance.tenant = gone.tenant AND short(instance.saga) = short(gone.saga)
-    AND short(instance.correlation) = short(gone.correlation))";
+  DELETE FROM instance WHERE ctid = ANY(ARRAY(
+    SELECT (SELECT ctid FROM instance WHERE tenant = gone.tenant AND short(saga) = short(gone.saga)
+      AND short(correlation) = short(gone.correlation))
+    FROM unnest($*) AS gone (tenant, saga, correlation))))";
 
 inline constexpr std::string_view insert_observation =
     "INSERT INTO observation (job, tenant, saga, type, value) SELECT * FROM unnest($*)";

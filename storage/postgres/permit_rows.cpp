@@ -24,7 +24,7 @@ constexpr std::string_view write_permit_sql = R"(
 
 constexpr std::string_view delete_permit_sql = R"(
   DELETE FROM permit USING unnest($*) AS gone (job, slot)
-  WHERE permit.job = gone.job AND permit.slot = gone.slot)";
+  WHERE permit.job = ANY(ARRAY[gone.job]) AND permit.slot = ANY(ARRAY[gone.slot]))";
 
 constexpr std::string_view write_semaphore_sql = R"(
   INSERT INTO semaphore (tenant, kind, name, has_key, key, waiting, waiting_first, granted, used,
@@ -37,9 +37,10 @@ constexpr std::string_view write_semaphore_sql = R"(
     open = excluded.open, trial = excluded.trial, due = excluded.due)";
 
 constexpr std::string_view delete_semaphore_sql = R"(
-  DELETE FROM semaphore USING unnest($*) AS gone (tenant, kind, name, has_key, key)
-  WHERE semaphore.tenant = gone.tenant AND semaphore.kind = gone.kind AND semaphore.name = gone.name
-    AND semaphore.has_key = gone.has_key AND short(semaphore.key) = short(gone.key))";
+  DELETE FROM semaphore WHERE ctid = ANY(ARRAY(
+    SELECT (SELECT ctid FROM semaphore WHERE tenant = gone.tenant AND kind = gone.kind
+      AND name = gone.name AND has_key = gone.has_key AND short(key) = short(gone.key))
+    FROM unnest($*) AS gone (tenant, kind, name, has_key, key))))";
 
 constexpr std::string_view insert_policy_sql = R"(
   INSERT INTO semaphore_policy (tenant, kind, name, concurrency, spacing, burst, breaker_failures,

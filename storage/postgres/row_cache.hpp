@@ -90,6 +90,9 @@ class ColumnArrays {
 };
 
 /// A write of many rows, such as `INSERT INTO t SELECT * FROM unnest($*)`.
+///
+/// Join a table to the arrays with `t.id = ANY(ARRAY[new.id])`, or through a subquery. With a plain
+/// `=`, the planner scans a table that was small when it was last analysed.
 class BulkStatement {
  public:
   BulkStatement(RowBuffer& buffer, std::string_view sql) : sql_(sql) { buffer.enlist(*this); }

@@ -6,9 +6,10 @@ namespace stepd::storage::postgres {
 namespace {
 
 constexpr std::string_view delete_subscription_sql = R"(
-  DELETE FROM subscription USING unnest($*) AS gone (tenant, subscriber, type)
-  WHERE subscription.tenant = gone.tenant AND short(subscription.type) = short(gone.type)
-    AND short(subscription.subscriber) = short(gone.subscriber))";
+  DELETE FROM subscription WHERE ctid = ANY(ARRAY(
+    SELECT (SELECT ctid FROM subscription WHERE tenant = gone.tenant
+      AND short(subscriber) = short(gone.subscriber) AND short(type) = short(gone.type))
+    FROM unnest($*) AS gone (tenant, subscriber, type))))";
 
 constexpr std::string_view insert_subscription_sql = R"(
   INSERT INTO subscription (tenant, subscriber, type, number, starts, joins, restarts, only_there,

@@ -14,7 +14,7 @@ constexpr std::string_view offer_sql = R"(
   UPDATE job SET needs = NULL, due = least(due, $2) WHERE id = ANY(ARRAY(
     SELECT id FROM job
     WHERE needs IS NOT NULL AND needs && $1 AND needs[1] <> '' AND settled_at IS NULL
-    ORDER BY id LIMIT $3)))";
+    LIMIT $3)))";
 
 // As `engine::end_after_leap` says. Jobs without a wait were due at once, by a clock that was ahead
 // of today's, if they run or have mail; one that does wait for an instant is only set aside again.

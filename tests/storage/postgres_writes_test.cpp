@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "storage/postgres/transaction.hpp"
+#include "storage/postgres/writes.hpp"
 #include "tests/storage/backends.hpp"
 #include "tests/storage/hot_batches.hpp"
 
@@ -11,12 +13,59 @@ namespace {
 
 constexpr std::int64_t full_batch = 256;
 
+/// A transaction that is rolled back, in which the planner believes that every table is empty.
+class Rehearsal final : public postgres::WriteTransaction {
+ public:
+  Rehearsal(std::string url, Epoch epoch)
+      : connection_({.url = url.replace(url.find("plain@"), 5, "stepd")}), epoch_(epoch) {
+    postgres::begin_transaction(connection_);
+    connection_.send(R"(UPDATE pg_class SET reltuples = 0, relpages = 1
+                        WHERE relnamespace = current_schema()::regnamespace)");
+    totals_ = postgres::read_totals(connection_);
+  }
+
+  postgres::Connection& connection() override { return connection_; }
+  [[nodiscard]] Epoch epoch() const override { return epoch_; }
+  postgres::Totals& totals() override { return totals_; }
+  postgres::LogNews& news() override { return news_; }
+  void discard() override {}
+
+  void write(const NewJob& job) { std::ignore = write_batch(*this, {&job, 1}, {}, {}); }
+  void write(const Change& change) { std::ignore = write_batch(*this, {}, {&change, 1}, {}); }
+  void write(const Posting& posting) { std::ignore = write_batch(*this, {}, {}, {&posting, 1}); }
+
+  /// The tables and indexes of which it has read many rows, and the indexes of lists that it has
+  /// used at all.
+  std::vector<std::string> scanned() {
+    return connection_
+        .query(R"(SELECT ARRAY(SELECT relname::text FROM pg_class
+          WHERE relnamespace = current_schema()::regnamespace
+            AND (pg_stat_get_xact_tuples_returned(oid) > 50 OR pg_stat_get_xact_numscans(oid) > 0
+                 AND relname ~ '_(tenant|shown|search|correlation)$|^letter_message$')))")
+        .front()
+        .get<std::vector<std::string>>(0);
+  }
+
+ private:
+  postgres::Connection connection_;
+  Epoch epoch_;
+  postgres::Totals totals_;
+  postgres::LogNews news_;
+};
+
 /// A store that is given full batches.
 class BusyStore {
  public:
-  /// The round trips of a batch of `item(number)`, all of which must be stored.
+  /// The round trips of a batch of `item(number)`, all of which must be stored. One such item alone
+  /// must be written without a scan, however stale the statistics are.
   template <class Item>
   std::uint64_t round_trips(std::int64_t first, const Item& item) {
+    {
+      Rehearsal rehearsal(backend.schema().url(), epoch);
+      rehearsal.write(item(first));
+      CHECK(rehearsal.scanned() == std::vector<std::string>{});
+      rehearsal.connection().roll_back();
+    }
     const std::uint64_t before = backend.store().round_trips();
     commit(batch_of(first, full_batch, item));
     REQUIRE(std::ranges::count(last.submits, SubmitResult{}) == std::ssize(last.submits));
@@ -55,7 +104,7 @@ TEST_CASE("a full batch of plain submits or steps takes two round trips", "[post
 
 TEST_CASE("a full batch of children or events takes few round trips", "[postgres]") {
   BusyStore busy;
-  busy.commit(batch_of(0, 2 * full_batch, [](auto number) { return claimed_job(number); }));
+  busy.commit(batch_of(0, 3 * full_batch, [](auto number) { return claimed_job(number); }));
 
   CHECK(busy.round_trips(0, [](auto number) { return spawning(number, number + 1000); }) == 2);
   CHECK(busy.round_trips(0, [](auto number) { return settling_child(number + 1000, number); }) ==
@@ -64,6 +113,9 @@ TEST_CASE("a full batch of children or events takes few round trips", "[postgres
 
   CHECK(busy.round_trips(full_batch, awaiting_own_event) == 3);
   CHECK(busy.round_trips(full_batch, event_for) == 3);
+  CHECK(busy.last.mail.size() == full_batch);
+  CHECK(busy.round_trips(2 * full_batch, event_for) == 2);
+  CHECK(busy.round_trips(2 * full_batch, awaiting_own_event) == 3);
   CHECK(busy.last.mail.size() == full_batch);
 }
 
