@@ -79,7 +79,7 @@ class BatchWriter final : public ExchangeRows {
   [[nodiscard]] SubmitResult submit(const NewJob& job);
   [[nodiscard]] ChangeResult apply(const Change& change, Exchange& exchange);
 
-  // Which rows an item will probably read (batch_wants.cpp).
+  // Which rows an item will probably read. They only save round trips.
   void want(const NewJob& job);
   void want(const Change& change);
   /// What follows from the answers to `want`.

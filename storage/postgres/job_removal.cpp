@@ -4,6 +4,8 @@
 #include <string>
 #include <vector>
 
+#include "storage/postgres/transaction.hpp"
+#include "storage/postgres/writes.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage::postgres {
@@ -101,7 +103,28 @@ constexpr std::string_view unnote_parents_sql = R"(
       AND NOT EXISTS (SELECT FROM job WHERE parent = noted.job AND outermost IS NOT NULL OFFSET 0)
     LIMIT $1)))";
 
+bool has_expired(const JobRow& job, const Expiry& expiry) {
+  if (!job.head.settled_at || job.outermost) return false;
+  const bool has_succeeded = job.head.word == engine::JobWord::succeeded;
+  return job.imported_at.value_or(*job.head.settled_at) <
+         (has_succeeded ? expiry.succeeded_before : expiry.unsuccessful_before);
+}
+
 }  // namespace
+
+std::vector<JobId> find_expired_jobs(Connection& connection, const Expiry& expiry,
+                                     std::size_t limit) {
+  limit = std::min<std::size_t>(limit, JobRemoval::rows_max);
+  begin_transaction(connection);
+  const Rows succeeded = connection.send(expired_jobs_sql("true"), expiry.succeeded_before, limit);
+  const Rows others = connection.send(expired_jobs_sql("false"), expiry.unsuccessful_before, limit);
+  connection.query("COMMIT");
+  std::vector<JobId> expired;
+  for (const Rows& rows : {succeeded, others}) {
+    for (const Row& row : rows) expired.push_back(row.get<JobId>(0));
+  }
+  return expired;
+}
 
 JobRemoval::JobRemoval(RowBuffer& buffer, JobRows& jobs, Derivations& derivations, WaitRows& waits,
                        ChildRows& children)
@@ -161,21 +184,18 @@ void JobRemoval::remove(JobId id, TimePoint at) {
   children_.note_removed(id);
 }
 
-std::size_t JobRemoval::expire_jobs(const Expiry& expiry, std::size_t limit) {
-  const Rows succeeded =
-      buffer_.flush().send(expired_jobs_sql("true"), expiry.succeeded_before, limit);
-  const Rows others = buffer_.query(expired_jobs_sql("false"), expiry.unsuccessful_before, limit);
-  std::vector<JobId> expired;
-  for (const Rows& rows : {succeeded, others}) {
-    for (const Row& row : rows) expired.push_back(row.get<JobId>(0));
-  }
-  expired.resize(std::min(expired.size(), limit));
-  for (const JobId id : expired) {
+std::size_t JobRemoval::expire_jobs(const Expiry& expiry, std::span<const JobId> candidates) {
+  for (const JobId id : candidates) {
     jobs_.want(id);
     ties_.want(id);
   }
   std::size_t removed = 0;
-  while (removed < expired.size() && has_room()) remove(expired[removed++], {});
+  for (const JobId id : candidates) {
+    const JobRow* job = jobs_.find(id);
+    if (!has_room() || job == nullptr || !has_expired(*job, expiry) || referrer(id)) continue;
+    remove(id, {});
+    ++removed;
+  }
   return removed;
 }
 

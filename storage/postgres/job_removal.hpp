@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 
 #include "storage/postgres/child_rows.hpp"
 #include "storage/postgres/derivations.hpp"
@@ -30,8 +31,9 @@ class JobRemoval {
 
   [[nodiscard]] ChangeResult remove_unless_referred(JobId id, TimePoint at);
 
-  // Each of these deals with up to `limit` jobs or rows, and says with how many.
-  std::size_t expire_jobs(const Expiry& expiry, std::size_t limit);
+  // Each of these says how many jobs or rows it has dealt with.
+  /// Those of the candidates that may go.
+  std::size_t expire_jobs(const Expiry& expiry, std::span<const JobId> candidates);
   /// Those whose parents are gone. One that another job still needs becomes an ordinary job.
   std::size_t remove_bodies(std::size_t limit);
   /// The rest of what `removed_parent` names, and then its own rows.

@@ -4,6 +4,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "storage/postgres/write_transaction.hpp"
 
@@ -17,7 +18,13 @@ namespace stepd::storage::postgres {
                                       std::span<const Change> changes,
                                       std::span<const Posting> postings);
 bool open_bundle(WriteTransaction& transaction, engine::EventNumber up_to);
-std::size_t expire(WriteTransaction& transaction, const Expiry& expiry, std::size_t limit);
+/// The search may have to pass many jobs that others still refer to, so it runs in a transaction of
+/// its own, without the store's lock.
+[[nodiscard]] std::vector<JobId> find_expired_jobs(Connection& connection, const Expiry& expiry,
+                                                   std::size_t limit);
+/// `jobs` come from `find_expired_jobs`, and are checked again.
+std::size_t expire(WriteTransaction& transaction, const Expiry& expiry, std::span<const JobId> jobs,
+                   std::size_t limit);
 std::size_t offer(WriteTransaction& transaction, const std::set<std::string>& types, TimePoint now,
                   std::size_t limit);
 void move_waits(WriteTransaction& transaction, TimePoint now, engine::Duration leap);

@@ -24,6 +24,8 @@ class Rehearsal final : public postgres::WriteTransaction {
     totals_ = postgres::read_totals(connection_);
   }
 
+  ~Rehearsal() override { connection_.roll_back(); }
+
   postgres::Connection& connection() override { return connection_; }
   [[nodiscard]] Epoch epoch() const override { return epoch_; }
   postgres::Totals& totals() override { return totals_; }
@@ -64,7 +66,6 @@ class BusyStore {
       Rehearsal rehearsal(backend.schema().url(), epoch);
       rehearsal.write(item(first));
       CHECK(rehearsal.scanned() == std::vector<std::string>{});
-      rehearsal.connection().roll_back();
     }
     const std::uint64_t before = backend.store().round_trips();
     commit(batch_of(first, full_batch, item));
@@ -163,6 +164,25 @@ TEST_CASE("a batch of more than 4 MiB is written in parts", "[postgres]") {
   CHECK(busy.last.submits == batch_of(0, full_batch, [](std::int64_t number) {
           return SubmitResult{Duplicate{id_of(number), content('a')}};
         }));
+}
+
+TEST_CASE("D5: a job that was found expired stays if it is needed by the time of its removal",
+          "[postgres]") {
+  BusyStore busy;
+  busy.commit(batch_of(1, 4, [](auto number) { return job(number, settled(JobWord::failed)); }));
+  const Expiry expiry{.unsuccessful_before = noon + 1s};
+  const auto found = postgres::find_expired_jobs(busy.backend.schema().connection(), expiry, 9);
+  REQUIRE(found.size() == 4);
+  NewJob rerun = job(5);
+  rerun.derivation = {.origin = id_of(1), .request_id = "again"};
+  busy.commit({rerun});
+  busy.commit({removal(2), row(3, 2, settled(JobWord::failed, noon + 1h))});
+
+  Rehearsal rehearsal(busy.backend.schema().url(), busy.epoch);
+
+  CHECK(expire(rehearsal, expiry, found, 9) == 1);
+  CHECK(numbers_of(PostgresReader(rehearsal.connection()).page({}, {}, 9)) ==
+        std::vector<std::int64_t>{5, 3, 1});
 }
 
 TEST_CASE("the children of a large parent are removed a few at a time", "[postgres]") {
