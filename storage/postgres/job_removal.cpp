@@ -4,6 +4,8 @@
 #include <string>
 #include <vector>
 
+#include "storage/postgres/transaction.hpp"
+#include "storage/postgres/writes.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage::postgres {
@@ -12,8 +14,8 @@ namespace {
 constexpr std::string_view settle_key_sql = R"(
   UPDATE job_key SET word = gone.word, settled_at = gone.settled_at
   FROM unnest($*) AS gone (tenant, key, job, word, settled_at)
-  WHERE short(job_key.key) = short(gone.key) AND job_key.tenant = gone.tenant
-    AND job_key.job = gone.job)";
+  WHERE short(job_key.key) = ANY(ARRAY[short(gone.key)]) AND job_key.job = ANY(ARRAY[gone.job])
+    AND job_key.tenant = ANY(ARRAY[gone.tenant]))";
 
 // Up to 500 children go at once. The rows of `derived` that lead from an undo to the next stay for
 // as long as the job exists that is undone, and go with that.
@@ -25,7 +27,7 @@ constexpr std::string_view delete_rest_sql = R"(
       UNION
       SELECT undo.job FROM forgotten, LATERAL (
         SELECT job FROM derived WHERE origin = forgotten.id AND kind = 1
-          AND NOT EXISTS (SELECT FROM job WHERE id = derived.job) OFFSET 0) AS undo),
+          AND NOT EXISTS (SELECT FROM job WHERE id = derived.job OFFSET 0) OFFSET 0) AS undo),
     derivations AS (DELETE FROM derived WHERE origin = ANY(ARRAY(SELECT id FROM forgotten))),
     reliances AS (DELETE FROM reliance WHERE job = ANY($1)),
     journals AS (DELETE FROM journal WHERE job = ANY($1)),
@@ -64,7 +66,7 @@ constexpr std::string_view referrer_sql = R"((
 
 // A lookup is its columns followed by its source, so the referrer is the last column.
 constexpr Lookup ties_of_job{"id", R"(
-  EXISTS (SELECT FROM job WHERE parent = wanted.id AND outermost IS NOT NULL),
+  EXISTS (SELECT FROM job WHERE parent = wanted.id AND outermost IS NOT NULL OFFSET 0),
   (SELECT count(*) FROM step_blob WHERE job = wanted.id) +
     (SELECT least(coalesce(sum(spawned), 0), 500)::bigint FROM brood WHERE parent = wanted.id),)",
                              referrer_sql};
@@ -101,7 +103,28 @@ constexpr std::string_view unnote_parents_sql = R"(
       AND NOT EXISTS (SELECT FROM job WHERE parent = noted.job AND outermost IS NOT NULL OFFSET 0)
     LIMIT $1)))";
 
+bool has_expired(const JobRow& job, const Expiry& expiry) {
+  if (!job.head.settled_at || job.outermost) return false;
+  const bool has_succeeded = job.head.word == engine::JobWord::succeeded;
+  return job.imported_at.value_or(*job.head.settled_at) <
+         (has_succeeded ? expiry.succeeded_before : expiry.unsuccessful_before);
+}
+
 }  // namespace
+
+std::vector<JobId> find_expired_jobs(Connection& connection, const Expiry& expiry,
+                                     std::size_t limit) {
+  limit = std::min<std::size_t>(limit, JobRemoval::rows_max);
+  begin_transaction(connection);
+  const Rows succeeded = connection.send(expired_jobs_sql("true"), expiry.succeeded_before, limit);
+  const Rows others = connection.send(expired_jobs_sql("false"), expiry.unsuccessful_before, limit);
+  connection.query("COMMIT");
+  std::vector<JobId> expired;
+  for (const Rows& rows : {succeeded, others}) {
+    for (const Row& row : rows) expired.push_back(row.get<JobId>(0));
+  }
+  return expired;
+}
 
 JobRemoval::JobRemoval(RowBuffer& buffer, JobRows& jobs, Derivations& derivations, WaitRows& waits,
                        ChildRows& children)
@@ -161,21 +184,18 @@ void JobRemoval::remove(JobId id, TimePoint at) {
   children_.note_removed(id);
 }
 
-std::size_t JobRemoval::expire_jobs(const Expiry& expiry, std::size_t limit) {
-  const Rows succeeded =
-      buffer_.flush().send(expired_jobs_sql("true"), expiry.succeeded_before, limit);
-  const Rows others = buffer_.query(expired_jobs_sql("false"), expiry.unsuccessful_before, limit);
-  std::vector<JobId> expired;
-  for (const Rows& rows : {succeeded, others}) {
-    for (const Row& row : rows) expired.push_back(row.get<JobId>(0));
-  }
-  expired.resize(std::min(expired.size(), limit));
-  for (const JobId id : expired) {
+std::size_t JobRemoval::expire_jobs(const Expiry& expiry, std::span<const JobId> candidates) {
+  for (const JobId id : candidates) {
     jobs_.want(id);
     ties_.want(id);
   }
   std::size_t removed = 0;
-  while (removed < expired.size() && has_room()) remove(expired[removed++], {});
+  for (const JobId id : candidates) {
+    const JobRow* job = jobs_.find(id);
+    if (!has_room() || job == nullptr || !has_expired(*job, expiry) || referrer(id)) continue;
+    remove(id, {});
+    ++removed;
+  }
   return removed;
 }
 
