@@ -1,0 +1,51 @@
+#!/usr/bin/env python3
+"""A dump of a released PostgreSQL schema, restored and opened by today's stepd."""
+
+import shutil
+import sys
+
+from case import CASES, case, main, require, require_in, run_stepd
+from postgres import Cluster
+from released_test import WITH, kept, open_whole
+
+CASES.clear()  # those of released_test
+
+
+def schema_of(server, database):
+    """The columns and indexes of the store's tables, and its functions."""
+    return server.sql("""
+        SELECT table_name, column_name, udt_name, is_nullable FROM information_schema.columns
+        WHERE table_schema = 'public' ORDER BY table_name, ordinal_position;
+        SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' ORDER BY 1;
+        SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'public'::regnamespace
+        ORDER BY proname""", database=database)
+
+
+@case("D7: a dump of PostgreSQL schema 1 opens whole after --moved and goes on", **WITH)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        server = cluster.server
+        start = daemon.start
+
+        def restore_and_start():
+            """The dump was made from the state folder that open_whole has laid out."""
+            shutil.rmtree(daemon.state)
+            server.sql(kept("postgres/1.sql.xz").decode(), role="stepd")
+            daemon.command += ["--store", server.url]
+            refused = run_stepd(daemon)
+            require_in(["is a copy", "--moved"], refused.stdout + refused.stderr)
+            require(run_stepd(daemon, "--moved").returncode == 0, "--moved is refused")
+            start()
+
+        daemon.start = restore_and_start
+        open_whole(daemon, 15)
+
+        # A change of schema 1 needs a new version, with a migration.
+        fresh = cluster.add(server.new_database("fresh"))
+        fresh.start()
+        now, then = (set(schema_of(server, name).splitlines()) for name in ("fresh", "stepd"))
+        require(now == then, f"a new store differs from the restored one: {now ^ then}")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
