@@ -2,10 +2,7 @@
 
 #include <algorithm>
 #include <string>
-#include <vector>
 
-#include "storage/postgres/transaction.hpp"
-#include "storage/postgres/writes.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage::postgres {
@@ -112,18 +109,10 @@ bool has_expired(const JobRow& job, const Expiry& expiry) {
 
 }  // namespace
 
-std::vector<JobId> find_expired_jobs(Connection& connection, const Expiry& expiry,
-                                     std::size_t limit) {
-  limit = std::min<std::size_t>(limit, JobRemoval::rows_max);
-  begin_transaction(connection);
-  const Rows succeeded = connection.send(expired_jobs_sql("true"), expiry.succeeded_before, limit);
-  const Rows others = connection.send(expired_jobs_sql("false"), expiry.unsuccessful_before, limit);
-  connection.query("COMMIT");
-  std::vector<JobId> expired;
-  for (const Rows& rows : {succeeded, others}) {
-    for (const Row& row : rows) expired.push_back(row.get<JobId>(0));
-  }
-  return expired;
+std::array<Rows, 2> JobRemoval::send_search(Connection& connection, const Expiry& expiry,
+                                            std::size_t limit) {
+  return {connection.send(expired_jobs_sql("true"), expiry.succeeded_before, limit),
+          connection.send(expired_jobs_sql("false"), expiry.unsuccessful_before, limit)};
 }
 
 JobRemoval::JobRemoval(RowBuffer& buffer, JobRows& jobs, Derivations& derivations, WaitRows& waits,

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -23,6 +24,10 @@ class JobRemoval {
 
   JobRemoval(RowBuffer& buffer, JobRows& jobs, Derivations& derivations, WaitRows& waits,
              ChildRows& children);
+
+  /// Queues the queries for the ids of expired jobs that nobody refers to.
+  [[nodiscard]] static std::array<Rows, 2> send_search(Connection& connection, const Expiry& expiry,
+                                                       std::size_t limit);
 
   /// Ignored unless the job has been fetched.
   void want(JobId id);

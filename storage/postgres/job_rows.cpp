@@ -12,12 +12,12 @@ namespace {
 
 constexpr std::string_view insert_job_sql = R"(
   INSERT INTO job (id, word, shown, due, wait, attention, settled_at, priority, target, holder,
-    outermost, tenant, name, key, parent, parent_step, parent_key, made_by, imported_at, needs)
+    outermost, tenant, name, key, parent, parent_step, made_by, imported_at, needs)
   SELECT id, word, shown, due, wait, attention, settled_at, priority, target, holder,
-    outermost, tenant, name, key, parent, parent_step, parent_key, made_by, imported_at,
+    outermost, tenant, name, key, parent, parent_step, made_by, imported_at,
     convert_from(needs, 'UTF8')::bytea[]
   FROM unnest($*) AS made (id, word, shown, due, wait, attention, settled_at, priority, target,
-    holder, outermost, needs, tenant, name, key, parent, parent_step, parent_key, made_by,
+    holder, outermost, needs, tenant, name, key, parent, parent_step, made_by,
     imported_at))";
 
 constexpr std::string_view update_job_sql = R"(
@@ -44,6 +44,12 @@ constexpr std::string_view insert_memo_sql = R"(
 constexpr std::string_view insert_tag_sql =
     "INSERT INTO job_tag (job, tenant, tag) SELECT * FROM unnest($*) ON CONFLICT DO NOTHING";
 
+// The ids of two hosts are in order only as far as their clocks are.
+constexpr std::string_view supersede_key_sql = R"(
+  UPDATE job_key SET superseded = true FROM unnest($*) AS new (tenant, key, job)
+  WHERE short(job_key.key) = ANY(ARRAY[short(new.key)]) AND job_key.tenant = ANY(ARRAY[new.tenant])
+    AND job_key.job > new.job)";
+
 constexpr std::string_view share_key_sql = R"(
   INSERT INTO job_key (tenant, key, job, content)
   SELECT tenant, key, rerun, (SELECT content FROM job_key WHERE short(key) = short(shared.key)
@@ -63,6 +69,7 @@ constexpr Lookup newest_job_of_key{
     R"(FROM job_key LEFT JOIN LATERAL (
          SELECT word, settled_at FROM job WHERE id = job_key.job OFFSET 0) AS job ON true
        WHERE short(job_key.key) = short(wanted.key) AND job_key.tenant = wanted.tenant
+         AND NOT superseded
        ORDER BY job_key.job DESC LIMIT 1)"};
 
 static_assert(engine::GivenEvent::state_bytes_max == 2048);
@@ -118,6 +125,7 @@ JobRows::JobRows(RowBuffer& buffer)
       write_checkpoint_(buffer, write_checkpoint_sql),
       insert_memo_(buffer, insert_memo_sql),
       insert_tag_(buffer, insert_tag_sql),
+      supersede_key_(buffer, supersede_key_sql),
       insert_key_(buffer,
                   "INSERT INTO job_key (tenant, key, job, content) SELECT * FROM unnest($*)"),
       share_key_(buffer, share_key_sql),
@@ -173,7 +181,6 @@ JobRow JobRows::row_of(const NewJob& job) const {
     row.parent = job.parent->job;
     row.outermost = job.outermost;
     rest.parent_step = job.parent->step;
-    rest.parent_key = job.parent->key;
   }
   return row;
 }
@@ -184,7 +191,8 @@ void JobRows::insert(const NewJob& job, const std::string& definition) {
   if (!job.key) return;
   insert_key_.add(job.tenant, job.key->key, job.id, job.key->content.bytes);
   std::optional<KeyHolder>& newest = keys_.get({job.tenant, job.key->key});
-  if (!newest || newest->job.id < job.id) newest = KeyHolder{.job = {job.id, job.key->content}};
+  if (newest && newest->job.id > job.id) supersede_key_.add(job.tenant, job.key->key, job.id);
+  newest = KeyHolder{.job = {job.id, job.key->content}};
 }
 
 /// Its journal is history, and so no news.
@@ -225,6 +233,7 @@ void JobRows::share_key(JobId origin, JobId rerun) {
   made->key = from->key;
   // The origin's row of `job_key` may be pending in this very statement.
   if (from->unwritten) buffer_.flush();
+  supersede_key_.add(made->tenant, made->key, rerun);
   share_key_.add(made->tenant, made->key, origin, rerun);
   keys_.forget({made->tenant, made->key});
 }
@@ -304,7 +313,7 @@ void JobRows::write(JobId id, std::optional<JobRow>& row) {
   if (!row->unwritten) return update_job_.add(changing);
   const JobRow::Unwritten& rest = *row->unwritten;
   insert_job_.add(changing, row->tenant, rest.name, row->key, row->parent, rest.parent_step,
-                  rest.parent_key, rest.made_by, row->imported_at);
+                  rest.made_by, row->imported_at);
   row->unwritten.reset();
 }
 

@@ -27,7 +27,6 @@ struct JobRow {
   struct Unwritten {
     std::string name{};
     std::optional<engine::StepIndex> parent_step{};
-    std::optional<std::string> parent_key{};
     std::optional<std::string> made_by{};
   };
   std::optional<Unwritten> unwritten{};  // present until the row has been inserted
@@ -91,6 +90,7 @@ class JobRows {
   BulkStatement write_checkpoint_;
   BulkStatement insert_memo_;
   BulkStatement insert_tag_;
+  BulkStatement supersede_key_;  // before the inserts, whose ids rise within a batch
   BulkStatement insert_key_;
   BulkStatement share_key_;
   Cache<JobId, std::optional<JobRow>> jobs_;

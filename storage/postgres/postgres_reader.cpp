@@ -13,7 +13,7 @@ namespace {
 constexpr const char* select_key_line = R"(
 SELECT held.job, held.content, coalesce(held.word, job.word),
   coalesce(held.settled_at, job.settled_at)
-FROM (SELECT * FROM job_key WHERE short(key) = short($2) AND tenant = $1
+FROM (SELECT * FROM job_key WHERE short(key) = short($2) AND tenant = $1 AND NOT superseded
       ORDER BY job DESC LIMIT 1) AS held
   LEFT JOIN job ON job.id = held.job)";
 

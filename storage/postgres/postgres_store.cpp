@@ -191,10 +191,10 @@ std::size_t PostgresStore::offer(Epoch epoch, const std::set<std::string>& types
 
 std::size_t PostgresStore::expire(Epoch epoch, const Expiry& expiry, std::size_t limit) {
   require_own(epoch);
-  const std::vector<JobId> jobs = postgres::find_expired_jobs(connection_, expiry, limit);
+  const auto candidates = postgres::find_expired(connection_, expiry, limit);
   std::size_t removed = 0;
   write(epoch, [&](LogTransaction& transaction) {
-    removed = postgres::expire(transaction, expiry, jobs, limit);
+    removed = postgres::expire(transaction, expiry, candidates, limit);
   });
   return removed;
 }

@@ -78,7 +78,7 @@ inline constexpr std::array schema_1_jobs{
          key bytea NOT NULL, word smallint NOT NULL, shown smallint NOT NULL, due bigint,
          wait bigint NOT NULL, needs bytea[], attention boolean NOT NULL, settled_at bigint,
          priority smallint NOT NULL, target bigint NOT NULL, holder bigint,
-         parent bigint, parent_step bigint, parent_key bytea, outermost bigint,
+         parent bigint, parent_step bigint, outermost bigint,
          made_by bytea, imported_at bigint,
          CHECK (settled_at IS NULL OR (due IS NULL AND holder IS NULL)))
        WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 50000))",
@@ -105,10 +105,12 @@ inline constexpr std::array schema_1_jobs{
     "CREATE UNIQUE INDEX job_tag_job ON job_tag (job, short(tag))",
     R"(CREATE INDEX job_tag_search ON job_tag (short(tag), tenant, job)
        WHERE short(tag) IS NOT NULL)",
-    // `word` and `settled_at` are set once the job is gone.
+    // `word` and `settled_at` are set once the job is gone. The highest job that is not
+    // `superseded`
+    // holds the key: a later job of another host may have a lower id.
     R"(CREATE TABLE job_key (
          tenant bytea NOT NULL, key bytea NOT NULL, job bigint NOT NULL, content bytea NOT NULL,
-         word smallint, settled_at bigint))",
+         word smallint, settled_at bigint, superseded boolean NOT NULL DEFAULT false))",
     "CREATE UNIQUE INDEX job_key_name ON job_key (short(key), tenant, job)",
     "CREATE INDEX job_key_gone ON job_key (settled_at) WHERE settled_at IS NOT NULL",
     R"(CREATE TABLE derived (

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "storage/postgres/batch_writer.hpp"
+#include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
@@ -71,14 +72,17 @@ constexpr std::string_view expire_dead_letters_sql = R"(
     SELECT number FROM letter WHERE state = 3 AND died_at < $1 ORDER BY died_at LIMIT $2)))";
 
 // A letter has ended once its job has; that of an instance once it was taken.
-constexpr std::string_view ended_messages_sql = R"(
-  SELECT number, (SELECT count(*) FROM letter WHERE letter.message = message.number)
-  FROM message WHERE (body = '') = false AND at < $1
+constexpr std::string_view where_message_has_ended = R"(
+  WHERE (body = '') = false AND at < $1
     AND NOT EXISTS (SELECT FROM bundle WHERE bundle.message = message.number OFFSET 0)
     AND NOT EXISTS (SELECT FROM letter WHERE letter.message = message.number AND (state <> 2
       OR (given_call IS NULL AND (SELECT settled_at IS NULL FROM job WHERE id = letter.job)))
-      OFFSET 0)
-  ORDER BY at LIMIT $2)";
+      OFFSET 0))";
+
+constexpr std::string_view candidate_messages_sql = R"(
+  SELECT number, (SELECT count(*) FROM letter WHERE letter.message = message.number)
+  FROM unnest($2) AS candidate (id), LATERAL (
+    SELECT number, body, at FROM message WHERE number = candidate.id OFFSET 0) AS message)";
 
 constexpr std::string_view drop_body_sql = R"(
   UPDATE message SET body = '', headers = '', letters = ended.letters
@@ -103,14 +107,15 @@ class ExpiryPass {
       : buffer_(transaction), limit_(std::min<std::size_t>(limit, JobRemoval::rows_max)) {}
 
   /// How many jobs and other rows it has removed.
-  std::size_t run(const Expiry& expiry, std::span<const JobId> jobs) {
+  std::size_t run(const Expiry& expiry, const ExpiryCandidates& candidates) {
+    const std::span<const JobId> jobs = candidates.jobs;
     removed_ += removal_.expire_jobs(expiry, jobs.first(std::min(jobs.size(), left())));
     removed_ += removal_.remove_bodies(left());
     if (left() != 0) removed_ += removal_.sweep(left());
     remove(expire_events_sql, expiry.events_before);
     remove(expire_keys_sql, expiry.keys_before);
     remove(expire_dead_letters_sql, expiry.letters_before);
-    drop_bodies(expiry.messages_before);
+    drop_bodies(expiry.messages_before, candidates.messages);
     remove(expire_message_ids_sql, expiry.keys_before);
     remove(expire_instances_sql, expiry.keys_before);
     buffer_.flush();
@@ -126,11 +131,12 @@ class ExpiryPass {
     if (left() != 0) removed_ += buffer_.query(std::string(sql), before, left()).affected();
   }
 
-  void drop_bodies(TimePoint before) {
-    if (left() == 0) return;
+  void drop_bodies(TimePoint before, const std::vector<engine::EventNumber>& candidates) {
+    if (left() == 0 || candidates.empty()) return;
+    const std::string sql = std::string(candidate_messages_sql).append(where_message_has_ended);
     std::int64_t letters = 0;
-    for (const Row& row : buffer_.query(std::string(ended_messages_sql), before, left())) {
-      if (letters >= JobRemoval::rows_max) break;
+    for (const Row& row : buffer_.query(sql, before, candidates)) {
+      if (left() == 0 || letters >= JobRemoval::rows_max) break;
       drop_body_.add(row.get<engine::EventNumber>(0), row.get<std::int64_t>(1));
       delete_letters_.add(row.get<engine::EventNumber>(0));
       letters += row.get<std::int64_t>(1);
@@ -174,10 +180,27 @@ void move_waits(WriteTransaction& transaction, TimePoint now, engine::Duration l
   change_due_times(transaction, move_waits_sql, now, leap);
 }
 
-std::size_t expire(WriteTransaction& transaction, const Expiry& expiry, std::span<const JobId> jobs,
-                   std::size_t limit) {
+ExpiryCandidates find_expired(Connection& connection, const Expiry& expiry, std::size_t limit) {
+  limit = std::min<std::size_t>(limit, JobRemoval::rows_max);
+  begin_transaction(connection);
+  const auto jobs = JobRemoval::send_search(connection, expiry, limit);
+  const Rows messages = connection.send(std::string("SELECT number FROM message")
+                                            .append(where_message_has_ended)
+                                            .append(" ORDER BY at LIMIT $2"),
+                                        expiry.messages_before, limit);
+  connection.query("COMMIT");
+  ExpiryCandidates found;
+  for (const Rows& rows : jobs) {
+    for (const Row& row : rows) found.jobs.push_back(row.get<JobId>(0));
+  }
+  for (const Row& row : messages) found.messages.push_back(row.get<engine::EventNumber>(0));
+  return found;
+}
+
+std::size_t expire(WriteTransaction& transaction, const Expiry& expiry,
+                   const ExpiryCandidates& candidates, std::size_t limit) {
   ExpiryPass pass(transaction, limit);
-  const std::size_t removed = pass.run(expiry, jobs);
+  const std::size_t removed = pass.run(expiry, candidates);
   if (!pass.has_written()) transaction.discard();
   return removed;
 }

@@ -18,13 +18,17 @@ namespace stepd::storage::postgres {
                                       std::span<const Change> changes,
                                       std::span<const Posting> postings);
 bool open_bundle(WriteTransaction& transaction, engine::EventNumber up_to);
-/// The search may have to pass many jobs that others still refer to, so it runs in a transaction of
-/// its own, without the store's lock.
-[[nodiscard]] std::vector<JobId> find_expired_jobs(Connection& connection, const Expiry& expiry,
-                                                   std::size_t limit);
-/// `jobs` come from `find_expired_jobs`, and are checked again.
-std::size_t expire(WriteTransaction& transaction, const Expiry& expiry, std::span<const JobId> jobs,
-                   std::size_t limit);
+struct ExpiryCandidates {
+  std::vector<JobId> jobs{};
+  std::vector<engine::EventNumber> messages{};  // whose bodies may go
+};
+/// The search may have to pass many jobs and messages that are still needed, so it runs in a
+/// transaction of its own, without the store's lock.
+[[nodiscard]] ExpiryCandidates find_expired(Connection& connection, const Expiry& expiry,
+                                            std::size_t limit);
+/// It checks the candidates again.
+std::size_t expire(WriteTransaction& transaction, const Expiry& expiry,
+                   const ExpiryCandidates& candidates, std::size_t limit);
 std::size_t offer(WriteTransaction& transaction, const std::set<std::string>& types, TimePoint now,
                   std::size_t limit);
 void move_waits(WriteTransaction& transaction, TimePoint now, engine::Duration leap);

@@ -171,8 +171,8 @@ TEST_CASE("D5: a job that was found expired stays if it is needed by the time of
   BusyStore busy;
   busy.commit(batch_of(1, 4, [](auto number) { return job(number, settled(JobWord::failed)); }));
   const Expiry expiry{.unsuccessful_before = noon + 1s};
-  const auto found = postgres::find_expired_jobs(busy.backend.schema().connection(), expiry, 9);
-  REQUIRE(found.size() == 4);
+  const auto found = postgres::find_expired(busy.backend.schema().connection(), expiry, 9);
+  REQUIRE(found.jobs.size() == 4);
   NewJob rerun = job(5);
   rerun.derivation = {.origin = id_of(1), .request_id = "again"};
   busy.commit({rerun});
@@ -183,6 +183,25 @@ TEST_CASE("D5: a job that was found expired stays if it is needed by the time of
   CHECK(expire(rehearsal, expiry, found, 9) == 1);
   CHECK(numbers_of(PostgresReader(rehearsal.connection()).page({}, {}, 9)) ==
         std::vector<std::int64_t>{5, 3, 1});
+}
+
+TEST_CASE("J3: the last job of a key holds it even if its id is lower", "[postgres]") {
+  BusyStore busy;
+  const SubmitKey key{.key = "k", .content = content('a'), .rerun_unsuccessful = true};
+  const auto holder = [&] { return busy.backend.reader().job_of_key("default", key, noon); };
+  busy.commit({keyed_job(9, key)});
+  busy.commit({row(9, 2, settled(JobWord::failed))});
+
+  busy.commit({keyed_job(5, key), keyed_job(6, key)});
+  CHECK(busy.last.submits.at(1) == SubmitResult{Duplicate{id_of(5), content('a')}});
+  busy.commit({keyed_job(7, key)});
+  CHECK(busy.last.submits.at(0) == SubmitResult{Duplicate{id_of(5), content('a')}});
+  CHECK(holder() == Duplicate{id_of(5), content('a')});
+
+  NewJob rerun = job(2);
+  rerun.derivation = {.origin = id_of(9), .request_id = "again"};
+  busy.commit({rerun});
+  CHECK(holder() == Duplicate{id_of(2), content('a')});
 }
 
 TEST_CASE("the children of a large parent are removed a few at a time", "[postgres]") {
