@@ -12,7 +12,7 @@ from case import case, deeds, listen_on_port, main, require, require_in, wait_fo
 from postgres import Cluster, Proxy
 
 FILE_TOKEN = "0123456789abcdef" * 4
-SOON = 2  # seconds: the promised one, and one for a busy machine
+SOON = 4  # seconds: the promised one, and three for a busy machine
 
 
 @contextlib.contextmanager

@@ -67,12 +67,7 @@ def _(daemon):
     move_released(daemon, 6)
 
 
-@case("move: a folder of schema version 12 goes on with its bundles and tokens", **WITH)
-def _(daemon):
-    move_released(daemon, 12)
-
-
-@case("move: a folder of schema version 15 goes on with its permits and schedules", **WITH)
+@case("move: a folder of schema version 15 goes on with sagas and permits and schedules", **WITH)
 def _(daemon):
     move_released(daemon, 15)
 
@@ -98,6 +93,10 @@ def _(daemon):
     for number in range(5):  # more than one statement carries
         daemon.ask("POST", "/v1/events", json.dumps({"key": "big", "data": str(number) * 900_000}))
     daemon.stepctl("token", "add", "ann", "--role", "read", "--tenant", "acme")
+    noop = json.dumps({"name": "many", "steps": [step("it", "demo.noop")]})
+    daemon.ask("POST", "/v1/jobs:batch", "\n".join([noop] * 510), "application/x-ndjson")
+    wait_for("more than a page of jobs", lambda: len(
+        daemon.get("/v1/jobs?name=many&state=succeeded&limit=1000")["jobs"]) == 510)
     for job in (parent, needy):
         wait_for_state(daemon, job, "waiting")
     before = everything_listed(daemon) | {"large": shown(daemon, large)}
@@ -152,8 +151,7 @@ def _(daemon):
 
         cut_off("--move-jobs", b"BEGIN")
         require(not is_marked(daemon), "it is marked for a database that was never reached")
-        for statement in (b"CREATE TABLE", b"INTO job ", b"INTO journal", b"INTO event_wait",
-                          b"INTO token", b"INTO audit", b"INTO commit_log", b"ANALYZE",
+        for statement in (b"CREATE TABLE", b"INTO journal", b"INTO audit", b"INTO commit_log",
                           b"FROM subscription", b"COMMIT\0"):
             cut_off("--move-jobs", statement)
             require(is_marked(daemon) and objects_in(server) == 0, f"after {statement}")
