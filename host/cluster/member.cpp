@@ -69,7 +69,7 @@ Member::Member(Surroundings surroundings, storage::HostIdentity identity)
               .clock = at_.clock,
               .act_here = [this](auto verbs) { return at_.host.act_here(std::move(verbs)); },
               .log = at_.log}) {
-  at_.host.share(at_.store, *this);
+  at_.host.share(at_.store, at_.committer_reader, *this);
 }
 
 bool Member::try_join() {

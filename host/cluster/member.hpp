@@ -39,6 +39,7 @@ class Member final : public runtime::Peers {
   struct Surroundings {
     runtime::LiveHost& host;
     storage::SharedStore& store;
+    storage::Reader& committer_reader;  // see LiveHost::share
     storage::Hosts& hosts;
     DatabaseClock& clock;
     Log log;

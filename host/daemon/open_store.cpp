@@ -58,6 +58,7 @@ void OpenStore::open_postgres(const Config& config) {
   store_ = std::move(store);
   reader_ = std::make_unique<storage::PostgresReader>(url);
   access_ = std::make_unique<storage::PostgresAccess>(url);
+  committer_reader_ = std::make_unique<storage::PostgresReader>(url, 1);
   hosts_ = std::make_unique<storage::PostgresHosts>(url);
   identity_ = {.name = config.store.host_name,
                .place = cluster::place_of(config.state_dir),
@@ -83,8 +84,8 @@ std::unique_ptr<cluster::Member> OpenStore::member_for(runtime::LiveHost& host,
                                                        std::function<void()> on_others_changed) {
   if (shared_ == nullptr) return nullptr;
   return std::make_unique<cluster::Member>(
-      cluster::Member::Surroundings{host, *shared_, *hosts_, database_clock_, log_membership,
-                                    std::move(on_others_changed)},
+      cluster::Member::Surroundings{host, *shared_, *committer_reader_, *hosts_, database_clock_,
+                                    log_membership, std::move(on_others_changed)},
       identity_);
 }
 

@@ -43,6 +43,7 @@ class OpenStore {
   std::unique_ptr<storage::Reader> reader_;
   std::unique_ptr<storage::AccessStore> access_;
   storage::SharedStore* shared_ = nullptr;  // `store_`, if it is one
+  std::unique_ptr<storage::Reader> committer_reader_;
   std::unique_ptr<storage::Hosts> hosts_;
   storage::HostIdentity identity_;
 };

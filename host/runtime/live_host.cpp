@@ -55,7 +55,7 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
   auto engine = std::make_unique<engine::Engine>(settings_.engine, catalogue());
   if (shared_ != nullptr) {
     log_ = std::make_unique<LogFollower>(
-        LogFollower::Surroundings{*shared_, at_.reader, feed_, inbox_, at_.clock,
+        LogFollower::Surroundings{*shared_, *committer_reader_, feed_, inbox_, at_.clock,
                                   listeners_.on_definitions},
         epoch, settings_.engine.definitions_revision);
   }

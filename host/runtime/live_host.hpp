@@ -109,9 +109,10 @@ class LiveHost final : public Host, public AttemptSink {
   /// changed (`not_found`), or the store refuses one of its jobs. Throws StoreError.
   [[nodiscard]] std::vector<EventAnswer> fire(std::vector<engine::FiringAsked> firings);
 
-  /// Before any other use: the store is this shared one, and `peers` joins it before `start`. Both
-  /// are borrowed. The next five functions are for `peers`.
-  void share(storage::SharedStore& store, Peers& peers);
+  /// Before any other use: the store is this shared one, and `peers` joins it before `start`.
+  /// `own_reader` is for the committer alone, which must not queue behind slow requests. All are
+  /// borrowed. The next five functions are for `peers`.
+  void share(storage::SharedStore& store, storage::Reader& own_reader, Peers& peers);
   /// Like `Peers::act`, but a job that another host holds is refused as `held_elsewhere`.
   [[nodiscard]] std::vector<engine::Verdict> act_here(std::vector<engine::VerbRequested> verbs);
   /// This and the rest only after `start`.
@@ -205,7 +206,8 @@ class LiveHost final : public Host, public AttemptSink {
   bool all_over_ = true;
   bool stopped_ = false;
 
-  storage::SharedStore* shared_ = nullptr;  // this and the next are set together
+  storage::SharedStore* shared_ = nullptr;  // this and the next two are set together
+  storage::Reader* committer_reader_ = nullptr;
   Peers* peers_ = nullptr;
 
   Listeners listeners_;

@@ -12,8 +12,9 @@ constexpr const char* not_answering = "the database has not answered for 5 s";
 
 }  // namespace
 
-void LiveHost::share(storage::SharedStore& store, Peers& peers) {
+void LiveHost::share(storage::SharedStore& store, storage::Reader& own_reader, Peers& peers) {
   shared_ = &store;
+  committer_reader_ = &own_reader;
   peers_ = &peers;
 }
 
