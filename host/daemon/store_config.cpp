@@ -118,8 +118,8 @@ void read_store(TomlReader& at, StoreConfig& store, const std::filesystem::path&
     store.host_name = *name;
     if (!is_host_name(*name)) at.note("host_name", host_name_rule);
   }
-  store.lease = at.span("lease", lease_min).value_or(store.lease);
-  if (store.lease > lease_max) at.note("lease", "must be at most \"1h\"");
+  store.lease = at.span("lease").value_or(store.lease);
+  if (store.lease < lease_min || store.lease > lease_max) at.note("lease", "must be from 6s to 1h");
 }
 
 void complete_store(LoadedConfig& loaded, const Overrides& overrides) {

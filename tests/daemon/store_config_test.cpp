@@ -53,7 +53,7 @@ TEST_CASE("a wrong store table is refused without quoting the password") {
       {"url_file = 'password'", "must be postgresql://"},
       {"url_file = '/dev/zero'", "too long"},
       {"url = 'postgres:///x'\nlease = '5s'", "from 6s"},
-      {"url = 'postgres:///x'\nlease = '2h'", "at most"},
+      {"url = 'postgres:///x'\nlease = '2h'", "to 1h"},
       {"url = 'postgres:///x'\nhost_name = '17'", "not be a number"},
       {"url = 'postgres:///x'\nhost_name = 'a/b'", "letters, digits"},
       {"host_name = 'a'", "needs a PostgreSQL store"},

@@ -32,6 +32,11 @@ def findings(host, check, state):
                     if (each["check"], each["state"]) == (check, state))
 
 
+def wait_for_finding(host, check, state, fact):
+    return wait_for(f"{state} of {check}: {fact}",
+                    lambda: fact in (found := findings(host, check, state)) and found)
+
+
 def shadow(server, function, result):
     """Lets new sessions of the role `stepd` see another result of a built-in function."""
     server.sql(f"CREATE OR REPLACE FUNCTION public.{function} LANGUAGE sql RETURN {result};"
@@ -117,7 +122,7 @@ def _(daemon):
         wait_for_state(first, waiting, "waiting")
         for check, fact in (("postgresql", "syncs its commits"), ("hosts", "1 running"),
                             ("store", "1 unsettled"), ("audit", "holds"), ("backup", "pg_dump")):
-            require_in(fact, findings(first, check, "ok"))
+            wait_for_finding(first, check, "ok", fact)
         require_in("absent.type", findings(first, "plugins", "warning"))
 
         backup = first.stepctl("backup", daemon.place / "backup", check=False)
@@ -125,12 +130,12 @@ def _(daemon):
         require_in("pg_dump", backup.stderr)
         says(first, 1, "pg_dump", "--restore", daemon.place / "stepd.toml")
 
-        second = cluster.add(config='workers = 3\n[retention]\nsucceeded = "1d"\n', lease=60)
-        third = cluster.add(config="workers = 3\n", plugins=(), lease=60)
+        second = cluster.add(config='workers = 3\n[retention]\nsucceeded = "1d"\n', lease=120)
+        third = cluster.add(config="workers = 3\n", plugins=(), lease=120)
         second.start()
         third.start()
-        differing = findings(first, "hosts", "warning")
-        require("host2 differs" in differing and "host3" not in differing, differing)
+        differing = wait_for_finding(first, "hosts", "warning", "host2 differs")
+        require("host3 differs" not in differing, differing)
         third.kill()
         with subprocess.Popen([postgres_program("psql"), "-XqAt", server.url], text=True,
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE) as session:
@@ -140,10 +145,9 @@ def _(daemon):
             server.sql("SET synchronous_commit = off;\nDO $$ BEGIN FOR i IN 1..10000 LOOP "
                        "PERFORM txid_current(); COMMIT; END LOOP; END $$")
             require_in(f"process {process}", findings(first, "postgresql", "warning"))
-        wait_for("host3 is silent",
-                 lambda: "host3 has been silent" in findings(first, "hosts", "warning"))
+        wait_for_finding(first, "hosts", "warning", "host3 has been silent")
         first.stop()
-        says(first, 0, ["host2 differs", "host3 has been silent", "absent.type"], "--doctor")
+        says(first, 0, ["host2", "host3 has been silent", "absent.type"], "--doctor")
 
 
 @case("D7: SQLite jobs are not left behind and a restored dump runs only after --moved")

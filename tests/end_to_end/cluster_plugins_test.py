@@ -1,12 +1,22 @@
 #!/usr/bin/env python3
 """Hosts with different plugins, and with neighbouring versions of one, on one PostgreSQL."""
 
+import contextlib
 import json
 import sys
 
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
 from notes_plugin import CONFIG, all_notes, publish
 from postgres import Cluster
+
+
+@contextlib.contextmanager
+def two_hosts(daemon):
+    """Their leases are long, so that a busy machine costs no call."""
+    with Cluster(daemon) as cluster:
+        for _ in range(2):
+            cluster.add(lease=120)
+        yield cluster
 
 
 def install(host, file, *versions):
@@ -74,7 +84,7 @@ def rests_while_limits_are_paused(cluster):
 
 @case("N8: each step runs on the host that has its type and waits while none has", (), CONFIG)
 def _(daemon):
-    with Cluster(daemon, 2) as cluster:
+    with two_hosts(daemon) as cluster:
         install_versions(cluster.hosts[0], 1)
         install(cluster.hosts[1], "notes.so")
         first, second = cluster.start()
@@ -107,7 +117,7 @@ def _(daemon):
 
 @case("N8: a compensation goes to the build that executed unless its host drains", (), CONFIG)
 def _(daemon):
-    with Cluster(daemon, 2) as cluster:
+    with two_hosts(daemon) as cluster:
         first, second = cluster.hosts
         install_versions(first, 1)
         install(first, "plugin/modules/good.so")
@@ -150,7 +160,7 @@ def _(daemon):
         return "notes.approve" in {each["type"]
                                    for each in host.get("/v1/subscriptions")["subscriptions"]}
 
-    with Cluster(daemon, 2) as cluster:
+    with two_hosts(daemon) as cluster:
         older, newer = cluster.hosts
         install(older, "notes.so", b"9.55.1", b"9.55.4")  # this build knows no notes.approve
         install(newer, "notes.so", b"9.55.1", b"9.56.1")
