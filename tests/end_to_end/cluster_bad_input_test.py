@@ -88,7 +88,11 @@ def _(daemon):
         for clock in ("clock_timestamp", "now"):
             shadow(server, f"{clock}() RETURNS timestamptz",
                    f"pg_catalog.{clock}() + interval '1 hour'")
+        (host.place / "store.url").write_text(server.url + "\n", encoding="utf-8")
+        (host.place / "stepd.toml").write_text('[store]\nurl_file = "store.url"\n', "utf-8")
+        host.command += ["--host-name", "named"]
         host.start()
+        require(host.get("/v1/hosts/named")["this_host"], host.get("/v1/hosts"))
         wait_for("status reports the clock",
                  lambda: "clock" in host.stepctl("status", check=False).stdout)
         require_in("1h behind", findings(host, "clock", "warning"))
