@@ -23,10 +23,26 @@ engine::Catalogue fetch_catalogue(storage::Hosts& hosts, const storage::HostLine
   }
 }
 
+void keep_on_oldest_host(const std::string& type, std::map<engine::Epoch, engine::Catalogue>& all) {
+  bool is_taken = false;
+  for (auto& [epoch, catalogue] : all) {
+    if (is_taken) {
+      catalogue.types.erase(type);
+      catalogue.earlier.erase(type);
+    }
+    is_taken = is_taken || catalogue.find(type) != nullptr;
+  }
+}
+
 }  // namespace
 
-CatalogueExchange::CatalogueExchange(runtime::LiveHost& host, storage::Hosts& hosts, Log log)
-    : host_(host), hosts_(hosts), log_(std::move(log)), own_{host.catalogue(), host.plugins()} {}
+CatalogueExchange::CatalogueExchange(runtime::LiveHost& host, storage::Hosts& hosts,
+                                     std::vector<std::string> single_host_types, Log log)
+    : host_(host),
+      hosts_(hosts),
+      single_host_types_(std::move(single_host_types)),
+      log_(std::move(log)),
+      own_{host.catalogue(), host.plugins()} {}
 
 void CatalogueExchange::offer(runtime::LiveHost::Plugins own) {
   const std::scoped_lock lock(mutex_);
@@ -45,7 +61,7 @@ void CatalogueExchange::announce(engine::Epoch epoch) {
   announced_ = std::move(own);
 }
 
-void CatalogueExchange::follow(std::span<const storage::HostLine> others) {
+void CatalogueExchange::follow(engine::Epoch own, std::span<const storage::HostLine> others) {
   Revisions revisions;
   for (const storage::HostLine& host : others) revisions[host.epoch] = host.catalogue_revision;
   if (revisions == revisions_) return;
@@ -58,15 +74,20 @@ void CatalogueExchange::follow(std::span<const storage::HostLine> others) {
   }
   revisions_ = std::move(revisions);
   const std::scoped_lock lock(mutex_);
+  epoch_ = own;
   others_ = std::move(catalogues);
   merge();
 }
 
 void CatalogueExchange::merge() {
+  std::map<engine::Epoch, engine::Catalogue> all = others_;
+  all[epoch_] = *own_.catalogue;
+  for (const std::string& type : single_host_types_) keep_on_oldest_host(type, all);
+  const auto own = all.extract(epoch_);
   std::vector<engine::Catalogue> others;
-  others.reserve(others_.size());
-  for (const auto& [epoch, catalogue] : others_) others.push_back(catalogue);
-  engine::Catalogue merged = engine::with_other_hosts(*own_.catalogue, others);
+  others.reserve(all.size());
+  for (auto& [epoch, catalogue] : all) others.push_back(std::move(catalogue));
+  engine::Catalogue merged = engine::with_other_hosts(own.mapped(), others);
   auto catalogue = host_.catalogue();
   if (merged != *catalogue)
     catalogue = std::make_shared<const engine::Catalogue>(std::move(merged));

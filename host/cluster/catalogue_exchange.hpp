@@ -17,14 +17,16 @@ namespace stepd::cluster {
 class CatalogueExchange {
  public:
   /// Both are borrowed. The host has only its own plugins so far.
-  CatalogueExchange(runtime::LiveHost& host, storage::Hosts& hosts, Log log);
+  /// Of each of `single_host_types`, only the oldest host that has it counts.
+  CatalogueExchange(runtime::LiveHost& host, storage::Hosts& hosts,
+                    std::vector<std::string> single_host_types, Log log);
 
   /// This host's plugins have changed.
   void offer(runtime::LiveHost::Plugins own);
   /// Does nothing unless they have changed since the last success. Throws StoreError.
   void announce(engine::Epoch epoch);
   /// Fetches what has changed. `others` are the hosts that take work. Throws StoreError.
-  void follow(std::span<const storage::HostLine> others);
+  void follow(engine::Epoch own, std::span<const storage::HostLine> others);
 
  private:
   using Revisions = std::map<engine::Epoch, std::uint64_t>;
@@ -32,11 +34,13 @@ class CatalogueExchange {
 
   runtime::LiveHost& host_;
   storage::Hosts& hosts_;
+  const std::vector<std::string> single_host_types_;
   const Log log_;
   std::shared_ptr<const engine::Catalogue> announced_;  // an earlier or the current `own_`
   Revisions revisions_;                                 // of `others_`
 
   std::mutex mutex_;  // guards what follows; `follow` reads `others_` without it
+  engine::Epoch epoch_{};
   runtime::LiveHost::Plugins own_;
   std::map<engine::Epoch, engine::Catalogue> others_;
 };

@@ -64,7 +64,7 @@ Member::Member(Surroundings surroundings, storage::HostIdentity identity)
                  if (has_started_) at_.host.fence(message);
                },
            .log = at_.log}),
-      catalogues_(at_.host, at_.hosts, at_.log),
+      catalogues_(at_.host, at_.hosts, at_.single_host_types, at_.log),
       relay_({.hosts = at_.hosts,
               .clock = at_.clock,
               .act_here = [this](auto verbs) { return at_.host.act_here(std::move(verbs)); },
@@ -182,7 +182,7 @@ void Member::follow(const storage::HostList& list) {
     others[host.epoch] = host;
     if (!host.draining) working.push_back(host);
   }
-  catalogues_.follow(working);
+  catalogues_.follow(own, working);
   bool some_stopped = false;
   for (const auto& [epoch, host] : others_) {
     const auto now = others.find(epoch);

@@ -43,6 +43,7 @@ class Member final : public runtime::Peers {
     DatabaseClock& clock;
     Log log;
     std::function<void()> on_others_changed;  // a host has ended or begun to drain; must not block
+    std::vector<std::string> single_host_types{};  // see CatalogueExchange
   };
   /// The caller holds the state folder's lock, and has ended the last host's processes (A8).
   Member(Surroundings surroundings, storage::HostIdentity identity);

@@ -59,6 +59,10 @@ void OpenStore::open_postgres(const Config& config) {
   reader_ = std::make_unique<storage::PostgresReader>(url);
   access_ = std::make_unique<storage::PostgresAccess>(url);
   hosts_ = std::make_unique<storage::PostgresHosts>(url);
+  // A receiver keeps its connection, and unconfirmed messages, from one call to the next.
+  for (const BrokerConfig& broker : config.brokers) {
+    single_host_types_.push_back(broker.driver + ".receive");
+  }
   identity_ = {.name = config.store.host_name,
                .place = cluster::place_of(config.state_dir),
                .version = STEPD_VERSION,
@@ -84,7 +88,7 @@ std::unique_ptr<cluster::Member> OpenStore::member_for(runtime::LiveHost& host,
   if (shared_ == nullptr) return nullptr;
   return std::make_unique<cluster::Member>(
       cluster::Member::Surroundings{host, *shared_, *hosts_, database_clock_, log_membership,
-                                    std::move(on_others_changed)},
+                                    std::move(on_others_changed), single_host_types_},
       identity_);
 }
 

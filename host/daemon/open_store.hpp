@@ -4,6 +4,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "host/cluster/member.hpp"
 #include "host/daemon/config.hpp"
@@ -45,6 +46,7 @@ class OpenStore {
   storage::SharedStore* shared_ = nullptr;  // `store_`, if it is one
   std::unique_ptr<storage::Hosts> hosts_;
   storage::HostIdentity identity_;
+  std::vector<std::string> single_host_types_;
 };
 
 /// Repeats a part of the start until it returns true, and waits out a full disk and a database that
