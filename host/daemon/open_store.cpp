@@ -60,6 +60,10 @@ void OpenStore::open_postgres(const Config& config) {
   access_ = std::make_unique<storage::PostgresAccess>(url);
   committer_reader_ = std::make_unique<storage::PostgresReader>(url, 1);
   hosts_ = std::make_unique<storage::PostgresHosts>(url);
+  // A receiver keeps its connection, and unconfirmed messages, from one call to the next.
+  for (const BrokerConfig& broker : config.brokers) {
+    single_host_types_.push_back(broker.driver + ".receive");
+  }
   identity_ = {.name = config.store.host_name,
                .place = cluster::place_of(config.state_dir),
                .version = STEPD_VERSION,
@@ -85,7 +89,8 @@ std::unique_ptr<cluster::Member> OpenStore::member_for(runtime::LiveHost& host,
   if (shared_ == nullptr) return nullptr;
   return std::make_unique<cluster::Member>(
       cluster::Member::Surroundings{host, *shared_, *committer_reader_, *hosts_, database_clock_,
-                                    log_membership, std::move(on_others_changed)},
+                                    log_membership, std::move(on_others_changed),
+                                    single_host_types_},
       identity_);
 }
 
