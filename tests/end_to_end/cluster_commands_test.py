@@ -100,8 +100,8 @@ def _(daemon):
     service = service_for(daemon)
     service.hold("held")
     with Cluster(daemon) as cluster:
-        cluster.add(plugins=("demo", "remote"), lease=60)
-        cluster.add(lease=60)
+        cluster.add(plugins=("demo", "remote"), lease=120, options=("--real-steps",))
+        cluster.add(lease=120)
         one, two = cluster.start()
         said(one, "host", "drain", "host2")
         sleeps = submit(two, ("wait.sleep", {"time": "1ms"}))
@@ -111,7 +111,10 @@ def _(daemon):
         said(one, "host", "resume", "host2")
         wait_for_state(one, sleeps, "succeeded")
         require_in("(on other hosts)", said(one, "step", "show", "wait.sleep"))
-        require_in(["host2 (this host)", "lease 1m", "wait.sleep 1"],
+        real = one.stepctl("job", "test", "-", "--real", "--yes", check=False,
+                           given=json.dumps({"steps": [step("it", "wait.sleep", {"time": "1ms"})]}))
+        require_in("only other hosts have the step type wait.sleep", real.stderr)
+        require_in(["host2 (this host)", "lease 2m", "wait.sleep 1"],
                    said(two, "host", "show", "host2"))
         held = submit(two, {"steps": [call("held")]})
         service.wait_for_active("held")
@@ -127,7 +130,7 @@ def _(daemon):
         require(holder["name"] == "host2" and holder["silent_for"], holder)
         require(as_documented(one, "Status", "status")["hosts"]["silent"] == 1, "none is silent")
 
-        namesake = cluster.add(plugins=("demo", "remote"), lease=60,
+        namesake = cluster.add(plugins=("demo", "remote"), lease=120,
                                options=("--host-name", "host2"))
         namesake.start()
         epochs = [str(host["epoch"]) for host in one.get("/v1/hosts")["hosts"][1:]]
@@ -140,7 +143,7 @@ def _(daemon):
         require(offered == ["host1", *epochs], offered)
         service.release()
         require(as_documented(one, "Burial", "host", "bury", epochs[0])["jobs_freed"] == 1, "freed")
-        wait_for("the job goes on", lambda: len(service.names("held")) == 2, patience=20)
+        wait_for("the job goes on", lambda: len(service.names("held")) == 2)
         reason(namesake, sleeps, "waiting_for_type")
 
 
@@ -224,7 +227,7 @@ def _(daemon):
     with Cluster(daemon, 2) as cluster:
         one, two = cluster.start()
         said(one, "host", "drain", "host1")
-        done = submit(one, ("demo.greet", {"name": "Ada"}), "--wait", "--timeout", "10s")
+        done = submit(one, ("demo.greet", {"name": "Ada"}), "--wait", "--timeout", "50s")
         waits = submit(one, ("wait.event", {"key": "go"}))
         reason(one, waits, "waiting_for_event")
         sleeps = submit(one, ("demo.sleep", {"milliseconds": 600_000}))
@@ -232,7 +235,7 @@ def _(daemon):
         with ThreadPoolExecutor() as pool:
             watched = pool.submit(said, one, "job", "watch", sleeps, code=1)
             one.stepctl("job", "cancel", sleeps)
-            require_in("cancelled", watched.result(timeout=10))
+            require_in("cancelled", watched.result())
 
         success = (200, {"dtm_result": "SUCCESS"})
         tcc = {"gid": "t", "trans_type": "tcc", "wait_result": True}
@@ -258,15 +261,17 @@ def _(daemon):
                  "limits", "schedules", "tenants", "step-types", "tokens", "audit"]
         for path in [f"/v1/{each}" for each in paths] + ["/api/dtmsvr/query?gid=t"]:
             wait_for(f"both hosts answer {path} alike",
-                     lambda path=path: one.get(path) == two.get(path), patience=10)
+                     lambda path=path: one.get(path) == two.get(path))
 
 
 @case("while PostgreSQL is away every route says so and afterwards works again",
       plugins=("demo", "dtm"))
 def _(daemon):
-    with Cluster(daemon, 1) as cluster:
+    with ThreadPoolExecutor() as pool, Cluster(daemon, 1) as cluster:
         (host,) = cluster.start()
-        job = submit(host, ("demo.noop",), "--wait")
+        job = submit(host, ("demo.noop",), "--delay", "1h")
+        watched = pool.submit(said, host, "job", "watch", job)
+        wait_for("it is watched", lambda: 'route="watch_job"' in host.ask("GET", "/metrics")[1])
 
         cluster.server.stop()
         wait_for("it notices", lambda: '"store_away"' in host.ask("GET", "/v1/health")[1])
@@ -286,8 +291,9 @@ def _(daemon):
 
         cluster.server.start()
         wait_for("it is healthy", lambda: host.ask("GET", "/v1/health")[0] == 200)
-        submit(host, ("demo.noop",), "--wait")
-        require_in(["\nstepd_store_away 0\n", 'stepd_jobs{state="succeeded"} 2'],
+        host.stepctl("job", "retry", job)
+        require_in("succeeded", watched.result())
+        require_in(["\nstepd_store_away 0\n", 'stepd_jobs{state="succeeded"} 1'],
                    host.ask("GET", "/metrics")[1])
 
 

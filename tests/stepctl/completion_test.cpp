@@ -62,14 +62,15 @@ TEST_CASE("the command tree holds every command of the command line") {
         "schedule run\nschedule backfill\n"
         "plugin list\nplugin show\nplugin keygen\nplugin sign\n"
         "plugin lock\nplugin new\nplugin validate\nstep list\nstep show\nstep run\n"
-        "step bench\nstatus\ntop\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
+        "step bench\nstatus\nhost list\nhost show\nhost drain\nhost resume\nhost bury\n"
+        "top\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
         "list\naudit verify\nbackup\ndoctor\ncompletion\n");
 }
 
 TEST_CASE("bash completes commands and flags and values") {
   CHECK(offered("stepctl ") ==
         "job event message saga tenant database subscription apply workflow queue limit schedule "
-        "plugin step status top dashboard token audit backup doctor completion\n");
+        "plugin step status host top dashboard token audit backup doctor completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun\n");
