@@ -25,10 +25,10 @@ LEASE = 6
 BATCH = 256
 NOOP = {"name": "bench", "args": {"note": "n" * 100},
         "steps": [{"id": name, "step": "demo.noop"} for name in "abc"]}
-LOG_ROW = """INSERT INTO commit_log (number, epoch, server, job_counts, last_number, highest_id,
-    definitions_revision, settings_revision, news)
-  SELECT number + 1, epoch, server, job_counts, last_number, highest_id, definitions_revision,
-    settings_revision, '' FROM commit_log ORDER BY number DESC LIMIT 1"""
+LOG_ROW = """INSERT INTO commit_log (number, ordinal, epoch, server, job_counts, last_number,
+    highest_id, definitions_revision, settings_revision, news)
+  SELECT number + 1, ordinal + 1, epoch, server, job_counts, last_number, highest_id,
+    definitions_revision, settings_revision, '' FROM commit_log ORDER BY number DESC LIMIT 1"""
 
 
 @dataclass(frozen=True)
