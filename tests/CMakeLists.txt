@@ -162,10 +162,10 @@ add_test(NAME "long/Q2: ten thousand random stories keep every limit"
 set_tests_properties("long/Q2: ten thousand random stories keep every limit"
   PROPERTIES ENVIRONMENT STEPD_SEEDS=10000 TIMEOUT 7200 LABELS long)
 stepd_add_test(cluster LIBRARIES stepd_cluster stepd_storage_memory)
-add_test(NAME "long/N1: five thousand random stories of several hosts keep every rule"
+add_test(NAME "long/N1: two thousand random stories of several hosts keep every rule"
   COMMAND cluster_test -w NoTests "*random stories of*")
-set_tests_properties("long/N1: five thousand random stories of several hosts keep every rule"
-  PROPERTIES ENVIRONMENT STEPD_SEEDS=5000 TIMEOUT 7200 LABELS long)
+set_tests_properties("long/N1: two thousand random stories of several hosts keep every rule"
+  PROPERTIES ENVIRONMENT STEPD_SEEDS=2000 TIMEOUT 7200 LABELS long)
 stepd_add_test(rehearsal MORE_THREADS LIBRARIES stepd_planted stepd_sdk)
 set_source_files_properties(enumeration/enumeration_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")

@@ -42,7 +42,7 @@ void Engine::State::withdraw_steps(ActiveJob& active) {
 /// Short calls would leave workers idle during each claim, so some steps wait for them. None waits
 /// behind long calls, because another host may have a free worker.
 std::size_t Engine::State::steps_ahead() const {
-  return std::min(settings.calls_max / 2, turnover.count(now.steady));
+  return std::min(settings.calls_max, turnover.count(now.steady)) / 2;
 }
 
 std::size_t Engine::State::room_beside_others() const {

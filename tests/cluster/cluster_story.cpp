@@ -152,10 +152,11 @@ class Story {
     } else if (kind < 6) {
       host.cut_off(length);
     } else if (kind < 8) {
-      SharedRecord& shared = cluster_.world().shared;
-      shared.set_draining(host.epoch(), true);
-      cluster_.after(length,
-                     [&shared, epoch = host.epoch()] { shared.set_draining(epoch, false); });
+      cluster_.world().shared.set_draining(host.epoch(), true);
+      cluster_.after(length, [this, epoch = host.epoch()] {
+        cluster_.world().shared.set_draining(epoch, false);
+        judge().drain_ends(epoch);
+      });
     } else {
       host.shut_down();
     }

@@ -25,6 +25,7 @@ class Judge {
   /// `own`: the step types of the host.
   void call_begins(Epoch host, const engine::Catalogue& own, const engine::CallRequest& call);
   void call_ends(const engine::CallRequest& call, bool succeeded);
+  void drain_ends(Epoch host) { draining_since_.erase(host); }
   /// Looks for work that is overdue. `well`: the hosts that run and can reach the database.
   void look(std::span<const Epoch> well);
   /// Every job has ended as it should, with the effects that belong to that end.
