@@ -42,7 +42,7 @@ TEST_CASE("every bug that is planted in the shared store is found by a random st
   const auto [bug, complaint] = GENERATE(table<StoreBug, const char*>({
       {StoreBug::no_fence, "is held by the buried host"},
       {StoreBug::loses_mail_news, "does not reach"},
-      {StoreBug::loses_due_news, "is idle"},
+      {StoreBug::loses_due_news, "after two calm minutes"},
       {StoreBug::confirms_early, "outdated subscriptions"},
       {StoreBug::burial_loses_mail, "after two calm minutes"},
       {StoreBug::buries_early, "overlap"},
@@ -64,6 +64,14 @@ TEST_CASE("N7: long subtasks never wait at one host while another has a free wor
   cluster.run_for(1s);
 
   CHECK(cluster.world().judge.calls_running() == 4 * workers);
+}
+
+TEST_CASE("the judge reports an idle host that is not told of due jobs") {
+  TestCluster cluster(1, 2, false, StoreBug::loses_due_news);
+
+  cluster.submit(split(2 * workers, 60s));
+
+  CHECK_THROWS_WITH(cluster.run_for(3s), Catch::Contains("is idle"));
 }
 
 TEST_CASE("N7: four hosts finish short subtasks more than three times as fast as one") {
