@@ -28,7 +28,7 @@ HOSTS = 3
 TRANSFERS = 200
 PATIENCE = 180  # seconds
 # Keeps each transfer in flight for a while, with the money withdrawn and not yet deposited.
-SLOW_STEP = {"id": "review", "step": "demo.sleep", "args": {"milliseconds": 400}}
+SLOW_STEP = {"id": "review", "step": "demo.sleep", "args": {"milliseconds": 500}}
 
 
 def make_host(build: Path, place: Path, name: str) -> Daemon:
@@ -71,7 +71,7 @@ def move_money(hosts: list[Daemon]) -> list[dict]:
     victim.stepctl("job", "submit", "-", "--wait", given=json.dumps(transfers.accounts_job()))
     say(f"submitting {TRANSFERS} transfers to host1")
     submit_transfers(victim)
-    wait_for_transfers(survivor, TRANSFERS // 5)
+    wait_for_transfers(survivor, TRANSFERS // 10)
     show_hosts(survivor)
     victim.kill()
     killed = time.monotonic()
