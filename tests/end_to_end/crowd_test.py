@@ -5,12 +5,21 @@ import contextlib
 import json
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 from case import case, main, require, step, wait_for
 from daemon import Unreachable
 from stores import count_in_store
 
 CROWD = 1000
+
+
+def subscribe(daemon, number):
+    workflow = {"name": f"reader{number}", "steps": [
+        step("it", "demo.greet", {"name": {"$ref": "/args/body/name"}})]}
+    status, text = daemon.ask("POST", "/v1/subscriptions",
+                              json.dumps({"type": "site.news", "workflow": workflow}))
+    require(status == 201, text)
 
 
 def publish(daemon, name):
@@ -37,12 +46,8 @@ def die_publishing(daemon, name):
 @case("M1: a thousand subscribers get a message once though the daemon is killed amid them")
 def _(daemon):
     daemon.start()
-    for number in range(CROWD):
-        workflow = {"name": f"reader{number}", "steps": [
-            step("it", "demo.greet", {"name": {"$ref": "/args/body/name"}})]}
-        status, text = daemon.ask("POST", "/v1/subscriptions",
-                                  json.dumps({"type": "site.news", "workflow": workflow}))
-        require(status == 201, text)
+    with ThreadPoolExecutor(16) as threads:
+        list(threads.map(lambda number: subscribe(daemon, number), range(CROWD)))
     publish(daemon, "news-1")
     require(len(daemon.get("/v1/messages/news-1")["letters"]) == CROWD, "not all are listed")
 
