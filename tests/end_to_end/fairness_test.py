@@ -6,7 +6,7 @@ import sys
 import time
 from pathlib import Path
 
-from case import case, main, require, step, submit, wait_for, wait_for_state
+from case import case, main, require, require_sqlite, step, submit, wait_for, wait_for_state
 
 WINDOW = 1024  # jobs of a backlog in memory
 WORKERS = 4
@@ -95,6 +95,7 @@ def context_switches(daemon):
 
 @case("Q3: an idle daemon with a queue and a limit and a blocked job and a schedule does not wake")
 def _(daemon):
+    require_sqlite("a host without heartbeats")
     daemon.start()
     hour = (time.gmtime().tm_hour + 12) % 24
     daemon.stepctl("apply", "-", given=DEFINITIONS.replace("HOUR", str(hour)))

@@ -13,6 +13,7 @@ from case import (
     Skip, apply_failing_schedule, case, main, require, require_in, shown, step, submit, wait_for,
     wait_for_state, wait_for_step,
 )
+from stores import on_postgres
 
 HERE = Path(__file__).resolve().parent
 MONITORING = HERE.parents[1] / "host/daemon/monitoring"
@@ -66,6 +67,8 @@ def _(daemon):
     promtool("check", "rules", file)
     named = set(re.findall(r"stepd_\w+", alerts + json.dumps(panels)))
     unknown = named - set(re.findall(r"stepd_\w+", page))
+    if on_postgres():
+        unknown.remove("stepd_backup_last_success_timestamp_seconds")
     require(not unknown, f"there are no metrics {unknown}")
 
 
