@@ -81,6 +81,7 @@ std::vector<storage::TokenRow> Tokens::all() {
   if (shared_ != nullptr) return store_.tokens();
   const std::scoped_lock lock(mutex_);
   std::vector<storage::TokenRow> rows;
+  rows.reserve(by_id_.size());
   for (const auto& [id, cached] : by_id_) rows.push_back(cached.row);
   std::ranges::stable_sort(rows, {}, &storage::TokenRow::made_at);
   return rows;
@@ -119,7 +120,7 @@ void Tokens::note_use(const std::string& id, engine::TimePoint day) try {
   lock.unlock();
   shared_->note_use(id, day);
 } catch (const storage::StoreError&) {
-  // A full disk keeps nobody from looking at it; the day is written with the next one.
+  return;  // a full disk must not lock anybody out; the day is written with the next one
 }
 
 std::optional<storage::TokenRow> Tokens::shown(std::string_view token) {

@@ -78,7 +78,7 @@ constexpr const char* host_name_rule =
 std::string name_of_machine() {
   std::array<char, 256> buffer{};
   ::gethostname(buffer.data(), buffer.size() - 1);
-  const std::string name = buffer.data();
+  std::string name = buffer.data();
   if (is_host_name(name)) return name;
   return is_host_name("host-" + name) ? "host-" + name : "host";
 }

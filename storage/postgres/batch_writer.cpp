@@ -205,10 +205,11 @@ void BatchWriter::want(const engine::JobImport& import) {
     jobs_.want(job.id);
     is_busy_.want(job.id);
     for (const JobId other : job.refers_to) jobs_.want(other);
-    if (!job.parent || job.number == 0) continue;
-    jobs_.want(job.parent->job);
-    children_.want(*job.parent);
-    children_.want_number(*job.parent, job.number);
+    const std::optional<engine::ParentLink>& parent = job.parent;
+    if (!parent || job.number == 0) continue;
+    jobs_.want(parent->job);
+    children_.want(*parent);
+    children_.want_number(*parent, job.number);
   }
 }
 

@@ -17,8 +17,8 @@ namespace stepd::storage::postgres {
 
 /// An error of the server or the connection, with its kind as a store's.
 struct DatabaseError : StoreError {
-  DatabaseError(Kind kind_, const std::string& message, std::string state_)
-      : StoreError(kind_, message), state(std::move(state_)) {}
+  DatabaseError(Kind failure, const std::string& message, std::string sqlstate)
+      : StoreError(failure, message), state(std::move(sqlstate)) {}
   /// The SQLSTATE. Empty: the connection has failed, so what was sent may or may not have run.
   std::string state;
 };

@@ -173,6 +173,7 @@ class Cache final : public BufferedRows {
     if (write_) changed_.insert(key);
   }
   /// What the database is known to hold, from another answer.
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): try_emplace moves it
   void learn(const Key& key, Value value) { known_.try_emplace(key, std::move(value)); }
 
   /// A change that is not written yet is lost.

@@ -420,7 +420,7 @@ TEST_CASE("while the database is away reads and changes answer 503 and metrics r
     CHECK(response.json().at("code") == "store_away");
   }
   CHECK(health.json().at("status") == "store_away");
-  CHECK(undocumented({"/v1/health", "get"}, health) == std::vector<std::string>{});
+  CHECK(undocumented({"/v1/health", "get"}, health).empty());
   CHECK_THAT(served.get("/metrics").body, Catch::Contains("\nstepd_store_away 1\n"));
 }
 

@@ -23,8 +23,8 @@ TEST_CASE("N1 N2 N4 N5 N6 N7 N8 N9 N14: random stories of several hosts keep eve
   std::map<std::string, std::size_t> seen;
   for (std::uint64_t seed = first; seed < first + stories; ++seed) {
     const StoryResult result = play_story(seed);
-    INFO("STEPD_SEED=" << seed);
-    CHECK(result.breach == std::string());
+    INFO("STEPD_SEED=" << seed << ": " << result.breach);
+    CHECK(result.breach.empty());
     for (const auto& [situation, count] : result.seen) seen[situation] += count;
   }
 

@@ -60,6 +60,7 @@ std::size_t do_upkeep(Store& store, Epoch epoch, TimePoint now, bool sets_clock_
 }  // namespace
 
 TEST_CASE("random batches have the same effects on PostgreSQL as in memory", "[postgres]") {
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
   const char* asked = std::getenv("STEPD_COMPARISON_SEEDS");
   const std::uint64_t seeds = asked != nullptr ? std::strtoull(asked, nullptr, 10) : 2;
   for (std::uint64_t seed = 1; seed <= seeds; ++seed) {

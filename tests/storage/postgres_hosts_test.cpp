@@ -197,6 +197,7 @@ TEST_CASE("N7: the log tells other hosts of mail and due jobs and journal rows",
   const News others = bystander.news();
   CHECK(others.mail.empty());
   std::vector<std::string> rows;
+  rows.reserve(others.rows.size());
   for (const JournalNews& each : others.rows) rows.push_back(each.row.entries);
   CHECK(rows == std::vector<std::string>{"accepted 1", "row 2", "accepted 2", "accepted 3"});
 }
@@ -265,7 +266,7 @@ TEST_CASE("strings of any length and with any bytes are kept and told apart", "[
   CHECK(awaited == EventResult{EventStored{id_of(1)}});
   second.id = id_of(3);
   CHECK(host.submit({second}).submits.at(0) == SubmitResult{Duplicate{id_of(2), content('a')}});
-  CHECK((backend.reader().find(id_of(1))->name == prefix));
+  CHECK((backend.reader().find(id_of(1)).value_or(LoadedJob{}).name == prefix));
   const JobSearch search{.tags = second.tags, .limit = 9, .examined_max = 9};
   CHECK(numbers_of(backend.reader().search(search).lines) == JobNumbers{2});
 }

@@ -65,7 +65,7 @@ class BusyStore {
     {
       Rehearsal rehearsal(backend.schema().url(), epoch);
       rehearsal.write(item(first));
-      CHECK(rehearsal.scanned() == std::vector<std::string>{});
+      CHECK_THAT(rehearsal.scanned(), Catch::Equals(std::vector<std::string>{}));
     }
     const std::uint64_t before = backend.store().round_trips();
     commit(batch_of(first, full_batch, item));

@@ -34,7 +34,7 @@ class PostgresServer {
   /// Of a database, which is made if there is none.
   [[nodiscard]] std::string url(const std::string& database, const std::string& user = "stepd") {
     const auto made = run("CREATE DATABASE \"" + database + "\"");
-    if (made != "" && made != "42P04") throw std::runtime_error{"no database: " + made};
+    if (!made.empty() && made != "42P04") throw std::runtime_error{"no database: " + made};
     return address(database, user);
   }
 
