@@ -3,10 +3,10 @@
 #include <array>
 #include <string>
 
+#include "storage/sqlite/move_mark.hpp"
 #include "storage/sqlite/schema_14.hpp"
 #include "storage/sqlite/schema_15.hpp"
 #include "storage/store.hpp"
-#include "storage/sqlite/move_mark.hpp"
 
 namespace stepd::storage::sqlite {
 namespace {
