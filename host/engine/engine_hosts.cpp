@@ -23,7 +23,11 @@ void Engine::State::on(HostsChanged& event) {
   const bool toggles_drain = std::exchange(draining, event.draining) != event.draining;
   note_store_grew();
   if (event.some_ended) note_admission(now.wall);
-  if (event.some_ended || toggles_drain) subscribe_plugins();
+  if (event.some_ended || toggles_drain) {
+    subscribe_plugins();
+    // A host that did not count this one may have set jobs aside for its types, and then ended.
+    for (const auto& [name, type] : catalogue->types) types_to_offer.insert(name);
+  }
   if (!toggles_drain && !is_joined) return;
   for (auto& [id, active] : jobs) {
     if (active->leaving) continue;

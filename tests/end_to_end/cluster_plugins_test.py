@@ -185,5 +185,22 @@ def _(daemon):
         wait_for("the rollback has taken effect", lambda: not subscribed(older))
 
 
+@case("N8 N9: a job that was set aside for a draining host goes on when that resumes", (), CONFIG)
+def _(daemon):
+    with two_hosts(daemon) as cluster:
+        install(cluster.hosts[1], "notes.so")
+        first, second = cluster.start()
+        first.stepctl("host", "drain", "host2", "--wait")
+        wait_for("host1 has lost the type",
+                 lambda: first.ask("GET", "/v1/step-types/notes.act")[0] == 404)
+        job = submit(first, {"steps": [step("a", "notes.act", {"what": "late"})]})
+        wait_for_state(first, job, "waiting")
+        first.stop()
+
+        second.stepctl("host", "resume", "host2")
+
+        wait_for_state(second, job, "succeeded")
+
+
 if __name__ == "__main__":
     sys.exit(main())
