@@ -177,7 +177,9 @@ def _(daemon):
 
         cluster.server.stop(crash=True)
         late.launch()
-        wait_for("the outage is logged", lambda: "database unreachable" in log_of(two))
+        # A commit that was under way blocks until its result is known, and logs nothing (N12).
+        wait_for("the outage is logged", lambda: "heartbeats interrupted" in log_of(two))
+        wait_for("it notices", lambda: '"store_away"' in two.ask("GET", "/v1/health")[1])
         status, text = post(two, "/v1/jobs",
                             {"name": "refused", "steps": [step("it", "demo.noop")]})
         require(status == 503, f"{status} {text}")
