@@ -7,6 +7,7 @@ import shlex
 import sys
 
 from case import case, main, require, require_in, shown, step, submit, wait_for_state, wait_for_step
+from stores import on_postgres
 
 GREETING = {"name": "hello", "steps": [step("greet", "demo.greet", {"name": "Ada"})]}
 REFUSED = {"name": "no", "steps": [step("never", "demo.refuse")]}
@@ -141,7 +142,7 @@ def _(daemon):
     require_in("times", daemon.stepctl("step", "show", "demo.greet").stdout)
     require_members(json_of(daemon, "step", "show", "demo.greet"), "type version args_schema retry")
     require_members(json_of(daemon, "status"), "version started_at storage jobs attention")
-    require_in("sqlite", daemon.stepctl("status").stdout)
+    require_in("postgresql" if on_postgres() else "sqlite", daemon.stepctl("status").stdout)
     for shell in ("bash", "zsh", "fish"):
         require_in("stepctl", daemon.stepctl("completion", shell).stdout)
     ends_with(daemon, 1, "step", "show", "demo.nothing")
