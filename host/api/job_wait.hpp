@@ -3,12 +3,30 @@
 #include <functional>
 #include <optional>
 
+#include "host/api/api.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/runtime/host.hpp"
 
 namespace stepd::http {
 
-/// The job as soon as it is as wanted, or as it is when the time is over; nothing: it is gone.
+/// What a request waits for.
+struct JobWait {
+  engine::JobId job;
+  engine::Duration longest{};
+  /// Empty: until it has settled, which is cheaper because other journal rows cause no read.
+  std::function<bool(const engine::JobState&)> is_as_wanted{};
+};
+
+/// Continues a request with the job, or with nothing if the job has been removed. The scope is a
+/// copy of the request's. It must own what it captures: the Request and the body's text are gone.
+using AfterWait = std::function<Answer(const Scope& scope, std::optional<engine::JobState> job)>;
+
+/// Answers with what `then` returns, as soon as the job is as wanted, the time is over, the client
+/// has left or the server stops. No thread is held meanwhile. `then` may block briefly, throw a
+/// Refusal, or wait again.
+[[nodiscard]] Answer after_job(const Scope& scope, JobWait wait, AfterWait then);
+
+/// Blocks. The job as soon as it is as wanted, or as it is when the time is over; nothing: it is gone.
 [[nodiscard]] std::optional<engine::JobState> wait_for_job(
     runtime::Host& host, engine::JobId job, engine::Duration longest,
     const std::function<bool(const engine::JobState&)>& is_as_wanted);

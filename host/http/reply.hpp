@@ -1,7 +1,9 @@
 #pragma once
 
 #include <chrono>
+#include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,27 +28,83 @@ struct Reply {
           .content_type = "application/problem+json"};
 }
 
-/// Where an event stream goes. One thread, the connection's.
-class StreamPort {
- public:
-  virtual ~StreamPort() = default;
-  /// False: the client is gone, end the stream.
-  [[nodiscard]] virtual bool send(std::string_view bytes) = 0;
-  enum class Wake { signal, time, gone };
-  /// Waits until the descriptor is readable, the time is over, or the client has gone.
-  [[nodiscard]] virtual Wake wait(int descriptor, std::chrono::milliseconds at_most) = 0;
+/// Asks for another turn. Any thread, at any time, also after the request has ended; never blocks.
+using Waker = std::function<void()>;
+
+/// One call of a Pending or a Source. Calls never overlap, but may come from different threads.
+struct Turn {
+  const Waker& wake;
+  bool is_last = false;  // the client has left or the server is stopping: do not wait any longer
 };
 
-/// An answer that goes on for as long as it likes: run once, after the head has been sent.
-using Stream = std::function<void(StreamPort&)>;
+/// The threads that a piece of work may run on. Each lane has its own limit.
+enum class Lane : std::uint8_t {
+  quick,    // does not block as a rule, so it runs on the event loop
+  request,  // may block, for example until a commit
+  update,   // a short read after a wake-up; thousands may be due at once
+  probe,    // a health check, which must not queue behind the others
+};
+
+/// Produces the content of an event stream or a download, piece by piece.
+class Source {
+ public:
+  virtual ~Source() = default;
+
+  enum class Next : std::uint8_t { more, wait, end };
+  /// Appends to `out`. It is called again once that has been sent: at once after `more`; after
+  /// `wait` when it is woken or `patience` has passed. It is destroyed when the client leaves.
+  [[nodiscard]] virtual Next produce(std::string& out, const Turn& turn) = 0;
+  [[nodiscard]] virtual std::chrono::milliseconds patience() const { return std::chrono::hours(1); }
+};
+
+/// An event stream.
+struct Stream {
+  std::shared_ptr<Source> source;  // shared only so that an Answer can be copied
+};
 
 /// An answer too large for memory.
 struct Download {
   std::optional<std::uint64_t> bytes;  // absent: it ends with the connection
-  Stream content;
+  std::shared_ptr<Source> source;
   std::string_view content_type = "application/octet-stream";  // a literal
 };
 
-using Answer = std::variant<Reply, Stream, Download>;
+class Pending;
+
+/// An answer that comes later. No thread is held meanwhile.
+struct Later {
+  std::shared_ptr<Pending> pending;  // shared only so that an Answer can be copied
+};
+
+using Answer = std::variant<Reply, Stream, Download, Later>;
+
+/// A request that waits for something. The request's Head and Body outlive it.
+class Pending {
+ public:
+  virtual ~Pending() = default;
+
+  /// Returns a Reply, another Later, or nothing to go on waiting. It is called at once, and then
+  /// when it is woken, when `patience` has passed, when body bytes that it lacked have arrived, and
+  /// sometimes for no reason, until it answers or throws as a route does.
+  [[nodiscard]] virtual std::optional<Answer> poll(const Turn& turn) = 0;
+  [[nodiscard]] virtual std::chrono::milliseconds patience() const { return std::chrono::hours(1); }
+  /// The lane of the next poll.
+  [[nodiscard]] virtual Lane lane() const { return Lane::update; }
+};
+
+/// Produces a Reply or a Later, or throws.
+using Work = std::function<Answer()>;
+
+/// Runs `work` and passes its Reply through `finish`, whether the Reply comes now or later.
+/// `recover` is called inside a catch block when `work` or a later poll throws a std::exception;
+/// it returns the Reply, or rethrows. Either may be empty. Both must own what they capture.
+struct Ending {
+  std::function<Reply(Reply)> finish{};
+  std::function<Reply()> recover{};
+};
+[[nodiscard]] Answer ending_with(const Work& work, Ending ending);
+
+/// Waits on the calling thread until the answer, a Reply or a Later, has become a Reply.
+[[nodiscard]] Reply await_reply(Answer answer);
 
 }  // namespace stepd::http
