@@ -83,7 +83,7 @@ CONFINED = {
         "plugins/dtm", "plugins/http", "plugins/long_request", "tests",
     ),
     r"boost/dll": ("host/plugin", "tests"),
-    r"boost/asio": ("host/contained", "tests"),
+    r"boost/asio": ("host/contained", "host/http", "tests"),
     r"re2/": ("host/text", "host/expression"),
     r"cctz/": ("host/schedule",),
     r"seccomp\.h": ("host/contained",),

@@ -1,10 +1,10 @@
 #include "host/api/api.hpp"
 
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <utility>
 
-#include "host/api/admitted_port.hpp"
 #include "host/api/audited.hpp"
 #include "host/api/damage.hpp"
 #include "host/api/functions.hpp"
@@ -85,26 +85,50 @@ bool is_audited(const Scope& scope, const operations::Operation& operation) {
                                scope.settings.audits_submits || !scope.caller.session.empty());
 }
 
-Answer carry_out(const Scope& scope, const Route& route, Request& request) {
-  const auto work = [&] {
-    // Damage that these meet is not of the jobs' store.
-    if (route.operation.role == access::Role::administer) return route.answer(scope, request);
-    return telling_of_damage(scope.host, [&] { return route.answer(scope, request); });
-  };
-  if (!is_audited(scope, route.operation)) return work();
-  Announced announced(scope, deed_of(scope, request));
-  Answer answer = announced.unless_refused(work);
-  announced.conclude_by(std::get<Reply>(answer));
-  return answer;
+Answer run_route(const Scope& scope, const Route& route, Request& request) {
+  // Damage that these meet is not of the jobs' store.
+  if (route.operation.role == access::Role::administer) return route.answer(scope, request);
+  return ending_with([&] { return route.answer(scope, request); },
+                     {.recover = [&host = scope.host] { return rethrow_telling_of_damage(host); }});
 }
 
-Stream while_admitted(const Scope& scope, Stream stream) {
-  return [&host = scope.host, &access = scope.access, caller = scope.caller,
-          stream = std::move(stream)](StreamPort& port) {
-    AdmittedPort admitted(port, access, caller);
-    telling_of_damage(host, [&] { stream(admitted); });
+Answer carry_out(const Scope& scope, const Route& route, Request& request) {
+  if (!is_audited(scope, route.operation)) return run_route(scope, route, request);
+  // Shared by the two ways in which the request may end.
+  const auto announced = std::make_shared<Announced>(scope, deed_of(scope, request));
+  const auto finish = [announced](Reply reply) {
+    announced->conclude_by(reply);
+    return reply;
   };
+  const auto recover = [announced] { return announced->unless_refused([]() -> Reply { throw; }); };
+  return ending_with([&] { return run_route(scope, route, request); }, {finish, recover});
 }
+
+/// Ends a stream or download within a second of the end of its token or session (X7).
+class AdmittedSource final : public Source {
+ public:
+  AdmittedSource(const Scope& scope, std::shared_ptr<Source> source)
+      : scope_(scope), source_(std::move(source)) {}
+
+  Next produce(std::string& out, const Turn& turn) override {
+    const bool is_admitted = scope_->access.still_admits(scope_->caller);
+    const Next next = telling_of_damage(scope_->host, [&] {
+      return source_->produce(out, {.wake = turn.wake, .is_last = turn.is_last || !is_admitted});
+    });
+    if (is_admitted) return next;
+    out.clear();
+    return Next::end;
+  }
+
+  [[nodiscard]] std::chrono::milliseconds patience() const override {
+    if (scope_->caller.token.empty() && scope_->caller.session.empty()) return source_->patience();
+    return std::min(source_->patience(), scope_->access.recheck_interval());
+  }
+
+ private:
+  const KeptScope scope_;
+  const std::shared_ptr<Source> source_;
+};
 
 Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body& body) {
   Request request{.operation = route.operation,
@@ -120,11 +144,15 @@ Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body&
   }
   authorize(scope, request);
   Answer answer = carry_out(scope, route, request);
-  auto* const download = std::get_if<Download>(&answer);
-  Stream* const stream = download != nullptr ? &download->content : std::get_if<Stream>(&answer);
-  if (stream != nullptr) *stream = while_admitted(scope, std::move(*stream));
+  if (auto* download = std::get_if<Download>(&answer)) {
+    download->source = std::make_shared<AdmittedSource>(scope, download->source);
+  } else if (auto* stream = std::get_if<Stream>(&answer)) {
+    stream->source = std::make_shared<AdmittedSource>(scope, stream->source);
+  }
   return answer;
 }
+
+}  // namespace
 
 std::optional<engine::TraceLink> trace_in(const Head& head) {
   auto trace = engine::parse_traceparent(head.field("traceparent").value_or(""));
@@ -137,8 +165,6 @@ std::optional<engine::TraceLink> trace_in(const Head& head) {
   trace->state = engine::tracestate_to_keep(state);
   return trace;
 }
-
-}  // namespace
 
 ApiSettings settings_within(const engine::Limits& limits) {
   ApiSettings settings;
@@ -163,7 +189,7 @@ const std::vector<Route>& routes() {
 }
 
 Answer Api::answer(const Head& head, Body& body, const access::Caller& caller) const {
-  Scope scope{host_, access_, settings_, requests_, caller, std::nullopt};
+  Scope scope{host_, access_, settings_, requests_, caller, std::nullopt, news_};
   if (settings_.traces) scope.trace = trace_in(head);
   if (settings_.dtm.serves(head.path)) return settings_.dtm.answer(scope, head, body);
   if (const PageFile* file = page_file_at(head.path)) return page_reply(*file, head);
@@ -175,16 +201,37 @@ Answer Api::answer(const Head& head, Body& body, const access::Caller& caller) c
       [&counts = requests_[static_cast<std::size_t>(route - routes().begin())]](int status) {
         counts.at(static_cast<std::size_t>(status / 100)).fetch_add(1, std::memory_order_relaxed);
       };
-  try {
-    Answer answer = answer_by(scope, *route, head, body);
-    const auto* reply = std::get_if<Reply>(&answer);
-    count(reply == nullptr ? 200 : reply->status);
-    return answer;
-  } catch (const std::exception& error) {
-    const auto* refusal = dynamic_cast<const Refusal*>(&error);
-    count(refusal == nullptr ? 500 : refusal->problem.status);
-    throw;
+  const auto finish = [count](Reply reply) {
+    count(reply.status);
+    return reply;
+  };
+  const auto recover = [count]() -> Reply {
+    try {
+      throw;
+    } catch (const Refusal& refusal) {
+      count(refusal.problem.status);
+      throw;
+    } catch (const std::exception&) {
+      count(500);
+      throw;
+    }
+  };
+  Answer answer =
+      ending_with([&] { return answer_by(scope, *route, head, body); }, {finish, recover});
+  if (std::holds_alternative<Stream>(answer) || std::holds_alternative<Download>(answer)) {
+    count(200);
   }
+  return answer;
+}
+
+/// A submit reads the store only for workflows and queues. A wrong guess costs a few milliseconds.
+Lane Api::lane_of(const Head& head, std::optional<std::string_view> body) const {
+  if (head.path == "/v1/health") return Lane::probe;
+  const bool is_plain_submit = head.method == "POST" && head.path == "/v1/jobs" && body &&
+                               !settings_.audits_submits &&
+                               body->find("\"workflow\"") == std::string_view::npos &&
+                               body->find("\"queue\"") == std::string_view::npos;
+  return is_plain_submit ? Lane::quick : Lane::request;
 }
 
 }  // namespace stepd::http

@@ -11,8 +11,10 @@
 #include <vector>
 
 #include "host/access/access.hpp"
+#include "host/api/news_mailbox.hpp"
 #include "host/api/recent_calls.hpp"
 #include "host/api/request.hpp"
+#include "host/http/connections.hpp"
 #include "host/http/reply.hpp"
 #include "host/model/definition.hpp"
 #include "host/runtime/host.hpp"
@@ -30,7 +32,7 @@ struct Scope;
 struct Mount {
   std::string_view base{};  // for messages; a literal
   bool (*serves)(std::string_view path) = [](std::string_view) { return false; };
-  Reply (*answer)(const Scope& scope, const Head& head, Body& body) = nullptr;
+  Answer (*answer)(const Scope& scope, const Head& head, Body& body) = nullptr;
 };
 
 /// What the door checks and says by itself.
@@ -56,6 +58,7 @@ struct ApiSettings {
   std::function<std::vector<RecentCalls::Minute>()> recent_calls = [] {
     return std::vector<RecentCalls::Minute>();
   };
+  std::function<ConnectionFigures()> connections = [] { return ConnectionFigures{}; };
   /// Told of what leaves no other trace, as a log line. Any thread.
   std::function<void(const std::string&)> note = [](const std::string&) {};
 };
@@ -74,7 +77,28 @@ struct Scope {
   const RequestCounts& requests;
   const access::Caller& caller;
   std::optional<engine::TraceLink> trace;  // the caller's
+  NewsHub& news;
 };
+
+/// A copy of a scope for work that goes on after its route has returned.
+class KeptScope {
+ public:
+  explicit KeptScope(const Scope& of)
+      : caller_(of.caller), scope_{of.host, of.access, of.settings, of.requests,
+                                   caller_, of.trace,  of.news} {}
+  KeptScope(const KeptScope&) = delete;
+  KeptScope& operator=(const KeptScope&) = delete;
+
+  [[nodiscard]] const Scope& operator*() const { return scope_; }
+  [[nodiscard]] const Scope* operator->() const { return &scope_; }
+
+ private:
+  const access::Caller caller_;
+  const Scope scope_;
+};
+
+/// The trace that a request continues, by its headers.
+[[nodiscard]] std::optional<engine::TraceLink> trace_in(const Head& head);
 
 /// An operation and who serves it: dispatch, 404 and 405 with Allow go by these.
 struct Route {
@@ -89,16 +113,19 @@ struct Route {
 class Api {
  public:
   Api(runtime::Host& host, access::Access& access, ApiSettings settings)
-      : host_(host), access_(access), settings_(std::move(settings)) {}
+      : host_(host), access_(access), settings_(std::move(settings)), news_(host) {}
 
   /// Throws Refusal for what is not there or not understood, and ClientGone.
   [[nodiscard]] Answer answer(const Head& head, Body& body, const access::Caller& caller) const;
+  /// See Handler::lane_of.
+  [[nodiscard]] Lane lane_of(const Head& head, std::optional<std::string_view> body) const;
   [[nodiscard]] engine::Now now() const { return host_.now(); }
 
  private:
   runtime::Host& host_;
   access::Access& access_;
   ApiSettings settings_;
+  mutable NewsHub news_;
   mutable RequestCounts requests_ = RequestCounts(routes().size());
 };
 

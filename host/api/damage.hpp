@@ -1,5 +1,6 @@
 #pragma once
 
+#include "host/http/reply.hpp"
 #include "host/runtime/host.hpp"
 #include "storage/store.hpp"
 
@@ -14,6 +15,11 @@ auto telling_of_damage(runtime::Host& host, const Work& work) {
     if (error.kind == storage::StoreError::Kind::damaged) host.found_damage(error.what());
     throw;
   }
+}
+
+/// The same for the exception that is being handled; fits Ending::recover.
+[[nodiscard]] inline Reply rethrow_telling_of_damage(runtime::Host& host) {
+  return telling_of_damage(host, []() -> Reply { throw; });
 }
 
 }  // namespace stepd::http

@@ -49,7 +49,10 @@ engine::JobDefinition job_of(const Errand& errand, const engine::Database& datab
   return job;
 }
 
-engine::JobState run(const Errand& errand, const Scope& scope, const Request& request) {
+/// The reply for a database, made of the step that has run there.
+using ErrandReply = Reply (*)(const std::string& name, const engine::StepState& step);
+
+Answer run(const Errand& errand, const Scope& scope, const Request& request, ErrandReply reply) {
   constexpr std::chrono::seconds longest{30};
   const auto catalogue = scope.host.catalogue();
   const engine::Database& database = database_in(request, *catalogue);
@@ -68,13 +71,48 @@ engine::JobState run(const Errand& errand, const Scope& scope, const Request& re
   const auto answers = scope.host.submit(std::move(offers));
   const auto* accepted = std::get_if<runtime::JobAccepted>(&answers.at(0));
   if (!accepted) refuse_for_now(scope.host, "the job for the database could not be recorded");
-  auto job = wait_for_job(scope.host, accepted->id, longest,
-                          [](const engine::JobState& state) { return state.settled.has_value(); });
-  if (job && job->settled) return *std::move(job);
-  refuse(504, "no_answer",
-         "the database " + text::in_quotes(request.subject) +
-             " has not answered within 30 s; job " + engine::to_text(accepted->id) +
-             " tells when it does");
+  const auto then = [reply, id = accepted->id, name = request.subject](
+                        const Scope&, const std::optional<engine::JobState>& job) {
+    if (job && job->settled) return reply(name, job->steps.front());
+    refuse(504, "no_answer",
+           "the database " + text::in_quotes(name) + " has not answered within 30 s; job " +
+               engine::to_text(id) + " tells when it does");
+  };
+  return after_job(scope, {.job = accepted->id, .longest = longest}, then);
+}
+
+Reply test_reply(const std::string& database, const engine::StepState& look) {
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("name", database);
+  text::JsonChildren members;
+  const auto member = [&](std::string_view name) {
+    const std::string_view value =
+        look.output.empty() ? "" : members.child(look.output.view(), name);
+    json.member(name, text::JsonText(std::string(value.empty() ? "null" : value)));
+  };
+  for (const std::string_view name : {"server", "table", "sql"}) member(name);
+  if (look.output.empty()) {
+    json.member("problem", engine::in_words(look.last_error));
+  } else {
+    member("problem");
+  }
+  json.end_object();
+  return reply;
+}
+
+Reply tidy_reply(const std::string& database, const engine::StepState& tidied) {
+  if (tidied.output.empty()) refuse(409, "not_tidied", engine::in_words(tidied.last_error));
+  text::JsonChildren members;
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("name", database);
+  json.member("removed",
+              text::JsonText(std::string(members.child(tidied.output.view(), "removed"))));
+  json.end_object();
+  return reply;
 }
 
 }  // namespace
@@ -107,26 +145,7 @@ Answer list_databases(const Scope& scope, Request&) {
 
 /// As the plugin that speaks to it finds it: a problem is part of the answer.
 Answer test_database(const Scope& scope, Request& request) {
-  const engine::JobState job = run({"database test", "inspect"}, scope, request);
-  const engine::StepState& look = job.steps.front();
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", request.subject);
-  text::JsonChildren members;
-  const auto member = [&](std::string_view name) {
-    const std::string_view value =
-        look.output.empty() ? "" : members.child(look.output.view(), name);
-    json.member(name, text::JsonText(std::string(value.empty() ? "null" : value)));
-  };
-  for (const std::string_view name : {"server", "table", "sql"}) member(name);
-  if (look.output.empty()) {
-    json.member("problem", engine::in_words(look.last_error));
-  } else {
-    member("problem");
-  }
-  json.end_object();
-  return reply;
+  return run({"database test", "inspect"}, scope, request, test_reply);
 }
 
 /// A row is needed for as long as a transaction may still insert one of its key, or a job that has
@@ -139,20 +158,8 @@ Answer tidy_database(const Scope& scope, Request& request) {
       std::min(now - kept, oldest ? engine::created_at(*oldest) : engine::TimePoint::max());
   const auto since_1970 =
       std::chrono::floor<std::chrono::milliseconds>(before.time_since_epoch()).count();
-  const engine::JobState job =
-      run({"database tidy", "tidy", ",\"before_unix_ms\":" + std::to_string(since_1970)}, scope,
-          request);
-  const engine::StepState& tidied = job.steps.front();
-  if (tidied.output.empty()) refuse(409, "not_tidied", engine::in_words(tidied.last_error));
-  text::JsonChildren members;
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("name", request.subject);
-  json.member("removed",
-              text::JsonText(std::string(members.child(tidied.output.view(), "removed"))));
-  json.end_object();
-  return reply;
+  return run({"database tidy", "tidy", ",\"before_unix_ms\":" + std::to_string(since_1970)}, scope,
+             request, tidy_reply);
 }
 
 }  // namespace stepd::http

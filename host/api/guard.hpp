@@ -14,7 +14,7 @@ namespace stepd::http {
 /// Finds out who speaks on one connection. At the unix socket the kernel tells (X3); at a port a
 /// token does, shown by a program or by our own page (X4). A page elsewhere can make a browser send
 /// requests here (CSRF), also under a name of its own that it lets point here (DNS rebinding);
-/// Origin and Host give both away. The connection's thread.
+/// Origin and Host give both away. One thread at a time.
 class Guard {
  public:
   /// Where no tokens are carried, whoever reaches the port may ask what DTM's clients do, no more.

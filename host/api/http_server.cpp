@@ -31,25 +31,35 @@ Problem unreadable(const engine::UnreadableRecord& error) {
                     "; run the stepd that wrote it, or restore a backup of the state folder"};
 }
 
+/// Inside a catch block; rethrows what is not the store's.
+Reply reply_to_store(const Head& head, const std::function<void(const std::string&)>& report) {
+  try {
+    throw;
+  } catch (const storage::StoreError& error) {
+    // The host logs an outage once; each request would log it again.
+    if (error.kind != storage::StoreError::Kind::away) report(failure(head, error));
+    return reply_to(broken(error));
+  } catch (const engine::UnreadableRecord& error) {
+    report(failure(head, error));
+    return reply_to(unreadable(error));
+  }
+}
+
 Handler handler_of(const Api& api, access::Access& access, const HttpSettings& settings) {
   const auto connected = [&api, &access, report = settings.report, dtm = settings.api.dtm](
                              const ListenAddress& address, Carries carries,
                              const Poco::Net::StreamSocket& socket) {
     return [&api, &report, guard = Guard(access, address, carries, socket, dtm)](
                const Head& head, Body& body) -> Answer {
-      try {
-        return api.answer(head, body, guard.admit(head));
-      } catch (const storage::StoreError& error) {
-        // The host logs an outage once; each request would log it again.
-        if (error.kind != storage::StoreError::Kind::away) report(failure(head, error));
-        return reply_to(broken(error));
-      } catch (const engine::UnreadableRecord& error) {
-        report(failure(head, error));
-        return reply_to(unreadable(error));
-      }
+      return ending_with([&] { return api.answer(head, body, guard.admit(head)); },
+                         {.recover = [&report, &head] { return reply_to_store(head, report); }});
     };
   };
-  return {.connected = connected, .now = [&api] { return api.now().wall; }};
+  return {
+      .connected = connected,
+      .lane_of = [&api](const Head& head,
+                        std::optional<std::string_view> body) { return api.lane_of(head, body); },
+      .now = [&api] { return api.now().wall; }};
 }
 
 }  // namespace
@@ -61,6 +71,7 @@ HttpServer::HttpServer(runtime::Host& host, access::Access& access, const HttpSe
 
 ApiSettings HttpServer::with_own(ApiSettings own) {
   own.dashboard = [this] { return server_.dashboard(); };
+  own.connections = [this] { return server_.connections(); };
   own.recent_calls = [this] { return recent_calls_.minutes(host_.now().wall, host_.step_loads()); };
   return own;
 }

@@ -15,6 +15,8 @@ struct JobWait {
   engine::Duration longest{};
   /// Empty: until it has settled, which is cheaper because other journal rows cause no read.
   std::function<bool(const engine::JobState&)> is_as_wanted{};
+  /// With `is_as_wanted`: only journal rows with such an entry cause a read. Null: every row does.
+  bool (*is_news)(const engine::Entry&) = nullptr;
 };
 
 /// Continues a request with the job, or with nothing if the job has been removed. The scope is a
@@ -26,7 +28,16 @@ using AfterWait = std::function<Answer(const Scope& scope, std::optional<engine:
 /// Refusal, or wait again.
 [[nodiscard]] Answer after_job(const Scope& scope, JobWait wait, AfterWait then);
 
-/// Blocks. The job as soon as it is as wanted, or as it is when the time is over; nothing: it is gone.
+/// The same with the job's record, for a continuation that shows the job.
+struct AwaitedJob {
+  engine::LoadedJob loaded;
+  engine::JobState state;
+};
+using AfterLoad = std::function<Answer(const Scope& scope, std::optional<AwaitedJob> job)>;
+[[nodiscard]] Answer after_loading_job(const Scope& scope, JobWait wait, AfterLoad then);
+
+/// Blocks. The job as soon as it is as wanted, or as it is when the time is over; nothing: it is
+/// gone.
 [[nodiscard]] std::optional<engine::JobState> wait_for_job(
     runtime::Host& host, engine::JobId job, engine::Duration longest,
     const std::function<bool(const engine::JobState&)>& is_as_wanted);

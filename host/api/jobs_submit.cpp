@@ -1,21 +1,38 @@
 #include <map>
 #include <memory>
+#include <mutex>
 #include <utility>
 #include <variant>
 
+#include "host/api/damage.hpp"
 #include "host/api/job_offer.hpp"
+#include "host/api/job_wait.hpp"
 #include "host/api/posting.hpp"
+#include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/json_writer.hpp"
+#include "host/model/codec.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/why.hpp"
+#include "host/text/span.hpp"
 
 namespace stepd::http {
 namespace {
 
-Rules rules_of(const Scope& scope, Request& request) {
-  const bool strict = request.query.truth("strict").value_or(false);
-  return {scope, request.tenant, scope.host.catalogue(), strict};
+constexpr int offers_max = 5;  // of one job, when others are after its key, too
+
+Rules rules_of(const Scope& scope, const std::string& tenant, const Query& query) {
+  return {scope, tenant, scope.host.catalogue(), query.truth("strict").value_or(false)};
+}
+
+std::optional<engine::Duration> wait_of(const Query& query) {
+  const auto given = query.one("wait");
+  if (!given) return std::nullopt;
+  const auto span = text::parse_span(*given);
+  if (span && *span <= std::chrono::minutes(10)) return *span;
+  refuse(
+      400, "bad_parameter",
+      "the parameter wait is \"" + *given + "\"; it must be a duration of up to 10m, such as 30s");
 }
 
 struct Accepted {
@@ -33,7 +50,6 @@ bool names_discarded(runtime::Host& host, const runtime::SubmitAnswer& answer) {
 /// come about together with a submit: that one is offered again (P11).
 std::vector<runtime::SubmitAnswer> submit_all(runtime::Host& host,
                                               std::vector<runtime::JobOffer> offers) {
-  constexpr int times_max = 5;  // others are after the key, too
   std::map<std::size_t, runtime::JobOffer> in_transaction;
   for (std::size_t place = 0; place < offers.size(); ++place) {
     const runtime::JobOffer& offer = offers[place];
@@ -41,25 +57,29 @@ std::vector<runtime::SubmitAnswer> submit_all(runtime::Host& host,
   }
   std::vector<runtime::SubmitAnswer> answers = host.submit(std::move(offers));
   for (const auto& [place, offer] : in_transaction) {
-    for (int time = 1; time < times_max && names_discarded(host, answers[place]); ++time) {
+    for (int time = 1; time < offers_max && names_discarded(host, answers[place]); ++time) {
       answers[place] = host.submit({offer}).front();
     }
   }
   return answers;
 }
 
-/// What the application needs to put into its transaction, and whether it still has to (P3, P11).
-void write_transaction(JsonWriter& json, runtime::Host& host, const Accepted& accepted) {
+/// What the application needs to put into its transaction (P3).
+void write_execute_key(JsonWriter& json, runtime::Host& host, engine::JobId job) {
+  const engine::CallRequest call{
+      .id = {job, 0}, .step = std::string(engine::transaction_step), .store = host.store_of(job)};
+  json.member("execute_key", engine::idempotency_key(call, engine::Phase::execute));
+}
+
+/// Whether the application still has to run its transaction (P11).
+void write_transaction_state(JsonWriter& json, runtime::Host& host, const Accepted& accepted) {
   std::string_view state = engine::name_of(engine::JobWord::prepared);
   const auto known = accepted.existing ? host.reader().find(accepted.id) : std::nullopt;
   if (known) state = engine::name_of(engine::word_of(engine::fold(*known), known->head));
   const bool is_gone = accepted.existing && !known;  // one that is discarded names no key
   json.member_or_null("state", is_gone ? std::string_view{} : state);
-  const engine::CallRequest call{.id = {accepted.id, 0},
-                                 .step = std::string(engine::transaction_step),
-                                 .store = host.store_of(accepted.id)};
-  json.member("execute_key", engine::idempotency_key(call, engine::Phase::execute));
 }
+
 using Verdict = std::variant<Accepted, Problem>;
 
 /// What the host said, in the words of HTTP.
@@ -100,11 +120,170 @@ void write_accepted(JsonWriter& json, runtime::Host& host, const Accepted& accep
   json.member("existing", accepted.existing);
   json.key("warnings");
   write_problems(json, judged.warnings);
-  if (judged.in_transaction) write_transaction(json, host, accepted);
+  if (judged.in_transaction) {
+    write_transaction_state(json, host, accepted);
+    write_execute_key(json, host, accepted.id);
+  }
   json.end_object();
 }
 
 int status_of(const Accepted& accepted) { return accepted.existing ? 200 : 201; }
+
+Reply reply_for(const Accepted& accepted) {
+  return {.status = status_of(accepted),
+          .fields = "Location: /v1/jobs/" + engine::to_text(accepted.id) + "\r\n"};
+}
+
+/// The answers to a submit with `wait`. The job has been accepted, so none of them is an error.
+class WaitAnswer {
+ public:
+  WaitAnswer(const Accepted& accepted, const Judged& judged, runtime::Host& host)
+      : accepted_(accepted) {
+    JsonWriter json(fields_);
+    json.member("existing", accepted.existing);
+    json.key("warnings");
+    write_problems(json, judged.warnings);
+    if (judged.in_transaction) write_execute_key(json, host, accepted.id);
+  }
+
+  [[nodiscard]] Reply with(const Scope& scope, const AwaitedJob& job) const {
+    return added_to(job_json(job.state, engine::word_of(job.state, job.loaded.head),
+                             kin_of(scope.host.reader(), job.loaded, job.state),
+                             scope.settings.limits.output_bytes_max));
+  }
+
+  [[nodiscard]] Reply without_job(bool is_removed) const {
+    std::string object;
+    JsonWriter json(object);
+    json.begin_object();
+    json.member("id", engine::to_text(accepted_.id));
+    json.member("state", nullptr);
+    json.member("removed", is_removed);
+    json.end_object();
+    return added_to(std::move(object));
+  }
+
+  /// Inside a catch block.
+  [[nodiscard]] Reply despite_store(runtime::Host& host) const {
+    try {
+      return rethrow_telling_of_damage(host);
+    } catch (const storage::StoreError&) {
+      return without_job(false);
+    } catch (const engine::UnreadableRecord&) {
+      return without_job(false);
+    }
+  }
+
+ private:
+  [[nodiscard]] Reply added_to(std::string object) const {
+    Reply reply = reply_for(accepted_);
+    reply.body = std::move(object);
+    reply.body.back() = ',';
+    reply.body += fields_;
+    reply.body += '}';
+    return reply;
+  }
+
+  Accepted accepted_;
+  std::string fields_;  // those of a plain submit that a job does not have
+};
+
+/// One submit, from its offer to its commit and, if asked for, until the job has settled (J10).
+class SingleSubmit final : public Pending {
+ public:
+  SingleSubmit(const Scope& scope, std::string tenant, Judged judged,
+               std::optional<engine::Duration> wait)
+      : scope_(scope), tenant_(std::move(tenant)), judged_(std::move(judged)), wait_(wait) {}
+
+  /// It waits for the commit even on the last turn: the host always answers.
+  std::optional<Answer> poll(const Turn& turn) override {
+    if (const auto* first = std::get_if<runtime::JobExists>(&judged_.result)) return answer(*first);
+    if (offers_ == 0) offer(turn.wake);
+    const std::optional<runtime::SubmitAnswer> told = outcome_->take();
+    if (!told) return std::nullopt;
+    if (!may_repeat_ || offers_ == offers_max || !names_discarded(scope_->host, *told)) {
+      return answer(*told);
+    }
+    offer(turn.wake);
+    return std::nullopt;
+  }
+
+  /// After the commit, a transaction's job may be read and the audit entry is concluded.
+  [[nodiscard]] Lane lane() const override {
+    const bool is_audited = scope_->settings.audits_submits || !scope_->caller.session.empty();
+    if (offers_ == 0) return Lane::quick;
+    return is_audited ? Lane::request : judged_.in_transaction ? Lane::update : Lane::quick;
+  }
+
+ private:
+  class Outcome {
+   public:
+    void put(runtime::SubmitAnswer answer) {
+      const std::scoped_lock lock(mutex_);
+      answer_ = std::move(answer);
+    }
+    [[nodiscard]] std::optional<runtime::SubmitAnswer> take() {
+      const std::scoped_lock lock(mutex_);
+      return std::exchange(answer_, std::nullopt);
+    }
+
+   private:
+    std::mutex mutex_;
+    std::optional<runtime::SubmitAnswer> answer_;
+  };
+
+  /// A job with a transaction and a key may have to be offered again, as in `submit_all`.
+  void offer(const Waker& wake) {
+    auto& own = std::get<runtime::JobOffer>(judged_.result);
+    may_repeat_ = judged_.in_transaction && own.key;
+    ++offers_;
+    scope_->host.submit_then(may_repeat_ ? runtime::JobOffer(own) : std::move(own),
+                             [outcome = outcome_, wake](runtime::SubmitAnswer told) {
+                               outcome->put(std::move(told));
+                               wake();
+                             });
+  }
+
+  [[nodiscard]] Answer answer(const runtime::SubmitAnswer& told) const {
+    const Verdict verdict = std::visit(VerdictOf(scope_->host), told);
+    if (const auto* problem = std::get_if<Problem>(&verdict)) return reply_to(*problem);
+    const auto& accepted = std::get<Accepted>(verdict);
+    if (wait_) return when_settled(accepted, *wait_);
+    Reply reply = reply_for(accepted);
+    JsonWriter json(reply.body);
+    write_accepted(json, scope_->host, accepted, judged_, std::nullopt);
+    return reply;
+  }
+
+  [[nodiscard]] Answer when_settled(const Accepted& accepted, engine::Duration longest) const {
+    runtime::Host& host = scope_->host;
+    // Shared by the two ways in which the wait may end.
+    const auto reply = std::make_shared<const WaitAnswer>(accepted, judged_, host);
+    JobWait wait{.job = accepted.id, .longest = longest};
+    if (judged_.in_transaction) {
+      // A prepared job waits for its client, which needs this answer first.
+      wait.is_as_wanted = [](const engine::JobState& job) {
+        return job.settled || engine::is_prepared(job);
+      };
+    }
+    const auto show = [reply, tenant = tenant_](const Scope& scope,
+                                                const std::optional<AwaitedJob>& job) {
+      // The id of a removed job may have been imported since, by any tenant.
+      if (!job || job->loaded.tenant != tenant) return reply->without_job(true);
+      return reply->with(scope, *job);
+    };
+    return ending_with([&] { return after_loading_job(*scope_, std::move(wait), show); },
+                       {.recover = [reply, &host] { return reply->despite_store(host); }});
+  }
+
+  const KeptScope scope_;
+  const std::string tenant_;
+  Judged judged_;
+  const std::optional<engine::Duration> wait_;
+  const std::shared_ptr<Outcome> outcome_ = std::make_shared<Outcome>();  // with the host
+  int offers_ = 0;
+  bool may_repeat_ = false;
+};
 
 /// The lines of a batch, handed to the host many at a time: one commit carries them all.
 class Batch {
@@ -188,64 +367,68 @@ bool is_blank(std::string_view line) {
   return line.find_first_not_of(" \t") == std::string_view::npos;
 }
 
-/// Reads and submits the lines. What is wrong with the body as a whole, once some of its lines have
-/// been taken, is told in their place: the answers so far must not be lost.
-void take_lines(Batch& batch, Body& body, const ApiSettings& settings) {
-  BodyLines lines(body, static_cast<std::size_t>(settings.job_bytes_max));
-  std::size_t jobs = 0;
-  try {
-    while (const auto line = lines.next()) {
-      if (!line->too_long && is_blank(line->text)) continue;
-      if (jobs == settings.batch_jobs_max) {
-        refuse(413, "batch_too_large",
-               "this line and those after it were not taken: a batch has at most " +
-                   std::to_string(settings.batch_jobs_max) + " jobs");
-      }
-      if (batch.answers_bytes() > settings.batch_answers_bytes_max) {
-        refuse(413, "batch_too_large",
-               "this line and those after it were not taken: the answers to the lines before have "
-               "more than " +
-                   std::to_string(settings.batch_answers_bytes_max) +
-                   " bytes; fix the errors they report, or send fewer lines at a time");
-      }
-      batch.add(*line);
-      ++jobs;
+/// Reads and submits the lines as they arrive. What is wrong with the body as a whole, once some of
+/// its lines have been taken, is told in their place: the answers so far must not be lost.
+class BatchUpload final : public Pending {
+ public:
+  BatchUpload(const Scope& scope, Request& request)
+      : scope_(scope),
+        tenant_(request.tenant),
+        rules_(rules_of(*scope_, tenant_, request.query)),
+        lines_(request.body, static_cast<std::size_t>(scope.settings.job_bytes_max)) {}
+
+  std::optional<Answer> poll(const Turn&) override {
+    try {
+      while (const auto line = lines_.next()) take(*line);
+      if (!lines_.has_ended()) return std::nullopt;
+    } catch (const Refusal& refusal) {
+      batch_.give_up(refusal.problem);
     }
-  } catch (const Refusal& refusal) {
-    batch.give_up(refusal.problem);
+    return Reply{.body = batch_.answers(), .content_type = "application/x-ndjson"};
   }
-}
+  [[nodiscard]] Lane lane() const override { return Lane::request; }
+
+ private:
+  void take(const BodyLines::Line& line) {
+    if (!line.too_long && is_blank(line.text)) return;
+    const ApiSettings& settings = scope_->settings;
+    if (jobs_ == settings.batch_jobs_max) {
+      refuse(413, "batch_too_large",
+             "this line and those after it were not taken: a batch has at most " +
+                 std::to_string(settings.batch_jobs_max) + " jobs");
+    }
+    if (batch_.answers_bytes() > settings.batch_answers_bytes_max) {
+      refuse(413, "batch_too_large",
+             "this line and those after it were not taken: the answers to the lines before have "
+             "more than " +
+                 std::to_string(settings.batch_answers_bytes_max) +
+                 " bytes; fix the errors they report, or send fewer lines at a time");
+    }
+    batch_.add(line);
+    ++jobs_;
+  }
+
+  const KeptScope scope_;
+  const std::string tenant_;
+  const Rules rules_;
+  Batch batch_{rules_};
+  BodyLines lines_;
+  std::size_t jobs_ = 0;
+};
 
 }  // namespace
 
 Answer submit_job(const Scope& scope, Request& request) {
-  const Rules rules = rules_of(scope, request);
-  Judged judged = judge(request.body.all(scope.settings.job_bytes_max), rules);
-  if (auto* problem = std::get_if<Problem>(&judged.result)) return reply_to(*problem);
-  runtime::SubmitAnswer told;
-  if (auto* offer = std::get_if<runtime::JobOffer>(&judged.result)) {
-    std::vector<runtime::JobOffer> offers;
-    offers.push_back(std::move(*offer));
-    told = std::move(submit_all(scope.host, std::move(offers)).at(0));
-  } else {
-    told = std::get<runtime::JobExists>(judged.result);
-  }
-  const Verdict verdict = std::visit(VerdictOf(scope.host), told);
-  if (const auto* problem = std::get_if<Problem>(&verdict)) return reply_to(*problem);
-  const Accepted& accepted = std::get<Accepted>(verdict);
-  Reply reply{.status = status_of(accepted)};
-  JsonWriter json(reply.body);
-  write_accepted(json, scope.host, accepted, judged, std::nullopt);
-  reply.fields = "Location: /v1/jobs/" + engine::to_text(accepted.id) + "\r\n";
-  return reply;
+  const std::optional<engine::Duration> wait = wait_of(request.query);
+  const std::string_view text = request.body.all(scope.settings.job_bytes_max);
+  Judged judged = judge(text, rules_of(scope, request.tenant, request.query));
+  if (const auto* problem = std::get_if<Problem>(&judged.result)) return reply_to(*problem);
+  return Later{std::make_shared<SingleSubmit>(scope, request.tenant, std::move(judged), wait)};
 }
 
 Answer submit_batch(const Scope& scope, Request& request) {
-  const Rules rules = rules_of(scope, request);
   request.body.limit(scope.settings.batch_bytes_max);
-  Batch batch(rules);
-  take_lines(batch, request.body, scope.settings);
-  return Reply{.body = batch.answers(), .content_type = "application/x-ndjson"};
+  return Later{std::make_shared<BatchUpload>(scope, request)};
 }
 
 }  // namespace stepd::http

@@ -249,6 +249,17 @@ void write_requests(Page& page, const Scope& scope) {
   page.sample(scope.access.audit.refusals());
 }
 
+void write_connections(Page& page, const ConnectionFigures& figures) {
+  page.gauge("http_connections", "Open connections of all kinds.", figures.open);
+  page.gauge("http_connections_limit", "Connections that may be open.", figures.limit);
+  page.gauge("http_waiting_requests", "Requests that wait for a job, a commit or their body.",
+             figures.waiting);
+  page.gauge("http_streams", "Open event streams.", figures.streams);
+  page.family("http_refused_total", "counter", "Refusals at the limit of connections.");
+  page.sample(figures.connections_refused, {{"code", "too_many_connections"}});
+  page.sample(figures.streams_refused, {{"code", "too_many_streams"}});
+}
+
 void write_upkeep(Page& page, const Scope& scope) {
   const Upkeep::Figures figures = scope.settings.upkeep->figures();
   const auto seconds = [](engine::TimePoint time) {
@@ -299,6 +310,7 @@ Answer show_metrics(const Scope& scope, Request&) {
   write_plugins(page, scope.host.plugins());
   write_calls(page, busiest(scope.host.step_loads()));
   write_requests(page, scope);
+  write_connections(page, scope.settings.connections());
   write_upkeep(page, scope);
   write_process(page, health, scope.host.now().wall);
   return Reply{.body = std::move(page).text(),

@@ -1,49 +1,74 @@
 #include "host/api/news_mailbox.hpp"
 
-#include <sys/eventfd.h>
-#include <unistd.h>
-
-#include <cerrno>
-#include <system_error>
 #include <utility>
 
 namespace stepd::http {
-namespace {
 
-constexpr std::size_t news_max = 4096;
+class NewsHub::Entry final : public runtime::Host::Subscription {
+ public:
+  Entry(NewsHub& hub, Listeners::iterator entry) : hub_(hub), entry_(entry) {}
+  ~Entry() override { hub_.unsubscribe(entry_); }
+  Entry(const Entry&) = delete;
+  Entry& operator=(const Entry&) = delete;
 
-int make_signal() {
-  const int descriptor = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  if (descriptor < 0) {
-    throw std::system_error(errno, std::generic_category(), "no descriptor for an event stream");
+ private:
+  NewsHub& hub_;
+  const Listeners::iterator entry_;
+};
+
+std::unique_ptr<runtime::Host::Subscription> NewsHub::subscribe(std::optional<engine::JobId> job,
+                                                                Listener listener) {
+  std::unique_ptr<Entry> entry;  // before the lock, which its destructor takes
+  const std::scoped_lock upstream_lock(upstream_mutex_);
+  {
+    const std::scoped_lock lock(listeners_mutex_);
+    entry = std::make_unique<Entry>(*this, listeners_.emplace(job, std::move(listener)));
   }
-  return descriptor;
+  if (!upstream_) upstream_ = host_.subscribe([this](const runtime::JobNews& news) { tell(news); });
+  return entry;
 }
 
-}  // namespace
+void NewsHub::unsubscribe(Listeners::iterator entry) {
+  const std::scoped_lock upstream_lock(upstream_mutex_);
+  {
+    const std::scoped_lock lock(listeners_mutex_);
+    listeners_.erase(entry);
+    if (!listeners_.empty()) return;
+  }
+  upstream_.reset();
+}
 
-NewsMailbox::NewsMailbox(std::optional<engine::JobId> only) : only_(only), signal_(make_signal()) {}
+void NewsHub::tell(const runtime::JobNews& news) {
+  const std::scoped_lock lock(listeners_mutex_);
+  std::shared_ptr<SharedNews> shared;
+  const auto tell_range = [&](std::pair<Listeners::iterator, Listeners::iterator> range) {
+    for (auto each = range.first; each != range.second; ++each) {
+      if (!shared) shared = std::make_shared<SharedNews>(news);
+      each->second(shared);
+    }
+  };
+  if (news.dropped != 0) return tell_range({listeners_.begin(), listeners_.end()});
+  tell_range(listeners_.equal_range(news.job));
+  tell_range(listeners_.equal_range(std::nullopt));
+}
 
-NewsMailbox::~NewsMailbox() { ::close(signal_); }
-
-void NewsMailbox::post(const runtime::JobNews& news) {
-  if (only_ && *only_ != news.job && news.dropped == 0) return;
-  const std::lock_guard lock(mutex_);
+void NewsMailbox::post(const std::shared_ptr<SharedNews>& shared) {
+  constexpr std::size_t news_max = 4096;
+  std::unique_lock lock(mutex_);
   const bool first = content_.news.empty() && content_.dropped == 0;
-  if (news.dropped != 0) {
-    content_.dropped += news.dropped;
+  if (shared->news.dropped != 0) {
+    content_.dropped += shared->news.dropped;
   } else if (content_.news.size() < news_max) {
-    content_.news.push_back(news);
+    content_.news.push_back(shared);
   } else {
     ++content_.dropped;
   }
-  if (first) ::eventfd_write(signal_, 1);
+  lock.unlock();
+  if (first) wake_();
 }
 
 NewsMailbox::Content NewsMailbox::take() {
-  const std::lock_guard lock(mutex_);
-  eventfd_t count = 0;
-  ::eventfd_read(signal_, &count);
+  const std::scoped_lock lock(mutex_);
   return std::exchange(content_, {});
 }
 

@@ -22,6 +22,17 @@ engine::Duration wait_in(const JsonBody& body) {
   invalid("out_of_range", "/wait", "must be a duration of up to 60 s, such as \"5s\"");
 }
 
+Reply checked(engine::JobId id, const std::optional<engine::JobState>& job) {
+  if (!job) refuse(404, "not_found", "job " + engine::to_text(id) + " has been removed");
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("id", engine::to_text(id));
+  json.member("state", engine::name_of(engine::word_of(*job)));
+  json.end_object();
+  return reply;
+}
+
 }  // namespace
 
 /// Who has committed may go on at once: a submit that is lost is found out from the database.
@@ -48,17 +59,10 @@ Answer check_job(const Scope& scope, Request& request) {
   if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
     throw Refusal(problem_of(scope.host, *refused));
   }
-  const auto job = wait_for_job(scope.host, id, wait, [](const engine::JobState& state) {
-    return !engine::is_prepared(state);
-  });
-  if (!job) refuse(404, "not_found", "job " + engine::to_text(id) + " has been removed");
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("id", engine::to_text(id));
-  json.member("state", engine::name_of(engine::word_of(*job)));
-  json.end_object();
-  return reply;
+  const auto is_decided = [](const engine::JobState& job) { return !engine::is_prepared(job); };
+  return after_job(
+      scope, {.job = id, .longest = wait, .is_as_wanted = is_decided},
+      [id](const Scope&, const std::optional<engine::JobState>& job) { return checked(id, job); });
 }
 
 }  // namespace stepd::http

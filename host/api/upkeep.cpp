@@ -7,23 +7,45 @@
 #include "host/api/audited.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/json_writer.hpp"
+#include "host/system/thread_clock.hpp"
 
 namespace stepd::http {
 namespace {
 
-/// Answers with its SHA-256; empty: it was cut off.
-std::string send_backup(Upkeep::Backup& backup, StreamPort& port) {
-  Poco::Crypto::DigestEngine hash("SHA256");
-  std::string piece;
-  for (std::uint64_t left = backup.bytes; left != 0; left -= piece.size()) {
-    if (!backup.goes_on()) return {};
-    piece.resize(std::min<std::uint64_t>(left, 1U << 20U));
-    if (!backup.file.read(piece.data(), static_cast<std::streamsize>(piece.size()))) return {};
-    hash.update(piece);
-    if (!port.send(piece)) return {};
+/// Sends the file and then its SHA-256, and concludes the audit entry.
+class BackupSource final : public Source {
+ public:
+  BackupSource(Upkeep::Backup backup, const Announced& announced)
+      : backup_(std::move(backup)), announced_(announced), left_(backup_.bytes) {}
+
+  Next produce(std::string& out, const Turn& turn) override {
+    if (!turn.is_last && left_ != 0 && backup_.goes_on(worked_) && read_piece(out)) {
+      return Next::more;
+    }
+    const bool is_whole = !turn.is_last && left_ == 0;
+    // The digits go last: whoever has them may confirm.
+    out = is_whole ? Poco::DigestEngine::digestToHex(hash_.digest()) : "";
+    announced_.conclude({.object = out, .outcome = is_whole ? access::outcome_done : "cut_off"});
+    return Next::end;
   }
-  return Poco::DigestEngine::digestToHex(hash.digest());
-}
+
+ private:
+  bool read_piece(std::string& piece) {
+    const engine::Duration before = plugin::cpu_of_this_thread();
+    piece.resize(std::min<std::uint64_t>(left_, 1U << 20U));
+    if (!backup_.file.read(piece.data(), static_cast<std::streamsize>(piece.size()))) return false;
+    hash_.update(piece);
+    left_ -= piece.size();
+    worked_ += plugin::cpu_of_this_thread() - before;
+    return true;
+  }
+
+  Upkeep::Backup backup_;
+  Announced announced_;
+  Poco::Crypto::DigestEngine hash_{"SHA256"};
+  std::uint64_t left_;
+  engine::Duration worked_{};
+};
 
 }  // namespace
 
@@ -34,24 +56,18 @@ std::string_view name_of(Finding::State state) {
 
 Answer back_up(const Scope& scope, Request& request) {
   static_cast<void>(request.body.all(1024));
-  // Both go with the stream, which has to be copyable.
-  const auto announced = std::make_shared<Announced>(scope, deed_of(scope, request));
-  const auto backup = announced->unless_refused([&] {
-    auto made = std::make_shared<Upkeep::Backup>(scope.settings.upkeep->back_up());
+  Announced announced(scope, deed_of(scope, request));
+  Upkeep::Backup backup = announced.unless_refused([&] {
+    Upkeep::Backup made = scope.settings.upkeep->back_up();
     const auto room = request.query.number("room");
-    if (!room || *room >= made->bytes + backup_digits) return made;
+    if (!room || *room >= made.bytes + backup_digits) return made;
     refuse(507, "no_room_for_backup",
-           "the backup has " + std::to_string(made->bytes + backup_digits) +
+           "the backup has " + std::to_string(made.bytes + backup_digits) +
                " bytes, and where it is to go there is room for " + std::to_string(*room) +
                ": make room there, or choose another place");
   });
-  return Download{
-      backup->bytes + backup_digits, [announced, backup](StreamPort& port) {
-        const std::string digits = send_backup(*backup, port);
-        announced->conclude(
-            {.object = digits, .outcome = digits.empty() ? "cut_off" : access::outcome_done});
-        static_cast<void>(port.send(digits));  // last: whoever has them may confirm
-      }};
+  const std::uint64_t bytes = backup.bytes + backup_digits;
+  return Download{bytes, std::make_shared<BackupSource>(std::move(backup), announced)};
 }
 
 Answer confirm_backup(const Scope& scope, Request& request) {

@@ -31,7 +31,8 @@ class Upkeep {
   struct Backup {
     std::ifstream file;  // has no name: it is gone with this
     std::uint64_t bytes = 0;
-    std::function<bool()> goes_on;  // asked before each piece is sent; it takes its time
+    /// Asked before each piece is sent, with the CPU time spent on the pieces so far. It may rest.
+    std::function<bool(engine::Duration worked)> goes_on;
   };
   /// Throws Refusal and StoreError.
   [[nodiscard]] virtual Backup back_up() = 0;

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <deque>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <utility>
@@ -69,103 +70,165 @@ const engine::Settled* settled_in(const std::vector<engine::Entry>& entries) {
   return nullptr;
 }
 
-/// One job's stream: its journal from a row on, then what is added to it. News says that there is
-/// more; where it does not follow on what was sent, the journal is read instead, so that nothing is
-/// missing and nothing comes twice.
-class JobStream {
- public:
-  JobStream(const Scope& scope, engine::JobId job, std::uint64_t after, StepIds steps)
-      : host_(scope.host),
-        heartbeat_(scope.settings.heartbeat),
-        output_bytes_max_(scope.settings.limits.output_bytes_max),
-        job_(job),
-        last_(after),
-        steps_(std::move(steps)) {}
+constexpr std::size_t piece_bytes = std::size_t{64} << 10U;
 
-  void run(StreamPort& port) {
-    NewsMailbox mailbox(job_);
-    const auto subscription =
-        host_.subscribe([&mailbox](const runtime::JobNews& news) { mailbox.post(news); });
-    if (!send_journal(port)) return;
-    // A row that another host wrote just as the subscription began may come without news.
-    constexpr std::chrono::milliseconds second_look = std::chrono::seconds(1);
-    auto patience = host_.hosts() == nullptr ? heartbeat_ : std::min(heartbeat_, second_look);
-    while (!settled_) {
-      switch (port.wait(mailbox.descriptor(), patience)) {
-        case StreamPort::Wake::gone:
-          return;
-        case StreamPort::Wake::signal:
-          if (!send_news(port, mailbox.take())) return;
-          break;
-        case StreamPort::Wake::time:
-          // News may have been dropped on the way here; the journal has all of it.
-          if (!port.send(": still here\n\n") || !send_journal(port)) return;
-          patience = heartbeat_;
-          break;
-      }
+/// What both kinds of stream have: the news that has not been sent yet, and a heartbeat.
+class NewsIntake {
+ public:
+  explicit NewsIntake(const Scope& scope)
+      : hub_(scope.news), heartbeat_(scope.settings.heartbeat) {}
+
+  /// Subscribes on the first call, and returns true then. `job` absent: to all jobs.
+  bool begin(std::optional<engine::JobId> job, const Waker& wake) {
+    if (subscription_) return false;
+    mailbox_ = std::make_unique<NewsMailbox>(wake);
+    subscription_ = hub_.subscribe(
+        job, [this](const std::shared_ptr<SharedNews>& shared) { mailbox_->post(shared); });
+    beat_at_ = Clock::now() + heartbeat_;
+    return true;
+  }
+
+  /// Null: there is none. Dropped news is reported after the news that came with it.
+  std::shared_ptr<SharedNews> next() {
+    if (content_.news.empty() && content_.dropped == 0) content_ = mailbox_->take();
+    std::shared_ptr<SharedNews> shared;
+    if (!content_.news.empty()) {
+      shared = std::move(content_.news.front());
+      content_.news.pop_front();
+    } else if (content_.dropped != 0) {
+      shared = std::make_shared<SharedNews>(
+          runtime::JobNews{.dropped = std::exchange(content_.dropped, 0)});
     }
-    send_job(port);
+    return shared;
+  }
+
+  /// Appends a sign of life if one is due, and says so.
+  bool beat(std::string& out) {
+    if (Clock::now() < beat_at_) return false;
+    out += ": still here\n\n";
+    put_off_beat();
+    return true;
+  }
+  void put_off_beat() { beat_at_ = Clock::now() + heartbeat_; }
+  void beat_within(std::chrono::milliseconds span) {
+    beat_at_ = std::min(beat_at_, Clock::now() + span);
+  }
+  [[nodiscard]] std::chrono::milliseconds until_beat() const {
+    return std::chrono::ceil<std::chrono::milliseconds>(beat_at_ - Clock::now());
   }
 
  private:
-  /// All rows behind the last one sent. False: the client, or the job, is gone.
-  bool send_journal(StreamPort& port) {
-    constexpr std::size_t rows_max = 256;
-    for (;;) {
-      const auto rows = host_.reader().journal(job_, last_, rows_max);
-      for (const engine::StoredRow& row : rows) {
-        const std::vector<engine::Entry> entries = engine::decode_entries(row.entries);
-        if (!send_row(port, {row.number, row.at, entries})) return false;
-      }
-      if (rows.size() < rows_max) break;
+  using Clock = std::chrono::steady_clock;
+
+  NewsHub& hub_;
+  const std::chrono::milliseconds heartbeat_;
+  Clock::time_point beat_at_{};
+  NewsMailbox::Content content_;
+  std::unique_ptr<NewsMailbox> mailbox_;
+  std::unique_ptr<runtime::Host::Subscription> subscription_;  // last: it uses the mailbox
+};
+
+/// One job's stream: its journal from a row on, then what is added to it. News says that there is
+/// more; where it does not follow on what was sent, the journal is read instead, so that nothing is
+/// missing and nothing comes twice.
+class JobStream final : public Source {
+ public:
+  JobStream(const Scope& scope, engine::JobId job, std::uint64_t after, StepIds steps)
+      : host_(scope.host),
+        output_bytes_max_(scope.settings.limits.output_bytes_max),
+        job_(job),
+        last_(after),
+        steps_(std::move(steps)),
+        intake_(scope) {}
+
+  Next produce(std::string& out, const Turn& turn) override {
+    if (turn.is_last) return Next::end;
+    // A row that another host wrote just as the subscription began may come without news.
+    if (intake_.begin(job_, turn.wake) && host_.hosts() != nullptr) {
+      intake_.beat_within(std::chrono::seconds(1));
     }
-    if (settled_) return true;
+    // News may have been dropped on the way here; the journal has all of it.
+    if (intake_.beat(out)) to_read_ = ToRead::journal;
+    while (!settled_ || !rows_.empty() || to_read_ == ToRead::journal) {
+      if (out.size() >= piece_bytes) return Next::more;
+      if (!rows_.empty()) {
+        const engine::StoredRow& row = rows_.front();
+        write_row(out, {row.number, row.at, engine::decode_entries(row.entries)});
+        rows_.pop_front();
+      } else if (to_read_ == ToRead::journal) {
+        read_journal();
+      } else if (to_read_ == ToRead::job) {
+        if (!read_job()) return Next::end;
+      } else if (const auto shared = intake_.next()) {
+        write_news(out, shared->news);
+      } else {
+        return Next::wait;
+      }
+    }
+    write_job(out);
+    return Next::end;
+  }
+
+  [[nodiscard]] std::chrono::milliseconds patience() const override { return intake_.until_beat(); }
+
+ private:
+  enum class ToRead : std::uint8_t { journal, job, nothing };
+
+  void read_journal() {
+    constexpr std::size_t rows_max = 256;
+    auto rows = host_.reader().journal(job_, last_, rows_max);
+    if (rows.size() < rows_max) to_read_ = ToRead::job;
+    std::ranges::move(rows, std::back_inserter(rows_));
+  }
+
+  /// False: the job is gone.
+  bool read_job() {
+    to_read_ = ToRead::nothing;
     const auto loaded = host_.reader().find(job_);
     if (!loaded) return false;
     // It asked for what comes after its last row, or that row was added just now.
     const engine::JobState state = engine::fold(*loaded);
-    if (state.settled && state.rows <= last_) settled_ = true;
+    settled_ = state.settled && state.rows <= last_;
     return true;
   }
 
-  bool send_news(StreamPort& port, const NewsMailbox::Content& content) {
-    for (const runtime::JobNews& news : content.news) {
-      if (settled_) return true;
-      if (news.row == 0) {
-        if (!port.send(progress_event(news, std::nullopt))) return false;
-      } else if (news.row == last_ + 1) {
-        if (!send_row(port, {news.row, news.at, news.entries})) return false;
-      } else if (news.row > last_) {
-        if (!send_journal(port)) return false;
-      }
+  void write_news(std::string& out, const runtime::JobNews& news) {
+    if (news.dropped != 0 || news.row > last_ + 1) {
+      to_read_ = ToRead::journal;
+    } else if (news.row == 0) {
+      out += progress_event(news, std::nullopt);
+      intake_.put_off_beat();
+    } else if (news.row == last_ + 1) {
+      write_row(out, {news.row, news.at, news.entries});
+      intake_.put_off_beat();
     }
-    return content.dropped == 0 || settled_ || send_journal(port);
   }
 
-  bool send_row(StreamPort& port, const Row& row) {
+  void write_row(std::string& out, const Row& row) {
     last_ = row.number;
     settled_ = settled_ || settled_in(row.entries) != nullptr;
-    return port.send(journal_event(row, steps_, std::nullopt));
+    out += journal_event(row, steps_, std::nullopt);
   }
 
-  void send_job(StreamPort& port) {
+  void write_job(std::string& out) {
     const auto loaded = host_.reader().find(job_);
     if (!loaded) return;
     const engine::JobState job = engine::fold(*loaded);
     const JobKin kin = kin_of(host_.reader(), *loaded, job);
     // A client that connects again with this id has seen the end.
-    static_cast<void>(port.send(
-        event_text("settled", last_ + 1,
-                   job_json(job, engine::word_of(job, loaded->head), kin, output_bytes_max_))));
+    out += event_text("settled", last_ + 1,
+                      job_json(job, engine::word_of(job, loaded->head), kin, output_bytes_max_));
   }
 
   runtime::Host& host_;
-  std::chrono::milliseconds heartbeat_;
   std::size_t output_bytes_max_;
   engine::JobId job_;
   std::uint64_t last_;
   StepIds steps_;
+  std::deque<engine::StoredRow> rows_;  // read, and not sent yet
+  ToRead to_read_ = ToRead::journal;
   bool settled_ = false;
+  NewsIntake intake_;
 };
 
 /// What has to be known of a job to tell its news: looked up once for as long as it makes news.
@@ -199,43 +262,41 @@ class JobBook {
 };
 
 /// The news of all jobs of a tenant, as long as the client keeps up; it is told what it missed.
-class HostStream {
+class HostStream final : public Source {
  public:
   HostStream(const Scope& scope, std::string tenant)
-      : host_(scope.host),
-        heartbeat_(scope.settings.heartbeat),
-        tenant_(std::move(tenant)),
-        book_(scope.host.reader()) {}
+      : tenant_(std::move(tenant)), book_(scope.host.reader()), intake_(scope) {}
 
-  void run(StreamPort& port) {
-    NewsMailbox mailbox(std::nullopt);
-    const auto subscription =
-        host_.subscribe([&mailbox](const runtime::JobNews& news) { mailbox.post(news); });
-    if (!port.send(": from now on\n\n")) return;
-    for (;;) {
-      switch (port.wait(mailbox.descriptor(), heartbeat_)) {
-        case StreamPort::Wake::gone:
-          return;
-        case StreamPort::Wake::signal:
-          if (!send_news(port, mailbox.take())) return;
-          break;
-        case StreamPort::Wake::time:
-          if (!port.send(": still here\n\n")) return;
-          break;
-      }
+  Next produce(std::string& out, const Turn& turn) override {
+    constexpr int news_at_once = 256;  // other tenants' news adds nothing to `out`
+    if (turn.is_last) return Next::end;
+    if (intake_.begin(std::nullopt, turn.wake)) out += ": from now on\n\n";
+    intake_.beat(out);
+    for (int count = 0; count < news_at_once && out.size() < piece_bytes; ++count) {
+      const auto shared = intake_.next();
+      if (!shared) return Next::wait;
+      write_news(out, *shared);
+      if (!out.empty()) intake_.put_off_beat();
     }
+    return Next::more;
   }
 
+  [[nodiscard]] std::chrono::milliseconds patience() const override { return intake_.until_beat(); }
+
  private:
-  bool send_news(StreamPort& port, const NewsMailbox::Content& content) {
-    for (const runtime::JobNews& news : content.news) {
-      const JobBook::Page* page = book_.find(news.job);
-      if (page == nullptr || page->tenant != tenant_) continue;
-      if (!port.send(text_of(news, *page))) return false;
+  void write_news(std::string& out, SharedNews& shared) {
+    const runtime::JobNews& news = shared.news;
+    if (news.dropped != 0) {
+      out += event_text("lagged", 0, "{\"dropped\":" + std::to_string(news.dropped) + "}");
+      return;
     }
-    if (content.dropped == 0) return true;
-    return port.send(
-        event_text("lagged", 0, "{\"dropped\":" + std::to_string(content.dropped) + "}"));
+    const std::scoped_lock lock(shared.mutex);
+    if (!shared.rendered) {
+      const JobBook::Page* page = book_.find(news.job);
+      shared.rendered = page == nullptr ? SharedNews::Rendered{}
+                                        : SharedNews::Rendered{page->tenant, text_of(news, *page)};
+    }
+    if (shared.rendered->tenant == tenant_) out += shared.rendered->text;
   }
 
   static std::string text_of(const runtime::JobNews& news, const JobBook::Page& page) {
@@ -253,10 +314,9 @@ class HostStream {
     return text;
   }
 
-  runtime::Host& host_;
-  std::chrono::milliseconds heartbeat_;
   std::string tenant_;
   JobBook book_;
+  NewsIntake intake_;
 };
 
 /// A client that connects again names the last row it has seen in a header; it knows better than
@@ -280,14 +340,11 @@ Answer watch_job(const Scope& scope, Request& request) {
   StepIds steps = step_ids(engine::decode_definition(loaded.definition));
   // A row that is not there yet was not seen either.
   const std::uint64_t seen = std::min(after, rows);
-  // Shared with nobody: a std::function wants what it holds to be copyable.
-  const auto stream = std::make_shared<JobStream>(scope, loaded.id, seen, std::move(steps));
-  return Stream([stream](StreamPort& port) { stream->run(port); });
+  return Stream{std::make_shared<JobStream>(scope, loaded.id, seen, std::move(steps))};
 }
 
 Answer watch_all(const Scope& scope, Request& request) {
-  const auto stream = std::make_shared<HostStream>(scope, request.tenant);  // likewise
-  return Stream([stream](StreamPort& port) { stream->run(port); });
+  return Stream{std::make_shared<HostStream>(scope, request.tenant)};
 }
 
 }  // namespace stepd::http

@@ -394,6 +394,7 @@ std::vector<std::string> unclaimed(const Config& config,
 std::string to_toml(const Config& config) {
   std::string text = places(config);
   text += "workers = " + std::to_string(config.workers) + "\n";
+  text += "connections_max = " + std::to_string(config.connections_max) + "\n";
   text += "log_level = " + in_quotes(config.log_level) + "\n";
   text += "log_format = " + in_quotes(config.log_format) + "\n";
   text += "stop_grace = " + in_quotes(http::to_text(config.stop_grace)) + "\n";

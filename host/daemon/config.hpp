@@ -78,6 +78,7 @@ struct Config {
   std::set<std::string, std::less<>> dtm_steps;  // types that DTM servers may call
   std::filesystem::path token_file;              // of an administrator; empty: there is none
   http::CertificateFiles tls;                    // empty: none
+  std::size_t connections_max = 10'000;
   AuditConfig audit;
   TracesConfig traces;
   std::size_t workers = 64;  // calls at a time

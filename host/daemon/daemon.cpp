@@ -150,7 +150,7 @@ class Daemon {
         standing_jobs_(config, host_),
         scheduler_(host_, scheduler_settings(config)),
         upkeep_({config, host_, storage.access(), spans_, connections_, certificate_.get()}),
-        server_(host_, access_, http_settings(config, tested_, upkeep_, certificate_.get())) {
+        server_(host_, access_, server_settings()) {
     if (member_) member_->guard().wrap(runner_);
   }
   ~Daemon();
@@ -161,6 +161,7 @@ class Daemon {
 
  private:
   plugin::RegistrySettings registry_settings();
+  http::HttpSettings server_settings();
   runtime::LiveHost::Plugins load_plugins();
   runtime::LiveHost::Plugins plugins() {
     return {.catalogue = registry_.catalogue(), .lines = builds_.blotted(registry_.lines())};
@@ -235,6 +236,16 @@ plugin::RegistrySettings Daemon::registry_settings() {
   settings.crashed = mark_.found().build;
   settings.now = [this] { return clock_.now().wall; };
   settings.look_again = [this](const auto& file) { folders_.look_again(file); };
+  return settings;
+}
+
+http::HttpSettings Daemon::server_settings() {
+  http::HttpSettings settings = http_settings(config_, tested_, upkeep_, certificate_.get());
+  settings.connections_max = connections_within(files_.now(), config_, registry_.lines().size());
+  if (settings.connections_max < config_.connections_max) {
+    log::warn("connections_max lowered to=" + std::to_string(settings.connections_max) +
+              field("reason", "the limit of open files allows no more"));
+  }
   return settings;
 }
 

@@ -71,6 +71,9 @@ void check_certificate(LoadedConfig& loaded, bool is_needed) {
 }  // namespace
 
 void read_doors(TomlReader& at, Config& config, const std::filesystem::path& base) {
+  if (const auto connections = at.number("connections_max", {1, 1'000'000})) {
+    config.connections_max = static_cast<std::size_t>(*connections);
+  }
   at.table("tls", [&](TomlReader& table) {
     if (const auto file = table.text("certificate")) config.tls.certificate = base / *file;
     if (const auto file = table.text("key")) config.tls.key = base / *file;

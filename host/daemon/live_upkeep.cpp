@@ -4,6 +4,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <future>
+
 #include "host/daemon/doctor.hpp"
 #include "host/daemon/modest_pace.hpp"
 #include "host/daemon/work_folder.hpp"
@@ -34,18 +36,21 @@ LiveUpkeep::Backup LiveUpkeep::back_up() {
   }
   const WorkFolder place(folder);
   auto builds = storage::copy_jobs(folder, place.path(), [this] { return !ending_; });
-  // From here on jobs go first. The thread is its connection's, which ends with the backup.
-  constexpr int niceness = 19;
-  ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), niceness);
   const std::uint64_t for_jobs = std::min<std::uint64_t>(wanted / 8, 64U << 20U);
   bool has_room = true;
   const auto goes_on = [&, rested = modestly()] {
     std::error_code unknown;
     has_room = has_room && std::filesystem::space(folder, unknown).available >= for_jobs;
-    return has_room && rested();
+    return has_room && rested(plugin::cpu_of_this_thread());
+  };
+  // Jobs go first. A thread cannot raise its priority again, so this runs on one of its own.
+  const auto pack = [&] {
+    constexpr int niceness = 19;
+    ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), niceness);
+    return storage::pack_backup(folder, place.path(), std::move(builds), goes_on);
   };
   try {
-    const auto file = storage::pack_backup(folder, place.path(), std::move(builds), goes_on);
+    const auto file = std::async(std::launch::async, pack).get();
     return {.file = std::ifstream(file, std::ios::binary),
             .bytes = std::filesystem::file_size(file),
             .goes_on = modestly()};
@@ -57,15 +62,15 @@ LiveUpkeep::Backup LiveUpkeep::back_up() {
       "the backup is given up, for jobs need the last room in " + folder.string() + ": make room");
 }
 
-std::function<bool()> LiveUpkeep::modestly() {
-  const auto clocks = [this] {
+std::function<bool(engine::Duration)> LiveUpkeep::modestly() {
+  const auto clocks = [this](engine::Duration worked) {
     return ModestPace::Clocks{
         .steady = at_.host.now().steady.time_since_epoch(),
-        .own_cpu = plugin::cpu_of_this_thread(),
+        .own_cpu = worked,
         .daemon_cpu = plugin::cpu_of(CLOCK_PROCESS_CPUTIME_ID).value_or(engine::Duration{})};
   };
-  return [this, clocks, pace = ModestPace(clocks())]() mutable {
-    const auto rest = std::chrono::floor<std::chrono::milliseconds>(pace.rest(clocks()));
+  return [this, clocks, pace = ModestPace(clocks({}))](engine::Duration worked) mutable {
+    const auto rest = std::chrono::floor<std::chrono::milliseconds>(pace.rest(clocks(worked)));
     ::poll(nullptr, 0, static_cast<int>(rest.count()));
     return !ending_;
   };

@@ -34,8 +34,8 @@ class LiveUpkeep final : public http::Upkeep {
   void stop() { ending_ = true; }
 
  private:
-  /// For this thread to ask between pieces of its work whether it goes on; it rests there.
-  [[nodiscard]] std::function<bool()> modestly();
+  /// For work to ask between its pieces whether it goes on, given its CPU time; it rests there.
+  [[nodiscard]] std::function<bool(engine::Duration)> modestly();
 
   const Parts at_;
   std::atomic<bool> ending_ = false;

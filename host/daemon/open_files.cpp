@@ -7,8 +7,8 @@
 #include <cerrno>
 #include <cstdlib>
 
-#include "host/api/http_server.hpp"
 #include "host/daemon/exit_codes.hpp"
+#include "host/http/connections.hpp"
 
 namespace stepd::daemon {
 
@@ -18,6 +18,13 @@ rlimit limit_now() {
   rlimit limit{};
   ::getrlimit(RLIMIT_NOFILE, &limit);
   return limit;
+}
+
+std::uint64_t files_besides_sockets(const Config& config, std::size_t plugins) {
+  constexpr std::uint64_t always = 64;  // the database with its readers, locks, watches
+  constexpr std::uint64_t each_process = 8;
+  constexpr std::uint64_t each_call = 2;  // a large message travels in a file
+  return always + plugins * (each_process + config.workers) + each_call * config.workers;
 }
 
 }  // namespace
@@ -44,21 +51,23 @@ RaisedFileLimit::~RaisedFileLimit() {
 }
 
 std::uint64_t files_at_most(const Config& config, std::size_t plugins) {
-  constexpr std::uint64_t always = 64;      // the database with its readers, locks, watches
-  constexpr std::uint64_t each_stream = 2;  // the socket, and what wakes its thread
-  constexpr std::uint64_t each_process = 8;
-  constexpr std::uint64_t each_call = 2;  // a large message travels in a file
-  const http::HttpSettings door;
-  const std::uint64_t budgets = config.listen.size() <= 1 && config.listen_dtm.empty() ? 1 : 2;
-  return always + budgets * (door.connections_max + each_stream * door.streams_max) +
-         plugins * (each_process + config.workers) + each_call * config.workers;
+  return files_besides_sockets(config, plugins) + http::sockets_at_most(config.connections_max);
+}
+
+std::size_t connections_within(std::uint64_t allowed, const Config& config, std::size_t plugins) {
+  constexpr std::size_t least = 256;
+  const std::uint64_t others = files_besides_sockets(config, plugins);
+  std::size_t limit = config.connections_max;
+  while (limit > least && others + http::sockets_at_most(limit) > allowed) --limit;
+  return limit;
 }
 
 std::string too_few_files(std::uint64_t allowed, std::uint64_t needed) {
   if (needed <= allowed) return {};
   return "stepd may open " + std::to_string(allowed) + " files and needs up to " +
          std::to_string(needed) +
-         ": raise the hard limit (LimitNOFILE= in the unit, or ulimit -Hn), or set fewer workers";
+         ": raise the hard limit (LimitNOFILE= in the unit, or ulimit -Hn), or lower workers or "
+         "connections_max";
 }
 
 }  // namespace stepd::daemon

@@ -32,6 +32,11 @@ class RaisedFileLimit {
 /// How many files are open at a time when all is used that may be, with so many plugins.
 [[nodiscard]] std::uint64_t files_at_most(const Config& config, std::size_t plugins);
 
+/// `connections_max`, lowered so that clients leave enough files for the store and the plugins, but
+/// not below 256.
+[[nodiscard]] std::size_t connections_within(std::uint64_t allowed, const Config& config,
+                                             std::size_t plugins);
+
 /// That these may not all be open, and what to do; empty: they may.
 [[nodiscard]] std::string too_few_files(std::uint64_t allowed, std::uint64_t needed);
 

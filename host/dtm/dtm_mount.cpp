@@ -11,7 +11,7 @@
 namespace stepd::http {
 namespace {
 
-Reply answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
+Answer answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
   const access::Deed deed{
       .tenant = std::string(dtm_tenant), .verb = "dtm", .details = std::string(head.path)};
   const bool may_undo = head.path.starts_with(dtm_steps_base);
@@ -20,6 +20,7 @@ Reply answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
     return telling_of_damage(scope.host, [&] { return answer_dtm(scope, head, body); });
   };
   if (!scope.settings.audits_submits || (head.method != "POST" && !may_undo)) return work();
+  static_cast<void>(body.all(scope.settings.job_bytes_max));  // before any side effect
   Announced announced(scope, deed);
   Reply reply = announced.unless_refused(work);
   announced.conclude({.outcome = reply.status == 200 ? access::outcome_done

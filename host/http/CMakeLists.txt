@@ -1,2 +1,4 @@
 stepd_add_room(stepd_http
   LIBRARIES stepd_text Poco::Net Poco::Crypto Poco::Foundation OpenSSL::SSL Threads::Threads)
+# The only source with Boost.Asio, which is slow to compile.
+set_source_files_properties(event_loop.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

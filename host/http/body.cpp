@@ -28,6 +28,7 @@ Body::Body(Wire& wire, const Head& head)
       chunked_(head.chunked),
       invited_(!head.expects_continue),
       finished_(!head.chunked && head.length == 0),
+      part_(head.chunked ? Part::chunk_size : Part::data),
       declared_(head.length),
       left_(head.length),
       bytes_max_(std::numeric_limits<std::uint64_t>::max()) {}
@@ -41,21 +42,35 @@ std::string_view Body::all(std::uint64_t bytes_max) {
   limit(bytes_max);
   if (bytes_ > bytes_max) too_large(bytes_max, true, bytes_max);
   if (all_) return *all_;
-  const std::string_view first = piece();
-  if (finished_) return all_.emplace(text::without_mark(first));
-  whole_.clear();
-  if (!chunked_) whole_.reserve(declared_);
-  for (auto next = first; !next.empty(); next = piece()) {
-    whole_ += next;
+  if (bytes_ == 0 && !fault_) {
+    const std::string_view first = piece();
+    if (finished_) return all_.emplace(text::without_mark(first));
+    whole_ = first;
   }
+  if (!gather()) throw BodyIncomplete{};
+  if (fault_) throw Refusal(*fault_);
   return all_.emplace(text::without_mark(whole_));
+}
+
+bool Body::gather() {
+  if (fault_) return true;
+  try {
+    for (auto next = piece(); !next.empty(); next = piece()) whole_ += next;
+  } catch (const Refusal& refusal) {
+    fault_ = refusal.problem;
+  }
+  return finished_ || fault_.has_value();
 }
 
 std::string_view Body::piece() {
   let_go();
-  if (chunked_ && !in_chunk_ && !finished_) begin_chunk();
+  is_starved_ = false;
+  while (!finished_ && (part_ != Part::data || wire_.buffered().empty())) {
+    if (part_ != Part::data && read_framing_line()) continue;
+    is_starved_ = !receive();
+    if (is_starved_) return {};
+  }
   if (finished_) return {};
-  while (wire_.buffered().empty()) receive();
   const auto bytes =
       static_cast<std::size_t>(std::min<std::uint64_t>(left_, wire_.buffered().size()));
   left_ -= bytes;
@@ -63,72 +78,52 @@ std::string_view Body::piece() {
   given_ = bytes;
   bytes_ += bytes;
   if (bytes_ > bytes_max_) too_large(bytes_max_, true, bytes_max_);
-  if (left_ == 0) chunked_ ? void(in_chunk_ = false) : void(finished_ = true);
+  if (left_ == 0) chunked_ ? void(part_ = Part::chunk_end) : void(finished_ = true);
   return piece;
 }
 
 void Body::let_go() { wire_.take(std::exchange(given_, 0)); }
 
-/// The client waits to be told that its body is wanted.
-void Body::invite() {
-  if (std::exchange(invited_, true)) return;
-  if (!wire_.send("HTTP/1.1 100 Continue\r\n\r\n")) throw ClientGone{};
-}
-
-void Body::receive() {
-  invite();
-  switch (wire_.receive()) {
-    case Wire::Arrival::bytes:
-      return;
-    case Wire::Arrival::closed:
-      throw ClientGone{};
-    case Wire::Arrival::slow:
-      refuse(408, "too_slow", "the body did not arrive in time: send the request again");
+bool Body::receive() {
+  // The client waits to be told that its body is wanted.
+  if (!std::exchange(invited_, true)) wire_.send("HTTP/1.1 100 Continue\r\n\r\n");
+  const Wire::Arrival arrival = wire_.receive();
+  if (arrival == Wire::Arrival::closed) throw ClientGone{};
+  if (arrival == Wire::Arrival::slow) {
+    refuse(408, "too_slow", "the body did not arrive in time: send the request again");
   }
+  return arrival == Wire::Arrival::bytes;
 }
 
-std::string_view Body::line() {
+/// False: the line has not arrived. Trailer fields mean nothing here and are dropped.
+bool Body::read_framing_line() {
   constexpr std::size_t bytes_max = 1024;
-  for (;;) {
-    const auto end = wire_.buffered().find("\r\n");
-    if (end != std::string_view::npos && end <= bytes_max) return wire_.buffered().substr(0, end);
+  constexpr int trailer_lines_max = 100;
+  const auto end = wire_.buffered().substr(0, bytes_max + 2).find("\r\n");
+  if (end == std::string_view::npos) {
     if (wire_.buffered().size() > bytes_max) bad_chunk();
-    receive();
+    return false;
   }
+  const std::string_view line = wire_.buffered().substr(0, end);
+  wire_.take(end + 2);
+  if (part_ == Part::chunk_size) {
+    begin_chunk(line);
+  } else if (part_ == Part::chunk_end) {
+    if (!line.empty()) bad_chunk();
+    part_ = Part::chunk_size;
+  } else {
+    finished_ = line.empty();
+    if (!finished_ && ++trailer_lines_ == trailer_lines_max) bad_chunk();
+  }
+  return true;
 }
 
-void Body::begin_chunk() {
-  if (chunk_before_) end_chunk();
-  chunk_before_ = true;
-  const std::string_view text = line();
-  const auto stop = text.find_first_of("; \t");
-  const std::string_view digits = text.substr(0, stop);
+void Body::begin_chunk(std::string_view line) {
+  const std::string_view digits = line.substr(0, line.find_first_of("; \t"));
   const auto [end, error] =
       std::from_chars(digits.data(), digits.data() + digits.size(), left_, 16);
   if (error != std::errc() || end != digits.data() + digits.size()) bad_chunk();
-  wire_.take(text.size() + 2);
-  if (left_ == 0) return read_trailer();
-  in_chunk_ = true;
-}
-
-/// Behind every chunk stands an empty line.
-void Body::end_chunk() {
-  if (!line().empty()) bad_chunk();
-  wire_.take(2);
-}
-
-/// Trailer fields mean nothing here and are dropped.
-void Body::read_trailer() {
-  constexpr int lines_max = 100;
-  for (int lines = 0; lines < lines_max; ++lines) {
-    const std::size_t bytes = line().size();
-    wire_.take(bytes + 2);
-    if (bytes == 0) {
-      finished_ = true;
-      return;
-    }
-  }
-  bad_chunk();
+  part_ = left_ == 0 ? Part::trailer : Part::data;
 }
 
 BodyLines::Line BodyLines::cut(std::size_t bytes) {
@@ -155,6 +150,7 @@ std::optional<BodyLines::Line> BodyLines::next() {
     skipping_ = skipping_ || kept_.size() + piece_.size() > bytes_max_;
     skipping_ ? kept_.clear() : void(kept_ += piece_);
     piece_ = body_.piece();
+    if (body_.is_starved()) return std::nullopt;
     ended_ = piece_.empty();
   }
   if (kept_.empty() && !skipping_) return std::nullopt;

@@ -6,26 +6,37 @@
 #include <string_view>
 
 #include "host/http/head.hpp"
+#include "host/http/problem.hpp"
 #include "host/http/wire.hpp"
 
 namespace stepd::http {
 
-/// The body of one request, read as it is asked for. What is wrong with it (too large, cut off, too
-/// slow) is thrown as Refusal, or as ClientGone when nobody is left to be told.
+/// The body of one request, read as it is asked for; nothing blocks. What is wrong with it (too
+/// large, cut off, too slow) is thrown as Refusal, or as ClientGone when nobody is left to be told.
 class Body {
  public:
   Body(Wire& wire, const Head& head);
 
   /// The whole body, without a byte-order mark; refused when it has more than `bytes_max` bytes.
-  /// May be asked for again; valid until `let_go`.
+  /// May be asked for again; valid until the route returns. If it has not arrived yet, this throws
+  /// BodyIncomplete and the route is run again later, so call it before any side effect.
   [[nodiscard]] std::string_view all(std::uint64_t bytes_max);
+
+  /// After BodyIncomplete, collects what has arrived. True: `all` will now return or refuse.
+  [[nodiscard]] bool gather();
+  [[nodiscard]] std::size_t gathered_bytes() const { return whole_.size(); }
 
   /// From here on a body of more bytes is refused: at once when it says its length, else as soon as
   /// they have come.
   void limit(std::uint64_t bytes_max);
 
-  /// The next piece; empty at the end. Valid until the next call.
+  /// The next piece, valid until the next call; empty at the end or if none has arrived.
   [[nodiscard]] std::string_view piece();
+  /// The last piece was empty because none had arrived.
+  [[nodiscard]] bool is_starved() const { return is_starved_; }
+
+  /// Takes more bytes into the wire's buffer. False: none have arrived.
+  [[nodiscard]] bool receive();
 
   /// What was handed out last is not looked at any more.
   void let_go();
@@ -34,19 +45,18 @@ class Body {
   [[nodiscard]] bool finished() const { return finished_; }
 
  private:
-  void invite();
-  void receive();
-  [[nodiscard]] std::string_view line();
-  void begin_chunk();
-  void end_chunk();
-  void read_trailer();
+  enum class Part : std::uint8_t { chunk_size, data, chunk_end, trailer };
+
+  [[nodiscard]] bool read_framing_line();
+  void begin_chunk(std::string_view line);
 
   Wire& wire_;
   bool chunked_;
   bool invited_;
   bool finished_;
-  bool in_chunk_ = false;
-  bool chunk_before_ = false;  // whose end has not been read yet
+  bool is_starved_ = false;
+  Part part_;  // what comes next
+  int trailer_lines_ = 0;
   std::uint64_t declared_;
   std::uint64_t left_;  // of the body, or of the present chunk
   std::uint64_t bytes_max_;
@@ -54,7 +64,11 @@ class Body {
   std::size_t given_ = 0;    // bytes of the wire's buffer that were handed out last
   std::string whole_;
   std::optional<std::string_view> all_;  // once it has been asked for
+  std::optional<Problem> fault_;         // that `gather` has met
 };
+
+/// See Body::all. Like ClientGone it is no std::exception, because only the connection handles it.
+struct BodyIncomplete {};
 
 /// The client closed the connection in the middle of a request.
 struct ClientGone {};
@@ -68,8 +82,9 @@ class BodyLines {
     std::string_view text;  // valid until the next call
     bool too_long = false;  // it was skipped; `text` is empty
   };
-  /// Absent at the end.
+  /// Absent at the end, and while no further line has arrived.
   [[nodiscard]] std::optional<Line> next();
+  [[nodiscard]] bool has_ended() const { return ended_; }
 
  private:
   [[nodiscard]] Line cut(std::size_t bytes);

@@ -1,17 +1,19 @@
 #include "host/http/connection.hpp"
 
-#include <poll.h>
-#include <sys/socket.h>
-
-#include <array>
-#include <cerrno>
+#include <algorithm>
 #include <chrono>
 #include <exception>
+#include <utility>
 
 #include "host/http/text.hpp"
 
 namespace stepd::http {
 namespace {
+
+using What = Await::What;
+
+/// A body up to this size is awaited before its route runs; the route decides about a larger one.
+constexpr std::size_t small_body_bytes_max = std::size_t{16} << 10U;
 
 std::string fields_of(const Download& download) {
   std::string fields = "Content-Type: " + std::string(download.content_type) + "\r\n";
@@ -19,38 +21,9 @@ std::string fields_of(const Download& download) {
   return fields;
 }
 
-/// The client's end of an event stream.
-class WirePort final : public StreamPort {
- public:
-  explicit WirePort(Wire& wire) : wire_(wire) {}
-
-  bool send(std::string_view bytes) override { return wire_.send(bytes); }
-
-  Wake wait(int descriptor, std::chrono::milliseconds at_most) override {
-    const auto until = std::chrono::steady_clock::now() + at_most;
-    for (;;) {
-      const auto left =
-          std::chrono::ceil<std::chrono::milliseconds>(until - std::chrono::steady_clock::now());
-      if (left.count() <= 0) return Wake::time;
-      std::array<pollfd, 2> waits{pollfd{descriptor, POLLIN, 0},
-                                  pollfd{wire_.descriptor(), POLLIN | POLLRDHUP, 0}};
-      const int ready = ::poll(waits.data(), waits.size(), static_cast<int>(left.count()));
-      if (ready < 0 && errno != EINTR) return Wake::gone;
-      if (ready < 0) continue;
-      if (waits[1].revents != 0 && client_left()) return Wake::gone;
-      if (waits[0].revents != 0) return Wake::signal;
-    }
-  }
-
- private:
-  /// A client that watches has nothing more to say: whatever it sends is dropped.
-  bool client_left() {
-    wire_.take(wire_.buffered().size());
-    return wire_.receive() != Wire::Arrival::bytes;
-  }
-
-  Wire& wire_;
-};
+bool may_run(Lane needed, const Wakeup& wakeup) {
+  return needed == Lane::quick || needed == wakeup.lane || wakeup.lane == Lane::request;
+}
 
 }  // namespace
 
@@ -58,153 +31,324 @@ std::string failure(const Head& head, const std::exception& error) {
   return "request failed path=" + in_quotes(head.path) + " reason=" + in_quotes(error.what());
 }
 
-void Connection::serve() {
-  After after = After::next;
-  while (after == After::next) after = serve_one();
-  wire_.say_goodbye();
-  if (after == After::close_gently) wire_.close_gently();
-}
+Connection::Connection(Wire wire, std::unique_ptr<Connections::Place> place,
+                       const ConnectionScope& scope, RequestHandler handler)
+    : wire_(std::move(wire)),
+      place_(std::move(place)),
+      scope_(scope),
+      handler_(std::move(handler)) {}
 
-Connection::After Connection::serve_one() {
-  Head head;
+/// Output is sent before anything else happens, so a client that does not read causes no work.
+Await Connection::advance(const Wakeup& wakeup) noexcept {
+  if (wakeup.may_read) wire_.allow_read();
+  is_due_ = is_due_ || wakeup.is_woken;
+  has_had_turn_ = false;
   try {
-    if (!read_head()) return After::close;
-    head = parse_head(head_text_, scope_.head_limits);
-  } catch (const Refusal& refusal) {
-    return send(reply_to(refusal.problem), "", false) ? After::close_gently : After::close;
-  }
-  Body body(wire_, head);
-  try {
-    Answer given = answer(head, body);
-    if (const auto* events = std::get_if<Stream>(&given)) {
-      if (head.method != "HEAD") return stream(*events);
-      given = Reply{.content_type = "text/event-stream", .is_endless = true};
+    for (;;) {
+      if (!wire_.flush()) return {What::writable, wire_.send_by()};
+      const Step next = step(wakeup);
+      if (next && !wire_.has_output()) return *next;
     }
-    if (const auto* download = std::get_if<Download>(&given)) {
-      if (head.method != "HEAD") return run(download->content, fields_of(*download));
-      given = Reply{.content_type = download->content_type, .is_endless = true};
-    }
-    body.let_go();
-    const bool keeps_alive = head.keeps_alive && body.finished() && !scope_.ending;
-    if (!send(std::get<Reply>(given), head.method, keeps_alive)) return After::close;
-    if (keeps_alive) return After::next;
-    return body.finished() && wire_.buffered().empty() ? After::close : After::close_gently;
   } catch (const ClientGone&) {
-    return After::close;
+    return {What::end};
+  } catch (const std::exception& error) {
+    scope_.report("connection failed reason=" + in_quotes(error.what()));
+    return {What::end};
   }
 }
 
-bool Connection::read_head() {
-  wire_.begin_request();
-  std::size_t searched = 0;
-  for (;;) {
-    while (wire_.buffered().starts_with("\r\n")) {
-      wire_.take(2);
-      searched = 0;
-    }
-    const std::string_view text = wire_.buffered();
-    const auto end = text.find("\r\n\r\n", searched < 3 ? 0 : searched - 3);
-    const std::size_t bytes = end == std::string_view::npos ? text.size() : end + 4;
-    if (bytes > scope_.head_limits.bytes_max) {
-      refuse(431, "head_too_large",
-             "the request head has more than " + std::to_string(scope_.head_limits.bytes_max) +
-                 " bytes");
-    }
-    if (end != std::string_view::npos) {
-      head_text_.assign(text.substr(0, bytes));
-      wire_.take(bytes);
-      return true;
-    }
-    searched = text.size();
-    const Wire::Arrival arrival = wire_.receive();
-    if (searched == 0 && !wire_.buffered().empty()) {
-      wire_.begin_request();  // until then it was idle, which is no delay
-      continue;
-    }
-    switch (arrival) {
-      case Wire::Arrival::bytes:
-        break;
-      case Wire::Arrival::closed:
-        return false;
-      case Wire::Arrival::slow:
-        if (wire_.buffered().empty()) return false;
-        refuse(408, "too_slow", "the request did not arrive in time: send it again");
-    }
+Connection::Step Connection::step(const Wakeup& wakeup) try {
+  switch (phase_) {
+    case Phase::head:
+      return read_head();
+    case Phase::small_body:
+      return read_small_body();
+    case Phase::route:
+      return run_route(wakeup);
+    case Phase::large_body:
+      return read_large_body();
+    case Phase::pending:
+      return poll_pending(wakeup);
+    case Phase::stream:
+      return feed_stream(wakeup);
+    case Phase::download:
+      return produce(wakeup, Lane::request);
+    case Phase::replied:
+      return end_request();
+    case Phase::closing:
+      return close();
+    case Phase::lingering:
+      break;
   }
+  return linger();
+} catch (const Refusal& refusal) {
+  reply(reply_to(refusal.problem), false);
+  return std::nullopt;
 }
 
-/// Every trouble of a request ends here as a problem document.
-Answer Connection::answer(const Head& head, Body& body) {
+Connection::Step Connection::read_head() {
+  while (wire_.buffered().starts_with("\r\n")) {
+    wire_.take(2);
+    searched_ = 0;
+  }
+  const std::string_view text = wire_.buffered();
+  const auto end = text.find("\r\n\r\n", searched_ < 3 ? 0 : searched_ - 3);
+  const std::size_t bytes = end == std::string_view::npos ? text.size() : end + 4;
+  if (bytes > scope_.head_limits.bytes_max) {
+    refuse(431, "head_too_large",
+           "the request head has more than " + std::to_string(scope_.head_limits.bytes_max) +
+               " bytes");
+  }
+  if (end != std::string_view::npos) {
+    head_text_.assign(text.substr(0, bytes));
+    wire_.take(bytes);
+    head_ = parse_head(head_text_, scope_.head_limits);
+    body_ = std::make_unique<Body>(wire_, head_);
+    phase_ = Phase::small_body;
+    if (place_->is_refused()) refuse_at_once();
+    return std::nullopt;
+  }
+  searched_ = text.size();
+  const Wire::Arrival arrival = wire_.receive();
+  if (searched_ == 0 && !wire_.buffered().empty()) {
+    wire_.begin_request();  // until then it was idle, which is no delay
+    return std::nullopt;
+  }
+  if (arrival == Wire::Arrival::none) return readable();
+  if (arrival == Wire::Arrival::slow && !wire_.buffered().empty()) {
+    refuse(408, "too_slow", "the request did not arrive in time: send it again");
+  }
+  if (arrival != Wire::Arrival::bytes) phase_ = Phase::closing;
+  return std::nullopt;
+}
+
+Connection::Step Connection::read_small_body() {
+  std::optional<std::string_view> body;
+  if (!head_.chunked && !head_.expects_continue && head_.length <= small_body_bytes_max) {
+    while (wire_.buffered().size() < head_.length) {
+      if (!body_->receive()) return readable();
+    }
+    body = wire_.buffered().substr(0, head_.length);
+  }
+  route_lane_ = scope_.handler.lane_of(head_, body);
+  phase_ = Phase::route;
+  return std::nullopt;
+}
+
+Connection::Step Connection::run_route(const Wakeup& wakeup) {
+  if (route_lane_ == Lane::quick && wakeup.is_stalled) route_lane_ = Lane::request;
+  if (!may_run(route_lane_, wakeup)) return Await{.what = What::lane, .lane = route_lane_};
+  Answer answer;
   try {
-    return handler_(head, body);
+    answer = handler_(head_, *body_);
+  } catch (const BodyIncomplete&) {
+    phase_ = Phase::large_body;
+    return std::nullopt;
+  } catch (const std::exception&) {
+    answer = reply_to_exception();
+  }
+  body_->let_go();
+  take(std::move(answer));
+  return std::nullopt;
+}
+
+Connection::Step Connection::read_large_body() {
+  if (body_->gather()) {
+    phase_ = Phase::route;
+    return std::nullopt;
+  }
+  if (!place_->hold_body_bytes(body_->gathered_bytes())) {
+    refuse(503, "too_many_uploads",
+           "too many large requests are being received; nothing was recorded: try again later");
+  }
+  return readable();
+}
+
+Connection::Step Connection::poll_pending(const Wakeup& wakeup) {
+  const bool may_have_body = body_->is_starved() && (wire_.may_read() || wire_.is_broken());
+  is_due_ = is_due_ || may_have_body || Clock::now() >= due_at_;
+  if (!is_due_ && !body_->is_starved()) return watch_client();
+  if (!is_due_) return Await{What::readable, std::min(due_at_, wire_.receive_by())};
+  const Lane lane = pending_->lane();
+  if (!may_run(lane, wakeup)) return Await{.what = What::lane, .lane = lane};
+  is_due_ = false;
+  is_last_ = is_last_ || scope_.ending;
+  std::optional<Answer> answer;
+  try {
+    answer = pending_->poll({.wake = wakeup.wake, .is_last = is_last_});
+  } catch (const std::exception&) {
+    answer = reply_to_exception();
+  }
+  if (answer) {
+    take(*std::move(answer));
+  } else {
+    due_at_ = Clock::now() + pending_->patience();
+  }
+  return std::nullopt;
+}
+
+/// Reads ahead while a request waits, to notice that the client has left or the server stops.
+Connection::Step Connection::watch_client() {
+  if (is_last_) return Await{What::wake, due_at_};
+  const bool has_room = wire_.buffered().size() < small_body_bytes_max;
+  if (scope_.ending || (has_room && wire_.receive() == Wire::Arrival::closed)) {
+    is_last_ = is_due_ = true;
+    return std::nullopt;
+  }
+  if (has_room) return Await{What::readable, due_at_};
+  return Await{What::wake, std::min(due_at_, Clock::now() + std::chrono::seconds(1))};
+}
+
+/// A client that watches has nothing more to say: whatever it sends is dropped.
+Connection::Step Connection::feed_stream(const Wakeup& wakeup) {
+  const bool has_left = wire_.receive() == Wire::Arrival::closed;
+  wire_.take(wire_.buffered().size());
+  if (!has_left) return produce(wakeup, Lane::update);
+  phase_ = Phase::closing;
+  return std::nullopt;
+}
+
+Connection::Step Connection::produce(const Wakeup& wakeup, Lane lane) {
+  is_due_ = is_due_ || wire_.is_broken() || Clock::now() >= due_at_;
+  if (!is_due_) return Await{phase_ == Phase::stream ? What::readable : What::wake, due_at_};
+  if (has_had_turn_) return Await{What::next_turn};
+  if (!may_run(lane, wakeup)) return Await{.what = What::lane, .lane = lane};
+  has_had_turn_ = true;
+  const bool is_last = wire_.is_broken();
+  std::string out;
+  Source::Next next = Source::Next::end;
+  try {
+    next = source_->produce(out, {.wake = wakeup.wake, .is_last = is_last});
+  } catch (const std::exception& error) {
+    // The status has been sent long ago; the client sees the end and comes back.
+    scope_.report("event stream failed reason=" + in_quotes(error.what()));
+  }
+  wire_.send(out);
+  is_due_ = next == Source::Next::more;
+  due_at_ = Clock::now() + source_->patience();
+  if (next == Source::Next::end || is_last) phase_ = Phase::closing;
+  return std::nullopt;
+}
+
+Connection::Step Connection::end_request() {
+  if (wire_.is_broken()) return Await{What::end};
+  body_.reset();
+  static_cast<void>(place_->hold_body_bytes(0));
+  head_ = {};
+  searched_ = 0;
+  is_due_ = is_last_ = false;
+  wire_.begin_request();
+  phase_ = Phase::head;
+  // Other connections go first if this one has sent several requests at once.
+  return wire_.buffered().empty() ? Step() : Await{What::next_turn};
+}
+
+Connection::Step Connection::close() {
+  wire_.say_goodbye();
+  if (!lingers_ || wire_.is_broken()) return Await{What::end};
+  wire_.begin_lingering();
+  phase_ = Phase::lingering;
+  return std::nullopt;
+}
+
+Connection::Step Connection::linger() {
+  constexpr std::size_t bytes_max = std::size_t{128} << 20U;
+  dropped_bytes_ += wire_.buffered().size();
+  wire_.take(wire_.buffered().size());
+  if (dropped_bytes_ >= bytes_max) return Await{What::end};
+  const Wire::Arrival arrival = wire_.receive();
+  if (arrival == Wire::Arrival::bytes) return std::nullopt;
+  return arrival == Wire::Arrival::none ? readable() : Await{What::end};
+}
+
+/// Inside a catch block. Every trouble of a request ends here as a problem document.
+Reply Connection::reply_to_exception() const {
+  try {
+    throw;
   } catch (const Refusal& refusal) {
     Reply reply = reply_to(refusal.problem);
     if (reply.status == 401) reply.fields = "WWW-Authenticate: Bearer\r\n";
     return reply;
   } catch (const std::exception& error) {
-    scope_.report(failure(head, error));
+    scope_.report(failure(head_, error));
     return reply_to({.status = 500,
                      .code = "broken",
                      .detail = std::string("this is a fault of stepd's own: ") + error.what()});
   }
 }
 
-Connection::After Connection::stream(const Stream& stream) {
-  if (!scope_.begin_stream()) {
-    const Problem full{.status = 503,
-                       .code = "too_many_streams",
-                       .detail = "too many event streams are open: close one, or try again later"};
-    return send(reply_to(full), "", false) ? After::close_gently : After::close;
+void Connection::take(Answer answer) {
+  auto* const later = std::get_if<Later>(&answer);
+  pending_ = later != nullptr ? std::move(later->pending) : nullptr;
+  place_->set_waiting(later != nullptr);
+  is_due_ = true;
+  const bool wants_content = head_.method != "HEAD";
+  if (later != nullptr) {
+    phase_ = Phase::pending;
+  } else if (auto* download = std::get_if<Download>(&answer)) {
+    if (!wants_content) {
+      return reply({.content_type = download->content_type, .is_endless = true}, true);
+    }
+    begin_source(std::move(download->source), fields_of(*download), Phase::download);
+  } else if (auto* stream = std::get_if<Stream>(&answer)) {
+    if (!wants_content) {
+      return reply({.content_type = "text/event-stream", .is_endless = true}, true);
+    }
+    if (!place_->become_stream()) {
+      refuse(503, "too_many_streams",
+             "too many connections are open for another event stream: close one, try again later, "
+             "or raise connections_max in the configuration");
+    }
+    begin_source(std::move(stream->source), "Content-Type: text/event-stream\r\n", Phase::stream);
+  } else {
+    reply(std::get<Reply>(answer), true);
   }
-  return run(stream, "Content-Type: text/event-stream\r\n");
 }
 
-Connection::After Connection::run(const Stream& stream, const std::string& fields) {
-  WirePort port(wire_);
-  // The stream finds out itself that the client has gone, and may have something to conclude.
-  static_cast<void>(port.send("HTTP/1.1 200 OK\r\n" + date_field() + fields +
-                              "Cache-Control: no-store\r\nConnection: close\r\n\r\n"));
-  try {
-    stream(port);
-  } catch (const std::exception& error) {
-    // The status has been sent long ago; the client sees the end and comes back.
-    scope_.report("event stream failed reason=" + in_quotes(error.what()));
+void Connection::begin_source(std::shared_ptr<Source> source, const std::string& fields,
+                              Phase phase) {
+  wire_.send("HTTP/1.1 200 OK\r\n" + date_field() + fields +
+             "Cache-Control: no-store\r\nConnection: close\r\n\r\n");
+  source_ = std::move(source);
+  phase_ = phase;
+}
+
+void Connection::reply(const Reply& reply, bool may_keep_alive) {
+  if (body_) body_->let_go();
+  const bool is_read = may_keep_alive && body_->finished();
+  const bool keeps_alive = is_read && head_.keeps_alive && !scope_.ending;
+  lingers_ = !keeps_alive && (!is_read || !wire_.buffered().empty());
+  phase_ = keeps_alive ? Phase::replied : Phase::closing;
+
+  std::string head;
+  head.reserve(256);
+  head += "HTTP/1.1 ";
+  head += std::to_string(reply.status);
+  head += ' ';
+  head += phrase(reply.status);
+  head += "\r\n";
+  head += date_field();
+  if (!reply.content_type.empty()) {
+    head += "Content-Type: ";
+    head += reply.content_type;
+    head += "\r\n";
+    if (!reply.is_endless) head += "Content-Length: " + std::to_string(reply.body.size()) + "\r\n";
   }
-  return After::close;
+  head += "Cache-Control: no-store\r\n";
+  head += reply.fields;
+  head += keeps_alive ? "\r\n" : "Connection: close\r\n\r\n";
+  wire_.send(head);
+  if (head_.method != "HEAD") wire_.send(reply.body);
 }
 
 /// Made anew each second.
 const std::string& Connection::date_field() {
-  const auto now = std::chrono::floor<std::chrono::seconds>(scope_.now());
+  const auto now = std::chrono::floor<std::chrono::seconds>(scope_.handler.now());
   if (date_field_.empty() || now != dated_) {
     date_field_ = "Date: " + to_http_date(now) + "\r\n";
     dated_ = now;
   }
   return date_field_;
-}
-
-bool Connection::send(const Reply& reply, std::string_view method, bool keeps_alive) {
-  constexpr std::size_t together_bytes_max = 64 * 1024;
-  out_.clear();
-  out_ += "HTTP/1.1 ";
-  out_ += std::to_string(reply.status);
-  out_ += ' ';
-  out_ += phrase(reply.status);
-  out_ += "\r\n";
-  out_ += date_field();
-  if (!reply.content_type.empty()) {
-    out_ += "Content-Type: ";
-    out_ += reply.content_type;
-    out_ += "\r\n";
-    if (!reply.is_endless) out_ += "Content-Length: " + std::to_string(reply.body.size()) + "\r\n";
-  }
-  out_ += "Cache-Control: no-store\r\n";
-  out_ += reply.fields;
-  out_ += keeps_alive ? "\r\n" : "Connection: close\r\n\r\n";
-  if (method == "HEAD") return wire_.send(out_);
-  if (reply.body.size() > together_bytes_max) return wire_.send(out_) && wire_.send(reply.body);
-  out_ += reply.body;
-  return wire_.send(out_);
 }
 
 }  // namespace stepd::http

@@ -3,9 +3,13 @@
 #include <atomic>
 #include <exception>
 #include <functional>
+#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
+#include "host/http/connections.hpp"
+#include "host/http/event_loop.hpp"
 #include "host/http/handler.hpp"
 #include "host/http/wire.hpp"
 
@@ -13,10 +17,9 @@ namespace stepd::http {
 
 /// What all connections share. Outlives them.
 struct ConnectionScope {
-  const std::function<text::Instant()>& now;
+  const Handler& handler;
   HeadLimits head_limits;
-  /// Takes a place among the event streams; false: there is none left.
-  std::function<bool()> begin_stream;
+  Reply too_many;  // for a connection beyond the limit
   /// For what broke in here: answered with 500, and told to whoever runs the host.
   std::function<void(const std::string&)> report;
   const std::atomic<bool>& ending;
@@ -24,32 +27,81 @@ struct ConnectionScope {
 
 /// One client's connection: reads requests and answers them one after the other, until the client
 /// goes, keeps us waiting, or sends what cannot be told apart from the next request any more.
-class Connection {
+///
+///     head -> small_body -> route -> replied -> head
+///                           route <-> large_body
+///                           route -> pending -> replied
+///                           route -> stream or download -> closing
+///     head, replied -> closing -> lingering
+class Connection final : public SocketTask {
  public:
-  Connection(Wire wire, const ConnectionScope& scope, RequestHandler handler)
-      : wire_(std::move(wire)), scope_(scope), handler_(std::move(handler)) {}
+  Connection(Wire wire, std::unique_ptr<Connections::Place> place, const ConnectionScope& scope,
+             RequestHandler handler);
 
-  void serve();
+  /// Sends the refusal without waiting for a request.
+  void refuse_at_once() { reply(scope_.too_many, false); }
+
+  [[nodiscard]] Await advance(const Wakeup& wakeup) noexcept override;
 
  private:
-  enum class After { next, close, close_gently };
+  using Clock = Wire::Clock;
+  enum class Phase : std::uint8_t {
+    head,
+    small_body,
+    route,
+    large_body,
+    pending,
+    stream,
+    download,
+    replied,
+    closing,
+    lingering
+  };
+  /// What a phase waits for; absent: the next step can follow at once.
+  using Step = std::optional<Await>;
 
-  [[nodiscard]] After serve_one();
-  /// False: there is no further request.
-  [[nodiscard]] bool read_head();
-  [[nodiscard]] Answer answer(const Head& head, Body& body);
-  [[nodiscard]] After stream(const Stream& stream);
-  [[nodiscard]] After run(const Stream& stream, const std::string& fields);
+  [[nodiscard]] Step step(const Wakeup& wakeup);
+  [[nodiscard]] Step read_head();
+  [[nodiscard]] Step read_small_body();
+  [[nodiscard]] Step run_route(const Wakeup& wakeup);
+  [[nodiscard]] Step read_large_body();
+  [[nodiscard]] Step poll_pending(const Wakeup& wakeup);
+  [[nodiscard]] Step watch_client();
+  [[nodiscard]] Step feed_stream(const Wakeup& wakeup);
+  [[nodiscard]] Step produce(const Wakeup& wakeup, Lane lane);
+  [[nodiscard]] Step end_request();
+  [[nodiscard]] Step close();
+  [[nodiscard]] Step linger();
+
+  [[nodiscard]] Await readable() const { return {Await::What::readable, wire_.receive_by()}; }
+  [[nodiscard]] Reply reply_to_exception() const;
+  void take(Answer answer);
+  void begin_source(std::shared_ptr<Source> source, const std::string& fields, Phase phase);
+  void reply(const Reply& reply, bool may_keep_alive);
   [[nodiscard]] const std::string& date_field();
-  [[nodiscard]] bool send(const Reply& reply, std::string_view method, bool keeps_alive);
 
   Wire wire_;
+  std::unique_ptr<Connections::Place> place_;
   const ConnectionScope& scope_;
   RequestHandler handler_;
-  std::string head_text_;
-  std::string out_;
+  Phase phase_ = Phase::head;
   std::string date_field_;
   std::chrono::sys_seconds dated_{};
+  bool lingers_ = false;
+  std::size_t dropped_bytes_ = 0;
+
+  // Of the present request.
+  std::size_t searched_ = 0;  // bytes that do not hold the end of the head
+  std::string head_text_;
+  Head head_;
+  std::unique_ptr<Body> body_;
+  Lane route_lane_ = Lane::request;
+  std::shared_ptr<Pending> pending_;
+  std::shared_ptr<Source> source_;
+  Clock::time_point due_at_{};  // of the next call of either
+  bool is_due_ = false;
+  bool is_last_ = false;
+  bool has_had_turn_ = false;  // the source has been called in this advance
 };
 
 /// The log line for a request that ended with an exception.

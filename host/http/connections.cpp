@@ -1,73 +1,88 @@
 #include "host/http/connections.hpp"
 
-#include <Poco/Exception.h>
+#include <sys/socket.h>
 
-#include <system_error>
+#include <algorithm>
 #include <utility>
 
 namespace stepd::http {
+namespace {
+
+std::size_t reserve_for(std::size_t limit) {
+  return std::min(limit, std::clamp<std::size_t>(limit / 10, 4, 256));
+}
+
+}  // namespace
+
+/// Two reserves on each side, and as many connections again that are being refused.
+std::size_t sockets_at_most(std::size_t connections_max) {
+  return connections_max + 5 * reserve_for(connections_max);
+}
+
+Connections::Connections(std::size_t limit) : limit_(limit), reserve_(reserve_for(limit)) {}
+
+Connections::Place::~Place() {
+  set_waiting(false);
+  all_.body_bytes_ -= body_bytes_;
+  const std::scoped_lock lock(all_.mutex_);
+  --*count_;
+  all_.descriptors_.erase(descriptor_);
+  if (all_.descriptors_.empty()) all_.all_ended_.notify_all();
+}
 
 bool Connections::Place::become_stream() {
-  const std::lock_guard lock(all_.mutex_);
-  if (all_.streams_ == all_.budget_.streams_max) return false;
-  is_stream_ = true;
-  ++all_.streams_;
-  --all_.connections_;
-  return true;
-}
-
-bool Connections::admit(std::optional<Poco::Net::StreamSocket>& socket, Serve serve) {
-  for (Place& place : take_finished()) place.thread_.join();
-  const std::lock_guard lock(mutex_);
-  if (stopped_ || connections_ == budget_.connections_max) return false;
-  Place& place = places_.emplace_back(Place(*this, *socket));
-  try {
-    place.thread_ = std::thread([this, &place, serve = std::move(serve)] { run(place, serve); });
-  } catch (const std::system_error&) {  // no thread to be had: the same as no place
-    places_.pop_back();
+  const std::scoped_lock lock(all_.mutex_);
+  if (all_.open() > all_.limit_ && side_.streams >= all_.reserve_) {
+    ++all_.streams_refused_;
     return false;
   }
-  ++connections_;
-  // Whoever holds a copy keeps the connection open, so the place's has to be the last one.
-  socket.reset();
+  --*count_;
+  count_ = &side_.streams;
+  ++*count_;
   return true;
 }
 
-void Connections::run(Place& place, const Serve& serve) {
-  serve(place.socket_, place);
-  const std::lock_guard lock(mutex_);
-  place.is_stream_ ? --streams_ : --connections_;
-  place.over_ = true;
-  // Closed here and not when the place is cleared away: the client waits for it.
-  place.socket_ = Poco::Net::StreamSocket();
+void Connections::Place::set_waiting(bool is_waiting) {
+  if (std::exchange(is_waiting_, is_waiting) == is_waiting) return;
+  is_waiting ? ++all_.waiting_ : --all_.waiting_;
 }
 
-std::list<Connections::Place> Connections::take_finished() {
-  std::list<Place> finished;
-  const std::lock_guard lock(mutex_);
-  for (auto place = places_.begin(); place != places_.end();) {
-    const auto next = std::next(place);
-    if (place->over_) finished.splice(finished.end(), places_, place);
-    place = next;
+bool Connections::Place::hold_body_bytes(std::size_t bytes) {
+  constexpr std::size_t others_bytes_max = std::size_t{1} << 30U;
+  const std::size_t before = std::exchange(body_bytes_, bytes);
+  if (before == bytes) return true;
+  // A decrease wraps around, which unsigned addition undoes.
+  return all_.body_bytes_.fetch_add(bytes - before) - before <= others_bytes_max;
+}
+
+std::unique_ptr<Connections::Place> Connections::admit(int descriptor, bool is_unix) {
+  const std::scoped_lock lock(mutex_);
+  Side& side = is_unix ? unix_ : ports_;
+  const bool has_room = open() < limit_ || side.requests < reserve_;
+  if (!has_room) {
+    ++connections_refused_;
+    if (refused_ == reserve_) return nullptr;
   }
-  return finished;
+  std::size_t& count = has_room ? side.requests : refused_;
+  descriptors_.insert(descriptor);
+  ++count;
+  return std::unique_ptr<Place>(new Place(*this, descriptor, side, count));
 }
 
 void Connections::stop() {
-  std::list<Place> all;
-  {
-    const std::lock_guard lock(mutex_);
-    stopped_ = true;
-    for (Place& place : places_) {
-      try {
-        if (!place.over_) place.socket_.shutdownReceive();
-      } catch (const Poco::Exception&) {
-        continue;  // the client was faster
-      }
-    }
-    all.splice(all.end(), places_);
-  }
-  for (Place& place : all) place.thread_.join();
+  std::unique_lock lock(mutex_);
+  for (const int descriptor : descriptors_) ::shutdown(descriptor, SHUT_RD);
+  all_ended_.wait(lock, [this] { return descriptors_.empty(); });
+}
+
+ConnectionFigures Connections::figures() const {
+  const std::scoped_lock lock(mutex_);
+  return {.limit = limit_,
+          .open = open(),
+          .waiting = waiting_,
+          .streams = unix_.streams + ports_.streams,
+          .connections_refused = connections_refused_,
+          .streams_refused = streams_refused_};
 }
 
 }  // namespace stepd::http

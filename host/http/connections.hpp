@@ -1,66 +1,93 @@
 #pragma once
 
-#include <Poco/Net/StreamSocket.h>
-
 #include <atomic>
+#include <condition_variable>
 #include <cstddef>
-#include <functional>
-#include <list>
+#include <cstdint>
+#include <memory>
 #include <mutex>
-#include <optional>
-#include <thread>
+#include <unordered_set>
 
 namespace stepd::http {
 
-/// The threads of the connections, and how many there may be. Any thread.
-class Connections {
- public:
-  struct Budget {
-    std::size_t connections_max = 0;
-    std::size_t streams_max = 0;
-  };
-  explicit Connections(Budget budget) : budget_(budget) {}
-  ~Connections() { stop(); }
-  Connections(const Connections&) = delete;
-  Connections& operator=(const Connections&) = delete;
+struct ConnectionFigures {
+  std::size_t limit = 0;
+  std::size_t open = 0;  // including the next two
+  std::size_t waiting = 0;
+  std::size_t streams = 0;
+  std::uint64_t connections_refused = 0;
+  std::uint64_t streams_refused = 0;
+};
 
-  /// A connection's place; it becomes a stream's at most once.
+/// The most sockets that are open at once under this limit.
+[[nodiscard]] std::size_t sockets_at_most(std::size_t connections_max);
+
+/// Counts the open connections against their limit. Beyond the limit, the unix sockets and the
+/// ports each keep a reserve for requests and one for streams: strangers at a port cannot lock the
+/// operator out, and streams cannot keep requests out. Any thread.
+class Connections {
+  struct Side {
+    std::size_t requests = 0;  // connections that are no stream
+    std::size_t streams = 0;
+  };
+
+ public:
+  explicit Connections(std::size_t limit);
+
+  /// One connection's entry. Destroy it before the socket is closed.
   class Place {
    public:
-    /// False: there are streams enough already.
+    ~Place();
+    Place(const Place&) = delete;
+    Place& operator=(const Place&) = delete;
+
+    /// The connection is beyond the limit, and is open only to be told so.
+    [[nodiscard]] bool is_refused() const { return count_ == &all_.refused_; }
+    /// False: there is no room for another stream.
     [[nodiscard]] bool become_stream();
+    void set_waiting(bool is_waiting);
+    /// Accounts for the part of a body that is held in memory. False: other connections hold too
+    /// much already.
+    [[nodiscard]] bool hold_body_bytes(std::size_t bytes);
 
    private:
     friend class Connections;
-    Place(Connections& all, Poco::Net::StreamSocket socket)
-        : all_(all), socket_(std::move(socket)) {}
+    Place(Connections& all, int descriptor, Side& side, std::size_t& count)
+        : all_(all), descriptor_(descriptor), side_(side), count_(&count) {}
 
     Connections& all_;
-    Poco::Net::StreamSocket socket_;
-    bool is_stream_ = false;  // guarded by the mutex of all
-    bool over_ = false;       // likewise
-    std::thread thread_;      // belongs to admit and stop
+    const int descriptor_;
+    Side& side_;
+    std::size_t* count_;  // the counter that includes it
+    std::size_t body_bytes_ = 0;
+    bool is_waiting_ = false;
   };
-  using Serve = std::function<void(Poco::Net::StreamSocket socket, Place& place)>;
 
-  /// Serves the connection on a thread of its own and takes the socket away; false: there are
-  /// enough already, or it is over, and the socket is the caller's still.
-  [[nodiscard]] bool admit(std::optional<Poco::Net::StreamSocket>& socket, Serve serve);
+  /// Null: it is refused, and too many others are being told so.
+  [[nodiscard]] std::unique_ptr<Place> admit(int descriptor, bool is_unix);
 
   /// Ends what clients send, so that connections end once they have answered; returns when all
-  /// have.
+  /// have. Nothing may be admitted afterwards.
   void stop();
 
- private:
-  void run(Place& place, const Serve& serve);
-  [[nodiscard]] std::list<Place> take_finished();
+  [[nodiscard]] ConnectionFigures figures() const;
 
-  const Budget budget_;
-  std::mutex mutex_;
-  std::list<Place> places_;  // guarded by mutex_; likewise below
-  std::size_t connections_ = 0;
-  std::size_t streams_ = 0;
-  bool stopped_ = false;
+ private:
+  [[nodiscard]] std::size_t open() const { return descriptors_.size() - refused_; }
+
+  const std::size_t limit_;
+  const std::size_t reserve_;
+  std::atomic<std::size_t> waiting_ = 0;
+  std::atomic<std::size_t> body_bytes_ = 0;
+
+  mutable std::mutex mutex_;  // guards what follows
+  std::condition_variable all_ended_;
+  std::unordered_set<int> descriptors_;
+  Side unix_;
+  Side ports_;
+  std::size_t refused_ = 0;
+  std::uint64_t connections_refused_ = 0;
+  std::uint64_t streams_refused_ = 0;
 };
 
 }  // namespace stepd::http

@@ -10,7 +10,7 @@
 
 namespace stepd::http {
 
-/// Answers the requests of one connection, on that connection's thread. A Refusal that it throws is
+/// Answers the requests of one connection, one at a time. A Refusal that it throws is
 /// sent as its problem document; any other std::exception is reported and answered with 500.
 using RequestHandler = std::function<Answer(const Head& head, Body& body)>;
 
@@ -20,6 +20,8 @@ struct Handler {
   std::function<RequestHandler(const ListenAddress& address, Carries carries,
                                const Poco::Net::StreamSocket& socket)>
       connected;
+  /// Where a request is to be handled. `body` is absent unless it is small and has arrived.
+  std::function<Lane(const Head& head, std::optional<std::string_view> body)> lane_of;
   /// The time for the Date header.
   std::function<text::Instant()> now;
 };

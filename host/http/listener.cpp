@@ -20,7 +20,7 @@ namespace {
 namespace fs = std::filesystem;
 using Poco::Net::SocketAddress;
 
-constexpr int backlog = 512;
+constexpr int backlog = 4096;
 constexpr std::size_t path_bytes_max = sizeof(sockaddr_un{}.sun_path) - 1;
 
 ListenAddress parse_path(std::string_view text) {

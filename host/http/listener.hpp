@@ -52,6 +52,7 @@ class Listener {
   /// What a client connects to, in the form it was parsed from; with the port it got.
   [[nodiscard]] const std::string& text() const { return text_; }
   [[nodiscard]] std::optional<std::uint16_t> port() const { return port_; }
+  [[nodiscard]] int descriptor() const { return socket_.impl()->sockfd(); }
 
   /// Waits for a connection until `stop` is readable: then there is none. Throws Poco::Exception
   /// when it cannot be taken in (no descriptors, say).

@@ -52,7 +52,8 @@ class Source {
 
   enum class Next : std::uint8_t { more, wait, end };
   /// Appends to `out`. It is called again once that has been sent: at once after `more`; after
-  /// `wait` when it is woken or `patience` has passed. It is destroyed when the client leaves.
+  /// `wait` when it is woken or `patience` has passed, and sometimes for no reason. A download
+  /// whose client has left gets one more call, with `is_last`; an event stream is only destroyed.
   [[nodiscard]] virtual Next produce(std::string& out, const Turn& turn) = 0;
   [[nodiscard]] virtual std::chrono::milliseconds patience() const { return std::chrono::hours(1); }
 };
@@ -97,7 +98,8 @@ using Work = std::function<Answer()>;
 
 /// Runs `work` and passes its Reply through `finish`, whether the Reply comes now or later.
 /// `recover` is called inside a catch block when `work` or a later poll throws a std::exception;
-/// it returns the Reply, or rethrows. Either may be empty. Both must own what they capture.
+/// it returns a Reply, which goes through `finish` too, or rethrows. Either may be empty. They may
+/// be called after the route has returned.
 struct Ending {
   std::function<Reply(Reply)> finish{};
   std::function<Reply()> recover{};

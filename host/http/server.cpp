@@ -17,7 +17,7 @@
 #include <utility>
 
 #include "host/http/connection.hpp"
-#include "host/http/connections.hpp"
+#include "host/http/event_loop.hpp"
 #include "host/http/listener.hpp"
 #include "host/http/text.hpp"
 
@@ -64,16 +64,24 @@ struct Door {
   std::thread acceptor;
 };
 
+Reply too_many_connections(std::size_t limit) {
+  Reply reply = reply_to({.status = 503,
+                          .code = "too_many_connections",
+                          .detail = "the limit of " + std::to_string(limit) +
+                                    " open connections is reached: try again later, or raise "
+                                    "connections_max in the configuration"});
+  reply.fields = "Retry-After: 1\r\n";
+  return reply;
+}
+
 /// Told without waiting for it: this thread takes in everybody.
-void turn_away(const Poco::Net::StreamSocket& socket) {
-  const std::string body = to_json({.status = 503,
-                                    .code = "too_many_connections",
-                                    .detail = "too many connections are open: try again later"});
+void turn_away(int descriptor, const Reply& refusal) {
   const std::string reply =
-      "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\n"
-      "Retry-After: 1\r\nConnection: close\r\nContent-Length: " +
-      std::to_string(body.size()) + "\r\n\r\n" + body;
-  ::send(socket.impl()->sockfd(), reply.data(), reply.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+      "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\n" +
+      refusal.fields +
+      "Connection: close\r\nContent-Length: " + std::to_string(refusal.body.size()) + "\r\n\r\n" +
+      refusal.body;
+  ::send(descriptor, reply.data(), reply.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 std::string dashboard_at(const Door& door) {
@@ -88,23 +96,25 @@ std::string dashboard_at(const Door& door) {
 
 struct Server::State {
   State(Handler application, ServerSettings given)
-      : handler(std::move(application)),
-        settings(std::move(given)),
-        connections({settings.connections_max, settings.streams_max}),
-        at_ports({settings.connections_max, settings.streams_max}) {}
+      : handler(std::move(application)), settings(std::move(given)) {}
 
   Handler handler;
   ServerSettings settings;
   std::atomic<bool> ending = false;
   StopSignal stop_signal;
   std::deque<Door> doors;  // their acceptors refer to them
-  Connections connections;
-  Connections at_ports;   // strangers there cannot keep anybody from the unix socket
-  std::string dashboard;  // set before anybody can ask
+  std::string dashboard;   // set before anybody can ask
+  Connections connections{settings.connections_max};
+  const ConnectionScope scope{.handler = handler,
+                              .head_limits = settings.head_limits,
+                              .too_many = too_many_connections(settings.connections_max),
+                              .report = settings.report,
+                              .ending = ending};
+  EventLoop loop;
 
   void listen();
   void accept_from(Door& door);
-  void serve(const Poco::Net::StreamSocket& socket, Connections::Place& place, const Door& door);
+  void serve(std::optional<Poco::Net::StreamSocket>& socket, const Door& door);
 };
 
 void Server::State::listen() {
@@ -121,11 +131,7 @@ void Server::State::accept_from(Door& door) {
     try {
       auto socket = door.listener.accept(stop_signal.descriptor());
       if (!socket) return;
-      const bool admitted =
-          (door.address.is_unix() ? connections : at_ports)
-              .admit(socket, [this, &door](const Poco::Net::StreamSocket& own,
-                                           Connections::Place& place) { serve(own, place, door); });
-      if (!admitted && !door.address.has_tls) turn_away(*socket);
+      serve(socket, door);
     } catch (const std::exception& error) {
       // No descriptors are left, most likely; connections that end give some back.
       settings.report("connection not accepted address=" + door.listener.text() +
@@ -135,22 +141,25 @@ void Server::State::accept_from(Door& door) {
   }
 }
 
-void Server::State::serve(const Poco::Net::StreamSocket& socket, Connections::Place& place,
-                          const Door& door) {
-  const ConnectionScope scope{.now = handler.now,
-                              .head_limits = settings.head_limits,
-                              .begin_stream = [&place] { return place.become_stream(); },
-                              .report = settings.report,
-                              .ending = ending};
-  try {
-    std::optional<TlsLine> tls;
-    if (door.address.has_tls) tls.emplace(*settings.certificate->in_force().context);
-    Connection(Wire(socket, settings.patience, std::move(tls)), scope,
-               handler.connected(door.address, door.carries, socket))
-        .serve();
-  } catch (const std::exception& error) {
-    settings.report("connection failed reason=" + in_quotes(words_of(error)));
+void Server::State::serve(std::optional<Poco::Net::StreamSocket>& socket, const Door& door) {
+  if (!socket) return;
+  const int descriptor = socket->impl()->sockfd();
+  auto place = connections.admit(descriptor, door.address.is_unix());
+  if (!place) {
+    if (!door.address.has_tls) turn_away(descriptor, scope.too_many);
+    return;
   }
+  // Over TLS the refusal has to wait for the handshake.
+  const bool is_refused_now = place->is_refused() && !door.address.has_tls;
+  std::optional<TlsLine> tls;
+  if (door.address.has_tls) tls.emplace(*settings.certificate->in_force().context);
+  auto connection = std::make_unique<Connection>(
+      Wire(*socket, settings.patience, std::move(tls)), std::move(place), scope,
+      handler.connected(door.address, door.carries, *socket));
+  // Whoever holds a copy keeps the socket open, so the connection's has to be the last one.
+  socket.reset();
+  if (is_refused_now) connection->refuse_at_once();
+  loop.run(descriptor, std::move(connection));
 }
 
 Server::Server(Handler handler, ServerSettings settings)
@@ -165,6 +174,7 @@ void Server::start() {
     state_->doors.clear();
     throw;
   }
+  state_->loop.start();
   for (Door& door : state_->doors) {
     door.acceptor = std::thread([this, &door] { state_->accept_from(door); });
   }
@@ -177,7 +187,7 @@ void Server::stop() {
     if (door.acceptor.joinable()) door.acceptor.join();
   }
   state_->connections.stop();
-  state_->at_ports.stop();
+  state_->loop.stop();
   state_->doors.clear();
 }
 
@@ -186,6 +196,8 @@ std::vector<std::string> Server::addresses() const {
   for (const Door& door : state_->doors) texts.push_back(door.listener.text());
   return texts;
 }
+
+ConnectionFigures Server::connections() const { return state_->connections.figures(); }
 
 std::string Server::dashboard() const { return state_->dashboard; }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "host/http/certificate.hpp"
+#include "host/http/connections.hpp"
 #include "host/http/handler.hpp"
 #include "host/http/head.hpp"
 #include "host/http/wire.hpp"
@@ -18,14 +19,13 @@ struct ServerSettings {
   std::string listen_dtm{};            // "tcp:HOST:PORT", where DTM's clients speak without a token
   Patience patience{};
   HeadLimits head_limits{};
-  std::size_t connections_max = 256;  // with a request under way or to come; a thread each
-  std::size_t streams_max = 256;      // event streams, apart from those; a thread each
+  std::size_t connections_max = 10'000;  // see Connections
   /// Told of what broke in here, in the form of a log line. Any thread.
   std::function<void(const std::string&)> report = [](const std::string&) {};
 };
 
-/// The door: listens, and answers every client on a thread of its own. An event stream leaves the
-/// connections' budget for one of its own, so that watchers never keep requests out.
+/// Listens, and serves all clients from an event loop. Only a request that is being worked on holds
+/// a thread.
 class Server {
  public:
   Server(Handler handler, ServerSettings settings);
@@ -36,8 +36,8 @@ class Server {
   /// Throws ListenError; then nothing listens. Once.
   void start();
 
-  /// Takes in no more, lets requests under way be answered, ends streams and idle connections, and
-  /// removes socket files. May be called twice and before `start`.
+  /// Takes in no more, answers the requests under way or waiting, ends streams and idle
+  /// connections, and removes socket files. May be called twice and before `start`.
   void stop();
 
   /// Where it can be reached, in the form of the settings; with the port it got. After `start`.
@@ -45,6 +45,9 @@ class Server {
 
   /// Where a browser finds it, without a path; empty: it has no TCP address. After `start`.
   [[nodiscard]] std::string dashboard() const;
+
+  /// Any thread.
+  [[nodiscard]] ConnectionFigures connections() const;
 
  private:
   struct State;

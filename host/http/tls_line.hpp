@@ -11,7 +11,7 @@ struct ssl_ctx_st;
 namespace stepd::http {
 
 /// The server's side of one TLS connection, in memory: it never waits, so that a Wire's limits of
-/// time hold for the handshake, too. One thread.
+/// time hold for the handshake, too. One thread at a time.
 class TlsLine {
  public:
   explicit TlsLine(ssl_ctx_st& context);

@@ -1,12 +1,10 @@
 #include "host/http/wire.hpp"
 
-#include <Poco/Exception.h>
 #include <Poco/Net/StreamSocketImpl.h>
-#include <Poco/Timespan.h>
-#include <poll.h>
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <utility>
 
@@ -14,120 +12,123 @@ namespace stepd::http {
 namespace {
 
 constexpr std::size_t mebibyte = 1U << 20U;
-constexpr std::size_t room_bytes = 16 * 1024;
-constexpr std::size_t buffer_bytes_max = 256 * 1024;
+constexpr std::size_t read_bytes_max = std::size_t{64} << 10U;
 
-Poco::Timespan timespan(std::chrono::milliseconds value) {
-  return Poco::Timespan(std::chrono::duration_cast<std::chrono::microseconds>(value).count());
+/// Thousands of connections may be idle, so they keep only small buffers.
+void empty_out(std::string& buffer) {
+  constexpr std::size_t kept_bytes_max = 4096;
+  buffer.clear();
+  if (buffer.capacity() > kept_bytes_max) buffer.shrink_to_fit();
 }
+
+bool would_block() { return errno == EAGAIN || errno == EINTR; }
 
 }  // namespace
 
-Wire::Wire(Poco::Net::StreamSocket socket, Patience patience, std::optional<TlsLine> tls)
-    : socket_(std::move(socket)), patience_(patience), tls_(std::move(tls)) {
-  socket_.setReceiveTimeout(timespan(patience.idle));
-}
-
-/// The buffer grows while a client sends faster than it is read, up to a limit; above that only for
-/// what is still to be looked at as a whole.
-void Wire::make_room() {
-  if (begin_ == end_) begin_ = end_ = 0;
-  if (buffer_.size() - end_ >= room_bytes) return;
-  buffer_.erase(0, begin_);
-  end_ -= std::exchange(begin_, 0);
-  if (buffer_.size() - end_ >= room_bytes) return;
-  buffer_.resize(std::max(end_ + room_bytes, std::min(2 * buffer_.size(), buffer_bytes_max)));
-}
-
 Wire::Arrival Wire::receive() {
-  make_room();
-  const auto began = std::chrono::steady_clock::now();
-  try {
-    const int room = static_cast<int>(buffer_.size() - end_);
-    const int received = socket_.receiveBytes(buffer_.data() + end_, room);
-    waited_ += std::chrono::steady_clock::now() - began;
-    if (received <= 0 || !take_in(static_cast<std::size_t>(received))) return Arrival::closed;
-    return waited_ > patience_.request ? Arrival::slow : Arrival::bytes;
-  } catch (const Poco::TimeoutException&) {
-    return Arrival::slow;
-  } catch (const Poco::Exception&) {  // reset: the same to us as an orderly end
-    return Arrival::closed;
-  }
+  if (is_closed_ || is_broken_) return Arrival::closed;
+  if (!std::exchange(may_read_, false)) return wait(false);
+  std::array<char, read_bytes_max> bytes;  // NOLINT(cppcoreguidelines-pro-type-member-init)
+  const auto received = ::recv(descriptor(), bytes.data(), bytes.size(), MSG_DONTWAIT);
+  if (received < 0 && would_block()) return wait(true);
+  is_closed_ = received <= 0 || !take_in({bytes.data(), static_cast<std::size_t>(received)});
+  if (is_closed_) return Arrival::closed;
+  has_more_ = static_cast<std::size_t>(received) == bytes.size() &&
+              ::recv(descriptor(), bytes.data(), 1, MSG_DONTWAIT | MSG_PEEK) > 0;
+  if (waiting_since_) waited_ += Clock::now() - *waiting_since_;
+  waiting_since_.reset();
+  return waited_ > patience_.request ? Arrival::slow : Arrival::bytes;
 }
 
-/// So many bytes have been put behind the end.
-bool Wire::take_in(std::size_t received) {
+/// A client is slow only if the socket was found empty: the delay may be the server's.
+Wire::Arrival Wire::wait(bool has_tried) {
+  if (has_more_ && !has_tried) return Arrival::none;
+  const Clock::time_point now = Clock::now();
+  if (!waiting_since_) waiting_since_ = now;
+  return has_tried && now - *waiting_since_ >= patience_.idle ? Arrival::slow : Arrival::none;
+}
+
+Wire::Clock::time_point Wire::receive_by() const {
+  return (waiting_since_ ? *waiting_since_ : Clock::now()) + patience_.idle;
+}
+
+bool Wire::take_in(std::string_view bytes) {
+  buffer_.erase(0, std::exchange(begin_, 0));
   if (!tls_) {
-    end_ += received;
+    buffer_ += bytes;
     return true;
   }
-  const auto plain = tls_->opened(std::string_view(buffer_).substr(end_, received));
-  if (!send_raw(tls_->to_send()) || !plain) return false;
-  buffer_.replace(end_, plain->size(), *plain);
-  end_ += plain->size();
+  const auto plain = tls_->opened(bytes);
+  out_ += tls_->to_send();
+  if (plain) buffer_ += *plain;
+  return plain.has_value();
+}
+
+void Wire::begin_request() {
+  waited_ = {};
+  waiting_since_.reset();
+  if (begin_ != buffer_.size()) return;
+  begin_ = 0;
+  empty_out(buffer_);
+}
+
+void Wire::send(std::string_view bytes) {
+  if (is_broken_) return;
+  if (!tls_) {
+    out_ += bytes;
+    return;
+  }
+  for (std::size_t at = 0; at < bytes.size(); at += mebibyte) {
+    if (!tls_->seal(bytes.substr(at, mebibyte))) return drop_output();
+    out_ += tls_->to_send();
+  }
+}
+
+bool Wire::flush() {
+  if (out_.empty()) return true;
+  const auto sent =
+      ::send(descriptor(), out_.data() + sent_, out_.size() - sent_, MSG_NOSIGNAL | MSG_DONTWAIT);
+  if (sent < 0 && !would_block()) {
+    drop_output();
+    return true;
+  }
+  if (sent > 0) sent_ += static_cast<std::size_t>(sent);
+  if (sent_ == out_.size()) {
+    empty_out(out_);
+    sent_ = 0;
+    whole_by_.reset();
+    return true;
+  }
+  const Clock::time_point now = Clock::now();
+  if (sent > 0 || !whole_by_) progress_by_ = now + patience_.idle;
+  const auto mebibytes_begun = static_cast<std::int64_t>(out_.size() / mebibyte + 1);
+  if (!whole_by_) whole_by_ = now + mebibytes_begun * patience_.reply;
+  if (now < send_by()) return false;
+  drop_output();
   return true;
 }
 
-bool Wire::send(std::string_view bytes) {
-  if (!tls_) return send_raw(bytes);
-  for (std::size_t at = 0; at < bytes.size(); at += mebibyte) {
-    if (!tls_->seal(bytes.substr(at, mebibyte)) || !send_raw(tls_->to_send())) return false;
-  }
-  return true;
+Wire::Clock::time_point Wire::send_by() const {
+  return std::min(progress_by_, whole_by_.value_or(progress_by_));
+}
+
+void Wire::drop_output() {
+  is_broken_ = true;
+  empty_out(out_);
 }
 
 void Wire::say_goodbye() {
-  if (!tls_) return;
+  if (!tls_ || is_broken_) return;
   tls_->say_goodbye();
   const std::string words = tls_->to_send();
   ::send(descriptor(), words.data(), words.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-/// Each piece that the client takes in would begin the socket's own time-out anew; a limit on the
-/// whole needs calls that do not block.
-bool Wire::send_raw(std::string_view bytes) {
-  const auto begun = static_cast<std::int64_t>(bytes.size() / mebibyte + 1);
-  const auto until = std::chrono::steady_clock::now() + begun * patience_.reply;
-  while (!bytes.empty()) {
-    const auto sent = ::send(descriptor(), bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-    if (sent >= 0) {
-      bytes.remove_prefix(static_cast<std::size_t>(sent));
-      continue;
-    }
-    if (errno == EINTR) continue;
-    if (errno != EAGAIN && errno != EWOULDBLOCK) return false;
-    if (!writable(until)) return false;
-  }
-  return true;
-}
-
-bool Wire::writable(std::chrono::steady_clock::time_point until) const {
-  const auto idle_until = std::chrono::steady_clock::now() + patience_.idle;
-  pollfd wait{descriptor(), POLLOUT, 0};
-  for (;;) {
-    const auto left = std::chrono::ceil<std::chrono::milliseconds>(
-        std::min(until, idle_until) - std::chrono::steady_clock::now());
-    if (left.count() <= 0) return false;
-    const int ready = ::poll(&wait, 1, static_cast<int>(left.count()));
-    if (ready > 0) return true;
-    if (ready < 0 && errno != EINTR) return false;
-  }
-}
-
-void Wire::close_gently() {
-  constexpr std::size_t bytes_max = 128 * 1024 * 1024;
-  try {
-    socket_.shutdownSend();
-    socket_.setReceiveTimeout(timespan(std::min(patience_.idle, std::chrono::milliseconds(2000))));
-  } catch (const Poco::Exception&) {
-    return;  // it has gone already
-  }
+void Wire::begin_lingering() {
+  tls_.reset();
+  ::shutdown(descriptor(), SHUT_WR);
+  patience_.idle = std::min(patience_.idle, std::chrono::milliseconds(2000));
   begin_request();
-  std::size_t dropped = 0;
-  do {
-    dropped += buffered().size();
-    take(buffered().size());
-  } while (dropped < bytes_max && receive() == Arrival::bytes);
 }
 
 int Wire::descriptor() const { return socket_.impl()->sockfd(); }

@@ -3,6 +3,8 @@
 #include <Poco/Net/StreamSocket.h>
 
 #include <chrono>
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -18,49 +20,70 @@ struct Patience {
   std::chrono::milliseconds reply = std::chrono::seconds(30);
 };
 
-/// The bytes of one client, buffered. One thread, the connection's.
+/// The bytes of one client, buffered both ways. Nothing blocks. One thread at a time.
 class Wire {
  public:
-  Wire(Poco::Net::StreamSocket socket, Patience patience, std::optional<TlsLine> tls);
+  using Clock = std::chrono::steady_clock;
+
+  Wire(const Poco::Net::StreamSocket& socket, Patience patience, std::optional<TlsLine> tls)
+      : socket_(socket), patience_(patience), tls_(std::move(tls)) {}
+
+  /// Allows one more read from the socket, so that a fast client cannot keep a thread.
+  void allow_read() { may_read_ = true; }
+  [[nodiscard]] bool may_read() const { return may_read_; }
 
   /// `slow`: it kept us waiting too long, in one go or over the whole request.
-  enum class Arrival { bytes, closed, slow };
-  /// Waits for more bytes, of which TLS may keep all to itself; views into the buffer are void
-  /// afterwards.
+  enum class Arrival : std::uint8_t { bytes, none, closed, slow };
+  /// Takes in what has arrived, of which TLS may keep all to itself; views into the buffer are void
+  /// afterwards. After `none`, call it again when the socket is readable or at `receive_by`.
   [[nodiscard]] Arrival receive();
+  [[nodiscard]] Clock::time_point receive_by() const;
   [[nodiscard]] std::string_view buffered() const {
-    return std::string_view(buffer_).substr(begin_, end_ - begin_);
+    return std::string_view(buffer_).substr(begin_);
   }
   void take(std::size_t bytes) { begin_ += bytes; }
-  /// Another request begins: its waiting is counted anew.
-  void begin_request() { waited_ = {}; }
+  /// Another request begins: its waiting is counted anew. Views into the buffer are void.
+  void begin_request();
 
-  /// False: the client is gone, or takes it in too slowly.
-  [[nodiscard]] bool send(std::string_view bytes);
+  /// Queues the bytes for `flush`.
+  void send(std::string_view bytes);
+  [[nodiscard]] bool has_output() const { return !out_.empty(); }
+  /// False: call it again when the socket is writable or at `send_by`.
+  [[nodiscard]] bool flush();
+  [[nodiscard]] Clock::time_point send_by() const;
+  /// The client is gone, or takes its reply in too slowly. Further output is dropped.
+  [[nodiscard]] bool is_broken() const { return is_broken_; }
 
   /// Nothing more is sent; by that a client over TLS knows that nothing was cut off.
   void say_goodbye();
 
   /// Lets the client read the last reply before the connection goes away under it: what it still
-  /// sends is read and dropped, for a while.
-  void close_gently();
-
-  /// For waiting on it together with something else.
-  [[nodiscard]] int descriptor() const;
+  /// sends can be received for a short while.
+  void begin_lingering();
 
  private:
-  void make_room();
-  [[nodiscard]] bool take_in(std::size_t received);
-  [[nodiscard]] bool send_raw(std::string_view bytes);
-  [[nodiscard]] bool writable(std::chrono::steady_clock::time_point until) const;
+  [[nodiscard]] int descriptor() const;
+  [[nodiscard]] Arrival wait(bool has_tried);
+  [[nodiscard]] bool take_in(std::string_view bytes);
+  void drop_output();
 
   Poco::Net::StreamSocket socket_;
   Patience patience_;
   std::optional<TlsLine> tls_;
-  std::chrono::steady_clock::duration waited_{};
+
   std::string buffer_;
   std::size_t begin_ = 0;
-  std::size_t end_ = 0;
+  Clock::duration waited_{};
+  std::optional<Clock::time_point> waiting_since_;
+  bool may_read_ = true;
+  bool has_more_ = false;  // the last read left bytes in the socket
+  bool is_closed_ = false;
+
+  std::string out_;
+  std::size_t sent_ = 0;
+  std::optional<Clock::time_point> whole_by_;  // set once the output has had to wait
+  Clock::time_point progress_by_{};
+  bool is_broken_ = false;
 };
 
 }  // namespace stepd::http

@@ -133,6 +133,11 @@ json::object entries() {
 
 json::object openapi_of(const json::object& entries) {
   json::object document = json::parse(frame_text()).as_object();
+  // With `wait`, the response to a submit has the fields of the job, too.
+  json::value& schemas = document.at("components").at("schemas");
+  for (const auto& [name, schema] : schemas.at("Job").at("properties").as_object()) {
+    schemas.at("Submitted").at("properties").as_object().emplace(name, schema);
+  }
   json::object paths;
   for (const auto& [id, value] : entries) {
     const json::object& entry = value.get_object();

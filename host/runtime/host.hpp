@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -121,6 +122,11 @@ class Host {
   virtual ~Host() = default;
 
   [[nodiscard]] virtual std::vector<SubmitAnswer> submit(std::vector<JobOffer> offers) = 0;
+  /// Submits one job without waiting for its commit. `then` is called once, possibly before this
+  /// returns or on a thread of the host's, and must not block.
+  virtual void submit_then(JobOffer offer, const std::function<void(SubmitAnswer)>& then) {
+    then(submit({std::move(offer)}).at(0));
+  }
   /// One verdict for each, in order; many of them cost few commits.
   [[nodiscard]] virtual std::vector<engine::Verdict> act_on_each(std::vector<engine::JobId> jobs,
                                                                  const engine::Verb& verb) = 0;

@@ -176,24 +176,21 @@ std::optional<std::string> LiveHost::write_obstacle() const {
   return no_room_;
 }
 
-std::vector<SubmitAnswer> LiveHost::submit(std::vector<JobOffer> offers) {
-  if (const auto obstacle = write_obstacle()) {
-    return all_not_stored(offers.size(), "not recorded: " + *obstacle);
-  }
+std::optional<std::string> LiveHost::submit_obstacle(std::span<const JobOffer> offers) {
+  if (const auto obstacle = write_obstacle()) return "not recorded: " + *obstacle;
   try {
     if (log_ && std::ranges::any_of(offers, names_a_queue)) learn_queues();
   } catch (const storage::StoreError& error) {
-    return all_not_stored(offers.size(), std::string("not recorded: ") + error.what());
+    return std::string("not recorded: ") + error.what();
   }
-  // Opened before looking: whoever gives up on questions afterwards finds this one.
-  const auto count = offers.size();
-  const auto ticket = desk_.open(Question::submit, count);
-  if (refusing_.load()) {
-    desk_.withdraw(ticket);
-    return all_not_stored(count, refusal());
-  }
-  const bool put = inbox_.put_when_room([&](EngineMail& mail) {
-    auto token = ticket.first;
+  return std::nullopt;
+}
+
+/// The ticket is opened before: whoever gives up on questions afterwards finds it.
+bool LiveHost::enqueue(std::span<JobOffer> offers, engine::ReplyToken first) {
+  if (refusing_.load()) return false;
+  return inbox_.put_when_room([&](EngineMail& mail) {
+    auto token = first;
     const Retention& kept = settings_.committer.retention;
     for (auto& offer : offers) {
       if (offer.key) {
@@ -206,9 +203,25 @@ std::vector<SubmitAnswer> LiveHost::submit(std::vector<JobOffer> offers) {
                                                   .key = std::move(offer.key)});
     }
   });
-  if (!put) {
+}
+
+void LiveHost::submit_then(JobOffer offer, const std::function<void(SubmitAnswer)>& then) {
+  const std::span<JobOffer> offers(&offer, 1);
+  if (auto obstacle = submit_obstacle(offers)) return then(NotStored{*std::move(obstacle)});
+  const engine::ReplyToken token = desk_.open_submit(then);
+  if (enqueue(offers, token)) return;
+  std::vector<ReplyDesk::Delivery> refused;
+  refused.emplace_back(token, SubmitAnswer{NotStored{refusal()}});
+  desk_.deliver(std::move(refused));
+}
+
+std::vector<SubmitAnswer> LiveHost::submit(std::vector<JobOffer> offers) {
+  if (const auto obstacle = submit_obstacle(offers))
+    return all_not_stored(offers.size(), *obstacle);
+  const auto ticket = desk_.open(Question::submit, offers.size());
+  if (!enqueue(offers, ticket.first)) {
     desk_.withdraw(ticket);
-    return all_not_stored(count, refusal());
+    return all_not_stored(offers.size(), refusal());
   }
   std::vector<SubmitAnswer> answers;
   answers.reserve(offers.size());

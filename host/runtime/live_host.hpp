@@ -129,6 +129,7 @@ class LiveHost final : public Host, public AttemptSink {
     return settings_.committer.retention.keys;
   }
   [[nodiscard]] std::vector<SubmitAnswer> submit(std::vector<JobOffer> offers) override;
+  void submit_then(JobOffer offer, const std::function<void(SubmitAnswer)>& then) override;
   [[nodiscard]] std::vector<engine::Verdict> act_on_each(std::vector<engine::JobId> jobs,
                                                          const engine::Verb& verb) override;
   [[nodiscard]] EventAnswer import_jobs(std::vector<engine::ImportedJob> jobs) override;
@@ -161,6 +162,11 @@ class LiveHost final : public Host, public AttemptSink {
                   std::string note) override;
 
  private:
+  /// Why these jobs cannot be recorded now.
+  [[nodiscard]] std::optional<std::string> submit_obstacle(std::span<const JobOffer> offers);
+  /// Hands the jobs to the engine. False: the host takes no more.
+  [[nodiscard]] bool enqueue(std::span<JobOffer> offers, engine::ReplyToken first);
+
   class Answers;
   [[nodiscard]] engine::Epoch take_store();
   [[nodiscard]] engine::Epoch take_shared_store();

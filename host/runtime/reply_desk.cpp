@@ -1,5 +1,7 @@
 #include "host/runtime/reply_desk.hpp"
 
+#include <algorithm>
+
 namespace stepd::runtime {
 
 namespace {
@@ -44,6 +46,12 @@ ReplyDesk::Ticket ReplyDesk::open(Question kind, std::size_t questions) {
   return {.first = first, .wait = std::move(wait)};
 }
 
+engine::ReplyToken ReplyDesk::open_submit(OnSubmitted then) {
+  const std::scoped_lock lock(mutex_);
+  callbacks_.emplace_hint(callbacks_.end(), next_, std::move(then));
+  return next_++;
+}
+
 void ReplyDesk::withdraw(const Ticket& ticket) {
   const std::scoped_lock lock(mutex_);
   waits_.erase(ticket.first);
@@ -51,7 +59,13 @@ void ReplyDesk::withdraw(const Ticket& ticket) {
 
 void ReplyDesk::deliver(std::vector<Delivery> deliveries) {
   std::unique_lock lock(mutex_);
+  Calls calls;
+  calls.reserve(std::min(deliveries.size(), callbacks_.size()));
   for (auto& [token, reply] : deliveries) {
+    if (auto callback = callbacks_.extract(token)) {
+      calls.emplace_back(std::move(callback.mapped()), std::get<SubmitAnswer>(std::move(reply)));
+      continue;
+    }
     auto found = waits_.upper_bound(token);
     if (found == waits_.begin()) continue;
     --found;
@@ -61,7 +75,7 @@ void ReplyDesk::deliver(std::vector<Delivery> deliveries) {
     put_reply(wait, index, std::move(reply));
     if (wait.open_ == 0) waits_.erase(found);
   }
-  end_round(std::move(lock));
+  end_round(std::move(lock), std::move(calls));
 }
 
 void ReplyDesk::give_up(Question kind, const std::string& message) {
@@ -77,13 +91,21 @@ void ReplyDesk::give_up(Question kind, const std::string& message) {
     }
     at = waits_.erase(at);
   }
-  end_round(std::move(lock));
+  Calls calls;
+  if (kind == Question::submit) {
+    calls.reserve(callbacks_.size());
+    for (auto& [token, then] : callbacks_)
+      calls.emplace_back(std::move(then), StoreUnsure{message});
+    callbacks_.clear();
+  }
+  end_round(std::move(lock), std::move(calls));
 }
 
-void ReplyDesk::end_round(std::unique_lock<std::mutex> lock) {
+void ReplyDesk::end_round(std::unique_lock<std::mutex> lock, Calls calls) {
   lock.unlock();
   ++rounds_;
   rounds_.notify_all();
+  for (auto& [then, answer] : calls) then(std::move(answer));
 }
 
 void ReplyDesk::put_reply(ReplyWait& wait, std::size_t index, Reply reply) {

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -49,6 +50,10 @@ class ReplyDesk {
   };
   [[nodiscard]] Ticket open(Question kind, std::size_t questions = 1);
 
+  /// Opens one submit for which no thread waits. `then` is called by whoever brings the reply.
+  using OnSubmitted = std::function<void(SubmitAnswer)>;
+  [[nodiscard]] engine::ReplyToken open_submit(OnSubmitted then);
+
   /// Nobody waits for it any more.
   void withdraw(const Ticket& ticket);
 
@@ -61,13 +66,15 @@ class ReplyDesk {
 
  private:
   static void put_reply(ReplyWait& wait, std::size_t index, Reply reply);
-  void end_round(std::unique_lock<std::mutex> lock);
+  using Calls = std::vector<std::pair<OnSubmitted, SubmitAnswer>>;
+  void end_round(std::unique_lock<std::mutex> lock, Calls calls);
 
   // Of replies. All sleep on this one word, so that one call wakes those of a whole batch.
   std::atomic<std::uint32_t> rounds_{0};
   std::mutex mutex_;
   engine::ReplyToken next_ = 1;
   std::map<engine::ReplyToken, std::shared_ptr<ReplyWait>> waits_;  // by first token
+  std::map<engine::ReplyToken, OnSubmitted> callbacks_;
 };
 
 }  // namespace stepd::runtime

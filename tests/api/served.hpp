@@ -147,7 +147,7 @@ class Behind final : public Upkeep, public runtime::Clock {
  public:
   Backup back_up() override {
     std::ofstream(folder.path() / "backup") << "abc";
-    return {std::ifstream(folder.path() / "backup"), 3, [] { return true; }};
+    return {std::ifstream(folder.path() / "backup"), 3, [](engine::Duration) { return true; }};
   }
   std::vector<Finding> examine() override {
     return {{"disk", Finding::State::warning, "is full", "empty it"}};

@@ -260,7 +260,7 @@ TEST_CASE("a client that goes away ends its stream at once") {
 }
 
 TEST_CASE("streams do not take the place of requests") {
-  Served served({{.connections_max = 2, .streams_max = 8}});
+  Served served({{.connections_max = 8}});
   std::vector<std::unique_ptr<Watcher>> watchers;
 
   for (int watcher = 0; watcher < 8; ++watcher) {
@@ -305,23 +305,30 @@ TEST_CASE("the news of all jobs of a tenant names the job") {
 }
 
 TEST_CASE("a mailbox that is full counts what it drops") {
-  NewsMailbox mailbox(std::nullopt);
+  int wakes = 0;
+  NewsMailbox mailbox([&wakes] { ++wakes; });
+  const auto row = std::make_shared<SharedNews>(runtime::JobNews{.row = 1});
 
-  for (int news = 0; news < 5000; ++news) mailbox.post({.row = 1});
+  for (int news = 0; news < 5000; ++news) mailbox.post(row);
 
   const auto content = mailbox.take();
+  CHECK(wakes == 1);
   CHECK(content.news.size() == 4096);
   CHECK(content.dropped == 904);
   CHECK(mailbox.take().news.empty());
 }
 
 TEST_CASE("what the host lost before it came to a mailbox counts as dropped of any job") {
-  NewsMailbox mailbox(engine::JobId{7});
+  testing::FakeHost host;
+  NewsHub hub(host);
+  NewsMailbox mailbox([] {});
+  const auto subscription =
+      hub.subscribe(engine::JobId{7}, [&](const auto& shared) { mailbox.post(shared); });
 
-  mailbox.post({.job = engine::JobId{8}, .row = 1});
+  host.tell({.job = engine::JobId{8}, .row = 1});
   CHECK(mailbox.take().dropped == 0);
-  mailbox.post({.dropped = 3});
-  mailbox.post({.job = engine::JobId{7}, .row = 1});
+  host.tell({.dropped = 3});
+  host.tell({.job = engine::JobId{7}, .row = 1});
 
   const auto content = mailbox.take();
   CHECK(content.news.size() == 1);

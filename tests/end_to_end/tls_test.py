@@ -9,7 +9,7 @@ import ssl
 import subprocess
 import sys
 
-from case import case, deeds, listen_on_port, main, require, require_in, run_stepd, step
+from case import case, deeds, listen_on_port, main, require, require_in, run_stepd, step, wait_for
 from stores import on_postgres
 
 TLS = '[tls]\ncertificate = "shown.crt"\nkey = "shown.key"\n'
@@ -98,6 +98,26 @@ def _(daemon):
 
     show(daemon, "foreign.crt", "foreign.key")
     require(stepctl("foreign", "status").returncode == 3, "stepctl takes another's name")
+
+
+@case("X45: the limit is configured and its refusal is readable over TLS",
+      config="connections_max = 5\n" + TLS)
+def _(daemon):
+    port, _ = started(daemon)
+    trust = ssl.create_default_context(cafile=daemon.place / "first.crt")
+    kept = []
+
+    def refusal():
+        kept.append(http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=60))
+        kept[-1].request("GET", "/v1/health")
+        answer = kept[-1].getresponse()
+        return (answer.getheader("Retry-After"), answer.read()) if answer.status == 503 else None
+
+    retry_after, text = wait_for("a connection is refused", refusal)
+
+    require(retry_after == "1" and len(kept) >= 5, f"{retry_after} at connection {len(kept)}")
+    require_in(["too_many_connections", "limit of 5 "], text.decode())
+    require_in("stepd_http_connections_limit 5\n", daemon.ask("GET", "/metrics")[1])
 
 
 if __name__ == "__main__":

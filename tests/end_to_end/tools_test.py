@@ -18,6 +18,7 @@ MAY_BE_NOUGHT = {"idle, wake-ups of all threads", "check-backs beside them"}
 COMPARED = {"drain", "drain, in process", "contained call, p50",
             "start of a plugin's process, p50", "start with 3 new plugins",
             "start with 3 known plugins", "submit",
+            "submit on 256 connections", "submit on 1000 connections",
             "submit in batches of 100", "alone, p50", "first jobs of a large backlog",
             "ten steps side by side", "timers set", "timers fired, all at once",
             "an if on each step", "iterations of one for_each",

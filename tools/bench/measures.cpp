@@ -62,13 +62,15 @@ Figure drain(const Plan& plan, bool in_process) {
 }
 
 /// Sends from several connections at once; jobs a second until the last one is acknowledged.
-Figure submit(const Plan& plan, std::size_t together) {
-  const std::filesystem::path state =
-      fresh_state(plan.folder, "submit-" + std::to_string(together));
+Figure submit(const Plan& plan, std::size_t together,
+              std::size_t connections = submit_connections) {
+  const std::filesystem::path state = fresh_state(
+      plan.folder, "submit-" + std::to_string(together) + "-" + std::to_string(connections));
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
   const std::size_t jobs = together == 1 ? plan.jobs / 2 : plan.jobs;
   const std::size_t requests = jobs / together;
-  const double seconds = submit_all(daemon.socket(), {.requests = requests, .together = together});
+  const double seconds = submit_all(
+      daemon.socket(), {.requests = requests, .together = together, .connections = connections});
   Figure figure{.name = together == 1 ? "submit" : "submit in batches of 100",
                 .value = static_cast<double>(requests * together) / seconds,
                 .unit = "jobs/s"};
@@ -77,6 +79,15 @@ Figure submit(const Plan& plan, std::size_t together) {
   figure.cpu_microseconds_per_job =
       daemon.cpu_seconds() / static_cast<double>(requests * together) * 1e6;
   return figure;
+}
+
+std::vector<Figure> submit_on_many_connections(const Plan& plan, const Floor& floor) {
+  const auto on = [&](std::size_t connections) {
+    Figure figure = beside(floor, submit(plan, 1, connections));
+    figure.name = "submit on " + std::to_string(connections) + " connections";
+    return figure;
+  };
+  return {on(256), on(1000)};
 }
 
 /// One job at a time: from the submit until the stream says that it has settled.
@@ -201,11 +212,11 @@ std::vector<Figure> measure(const Plan& plan, void (*say)(const std::string&)) {
   if (plan.wants("submit")) {
     say("submit: one job a request, then a hundred");
     add({beside(floor, submit(plan, 1)), beside(floor, submit(plan, lines_together))});
-    add({{.name = "submit, what the disk allows",
-          .value =
-              measure_accepting(floors, {.jobs = plan.jobs, .connections = submit_connections}),
-          .unit = "jobs/s"}});
+    const double allowed =
+        measure_accepting(floors, {.jobs = plan.jobs, .connections = submit_connections});
+    add({{.name = "submit, what the disk allows", .value = allowed, .unit = "jobs/s"}});
   }
+  if (plan.wants("connections")) add(submit_on_many_connections(plan, floor));
   if (plan.wants("alone")) {
     say("alone: one job at a time");
     add(alone(plan, measure_four_commits(floors, plan.alone)));

@@ -83,8 +83,8 @@ double submit_all(const std::filesystem::path& socket, const Submits& submits) {
   const auto begin = Clock::now();
   {
     std::vector<std::jthread> senders;
-    senders.reserve(submit_connections);
-    for (std::size_t each = 0; each < submit_connections; ++each) {
+    senders.reserve(submits.connections);
+    for (std::size_t each = 0; each < submits.connections; ++each) {
       senders.emplace_back([&] {
         SocketClient client(socket);
         while (next.fetch_add(1) < submits.requests) {

@@ -41,6 +41,7 @@ struct Submits {
   std::string_view job = job_body;
   std::size_t requests = 0;
   std::size_t together = 100;  // jobs in each request
+  std::size_t connections = submit_connections;
 };
 /// Sends from several connections at once; the seconds until the last request is answered.
 double submit_all(const std::filesystem::path& socket, const Submits& submits);

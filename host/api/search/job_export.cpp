@@ -1,4 +1,6 @@
 #include <algorithm>
+#include <deque>
+#include <memory>
 #include <utility>
 
 #include "host/access/audit.hpp"
@@ -14,26 +16,22 @@ namespace {
 
 /// Writes the settled jobs that match, each followed by its children (R3). It holds one job, one
 /// page of ids and a page of children for each level.
-class JobExport {
+class JobExport final : public Source {
  public:
-  JobExport(runtime::Host& host, JobQuery query, const engine::Limits& limits, StreamPort& port)
-      : host_(host), query_(std::move(query)), limits_(limits), port_(port) {}
+  JobExport(runtime::Host& host, JobQuery query, const engine::Limits& limits)
+      : host_(host), query_(std::move(query)), limits_(limits) {}
 
-  void write_all() {
-    constexpr std::size_t page_jobs = 200;
-    PageAsked asked{.limit = page_jobs};
-    while (is_open_) {
-      const JobPage page = page_of(host_, query_, asked);
-      for (const ListedJob& job : page.jobs) {
-        if (job.line.head.settled_at) write_family(job.line.id);
-      }
-      if (page.jobs.size() < page_jobs && !page.looked_to) break;
-      asked.before = page.looked_to ? page.looked_to : page.jobs.back().line.id;
-      flush();
-    }
-    pending_ += R"({"end":{"jobs":)" + std::to_string(jobs_) + R"(,"unreadable":)" +
-                std::to_string(unreadable_) + "}}\n";
-    flush();
+  /// Reads at most one page of ids.
+  Next produce(std::string& out, const Turn& turn) override {
+    constexpr std::size_t bytes_at_once = std::size_t{64} << 10U;
+    if (turn.is_last) return Next::end;
+    if (is_page_written()) read_page();
+    while (!is_page_written() && pending_.size() < bytes_at_once) write_next();
+    out += std::exchange(pending_, {});
+    if (!is_page_written() || !is_last_page_) return Next::more;
+    out += R"({"end":{"jobs":)" + std::to_string(jobs_) + R"(,"unreadable":)" +
+           std::to_string(unreadable_) + "}}\n";
+    return Next::end;
   }
 
  private:
@@ -44,19 +42,30 @@ class JobExport {
     std::vector<engine::JobId> next{};  // the last one first
   };
 
-  void write_family(engine::JobId id) {
-    std::vector<Level> levels;
-    if (write_job(id, std::nullopt)) levels.push_back({id});
-    while (!levels.empty() && is_open_) {
-      Level& level = levels.back();
-      if (level.next.empty() && !read_on(level)) {
-        levels.pop_back();
-        continue;
-      }
-      const engine::JobId child = level.next.back();
-      level.next.pop_back();
-      if (write_job(child, level.parent)) levels.push_back({child});
+  [[nodiscard]] bool is_page_written() const { return page_.empty() && levels_.empty(); }
+
+  void read_page() {
+    constexpr std::size_t page_jobs = 200;
+    const JobPage page = page_of(host_, query_, {.before = before_, .limit = page_jobs});
+    for (const ListedJob& job : page.jobs) {
+      if (job.line.head.settled_at) page_.push_back(job.line.id);
     }
+    is_last_page_ = page.jobs.size() < page_jobs && !page.looked_to;
+    if (!is_last_page_) before_ = page.looked_to ? page.looked_to : page.jobs.back().line.id;
+  }
+
+  void write_next() {
+    if (levels_.empty()) {
+      const engine::JobId id = page_.front();
+      page_.pop_front();
+      if (write_job(id, std::nullopt)) levels_.push_back({id});
+      return;
+    }
+    Level& level = levels_.back();
+    if (level.next.empty() && !read_on(level)) return levels_.pop_back();
+    const engine::JobId child = level.next.back();
+    level.next.pop_back();
+    if (write_job(child, level.parent)) levels_.push_back({child});
   }
 
   bool read_on(Level& level) {
@@ -70,7 +79,6 @@ class JobExport {
 
   /// True: it was written, and has children.
   bool write_job(engine::JobId id, std::optional<engine::JobId> below) {
-    if (!is_open_) return false;
     const auto job = host_.reader().find(id);
     // The id of a removed child may have been imported since, by any tenant.
     if (!job || job->tenant != query_.filter.tenant || !job->head.settled_at) return false;
@@ -83,8 +91,6 @@ class JobExport {
       return false;
     }
     ++jobs_;
-    constexpr std::size_t bytes_at_once = std::size_t{64} << 10U;
-    if (pending_.size() >= bytes_at_once) flush();
     return !job->mail.children.empty();
   }
 
@@ -112,20 +118,17 @@ class JobExport {
     return matches;
   }
 
-  void flush() {
-    is_open_ = is_open_ && (pending_.empty() || port_.send(pending_));
-    pending_.clear();
-  }
-
   runtime::Host& host_;
   const JobQuery query_;
   const engine::Limits& limits_;
-  StreamPort& port_;
+  std::optional<engine::JobId> before_;  // where the next page begins
+  std::deque<engine::JobId> page_;
+  std::vector<Level> levels_;
   std::string pending_;
   std::pair<engine::JobId, bool> last_parent_{};  // siblings mostly follow each other
   std::uint64_t jobs_ = 0;
   std::uint64_t unreadable_ = 0;
-  bool is_open_ = true;
+  bool is_last_page_ = false;
 };
 
 }  // namespace
@@ -147,8 +150,7 @@ Answer export_jobs(const Scope& scope, Request& request) {
   }
   note(scope, request, access::outcome_done);
   return Download{
-      .content = [&host = scope.host, &limits = scope.settings.limits, query = std::move(query)](
-                     StreamPort& port) { JobExport(host, query, limits, port).write_all(); },
+      .source = std::make_shared<JobExport>(scope.host, std::move(query), scope.settings.limits),
       .content_type = "application/x-ndjson"};
 }
 

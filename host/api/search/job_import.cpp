@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "host/api/posting.hpp"
@@ -13,15 +14,24 @@ namespace {
 constexpr std::size_t export_line_bytes_max = std::size_t{256} << 20U;
 
 /// Reads lines and stores their jobs a few at a time, so that no commit holds up running jobs (R3).
-class JobImporter {
+class JobImporter final : public Pending {
  public:
-  JobImporter(const Scope& scope, const std::string& tenant) : scope_(scope), tenant_(tenant) {}
+  JobImporter(const Scope& scope, Request& request)
+      : scope_(scope), tenant_(request.tenant), body_(request.body, export_line_bytes_max) {}
 
+  std::optional<Answer> poll(const Turn&) override {
+    while (const auto line = body_.next()) add(*line);
+    if (!body_.has_ended()) return std::nullopt;
+    return finish();
+  }
+  [[nodiscard]] Lane lane() const override { return Lane::request; }
+
+ private:
   void add(const BodyLines::Line& line) {
     ++lines_;
     if (line.too_long) return skip(lines_, {"line_too_long", "it has more than 256 MiB"});
     if (line.text.find_first_not_of(" \t\r") == std::string_view::npos) return;
-    auto read = read_export_line(line.text, scope_.settings.limits, scope_.host.now().wall);
+    auto read = read_export_line(line.text, scope_->settings.limits, scope_->host.now().wall);
     if (auto* skipped = std::get_if<SkippedLine>(&read)) return skip(lines_, std::move(*skipped));
     auto* job = std::get_if<engine::ImportedJob>(&read);
     if (job == nullptr) return;
@@ -61,11 +71,10 @@ class JobImporter {
     return reply;
   }
 
- private:
   void store() {
     if (jobs_.empty()) return;
-    const runtime::EventAnswer answer = scope_.host.import_jobs(std::exchange(jobs_, {}));
-    refuse_unrecorded(scope_.host, answer);
+    const runtime::EventAnswer answer = scope_->host.import_jobs(std::exchange(jobs_, {}));
+    refuse_unrecorded(scope_->host, answer);
     const auto& fates = std::get<storage::JobsImported>(answer).jobs;
     for (std::size_t at = 0; at < places_.size(); ++at) {
       count(places_[at].first, places_[at].second, fates.at(at));
@@ -103,8 +112,9 @@ class JobImporter {
     if (problems_.size() < problems_max) problems_.emplace_back(line, std::move(problem));
   }
 
-  const Scope& scope_;
-  const std::string& tenant_;
+  const KeptScope scope_;
+  const std::string tenant_;
+  BodyLines body_;
   std::vector<engine::ImportedJob> jobs_;                        // not stored yet
   std::vector<std::pair<std::uint64_t, engine::JobId>> places_;  // their lines and ids
   std::size_t bytes_ = 0;                                        // of those lines
@@ -118,10 +128,7 @@ class JobImporter {
 }  // namespace
 
 Answer import_jobs(const Scope& scope, Request& request) {
-  JobImporter importer(scope, request.tenant);
-  BodyLines lines(request.body, export_line_bytes_max);
-  while (const auto line = lines.next()) importer.add(*line);
-  return importer.finish();
+  return Later{std::make_shared<JobImporter>(scope, request)};
 }
 
 }  // namespace stepd::http
