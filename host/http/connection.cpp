@@ -148,6 +148,11 @@ Connection::Step Connection::run_route(const Wakeup& wakeup) {
     answer = reply_to_exception();
   }
   body_->let_go();
+  if (body_->finished() && body_->gathered_bytes() != 0) {
+    // A request that goes on to wait does not keep its large body.
+    body_ = std::make_unique<Body>(wire_, Head{});
+    static_cast<void>(place_->hold_body_bytes(0));
+  }
   take(std::move(answer));
   return std::nullopt;
 }
@@ -233,7 +238,6 @@ Connection::Step Connection::produce(const Wakeup& wakeup, Lane lane) {
 Connection::Step Connection::end_request() {
   if (wire_.is_broken()) return Await{What::end};
   body_.reset();
-  static_cast<void>(place_->hold_body_bytes(0));
   head_ = {};
   searched_ = 0;
   is_due_ = is_last_ = false;

@@ -45,12 +45,12 @@ class JobExport final : public Source {
   [[nodiscard]] bool is_page_written() const { return page_.empty() && levels_.empty(); }
 
   void read_page() {
-    constexpr std::size_t page_jobs = 200;
-    const JobPage page = page_of(host_, query_, {.before = before_, .limit = page_jobs});
+    constexpr std::size_t ids_at_once = 200;
+    const JobPage page = page_of(host_, query_, {.before = before_, .limit = ids_at_once});
     for (const ListedJob& job : page.jobs) {
       if (job.line.head.settled_at) page_.push_back(job.line.id);
     }
-    is_last_page_ = page.jobs.size() < page_jobs && !page.looked_to;
+    is_last_page_ = page.jobs.size() < ids_at_once && !page.looked_to;
     if (!is_last_page_) before_ = page.looked_to ? page.looked_to : page.jobs.back().line.id;
   }
 

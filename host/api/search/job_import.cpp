@@ -43,9 +43,9 @@ class JobImporter final : public Pending {
     places_.emplace_back(lines_, job->id);
     jobs_.push_back(std::move(*job));
     bytes_ += line.text.size();
-    constexpr std::size_t jobs_at_once = 64;
+    constexpr std::size_t jobs_in_commit = 64;
     constexpr std::size_t bytes_at_once = std::size_t{2} << 20U;
-    if (jobs_.size() == jobs_at_once || bytes_ >= bytes_at_once) store();
+    if (jobs_.size() == jobs_in_commit || bytes_ >= bytes_at_once) store();
   }
 
   [[nodiscard]] Reply finish() {
