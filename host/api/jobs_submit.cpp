@@ -188,7 +188,7 @@ class WaitAnswer {
   std::string fields_;  // those of a plain submit that a job does not have
 };
 
-/// One submit, from its offer to its commit and, if asked for, until the job has settled (J10).
+/// One submit, from its offer to its commit and, if asked for, until the job has settled (J12).
 class SingleSubmit final : public Pending {
  public:
   SingleSubmit(const Scope& scope, std::string tenant, Judged judged,

@@ -81,7 +81,7 @@ def threads(daemon):
     return len(os.listdir(f"/proc/{daemon.process_id()}/task"))
 
 
-@case("J10: a submit with wait answers with the settled job or the job as it is", ("demo", "wait"),
+@case("J12: a submit with wait answers with the settled job or the job as it is", ("demo", "wait"),
       '[audit]\nsubmits = true\n[database.shop]\ndriver = "sqlite"\nfile = "PLACE/shop.db"\n')
 def _(daemon):
     daemon.start()
@@ -123,7 +123,7 @@ def _(daemon):
     require(status == 201 and answer["settled_at"] is None, answer)
 
 
-@case("J10: a submit with wait says that its job has been removed",
+@case("J12: a submit with wait says that its job has been removed",
       config='[retention]\nsucceeded = "1s"\n')
 def _(daemon):
     daemon.start()
@@ -136,7 +136,7 @@ def _(daemon):
     require(post(daemon, job) == (200, expected), post(daemon, job))
 
 
-@case("J10 N1: a submit with wait is answered when another host has run the job", ("wait",))
+@case("J12 N1: a submit with wait is answered when another host has run the job", ("wait",))
 def _(daemon):
     with Cluster(daemon, 2) as cluster:
         first, second = cluster.start()
