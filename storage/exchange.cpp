@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/model/dtm_key.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage {
@@ -82,7 +83,8 @@ void Exchange::listen_for_event(const Change& change, const StepWait& said) {
     return give_letter(*std::move(letter), change.job, change.now());
   }
   while (auto event = rows_.first_event(change.job, said.key)) {
-    if (event->at >= said.since) return give(*std::move(event), wait, change.now());
+    const bool counts = event->at >= said.since || engine::is_dtm_key(said.key);  // (E11, Y4)
+    if (counts) return give(*std::move(event), wait, change.now());
     rows_.remove(event->number);
   }
   rows_.begin_wait(wait, said.key);

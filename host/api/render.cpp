@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "host/api/hints.hpp"
+#include "host/api/search/branch_headers.hpp"
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
 #include "host/http/text.hpp"
@@ -203,8 +204,8 @@ void write_step(JsonWriter& json, const JobState& job, StepIndex index, const Jo
   json.member("effect", engine::name_of(step.effect));
   json.member("attempts", step.attempts);
   json.member("calls", step.calls);
-  json.member("args", engine::args_of(job, index));
-  json.member("output", step.output);
+  json.member("args", without_branch_headers(engine::args_of(job, index)));
+  json.member("output", without_branch_headers(step.output));
   write_kept(json, job, index);
   write_time(json, "due", due_of(step));
   json.member_or_null("waits_for", waits_for(step));

@@ -1,4 +1,5 @@
 #include "host/api/render.hpp"
+#include "host/api/search/branch_headers.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
@@ -22,7 +23,7 @@ class EntryText {
   void operator()(const engine::ArgumentsResolved& entry) {
     type("arguments_resolved");
     step(entry.step);
-    json_.member("args", entry.args);
+    json_.member("args", without_branch_headers(entry.args));
   }
 
   void operator()(const engine::CallStarted& entry) {
@@ -109,7 +110,7 @@ class EntryText {
     if (!entry.as.event) return json_.null();
     json_.begin_object();
     json_.member("id", entry.as.event->id);
-    json_.member("data", entry.as.event->data);
+    json_.member("data", without_branch_headers(entry.as.event->data));
     json_.member("at", to_text(entry.as.event->at));
     json_.end_object();
   }

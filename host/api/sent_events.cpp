@@ -2,6 +2,7 @@
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/branch_headers.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/names.hpp"
@@ -57,7 +58,7 @@ void write_event(JsonWriter& json, const storage::EventLine& line) {
   json.member("id", line.id);
   json.member("key", line.key);
   write_job_id(json, "job", line.job);
-  json.member("data", line.data);
+  json.member("data", without_branch_headers(line.data));
   json.member("at", to_text(line.at));
   write_job_id(json, "given_to", line.given_to);
   json.end_object();

@@ -1,455 +1,251 @@
 #include "host/dtm/dtm.hpp"
 
-#include <Poco/Base64Encoder.h>
-
 #include <algorithm>
 #include <array>
-#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <chrono>
-#include <condition_variable>
-#include <mutex>
-#include <optional>
-#include <sstream>
+#include <functional>
+#include <string>
 #include <utility>
-#include <vector>
+#include <variant>
 
-#include "host/api/job_offer.hpp"
-#include "host/api/job_wait.hpp"
 #include "host/api/json_body.hpp"
-#include "host/api/posting.hpp"
 #include "host/api/request.hpp"
-#include "host/definition/job_parser.hpp"
-#include "host/dtm/dtm_query.hpp"
-#include "host/dtm/dtm_state.hpp"
-#include "host/dtm/dtm_steps.hpp"
+#include "host/dtm/dtm_mount.hpp"
+#include "host/dtm/dtm_operator.hpp"
+#include "host/dtm/dtm_rows.hpp"
+#include "host/dtm/dtm_service.hpp"
+#include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_topics.hpp"
-#include "host/dtm/dtm_transaction.hpp"
-#include "host/text/json_value.hpp"
+#include "host/dtm/dtm_wait.hpp"
+#include "host/text/json_check.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 namespace {
 
 namespace json = boost::json;
 
-constexpr std::chrono::seconds result_within{30};
-constexpr std::chrono::seconds answer_within{5};  // of an application that is asked
+constexpr std::size_t message_bytes_max = 32U << 10U;
 
-/// What a client is told, before it is known whether as HTTP or as JSON-RPC.
-struct Told {
-  int status = 200;
-  json::object members;
-};
+struct DtmCall {
+  const Scope& scope;
+  std::string_view path;
+  std::string_view query;
+  std::string_view body;
 
-Told done() { return {.members = {{"dtm_result", "SUCCESS"}}}; }
-Told failure(const std::string& message) {
-  return {409, {{"dtm_result", "FAILURE"}, {"message", message + ". FAILURE"}}};
-}
-Told ongoing(const std::string& message) {
-  return {425, {{"dtm_result", "ONGOING"}, {"message", message}}};
-}
-Told not_prepared(const std::string& gid) {
-  return failure("no trans with gid: " + gid + " status: prepared found");
-}
-Told wrong_status(const DtmState& state, const std::string& wish) {
-  return failure("current status '" + std::string(state.status()) + "', cannot " + wish);
-}
-
-/// Whether the same verb may be accepted when it is sent again.
-bool is_passing(const engine::Verdict& verdict) {
-  using Why = engine::Refused::Why;
-  constexpr std::array passing{Why::not_stored, Why::ending, Why::unsure, Why::held_elsewhere};
-  const auto* refused = std::get_if<engine::Refused>(&verdict);
-  return refused != nullptr && std::ranges::count(passing, refused->why) > 0;
-}
-
-std::string text_in(const json::object& object, std::string_view name) {
-  const json::value* value = object.if_contains(name);
-  return value != nullptr && value->is_string() ? std::string(value->get_string()) : "";
-}
-
-std::string in_base64(const std::string& bytes) {
-  std::ostringstream text;
-  Poco::Base64Encoder encoder(text);
-  encoder.rdbuf()->setLineLength(0);
-  encoder << bytes;
-  encoder.close();
-  return text.str();
-}
-
-/// A workflow's own notes wake nobody.
-std::string progress_key(const std::string& gid) { return dtm_key(gid) + "/progress"; }
-
-/// Hears that a job settles, and sleeps through all else that is recorded of it.
-class JobEnd {
- public:
-  JobEnd(runtime::Host& host, engine::JobId job)
-      : subscription_(host.subscribe([this, job](const runtime::JobNews& news) {
-          if (news.job == job) hear(news);
-        })) {}
-
-  /// Nothing: no such news has come in that time.
-  [[nodiscard]] std::optional<engine::SettledState> wait(engine::Duration longest) {
-    std::unique_lock lock(mutex_);
-    heard_.wait_for(lock, longest, [this] { return state_.has_value(); });
-    return std::exchange(state_, std::nullopt);
-  }
-
- private:
-  void hear(const runtime::JobNews& news) {
-    for (const engine::Entry& entry : news.entries) {
-      const auto* settled = std::get_if<engine::Settled>(&entry);
-      if (settled == nullptr) continue;
-      {
-        const std::scoped_lock lock(mutex_);
-        state_ = settled->state;
-      }
-      heard_.notify_one();
-    }
-  }
-
-  std::condition_variable heard_;
-  std::mutex mutex_;
-  std::optional<engine::SettledState> state_;
-  const std::unique_ptr<runtime::Host::Subscription> subscription_;  // ends before the others
-};
-
-/// One request; its functions are named as DTM's.
-class Desk {
- public:
-  struct Asked {
-    std::string_view query;
-    std::string_view last;  // word of the path
-    std::string_view body;
-  };
-  Desk(const Scope& scope, const Asked& asked) : scope_(scope), asked_(asked) {}
-
-  Told new_gid() { return {.members = {{"dtm_result", "SUCCESS"}, {"gid", fresh_id()}}}; }
-  Told version() { return {.members = {{"version", "stepd " + scope_.settings.version}}}; }
-
-  /// A message waits for its application's commit, the others for their branches.
-  Told prepare() {
-    const DtmTransaction transaction = sent();
-    if (transaction.trans_type == "saga") return failure("a saga is submitted and not prepared");
-    const DtmState state = state_of(
-        offer(transaction.trans_type == "msg" ? message_of(transaction) : undecided(transaction)));
-    return state.status() == "prepared" ? done() : wrong_status(state, "prepare");
-  }
-
-  /// Also one that goes on where it has left off: it gets what it has done.
-  Told prepare_workflow() {
-    const DtmTransaction transaction = sent();
-    const DtmState state = state_of(offer(undecided(transaction)));
-    json::array progresses;
-    for (const auto& event : events_of(progress_key(transaction.gid))) {
-      progresses.push_back(text::value_of(event.data.view()));
-    }
-    return {.members = {{"transaction", state.facts()}, {"progresses", std::move(progresses)}}};
-  }
-
-  Told submit() {
-    const DtmTransaction transaction = sent();
-    auto state = find(transaction.gid);
-    if (!state) {
-      if (transaction.trans_type != "saga" && transaction.trans_type != "msg") {
-        return not_prepared(transaction.gid);
-      }
-      return outcome_of(offer(parsed(job_text_of(with_subscribers(scope_, transaction)))),
-                        transaction);
-    }
-    if (state->waits_for_decision()) return decide(*state, transaction, true);
-    if (state->status() == "prepared") {
-      const engine::Verb verb{.kind = engine::Verb::Kind::submit, .request_id = fresh_id()};
-      const engine::Verdict verdict = scope_.host.act(state->job.id, verb);
-      state = state_of(state->job.id);
-      // A failure would be final, but the job's holder may only be out of reach.
-      if (state->status() == "prepared" && is_passing(verdict)) {
-        refuse_for_now(scope_.host, "the submit is not on disk: send it again");
-      }
-    }
-    if (state->status() == "submitted" || state->status() == "succeed") {
-      return outcome_of(state->job.id, transaction);
-    }
-    return wrong_status(*state, "submit");
-  }
-
-  Told abort() {
-    const DtmTransaction transaction = sent();
-    const auto state = find(transaction.gid);
-    if (!state) return not_prepared(transaction.gid);
-    // A workflow turns back by itself, and tells so as it ends.
-    if (state->trans_type == "workflow") return wrong_status(*state, "abort");
-    if (state->waits_for_decision()) return decide(*state, transaction, false);
-    if (state->status() == "prepared") return give_up(state->job.id);
-    return state->status() == "failed" ? done() : wrong_status(*state, "abort");
-  }
-
-  /// The branches of TCC come with two URLs, those of XA with one that is told what to do.
-  Told register_branch() {
-    const auto value = text::parsed(asked_.body, scope_.settings.limits.json_depth_max);
-    if (!value || !value->is_object()) refuse(400, "no_object", "the body is no JSON object");
-    const json::object& sent = value->get_object();
-    const std::string gid = text_in(sent, "gid");
-    const auto state = find(gid);
-    if (!state || !state->waits_for_decision() || state->status() != "prepared") {
-      return not_prepared(gid);
-    }
-    if (state->trans_type == "workflow") return note_progress(gid, sent);
-    const bool is_xa = state->trans_type == "xa";
-    const json::object branch{{"branch_id", text_in(sent, "branch_id")},
-                              {"forward", text_in(sent, is_xa ? "url" : "confirm")},
-                              {"back", text_in(sent, is_xa ? "url" : "cancel")},
-                              {"payload", text_in(sent, "data")}};
-    if (!tell(dtm_key(gid), "branch/" + text_in(sent, "branch_id"), {{"branch", branch}})) {
-      return failure("the branch is registered otherwise");
-    }
-    return is_decided(gid) ? not_prepared(gid) : done();
-  }
-
-  Told query() {
-    const auto state = find(parameter("gid"));
-    if (!state) return {.members = {{"transaction", nullptr}, {"branches", json::array{}}}};
-    return {.members = {{"transaction", state->facts()}, {"branches", state->branches()}}};
-  }
-
-  Told subscribe() {
-    subscribe_to_topic(scope_, parameter("topic"), parameter("url"));
-    return done();
-  }
-  Told unsubscribe() {
-    const std::string url = parameter("url");
-    if (url.empty()) refuse(400, "no_url", "empty url");
-    if (!end_subscriptions(scope_, parameter("topic"), url))
-      refuse(404, "no_url", "no such an url");
-    return done();
-  }
-  Told delete_topic() {
-    static_cast<void>(end_subscriptions(scope_, percent_decoded(asked_.last)));
-    return done();
-  }
-
- private:
-  [[nodiscard]] DtmTransaction sent() const { return dtm_transaction_in(asked_.body); }
   [[nodiscard]] std::string parameter(std::string_view name) const {
-    return dtm_parameter(asked_.query, name);
+    return dtm_parameter(query, name);
   }
-
-  [[nodiscard]] engine::ParsedJob parsed(const std::string& job) const {
-    return engine::parse_job(job, scope_.settings.limits);
-  }
-  [[nodiscard]] engine::ParsedJob undecided(const DtmTransaction& transaction) const {
-    return parsed(undecided_job_of(transaction, scope_.host.now().wall));
-  }
-  /// Whether it is committed is asked of its application and not of a database.
-  [[nodiscard]] engine::ParsedJob message_of(const DtmTransaction& transaction) const {
-    const PreparedDtm prepared = prepared_message_of(with_subscribers(scope_, transaction));
-    engine::ParsedJob job = parsed(prepared.job);
-    if (job.problems.empty() && !job.definition.steps.empty()) {
-      job.definition.steps.back().type = "dtm.committed";
-      job.definition.steps.back().args = text::JsonText(prepared.question);
-    }
-    return job;
-  }
-
-  /// The job that is accepted, or was before under the same gid.
-  [[nodiscard]] engine::JobId offer(engine::ParsedJob job) const {
-    const std::string tenant(dtm_tenant);
-    Judged judged = judge(std::move(job), {scope_, tenant, scope_.host.catalogue()});
-    if (const auto* problem = std::get_if<Problem>(&judged.result)) throw Refusal(*problem);
-    std::vector<runtime::JobOffer> offers;
-    offers.push_back(std::move(std::get<runtime::JobOffer>(judged.result)));
-    const runtime::SubmitAnswer answer = scope_.host.submit(std::move(offers)).front();
-    if (const auto* accepted = std::get_if<runtime::JobAccepted>(&answer)) return accepted->id;
-    if (const auto* existing = std::get_if<runtime::JobExists>(&answer)) return existing->id;
-    if (const auto* taken = std::get_if<runtime::KeyTaken>(&answer)) return taken->id;
-    refuse_for_now(scope_.host, "the transaction is not on disk: send it again");
-  }
-
-  [[nodiscard]] DtmState state_of(engine::JobId id) const {
-    const auto loaded = scope_.host.reader().find(id);
-    if (!loaded) refuse(404, "not_found", "the transaction has been removed");
-    return dtm_state_of(*loaded);
-  }
-  [[nodiscard]] std::optional<DtmState> find(const std::string& gid) const {
-    const storage::JobFilter filter{.tenant = std::string(dtm_tenant), .key = dtm_key(gid)};
-    const auto lines = scope_.host.reader().page(filter, std::nullopt, 1);
-    return lines.empty() ? std::nullopt : std::optional(state_of(lines.front().id));
-  }
-
-  /// False: something else is on record under this name.
-  [[nodiscard]] bool tell(const std::string& key, const std::string& name,
-                          const json::object& data) const {
-    const runtime::EventAnswer answer =
-        scope_.host.send({.tenant = std::string(dtm_tenant),
-                          .id = key + "/" + name,
-                          .key = key,
-                          .data = text::JsonText(json::serialize(data))});
-    refuse_unrecorded(scope_.host, answer);
-    return std::holds_alternative<runtime::EventAccepted>(answer);
-  }
-  /// The oldest first.
-  [[nodiscard]] std::vector<storage::EventLine> events_of(const std::string& key) const {
-    constexpr std::size_t most = 10'000;
-    const storage::EventFilter filter{.tenant = std::string(dtm_tenant), .key = key};
-    auto events = scope_.host.reader().events(filter, std::nullopt, most);
-    std::ranges::reverse(events);
-    return events;
-  }
-  [[nodiscard]] bool is_decided(const std::string& gid) const {
-    const auto events = events_of(dtm_key(gid));
-    return std::ranges::find(events, dtm_key(gid) + "/decision", &storage::EventLine::id) !=
-           events.end();
-  }
-
-  [[nodiscard]] Told note_progress(const std::string& gid, const json::object& sent) const {
-    const json::object progress{{"branch_id", text_in(sent, "branch_id")},
-                                {"op", text_in(sent, "op")},
-                                {"status", text_in(sent, "status")},
-                                {"bin_data", in_base64(text_in(sent, "data"))}};
-    const std::string name = text_in(sent, "branch_id") + "/" + text_in(sent, "op");
-    // The first one counts: that is what the workflow goes on with.
-    static_cast<void>(tell(progress_key(gid), name, progress));
-    return done();
-  }
-
-  /// The first decision counts.
-  [[nodiscard]] Told decide(const DtmState& state, const DtmTransaction& transaction,
-                            bool forward) const {
-    json::object decision{{"forward", forward}};
-    if (state.trans_type == "workflow") {
-      decision = {{"forward", text_in(transaction.extra, "status") == "succeed"},
-                  {"result", text_in(transaction.extra, "result")},
-                  {"reason", text_in(transaction.extra, "rollback_reason")}};
-    }
-    if (!tell(dtm_key(transaction.gid), "decision", decision)) {
-      return wrong_status(state, forward ? "submit" : "abort");
-    }
-    return forward ? outcome_of(state.job.id, transaction) : done();
-  }
-
-  /// The application's word is not enough: what it answers is what its database says.
-  [[nodiscard]] Told give_up(engine::JobId id) const {
-    const engine::Verb verb{.kind = engine::Verb::Kind::check, .request_id = fresh_id()};
-    static_cast<void>(scope_.host.act(id, verb));
-    const auto job = wait_for_job(scope_.host, id, answer_within,
-                                  [](const auto& state) { return !engine::is_prepared(state); });
-    if (job && engine::is_prepared(*job)) {
-      return ongoing("the application has not told what became of its transaction");
-    }
-    const DtmState state = state_of(id);
-    return state.status() == "failed" ? done() : wrong_status(state, "abort");
-  }
-
-  [[nodiscard]] Told outcome_of(engine::JobId id, const DtmTransaction& transaction) const {
-    if (!transaction.wait_result) return done();
-    constexpr std::chrono::seconds looked_at_least{1};  // news may be dropped
-    const engine::SteadyPoint until = scope_.host.now().steady + result_within;
-    JobEnd end(scope_.host, id);
-    DtmState state = state_of(id);
-    while (!state.job.settled) {
-      if (scope_.host.now().steady >= until) return ongoing("the transaction goes on");
-      const bool has_succeeded = end.wait(looked_at_least) == engine::SettledState::succeeded;
-      if (has_succeeded && !state.waits_for_decision()) return done();
-      state = state_of(id);
-    }
-    if (state.status() == "succeed") return done();
-    return failure(state.job.cause ? state.job.cause->error.message : "the transaction has failed");
-  }
-
-  const Scope& scope_;
-  const Asked asked_;
 };
+
+/// The call may work if it is repeated.
+struct Unavailable {
+  std::string message;
+};
+/// An object is the answer of a call that has succeeded.
+using DtmResult = std::variant<DtmOutcome, json::object, Unavailable>;
+
+template <DtmOutcome (*serve)(const Scope&, const DtmTransaction&)>
+DtmResult with_transaction(const DtmCall& call) {
+  return dtm_guarded(call.scope, call.path,
+                     [&call] { return serve(call.scope, dtm_transaction_in(call.body)); });
+}
+
+template <json::object (*serve)(const Scope&, std::string_view)>
+DtmResult with_query(const DtmCall& call) {
+  return serve(call.scope, call.query);
+}
+
+DtmResult serve_new_gid(const DtmCall&) {
+  return json::object{{"dtm_result", "SUCCESS"}, {"gid", fresh_id()}};
+}
+
+DtmResult serve_version(const DtmCall& call) {
+  return json::object{{"version", "stepd " + call.scope.settings.version}};
+}
+
+DtmResult serve_branch(const DtmCall& call) {
+  return dtm_guarded(call.scope, call.path,
+                     [&call] { return dtm_register_branch(call.scope, dtm_branch_in(call.body)); });
+}
+
+DtmResult serve_workflow(const DtmCall& call) {
+  const DtmTransaction sent = dtm_transaction_in(call.body);
+  const auto prepare = [&] { return dtm_prepare_workflow(call.scope, sent).outcome; };
+  DtmOutcome outcome = dtm_guarded(call.scope, call.path, prepare);
+  if (outcome.kind != DtmOutcome::Kind::success) return outcome;
+  json::object answer = dtm_query(call.scope, sent.gid);
+  json::value progresses = std::move(answer.at("branches"));
+  answer.erase("branches");
+  answer["progresses"] = std::move(progresses);
+  return answer;
+}
+
+DtmResult serve_query(const DtmCall& call) {
+  const std::string gid = call.parameter("gid");
+  if (gid.empty()) refuse(400, "no_gid", "no gid specified");
+  return dtm_query(call.scope, gid);
+}
+
+DtmResult serve_subscribe(const DtmCall& call) {
+  dtm_subscribe(call.scope, call.parameter("topic"),
+                {.url = call.parameter("url"), .remark = call.parameter("remark")});
+  return DtmOutcome{};
+}
+
+DtmResult serve_unsubscribe(const DtmCall& call) {
+  dtm_unsubscribe(call.scope, call.parameter("topic"), call.parameter("url"));
+  return DtmOutcome{};
+}
+
+DtmResult serve_delete_topic(const DtmCall& call) {
+  dtm_delete_topic(call.scope, percent_decoded(call.path.substr(call.path.rfind('/') + 1)));
+  return DtmOutcome{};
+}
+
+DtmResult serve_force_stop(const DtmCall& call) {
+  return dtm_force_stop(call.scope, dtm_transaction_in(call.body).gid);
+}
+
+DtmResult serve_reset_next(const DtmCall& call) {
+  dtm_reset_next_cron_time(call.scope, dtm_transaction_in(call.body).gid);
+  return DtmOutcome{};
+}
 
 struct DtmRoute {
   std::string_view method;
   std::string_view name;  // one that ends with a slash is followed by a word
-  Told (Desk::*answer)();
+  DtmResult (*serve)(const DtmCall&);
+  bool by_rpc = false;  // JSON-RPC has a method of this name
 };
 constexpr std::array dtm_routes{
-    DtmRoute{"GET", "newGid", &Desk::new_gid},
-    DtmRoute{"GET", "version", &Desk::version},
-    DtmRoute{"GET", "query", &Desk::query},
-    DtmRoute{"POST", "prepare", &Desk::prepare},
-    DtmRoute{"POST", "prepareWorkflow", &Desk::prepare_workflow},
-    DtmRoute{"POST", "submit", &Desk::submit},
-    DtmRoute{"POST", "abort", &Desk::abort},
-    DtmRoute{"POST", "registerBranch", &Desk::register_branch},
-    DtmRoute{"POST", "registerTccBranch", &Desk::register_branch},
-    DtmRoute{"POST", "registerXaBranch", &Desk::register_branch},
-    DtmRoute{"GET", "subscribe", &Desk::subscribe},
-    DtmRoute{"GET", "unsubscribe", &Desk::unsubscribe},
-    DtmRoute{"DELETE", "topic/", &Desk::delete_topic},
+    DtmRoute{"POST", "submit", with_transaction<dtm_submit>, true},
+    DtmRoute{"POST", "prepare", with_transaction<dtm_prepare>, true},
+    DtmRoute{"POST", "abort", with_transaction<dtm_abort>, true},
+    DtmRoute{"POST", "registerBranch", serve_branch, true},
+    DtmRoute{"GET", "newGid", serve_new_gid, true},
+    DtmRoute{"POST", "registerTccBranch", serve_branch},
+    DtmRoute{"POST", "registerXaBranch", serve_branch},
+    DtmRoute{"POST", "prepareWorkflow", serve_workflow},
+    DtmRoute{"GET", "version", serve_version},
+    DtmRoute{"GET", "query", serve_query},
+    DtmRoute{"GET", "subscribe", serve_subscribe},
+    DtmRoute{"GET", "unsubscribe", serve_unsubscribe},
+    DtmRoute{"DELETE", "topic/", serve_delete_topic},
+    DtmRoute{"GET", "all", with_query<dtm_all>},
+    DtmRoute{"GET", "queryKV", with_query<dtm_query_kv>},
+    DtmRoute{"GET", "scanKV", with_query<dtm_scan_kv>},
+    DtmRoute{"GET", "resetCronTime", with_query<dtm_reset_cron_time>},
+    DtmRoute{"POST", "resetNextCronTime", serve_reset_next},
+    DtmRoute{"POST", "forceStop", serve_force_stop},
 };
 
-Reply reply_with(const Told& told) {
-  return {.status = told.status, .body = json::serialize(told.members)};
-}
-
-Told serve(const Scope& scope, const DtmRoute& route, const Desk::Asked& asked) {
-  Desk desk(scope, asked);
+/// Too low a role and a database that is away are answered as everywhere in stepd.
+DtmResult result_of(const DtmRoute& route, const DtmCall& call) {
   try {
-    return (desk.*route.answer)();
+    return route.serve(call);
   } catch (const Refusal& refusal) {
-    if (refusal.problem.code == "store_away") throw;
-    const int status = refusal.problem.status == 503 ? 503 : 500;
-    return {status, {{"message", refusal.problem.detail}}};
+    const Problem& problem = refusal.problem;
+    if (problem.status == 403 || problem.code == "store_away") throw;
+    std::string message = text::readable(problem.detail, message_bytes_max);
+    if (problem.status == 503) return Unavailable{std::move(message)};
+    return DtmOutcome{.kind = DtmOutcome::Kind::error, .message = std::move(message)};
   }
 }
 
-/// The methods that DTM offers this way are called as its paths are.
-Told serve_rpc(const Scope& scope, std::string_view body) {
-  constexpr int bad_json = -32700;
-  constexpr int no_method = -32601;
+Reply json_reply(int status, const json::object& fields) {
+  return {.status = status, .body = json::serialize(fields)};
+}
+
+Reply http_reply(const DtmResult& result) {
+  using Kind = DtmOutcome::Kind;
+  if (const auto* answer = std::get_if<json::object>(&result)) return json_reply(200, *answer);
+  if (const auto* away = std::get_if<Unavailable>(&result)) {
+    return json_reply(503, {{"message", away->message}});
+  }
+  const auto& [kind, message, pass] = std::get<DtmOutcome>(result);
+  if (kind == Kind::success) return {.body = R"({"dtm_result":"SUCCESS"})"};
+  if (kind == Kind::error) return json_reply(500, {{"message", message}});
+  const bool is_failure = kind == Kind::failure;
+  return json_reply(is_failure ? 409 : 425,
+                    {{"dtm_result", is_failure ? "FAILURE" : "ONGOING"}, {"message", message}});
+}
+
+Reply rpc_error(const std::string& id, int code, const std::string& message) {
+  const json::object error{{"code", code}, {"message", message}};
+  return json_reply(200, {{"jsonrpc", "2.0"}, {"id", id}, {"error", error}, {"result", nullptr}});
+}
+
+Reply rpc_reply(const std::string& id, const DtmResult& result) {
+  using Kind = DtmOutcome::Kind;
   constexpr int broken = -32603;
   constexpr int failed = -32901;
   constexpr int under_way = -32902;
-  const auto answer = [](const json::value& id, const json::value& result, int code,
-                         const json::value& message) {
-    json::object members{{"jsonrpc", "2.0"}, {"id", id}, {"error", nullptr}, {"result", result}};
-    if (code != 0) members["error"] = {{"code", code}, {"message", message}};
-    return Told{.members = std::move(members)};
-  };
-  const auto value = text::parsed(body, scope.settings.limits.json_depth_max);
-  if (!value || !value->is_object()) return answer(nullptr, nullptr, bad_json, "Parse json error");
-  const json::object& call = value->get_object();
-  const json::value id(text_in(call, "id"));
-  const std::string method = text_in(call, "method");
-  const auto route = std::ranges::find(dtm_routes, method, &DtmRoute::name);
-  if (route == dtm_routes.end()) {
-    return answer(id, nullptr, no_method, json::value("Method not found: " + method));
+  if (const auto* away = std::get_if<Unavailable>(&result)) {
+    return rpc_error(id, broken, away->message);
   }
-  const json::value* params = call.if_contains("params");
-  const std::string text = params == nullptr ? "{}" : json::serialize(*params);
-  const Told told = serve(scope, *route, {.query = {}, .last = {}, .body = text});
-  if (told.status == 200) return answer(id, told.members, 0, nullptr);
-  const int code = told.status == 409 ? failed : told.status == 425 ? under_way : broken;
-  return answer(id, nullptr, code, told.members.at("message"));
+  const auto* outcome = std::get_if<DtmOutcome>(&result);
+  if (outcome != nullptr && outcome->kind != Kind::success) {
+    const int unless_failed = outcome->kind == Kind::ongoing ? under_way : broken;
+    return rpc_error(id, outcome->kind == Kind::failure ? failed : unless_failed, outcome->message);
+  }
+  json::object answer{{"jsonrpc", "2.0"}, {"id", id}, {"error", nullptr}, {"result", nullptr}};
+  if (outcome == nullptr) answer["result"] = std::get<json::object>(result);
+  return json_reply(200, answer);
+}
+
+/// Waits first if the client has asked for the result.
+Reply respond(const Scope& scope, const DtmResult& result,
+              const std::function<Reply(const DtmResult&)>& render) {
+  const auto* outcome = std::get_if<DtmOutcome>(&result);
+  if (outcome == nullptr || !outcome->pass) return render(result);
+  return render(dtm_wait(scope, *outcome->pass));
+}
+
+Reply answer_rpc(const Scope& scope, std::string_view body) {
+  constexpr int bad_json = -32700;
+  constexpr int bad_request = -32600;
+  constexpr int no_method = -32601;
+  if (const auto fault = text::find_syntax_fault(body, scope.settings.limits.json_depth_max)) {
+    return rpc_error("", bad_json, "Parse json error: " + fault->message);
+  }
+  const std::string_view request = text::JsonCursor(body).take();
+  const auto string_of = [request](std::string_view name) {
+    const std::string_view value = dtm_field(request, name);
+    return value.starts_with('"') ? text::unquoted(value) : std::string();
+  };
+  const std::string id = string_of("id");
+  if (id.empty() || string_of("jsonrpc") != "2.0") {
+    return rpc_error(id, bad_request, "Bad json request: jsonrpc must be 2.0, and id a string");
+  }
+  const std::string method = string_of("method");
+  const auto* const route = std::ranges::find(dtm_routes, method, &DtmRoute::name);
+  if (route == dtm_routes.end() || !route->by_rpc) {
+    return rpc_error(id, no_method, "Method not found: " + method);
+  }
+  const std::string_view params = dtm_field(request, "params");
+  return respond(scope, result_of(*route, {scope, dtm_rpc, {}, params.empty() ? "{}" : params}),
+                 [id](const DtmResult& result) { return rpc_reply(id, result); });
 }
 
 }  // namespace
 
-bool is_of_dtm(std::string_view path) {
-  return path.starts_with(dtm_base) || path.starts_with(dtm_steps_base) || path == dtm_rpc;
-}
-
 Reply answer_dtm(const Scope& scope, const Head& head, Body& body) {
-  if (head.path.starts_with(dtm_steps_base)) return answer_dtm_step(scope, head, body);
   const std::string_view sent = body.all(scope.settings.job_bytes_max);
-  if (head.path == dtm_rpc) return reply_with(serve_rpc(scope, sent));
+  if (head.path == dtm_rpc) return answer_rpc(scope, sent);
   const std::string_view name = head.path.substr(dtm_base.size());
-  const auto route = std::ranges::find_if(dtm_routes, [&](const DtmRoute& each) {
+  const auto* const route = std::ranges::find_if(dtm_routes, [&](const DtmRoute& each) {
     const bool is_named =
         each.name.ends_with('/') ? name.starts_with(each.name) : each.name == name;
     return is_named && each.method == head.method;
   });
   if (route == dtm_routes.end()) {
-    return reply_with({404,
-                       {{"message", std::string(head.method) + " " + std::string(head.path) +
-                                        " is not among what stepd serves of DTM's interface"}}});
+    const std::string asked = std::string(head.method) + " " + std::string(head.path);
+    return json_reply(404, {{"message", asked + " is no call of DTM's interface"}});
   }
-  const std::string_view last = name.substr(name.rfind('/') + 1);
-  return reply_with(serve(scope, *route, {.query = head.query, .last = last, .body = sent}));
+  return respond(scope, result_of(*route, {scope, head.path, head.query, sent}), http_reply);
 }
 
 }  // namespace stepd::http

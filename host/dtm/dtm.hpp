@@ -9,10 +9,8 @@ namespace stepd::http {
 /// Where clients of DTM (github.com/dtm-labs/dtm) find its server, also by JSON-RPC.
 inline constexpr std::string_view dtm_base = "/api/dtmsvr/";
 inline constexpr std::string_view dtm_rpc = "/api/json-rpc";
-[[nodiscard]] bool is_of_dtm(std::string_view path);
 
-/// Answers what such a client asks, in its server's words: each transaction is a job of the tenant
-/// `default`. Any thread.
+/// Answers a request to one of these as DTM's server does. Any thread.
 [[nodiscard]] Reply answer_dtm(const Scope& scope, const Head& head, Body& body);
 
 }  // namespace stepd::http

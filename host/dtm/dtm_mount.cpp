@@ -1,34 +1,82 @@
 #include "host/dtm/dtm_mount.hpp"
 
+#include <algorithm>
+#include <array>
 #include <string>
+#include <variant>
 
 #include "host/api/audited.hpp"
 #include "host/api/damage.hpp"
 #include "host/dtm/dtm.hpp"
 #include "host/dtm/dtm_steps.hpp"
-#include "host/dtm/dtm_transaction.hpp"
 
 namespace stepd::http {
 namespace {
 
-Reply answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
-  const access::Deed deed{
-      .tenant = std::string(dtm_tenant), .verb = "dtm", .details = std::string(head.path)};
-  const bool may_undo = head.path.starts_with(dtm_steps_base);
-  demand(scope, may_undo ? access::Role::operate : access::Role::submit, deed);
-  const auto work = [&] {
-    return telling_of_damage(scope.host, [&] { return answer_dtm(scope, head, body); });
-  };
-  if (!scope.settings.audits_submits || (head.method != "POST" && !may_undo)) return work();
-  Announced announced(scope, deed);
-  Reply reply = announced.unless_refused(work);
-  announced.conclude({.outcome = reply.status == 200 ? access::outcome_done
-                                                     : "status_" + std::to_string(reply.status)});
+constexpr std::string_view dtm_ping = "/api/ping";
+constexpr std::string_view dtm_metrics = "/api/metrics";
+
+bool is_of_dtm(std::string_view path) {
+  return path.starts_with(dtm_base) || path.starts_with(dtm_steps_base) || path == dtm_rpc ||
+         path == dtm_ping || path == dtm_metrics;
+}
+
+access::Deed deed_at(std::string_view path) {
+  return {.tenant = std::string(dtm_tenant), .verb = "dtm", .details = std::string(path)};
+}
+
+access::Deed outcome_of_status(int status) {
+  return {.outcome = status == 200 ? access::outcome_done : "status_" + std::to_string(status)};
+}
+
+/// The page of /metrics, for the same callers.
+Reply answer_metrics(const Scope& scope, const Head& head, Body& body) {
+  const Route& route = *std::ranges::find_if(
+      routes(), [](const Route& each) { return each.operation.id == "show_metrics"; });
+  demand(scope, route.operation.role, deed_at(head.path));
+  if (!scope.caller.tenants.empty()) {
+    deny(scope, deed_at(head.path),
+         {403, "all_tenants_needed", "the metrics cover all tenants, but the token has only some"});
+  }
+  Request request{route.operation, head, body, Query("", route.operation), {}, {}};
+  return std::get<Reply>(route.answer(scope, request));
+}
+
+Reply answer_step(const Scope& scope, const Head& head, Body& body) {
+  demand(scope, access::Role::operate, deed_at(head.path));
+  if (!scope.settings.audits_submits) return answer_dtm_step(scope, head, body);
+  static_cast<void>(body.all(scope.settings.job_bytes_max));  // before any side effect
+  Announced announced(scope, deed_at(head.path));
+  Reply reply = announced.unless_refused([&] { return answer_dtm_step(scope, head, body); });
+  announced.conclude(outcome_of_status(reply.status));
   return reply;
+}
+
+Reply answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
+  return telling_of_damage(scope.host, [&]() -> Reply {
+    if (head.path == dtm_ping) return Reply{.body = R"({"msg":"pong"})"};
+    if (head.path == dtm_metrics) return answer_metrics(scope, head, body);
+    if (head.path.starts_with(dtm_steps_base)) return answer_step(scope, head, body);
+    demand(scope, access::Role::submit, deed_at(head.path));
+    return answer_dtm(scope, head, body);
+  });
 }
 
 }  // namespace
 
 Mount dtm_mount() { return {.base = dtm_base, .serves = is_of_dtm, .answer = answer_as_dtm}; }
+
+DtmOutcome dtm_guarded(const Scope& scope, std::string_view path,
+                       const std::function<DtmOutcome()>& call) {
+  constexpr std::array<int, 4> statuses{200, 409, 425, 500};  // by DtmOutcome::Kind
+  const access::Deed deed = deed_at(path);
+  demand(scope, access::Role::submit, deed);
+  const auto work = [&] { return telling_of_damage(scope.host, call); };
+  if (!scope.settings.audits_submits) return work();
+  Announced announced(scope, deed);
+  DtmOutcome outcome = announced.unless_refused(work);
+  announced.conclude(outcome_of_status(statuses.at(static_cast<std::size_t>(outcome.kind))));
+  return outcome;
+}
 
 }  // namespace stepd::http

@@ -1,112 +1,159 @@
 #include "host/dtm/dtm_state.hpp"
 
 #include <algorithm>
+#include <array>
 #include <boost/json/value.hpp>
+#include <chrono>
 #include <utility>
 #include <variant>
 
-#include "host/dtm/dtm_transaction.hpp"
-#include "host/http/text.hpp"
-#include "host/rules/why.hpp"
+#include "host/dtm/dtm_job.hpp"
+#include "host/dtm/dtm_text.hpp"
+#include "host/model/dtm_key.hpp"
+#include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 
 namespace stepd::http {
 namespace {
 
-namespace json = boost::json;
-using engine::JobWord;
-
-/// Null until there is one.
-json::value decision_of(const engine::JobState& job) {
-  const text::JsonText& output = job.steps.front().output;
-  return output.empty() ? json::value() : text::value_of(output.view());
-}
-
-bool goes_forward(const json::value& decision) { return decision.at("forward").as_bool(); }
-
-std::string_view status_of_branch(const engine::StepState& step, bool turned_back) {
-  if (step.effect == engine::Effect::done) return "succeed";
-  return turned_back && step.effect == engine::Effect::possible ? "failed" : "prepared";
-}
-
-json::object branch(const json::value& id, std::string_view op, std::string_view status) {
-  return {{"branch_id", id}, {"op", op}, {"status", status}};
-}
-
-/// As far as the decision has been taken up.
-json::array registered_in(const DtmState& state) {
-  const json::value decision = decision_of(state.job);
-  json::array branches;
-  if (decision.is_null() || state.trans_type == "workflow") return branches;
-  const bool forward = goes_forward(decision);
-  const std::string_view op = state.trans_type == "xa" ? (forward ? "commit" : "rollback")
-                                                       : (forward ? "confirm" : "cancel");
-  const std::string_view status = state.job.settled ? "succeed" : "prepared";
-  for (const json::value& each : decision.at("branches").as_array()) {
-    branches.push_back(branch(each.at("branch_id"), op, status));
+/// Events come in their order; one that is seen twice counts once.
+void take_event(DtmState& state, const engine::TakenEvent& event) {
+  if (state.decision) return;
+  if (!state.registered.empty() && event.number <= state.registered.back().number) return;
+  const std::string_view data = event.data.view();
+  if (!data.starts_with('{')) return;
+  if (!text::child(data, "branch").empty()) {
+    state.registered.push_back(event);
+  } else if (!text::child(data, "forward").empty()) {
+    state.decision = text::value_of(data).as_object();
   }
-  return branches;
+}
+
+/// Its submit is on disk, and it waits only for the end of a back-check (P9).
+bool is_just_submitted(const engine::JobState& job) {
+  const auto* stopping = std::get_if<engine::Stopping>(&job.steps.back().condition);
+  return stopping != nullptr && stopping->cause == engine::StopCause::submitted;
+}
+
+DtmStatus status_of_two_phase(const DtmState& state) {
+  const engine::JobState& job = state.job;
+  if (job.settled) {
+    const bool is_through = job.settled == engine::SettledState::succeeded ||
+                            std::holds_alternative<engine::Compensated>(job.steps[0].condition);
+    return state.goes_forward() && is_through ? DtmStatus::succeed : DtmStatus::failed;
+  }
+  if (state.goes_forward()) return DtmStatus::submitted;
+  return state.decision || job.backward ? DtmStatus::aborting : DtmStatus::prepared;
 }
 
 }  // namespace
 
-std::string_view DtmState::status() const {
-  const JobWord word = engine::word_of(job);
-  const bool is_over = engine::is_settled(word);
-  if (word == JobWord::prepared) return "prepared";
-  if (waits_for_decision()) {
-    const json::value decision = decision_of(job);
-    if (decision.is_null()) return is_over ? "failed" : "prepared";
-    if (!goes_forward(decision)) return is_over ? "failed" : "aborting";
+std::string_view name_of(DtmStatus status) {
+  constexpr std::array<std::string_view, 5> names{"prepared", "submitted", "aborting", "succeed",
+                                                  "failed"};
+  return names.at(static_cast<std::size_t>(status));
+}
+
+std::string DtmState::gid() const {
+  if (std::string gid = dtm_string(manner(), "gid"); !gid.empty()) return gid;
+  const std::string_view named = dtm_field(job.definition->args.view(), "gid");
+  if (named.starts_with('"')) return std::string(text::value_of(named).as_string());
+  const std::string& key = job.definition->key;
+  return key.substr(std::min(key.size(), engine::dtm_key_prefix.size()));
+}
+
+bool DtmState::goes_forward() const { return decision && decision->at("forward") == true; }
+
+DtmStatus DtmState::status() const {
+  if (is_two_phase()) return status_of_two_phase(*this);
+  if (trans_type == "workflow") {
+    if (goes_forward()) return DtmStatus::succeed;
+    return decision || job.backward || job.settled ? DtmStatus::failed : DtmStatus::prepared;
   }
-  if (word == JobWord::succeeded) return "succeed";
-  if (word == JobWord::compensating) return "aborting";
-  return is_over ? "failed" : "submitted";
+  if (job.settled == engine::SettledState::succeeded) return DtmStatus::succeed;
+  if (job.settled) return DtmStatus::failed;
+  if (job.backward) return DtmStatus::aborting;
+  return engine::is_prepared(job) && !is_just_submitted(job) ? DtmStatus::prepared
+                                                             : DtmStatus::submitted;
 }
 
-json::object DtmState::facts() const {
-  json::object facts{{"gid", job.definition->key.substr(dtm_key("").size())},
-                     {"trans_type", trans_type},
-                     {"status", status()},
-                     {"create_time", to_text(job.accepted_at)},
-                     {"update_time", to_text(job.last_at)}};
-  if (job.settled) facts["finish_time"] = to_text(job.last_at);
-  if (job.cause) facts["rollback_reason"] = job.cause->error.message;
-  if (trans_type != "workflow") return facts;
-  const json::value end = decision_of(job);
-  const auto take = [&](std::string_view member, std::string_view name) {
-    const json::value* value = end.is_null() ? nullptr : end.get_object().if_contains(member);
-    if (value != nullptr && value->is_string()) facts[name] = *value;
-  };
-  take("result", "result");
-  take("reason", "rollback_reason");
-  return facts;
-}
-
-json::array DtmState::branches() const {
-  if (waits_for_decision()) return registered_in(*this);
-  json::array branches;
-  for (std::size_t index = 0; index < job.steps.size(); ++index) {
-    const engine::StepDefinition& step = job.definition->steps[index];
-    const bool is_saga = step.type == "dtm.branch";
-    if (!is_saga && step.type != "dtm.message") continue;
-    const engine::StepState& state = job.steps[index];
-    const json::value id(step.id);
-    if (is_saga) {
-      const bool is_undone = std::holds_alternative<engine::Compensated>(state.condition);
-      branches.push_back(branch(id, "compensate", is_undone ? "succeed" : "prepared"));
-    }
-    branches.push_back(branch(id, "action", status_of_branch(state, job.backward)));
+std::string DtmState::rollback_reason() const {
+  using Cause = engine::Cause::Kind;
+  std::string given = decision ? dtm_string(*decision, "reason") : "";
+  if (!given.empty() || !job.cause) return given;
+  const engine::Error& error = job.cause->error;
+  if (job.cause->kind == Cause::transaction || error.code == "aborted") return given;
+  if (job.cause->kind == Cause::deadline) {
+    const engine::Duration timeout = job.definition->deadline.value_or(engine::Duration());
+    return "Timeout after " + std::to_string(timeout / std::chrono::seconds(1)) + " seconds";
   }
-  return branches;
+  return error.code == "failure" ? dtm_ending_in_failure(error.message) : error.message;
 }
 
-DtmState dtm_state_of(const engine::LoadedJob& loaded) {
+boost::json::object DtmState::manner() const {
+  for (const engine::StepDefinition& step : job.definition->steps) {
+    const std::string_view manner = dtm_field(dtm_literal(step.args.view()), "manner");
+    if (!manner.empty()) return text::value_of(dtm_literal(manner)).as_object();
+  }
+  return {};
+}
+
+std::string DtmState::event_key() const {
+  // Before plugin version 1.1 the key was made of the gid.
+  const std::string_view args = dtm_literal(job.definition->steps.front().args.view());
+  const std::string_view named = dtm_field(args, "event");
+  if (named.starts_with('"')) return std::string(text::value_of(named).as_string());
+  return std::string(engine::dtm_key_prefix) + engine::to_text(job.id);
+}
+
+DtmState dtm_state_of(engine::JobState job) {
   constexpr std::string_view prefix = "dtm.";
-  engine::JobState job = engine::fold(loaded);
   const std::string& name = job.definition->name;
-  std::string trans_type = name.substr(std::min(name.size(), prefix.size()));
-  return {std::move(job), std::move(trans_type)};
+  DtmState state{.trans_type = name.substr(std::min(name.size(), prefix.size()))};
+  state.job = std::move(job);
+  if (!state.has_events()) return state;
+  for (const engine::EndedWait& wait : state.job.steps.front().ended_waits) {
+    if (wait.event) take_event(state, *wait.event);
+  }
+  return state;
+}
+
+std::optional<DtmState> load_dtm_state(const Scope& scope, engine::JobId job) {
+  auto loaded = scope.host.reader().find(job);
+  if (!loaded) return std::nullopt;
+  DtmState state = dtm_state_of(engine::fold(*loaded));
+  if (!state.has_events() || state.decision) return state;
+  // An event is kept, then given, then in the journal. Reading in that order misses none.
+  const std::vector<engine::TakenEvent> kept = kept_dtm_events(scope, state.event_key());
+  loaded = scope.host.reader().find(job);
+  if (!loaded) return std::nullopt;
+  if (loaded->rows.back().number != state.job.rows) state = dtm_state_of(engine::fold(*loaded));
+  for (const engine::GivenEvent& given : loaded->mail.posts) take_event(state, given.event);
+  for (const engine::TakenEvent& event : kept) take_event(state, event);
+  return state;
+}
+
+std::optional<engine::JobId> dtm_job_of(const Scope& scope, std::string_view gid) {
+  const engine::Duration kept = scope.host.keys_kept();
+  const engine::SubmitKey key{
+      .key = dtm_key(gid), .kept_after_success = kept, .kept_otherwise = kept};
+  const auto holder =
+      scope.host.reader().job_of_key(std::string(dtm_tenant), key, scope.host.now().wall);
+  return holder ? std::optional(holder->id) : std::nullopt;
+}
+
+std::vector<engine::TakenEvent> kept_dtm_events(const Scope& scope, const std::string& key) {
+  constexpr std::size_t most = 100'000;  // above what dtm_register_branch lets in
+  const storage::EventFilter filter{
+      .tenant = std::string(dtm_tenant), .key = key, .kept_only = true};
+  std::vector<storage::EventLine> lines = scope.host.reader().events(filter, std::nullopt, most);
+  std::ranges::reverse(lines);
+  std::vector<engine::TakenEvent> events;
+  events.reserve(lines.size());
+  for (storage::EventLine& line : lines) {
+    events.push_back({line.number, std::move(line.id), key, std::move(line.data), line.at});
+  }
+  return events;
 }
 
 }  // namespace stepd::http

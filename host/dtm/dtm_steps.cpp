@@ -11,7 +11,7 @@
 #include "host/api/job_wait.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/request.hpp"
-#include "host/dtm/dtm_query.hpp"
+#include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_transaction.hpp"
 #include "host/model/names.hpp"
 #include "host/text/json_value.hpp"

@@ -3,88 +3,198 @@
 #include <algorithm>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
+#include <charconv>
 #include <string_view>
 #include <utility>
 
 #include "host/api/audited.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/subscription_body.hpp"
+#include "host/dtm/dtm_job.hpp"
+#include "host/dtm/dtm_text.hpp"
+#include "host/model/codec.hpp"
+#include "host/model/name_check.hpp"
+#include "host/system/hexadecimal.hpp"
+#include "host/text/json_value.hpp"
+#include "host/text/utf8.hpp"
 
+/// A subscription's job has a constant `output` with what DTM knows of it: {topic, url, remark}.
+/// One more subscription for each topic, to a type that nobody publishes, has {topic, version}.
 namespace stepd::http {
 namespace {
 
-/// "dtm.topic_6f7264657273": a topic may have any name, and a type of messages may not.
+namespace json = boost::json;
+
+constexpr std::string_view topic_prefix = "dtm.topic_";
+constexpr std::string_view registry_type = "dtm.topics";
+constexpr std::size_t subscription_name_bytes_max = 200;
+constexpr std::size_t topic_text_bytes_max = 8192;
+
+/// "dtm.topic_6f7264657273": a topic may have any name, and a message type may not.
 std::string type_of(const std::string& topic) {
-  constexpr std::string_view digits = "0123456789abcdef";
-  if (topic.empty()) refuse(400, "no_topic", "empty topic");
-  std::string type = "dtm.topic_";
-  for (const char each : topic) {
-    const auto byte = static_cast<unsigned char>(each);
-    type += digits[byte >> 4U];
-    type += digits[byte & 0xfU];
+  std::string type = std::string(topic_prefix) + plugin::hexadecimal(topic);
+  if (type.size() <= subscription_name_bytes_max) return type;
+  return std::string(topic_prefix) + "sha256_" + dtm_digest(topic);
+}
+
+std::string topic_in(std::string_view type) {
+  std::string topic;
+  for (std::size_t at = topic_prefix.size(); at + 2 <= type.size(); at += 2) {
+    unsigned byte = 0;
+    std::from_chars(type.data() + at, type.data() + at + 2, byte, 16);
+    topic += static_cast<char>(byte);
   }
-  return type;
+  return topic;
 }
 
-std::vector<engine::Subscription> subscriptions_to(const Scope& scope, const std::string& topic) {
-  auto all = scope.host.reader().subscriptions();
-  std::erase_if(all, [type = type_of(topic)](const engine::Subscription& each) {
-    return each.tenant != dtm_tenant || each.hears.type != type;
-  });
-  return all;
+struct TopicRow {
+  engine::Subscription subscription;
+  std::string topic;
+  DtmSubscriber subscriber;  // no URL: the topic's own row
+  std::uint64_t version = 0;
+};
+
+/// Subscriptions of earlier releases have no `output`: their names tell topic and URL.
+TopicRow row_of(engine::Subscription subscription) {
+  TopicRow row{.topic = topic_in(subscription.hears.type),
+               .subscriber = {.url = subscription.subscriber}};
+  const text::JsonText output = engine::decode_definition(subscription.workflow).output;
+  row.subscription = std::move(subscription);
+  if (dtm_field(dtm_literal(output.view()), "topic").empty()) return row;
+  const json::object noted = text::value_of(dtm_literal(output.view())).as_object();
+  row.topic = dtm_string(noted, "topic");
+  row.subscriber = {dtm_string(noted, "url"), dtm_string(noted, "remark")};
+  const json::value* version = noted.if_contains("version");
+  if (version != nullptr && version->is_int64()) row.version = version->to_number<std::uint64_t>();
+  return row;
 }
 
-void edit_topic(const Scope& scope, const engine::SubscriptionEdit& change) {
-  const access::Deed deed{.tenant = change.subscription.tenant,
-                          .verb = change.ends ? "end_subscription" : "add_subscription",
-                          .object = change.subscription.hears.type,
-                          .details = "subscriber=" + change.subscription.subscriber};
-  demand(scope, access::Role::operate, deed);
-  Announced announced(scope, deed);
-  announced.unless_refused([&] { refuse_unrecorded(scope.host, scope.host.edit(change)); });
-  announced.conclude({.outcome = access::outcome_done});
+std::vector<TopicRow> topic_rows(const Scope& scope) {
+  std::vector<TopicRow> rows;
+  for (engine::Subscription& each : scope.host.reader().subscriptions()) {
+    const bool is_topic =
+        each.hears.type.starts_with(topic_prefix) || each.hears.type == registry_type;
+    if (each.tenant != dtm_tenant || !is_topic || each.workflow.empty()) continue;
+    rows.push_back(row_of(std::move(each)));
+  }
+  return rows;
 }
+
+/// The changes of one topic, by a caller with the role `operate`.
+class TopicEditor {
+ public:
+  TopicEditor(const Scope& scope, const std::string& topic, std::string verb)
+      : scope_(scope),
+        topic_(topic),
+        deed_{
+            .tenant = std::string(dtm_tenant), .verb = std::move(verb), .object = type_of(topic)} {
+    demand(scope, access::Role::operate, deed_);
+    check_text("topic", topic);
+    rows_ = topic_rows(scope);
+    std::erase_if(rows_, [&](const TopicRow& row) { return row.topic != topic; });
+  }
+
+  void add(const DtmSubscriber& subscriber) const {
+    check_text("url", subscriber.url);
+    if (!subscriber.remark.empty()) check_text("remark", subscriber.remark);
+    if (find(subscriber.url) != nullptr) refuse(409, "url_exists", "this url exists");
+    const std::string& url = subscriber.url;
+    const bool is_name = url.size() <= subscription_name_bytes_max && engine::is_printable(url) &&
+                         url.find('@') == std::string::npos;
+    json::object wanted{{"type", type_of(topic_)}, {"name", is_name ? url : dtm_digest(url)}};
+    // Messages that are published to the type in stepd's own way reach the plain HTTP URLs.
+    if (is_name && (url.starts_with("http://") || url.starts_with("https://")))
+      wanted["post"] = url;
+    record(subscription(wanted, {{"topic", topic_}, {"url", url}, {"remark", subscriber.remark}}));
+    count_change();
+  }
+
+  void remove(const std::string& url) const {
+    check_text("url", url);
+    if (rows_.empty()) refuse(404, "no_topic", "no such a topic");
+    const TopicRow* row = find(url);
+    if (row == nullptr) refuse(404, "no_url", "no such an url");
+    record({.subscription = row->subscription, .ends = true});
+    count_change();
+  }
+
+  void remove_all() const {
+    if (rows_.empty()) refuse(404, "no_topic", "no such a topic");
+    for (const TopicRow& row : rows_) record({.subscription = row.subscription, .ends = true});
+  }
+
+ private:
+  static void check_text(const std::string& name, const std::string& value) {
+    if (value.empty()) refuse(400, "bad_topic", "empty " + name);
+    check_dtm_size(name, value.size(), topic_text_bytes_max);
+    if (text::utf8_prefix(value) != value.size()) refuse(400, "bad_topic", name + " is not UTF-8");
+  }
+
+  [[nodiscard]] const TopicRow* find(const std::string& url) const {
+    const auto found =
+        std::ranges::find_if(rows_, [&](const TopicRow& row) { return row.subscriber.url == url; });
+    return found == rows_.end() ? nullptr : &*found;
+  }
+
+  [[nodiscard]] engine::SubscriptionEdit subscription(json::object wanted,
+                                                      const json::object& noted) const {
+    if (!wanted.contains("post")) {
+      wanted["workflow"] = text::value_of(R"({"steps": [{"id": "post", "fail": {"code":
+          "dtm_only", "message": "this subscriber receives only messages of DTM's clients"}}]})");
+    }
+    const std::string text = json::serialize(wanted);
+    const JsonBody body(text, scope_.settings.limits);
+    engine::Subscription made = subscription_in(scope_, body, std::string(dtm_tenant)).subscription;
+    engine::JobDefinition job = engine::decode_definition(made.workflow);
+    job.output = text::JsonText(R"({"$literal":)" + json::serialize(noted) + "}");
+    made.workflow = engine::encode(job);
+    return {.subscription = std::move(made)};
+  }
+
+  void record(const engine::SubscriptionEdit& edit) const {
+    access::Deed deed = deed_;
+    deed.details = "subscriber=" + edit.subscription.subscriber;
+    Announced announced(scope_, deed);
+    announced.unless_refused([&] { refuse_unrecorded(scope_.host, scope_.host.edit(edit)); });
+    announced.conclude({.outcome = access::outcome_done});
+  }
+
+  void count_change() const {
+    const TopicRow* own = find("");
+    const std::uint64_t version = (own != nullptr ? own->version : rows_.size()) + 1;
+    const auto edit = subscription({{"type", registry_type}, {"name", type_of(topic_)}},
+                                   {{"topic", topic_}, {"version", version}});
+    refuse_unrecorded(scope_.host, scope_.host.edit(edit));
+  }
+
+  const Scope& scope_;
+  const std::string& topic_;
+  const access::Deed deed_;
+  std::vector<TopicRow> rows_;
+};
 
 }  // namespace
 
-void subscribe_to_topic(const Scope& scope, const std::string& topic, const std::string& url) {
-  const std::string wanted = boost::json::serialize(
-      boost::json::object{{"type", type_of(topic)}, {"name", url}, {"post", url}});
-  const JsonBody body(wanted, scope.settings.limits);
-  const SubscriptionWanted made = subscription_in(scope, body, std::string(dtm_tenant));
-  const auto known = subscriptions_to(scope, topic);
-  if (std::ranges::find(known, url, &engine::Subscription::subscriber) != known.end()) {
-    refuse(409, "url_exists", "this url exists");
+std::map<std::string, DtmTopic> dtm_topics(const Scope& scope) {
+  std::map<std::string, DtmTopic> topics;
+  for (TopicRow& row : topic_rows(scope)) {
+    DtmTopic& topic = topics[row.topic];
+    if (!row.subscriber.url.empty()) topic.subscribers.push_back(std::move(row.subscriber));
+    topic.version = std::max({topic.version, row.version, std::uint64_t{topic.subscribers.size()}});
   }
-  edit_topic(scope, {.subscription = made.subscription});
+  return topics;
 }
 
-bool end_subscriptions(const Scope& scope, const std::string& topic, const std::string& url) {
-  bool has_ended = false;
-  for (const engine::Subscription& each : subscriptions_to(scope, topic)) {
-    if (!url.empty() && each.subscriber != url) continue;
-    edit_topic(scope, {.subscription = each, .ends = true});
-    has_ended = true;
-  }
-  return has_ended;
+void dtm_subscribe(const Scope& scope, const std::string& topic, const DtmSubscriber& subscriber) {
+  TopicEditor(scope, topic, "add_subscription").add(subscriber);
 }
 
-DtmTransaction with_subscribers(const Scope& scope, DtmTransaction transaction) {
-  constexpr std::string_view mark = "topic://";
-  std::vector<DtmTransaction::Step> steps;
-  for (DtmTransaction::Step& step : transaction.steps) {
-    if (!step.action.starts_with(mark)) {
-      steps.push_back(std::move(step));
-      continue;
-    }
-    const auto subscriptions = subscriptions_to(scope, step.action.substr(mark.size()));
-    if (subscriptions.empty()) refuse(404, "no_topic", "topic not found");
-    for (const auto& each : subscriptions) {
-      steps.push_back({.action = each.subscriber, .compensate = {}, .payload = step.payload});
-    }
-  }
-  transaction.steps = std::move(steps);
-  return transaction;
+void dtm_unsubscribe(const Scope& scope, const std::string& topic, const std::string& url) {
+  TopicEditor(scope, topic, "end_subscription").remove(url);
+}
+
+void dtm_delete_topic(const Scope& scope, const std::string& topic) {
+  TopicEditor(scope, topic, "end_subscription").remove_all();
 }
 
 }  // namespace stepd::http

@@ -1,22 +1,31 @@
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
 #include "host/api/api.hpp"
-#include "host/dtm/dtm_transaction.hpp"
 
-/// Topics of DTM's: each is a type of messages of the tenant `default`, and the URLs that have
-/// subscribed to it are subscribers of that, who get what stepd publishes there, too.
+/// DTM's topics. Each is a message type of the tenant `default`, and its URLs are subscribers of
+/// that type. The functions that change a topic need the role `operate`, write to the audit, and
+/// throw Refusal.
 namespace stepd::http {
 
-/// Refuses one that is there already.
-void subscribe_to_topic(const Scope& scope, const std::string& topic, const std::string& url);
-/// False: there was none. Without a URL all of them.
-[[nodiscard]] bool end_subscriptions(const Scope& scope, const std::string& topic,
-                                     const std::string& url = {});
+struct DtmSubscriber {
+  std::string url{};
+  std::string remark{};
+};
+struct DtmTopic {
+  std::vector<DtmSubscriber> subscribers{};  // in the order in which they subscribed
+  std::uint64_t version = 0;                 // grows with each change
+};
 
-/// With a step for each subscriber in place of one that names a topic.
-[[nodiscard]] DtmTransaction with_subscribers(const Scope& scope, DtmTransaction transaction);
+/// All topics, by name.
+[[nodiscard]] std::map<std::string, DtmTopic> dtm_topics(const Scope& scope);
+
+void dtm_subscribe(const Scope& scope, const std::string& topic, const DtmSubscriber& subscriber);
+void dtm_unsubscribe(const Scope& scope, const std::string& topic, const std::string& url);
+void dtm_delete_topic(const Scope& scope, const std::string& topic);
 
 }  // namespace stepd::http

@@ -2,271 +2,256 @@
 
 #include <algorithm>
 #include <array>
-#include <boost/json/array.hpp>
-#include <boost/json/serialize.hpp>
-#include <chrono>
+#include <cctype>
+#include <charconv>
 #include <utility>
 
 #include "host/http/problem.hpp"
-#include "host/text/json_value.hpp"
+#include "host/text/json_check.hpp"
+#include "host/text/json_cursor.hpp"
 
 namespace stepd::http {
 namespace {
 
-namespace json = boost::json;
-
 constexpr std::size_t depth_max = 50;
-constexpr std::size_t gid_bytes_max = 128;
+constexpr std::size_t gid_characters_max = 128;
 constexpr std::size_t steps_max = 1000;
-constexpr std::int64_t seconds_max = 100LL * 365 * 24 * 3600;
-constexpr std::int64_t timeout_to_fail_default = 35;
+constexpr std::size_t fields_max = 1000;
+constexpr std::int64_t seconds_max = 50LL * 365 * 24 * 3600;
 
-[[noreturn]] void refuse_body(const std::string& what) { refuse(400, "bad_transaction", what); }
+[[noreturn]] void refuse_body(std::string_view subject, std::string_view fact) {
+  refuse(400, "bad_transaction", std::string(subject) + " " + std::string(fact));
+}
 
-/// Reads one object; whatever a client may leave out is as DTM has it then.
-class Members {
+/// A value within valid JSON text. It is read in place, so that memory stays proportional to what
+/// is kept. An absent value and `null` read as empty, zero or false, as in Go.
+class SentValue {
  public:
-  explicit Members(const json::object& object) : object_(object) {}
+  SentValue(std::string_view text, std::string_view name)
+      : text_(text == "null" ? std::string_view() : text), name_(name) {}
 
-  [[nodiscard]] const json::value* find(std::string_view name) const {
-    const json::value* value = object_.if_contains(name);
-    return value == nullptr || value->is_null() ? nullptr : value;
-  }
-  [[nodiscard]] std::string text(std::string_view name) const {
-    const json::value* value = find(name);
-    if (value == nullptr) return {};
-    if (!value->is_string()) refuse_body(std::string(name) + " must be a text");
-    return std::string(value->get_string());
-  }
-  [[nodiscard]] std::int64_t number(std::string_view name) const {
-    const json::value* value = find(name);
-    if (value == nullptr) return 0;
-    const auto* number = value->if_int64();
-    if (number == nullptr || *number < 0 || *number > seconds_max) {
-      refuse_body(std::string(name) + " must be a whole number from 0 on");
+  [[nodiscard]] static SentValue whole(std::string_view text, std::string_view name) {
+    if (const auto fault = text::find_syntax_fault(text, depth_max)) {
+      refuse_body(name, "is not JSON: " + fault->message);
     }
-    return *number;
+    return {text::JsonCursor(text).take(), name};
   }
-  [[nodiscard]] bool truth(std::string_view name) const {
-    const json::value* value = find(name);
-    return value != nullptr && value->is_bool() && value->get_bool();
+
+  [[nodiscard]] std::string string() const {
+    if (text_.empty()) return {};
+    if (!text_.starts_with('"')) refuse_body(name_, "must be a string");
+    return text::unquoted(text_);
   }
-  [[nodiscard]] json::array list(std::string_view name) const {
-    const json::value* value = find(name);
-    if (value == nullptr) return {};
-    if (!value->is_array()) refuse_body(std::string(name) + " must be a list");
-    return value->get_array();
+  [[nodiscard]] std::int64_t number() const {
+    std::int64_t value = 0;
+    if (text_.empty()) return value;
+    const auto [end, error] = std::from_chars(text_.begin(), text_.end(), value);
+    if (error != std::errc() || end != text_.end()) refuse_body(name_, "must be an integer");
+    return value;
   }
-  [[nodiscard]] json::object object(std::string_view name) const {
-    const json::value* value = find(name);
-    if (value == nullptr) return {};
-    if (!value->is_object()) refuse_body(std::string(name) + " must be an object");
-    return value->get_object();
+  [[nodiscard]] bool truth() const {
+    if (!text_.empty() && text_ != "true" && text_ != "false") {
+      refuse_body(name_, "must be true or false");
+    }
+    return text_ == "true";
+  }
+  template <class Visit>
+  void each_item(Visit visit) const {
+    walk('[', "must be an array", steps_max,
+         [&](text::JsonCursor& cursor) { visit(cursor.take()); });
+  }
+  template <class Visit>
+  void each_field(Visit visit) const {
+    walk('{', "must be an object", fields_max, [&](text::JsonCursor& cursor) {
+      const std::string name = text::unquoted(cursor.key());
+      visit(name, SentValue(cursor.take(), std::string_view(name).substr(0, gid_characters_max)));
+    });
+  }
+  [[nodiscard]] std::map<std::string, std::string> strings() const {
+    std::map<std::string, std::string> all;
+    each_field(
+        [&](const std::string& name, const SentValue& value) { all[name] = value.string(); });
+    return all;
   }
 
  private:
-  const json::object& object_;
+  template <class Visit>
+  void walk(char opening, std::string_view otherwise, std::size_t most, Visit visit) const {
+    if (text_.empty()) return;
+    if (!text_.starts_with(opening)) refuse_body(name_, otherwise);
+    text::JsonCursor cursor(text_);
+    cursor.open();
+    for (std::size_t count = 0; cursor.more(); ++count) {
+      if (count == most) refuse_body(name_, "has more than " + std::to_string(most) + " entries");
+      visit(cursor);
+    }
+  }
+
+  std::string_view text_;
+  std::string_view name_;
 };
 
-json::object object_in(std::string_view text, const std::string& what) {
-  auto value = text::parsed(text, depth_max);
-  if (!value || !value->is_object()) refuse_body(what + " is no JSON object");
-  return std::move(value->get_object());
+std::vector<DtmTransaction::Step> steps_in(const SentValue& list) {
+  std::vector<DtmTransaction::Step> steps;
+  list.each_item([&](std::string_view item) {
+    DtmTransaction::Step& step = steps.emplace_back();
+    SentValue(item, "each of steps").each_field([&](const auto& name, const SentValue& value) {
+      if (name == "action") step.action = value.string();
+      if (name == "compensate") step.compensate = value.string();
+      if (name == "data") step.data = value.string();
+    });
+  });
+  return steps;
 }
 
-void take_steps(DtmTransaction& transaction, const Members& body) {
-  const json::array payloads = body.list("payloads");
-  for (const json::value& each : body.list("steps")) {
-    if (!each.is_object()) refuse_body("each of steps must be an object");
-    const Members step(each.get_object());
-    const std::size_t index = transaction.steps.size();
-    std::string payload;
-    if (index < payloads.size()) {
-      if (!payloads[index].is_string()) refuse_body("each of payloads must be a text");
-      payload = payloads[index].get_string();
+void take_option(DtmOptions& options, std::string_view name, const SentValue& value) {
+  if (name == "branch_headers") options.branch_headers = value.strings();
+  if (name == "timeout_to_fail") options.timeout_to_fail = value.number();
+  if (name == "request_timeout") options.request_timeout = value.number();
+  if (name == "retry_interval") options.retry_interval = value.number();
+  if (name == "retry_limit") options.retry_limit = value.number();
+  if (name == "concurrent") options.concurrent = value.truth();
+  if (name == "wait_result") options.wait_result = value.truth();
+}
+
+void check_range(std::string_view name, std::int64_t value) {
+  if (value < 0 || value > seconds_max) {
+    refuse_body(name, "must be an integer from 0 to " + std::to_string(seconds_max));
+  }
+}
+
+/// The message never has the value, which may be a token.
+void check_header(const std::string& name, const std::string& value) {
+  const auto is_of_token = [](unsigned char each) {
+    return std::isalnum(each) != 0 ||
+           std::string_view("!#$%&'*+-.^_`|~").find(static_cast<char>(each)) != std::string::npos;
+  };
+  const auto is_control = [](unsigned char each) { return each < ' ' && each != '\t'; };
+  if (name.empty() || !std::ranges::all_of(name, is_of_token)) {
+    refuse_body("branch_headers", "has a name that is no HTTP field name");
+  }
+  if (std::ranges::any_of(value, is_control)) {
+    refuse_body("branch_headers", "has a value with a line break or another control character");
+  }
+}
+
+std::map<std::size_t, std::vector<std::size_t>> orders_in(const SentValue& sent,
+                                                          std::size_t steps) {
+  std::map<std::size_t, std::vector<std::size_t>> orders;
+  const auto step_in = [steps](std::string_view text) {
+    const std::int64_t index = SentValue(text, "a step in orders").number();
+    if (index < 0 || std::cmp_greater_equal(index, steps)) {
+      refuse_body("orders", "names a step that does not exist");
     }
-    transaction.steps.push_back({step.text("action"), step.text("compensate"), std::move(payload)});
-    if (transaction.steps.size() > steps_max) {
-      refuse_body("a transaction has at most " + std::to_string(steps_max) + " steps");
-    }
-  }
+    return static_cast<std::size_t>(index);
+  };
+  sent.each_field([&](const std::string& name, const SentValue& list) {
+    std::vector<std::size_t>& before = orders[step_in(name)];
+    list.each_item([&](std::string_view item) { before.push_back(step_in(item)); });
+    std::ranges::sort(before);
+    before.erase(std::ranges::unique(before).begin(), before.end());
+  });
+  return orders;
 }
 
-std::string in_seconds(std::int64_t seconds) { return std::to_string(seconds) + "s"; }
-
-/// "01" for the first.
-std::string branch_id(std::size_t index) {
-  const std::string number = std::to_string(index + 1);
-  return number.size() < 2 ? "0" + number : number;
-}
-
-json::object manner_of(const DtmTransaction& transaction) {
-  json::object manner{{"gid", transaction.gid}, {"headers", transaction.headers}};
-  if (transaction.request_timeout > 0) manner["timeout"] = in_seconds(transaction.request_timeout);
-  if (transaction.retry_interval > 0) manner["interval"] = in_seconds(transaction.retry_interval);
-  if (transaction.is_json_rpc) manner["json_rpc"] = true;
-  return manner;
-}
-
-json::object backoff_of(const DtmTransaction& transaction) {
-  json::object retry;
-  if (transaction.retry_interval > 0) retry["initial"] = in_seconds(transaction.retry_interval);
-  return retry;
-}
-
-json::object retry_of(const DtmTransaction& transaction) {
-  json::object retry = backoff_of(transaction);
-  if (transaction.trans_type == "saga" && transaction.retry_limit > 0) {
-    retry["attempts_max"] = transaction.retry_limit + 1;
-  }
-  return retry;
-}
-
-/// The steps that one comes after; nothing: the one before it.
-std::optional<json::array> after_of(const DtmTransaction& transaction, std::size_t index) {
-  const bool is_concurrent =
-      transaction.is_concurrent || Members(transaction.custom).truth("concurrent");
-  if (!is_concurrent) return std::nullopt;
-  json::array after;
-  if (Members(transaction.custom).number("delay") > 0) after.emplace_back("delay");
-  const json::object orders = Members(transaction.custom).object("orders");
-  const json::value* before = orders.if_contains(std::to_string(index));
-  if (before == nullptr || !before->is_array()) return after;
-  for (const json::value& each : before->get_array()) {
-    const auto* place = each.if_int64();
-    if (place == nullptr || *place < 0 ||
-        static_cast<std::size_t>(*place) >= transaction.steps.size()) {
-      refuse_body("orders names a step that is not there");
-    }
-    after.emplace_back(branch_id(static_cast<std::size_t>(*place)));
-  }
-  return after;
-}
-
-json::object step_of(const DtmTransaction& transaction, std::size_t index) {
-  const bool is_saga = transaction.trans_type == "saga";
-  const DtmTransaction::Step& step = transaction.steps[index];
-  json::object args{{"branch_id", branch_id(index)},
-                    {"action", step.action},
-                    {"payload", step.payload},
-                    {"manner", manner_of(transaction)}};
-  if (is_saga) args["compensate"] = step.compensate;
-  json::object made{{"id", branch_id(index)},
-                    {"step", is_saga ? "dtm.branch" : "dtm.message"},
-                    {"args", json::object{{"$literal", std::move(args)}}},
-                    {"retry", retry_of(transaction)}};
-  if (is_saga && transaction.retry_interval > 0) made["compensate_retry"] = backoff_of(transaction);
-  if (auto after = after_of(transaction, index)) made["after"] = *std::move(after);
-  return made;
-}
-
-json::object job_of(const DtmTransaction& transaction) {
-  json::array steps;
-  const std::int64_t delay = Members(transaction.custom).number("delay");
-  if (delay > 0) {
-    steps.push_back(json::object{
-        {"id", "delay"}, {"step", "wait.sleep"}, {"args", {{"time", in_seconds(delay)}}}});
-  }
-  for (std::size_t index = 0; index < transaction.steps.size(); ++index) {
-    steps.push_back(step_of(transaction, index));
-  }
-  // A job needs a step, and a transaction does not.
-  if (steps.empty()) steps.push_back(json::object{{"id", "none"}, {"step", "dtm.void"}});
-  json::object job{{"name", "dtm." + transaction.trans_type},
-                   {"key", dtm_key(transaction.gid)},
-                   {"steps", std::move(steps)}};
-  if (transaction.trans_type == "saga" && transaction.timeout_to_fail > 0) {
-    job["deadline"] = in_seconds(transaction.timeout_to_fail);
-  }
-  return job;
-}
-
-/// Whom an application's answers depend on: "http://shop:8080".
-std::string host_in(const std::string& url) {
-  const auto scheme = url.find("://");
-  if (scheme == std::string::npos) refuse_body("query_prepared must be a URL");
-  return url.substr(0, url.find_first_of("/?#", scheme + 3));
-}
-
-std::int64_t patience_of(const DtmTransaction& transaction) {
-  return transaction.timeout_to_fail > 0 ? transaction.timeout_to_fail : timeout_to_fail_default;
+bool is_base64(std::string_view text) {
+  const std::string_view digits = text.substr(0, text.find_last_not_of('=') + 1);
+  return text.size() % 4 == 0 && text.size() - digits.size() <= 2 &&
+         std::ranges::all_of(digits, [](unsigned char each) {
+           return std::isalnum(each) != 0 || each == '+' || each == '/';
+         });
 }
 
 }  // namespace
 
-std::string dtm_key(std::string_view gid) { return "dtm/" + std::string(gid); }
+DtmTransaction dtm_transaction_in(std::string_view body) {
+  DtmTransaction sent;
+  SentValue::whole(body, "the body").each_field([&](const auto& name, const SentValue& value) {
+    if (name == "gid") sent.gid = value.string();
+    if (name == "trans_type") sent.trans_type = value.string();
+    if (name == "protocol") sent.protocol = value.string();
+    if (name == "steps") sent.steps = steps_in(value);
+    if (name == "query_prepared") sent.query_prepared = value.string();
+    if (name == "custom_data") sent.custom_data = value.string();
+    if (name == "rollback_reason") sent.rollback_reason = value.string();
+    if (name == "req_extra") sent.req_extra = value.strings();
+    take_option(sent.options, name, value);
+    if (name != "payloads") return;
+    sent.payloads.clear();
+    value.each_item([&](std::string_view item) {
+      sent.payloads.push_back(SentValue(item, "each of payloads").string());
+    });
+  });
+  return sent;
+}
 
-DtmTransaction dtm_transaction_in(std::string_view text) {
-  const json::object object = object_in(text, "the body");
-  const Members body(object);
-  DtmTransaction transaction{.gid = body.text("gid"), .trans_type = body.text("trans_type")};
-  if (transaction.gid.empty() || transaction.gid.size() > gid_bytes_max) {
-    refuse_body("gid must be a text of 1 to " + std::to_string(gid_bytes_max) + " bytes");
+DtmBranch dtm_branch_in(std::string_view body) {
+  std::map<std::string, std::string> data = SentValue::whole(body, "the body").strings();
+  return {.gid = std::move(data["gid"]),
+          .trans_type = std::move(data["trans_type"]),
+          .branch_id = std::move(data["branch_id"]),
+          .payload = std::move(data["data"]),
+          .data = std::move(data)};
+}
+
+std::vector<DtmTransaction::Step> dtm_steps_in(std::string_view text) {
+  if (text.empty()) return {};
+  return steps_in(SentValue::whole(text, "steps"));
+}
+
+DtmCustom dtm_custom_of(const DtmTransaction& transaction) {
+  DtmCustom custom;
+  const std::string& type = transaction.trans_type;
+  if (transaction.custom_data.empty() || type == "tcc" || type == "xa") return custom;
+  const SentValue sent = SentValue::whole(transaction.custom_data, "custom_data");
+  sent.each_field([&](std::string name, const SentValue& value) {
+    // Go ignores the case of field names, and some clients send `Delay`.
+    for (char& each : name)
+      each = static_cast<char>(std::tolower(static_cast<unsigned char>(each)));
+    if (type == "saga" && name == "concurrent") custom.concurrent = value.truth();
+    if (type == "saga" && name == "orders") {
+      custom.orders = orders_in(value, transaction.steps.size());
+    }
+    if (type == "msg" && name == "delay") custom.delay = value.number();
+    if (type == "workflow" && name == "name") custom.name = value.string();
+    if (type == "workflow" && name == "data") custom.data = value.string();
+  });
+  check_range("delay", custom.delay);
+  if (!is_base64(custom.data)) refuse_body("data in custom_data", "must be base64");
+  return custom;
+}
+
+void check_dtm_gid(std::string_view gid) {
+  const auto characters =
+      std::ranges::count_if(gid, [](unsigned char each) { return (each & 0xc0U) != 0x80U; });
+  if (characters == 0 || std::cmp_greater(characters, gid_characters_max)) {
+    refuse_body("gid", "must have 1 to " + std::to_string(gid_characters_max) + " characters");
   }
+}
+
+void check_dtm_transaction(const DtmTransaction& transaction) {
+  check_dtm_gid(transaction.gid);
   constexpr std::array<std::string_view, 5> known{"saga", "msg", "tcc", "xa", "workflow"};
   if (std::ranges::find(known, transaction.trans_type) == known.end()) {
-    refuse_body("trans_type must be saga, msg, tcc, xa or workflow");
+    refuse_body("trans_type", "must be saga, msg, tcc, xa or workflow");
   }
-  take_steps(transaction, body);
-  transaction.query_prepared = body.text("query_prepared");
-  const std::string custom = body.text("custom_data");
-  if (!custom.empty()) transaction.custom = object_in(custom, "custom_data");
-  transaction.extra = body.object("req_extra");
-  transaction.headers = body.object("branch_headers");
-  transaction.timeout_to_fail = body.number("timeout_to_fail");
-  transaction.request_timeout = body.number("request_timeout");
-  transaction.retry_interval = body.number("retry_interval");
-  transaction.retry_limit = body.number("retry_limit");
-  transaction.is_concurrent = body.truth("concurrent");
-  transaction.is_json_rpc = body.text("protocol") == "json-rpc";
-  transaction.wait_result = body.truth("wait_result");
-  return transaction;
+  const DtmOptions& options = transaction.options;
+  check_range("timeout_to_fail", options.timeout_to_fail);
+  check_range("request_timeout", options.request_timeout);
+  check_range("retry_interval", options.retry_interval);
+  check_range("retry_limit", options.retry_limit);
+  for (const auto& [name, value] : options.branch_headers) check_header(name, value);
 }
 
-std::string job_text_of(const DtmTransaction& transaction) {
-  return json::serialize(job_of(transaction));
-}
-
-PreparedDtm prepared_message_of(const DtmTransaction& transaction) {
-  json::object job = job_of(transaction);
-  job["transaction"] = {{"database", host_in(transaction.query_prepared)},
-                        {"check_after", in_seconds(patience_of(transaction))}};
-  const json::object question{{"url", transaction.query_prepared},
-                              {"manner", manner_of(transaction)}};
-  return {json::serialize(job), json::serialize(question)};
-}
-
-std::string undecided_job_of(const DtmTransaction& transaction, engine::TimePoint now) {
-  const auto until = std::chrono::floor<std::chrono::milliseconds>(
-      now + std::chrono::seconds(patience_of(transaction)));
-  const std::string key = dtm_key(transaction.gid);
-  if (transaction.trans_type == "workflow") {
-    const Members custom(transaction.custom);
-    const json::object follow{{"event", key},
-                              {"until_unix_ms", until.time_since_epoch().count()},
-                              {"url", transaction.query_prepared},
-                              {"name", custom.text("name")},
-                              {"data_base64", custom.text("data")},
-                              {"manner", manner_of(transaction)}};
-    const json::object step{
-        {"id", "decision"}, {"step", "dtm.workflow"}, {"args", {{"$literal", follow}}}};
-    return json::serialize(
-        json::object{{"name", "dtm.workflow"}, {"key", key}, {"steps", json::array{step}}});
+std::vector<std::string_view> dtm_payloads_of(const DtmTransaction& transaction) {
+  std::vector<std::string_view> payloads(transaction.payloads.begin(), transaction.payloads.end());
+  for (const DtmTransaction::Step& step : transaction.steps) {
+    if (!step.data.empty()) payloads.emplace_back(step.data);
   }
-  const json::object decide{
-      {"id", "decision"},
-      {"step", "dtm.decide"},
-      {"args", {{"event", key}, {"until_unix_ms", until.time_since_epoch().count()}}}};
-  const json::object finish{{"id", "branches"},
-                            {"step", "dtm.finish"},
-                            {"retry", retry_of(transaction)},
-                            {"args",
-                             {{"trans_type", transaction.trans_type},
-                              {"decided", {{"$ref", "/steps/decision/output"}}},
-                              {"manner", {{"$literal", manner_of(transaction)}}}}}};
-  return json::serialize(json::object{{"name", "dtm." + transaction.trans_type},
-                                      {"key", key},
-                                      {"steps", json::array{decide, finish}}});
+  if (payloads.size() < transaction.steps.size()) {
+    refuse_body("payloads", "must have an entry for each of the steps; it may be empty");
+  }
+  return payloads;
 }
 
 }  // namespace stepd::http

@@ -8,6 +8,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/dtm_verbs.hpp"
 #include "host/rules/request_id.hpp"
 #include "host/rules/rules.hpp"
 
@@ -53,6 +54,9 @@ class Deriving {
           "is an instance of a message saga: replay its dead letters, or publish the messages "
           "again",
           {{"list_dead_letters"}});
+    }
+    if (const std::string_view why = dtm_objection(job_, verb_); !why.empty()) {
+      return refuse(std::string(why), see());
     }
     if (undone_job(old_)) return verb_.kind == Verb::Kind::undo ? refuse_undo() : go_on();
     return verb_.kind == Verb::Kind::undo ? undo() : rerun();

@@ -159,8 +159,13 @@ std::vector<EarlierOutput> earlier_outputs(const JobState& job, StepIndex step) 
 
 std::vector<EndedWait> ended_waits_of(const StepState& step) {
   std::vector<EndedWait> ended;
-  std::ranges::copy_if(step.ended_waits, std::back_inserter(ended),
-                       [&step](const EndedWait& wait) { return wait.phase == step.phase; });
+  for (const EndedWait& wait : step.ended_waits) {
+    if (wait.phase == step.phase) {
+      ended.push_back(wait);
+    } else if (wait.phase == Phase::execute && step.phase == Phase::compensate) {  // (A6)
+      ended.push_back({wait.phase, "execute:" + wait.key, wait.event});
+    }
+  }
   return ended;
 }
 

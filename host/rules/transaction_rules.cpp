@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "host/model/names.hpp"
+#include "host/rules/dtm_verbs.hpp"
 #include "host/rules/rules.hpp"
 #include "host/text/json_children.hpp"
 
@@ -105,7 +106,8 @@ class TransactionVerb {
     const bool has_no_answer = std::holds_alternative<Retrying>(condition_) ||
                                std::holds_alternative<Parked>(condition_) ||
                                std::holds_alternative<Ready>(condition_);
-    if (!has_no_answer) {
+    // DTM's `abort` decides without a back-check (Y3).
+    if (!has_no_answer && !(waits() && is_dtm_transaction(*job_.definition))) {
       return refuse(job_, "is decided by the database \"" + database() +
                               "\": you can resolve the transaction only if the database has not "
                               "answered; use check to query it");

@@ -3,6 +3,7 @@
 #include "host/definition/reference.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/dtm_verbs.hpp"
 #include "host/rules/request_id.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
@@ -56,6 +57,9 @@ class VerbRules {
     if (used != job_.request_ids.end()) {
       if (is_repeat(job_, used->second, verb_)) return Ignored{Ignored::Why::repeated_request};
       return request_taken(job_, used->second, verb_);
+    }
+    if (const std::string_view why = dtm_objection(job_, verb_); !why.empty()) {
+      return refuse("job " + to_text(job_.id) + " " + std::string(why));
     }
     if (is_about_transaction(job_, verb_)) return asked_of_transaction(job_, verb_);
     if (job_.settled) {

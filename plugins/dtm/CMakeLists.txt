@@ -1,5 +1,6 @@
 #All but the entry point, so that tests reach it without loading a module.
-stepd_add_plugin_library(stepd_dtm hand_over.cpp participant.cpp steps.cpp)
+stepd_add_plugin_library(stepd_dtm
+  branch_steps.cpp decision_steps.cpp hand_over.cpp manner.cpp participant.cpp)
 target_link_libraries(stepd_dtm PUBLIC stepd_http_exchange stepd::sdk Boost::headers)
 
 stepd_add_bundled_plugin(dtm plugin.cpp)

@@ -4,6 +4,7 @@
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
+#include <stdexcept>
 #include <utility>
 
 #include "plugins/dtm/participant.hpp"
@@ -93,7 +94,13 @@ void HandOver::compensate(stepd::Context& context, const HandedSaga& saga,
 
 void describe_hand_over(stepd::Plugin& plugin) {
   const auto settings = std::make_shared<Settings>();
-  plugin.on_init<Settings>([settings](const Settings& given) { *settings = given; });
+  plugin.on_init<Settings>([settings](const Settings& given) {
+    const std::string& hook = given.alert_webhook;
+    if (!hook.empty() && !hook.starts_with("http://") && !hook.starts_with("https://")) {
+      throw std::invalid_argument{"alert_webhook must begin with http:// or https://"};
+    }
+    *settings = given;
+  });
   plugin.saga<HandOver>("dtm.saga", settings)
       .title("Have a DTM server run a saga of stepd's steps")
       .retry({.attempts_max = 100, .initial = 1s, .max = 1min})

@@ -7,14 +7,11 @@
 #include <string>
 #include <vector>
 
+#include "plugins/dtm/settings.hpp"
+
 /// The other way round: a DTM server runs a saga whose branches are steps of stepd's.
 namespace dtm {
 
-struct Settings {
-  std::string server;    // "http://dtm:36789/api/dtmsvr"
-  std::string steps_at;  // where that server reaches stepd: "http://stepd:36790/api/dtmsteps"
-};
-BOOST_DESCRIBE_STRUCT(Settings, (), (server, steps_at))
 /// Owned by the plugin's description and by the object of each call.
 using SharedSettings = std::shared_ptr<Settings>;
 

@@ -1,11 +1,16 @@
 #include "plugins/dtm/participant.hpp"
 
+#include <Poco/Base64Encoder.h>
 #include <Poco/Exception.h>
 #include <Poco/Net/SSLManager.h>
+#include <Poco/String.h>
 #include <Poco/URI.h>
 
+#include <algorithm>
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
+#include <optional>
+#include <sstream>
 #include <stepd/outcome.hpp>
 #include <string_view>
 #include <utility>
@@ -19,6 +24,8 @@ namespace json = boost::json;
 
 constexpr std::size_t body_bytes_max = std::size_t{1} << 20U;
 constexpr std::size_t shown_bytes_max = 500;
+constexpr std::size_t reason_bytes_max = 8000;
+constexpr int redirects_max = 10;
 
 [[nodiscard]] std::string encoded(const std::string& text) {
   std::string out;
@@ -31,7 +38,32 @@ constexpr std::size_t shown_bytes_max = 500;
   const std::string url = question.url.substr(0, question.url.find('#'));
   return url + (url.find('?') == std::string::npos ? '?' : '&') + "gid=" + encoded(question.gid) +
          "&trans_type=" + question.trans_type + "&branch_id=" + encoded(question.branch_id) +
-         "&op=" + question.op;
+         "&op=" + encoded(question.op);
+}
+
+[[nodiscard]] bool is_web(const std::string& url) {
+  return url.starts_with("http://") || url.starts_with("https://");
+}
+
+/// Unless the request has a header of this name, in whatever case.
+void add_header(http::Outgoing& outgoing, const std::string& name, std::string_view value) {
+  const auto is_named = [&](const auto& each) { return Poco::icompare(each.first, name) == 0; };
+  if (std::ranges::none_of(outgoing.headers, is_named)) outgoing.headers.emplace(name, value);
+}
+
+/// Turns `user:password@` into Basic authorization (RFC 7617).
+void take_credentials(http::Outgoing& outgoing) {
+  if (outgoing.url.getUserInfo().empty()) return;
+  std::string credentials;
+  Poco::URI::decode(outgoing.url.getUserInfo(), credentials);
+  if (credentials.find(':') == std::string::npos) credentials += ':';
+  std::ostringstream text;
+  Poco::Base64Encoder encoder{text};
+  encoder.rdbuf()->setLineLength(0);
+  encoder << credentials;
+  encoder.close();
+  add_header(outgoing, "Authorization", "Basic " + text.str());
+  outgoing.url.setUserInfo("");
 }
 
 /// Path and query are sent as they came: Poco::URI would decode them.
@@ -45,8 +77,10 @@ constexpr std::size_t shown_bytes_max = 500;
                           .target = std::move(target),
                           .headers = sent.headers,
                           .body = sent.body};
-  outgoing.headers.emplace("Content-Type", "application/json");
-  outgoing.headers.emplace("Idempotency-Key", context.idempotency_key());
+  take_credentials(outgoing);
+  add_header(outgoing, "Content-Type", "application/json");
+  add_header(outgoing, "Idempotency-Key",
+             sent.idempotency_key.empty() ? context.idempotency_key() : sent.idempotency_key);
   context.facts().add_traceparent(outgoing.headers);
   return outgoing;
 }
@@ -117,33 +151,120 @@ constexpr std::size_t shown_bytes_max = 500;
   return code != nullptr && *code == under_way ? Verdict::ongoing : Verdict::error;
 }
 
-/// Without the query, which can hold secrets.
-[[nodiscard]] std::string subject_of(const Sent& sent) {
-  return sent.url.substr(0, sent.url.find_first_of("?#"));
+/// The request that a redirect asks for, as Go's HTTP client makes it; nothing if it is none.
+[[nodiscard]] std::optional<Sent> redirected(Sent sent, const http::Head& head) {
+  const bool keeps_method = head.status == 307 || head.status == 308;
+  const auto location = head.headers.find("location");
+  if (location == head.headers.end()) return std::nullopt;
+  if (!keeps_method && (head.status < 301 || head.status > 303)) return std::nullopt;
+  const Poco::URI from{sent.url};
+  const Poco::URI to{from, location->second};
+  if (to.getHost() != from.getHost() || (from.getScheme() == "https" && to.getScheme() == "http")) {
+    std::erase_if(sent.headers, [](const auto& header) {
+      const std::string name = Poco::toLower(header.first);
+      return name == "authorization" || name == "cookie";
+    });
+  }
+  sent.url = to.toString();
+  sent.url.resize(std::min(sent.url.size(), sent.url.find('#')));
+  if (!keeps_method) {
+    sent.body.clear();
+    sent.is_posted = false;
+  }
+  return sent;
 }
 
-[[nodiscard]] std::string printable(std::string text) {
-  text.resize(std::min(text.size(), shown_bytes_max));
+/// The timeout covers all requests.
+[[nodiscard]] http::Incoming follow_redirects(const stepd::Context& context, const Sent& first) {
+  using Clock = std::chrono::steady_clock;
+  const auto end = Clock::now() + first.timeout;
+  std::optional<Sent> later;
+  for (int count = 1;; ++count) {
+    const Sent& sent = later ? *later : first;
+    if (!is_web(sent.url)) throw Poco::SyntaxException{"not an http:// or https:// URL"};
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(end - Clock::now());
+    http::Incoming incoming =
+        http::exchange(outgoing_of(sent, context),
+                       {.timeout = std::max(left, std::chrono::milliseconds{1}),
+                        .body_bytes_max = body_bytes_max,
+                        .stop_fd = context.stop_fd()},
+                       surroundings());
+    if (incoming.head.status / 100 != 3 || count == redirects_max) return incoming;
+    later = redirected(sent, incoming.head);
+    if (!later) return incoming;
+  }
+}
+
+/// Another program's text on one line, as UTF-8, and without the values of the headers.
+[[nodiscard]] std::string showable(std::string text, std::size_t bytes_max,
+                                   const std::map<std::string, std::string>& headers) {
+  constexpr std::size_t secret_bytes_min = 8;  // shorter values also match ordinary words
+  constexpr std::string_view hidden = "(hidden)";
+  for (const auto& [name, value] : headers) {
+    // Of "Bearer TOKEN" a participant may repeat the token alone.
+    for (const std::string& secret : {value, value.substr(value.rfind(' ') + 1)}) {
+      if (secret.size() < secret_bytes_min) continue;
+      for (auto at = text.find(secret); at < bytes_max;
+           at = text.find(secret, at + hidden.size())) {
+        text.replace(at, secret.size(), hidden);
+      }
+    }
+  }
+  std::size_t end = std::min(text.size(), bytes_max);
+  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) --end;
+  text.resize(end);
+  json::error_code is_no_utf8;
+  static_cast<void>(json::parse(json::serialize(json::string_view(text)), is_no_utf8));
   for (char& each : text) {
-    if (each < ' ' || each > '~') each = ' ';
+    const auto byte = static_cast<unsigned char>(each);
+    if (byte < ' ' || byte == 0x7f || (is_no_utf8 && byte > 0x7f)) each = ' ';
   }
   return text;
 }
 
+[[nodiscard]] Reply ask_http(const stepd::Context& context, const Question& question) {
+  const std::string method = method_of(question);
+  const bool is_rpc = !method.empty();
+  Heard heard = send(context, {.url = is_rpc ? question.url : url_of(question),
+                               .body = is_rpc ? rpc_of(question, method) : question.payload,
+                               .is_posted = question.trans_type == "xa",
+                               .headers = question.headers,
+                               .timeout = question.timeout,
+                               .idempotency_key = question.idempotency_key});
+  Verdict verdict = heard.status == 0 ? Verdict::error : verdict_of(heard.status, heard.body);
+  if (is_rpc && verdict == Verdict::success) verdict = verdict_of_rpc(heard.body);
+  return {.verdict = verdict,
+          .words = question.op + " of branch " + question.branch_id + ": " + heard.words,
+          .text = std::move(heard.body)};
+}
+
+[[nodiscard]] Reply ask_by_protocol(const stepd::Context& context, const Question& question) {
+  if (!question.is_grpc || is_web(question.url)) return ask_http(context, question);
+  return {.verdict = Verdict::error, .words = "no_grpc"};
+}
+
 }  // namespace
+
+std::string subject_of(const std::string& url) {
+  std::string subject = url.substr(0, url.find_first_of("?#"));
+  const auto scheme = subject.find("://");
+  const auto host = scheme == std::string::npos ? 0 : scheme + 3;
+  const auto credentials = subject.rfind('@', subject.find('/', host));
+  if (credentials != std::string::npos && credentials >= host) {
+    subject.erase(host, credentials + 1 - host);
+  }
+  return subject;
+}
 
 Heard send(const stepd::Context& context, const Sent& sent) {
   context.throw_if_stop_requested();
   const auto silent = [&](const std::string& why) {
-    return Heard{.body = {}, .words = subject_of(sent) + ": " + why};
+    return Heard{.body = {}, .words = subject_of(sent.url) + ": " + why};
   };
   try {
-    auto [head, body, is_cut] = http::exchange(
-        outgoing_of(sent, context),
-        {.timeout = sent.timeout, .body_bytes_max = body_bytes_max, .stop_fd = context.stop_fd()},
-        surroundings());
-    std::string words =
-        subject_of(sent) + " answered " + std::to_string(head.status) + " " + printable(body);
+    auto [head, body, is_cut] = follow_redirects(context, sent);
+    std::string words = subject_of(sent.url) + " answered " + std::to_string(head.status) + " " +
+                        showable(body, shown_bytes_max, sent.headers);
     return {.status = head.status, .body = std::move(body), .words = std::move(words)};
   } catch (const http::ExchangeFailed& failed) {
     if (failed.cause() == http::ExchangeFailed::Cause::stopped) throw stepd::Cancelled{};
@@ -155,18 +276,11 @@ Heard send(const stepd::Context& context, const Sent& sent) {
 
 Reply ask(const stepd::Context& context, const Question& question) {
   if (question.url.empty()) return {.verdict = Verdict::success, .words = {}};
-  const std::string method = method_of(question);
-  const bool is_rpc = !method.empty();
-  const Heard heard = send(context, {.url = is_rpc ? question.url : url_of(question),
-                                     .body = is_rpc ? rpc_of(question, method) : question.payload,
-                                     .is_posted = question.trans_type == "xa",
-                                     .headers = question.headers,
-                                     .timeout = question.timeout});
-  const std::string words = question.op + " of branch " + question.branch_id + ": " + heard.words;
-  if (heard.status == 0) return {.verdict = Verdict::error, .words = words};
-  Verdict verdict = verdict_of(heard.status, heard.body);
-  if (is_rpc && verdict == Verdict::success) verdict = verdict_of_rpc(heard.body);
-  return {.verdict = verdict, .words = words};
+  Reply reply = ask_by_protocol(context, question);
+  if (reply.verdict == Verdict::success) return {.verdict = Verdict::success, .words = {}};
+  return {.verdict = reply.verdict,
+          .words = showable(std::move(reply.words), reason_bytes_max, question.headers),
+          .text = showable(std::move(reply.text), reason_bytes_max, question.headers)};
 }
 
 }  // namespace dtm

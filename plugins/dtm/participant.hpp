@@ -13,6 +13,7 @@ struct Sent {
   bool is_posted = false;  // though the body is empty
   std::map<std::string, std::string> headers{};
   std::chrono::milliseconds timeout = std::chrono::seconds(3);
+  std::string idempotency_key{};  // empty: the call's
 };
 struct Heard {
   int status = 0;  // 0: there was no whole answer
@@ -20,7 +21,7 @@ struct Heard {
   std::string words;  // for people
 };
 
-/// One request, and what came of it. Throws stepd::Cancelled.
+/// One request with its redirects, and what came of it. Throws stepd::Cancelled.
 [[nodiscard]] Heard send(const stepd::Context& context, const Sent& sent);
 
 /// What a participant of a transaction is asked, in the words of DTM's protocol.
@@ -33,7 +34,9 @@ struct Question {
   std::string payload{};
   std::map<std::string, std::string> headers{};
   std::chrono::milliseconds timeout = std::chrono::seconds(3);
-  bool is_json_rpc = false;  // counts where the URL has a parameter `method`
+  bool is_json_rpc = false;       // counts where the URL has a parameter `method`
+  bool is_grpc = false;           // counts where the URL is neither http:// nor https://
+  std::string idempotency_key{};  // empty: the call's
 };
 
 /// `failure` counts where the protocol has a use for it; `error` is everything else, and no answer.
@@ -41,10 +44,15 @@ enum class Verdict { success, failure, ongoing, error };
 
 struct Reply {
   Verdict verdict = Verdict::error;
-  std::string words;  // for people
+  std::string words;   // for people
+  std::string text{};  // the participant's own: the body, or the message of the gRPC status
 };
 
-/// One request to the participant, and what its answer means. Throws stepd::Cancelled.
+/// The URL without credentials and query, which can hold secrets.
+[[nodiscard]] std::string subject_of(const std::string& url);
+
+/// One request to the participant, and what its answer means. The reply's texts are short, are
+/// UTF-8, and have the values of the question's headers removed. Throws stepd::Cancelled.
 [[nodiscard]] Reply ask(const stepd::Context& context, const Question& question);
 
 }  // namespace dtm

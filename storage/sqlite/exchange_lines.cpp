@@ -26,6 +26,13 @@ SELECT number, id, key, data, at, job, given_to FROM event
 WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5 AND key = ?6
 ORDER BY number DESC LIMIT ?4)sql";
 
+constexpr std::string_view select_kept_events_of_key = R"sql(
+SELECT number, id, key, data, at, job, given_to FROM event WHERE number IN (
+  SELECT number FROM event INDEXED BY event_kept
+  WHERE tenant = ?1 AND key = ?2 AND given_to IS NULL AND number < ?3 AND at >= ?4
+  ORDER BY number DESC LIMIT ?5)
+ORDER BY number DESC)sql";
+
 // Those for any job, for this one and for its outermost job, each with one look into the index.
 constexpr std::string_view select_first_event = R"sql(
 SELECT number, id, key, data, at FROM event WHERE number = (
@@ -120,6 +127,7 @@ EventLines::EventLines(Database& database)
     : find_(database, select_event),
       all_(database, select_events),
       of_key_(database, select_events_of_key),
+      kept_of_key_(database, select_kept_events_of_key),
       first_(database, select_first_event),
       given_(database, select_given) {}
 
@@ -135,6 +143,11 @@ std::vector<EventLine> EventLines::page(const EventFilter& filter,
   const std::int64_t kept_only = filter.kept_only ? 1 : 0;
   const std::int64_t since = column(filter.since);
   std::vector<EventLine> lines;
+  if (filter.kept_only && !filter.key.empty()) {
+    Rows kept = kept_of_key_.query(filter.tenant, filter.key, below, since, row_limit(limit));
+    while (kept.next()) lines.push_back(line_in(kept));
+    return lines;
+  }
   Rows found =
       filter.key.empty()
           ? all_.query(filter.tenant, below, kept_only, row_limit(limit), since)

@@ -26,6 +26,7 @@ class EventLines {
   Statement find_;
   Statement all_;
   Statement of_key_;
+  Statement kept_of_key_;
   Statement first_;
   Statement given_;
 };

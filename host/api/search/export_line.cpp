@@ -8,6 +8,7 @@
 #include <sstream>
 
 #include "host/api/render.hpp"
+#include "host/api/search/branch_headers.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec_bytes.hpp"
 #include "host/model/tags.hpp"
@@ -196,8 +197,11 @@ SkippedLine broken_line(const std::string& fact) {
 std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
                         const engine::Limits& limits) {
   const engine::JobState state = engine::fold(job);
-  ExportRecord record{.id = job.id, .definition = job.definition};
-  for (const auto& row : job.rows) record.rows.push_back({row.number, row.at, row.entries});
+  const auto hidden =
+      job.name.starts_with("dtm.") ? std::optional(without_branch_headers(job)) : std::nullopt;
+  const engine::LoadedJob& stored = hidden ? *hidden : job;
+  ExportRecord record{.id = job.id, .definition = stored.definition};
+  for (const auto& row : stored.rows) record.rows.push_back({row.number, row.at, row.entries});
   for (const engine::ChildCounts& counts : job.mail.children) {
     record.children.push_back({counts.step, counts.settled, counts.unsuccessful});
   }

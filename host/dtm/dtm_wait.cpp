@@ -1,0 +1,72 @@
+#include "host/dtm/dtm_wait.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "host/api/job_wait.hpp"
+#include "host/dtm/dtm_state.hpp"
+
+namespace stepd::http {
+namespace {
+
+/// A step that waits for an event has the decision on its way.
+bool must_wait(const engine::StepCondition& condition) {
+  const auto* suspended = std::get_if<engine::Suspended>(&condition);
+  return (suspended != nullptr && !suspended->wait.takes_event) ||
+         std::holds_alternative<engine::Retrying>(condition) ||
+         std::holds_alternative<engine::Parked>(condition);
+}
+
+/// Of the first step that is to be tried again after an error or a refusal.
+const engine::Error* error_in(const engine::JobState& job) {
+  for (const engine::StepIndex index : job.progress.active) {
+    const engine::StepState& step = job.steps[index];
+    if (std::holds_alternative<engine::Retrying>(step.condition)) return &step.last_error;
+  }
+  return nullptr;
+}
+
+}  // namespace
+
+bool may_end_dtm_pass(const engine::Entry& entry) {
+  const auto* moved = std::get_if<engine::StepMoved>(&entry);
+  return (moved != nullptr && must_wait(moved->to)) ||
+         std::holds_alternative<engine::Settled>(entry) ||
+         std::holds_alternative<engine::Paused>(entry);
+}
+
+bool dtm_pass_is_over(const engine::JobState& job) {
+  if (job.settled || job.paused) return true;
+  bool waits = false;
+  for (const engine::StepIndex step : job.progress.active) {
+    waits = must_wait(job.steps[step].condition);
+    if (!waits) break;
+  }
+  return waits;
+}
+
+DtmOutcome dtm_outcome_of_pass(std::optional<engine::JobState> job, const DtmPass& pass) {
+  using Kind = DtmOutcome::Kind;
+  if (!job) return {.kind = Kind::error, .message = "the transaction has finished and is removed"};
+  const DtmState state = dtm_state_of(*std::move(job));
+  if (state.status() == (pass.is_abort ? DtmStatus::failed : DtmStatus::succeed)) return {};
+  if (!state.job.settled) {
+    const engine::Error* error = state.trans_type == "saga" ? nullptr : error_in(state.job);
+    if (error != nullptr && error->code == "refused") return dtm_failure(error->message);
+    if (error != nullptr) return {.kind = Kind::error, .message = error->message};
+    if (state.is_two_phase() || !dtm_pass_is_over(state.job)) {
+      return {.kind = Kind::ongoing, .message = "ONGOING"};
+    }
+  }
+  const std::string reason = state.rollback_reason();
+  return dtm_failure(reason.empty() ? "wait result not return success:" : reason);
+}
+
+DtmOutcome dtm_wait(const Scope& scope, const DtmPass& pass) {
+  return dtm_outcome_of_pass(wait_for_job(scope.host, pass.job, dtm_wait_max, dtm_pass_is_over),
+                             pass);
+}
+
+}  // namespace stepd::http

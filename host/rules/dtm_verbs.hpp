@@ -1,0 +1,51 @@
+#pragma once
+
+#include <algorithm>
+#include <string_view>
+
+#include "host/model/dtm_key.hpp"
+#include "host/model/verb.hpp"
+#include "host/rules/job_state.hpp"
+#include "host/text/json_cursor.hpp"
+
+/// The verbs that would break a promise of DTM's protocol (Y2).
+namespace stepd::engine {
+
+/// The reason of the verbs by which `forceStop` deliberately leaves branches as they are.
+inline constexpr std::string_view dtm_force_stop = "stopped by forceStop";
+
+[[nodiscard]] inline bool is_dtm_transaction(const JobDefinition& job) {
+  return is_dtm_key(job.key) && job.name.starts_with("dtm.");
+}
+
+/// Why the verb is refused, as the predicate of a sentence about the job; empty if it is not.
+[[nodiscard]] inline std::string_view dtm_objection(const JobState& job, const Verb& verb) {
+  using Kind = Verb::Kind;
+  const JobDefinition& definition = *job.definition;
+  if (!is_dtm_transaction(definition)) return {};
+  if (verb.kind == Kind::rerun) {
+    return "is a DTM transaction, whose participants ignore a repeated gid; submit it under a "
+           "new gid";
+  }
+  if (definition.name != "dtm.tcc" && definition.name != "dtm.xa") return {};
+  if (verb.kind == Kind::undo) return "is a TCC or XA transaction, whose decision is final";
+  if (job.settled || job.backward || verb.reason == dtm_force_stop) return {};
+  const StepState& step = job.steps.front();
+  const auto has_decision = [&step](std::string_view forward) {
+    return std::ranges::any_of(step.ended_waits, [forward](const EndedWait& wait) {
+      return wait.event && text::child(wait.event->data.view(), "forward") == forward;
+    });
+  };
+  const bool turns_back = verb.kind == Kind::cancel || verb.kind == Kind::abandon;
+  if (turns_back && has_decision("true")) {
+    return "is a submitted TCC or XA transaction, so all its branches must be confirmed; retry "
+           "it, or use DTM's forceStop to give up";
+  }
+  const bool skips_all = verb.kind == Kind::skip && !has_decision("true") && !has_decision("false");
+  if (skips_all || (turns_back && !needs_compensation(job, 0))) {
+    return "is a TCC or XA transaction whose branches would not be rolled back; use DTM's abort";
+  }
+  return {};
+}
+
+}  // namespace stepd::engine
