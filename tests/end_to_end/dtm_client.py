@@ -1,21 +1,27 @@
 """The requests of a DTM client, and the services that take part in its transactions."""
 
+import contextlib
 import http.server
 import json
 import threading
+import time
+import traceback
 import urllib.parse
+from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
 
-from case import wait_for
+from case import require, wait_for
 
 BASE = "/api/dtmsvr"
 
 
 class Participant:
-    """Services that take part in transactions. `answers` has lists of (status, body), by path; what
-    is not there, or used up, is answered with success."""
+    """Services that take part in transactions. `answers` has lists of (status, body) or (status,
+    body, location), by path; what is not there, or used up, is answered with success."""
 
     def __init__(self, answers=None):
         self.calls = []
+        self.headers = []
         self.connections = set()
         self.answers = answers or {}
         self.lock = threading.Lock()
@@ -28,15 +34,13 @@ class Participant:
             def serve(self):
                 url = urllib.parse.urlsplit(self.path)
                 length = int(self.headers.get("Content-Length", 0))
-                body = self.rfile.read(length).decode()
                 asked = dict(urllib.parse.parse_qsl(url.query))
-                with participant.lock:
-                    participant.calls.append((url.path, asked, self.command, body))
-                    participant.connections.add(self.client_address)
-                    left = participant.answers.get(url.path, [])
-                    status, text = left.pop(0) if left else (200, '{"dtm_result":"SUCCESS"}')
+                status, text, *location = participant.answer(
+                    self, url.path, asked, self.rfile.read(length))
                 self.send_response(status)
-                self.send_header("Content-Length", str(len(text)))
+                if location:
+                    self.send_header("Location", location[0])
+                self.send_header("Content-Length", str(len(text.encode())))
                 self.end_headers()
                 self.wfile.write(text.encode())
 
@@ -48,6 +52,14 @@ class Participant:
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Service)
         self.server.handle_error = lambda *_: None  # a daemon that is killed resets its lines
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
+
+    def answer(self, request, path, asked, body):
+        with self.lock:
+            self.calls.append((path, asked, request.command, body.decode()))
+            self.headers.append(request.headers)
+            self.connections.add(request.client_address)
+            left = self.answers.get(path, [])
+            return left.pop(0) if left else (200, '{"dtm_result":"SUCCESS"}')
 
     def at(self, path):
         return f"http://127.0.0.1:{self.server.server_port}{path}"
@@ -80,3 +92,164 @@ def wait_for_status(daemon, gid, status):
 def branch(bank, gid, number):
     return {"gid": gid, "trans_type": "tcc", "branch_id": number, "data": '{"seat": 1}',
             "confirm": bank.at("/confirm"), "cancel": bank.at("/cancel")}
+
+
+class Answer(NamedTuple):
+    """Of the server; `kind` is success, failure, ongoing or error."""
+    kind: str
+    message: str
+    body: dict
+
+
+class Call(NamedTuple):
+    """Of a participant; the names of `headers` are in lower case."""
+    name: str
+    gid: str
+    trans_type: str
+    branch_id: str
+    op: str
+    payload: bytes
+    headers: dict
+
+
+class HttpWire:
+    """DTM's protocol over HTTP, for clients and participants. GrpcWire has the same interface."""
+
+    name = "http"
+    config = ""
+    KINDS = {200: "success", 409: "failure", 425: "ongoing", 500: "error"}
+
+    def connect(self, daemon):
+        self.daemon = daemon
+
+    def call(self, method, **fields):
+        if method == "deleteTopic":
+            status, body = ask(self.daemon, "DELETE", "topic/" + urllib.parse.quote(fields["topic"]))
+        elif method in ("newGid", "subscribe", "unsubscribe"):
+            status, body = ask(self.daemon, "GET", f"{method}?{urllib.parse.urlencode(fields)}")
+        else:
+            status, body = ask(self.daemon, "POST", method, fields)
+        kind = self.KINDS[status]
+        if kind in ("failure", "ongoing"):
+            require(body["dtm_result"] == kind.upper(), body)
+        return Answer(kind, body.get("message", ""), body)
+
+    @contextlib.contextmanager
+    def serve(self, participant):
+        statuses = {kind: status for status, kind in self.KINDS.items()}
+
+        def answer(request, path, asked, body):
+            headers = {name.lower(): value for name, value in request.headers.items()}
+            kind = participant.answer(Call(path[1:], asked["gid"], asked["trans_type"],
+                                           asked["branch_id"], asked["op"], body, headers))
+            return statuses[kind], "{}"
+
+        services = Participant()
+        services.answer = answer
+        try:
+            yield lambda name: services.at(f"/{name}")
+        finally:
+            services.server.shutdown()
+
+
+class Scene:
+    """One check's client and participants. `answers` has, by participant, a list of kinds that is
+    followed by successes, or one kind for all calls, or a function that returns the kind."""
+
+    def __init__(self, daemon, wire, name):
+        self.daemon, self.wire, self.name = daemon, wire, name
+        self.answers = {}
+        self.calls = []
+        self.times = []
+        self.url = None
+        self.lock = threading.Lock()
+
+    def answer(self, call):
+        with self.lock:
+            self.calls.append(call)
+            self.times.append(time.monotonic())
+            planned = self.answers.get(call.name, [])
+            if isinstance(planned, list):
+                return planned.pop(0) if planned else "success"
+        return planned() if callable(planned) else planned
+
+    def transaction(self, trans_type, gid, *names, **more):
+        """The participants `names` are its steps; a saga's compensations end with Undo."""
+        steps = [{"action": name if name.startswith("topic://") else self.url(name),
+                  **({"compensate": self.url(name + "Undo")} if trans_type == "saga" else {})}
+                 for name in names]
+        return {"gid": f"{self.name}-{gid}", "trans_type": trans_type, "steps": steps,
+                "payloads": [f'{{"step": {number}}}' for number in range(len(names))], **more}
+
+    def expect(self, kind, method, fields, **more):
+        answer = self.wire.call(method, **(fields | more))
+        require(answer.kind == kind, f"{method} of {str(fields | more)[:300]} gives {answer}")
+        return answer
+
+    def register(self, transaction, branch_id, kind="success", **more):
+        urls = {"tcc": {"confirm": self.url("Confirm"), "cancel": self.url("Cancel")},
+                "xa": {"url": self.url("Xa")}}.get(transaction["trans_type"], {})
+        self.expect(kind, "registerBranch", {"gid": transaction["gid"], "branch_id": branch_id,
+                                             "trans_type": transaction["trans_type"], **urls}, **more)
+
+    def operate(self, method, transaction):
+        return ask(self.daemon, "POST", method, {"gid": transaction["gid"]})[0]
+
+    def query(self, transaction):
+        return ask(self.daemon, "GET", "query?gid=" + urllib.parse.quote(transaction["gid"]))[1]
+
+    def facts(self, transaction):
+        return self.query(transaction)["transaction"]
+
+    def rows(self, transaction):
+        return [(row["branch_id"], row["op"], row["status"])
+                for row in self.query(transaction)["branches"]]
+
+    def reaches(self, transaction, status):
+        wait_for(f"{transaction['gid']} is {status}",
+                 lambda: self.facts(transaction)["status"] == status, interval=0.1)
+
+    def job(self, transaction):
+        return self.daemon.get(f"/v1/jobs?key=dtm/{transaction['gid']}")["jobs"][0]["id"]
+
+    def calls_of(self, transaction):
+        with self.lock:
+            return [call for call in self.calls if call.gid == transaction["gid"]]
+
+    def times_of(self, transaction):
+        with self.lock:
+            return [at for at, call in zip(self.times, self.calls) if call.gid == transaction["gid"]]
+
+    def heard(self, transaction):
+        return [f"{call.branch_id} {call.op}" for call in self.calls_of(transaction)]
+
+    def called(self, transaction, count):
+        wait_for(f"{count} calls for {transaction['gid']}",
+                 lambda: len(self.calls_of(transaction)) >= count)
+
+
+def same(found, expected):
+    require(found == expected, f"expected {str(expected)[:1000]}, found {str(found)[:1000]}")
+
+
+def run_checks(daemon, wire, checks):
+    """Starts the daemon and runs the checks, functions of a Scene, side by side."""
+    config = daemon.place / "stepd.toml"
+    if wire.config and wire.config not in config.read_text(encoding="utf-8"):
+        with config.open("a", encoding="utf-8") as file:
+            file.write(f"\n[dtm]\n{wire.config}\n")
+    daemon.start()
+    wire.connect(daemon)
+
+    def run(check):
+        scene = Scene(daemon, wire, check.__name__)
+        try:
+            with wire.serve(scene) as scene.url:
+                check(scene)
+        except Exception:
+            return f"{check.__name__}: {traceback.format_exc()}"
+        return None
+
+    with ThreadPoolExecutor(len(checks)) as pool:
+        failures = [failure for failure in pool.map(run, checks) if failure]
+    require(not failures, "\n".join(failures))

@@ -6,65 +6,12 @@ import re
 import socket
 import sqlite3
 import sys
-import time
 import urllib.parse
 from pathlib import Path
 
 from case import (case, main, require, require_in, shown, step, submit, wait_for,
                   wait_for_state)
-from dtm_client import BASE, Participant, ask, branch, saga, status_of, wait_for_status
-
-
-@case("a saga of a DTM client calls its branches in order", plugins=("dtm",))
-def saga_succeeds(daemon):
-    daemon.start()
-    bank = Participant()
-    gid = ask(daemon, "GET", "newGid")[1]["gid"]
-
-    answer = ask(daemon, "POST", "submit", saga(bank, gid, "/out", "/in", wait_result=True))
-
-    require(answer == (200, {"dtm_result": "SUCCESS"}), answer)
-    path, asked, method, body = bank.calls[0]
-    require((path, method, body) == ("/out", "POST", '{"amount": 0}'), bank.calls)
-    require(asked == {"gid": gid, "trans_type": "saga", "branch_id": "01", "op": "action"}, asked)
-    require(bank.heard() == [("/out", "action"), ("/in", "action")], bank.heard())
-    told = ask(daemon, "GET", f"query?gid={gid}")[1]
-    require(told["transaction"]["status"] == "succeed", told)
-    require([(each["branch_id"], each["op"], each["status"]) for each in told["branches"]] == [
-        ("01", "compensate", "prepared"), ("01", "action", "succeed"),
-        ("02", "compensate", "prepared"), ("02", "action", "succeed")], told)
-    again = ask(daemon, "POST", "submit", saga(bank, gid, "/out", "/in", wait_result=True))
-    require(again[0] == 200 and len(bank.calls) == 2, f"{again} {bank.heard()}")
-
-
-@case("a saga of a DTM client is undone with the branch that failed", plugins=("dtm",))
-def saga_fails(daemon):
-    daemon.start()
-    bank = Participant({"/in": [(409, '{"dtm_result":"FAILURE"}')],
-                        "/out/undo": [(500, "not now")]})
-
-    status, answer = ask(daemon, "POST", "submit", saga(
-        bank, "order-1", "/out", "/in", "/later", wait_result=True, retry_interval=1))
-
-    require(status == 409 and answer["dtm_result"] == "FAILURE", answer)
-    require(bank.heard() == [("/out", "action"), ("/in", "action"), ("/in/undo", "compensate"),
-                             ("/out/undo", "compensate"), ("/out/undo", "compensate")],
-            bank.heard())
-    require(status_of(daemon, "order-1") == "failed", "its status is another")
-
-
-@case("branches of a concurrent saga keep the order that a DTM client gives", plugins=("dtm",))
-def saga_has_an_order(daemon):
-    daemon.start()
-    bank = Participant({"/a": [(425, '{"dtm_result":"ONGOING"}')]})
-    custom = json.dumps({"concurrent": True, "orders": {"2": [0, 1]}})
-
-    answer = ask(daemon, "POST", "submit", saga(
-        bank, "g", "/a", "/b", "/c", custom_data=custom, wait_result=True, retry_interval=1))
-
-    require(answer[0] == 200, answer)
-    heard = [path for path, _ in bank.heard()]
-    require(sorted(heard[:2]) == ["/a", "/b"] and heard[2:] == ["/a", "/c"], heard)
+from dtm_client import BASE, Participant, ask, saga, status_of, wait_for_status
 
 
 @case("a message of a DTM client leaves when its transaction is committed", plugins=("dtm",))
@@ -119,31 +66,6 @@ def unusual_sagas(daemon):
         require(answer[0] == 200, answer)
 
 
-@case("the interval of a DTM client holds for compensations", plugins=("dtm",))
-def compensation_interval(daemon):
-    daemon.start()
-    bank = Participant({"/in": [(409, "FAILURE")], "/in/undo": [(500, "not now")] * 3})
-
-    answer = ask(daemon, "POST", "submit", saga(
-        bank, "g", "/in", wait_result=True, retry_interval=1))
-
-    # By the default it would take 70 s, which is longer than a client is kept waiting.
-    require(answer[0] == 409, answer)
-
-
-@case("a concurrent message of a DTM client keeps its delay", plugins=("dtm", "wait"))
-def concurrent_delay(daemon):
-    daemon.start()
-    shop = Participant()
-    start = time.monotonic()
-
-    ask(daemon, "POST", "submit", saga(
-        shop, "g", "/mail", trans_type="msg", concurrent=True, custom_data='{"delay": 2}'))
-    wait_for("the message arrives", shop.heard)
-
-    require(time.monotonic() - start > 1.9, "it has come early")
-
-
 @case("participants of a DTM client are asked by JSON-RPC where it says so", plugins=("dtm",))
 def json_rpc_branches(daemon):
     daemon.start()
@@ -155,39 +77,11 @@ def json_rpc_branches(daemon):
         bank, "g", "/rpc", steps=steps, protocol="json-rpc", wait_result=True, retry_interval=1))
 
     require(answer[0] == 409, answer)
+    wait_for_status(daemon, "g", "failed")
     calls = [json.loads(body) for _, _, _, body in bank.calls]
     require([call["method"] for call in calls] == ["In", "In", "In", "Undo"], calls)
     require(calls[0]["params"] == {"amount": 0, "gid": "g", "trans_type": "saga",
                                    "branch_id": "01", "op": "action"}, calls)
-
-
-@case("TCC of a DTM client confirms or cancels all that was tried", plugins=("dtm",))
-def tcc(daemon):
-    daemon.start()
-    bank = Participant()
-    yes, no, late = ({"gid": gid, "trans_type": "tcc", "timeout_to_fail": 1 if gid == "late" else 0,
-                      "wait_result": True} for gid in ("yes", "no", "late"))
-    for transaction in (yes, no, late):
-        require(ask(daemon, "POST", "prepare", transaction)[0] == 200, "not prepared")
-        for number in ("01", "02"):
-            answer = ask(daemon, "POST", "registerBranch", branch(bank, transaction["gid"], number))
-            require(answer[0] == 200, answer)
-
-    require(ask(daemon, "POST", "submit", yes)[0] == 200, "not submitted")
-    require(ask(daemon, "POST", "abort", yes)[0] == 409, "aborted when submitted")
-    require(ask(daemon, "POST", "abort", no)[0] == 200, "not aborted")
-    wait_for_status(daemon, "no", "failed")
-    wait_for_status(daemon, "late", "failed")
-
-    def of(gid):
-        return [(asked["branch_id"], asked["op"]) for _, asked, _, _ in bank.calls
-                if asked["gid"] == gid]
-
-    require(of("yes") == [("02", "confirm"), ("01", "confirm")], of("yes"))
-    require(of("no") == [("02", "cancel"), ("01", "cancel")], of("no"))
-    require(of("late") == [("02", "cancel"), ("01", "cancel")], of("late"))
-    status, answer = ask(daemon, "POST", "registerBranch", branch(bank, "yes", "03"))
-    require(status == 409, answer)
 
 
 @case("XA of a DTM client commits in the order of its branches", plugins=("dtm",))
@@ -207,38 +101,6 @@ def xa(daemon):
     heard = [(asked["branch_id"], asked["op"], method) for _, asked, method, _ in bank.calls]
     require(heard == [("01", "commit", "POST"), ("02", "commit", "POST"),
                       ("01", "rollback", "POST"), ("02", "rollback", "POST")], heard)
-
-
-@case("a workflow of a DTM client goes on where it has left off", plugins=("dtm",))
-def workflow(daemon):
-    daemon.start()
-    shop = Participant()
-    wanted = {"gid": "w", "trans_type": "workflow", "query_prepared": shop.at("/workflow"),
-              "timeout_to_fail": 1, "retry_interval": 1,
-              "custom_data": json.dumps({"name": "order", "data": "eyJjdXBzIjogM30="})}
-    done = {"gid": "w", "trans_type": "workflow", "branch_id": "01", "op": "action",
-            "status": "succeed", "data": "paid"}
-
-    status, answer = ask(daemon, "POST", "prepareWorkflow", wanted)
-    require(status == 200 and answer["progresses"] == [], answer)
-    require(ask(daemon, "POST", "registerBranch", done)[0] == 200, "not registered")
-    # The application has died: it is called, and goes on.
-    wait_for("the application is called", lambda: len(shop.calls) > 1)
-    path, asked, method, body = shop.calls[0]
-    require((path, method, body) == ("/workflow", "POST", '{"cups": 3}'), shop.calls)
-    require((asked["gid"], asked["branch_id"], asked["op"]) == ("w", "00", "order"), asked)
-    again = ask(daemon, "POST", "prepareWorkflow", wanted)[1]
-    require(again["progresses"] == [
-        {"branch_id": "01", "op": "action", "status": "succeed", "bin_data": "cGFpZA=="}], again)
-
-    require(ask(daemon, "POST", "abort", wanted)[0] == 409, "aborted from outside")
-
-    end = {"status": "succeed", "result": "b2s=", "rollback_reason": ""}
-    answer = ask(daemon, "POST", "submit", {"gid": "w", "trans_type": "workflow", "req_extra": end})
-    require(answer[0] == 200, answer)
-    wait_for_status(daemon, "w", "succeed")
-    require(ask(daemon, "POST", "prepareWorkflow", wanted)[1]["transaction"]["result"] == "b2s=",
-            "its result is gone")
 
 
 @case("a message of a DTM client goes to all who have subscribed to its topic", plugins=("dtm",))
@@ -374,7 +236,8 @@ def refusals(daemon):
         status, answer = ask(daemon, "POST", "submit", body)
         require(status == 500, answer)
         require_in(part, answer["message"])
-    status, answer = ask(daemon, "POST", "submit", {"gid": "none", "trans_type": "tcc"})
+    status, answer = ask(daemon, "POST", "registerBranch",
+                         {"gid": "none", "trans_type": "tcc", "branch_id": "01"})
     require(status == 409, answer)
     require_in(["no trans with gid: none", "FAILURE"], answer["message"])
     require(ask(daemon, "GET", "nothing")[0] == 404, "there is nothing")
@@ -387,7 +250,8 @@ def own_port(daemon):
     log = Path(daemon.log).read_text(encoding="utf-8")
     port = int(re.search(r"tcp:127\.0\.0\.1:(\d+)", log)[1])
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
-    for path, status in ((f"{BASE}/newGid", 200), ("/v1/jobs", 403), ("/v1/health", 403)):
+    for path, status in ((f"{BASE}/newGid", 200), (f"{BASE}/version", 200), ("/api/ping", 200),
+                         ("/api/metrics", 200), ("/v1/jobs", 403), ("/v1/health", 403)):
         connection.request("GET", path)
         answer = connection.getresponse()
         answer.read()

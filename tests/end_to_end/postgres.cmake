@@ -25,7 +25,8 @@ set(quick_on_postgres
   "R3: an export is imported"
   "X6 X7 X12: tokens and what they did"
   "X6: an administrator finds every tenant's jobs"
-  "TCC of a DTM client")
+  "Y3: DTM's clients and participants"
+  "Y4: what DTM's clients were told")
 
 set(unmatched ${quick_on_postgres})
 file(GLOB scripts ${CMAKE_CURRENT_LIST_DIR}/*_test.py)
