@@ -127,7 +127,7 @@ void keep_from_beginning(stepd::Context&) {}
 
 void describe_branches(stepd::Plugin& plugin) {
   stepd::RetryPolicy of_action = least_wait;
-  of_action.attempts_max = 100'000'000;  // a saga step needs a limit
+  of_action.attempts_max = 1'000'000;  // the most that a saga step may have
   plugin.saga<SagaBranch>("dtm.branch")
       .title("Call a branch of a DTM saga")
       .version(step_version, 1)

@@ -256,7 +256,7 @@ WorkflowEnd follow(stepd::Context& context, const Workflow& workflow) {
 
 void describe_decisions(stepd::Plugin& plugin) {
   stepd::RetryPolicy of_confirms = least_wait;
-  of_confirms.attempts_max = 100'000'000;  // a saga step needs a limit
+  of_confirms.attempts_max = 1'000'000;  // the most that a saga step may have
   plugin.saga<TwoPhase>("dtm.two_phase")
       .title("Collect the branches of a TCC or XA transaction, then confirm or cancel them")
       .retry(of_confirms)

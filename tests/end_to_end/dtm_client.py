@@ -239,6 +239,7 @@ def run_checks(daemon, wire, checks):
         with config.open("a", encoding="utf-8") as file:
             file.write(f"\n[dtm]\n{wire.config}\n")
     daemon.start()
+    require(daemon.get("/v1/step-types")["step_types"], "the plugin is not loaded")
     wire.connect(daemon)
 
     def run(check):
@@ -247,7 +248,7 @@ def run_checks(daemon, wire, checks):
             with wire.serve(scene) as scene.url:
                 check(scene)
         except Exception:
-            return f"{check.__name__}: {traceback.format_exc()}"
+            return f"{check.__name__}: {traceback.format_exc(limit=3, chain=False)}"
         return None
 
     with ThreadPoolExecutor(len(checks)) as pool:

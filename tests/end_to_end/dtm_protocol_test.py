@@ -93,10 +93,10 @@ def verbs(scene):
         scene.register(each, "01")
         daemon.stepctl("job", "pause", scene.job(each))
         scene.register(each, "02")
-    require_in("abort", refusal("skip", scene.job(xa), "--step", "branches"))
+    require_in("abort", refusal("skip", scene.job(xa), "branches", "--reason", "why"))
 
     daemon.stepctl("job", "cancel", scene.job(xa), "--reason", "wrong account")
-    daemon.stepctl("job", "abandon", scene.job(abandoned), "--step", "branches", "--reason", "why")
+    daemon.stepctl("job", "abandon", scene.job(abandoned), "branches", "--reason", "why")
     for each in (abandoned, submitted):
         daemon.stepctl("job", "resume", scene.job(each))
     scene.expect("error", "submit", submitted, wait_result=True)
