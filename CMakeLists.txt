@@ -43,6 +43,8 @@ find_package(CURL REQUIRED)
 pkg_check_modules(libpq REQUIRED IMPORTED_TARGET libpq)
 pkg_check_modules(mariadb REQUIRED IMPORTED_TARGET libmariadb)
 pkg_check_modules(grpcpp REQUIRED IMPORTED_TARGET grpc++ protobuf)
+pkg_check_modules(nghttp2 REQUIRED IMPORTED_TARGET libnghttp2>=1.49)
+find_path(protozero_headers protozero/pbf_reader.hpp REQUIRED)
 pkg_check_modules(librabbitmq REQUIRED IMPORTED_TARGET librabbitmq)
 pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
 set_target_properties(PkgConfig::hiredis PROPERTIES INTERFACE_COMPILE_OPTIONS "")  # as above

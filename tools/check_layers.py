@@ -52,7 +52,9 @@ MAY_INCLUDE = {
     "host/access": ("host/operations", *RUNTIME),
     "host/api": ("host/dashboard", *API),
     "host/dtm": ("host/api", *API),
+    "host/dtm_grpc": ("host/dtm", "host/api", *API),
     "host/daemon": (
+        "host/dtm_grpc",
         "host/dtm", "host/api", "host/http", "host/access", "host/workshop", "host/rehearsal",
         "host/contained", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
         "host/cluster", *RUNTIME,
@@ -86,6 +88,8 @@ CONFINED = {
     r"boost/asio": ("host/contained", "tests"),
     r"re2/": ("host/text", "host/expression"),
     r"cctz/": ("host/schedule",),
+    r"nghttp2/": ("host/dtm_grpc", "plugins/dtm"),
+    r"protozero/": ("host/dtm_grpc", "tools/bench"),
     r"seccomp\.h": ("host/contained",),
     r"spdlog/": ("host/daemon", "host/runtime", "host/api", "host/plugin", "tests"),
     r"CLI/": ("host/daemon", "tools/stepctl", "tools/bench", "tests"),

@@ -1,7 +1,7 @@
 include(GNUInstallDirs)
 
 # All but main: the tests link it too.
-stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_api stepd_workshop stepd_contained stepd_cluster
+stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contained stepd_cluster
   stepd_storage_move stepd_storage_postgres stepd_storage_sqlite
   spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 stepd_optimise_lightly(stepd_daemon)

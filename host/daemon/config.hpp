@@ -74,6 +74,7 @@ struct Config {
   std::filesystem::path state_dir;
   std::vector<std::filesystem::path> plugins;
   std::vector<std::string> listen;
+  std::string listen_dtm_grpc;                   // for DTM's gRPC clients; empty: nowhere
   std::string listen_dtm;                        // for clients of DTM, over tcp; empty: nowhere
   std::set<std::string, std::less<>> dtm_steps;  // types that DTM servers may call
   std::filesystem::path token_file;              // of an administrator; empty: there is none

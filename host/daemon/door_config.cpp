@@ -81,6 +81,7 @@ void read_doors(TomlReader& at, Config& config, const std::filesystem::path& bas
   });
   at.table("dtm", [&](TomlReader& table) {
     config.listen_dtm = table.text("listen_without_token").value_or(config.listen_dtm);
+    config.listen_dtm_grpc = table.text("grpc_without_token").value_or(config.listen_dtm_grpc);
     for (std::string& type : table.texts("steps").value_or(std::vector<std::string>{})) {
       config.dtm_steps.insert(std::move(type));
     }
@@ -96,13 +97,16 @@ void check_doors(LoadedConfig& loaded) {
       loaded.problems.push_back({.place = "listen", .key = {}, .message = error.what()});
     }
   }
-  try {
-    const std::string& text = loaded.config.listen_dtm;
-    if (!text.empty()) another_address(text, http::Carries::no_tokens, addresses);
-  } catch (const http::ListenError& error) {
-    loaded.problems.push_back(
-        {.place = "dtm", .key = "listen_without_token", .message = error.what()});
-  }
+  std::vector<ListenAddress> taken = addresses;
+  const auto check_dtm = [&](const char* key, const std::string& text) {
+    try {
+      if (!text.empty()) taken.push_back(another_address(text, http::Carries::no_tokens, taken));
+    } catch (const http::ListenError& error) {
+      loaded.problems.push_back({.place = "dtm", .key = key, .message = error.what()});
+    }
+  };
+  check_dtm("listen_without_token", loaded.config.listen_dtm);
+  check_dtm("grpc_without_token", loaded.config.listen_dtm_grpc);
   check_token(loaded, addresses);
   check_certificate(loaded, std::ranges::any_of(addresses, &ListenAddress::has_tls));
 }
@@ -115,6 +119,9 @@ std::string door_tables(const Config& config) {
   }
   said += "\n[audit]\nkept = " + in_quotes(text::to_text(config.audit.kept)) +
           "\nsubmits = " + (config.audit.submits ? "true" : "false") + "\n\n[dtm]\n";
+  if (!config.listen_dtm_grpc.empty()) {
+    said += "grpc_without_token = " + in_quotes(config.listen_dtm_grpc) + "\n";
+  }
   if (!config.listen_dtm.empty())
     said += "listen_without_token = " + in_quotes(config.listen_dtm) + "\n";
   return said + "steps = " + text_list({config.dtm_steps.begin(), config.dtm_steps.end()}) + "\n";

@@ -36,6 +36,8 @@ void side_by_side(const std::function<void()>& calls);
 void post_http(Load& load);
 void send_mails(Load& load);
 void call_grpc(Load& load);
+/// Submits three-branch sagas to DTM's gRPC service; the body is the URL of every branch.
+void submit_sagas_by_grpc(Load& load);
 void publish_rabbitmq(Load& load);
 void publish_redis(Load& load);
 void publish_nats(Load& load);

@@ -141,27 +141,32 @@ def measure_connector(options, place, server, connector):
     return ours, bare
 
 
-def measure_dtm(options, place, server):
-    server.http()
-    branch = f"http://127.0.0.1:{server.port}/"
-    saga = json.dumps({"gid": "GID", "trans_type": "saga", "wait_result": True,
-                       "steps": [{"action": branch, "compensate": branch}] * 3,
-                       "payloads": ['{"amount": 30}'] * 3})
-
-    def sagas(base, seconds):
-        return run_bare(server, "http", f"{base}/submit", saga, seconds)._replace(cpu=None)
-
-    theirs = None
-    if options.dtm:
-        sagas(options.dtm, 0.2)
-        theirs = sagas(options.dtm, options.seconds)
+def measure_dtm(options, place, server, by_grpc):
     host = f"127.0.0.1:{free_port()}"
-    config = f'dtm.listen_without_token = "tcp:{host}"'
-    with daemon_with(options.build, place, "dtm", config) as daemon:
-        sagas(f"http://{host}/api/dtmsvr", 0.2)
-        cpu = cpu_of(daemon.process_id())
-        ours = sagas(f"http://{host}/api/dtmsvr", options.seconds)
-        return ours._replace(cpu=cpu_of(daemon.process_id()) - cpu), theirs
+    if by_grpc:
+        server.grpc()
+        kind, key = "dtm-grpc", "grpc_without_token"
+        body = f"127.0.0.1:{server.port}/stepd.remote.v1.Steps/Call"
+        our_address, their_address = host, options.dtm_grpc
+    else:
+        server.http()
+        kind, key = "http", "listen_without_token"
+        branch = f"http://127.0.0.1:{server.port}/"
+        body = json.dumps({"gid": "GID", "trans_type": "saga", "wait_result": True,
+                           "steps": [{"action": branch, "compensate": branch}] * 3,
+                           "payloads": ['{"amount": 30}'] * 3})
+        our_address = f"http://{host}/api/dtmsvr/submit"
+        their_address = options.dtm and f"{options.dtm}/submit"
+
+    def sagas(address, process):
+        run_bare(server, kind, address, body, 0.2)
+        cpu = process and cpu_of(process)
+        figure = run_bare(server, kind, address, body, options.seconds)
+        return figure._replace(cpu=process and cpu_of(process) - cpu)
+
+    theirs = sagas(their_address, options.dtm_process) if their_address else None
+    with daemon_with(options.build, place, "dtm", f'dtm.{key} = "tcp:{host}"') as daemon:
+        return sagas(our_address, daemon.process_id()), theirs
 
 
 def rate_of(figure):
@@ -180,19 +185,21 @@ def measure(options, name):
     with tempfile.TemporaryDirectory(prefix="stepd-bench-") as folder:
         place = Path(folder)
         with Server(place / "server", options.build / "bin/stepd-bench-bare") as server:
-            if name == "dtm":
-                return measure_dtm(options, place, server)
+            if name in ("dtm", "dtm-grpc"):
+                return measure_dtm(options, place, server, name == "dtm-grpc")
             return measure_connector(options, place, server, connectors(server.port)[name])
 
 
 def main():
-    names = [*connectors(0), "dtm"]
+    names = [*connectors(0), "dtm", "dtm-grpc"]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=lambda text: Path(text).resolve(), help="as build/release")
     parser.add_argument("--only", nargs="+", choices=names, default=names)
     parser.add_argument("--seconds", type=int, default=2, choices=range(1, 31), metavar="1..30",
                         help="of each figure")
     parser.add_argument("--dtm", metavar="URL", help="of a DTM server, with /api/dtmsvr")
+    parser.add_argument("--dtm-grpc", metavar="HOST:PORT", help="of its gRPC service")
+    parser.add_argument("--dtm-process", metavar="PID", type=int, help="to measure its CPU time")
     options = parser.parse_args()
     print(ROW.format("", "stepd/s", "beside/s", "ratio", "stepd µs", "beside µs"))
     code = 0
