@@ -24,6 +24,7 @@
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/trouble_log.hpp"
+#include "host/dtm_grpc/dtm_grpc_service.hpp"
 #include "host/http/listener.hpp"
 #include "host/plugin/folder_watch.hpp"
 #include "host/plugin/plugin_registry.hpp"
@@ -208,6 +209,7 @@ class Daemon {
   runtime::Scheduler scheduler_;
   LiveUpkeep upkeep_;
   http::HttpServer server_;
+  std::unique_ptr<dtm_grpc::DtmGrpcService> dtm_grpc_;  // null unless it listens
   bool is_listening_ = false;
   std::string audit_head_;  // as the log has it
 };
@@ -315,7 +317,8 @@ void Daemon::log_listening() {
   for (const auto& address : server_.addresses()) {
     addresses += (addresses.empty() ? "" : " ") + address;
   }
-  log::info("listening" + field("on", addresses) + field("state_dir", config_.state_dir.string()) +
+  const std::string grpc = dtm_grpc_ ? field("dtm_grpc", dtm_grpc_->address()) : "";
+  log::info("listening" + field("on", addresses) + grpc + field("state_dir", config_.state_dir.string()) +
             " step_types=" + std::to_string(registry_.catalogue()->types.size()) +
             " version=" STEPD_VERSION);
 }
@@ -323,6 +326,11 @@ void Daemon::log_listening() {
 /// Throws ListenError.
 void Daemon::listen() {
   if (std::exchange(is_listening_, true)) return;
+  if (!config_.listen_dtm_grpc.empty()) {
+    http::HttpSettings settings = http_settings(config_, tested_, upkeep_, certificate_.get());
+    dtm_grpc_ = std::make_unique<dtm_grpc::DtmGrpcService>(
+        host_, access_, config_.listen_dtm_grpc, std::move(settings.api), settings.report);
+  }
   server_.start();
   log_listening();
 }
@@ -349,6 +357,7 @@ Ended Daemon::run() {
     return serve();
   } catch (const http::ListenError& error) {
     log::error("cannot listen" + field("reason", error.what()));
+    dtm_grpc_.reset();
     host_.stop(config_.stop_grace);
     standing_jobs_.stop();
     scheduler_.stop();
@@ -398,6 +407,7 @@ Ended Daemon::end(const End& end) {
   const bool tests_over = tested_.end(config_.stop_grace);
   upkeep_.stop();
   connections_.stop();
+  dtm_grpc_.reset();
   server_.stop();
   keep_audit();
   const bool calls_over = host_.stop(config_.stop_grace);

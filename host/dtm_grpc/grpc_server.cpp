@@ -1,5 +1,6 @@
 #include "host/dtm_grpc/grpc_server.hpp"
 
+#include <fcntl.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -60,7 +61,10 @@ class GrpcServer::Loop {
       : report_(std::move(report)),
         listener_(std::in_place, http::parse_listen_address(address, http::Carries::no_tokens)),
         dispatcher_(std::move(handler), [this] { signal(); }) {
-    if (listener_) address_ = listener_->text();
+    if (listener_) {
+      address_ = listener_->text();
+      checked(::fcntl(listener_->descriptor(), F_SETFL, O_NONBLOCK), "fcntl");
+    }
     watch(EPOLL_CTL_ADD, signal_.number(), signal_key, EPOLLIN);
     watch_listener(EPOLL_CTL_ADD, EPOLLIN);
     thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });

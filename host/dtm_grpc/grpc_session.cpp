@@ -19,10 +19,10 @@ namespace {
 
 constexpr std::size_t memory_max = std::size_t{64} << 20U;
 constexpr std::size_t message_bytes_max = std::size_t{4} << 20U;
-constexpr std::size_t call_bytes = 2048;  // charged for each call, and covers a short response
+constexpr std::size_t call_bytes = 2048;  // charged for each call
 constexpr std::size_t short_response_bytes = 256;
 constexpr std::size_t prefix_bytes = 5;  // a flag for compression, and the length
-constexpr std::size_t path_bytes_max = 200;
+constexpr std::size_t header_bytes_max = 512;
 constexpr std::size_t status_message_bytes_max = 2048;  // encoded, it fits in 8 KiB of metadata
 constexpr std::size_t write_bytes = 65'536;
 constexpr std::uint32_t streams_max = 1000;
@@ -87,6 +87,8 @@ struct Call {
   Phase phase = Phase::receiving;
   Clock::time_point since = Clock::now();
   std::string path;
+  std::string traceparent;
+  std::string tracestate;
   bool is_post = false;
   bool is_grpc = false;
   std::string input;
@@ -192,7 +194,7 @@ nghttp2_session_callbacks* GrpcSession::State::new_callbacks() {
           state.on_header(*frame, view(name, name_size), view(value, value_size));
         });
       });
-  // Metadata is not used, so a value that HTTP forbids is no reason to refuse the call.
+  // gRPC allows metadata that HTTP forbids, such as a value that ends with a space.
   nghttp2_session_callbacks_set_on_invalid_header_callback(
       callbacks, [](nghttp2_session*, Frame, Bytes, std::size_t, Bytes, std::size_t, std::uint8_t,
                     void*) { return 0; });
@@ -250,7 +252,9 @@ void GrpcSession::State::on_header(const nghttp2_frame& frame, std::string_view 
                                    std::string_view value) {
   Call* const call = find(frame.hd.stream_id);
   if (call == nullptr) return;
-  if (name == ":path") call->path = value.substr(0, path_bytes_max);
+  if (name == ":path") call->path = value.substr(0, header_bytes_max);
+  if (name == "traceparent") call->traceparent = value.substr(0, header_bytes_max);
+  if (name == "tracestate" && value.size() <= header_bytes_max) call->tracestate = value;
   if (name == ":method") call->is_post = value == "POST";
   if (name == "content-type") {
     call->is_grpc = value == "application/grpc" || value.starts_with("application/grpc+") ||
@@ -306,7 +310,7 @@ void GrpcSession::State::end_request(std::int32_t stream, Call& call) {
   call.phase = Call::Phase::working;
   call.input.erase(0, prefix_bytes);
   events.requests.push_back(
-      {stream, call.path, std::exchange(call.input, {}), std::move(call.memory)});
+      {stream, call.path, call.traceparent, call.tracestate, std::exchange(call.input, {}), std::move(call.memory)});
 }
 
 void GrpcSession::State::write_message(std::int32_t stream, Call& call, std::string_view message) {

@@ -19,7 +19,6 @@ enum class Code : std::uint8_t {
   ok = 0,
   unknown = 2,
   not_found = 5,
-  permission_denied = 7,
   resource_exhausted = 8,
   failed_precondition = 9,
   aborted = 10,
@@ -54,6 +53,8 @@ class Reservation {
 struct Request {
   std::int32_t stream = 0;
   std::string path;  // "/package.Service/Method"
+  std::string traceparent;
+  std::string tracestate;
   std::string message;
   Reservation memory;
 };

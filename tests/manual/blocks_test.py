@@ -115,8 +115,8 @@ def is_accounted_for(block):
 def local(toml, place):
     """The configuration with its files below `place`, and listening on free loopback ports."""
     toml = re.sub(r'"(unix:)?/(?=(etc|home|opt|run|srv|usr|var)/)', rf'"\1{place}/', toml)
-    return re.sub(r"(?m)^listen.*", lambda line: re.sub(r"(tcp|tls):[^\"]+", r"\1:127.0.0.1:0",
-                                                        line[0]), toml)
+    return re.sub(r"(?m)^(listen|grpc_without_token).*",
+                  lambda line: re.sub(r"(tcp|tls):[^\"]+", r"\1:127.0.0.1:0", line[0]), toml)
 
 
 def secrets_for(text, steps=()):
