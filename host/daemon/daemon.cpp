@@ -318,9 +318,9 @@ void Daemon::log_listening() {
     addresses += (addresses.empty() ? "" : " ") + address;
   }
   const std::string grpc = dtm_grpc_ ? field("dtm_grpc", dtm_grpc_->address()) : "";
-  log::info("listening" + field("on", addresses) + grpc + field("state_dir", config_.state_dir.string()) +
-            " step_types=" + std::to_string(registry_.catalogue()->types.size()) +
-            " version=" STEPD_VERSION);
+  log::info("listening" + field("on", addresses) + grpc +
+            field("state_dir", config_.state_dir.string()) + " step_types=" +
+            std::to_string(registry_.catalogue()->types.size()) + " version=" STEPD_VERSION);
 }
 
 /// Throws ListenError.

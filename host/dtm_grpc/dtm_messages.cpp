@@ -57,9 +57,14 @@ void read_entry(pbf_reader& outer, const char* field, std::map<std::string, std:
   std::string_view value;
   read_fields(bytes_at(outer), [&](pbf_reader& reader) {
     switch (reader.tag_and_type()) {
-      case bytes_field(1): key = text_at(reader, field); break;
-      case bytes_field(2): value = text_at(reader, field); break;
-      default: reader.skip();
+      case bytes_field(1):
+        key = text_at(reader, field);
+        break;
+      case bytes_field(2):
+        value = text_at(reader, field);
+        break;
+      default:
+        reader.skip();
     }
   });
   map[std::string(key)] = value;
@@ -68,13 +73,26 @@ void read_entry(pbf_reader& outer, const char* field, std::map<std::string, std:
 void read_options(pbf_reader& outer, http::DtmOptions& options) {
   read_fields(bytes_at(outer), [&](pbf_reader& reader) {
     switch (reader.tag_and_type()) {
-      case number_field(1): options.wait_result = reader.get_uint64() != 0; break;
-      case number_field(2): options.timeout_to_fail = reader.get_int64(); break;
-      case number_field(3): options.retry_interval = reader.get_int64(); break;
-      case bytes_field(5): read_entry(reader, "BranchHeaders", options.branch_headers); break;
-      case number_field(6): options.request_timeout = reader.get_int64(); break;
-      case number_field(7): options.retry_limit = reader.get_int64(); break;
-      default: reader.skip();
+      case number_field(1):
+        options.wait_result = reader.get_uint64() != 0;
+        break;
+      case number_field(2):
+        options.timeout_to_fail = reader.get_int64();
+        break;
+      case number_field(3):
+        options.retry_interval = reader.get_int64();
+        break;
+      case bytes_field(5):
+        read_entry(reader, "BranchHeaders", options.branch_headers);
+        break;
+      case number_field(6):
+        options.request_timeout = reader.get_int64();
+        break;
+      case number_field(7):
+        options.retry_limit = reader.get_int64();
+        break;
+      default:
+        reader.skip();
     }
   });
 }
@@ -86,19 +104,36 @@ http::DtmTransaction decode_transaction(std::string_view message) {
   std::string_view steps;
   read_fields(message, [&](pbf_reader& reader) {
     switch (reader.tag_and_type()) {
-      case bytes_field(1): sent.gid = text_at(reader, "Gid"); break;
-      case bytes_field(2): sent.trans_type = text_at(reader, "TransType"); break;
-      case bytes_field(3): read_options(reader, sent.options); break;
-      case bytes_field(4): sent.custom_data = text_at(reader, "CustomedData"); break;
+      case bytes_field(1):
+        sent.gid = text_at(reader, "Gid");
+        break;
+      case bytes_field(2):
+        sent.trans_type = text_at(reader, "TransType");
+        break;
+      case bytes_field(3):
+        read_options(reader, sent.options);
+        break;
+      case bytes_field(4):
+        sent.custom_data = text_at(reader, "CustomedData");
+        break;
       case bytes_field(5):
         require_room(sent.payloads.size(), "BinPayloads");
         sent.payloads.emplace_back(bytes_at(reader));
         break;
-      case bytes_field(6): sent.query_prepared = text_at(reader, "QueryPrepared"); break;
-      case bytes_field(7): steps = text_at(reader, "Steps"); break;
-      case bytes_field(8): read_entry(reader, "ReqExtra", sent.req_extra); break;
-      case bytes_field(9): sent.rollback_reason = text_at(reader, "RollbackReason"); break;
-      default: reader.skip();
+      case bytes_field(6):
+        sent.query_prepared = text_at(reader, "QueryPrepared");
+        break;
+      case bytes_field(7):
+        steps = text_at(reader, "Steps");
+        break;
+      case bytes_field(8):
+        read_entry(reader, "ReqExtra", sent.req_extra);
+        break;
+      case bytes_field(9):
+        sent.rollback_reason = text_at(reader, "RollbackReason");
+        break;
+      default:
+        reader.skip();
     }
   });
   sent.steps = http::dtm_steps_in(steps);
@@ -109,12 +144,23 @@ http::DtmBranch decode_branch(std::string_view message) {
   http::DtmBranch sent;
   read_fields(message, [&](pbf_reader& reader) {
     switch (reader.tag_and_type()) {
-      case bytes_field(1): sent.gid = text_at(reader, "Gid"); break;
-      case bytes_field(2): sent.trans_type = text_at(reader, "TransType"); break;
-      case bytes_field(3): sent.branch_id = text_at(reader, "BranchID"); break;
-      case bytes_field(5): read_entry(reader, "Data", sent.data); break;
-      case bytes_field(6): sent.payload = bytes_at(reader); break;
-      default: reader.skip();
+      case bytes_field(1):
+        sent.gid = text_at(reader, "Gid");
+        break;
+      case bytes_field(2):
+        sent.trans_type = text_at(reader, "TransType");
+        break;
+      case bytes_field(3):
+        sent.branch_id = text_at(reader, "BranchID");
+        break;
+      case bytes_field(5):
+        read_entry(reader, "Data", sent.data);
+        break;
+      case bytes_field(6):
+        sent.payload = bytes_at(reader);
+        break;
+      default:
+        reader.skip();
     }
   });
   return sent;
@@ -124,10 +170,17 @@ TopicRequest decode_topic_request(std::string_view message) {
   TopicRequest sent;
   read_fields(message, [&](pbf_reader& reader) {
     switch (reader.tag_and_type()) {
-      case bytes_field(1): sent.topic = text_at(reader, "Topic"); break;
-      case bytes_field(2): sent.url = text_at(reader, "URL"); break;
-      case bytes_field(3): sent.remark = text_at(reader, "Remark"); break;
-      default: reader.skip();
+      case bytes_field(1):
+        sent.topic = text_at(reader, "Topic");
+        break;
+      case bytes_field(2):
+        sent.url = text_at(reader, "URL");
+        break;
+      case bytes_field(3):
+        sent.remark = text_at(reader, "Remark");
+        break;
+      default:
+        reader.skip();
     }
   });
   return sent;

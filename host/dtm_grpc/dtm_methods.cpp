@@ -25,10 +25,14 @@ Reply reply_with(Code code, std::string content) {
 
 Reply reply_of(const DtmOutcome& outcome) {
   switch (outcome.kind) {
-    case DtmOutcome::Kind::success: return reply_with(Code::ok, {});
-    case DtmOutcome::Kind::failure: return reply_with(Code::aborted, outcome.message);
-    case DtmOutcome::Kind::ongoing: return reply_with(Code::failed_precondition, outcome.message);
-    case DtmOutcome::Kind::error: break;
+    case DtmOutcome::Kind::success:
+      return reply_with(Code::ok, {});
+    case DtmOutcome::Kind::failure:
+      return reply_with(Code::aborted, outcome.message);
+    case DtmOutcome::Kind::ongoing:
+      return reply_with(Code::failed_precondition, outcome.message);
+    case DtmOutcome::Kind::error:
+      break;
   }
   return reply_with(Code::unknown, outcome.message);
 }

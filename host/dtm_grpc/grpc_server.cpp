@@ -44,7 +44,9 @@ int checked(int result, const char* what) {
 
 struct Client {
   Client(FileDescriptor connected, std::string from, std::atomic<std::size_t>& memory_used)
-      : socket(std::move(connected)), peer(std::move(from)), session(socket.number(), memory_used) {}
+      : socket(std::move(connected)),
+        peer(std::move(from)),
+        session(socket.number(), memory_used) {}
 
   FileDescriptor socket;
   std::string peer;

@@ -309,8 +309,8 @@ void GrpcSession::State::end_request(std::int32_t stream, Call& call) {
   }
   call.phase = Call::Phase::working;
   call.input.erase(0, prefix_bytes);
-  events.requests.push_back(
-      {stream, call.path, call.traceparent, call.tracestate, std::exchange(call.input, {}), std::move(call.memory)});
+  events.requests.push_back({stream, call.path, call.traceparent, call.tracestate,
+                             std::exchange(call.input, {}), std::move(call.memory)});
 }
 
 void GrpcSession::State::write_message(std::int32_t stream, Call& call, std::string_view message) {

@@ -82,8 +82,8 @@ void add_field(pbf_writer& message, const FieldRow& row) {
   field.add_enum(4, row.is_repeated || is_map ? 3 : 1);
   field.add_enum(5, scalar == scalars.end() ? message_type : scalar->second);
   if (is_map) {
-    field.add_string(6, ".dtmgimp." + std::string(row.message) + "." + std::string(row.name) +
-                            "Entry");
+    field.add_string(
+        6, ".dtmgimp." + std::string(row.message) + "." + std::string(row.name) + "Entry");
   } else if (scalar == scalars.end()) {
     field.add_string(6, ".dtmgimp." + std::string(row.type));
   }

@@ -62,7 +62,7 @@ struct GrpcConnection::State {
     std::string http_status;
     std::string grpc_status;
     std::string grpc_message;
-    bool has_response = false;              // all of it
+    bool has_response = false;               // all of it
     std::optional<std::uint32_t> closed_by;  // an error code of HTTP/2
   };
 
@@ -211,9 +211,9 @@ void GrpcConnection::State::receive() {
 
 GrpcStatus GrpcConnection::State::status() const {
   if (!call.has_response) {
-    const bool is_unanswered = call.http_status.empty() &&
-                               call.closed_by.value_or(NGHTTP2_REFUSED_STREAM) ==
-                                   NGHTTP2_REFUSED_STREAM;
+    const bool is_unanswered =
+        call.http_status.empty() &&
+        call.closed_by.value_or(NGHTTP2_REFUSED_STREAM) == NGHTTP2_REFUSED_STREAM;
     throw http::ExchangeFailed{
         is_unanswered ? Cause::unreachable : Cause::broken_answer,
         call.closed_by

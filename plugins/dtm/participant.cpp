@@ -15,6 +15,7 @@
 #include <string_view>
 #include <utility>
 
+#include "plugins/dtm/grpc_participant.hpp"
 #include "plugins/http/exchange.hpp"
 
 namespace dtm {
@@ -240,7 +241,7 @@ void take_credentials(http::Outgoing& outgoing) {
 
 [[nodiscard]] Reply ask_by_protocol(const stepd::Context& context, const Question& question) {
   if (!question.is_grpc || is_web(question.url)) return ask_http(context, question);
-  return {.verdict = Verdict::error, .words = "no_grpc"};
+  return ask_grpc(context, question);
 }
 
 }  // namespace

@@ -47,7 +47,7 @@ void run(const std::vector<std::string>& words) {
   const std::map<std::string, void (*)(Load&)> clients{
       {"http", post_http},    {"mail", send_mails},           {"program", run_programs},
       {"grpc", call_grpc},    {"rabbitmq", publish_rabbitmq}, {"redis", publish_redis},
-      {"nats", publish_nats}, {"mqtt", publish_mqtt}, {"dtm-grpc", submit_sagas_by_grpc}};
+      {"nats", publish_nats}, {"mqtt", publish_mqtt},         {"dtm-grpc", submit_sagas_by_grpc}};
   demand(words.size() == 4 && clients.contains(words[0]),
          "tools/bench/connectors/run.py starts this: CLIENT ADDRESS BODY MILLISECONDS");
   const double cpu_before = cpu_seconds();
