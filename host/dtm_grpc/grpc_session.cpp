@@ -170,6 +170,7 @@ struct GrpcSession::State {
   std::string unsent;
   Clock::time_point blocked_since;
   Clock::time_point last_call_at = Clock::now();
+  bool has_received = false;  // nothing is sent before, because the client may speak HTTP/1
   bool has_failed = false;
   std::unique_ptr<nghttp2_session, void (*)(nghttp2_session*)> session{nullptr,
                                                                        nghttp2_session_del};
@@ -404,11 +405,12 @@ void GrpcSession::receive() {
            MSG_NOSIGNAL | MSG_DONTWAIT);
   }
   if (result < 0) state.has_failed = true;
+  state.has_received = true;
 }
 
 void GrpcSession::send() {
   State& state = *state_;
-  while (!state.has_failed) {
+  while (state.has_received && !state.has_failed) {
     const bool was_blocked = is_blocked();
     while (state.unsent.size() < write_bytes) {
       const std::uint8_t* bytes = nullptr;
@@ -453,6 +455,7 @@ void GrpcSession::expire(Clock::time_point limit) {
 }
 
 void GrpcSession::shut_down() {
+  if (!state_->has_received) state_->has_failed = true;
   nghttp2_session* const session = state_->session.get();
   state_->check(nghttp2_submit_goaway(session, NGHTTP2_FLAG_NONE,
                                       nghttp2_session_get_last_proc_stream_id(session),

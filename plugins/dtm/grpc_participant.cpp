@@ -71,7 +71,7 @@ void add_metadata(GrpcRequest& request, std::string name, std::string value) {
   const auto bytes = [](const std::string& text) {
     return reinterpret_cast<const std::uint8_t*>(text.data());
   };
-  value = name.ends_with("-bin") ? binary_metadata(value) : Poco::trim(value);
+  if (name.ends_with("-bin")) value = binary_metadata(value);
   if (name.starts_with(':') || nghttp2_check_header_name(bytes(name), name.size()) == 0 ||
       nghttp2_check_header_value(bytes(value), value.size()) == 0) {
     throw Poco::SyntaxException{"the metadata \"" + name + "\" has characters that gRPC forbids"};

@@ -90,7 +90,7 @@ def body_of(method, response):
 
 @contextlib.contextmanager
 def grpc_server(handle, address="127.0.0.1:0"):
-    """Serves every method with `handle(path, request, context)`. Gives the server and its address."""
+    """Serves every method with `handle(path, request, context)`. Gives server and address."""
     class Everything(grpc.GenericRpcHandler):
         def service(self, details):
             return grpc.unary_unary_rpc_method_handler(functools.partial(handle, details.method))

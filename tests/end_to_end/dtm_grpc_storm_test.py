@@ -8,7 +8,6 @@ import os
 import random
 import sys
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 from case import case, main, require, wait_for
@@ -113,7 +112,6 @@ def _(daemon):
                 goal = len(started) + chance.randint(10, 30)
                 wait_for("transactions start",
                          lambda: len(started) >= goal or any(each.done() for each in clients))
-                time.sleep(chance.random() / 50)
                 daemon.kill()
                 wire.channel.close()
                 daemon.start()

@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import socket
+import struct
 import sys
 import threading
 import uuid
@@ -103,7 +104,7 @@ def raw_payloads(scene):
     scene.register(flow, "01", op="action", status="succeed", data=b"\xff\x00" * 90_000)
 
     same([call.payload for call in scene.calls], [*payloads, ALL_BYTES])
-    same([scene.calls[0].headers[name] for name in ("key-bin", "padded")], ["é".encode(), "x"])
+    same([scene.calls[0].headers[name] for name in ("key-bin", "padded")], ["é".encode(), " x "])
     same(len({call.headers["idempotency-key"] for call in scene.calls}), 5)
     (progress,) = scene.expect("success", "prepareWorkflow", flow).body["progresses"]
     same(progress["bin_data"], "/wD/AP8A" * 30_000)
@@ -178,7 +179,8 @@ def status_of_call(wire, path, message, **options):
 
 def refusals(scene):
     def encoded(method="submit", **fields):
-        return request_of(method, scene.transaction("saga", "a", "Out") | fields).SerializeToString()
+        saga = scene.transaction("saga", "a", "Out")
+        return request_of(method, saga | fields).SerializeToString()
 
     def padded(size):
         """An unknown field, number 15, fills a Submit without a gid."""
@@ -208,8 +210,8 @@ def refusals(scene):
     same(status_of_call(scene.wire, SERVICE + "Submit", padded(9000),
                         compression=grpc.Compression.Gzip)[0], Code.UNIMPLEMENTED)
     for messages in ([], [b"", b""]):
-        call = scene.wire.channel.stream_unary(SERVICE + "NewGid").future(iter(messages), timeout=100)
-        require_in("exactly one", call.details())
+        new_gid = scene.wire.channel.stream_unary(SERVICE + "NewGid")
+        require_in("exactly one", new_gid.future(iter(messages), timeout=100).details())
     connection = http.client.HTTPConnection(scene.wire.address, timeout=100)
     connection.request("GET", "/api/dtmsvr/newGid")
     same(connection.getresponse().status, 505)
@@ -253,7 +255,8 @@ def audit(scene):
 
 
 def frame(kind, flags, stream, content=b""):
-    return len(content).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + content
+    """RFC 9113: kind 0 is DATA, 1 HEADERS, 4 SETTINGS and 6 PING."""
+    return struct.pack("!IBI", len(content) << 8 | kind, flags, stream) + content
 
 
 def check_memory_limit(wire):
