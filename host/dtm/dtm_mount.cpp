@@ -52,8 +52,8 @@ Reply answer_step(const Scope& scope, const Head& head, Body& body) {
   return reply;
 }
 
-Reply answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
-  return telling_of_damage(scope.host, [&]() -> Reply {
+Answer answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
+  return telling_of_damage(scope.host, [&]() -> Answer {
     if (head.path == dtm_ping) return Reply{.body = R"({"msg":"pong"})"};
     if (head.path == dtm_metrics) return answer_metrics(scope, head, body);
     if (head.path.starts_with(dtm_steps_base)) return answer_step(scope, head, body);
