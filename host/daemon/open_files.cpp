@@ -8,6 +8,7 @@
 #include <cstdlib>
 
 #include "host/daemon/exit_codes.hpp"
+#include "host/dtm_grpc/grpc_server.hpp"
 #include "host/http/connections.hpp"
 
 namespace stepd::daemon {
@@ -24,7 +25,8 @@ std::uint64_t files_besides_sockets(const Config& config, std::size_t plugins) {
   constexpr std::uint64_t always = 64;  // the database with its readers, locks, watches
   constexpr std::uint64_t each_process = 8;
   constexpr std::uint64_t each_call = 2;  // a large message travels in a file
-  return always + plugins * (each_process + config.workers) + each_call * config.workers;
+  const std::uint64_t grpc = config.listen_dtm_grpc.empty() ? 0 : dtm_grpc::connections_max;
+  return always + grpc + plugins * (each_process + config.workers) + each_call * config.workers;
 }
 
 }  // namespace

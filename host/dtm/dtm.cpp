@@ -197,14 +197,14 @@ Reply rpc_reply(const std::string& id, const DtmResult& result) {
 }
 
 /// Waits first if the client has asked for the result.
-Reply respond(const Scope& scope, const DtmResult& result,
-              const std::function<Reply(const DtmResult&)>& render) {
+Answer respond(const Scope& scope, const DtmResult& result,
+               const std::function<Reply(const DtmResult&)>& render) {
   const auto* outcome = std::get_if<DtmOutcome>(&result);
   if (outcome == nullptr || !outcome->pass) return render(result);
-  return render(dtm_wait(scope, *outcome->pass));
+  return dtm_answer(scope, *outcome, render);
 }
 
-Reply answer_rpc(const Scope& scope, std::string_view body) {
+Answer answer_rpc(const Scope& scope, std::string_view body) {
   constexpr int bad_json = -32700;
   constexpr int bad_request = -32600;
   constexpr int no_method = -32601;
@@ -232,7 +232,7 @@ Reply answer_rpc(const Scope& scope, std::string_view body) {
 
 }  // namespace
 
-Reply answer_dtm(const Scope& scope, const Head& head, Body& body) {
+Answer answer_dtm(const Scope& scope, const Head& head, Body& body) {
   const std::string_view sent = body.all(scope.settings.job_bytes_max);
   if (head.path == dtm_rpc) return answer_rpc(scope, sent);
   const std::string_view name = head.path.substr(dtm_base.size());

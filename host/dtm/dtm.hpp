@@ -11,6 +11,6 @@ inline constexpr std::string_view dtm_base = "/api/dtmsvr/";
 inline constexpr std::string_view dtm_rpc = "/api/json-rpc";
 
 /// Answers a request to one of these as DTM's server does. Any thread.
-[[nodiscard]] Reply answer_dtm(const Scope& scope, const Head& head, Body& body);
+[[nodiscard]] Answer answer_dtm(const Scope& scope, const Head& head, Body& body);
 
 }  // namespace stepd::http

@@ -64,9 +64,18 @@ DtmOutcome dtm_outcome_of_pass(std::optional<engine::JobState> job, const DtmPas
   return dtm_failure(reason.empty() ? "wait result not return success:" : reason);
 }
 
-DtmOutcome dtm_wait(const Scope& scope, const DtmPass& pass) {
-  return dtm_outcome_of_pass(wait_for_job(scope.host, pass.job, dtm_wait_max, dtm_pass_is_over),
-                             pass);
+Answer dtm_answer(const Scope& scope, const DtmOutcome& outcome,
+                  std::function<Reply(const DtmOutcome&)> render) {
+  if (!outcome.pass) return render(outcome);
+  return after_job(scope,
+                   {.job = outcome.pass->job,
+                    .longest = dtm_wait_max,
+                    .is_as_wanted = dtm_pass_is_over,
+                    .is_news = may_end_dtm_pass},
+                   [pass = *outcome.pass, render = std::move(render)](
+                       const Scope&, std::optional<engine::JobState> job) -> Answer {
+                     return render(dtm_outcome_of_pass(std::move(job), pass));
+                   });
 }
 
 }  // namespace stepd::http

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <optional>
 
 #include "host/dtm/dtm_service.hpp"
@@ -21,7 +22,9 @@ inline constexpr std::chrono::seconds dtm_wait_max{30};
 [[nodiscard]] DtmOutcome dtm_outcome_of_pass(std::optional<engine::JobState> job,
                                              const DtmPass& pass);
 
-/// Blocks until then.
-[[nodiscard]] DtmOutcome dtm_wait(const Scope& scope, const DtmPass& pass);
+/// Renders the outcome, after waiting for its pass if it has one. The wait holds no thread, so
+/// `render` must own what it captures.
+[[nodiscard]] Answer dtm_answer(const Scope& scope, const DtmOutcome& outcome,
+                                std::function<Reply(const DtmOutcome&)> render);
 
 }  // namespace stepd::http

@@ -38,9 +38,9 @@ Reply reply_of(const DtmOutcome& outcome) {
 }
 
 /// Inside a catch block.
-Reply reply_to_exception(Code refusal) {
+Reply reply_to_exception(runtime::Host& host, Code refusal) {
   try {
-    throw;
+    return http::rethrow_telling_of_damage(host);
   } catch (const http::Refusal& error) {
     const bool is_temporary = error.problem.status == 503;
     return reply_with(is_temporary ? Code::unavailable : refusal, error.problem.detail);
@@ -130,11 +130,10 @@ Answer answer_call(const Scope& scope, const Request& request) {
     return reply_with(Code::unimplemented,
                       "unknown method " + request.path + ": this port serves only dtmgimp.Dtm");
   }
-  return http::ending_with(
-      [&] {
-        return http::telling_of_damage(scope.host, [&] { return method->answer(scope, request); });
-      },
-      {.recover = [refusal = method->refusal] { return reply_to_exception(refusal); }});
+  return http::ending_with([&] { return method->answer(scope, request); },
+                           {.recover = [&host = scope.host, refusal = method->refusal] {
+                             return reply_to_exception(host, refusal);
+                           }});
 }
 
 }  // namespace stepd::dtm_grpc
