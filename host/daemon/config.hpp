@@ -74,10 +74,12 @@ struct Config {
   std::filesystem::path state_dir;
   std::vector<std::filesystem::path> plugins;
   std::vector<std::string> listen;
+  std::string listen_dtm_grpc;                   // for DTM's gRPC clients; empty: nowhere
   std::string listen_dtm;                        // for clients of DTM, over tcp; empty: nowhere
   std::set<std::string, std::less<>> dtm_steps;  // types that DTM servers may call
   std::filesystem::path token_file;              // of an administrator; empty: there is none
   http::CertificateFiles tls;                    // empty: none
+  std::size_t connections_max = 10'000;
   AuditConfig audit;
   TracesConfig traces;
   std::size_t workers = 64;  // calls at a time
