@@ -96,7 +96,8 @@ EventResult Exchange::post(const Posting& posting) {
 
 EventResult Exchange::record(const SentEvent& sent) {
   if (auto first = rows_.event(sent.tenant, sent.id)) {
-    const bool is_over = first->at < sent.since && rows_.remove(first->number);
+    const bool is_over =
+        first->at < sent.since && !engine::is_dtm_key(first->key) && rows_.remove(first->number);
     if (!is_over) return EventRepeated{*std::move(first)};
   }
   if (const auto why = rows_.obstacle(sent)) return *why;

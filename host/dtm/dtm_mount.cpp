@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <memory>
 #include <string>
 #include <variant>
 
@@ -42,14 +43,18 @@ Reply answer_metrics(const Scope& scope, const Head& head, Body& body) {
   return std::get<Reply>(route.answer(scope, request));
 }
 
-Reply answer_step(const Scope& scope, const Head& head, Body& body) {
+Answer answer_step(const Scope& scope, const Head& head, Body& body) {
   demand(scope, access::Role::operate, deed_at(head.path));
   if (!scope.settings.audits_submits) return answer_dtm_step(scope, head, body);
   static_cast<void>(body.all(scope.settings.job_bytes_max));  // before any side effect
-  Announced announced(scope, deed_at(head.path));
-  Reply reply = announced.unless_refused([&] { return answer_dtm_step(scope, head, body); });
-  announced.conclude(outcome_of_status(reply.status));
-  return reply;
+  // Shared by the two ways in which the request may end.
+  const auto announced = std::make_shared<Announced>(scope, deed_at(head.path));
+  const auto finish = [announced](Reply reply) {
+    announced->conclude(outcome_of_status(reply.status));
+    return reply;
+  };
+  const auto recover = [announced] { return announced->unless_refused([]() -> Reply { throw; }); };
+  return ending_with([&] { return answer_dtm_step(scope, head, body); }, {finish, recover});
 }
 
 Answer answer_as_dtm(const Scope& scope, const Head& head, Body& body) {

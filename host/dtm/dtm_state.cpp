@@ -10,7 +10,6 @@
 #include "host/dtm/dtm_job.hpp"
 #include "host/dtm/dtm_text.hpp"
 #include "host/model/dtm_key.hpp"
-#include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 
 namespace stepd::http {
@@ -21,10 +20,10 @@ void take_event(DtmState& state, const engine::TakenEvent& event) {
   if (state.decision) return;
   if (!state.registered.empty() && event.number <= state.registered.back().number) return;
   const std::string_view data = event.data.view();
-  if (!data.starts_with('{')) return;
-  if (!text::child(data, "branch").empty()) {
+  const std::string_view forward = dtm_field(data, "forward");
+  if (dtm_field(data, "branch").starts_with('{')) {
     state.registered.push_back(event);
-  } else if (!text::child(data, "forward").empty()) {
+  } else if (forward == "true" || forward == "false") {
     state.decision = text::value_of(data).as_object();
   }
 }
@@ -134,9 +133,7 @@ std::optional<DtmState> load_dtm_state(const Scope& scope, engine::JobId job) {
 }
 
 std::optional<engine::JobId> dtm_job_of(const Scope& scope, std::string_view gid) {
-  const engine::Duration kept = scope.host.keys_kept();
-  const engine::SubmitKey key{
-      .key = dtm_key(gid), .kept_after_success = kept, .kept_otherwise = kept};
+  const engine::SubmitKey key{.key = dtm_key(gid)};
   const auto holder =
       scope.host.reader().job_of_key(std::string(dtm_tenant), key, scope.host.now().wall);
   return holder ? std::optional(holder->id) : std::nullopt;

@@ -4,6 +4,7 @@
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -33,40 +34,33 @@ Reply branch_done() { return branch_reply(200, "SUCCESS"); }
 Reply branch_ongoing() { return branch_reply(425, "ONGOING"); }
 Reply branch_failed(const std::string& message) { return branch_reply(409, "FAILURE", message); }
 
-/// A branch of somebody else's transaction, and the job that it is here.
+/// A branch of somebody else's transaction, and the job that it is here. It is copied into each
+/// continuation of its request.
 class BranchJob {
  public:
   BranchJob(const Scope& scope, std::string key)
-      : scope_(scope),
-        key_(std::move(key)),
-        answer_at_(scope.host.now().steady + branch_settles_within) {}
+      : key_(std::move(key)), answer_at_(scope.host.now().steady + branch_settles_within) {}
 
-  Reply act(const std::string& step, json::value args) const {
-    const Offered offered = offer(step, std::move(args));
+  [[nodiscard]] Answer act(const Scope& scope, const std::string& step, json::value args) const {
+    const Offered offered = offer(scope, step, std::move(args));
     if (offered.is_other) return branch_failed("the branch was taken back before it began");
-    const auto job = settled(offered.id);
-    if (!job) return branch_ongoing();
-    if (job->settled == engine::SettledState::succeeded) return branch_done();
-    return branch_failed(job->cause ? job->cause->error.message : "the step did not succeed");
+    return once_settled(scope, offered.id, [](const Scope&, const engine::JobState& job) -> Answer {
+      if (job.settled == engine::SettledState::succeeded) return branch_done();
+      return branch_failed(job.cause ? job.cause->error.message : "the step did not succeed");
+    });
   }
 
   /// One that has not begun never will, for its key is taken.
-  Reply take_back() const {
-    const Offered offered = offer("dtm.void", json::object());
+  [[nodiscard]] Answer take_back(const Scope& scope) const {
+    const Offered offered = offer(scope, "dtm.void", json::object());
     if (!offered.is_other) return branch_done();
-    const engine::JobId id = offered.id;
-    auto job = settled(id);
-    if (!job) {
-      ask(id, engine::Verb::Kind::cancel);
-      job = settled(id);
-    }
-    if (!job) return branch_ongoing();
-    if (job->settled != engine::SettledState::succeeded || !can_be_undone(*job))
-      return branch_done();
-    const auto undo = ask(id, engine::Verb::Kind::undo);
-    const auto undone = undo ? settled(*undo) : std::nullopt;
-    return undone && undone->settled == engine::SettledState::compensated ? branch_done()
-                                                                          : branch_ongoing();
+    const AfterWait cancel_and_undo = [*this, id = offered.id](
+                                          const Scope& later, std::optional<engine::JobState> job) {
+      if (job && job->settled) return undo(later, *job);
+      ask(later, id, engine::Verb::Kind::cancel);
+      return once_settled(later, id, std::bind_front(&BranchJob::undo, *this));
+    };
+    return after_job(scope, wait_for(scope, offered.id), cancel_and_undo);
   }
 
  private:
@@ -74,7 +68,7 @@ class BranchJob {
     engine::JobId id;
     bool is_other = false;  // the key names a job that was sent with other content
   };
-  [[nodiscard]] Offered offer(const std::string& step, json::value args) const {
+  [[nodiscard]] Offered offer(const Scope& scope, const std::string& step, json::value args) const {
     const std::string text = json::serialize(json::object{
         {"name", "dtm.participant"},
         {"key", key_},
@@ -82,46 +76,60 @@ class BranchJob {
          json::array{json::object{
              {"id", "branch"}, {"step", step}, {"args", {{"$literal", std::move(args)}}}}}}});
     const std::string tenant(dtm_tenant);
-    Judged judged = judge(text, {scope_, tenant, scope_.host.catalogue()});
+    Judged judged = judge(text, {scope, tenant, scope.host.catalogue()});
     if (const auto* problem = std::get_if<Problem>(&judged.result)) throw Refusal(*problem);
     std::vector<runtime::JobOffer> offers;
     offers.push_back(std::move(std::get<runtime::JobOffer>(judged.result)));
-    const runtime::SubmitAnswer answer = scope_.host.submit(std::move(offers)).front();
+    const runtime::SubmitAnswer answer = scope.host.submit(std::move(offers)).front();
     if (const auto* accepted = std::get_if<runtime::JobAccepted>(&answer)) return {accepted->id};
     if (const auto* existing = std::get_if<runtime::JobExists>(&answer)) return {existing->id};
     if (const auto* taken = std::get_if<runtime::KeyTaken>(&answer)) return {taken->id, true};
-    refuse_for_now(scope_.host, "the branch is not on disk: ask again");
+    refuse_for_now(scope.host, "the branch is not on disk: ask again");
   }
 
-  /// Nothing: it goes on.
-  [[nodiscard]] std::optional<engine::JobState> settled(engine::JobId id) const {
-    const engine::Duration left = answer_at_ - scope_.host.now().steady;
-    auto job = wait_for_job(scope_.host, id, left,
-                            [](const auto& state) { return state.settled.has_value(); });
-    return job && job->settled ? std::move(job) : std::nullopt;
+  [[nodiscard]] JobWait wait_for(const Scope& scope, engine::JobId id) const {
+    return {.job = id, .longest = answer_at_ - scope.host.now().steady};
+  }
+  /// Answers ONGOING if the job does not settle in time.
+  [[nodiscard]] Answer once_settled(
+      const Scope& scope, engine::JobId id,
+      std::function<Answer(const Scope&, const engine::JobState&)> then) const {
+    return after_job(scope, wait_for(scope, id),
+                     [then = std::move(then)](const Scope& later, const auto& job) -> Answer {
+                       if (!job || !job->settled) return branch_ongoing();
+                       return then(later, *job);
+                     });
+  }
+  [[nodiscard]] Answer undo(const Scope& scope, const engine::JobState& job) const {
+    if (job.settled != engine::SettledState::succeeded || !can_be_undone(job)) return branch_done();
+    const auto undoing = ask(scope, job.id, engine::Verb::Kind::undo);
+    if (!undoing) return branch_ongoing();
+    return once_settled(scope, *undoing, [](const Scope&, const engine::JobState& over) -> Answer {
+      return over.settled == engine::SettledState::compensated ? branch_done() : branch_ongoing();
+    });
   }
   [[nodiscard]] static bool can_be_undone(const engine::JobState& job) {
     const auto* type = engine::snapshot(job, 0);
     return type != nullptr && type->kind == engine::StepKind::saga;
   }
   /// The job that it has made; asked again, the same.
-  std::optional<engine::JobId> ask(engine::JobId id, engine::Verb::Kind kind) const {
+  std::optional<engine::JobId> ask(const Scope& scope, engine::JobId id,
+                                   engine::Verb::Kind kind) const {
     engine::Verb verb{.kind = kind, .request_id = key_ + "/" + std::string(engine::name_of(kind))};
     verb.reason = "asked by a DTM server";
-    verb.actor = scope_.caller.actor;
-    const engine::Verdict verdict = scope_.host.act(id, verb);
+    verb.actor = scope.caller.actor;
+    const engine::Verdict verdict = scope.host.act(id, verb);
     const auto* accepted = std::get_if<engine::Accepted>(&verdict);
     return accepted ? std::optional(accepted->job) : std::nullopt;
   }
 
-  const Scope& scope_;
-  const std::string key_;
-  const engine::SteadyPoint answer_at_;  // however many jobs are waited for until then
+  std::string key_;
+  engine::SteadyPoint answer_at_;  // however many jobs are waited for until then
 };
 
 }  // namespace
 
-Reply answer_dtm_step(const Scope& scope, const Head& head, Body& body) {
+Answer answer_dtm_step(const Scope& scope, const Head& head, Body& body) {
   const std::string step = percent_decoded(head.path.substr(dtm_steps_base.size()));
   if (!scope.settings.dtm_steps.contains(step)) {
     return branch_reply(500, "",
@@ -136,8 +144,8 @@ Reply answer_dtm_step(const Scope& scope, const Head& head, Body& body) {
   if (!args || !args->is_object()) return branch_reply(500, "", "the body is no JSON object");
   const BranchJob branch(scope, key);
   try {
-    if (op == "action") return branch.act(step, *std::move(args));
-    if (op == "compensate") return branch.take_back();
+    if (op == "action") return branch.act(scope, step, *std::move(args));
+    if (op == "compensate") return branch.take_back(scope);
     return branch_reply(500, "", "op is neither action nor compensate");
   } catch (const Refusal& refusal) {
     if (refusal.problem.code == "store_away") throw;

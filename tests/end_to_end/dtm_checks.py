@@ -481,6 +481,31 @@ def force_stop(scene):
 
 
 @check
+def stopped_during_a_call(scene):
+    def answer_late():
+        over.wait(50)
+        return "error"
+
+    over = threading.Event()
+    scene.answers = {"Slow": answer_late}
+    saga = scene.transaction("saga", "a", "Out", "Slow", request_timeout=60)
+    message = scene.transaction("msg", "b", "Mail", query_prepared=scene.url("Slow"),
+                                request_timeout=2, retry_interval=HOUR, timeout_to_fail=1)
+    try:
+        scene.expect("success", "submit", saga)
+        scene.called(saga, 2)
+        same(scene.operate("forceStop", saga), 200)
+        scene.expect("success", "prepare", message)
+        scene.called(message, 1)
+        scene.expect("success", "abort", message)
+    finally:
+        over.set()
+
+    same([(scene.facts(each)["status"], scene.heard(each)) for each in (saga, message)],
+         [("failed", ["01 action", "02 action"]), ("failed", ["00 msg"])])
+
+
+@check
 def malformed(scene):
     saga = scene.transaction("saga", "a", "Out")
     for fields, part in (({"gid": ""}, "gid"), ({"gid": "g" * 129}, "gid"),

@@ -241,7 +241,10 @@ def run_checks(daemon, wire, checks):
     daemon.start()
     require(daemon.get("/v1/step-types")["step_types"], "the plugin is not loaded")
     wire.connect(daemon)
+    run_side_by_side(daemon, wire, checks)
 
+
+def run_side_by_side(daemon, wire, checks):
     def run(check):
         scene = Scene(daemon, wire, check.__name__)
         try:

@@ -196,7 +196,7 @@ def check_roles(daemon, port):
                            {"Authorization": f"Bearer {tokens[role]}"})
         return connection.getresponse().status
 
-    tokens = {role: daemon.stepctl("-q", "token", "create", role, "--role", role).stdout.strip()
+    tokens = {role: daemon.stepctl("token", "add", role, "--role", role).stdout.strip()
               for role in ("observe", "submit", "operate")}
     same([status("observe", "GET", path) for path in ("/api/ping", "/api/metrics", f"{BASE}/all")],
          [200, 200, 403])
@@ -268,8 +268,8 @@ def _(daemon):
     flow = {"gid": "w", "trans_type": "workflow", "retry_interval": HOUR}
     tcc = {"gid": "t", "trans_type": "tcc", "timeout_to_fail": HOUR, "wait_result": True}
     ask(daemon, "POST", "prepareWorkflow", flow)
-    ask(daemon, "POST", "registerBranch", flow | {"retry_interval": "", "branch_id": "01",
-                                                  "op": "action", "status": "succeed"})
+    progress = {"gid": "w", "trans_type": "workflow", "branch_id": "01", "op": "action"}
+    ask(daemon, "POST", "registerBranch", progress)
     ask(daemon, "POST", "prepare", tcc)
     job = daemon.get("/v1/jobs?key=dtm/t")["jobs"][0]["id"]
     daemon.stepctl("job", "pause", job)
@@ -287,6 +287,8 @@ def _(daemon):
     for each in finished:
         same([ask(daemon, "POST", name, each)[0] for name in ("submit", "prepare", "abort")],
              [409] * 3)
+    for again in (progress, branch(bank, "t", "03")):
+        same(ask(daemon, "POST", "registerBranch", again)[0], 500)
     same(len(ask(daemon, "POST", "prepareWorkflow", flow)[1]["progresses"]), 1)
     daemon.stepctl("job", "resume", job)
     same(ask(daemon, "POST", "submit", tcc)[0], 200)

@@ -132,6 +132,8 @@ def handed_over(daemon):
         port = free.getsockname()[1]
     # It is its own DTM server: what that asks for is all the same to both sides.
     (daemon.place / "stepd.toml").write_text(f"""
+[audit]
+submits = true
 [dtm]
 listen_without_token = "tcp:127.0.0.1:{port}"
 steps = ["bank.open", "bank.transfer_out", "bank.transfer_in"]
