@@ -3,7 +3,8 @@
 import itertools
 import sys
 
-import dtm_checks
+import dtm_checks as checks
+import dtm_decision_checks as decisions
 from case import case, main
 from dtm_client import HttpWire, run_side_by_side
 from postgres import Cluster
@@ -25,9 +26,9 @@ def _(daemon):
     with Cluster(daemon, 2) as cluster:
         hosts = cluster.start()
         run_side_by_side(hosts[0], AlternatingWire(hosts), [
-            dtm_checks.saga_busy_or_broken, dtm_checks.message_options_at_submit,
-            dtm_checks.message_aborted, dtm_checks.topics, dtm_checks.tcc_results,
-            dtm_checks.tcc_races, dtm_checks.workflow, dtm_checks.force_stop])
+            checks.saga_busy_or_broken, checks.message_options_at_submit, checks.message_aborted,
+            checks.topics, checks.force_stop, decisions.tcc_results, decisions.tcc_races,
+            decisions.workflow])
 
 
 if __name__ == "__main__":

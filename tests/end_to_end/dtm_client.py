@@ -13,6 +13,7 @@ from typing import NamedTuple
 from case import require, wait_for
 
 BASE = "/api/dtmsvr"
+HOUR = 3600
 
 
 class Participant:
@@ -124,7 +125,8 @@ class HttpWire:
 
     def call(self, method, **fields):
         if method == "deleteTopic":
-            status, body = ask(self.daemon, "DELETE", "topic/" + urllib.parse.quote(fields["topic"]))
+            topic = urllib.parse.quote(fields["topic"])
+            status, body = ask(self.daemon, "DELETE", f"topic/{topic}")
         elif method in ("newGid", "subscribe", "unsubscribe"):
             status, body = ask(self.daemon, "GET", f"{method}?{urllib.parse.urlencode(fields)}")
         else:
@@ -189,8 +191,8 @@ class Scene:
     def register(self, transaction, branch_id, kind="success", **more):
         urls = {"tcc": {"confirm": self.url("Confirm"), "cancel": self.url("Cancel")},
                 "xa": {"url": self.url("Xa")}}.get(transaction["trans_type"], {})
-        self.expect(kind, "registerBranch", {"gid": transaction["gid"], "branch_id": branch_id,
-                                             "trans_type": transaction["trans_type"], **urls}, **more)
+        names = {name: transaction[name] for name in ("gid", "trans_type")}
+        self.expect(kind, "registerBranch", names | urls, branch_id=branch_id, **more)
 
     def operate(self, method, transaction):
         return ask(self.daemon, "POST", method, {"gid": transaction["gid"]})[0]
@@ -218,7 +220,8 @@ class Scene:
 
     def times_of(self, transaction):
         with self.lock:
-            return [at for at, call in zip(self.times, self.calls) if call.gid == transaction["gid"]]
+            return [at for at, call in zip(self.times, self.calls)
+                    if call.gid == transaction["gid"]]
 
     def heard(self, transaction):
         return [f"{call.branch_id} {call.op}" for call in self.calls_of(transaction)]

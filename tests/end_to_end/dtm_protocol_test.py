@@ -135,9 +135,8 @@ def check_lists(daemon, bank):
                 for each in page]
 
     ask(daemon, "POST", "submit", saga(bank, "done", "/in", wait_result=True))
-    time.sleep(0.01)
-    between = round(time.time() * 1000)
-    time.sleep(0.01)
+    between = round(time.time() * 1000) + 5
+    wait_for("that time is over", lambda: time.time() * 1000 > between + 5)
     daemon.stepctl("job", "submit", "-", given='{"steps": [{"id": "a", "step": "dtm.void"}]}')
     ask(daemon, "POST", "prepare", {"gid": "open", "trans_type": "tcc", "timeout_to_fail": HOUR})
     for gid in ("slow", "slower"):
@@ -152,7 +151,8 @@ def check_lists(daemon, bank):
     same(len(ask(daemon, "GET", "all?limit=3")[1]["transactions"]), 3)
     same(ask(daemon, "GET", "all?limit=many")[0], 500)
 
-    same([ask(daemon, "GET", f"resetCronTime?{query}")[1] for query in ("timeout=7200", "limit=1", "")],
+    same([ask(daemon, "GET", f"resetCronTime?{query}")[1]
+          for query in ("timeout=7200", "limit=1", "")],
          [{"succeed_count": count, "has_remaining": more}
           for count, more in ((0, False), (1, True), (1, False))])
     for gid in ("slow", "slower"):
@@ -185,7 +185,8 @@ def check_alerts(daemon, bank):
     wait_for_status(daemon, "alerted", "failed")
 
     same([(each["gid"], each["status"], each["branch"], each["retry_count"]) for each in alerts()],
-         [("alerted", "submitted", bank.at("/in"), 2), ("alerted", "aborting", bank.at("/in/undo"), 2)])
+         [("alerted", "submitted", bank.at("/in"), 2),
+          ("alerted", "aborting", bank.at("/in/undo"), 2)])
     require_in("second", alerts()[0]["error"])
 
 
@@ -260,8 +261,8 @@ def _(daemon):
     same(len(daemon.get("/v1/jobs")["jobs"]), 4)
 
 
-@case("Y4: what DTM's clients were told outlasts the retention of jobs and events", plugins=("dtm",),
-      config='[retention]\nsucceeded = "1s"\nunsuccessful = "1s"\nevents = "1s"\n')
+@case("Y4: what DTM's clients were told outlasts the retention of jobs and events",
+      plugins=("dtm",), config='[retention]\nsucceeded = "1s"\nunsuccessful = "1s"\nevents = "1s"\n')
 def _(daemon):
     daemon.start()
     bank = Participant({"/no": [(409, "")]})
