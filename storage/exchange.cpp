@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/model/dtm_key.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage {
@@ -82,7 +83,8 @@ void Exchange::listen_for_event(const Change& change, const StepWait& said) {
     return give_letter(*std::move(letter), change.job, change.now());
   }
   while (auto event = rows_.first_event(change.job, said.key)) {
-    if (event->at >= said.since) return give(*std::move(event), wait, change.now());
+    const bool counts = event->at >= said.since || engine::is_dtm_key(said.key);  // (E11, Y4)
+    if (counts) return give(*std::move(event), wait, change.now());
     rows_.remove(event->number);
   }
   rows_.begin_wait(wait, said.key);
@@ -94,7 +96,8 @@ EventResult Exchange::post(const Posting& posting) {
 
 EventResult Exchange::record(const SentEvent& sent) {
   if (auto first = rows_.event(sent.tenant, sent.id)) {
-    const bool is_over = first->at < sent.since && rows_.remove(first->number);
+    const bool is_over =
+        first->at < sent.since && !engine::is_dtm_key(first->key) && rows_.remove(first->number);
     if (!is_over) return EventRepeated{*std::move(first)};
   }
   if (const auto why = rows_.obstacle(sent)) return *why;
