@@ -1,8 +1,9 @@
 """DTM's gRPC service and gRPC participants, against the gRPC project's own implementation."""
 
+import contextlib
 import http.client
-import json
 import os
+import resource
 import socket
 import struct
 import sys
@@ -163,10 +164,23 @@ def connections(scene):
     same((len(peers), len(set(peers))), (20, 3))
 
 
+def traced(scene):
+    trace = "0af7651916cd43dd8448eb211c80319c"
+    saga = scene.transaction("saga", "a", "Out", wait_result=True, request_timeout=60)
+
+    scene.wire.call_on(scene.wire.channel, "submit", saga, metadata=[
+        ("traceparent", f"00-{trace}-b7ad6b7169203331-01"), ("tracestate", "shop=1")])
+
+    headers = scene.calls[0].headers
+    same((headers["traceparent"].split("-")[1], headers["tracestate"]), (trace, "shop=1"))
+
+
 @case("DTM's gRPC participants get raw payloads and Stepping.NET's jobs run", plugins=("dtm",))
 def _(daemon):
+    (daemon.place / "stepd.toml").write_text(
+        f'[traces]\nendpoint = "{Participant().at("/v1/traces")}"\n', encoding="utf-8")
     run_checks(daemon, GrpcWire(),
-               [stepping, raw_payloads, statuses, unusable_participants, connections])
+               [stepping, raw_payloads, statuses, unusable_participants, connections, traced])
 
 
 def status_of_call(wire, path, message, **options):
@@ -248,8 +262,8 @@ def reflection(scene):
 def audit(scene):
     scene.expect("success", "subscribe", {"topic": "audited", "url": scene.url("Mail")})
     scene.expect("success", "prepareWorkflow", scene.transaction("workflow", "a"))
-    rows = scene.daemon.get("/v1/audit?actor=dtm")["audit"]
-    require(any("audited" in json.dumps(row) for row in rows), rows)
+    rows = scene.daemon.get("/v1/audit")["audit"]
+    same({row["actor"] for row in rows if "subscriber=" in row.get("details", "")}, {"dtm"})
     (deed,) = [row for row in deeds(scene.daemon, "dtm") if "PrepareWorkflow" in row["details"]]
     same((deed["actor"], deed["door"], deed["outcome"]), ("dtm", "127.0.0.1", "done"))
 
@@ -288,12 +302,26 @@ def check_memory_limit(wire):
              lambda: status_of_call(wire, SERVICE + "Submit", bytes(3 * MIB))[0] == Code.INTERNAL)
 
 
+def check_connection_limit(wire):
+    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+    wire.channel.close()
+    host, port = wire.address.split(":")
+    with contextlib.ExitStack() as stack:
+        silent = [stack.enter_context(socket.create_connection((host, int(port)), timeout=100))
+                  for _ in range(1024)]
+
+        same(wire.call_on(stack.enter_context(wire.new_channel()), "newGid", {}).kind, "success")
+
+        same(silent[0].recv(1), b"")
+
+
 @case("X4: DTM's gRPC port is audited and refuses bad input in bounded memory", plugins=("dtm",),
       config="[audit]\nsubmits = true\n")
 def _(daemon):
     wire = GrpcWire()
     run_checks(daemon, wire, [refusals, reflection, audit])
     check_memory_limit(wire)
+    check_connection_limit(wire)
 
     for table, words in (
             ('grpc_without_token = "unix:/run/dtm.sock"', "they speak over tcp"),
@@ -321,6 +349,7 @@ def threads_of(daemon):
 def _(daemon):
     def hang(path, request, context):
         context.add_callback(cancelled.set)
+        called.set()
         cancelled.wait(100)
         return b""
 
@@ -332,13 +361,14 @@ def _(daemon):
         wait_for("it is accepted", lambda: daemon.get(f"/v1/jobs?key=dtm/{number}")["jobs"])
         return call
 
-    wire, cancelled = GrpcWire(), threading.Event()
+    wire, called, cancelled = GrpcWire(), threading.Event(), threading.Event()
     daemon.start()
     wire.connect(daemon)
     with grpc_server(hang) as (_, address):
         before = threads_of(daemon)
         calls = [submit(number) for number in range(60)]
         require(threads_of(daemon) < before + 30, f"{before} threads became {threads_of(daemon)}")
+        require(called.wait(60), "the participant is not called")
         for process in (daemon.process_id(), *children_of(daemon.process_id())):
             maps = Path(f"/proc/{process}/maps").read_text(encoding="utf-8")
             require("libgrpc" not in maps and "libprotobuf" not in maps, maps)
