@@ -13,6 +13,7 @@
 #include "host/call/step_call.hpp"
 #include "host/contained/own_process.hpp"
 #include "host/contained/step_prints.hpp"
+#include "host/plugin/described_steps.hpp"
 #include "host/system/alternate_stack.hpp"
 #include "host/system/cpu_meter.hpp"
 #include "host/system/exit_watch.hpp"
@@ -92,9 +93,14 @@ bool CallLine::run_all(const RunCalls& calls) {
 }
 
 Ended CallLine::run(const engine::CallRequest& request, std::uint32_t serial, RemotePorts& ports) {
-  const auto step = std::ranges::find_if(served_.steps, [&](const plugin::StepModule& module) {
-    return module.type.name == request.type;
-  });
+  const auto step_named = [this](std::string_view type) {
+    return std::ranges::find_if(served_.steps, [type](const plugin::StepModule& module) {
+      return module.type.name == type;
+    });
+  };
+  auto step = step_named(request.type);
+  // Only the daemon knows the types that step servers describe.
+  if (step == served_.steps.end()) step = step_named(plugin::call_server_type);
   if (step == served_.steps.end()) {
     return {serial, trouble_of_the_host("it offers no step type " + request.type), {}};
   }

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "host/daemon/jobless_ports.hpp"
 #include "host/model/database.hpp"
 #include "host/rules/why.hpp"
 #include "host/system/alternate_stack.hpp"
@@ -125,23 +126,6 @@ http::Finding finding_from(const Endpoint& endpoint,
   }
   return endpoint.finding(Verdict::fault, problem, remedy);
 }
-
-/// The host of a call that belongs to no job.
-class JoblessPorts final : public plugin::CallPorts {
- public:
-  explicit JoblessPorts(const runtime::Host& host) : host_(host) {}
-
-  plugin::HostAnswer answer(plugin::CallQuestion question) override {
-    return plugin::answered_by(plugin::EmptyHost(), question);
-  }
-  void heartbeat() override {}
-  void progress(std::uint32_t, std::string) override {}
-  void log(std::int32_t, std::string_view, std::string_view) override {}
-  engine::Now now() override { return host_.now(); }
-
- private:
-  const runtime::Host& host_;
-};
 
 }  // namespace
 

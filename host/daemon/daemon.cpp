@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <stdexcept>
@@ -22,6 +23,7 @@
 #include "host/daemon/other_hosts.hpp"
 #include "host/daemon/settings.hpp"
 #include "host/daemon/standing_jobs.hpp"
+#include "host/daemon/step_server_watch.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/trouble_log.hpp"
 #include "host/http/listener.hpp"
@@ -147,6 +149,7 @@ class Daemon {
                 {.workers = config.workers, .quick = {}, .budgets = config.budgets}),
         tested_(caller_, {.store = runtime::random_store_name()}),
         connections_(config, host_, caller_),
+        step_servers_(config, host_, modules_),
         standing_jobs_(config, host_),
         scheduler_(host_, scheduler_settings(config)),
         upkeep_({config, host_, storage.access(), spans_, connections_, certificate_.get()}),
@@ -172,6 +175,7 @@ class Daemon {
   void keep_audit();
   void on_trouble(const std::string& trouble);
   void on_plugin_files(const plugin::FolderWatch::News& news);
+  void on_description(const std::string& server, const plugin::ServerDescription& description);
   [[nodiscard]] bool start_host();
   void listen();
   void log_listening();
@@ -204,6 +208,7 @@ class Daemon {
   runtime::CallRunner runner_;
   rehearsal::CalledCode tested_;
   ConnectionCheck connections_;
+  StepServerWatch step_servers_;
   StandingJobs standing_jobs_;
   runtime::Scheduler scheduler_;
   LiveUpkeep upkeep_;
@@ -214,6 +219,7 @@ class Daemon {
 
 /// Also after an exception: the member's threads use what is destroyed before it.
 Daemon::~Daemon() {
+  step_servers_.stop();
   if (!member_) return;
   host_.stop(engine::Duration::zero());
   static_cast<void>(member_->stop());
@@ -260,6 +266,15 @@ void Daemon::on_plugin_files(const plugin::FolderWatch::News& news) {
     registry_.retire_replaced();
   }
   forget_builds();
+}
+
+void Daemon::on_description(const std::string& server,
+                            const plugin::ServerDescription& description) {
+  const std::lock_guard one_after_the_other(offering_);
+  const auto loading = registry_.describe_server(server, description);
+  if (!loading) return;
+  builds_.tell(*loading);
+  offer_plugins();
 }
 
 /// Jobs that are on their way to the disk are not seen, and are no older than the look at it.
@@ -374,6 +389,7 @@ Ended Daemon::serve() {
        .outcome = access::outcome_done});
   keep_audit();
   folders_.start([this](const plugin::FolderWatch::News& news) { on_plugin_files(news); });
+  step_servers_.start(std::bind_front(&Daemon::on_description, this));
   if (has_waited) on_trouble({});
   standing_jobs_.start();
   scheduler_.start();
@@ -395,6 +411,7 @@ Ended Daemon::end(const End& end) {
   ends_.let_signals_kill();
   if (member_) member_->stop_waiting();
   folders_.stop();
+  step_servers_.stop();
   const bool tests_over = tested_.end(config_.stop_grace);
   upkeep_.stop();
   connections_.stop();

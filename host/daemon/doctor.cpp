@@ -282,8 +282,9 @@ class Doctor {
 
   void note_missing(const std::string& type, const TenantsJob& job) {
     const bool is_loaded = patient_.catalogue && patient_.catalogue->find(type) != nullptr;
-    const std::string install = is_loaded ? "the loaded build cannot run them: install one that can"
-                                          : "put a plugin that offers it into the plugins folder";
+    const std::string install =
+        is_loaded ? "the loaded build cannot run them: install one that can"
+                  : "put a plugin that offers it into the plugins folder, start its step server";
     note(State::warning, "jobs wait for the step type " + type + " (tenant " + job.tenant + ")",
          install + ", or cancel them; for example, see: stepctl --tenant " + job.tenant +
              " job why " + engine::to_text(job.id));

@@ -1,8 +1,10 @@
 #include "host/daemon/plugin_log.hpp"
 
+#include <algorithm>
 #include <array>
 
 #include "host/daemon/log.hpp"
+#include "host/daemon/step_server_watch.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::daemon {
@@ -44,8 +46,10 @@ void log_unclaimed(const Config& config, const std::vector<plugin::PluginLine>& 
 }
 
 void log_budgets_of_none(const Config& config, const engine::Catalogue& catalogue) {
+  const auto servers = step_server_names(config);  // their types come later
   for (const auto& [type, budget] : config.budgets) {
     if (catalogue.find(type) != nullptr) continue;
+    if (std::ranges::count(servers, type.substr(0, type.find('.'))) != 0) continue;
     log::warn("budget of a step type that no loaded plugin offers" +
               field("table", "step." + type) + field("see", "stepctl step list"));
   }
@@ -114,7 +118,8 @@ void log_what_lacks(const Config& config, const plugin::PluginRegistry& registry
   log_unclaimed(config, registry.lines());
   log_unredacted(config, registry.lines());
   log_budgets_of_none(config, *registry.catalogue());
-  if (registry.catalogue()->types.empty()) log_no_plugins(config);
+  if (registry.catalogue()->types.empty() && step_server_names(config).empty())
+    log_no_plugins(config);
 }
 
 BuildLog::BuildLog(access::Access& access, runtime::CallSecrets& secrets)

@@ -328,8 +328,8 @@ std::shared_ptr<const engine::Catalogue> PluginRegistry::catalogue() const {
 std::vector<PluginLine> PluginRegistry::lines() const {
   const std::shared_lock lock(readers_);
   std::vector<PluginLine> all;
-  for (const auto& [id, build] : loaded_) all.push_back(build->line);
-  for (const Earlier& earlier : earlier_) all.push_back(earlier.build->line);
+  for (const auto& [id, build] : loaded_) all.push_back(with_described(build->line));
+  for (const Earlier& earlier : earlier_) all.push_back(with_described(earlier.build->line));
   for (const auto& [file, line] : refused_) all.push_back(line);
   return all;
 }
@@ -341,7 +341,7 @@ std::shared_ptr<const StepModule> PluginRegistry::find(std::string_view step_typ
   if (found == steps_.end()) return nullptr;
   if (module == engine::ModuleHash{}) {
     const auto* loaded = catalogue_->find(step_type);
-    if (!loaded) return nullptr;
+    if (!loaded) return step_type == describe_server_type ? found->second.front() : nullptr;
     module = loaded->module;
   }
   for (const auto& step : found->second) {

@@ -17,6 +17,7 @@
 
 #include "host/model/catalogue.hpp"
 #include "host/plugin/build_loader.hpp"
+#include "host/plugin/described_steps.hpp"
 #include "host/plugin/module_record.hpp"
 #include "host/plugin/plugin_build.hpp"
 #include "host/plugin/registry_settings.hpp"
@@ -48,6 +49,11 @@ class PluginRegistry final {
   /// Once all plugin folders were loaded: brings back the builds that an earlier process has run
   /// and that unsettled jobs may refer to, and removes all other copies.
   [[nodiscard]] Loading restore();
+
+  /// Offers the step types of a step server in place of those that it had. Nothing: neither the
+  /// catalogue nor a warning has changed. Any thread, as `load`.
+  [[nodiscard]] std::optional<Loading> describe_server(const std::string& server,
+                                                       const ServerDescription& description);
 
   /// Those who call have heard of the catalogue: the processes of builds that were replaced end
   /// once no call runs in them, and each time again.
@@ -93,6 +99,14 @@ class PluginRegistry final {
     Build build;
     engine::TimePoint replaced_at;
     std::size_t replaced_in = 0;  // which load
+  };
+  /// By step type; the loaded build first.
+  using Steps = std::map<std::string, std::vector<std::shared_ptr<const StepModule>>, std::less<>>;
+  /// What the catalogue has of all step servers.
+  struct DescribedTypes {
+    std::vector<std::string> names{};
+    std::string warning{};
+    bool clashes_with_other_host = false;  // that can end without any change here
   };
 
   void look_at(const std::filesystem::path& file, std::vector<std::string>& ids, Loading& loading);
@@ -140,6 +154,8 @@ class PluginRegistry final {
   [[nodiscard]] bool let_go_of_unreferred();
   void refuse(PluginLine line, Loading& loading);
   void publish(Loading& loading);
+  [[nodiscard]] DescribedTypes add_described(engine::Catalogue& catalogue, Steps& steps) const;
+  [[nodiscard]] PluginLine with_described(PluginLine line) const;
   void tidy() const;
 
   const std::shared_ptr<const RegistrySettings> settings_;
@@ -157,12 +173,14 @@ class PluginRegistry final {
   std::vector<OtherHost> other_hosts_;              // as of the last load
   std::vector<Build> here_;  // all that have run in this process: they are never let go
   std::map<engine::ModuleHash, std::future<Opened>> ahead_;  // while loading: several at a time
+  std::map<std::string, ServerDescription> servers_;         // step servers, by name
 
   mutable std::shared_mutex readers_;  // guards what follows against those who read meanwhile
   std::map<std::string, Build, std::less<>> loaded_;  // by plugin id
   std::vector<Earlier> earlier_;                      // the latest first
   std::map<std::string, PluginLine> refused_;         // by file
-  std::map<std::string, std::vector<std::shared_ptr<const StepModule>>, std::less<>> steps_;
+  Steps steps_;
+  DescribedTypes described_;
   // Shared with those who were handed it; never changes, it is replaced.
   std::shared_ptr<const engine::Catalogue> catalogue_;
 

@@ -231,7 +231,7 @@ bool PluginRegistry::let_go_of_unreferred() {
 /// What others see of all this, at once.
 void PluginRegistry::publish(Loading& loading) {
   auto next = std::make_shared<engine::Catalogue>(settings_->configured());
-  decltype(steps_) steps;
+  Steps steps;
   const auto offer = [&steps](const Build& build) {
     for (const StepModule& step : build->steps) {
       steps[step.type.name].push_back(std::shared_ptr<const StepModule>(build, &step));
@@ -248,8 +248,15 @@ void PluginRegistry::publish(Loading& loading) {
       next->earlier[step.type.name].push_back({step.type, withdrawn});
     }
   }
+  DescribedTypes described = add_described(*next, steps);
   loading.catalogue_changed = *next != *catalogue_;
   const std::unique_lock lock(readers_);
+  const bool has_new_warning = described.warning != described_.warning;
+  described_ = std::move(described);
+  if (const auto remote = loaded_.find(remote_plugin_id);
+      has_new_warning && remote != loaded_.end()) {
+    loading.doubted.push_back(with_described(remote->second->line));
+  }
   steps_ = std::move(steps);
   // One that is the same stays, so that nobody looks for what is new in it.
   if (loading.catalogue_changed) catalogue_ = std::move(next);

@@ -71,9 +71,9 @@ class StepReason {
         return reason("paused", "the job is paused; resume it");
       case Obstacle::type_missing:
         if (!catalogue_.find(type)) {
-          return reason("waiting_for_type",
-                        "waiting for step type " + type + version() +
-                            ": no loaded plugin provides it; add one to the plugins folder");
+          return reason("waiting_for_type", "waiting for step type " + type + version() +
+                                                ": no loaded plugin provides it; add one to the "
+                                                "plugins folder, or start its step server");
         }
         break;
       case Obstacle::version_unfit:

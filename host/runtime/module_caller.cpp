@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "host/call/step_call.hpp"
+#include "host/model/shared_catalogue.hpp"
 #include "host/plugin/containment.hpp"
 
 namespace stepd::runtime {
@@ -33,6 +34,15 @@ engine::Outcome not_there(const engine::CallRequest& request) {
   return outcome;
 }
 
+/// A call that did not reach its step on a step server uses no attempt and has no effect (J11).
+void excuse_if_unavailable(const plugin::StepModule& step, engine::Outcome& outcome) {
+  if (outcome.kind == engine::OutcomeKind::retry &&
+      outcome.error.code == plugin::step_unavailable_code &&
+      engine::plugin_id_of(step.type) == plugin::remote_plugin_id) {
+    outcome.kind = engine::OutcomeKind::not_started;
+  }
+}
+
 /// A rehearsal names no build.
 bool tells_of_build(const engine::CallRequest& request) {
   return request.phase == engine::Phase::execute && request.module != engine::ModuleHash{};
@@ -50,6 +60,7 @@ class ModuleCallsAhead final : public plugin::CallsAhead {
                                       std::stop_token stop) override {
     const plugin::StepModule& step = *steps_[turn_++];
     auto outcome = calls_->next(request, ports, stop);
+    if (outcome) excuse_if_unavailable(step, *outcome);
     if (outcome && tells_of_build(request) && !stop.stop_requested()) {
       plugins_.ended(step, *outcome);
     }
@@ -102,6 +113,7 @@ engine::Outcome ModuleCaller::run(const engine::CallRequest& request, plugin::Ca
     auto outcome = step->contained
                        ? step->contained->run(request, ports, std::move(stop))
                        : plugin::run_call(*step, request, ports, std::move(stop), limits_);
+    excuse_if_unavailable(*step, outcome);
     // What a call answers when it is to stop says little of the build; see timed_out.
     if (tells_of_build(request) && !asked.stop_requested()) plugins_.ended(*step, outcome);
     return outcome;

@@ -85,7 +85,9 @@ class HttpServer final : public Server {
     auto question = question_of(context, arguments, output, timeout_);
     const auto left = question.time_left;
     auto outgoing = to_;
-    outgoing.headers["Idempotency-Key"] = context.idempotency_key();
+    if (question.facts.contains("idempotency_key")) {
+      outgoing.headers["Idempotency-Key"] = context.idempotency_key();
+    }
     context.facts().add_traceparent(outgoing.headers);
     outgoing.body = body_of(std::move(question));
     context.throw_if_stop_requested();

@@ -25,6 +25,13 @@ Question question_of(const stepd::Context& context, const stepd::JsonText& argum
                      const std::optional<value>& output, std::chrono::milliseconds timeout) {
   const auto facts = context.facts();
   const auto left = context.time_left().value_or(timeout);
+  if (facts.step_type() == describe_type) {
+    return {.facts = {{"phase", "describe"}, {"time_left_ms", left.count()}},
+            .arguments = arguments,
+            .output = std::nullopt,
+            .checkpoint = std::nullopt,
+            .time_left = left};
+  }
   auto checkpoint = context.checkpoint<value>();
   if (!checkpoint) checkpoint = context.checkpoint<value>(stepd::Phase::execute);
   return {.facts = {{"phase", word_of(facts.phase())},

@@ -5,8 +5,17 @@
 #include <chrono>
 #include <optional>
 #include <stepd/plugin.hpp>
+#include <string_view>
 
 namespace remote {
+
+/// The step type by which the daemon asks a server for its description. The daemon has the same
+/// names in host/plugin/described_steps.hpp.
+inline constexpr std::string_view describe_type = "remote.server.describe";
+/// The step type whose code runs the calls of all described types.
+inline constexpr std::string_view call_type = "remote.server.call";
+/// The code of a `retry` that did not reach the step, and so uses no attempt.
+inline constexpr std::string_view unavailable_code = "step_unavailable";
 
 /// What a server is asked (remote-protocol.md), whatever the way there.
 struct Question {

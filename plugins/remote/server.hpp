@@ -31,4 +31,11 @@ using SharedServer = std::shared_ptr<const Server>;  // owned by the objects of 
 [[nodiscard]] SharedServer grpc_server(const StepSettings& settings, const std::string& ca_file);
 [[nodiscard]] bool is_of_grpc(const std::string& url);
 
+/// One of the two, by the address.
+[[nodiscard]] inline SharedServer server_at(const StepSettings& settings,
+                                            const std::string& ca_file,
+                                            const http::SharedClient& client) {
+  return is_of_grpc(settings.url) ? grpc_server(settings, ca_file) : http_server(settings, client);
+}
+
 }  // namespace remote

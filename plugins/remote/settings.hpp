@@ -38,12 +38,20 @@ BOOST_DESCRIBE_STRUCT(StepSettings, (),
                       (url, token, compensate, probe, not_repeatable, timeout, title, description,
                        args_schema, output_schema, retry))
 
+/// A server that describes its own step types.
+struct ServerSettings {
+  std::string url;
+  std::string token;  // sent as a bearer token; empty: none
+};
+BOOST_DESCRIBE_STRUCT(ServerSettings, (), (url, token))
+
 /// What the operator may set.
 struct Settings {
-  std::map<std::string, StepSettings> steps;  // by type: "shop.charge"
-  std::string ca_file;                        // PEM; empty: the system's certificate authorities
-  std::int64_t body_bytes_max = 512 * 1024;   // of an answer
+  std::map<std::string, StepSettings> steps;      // by type: "shop.charge"
+  std::map<std::string, ServerSettings> servers;  // by the first word of their types: "shop"
+  std::string ca_file;                       // PEM; empty: the system's certificate authorities
+  std::int64_t body_bytes_max = 512 * 1024;  // of an answer
 };
-BOOST_DESCRIBE_STRUCT(Settings, (), (steps, ca_file, body_bytes_max))
+BOOST_DESCRIBE_STRUCT(Settings, (), (steps, servers, ca_file, body_bytes_max))
 
 }  // namespace remote

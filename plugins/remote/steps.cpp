@@ -1,13 +1,16 @@
 #include "plugins/remote/steps.hpp"
 
 #include <chrono>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "plugins/remote/answer.hpp"
+#include "plugins/remote/question.hpp"
 #include "plugins/remote/server.hpp"
 #include "plugins/remote/settings.hpp"
+#include "plugins/remote/step_servers.hpp"
 
 namespace remote {
 namespace {
@@ -98,6 +101,22 @@ class Probed : public Call {
   }
 };
 
+struct DescribeArguments {
+  std::string server;
+};
+BOOST_DESCRIBE_STRUCT(DescribeArguments, (), (server))
+
+class Describe : public stepd::Step<DescribeArguments, value> {
+ public:
+  explicit Describe(std::shared_ptr<const StepServers> servers) : servers_{std::move(servers)} {}
+  value execute(Context& context, const DescribeArguments& arguments) {
+    return servers_->description(context, arguments.server);
+  }
+
+ private:
+  std::shared_ptr<const StepServers> servers_;  // shared by all calls
+};
+
 [[nodiscard]] stepd::RetryPolicy policy_of(const RetrySettings& settings) {
   constexpr auto not_set = stepd::RetryPolicy::not_set;
   return {.attempts_max = settings.attempts_max.value_or(0),
@@ -139,13 +158,16 @@ void describe(stepd::Plugin& plugin, const http::SharedClient& client) {
   plugin.on_configuration<Settings>([client](stepd::Plugin& configured, const Settings& settings) {
     for (const auto& [type, step] : settings.steps) {
       try {
-        add(configured, type, step,
-            is_of_grpc(step.url) ? grpc_server(step, settings.ca_file) : http_server(step, client));
+        add(configured, type, step, server_at(step, settings.ca_file, client));
       } catch (stepd::Refused& refused) {
         refused.message.insert(0, "/steps/" + type);
         throw;
       }
     }
+    if (settings.servers.empty()) return;
+    const auto servers = std::make_shared<const StepServers>(settings, client);
+    configured.step<Describe>(describe_type, servers);
+    configured.saga<Probed<Saga>>(call_type, SharedServer{servers});
   });
 }
 

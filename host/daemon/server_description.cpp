@@ -1,0 +1,168 @@
+#include "host/daemon/server_description.hpp"
+
+#include <boost/json/parse.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <stdexcept>
+#include <utility>
+
+#include "host/contained/description.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/utf8.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+constexpr std::size_t described_types_max = 1000;
+constexpr std::size_t described_name_bytes_max = 200;
+constexpr std::int64_t described_ms_max = std::int64_t{365} * 24 * 3600 * 1000;
+constexpr std::chrono::seconds described_timeout_default{30};
+
+/// Why one step type is omitted, to be read after the server's name.
+struct InvalidType : std::runtime_error {
+  using std::runtime_error::runtime_error;
+};
+
+/// The fields of an object in a description. Null counts as absent, and unknown fields are ignored.
+/// A field of the wrong type throws InvalidType.
+class DescribedFields {
+ public:
+  /// `owner` names the object in messages.
+  DescribedFields(const boost::json::value& value, std::string owner)
+      : fields_(value.if_object()), owner_(std::move(owner)) {
+    if (fields_ == nullptr) throw InvalidType("describes " + owner_ + ", which is not an object");
+  }
+
+  [[nodiscard]] const boost::json::value* find(std::string_view name) const {
+    const auto* value = fields_->if_contains(name);
+    return value == nullptr || value->is_null() ? nullptr : value;
+  }
+  [[nodiscard]] bool flag(std::string_view name) const {
+    const auto* value = find(name);
+    if (value != nullptr && !value->is_bool()) reject(name, "true or false");
+    return value != nullptr && value->get_bool();
+  }
+  [[nodiscard]] std::string string(std::string_view name) const {
+    const auto* value = find(name);
+    if (value != nullptr && !value->is_string()) reject(name, "a string");
+    return value != nullptr ? std::string(value->get_string()) : std::string();
+  }
+  [[nodiscard]] text::JsonText schema(std::string_view name, const char* otherwise) const {
+    const auto* value = find(name);
+    return text::JsonText(value != nullptr ? boost::json::serialize(*value) : otherwise);
+  }
+  [[nodiscard]] std::optional<std::int64_t> integer(std::string_view name, std::int64_t min,
+                                                    std::int64_t max) const {
+    const auto* value = find(name);
+    if (value == nullptr) return std::nullopt;
+    const auto* number = value->if_int64();
+    if (number == nullptr || *number < min || *number > max) {
+      reject(name, "an integer from " + std::to_string(min) + " to " + std::to_string(max));
+    }
+    return *number;
+  }
+  [[nodiscard]] std::optional<engine::Duration> duration(std::string_view name,
+                                                         std::int64_t min) const {
+    const auto count = integer(name, min, described_ms_max);
+    if (!count) return std::nullopt;
+    return std::chrono::milliseconds(*count);
+  }
+  /// Rounded to thousandths, as the plugin ABI has it.
+  [[nodiscard]] std::optional<double> factor(std::string_view name, int min, int max) const {
+    const auto* value = find(name);
+    if (value == nullptr) return std::nullopt;
+    const double number = value->is_number() ? value->to_number<double>() : -1.0;
+    if (number < min || number > max) {
+      reject(name, "a number from " + std::to_string(min) + " to " + std::to_string(max));
+    }
+    return std::round(number * 1000) / 1000;
+  }
+
+ private:
+  [[noreturn]] void reject(std::string_view name, const std::string& expected) const {
+    throw InvalidType("describes " + owner_ + ", whose " + std::string(name) + " is not " +
+                      expected);
+  }
+
+  const boost::json::object* fields_;
+  std::string owner_;
+};
+
+engine::RetryOverrides described_retry(const DescribedFields& fields) {
+  engine::RetryOverrides retry;
+  if (const auto attempts = fields.integer("attempts_max", 1, 1'000'000)) {
+    retry.attempts_max = static_cast<std::uint32_t>(*attempts);
+  }
+  retry.initial = fields.duration("initial_ms", 0);
+  retry.max = fields.duration("max_ms", 0);
+  retry.multiplier = fields.factor("multiplier", 1, 1000);
+  retry.jitter = fields.factor("jitter", 0, 1);
+  return retry;
+}
+
+/// Throws InvalidType.
+engine::StepType described_type(const std::string& server, std::string_view name,
+                                const boost::json::value& value) {
+  const std::string owner =
+      "the step type " + text::in_quotes(text::readable(name, described_name_bytes_max));
+  if (!name.starts_with(server + ".")) {
+    throw InvalidType("describes " + owner + ", but may only serve types that begin with \"" +
+                      server + ".\"");
+  }
+  const DescribedFields fields(value, owner);
+  engine::StepType type{.name = std::string(name)};
+  type.kind = fields.flag("compensate") ? engine::StepKind::saga : engine::StepKind::plain;
+  type.offers_probe = fields.flag("probe");
+  type.not_repeatable = fields.flag("not_repeatable");
+  type.timeout = fields.duration("timeout_ms", 1).value_or(described_timeout_default);
+  if (type.kind == engine::StepKind::saga) type.compensate_timeout = type.timeout;
+  type.title = fields.string("title");
+  type.description = fields.string("description");
+  type.args_schema = fields.schema("args_schema", R"({"type":"object"})");
+  type.output_schema = fields.schema("output_schema", "{}");
+  if (const auto* retry = fields.find("retry")) {
+    type.retry = described_retry(DescribedFields(*retry, "the retry policy of " + owner));
+  }
+  // The same checks as for the step types of a plugin.
+  const auto checked = contained::checked_again({server, {}, {}, {type}});
+  if (const auto* bad = std::get_if<plugin::BadDescription>(&checked)) throw InvalidType(bad->fact);
+  return type;
+}
+
+}  // namespace
+
+plugin::ServerDescription read_description(const std::string& server, std::string_view answer) {
+  const std::string subject = "step server " + server + " ";
+  boost::json::parse_options options;
+  options.max_depth = 200;  // more than a step's output may have
+  boost::system::error_code ignored;
+  const boost::json::value document = boost::json::parse(answer, ignored, {}, options);
+  const auto* steps = document.is_object() ? document.get_object().if_contains("steps") : nullptr;
+  if (steps == nullptr || !steps->is_object()) {
+    return {.problem = subject + "answers describe without an object \"steps\"; check its url"};
+  }
+  if (steps->get_object().size() > described_types_max) {
+    return {.problem = subject + "describes more than " + std::to_string(described_types_max) +
+                       " step types; divide them among several servers"};
+  }
+  plugin::ServerDescription description;
+  std::size_t invalid = 0;
+  for (const auto& [name, value] : steps->get_object()) {
+    try {
+      description.types.push_back(described_type(server, name, value));
+    } catch (const InvalidType& error) {
+      if (++invalid == 1) description.problem = error.what();
+    }
+  }
+  if (invalid == 0) return description;
+  const std::string more = invalid == 1 ? "" : " and " + std::to_string(invalid - 1) + " more";
+  description.problem = subject + description.problem + "; correct this type" + more +
+                        ", which stepd omits until then";
+  return description;
+}
+
+}  // namespace stepd::daemon
