@@ -27,6 +27,7 @@ from postgres import Postgres  # noqa: E402
 
 # These tests run all of a page.
 PAGE_RUN_BY = {
+    "guides/step-servers.md": "tests/end_to_end/step_servers_test.py",
     "guides/plugins.md": "tests/sdk/tutorial/follow.py",
     "guides/other-languages.md": "tests/manual/steps_test.py",
 }
@@ -158,7 +159,9 @@ def parsed(block):
 def _(daemon):
     tables = dict(table for block in of("toml") for table in re.findall(
         r"(?ms)^(\[plugin\.[^\n]*?\])(.*?)(?=^\[|\Z)", local(block.text, daemon.place)))
-    settings = "".join(header + keys for header, keys in tables.items())
+    # stepd would poll a step server. The test of their guide starts one.
+    settings = "".join(header + keys for header, keys in tables.items()
+                       if not header.startswith("[plugin.remote.servers."))
     jobs = [(block, job) for block in of("json") if "steps" in (job := parsed(block))]
     steps = {step["step"] for _, job in jobs for step in job["steps"]}
     (daemon.place / "secret").write_text("a long secret", "utf-8")
@@ -172,8 +175,8 @@ def _(daemon):
         shutil.copy(daemon.build / f"plugins/{plugin}.so", daemon.place / "plugins")
     daemon.command = ["env", f"XDG_DATA_HOME={daemon.place}", *daemon.command]
     daemon.start()
-    listed = daemon.get("/v1/step-types")["step_types"]
-    require({one["plugin"].split()[0] for one in listed} == wanted,
+    listed = daemon.get("/v1/plugins")["plugins"]
+    require({one["id"] for one in listed if one["state"] == "loaded"} == wanted,
             daemon.stepctl("plugin", "list").stdout)
 
     for block, job in jobs:

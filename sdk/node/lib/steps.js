@@ -1,0 +1,325 @@
+"use strict";
+// Serves functions as steps of stepd, by the `remote` protocol. types/steps.d.ts documents the API.
+
+const { createHash, timingSafeEqual } = require("node:crypto");
+const { once } = require("node:events");
+const http = require("node:http");
+const { parse, stringify } = require("./json.js");
+
+/** @typedef {import("../types/steps.js").StepDefinition<any, any>} StepDefinition */
+/** @typedef {import("../types/steps.js").OutcomeOptions} OutcomeOptions */
+/** @typedef {Record<string, unknown>} Answer */
+
+const BODY_BYTES_MAX = 64 * 1024 * 1024;
+const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
+const LOOPBACK = /^(localhost|::1|127(\.\d+){3})$/;
+const FUNCTIONS = ["execute", "compensate", "probe"];
+const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
+  "notRepeatable"];
+
+class Outcome extends Error {
+  /**
+   * @param {string} code
+   * @param {string} [message]
+   * @param {OutcomeOptions} [options]
+   */
+  constructor(code, message, options = {}) {
+    super(message || code);
+    this.name = new.target.name;
+    this.code = code;
+    this.details = options.details;
+  }
+}
+
+class Retry extends Outcome {
+  /**
+   * @param {string} code
+   * @param {string} [message]
+   * @param {OutcomeOptions & { afterMs?: number }} [options]
+   */
+  constructor(code, message, options = {}) {
+    super(code, message, options);
+    this.afterMs = options.afterMs;
+  }
+}
+
+class Refused extends Outcome {}
+class Failed extends Outcome {}
+class EffectUnknown extends Outcome {}
+
+class Suspend extends Outcome {
+  /** @param {{ afterMs?: number, checkpoint?: unknown }} [options] */
+  constructor({ afterMs, checkpoint } = {}) {
+    super("suspended");
+    this.afterMs = afterMs;
+    this.checkpoint = checkpoint;
+  }
+}
+
+/** @param {number | undefined} ms */
+function wholeMs(ms) {
+  return ms === undefined ? undefined : Math.max(0, Math.round(ms));
+}
+
+/**
+ * @param {unknown} error what a step has thrown
+ * @returns {Answer}
+ */
+function thrown(error) {
+  if (!(error instanceof Outcome)) {
+    console.error("stepd: a step threw an exception:", error);
+    return { outcome: "retry", code: "exception", message: String(error) };
+  }
+  const answer = { code: error.code, message: error.message, details: error.details };
+  if (error instanceof Suspend) {
+    return { outcome: "suspended", after_ms: wholeMs(error.afterMs), checkpoint: error.checkpoint };
+  }
+  if (error instanceof Retry) {
+    return { outcome: "retry", after_ms: wholeMs(error.afterMs), ...answer };
+  }
+  if (error instanceof Refused) return { outcome: "refused", ...answer };
+  if (error instanceof Failed) return { outcome: "failed", ...answer };
+  return { outcome: error instanceof EffectUnknown ? "effect_unknown" : "retry", ...answer };
+}
+
+/**
+ * @param {string} phase
+ * @param {any} result what the function of this phase has returned
+ * @returns {Answer}
+ */
+function returned(phase, result) {
+  if (phase === "execute") return { outcome: "succeeded", output: result };
+  if (phase === "compensate") return { outcome: "succeeded" };
+  if (result?.tookEffect === true) return { outcome: "succeeded", output: result.output };
+  if (result?.tookEffect === false) return { outcome: "no_effect" };
+  throw new TypeError("a probe must return { tookEffect: true, output } or { tookEffect: false }");
+}
+
+/** @param {Answer} answer */
+function encoded(answer) {
+  try {
+    return stringify(answer);
+  } catch (error) {
+    // The step has run, so it must not be repeated as after other exceptions.
+    return stringify(thrown(new Failed("bad_output", `the step's result is not JSON: ${error}`)));
+  }
+}
+
+/** @param {StepDefinition} step */
+function described(step) {
+  const { attemptsMax, initialMs, maxMs, multiplier, jitter } = step.retry ?? {};
+  return {
+    title: step.title,
+    description: step.description,
+    compensate: step.compensate !== undefined,
+    probe: step.probe !== undefined,
+    not_repeatable: step.notRepeatable,
+    timeout_ms: step.timeoutMs,
+    args_schema: step.argsSchema,
+    output_schema: step.outputSchema,
+    retry: { attempts_max: attemptsMax, initial_ms: initialMs, max_ms: maxMs, multiplier, jitter },
+  };
+}
+
+/**
+ * @param {any} question
+ * @returns {import("../types/steps.js").Call<any>}
+ */
+function callOf(question) {
+  return {
+    stepType: question.step_type,
+    tenant: question.tenant,
+    job: question.job,
+    step: question.step,
+    attempt: question.attempt,
+    outcomeUnknown: question.outcome_unknown,
+    idempotencyKey: question.idempotency_key,
+    executeKey: question.execute_key,
+    timeLeftMs: question.time_left_ms,
+    output: question.output,
+    checkpoint: question.checkpoint,
+  };
+}
+
+/** @param {string} text */
+function digest(text) {
+  return createHash("sha256").update(text).digest();
+}
+
+/**
+ * @param {http.IncomingMessage} request
+ * @returns {Promise<string>}
+ */
+function bodyOf(request) {
+  return new Promise((resolve, reject) => {
+    /** @type {Buffer[]} */
+    const pieces = [];
+    request.on("data", (piece) => pieces.push(piece));
+    request.on("end", () => resolve(Buffer.concat(pieces).toString()));
+    request.on("error", reject);
+  });
+}
+
+/**
+ * @param {http.ServerResponse} response
+ * @param {number} status
+ * @param {Answer} answer
+ */
+function respond(response, status, answer) {
+  const body = encoded(answer);
+  response.writeHead(status, {
+    "Content-Type": "application/json",
+    "Content-Length": Buffer.byteLength(body),
+  });
+  response.end(body);
+}
+
+class Steps {
+  /** @type {Map<string, StepDefinition>} */
+  #steps = new Map();
+  /** @type {Buffer | undefined} */
+  #authorization;
+
+  /** @param {{ token?: string }} [options] */
+  constructor(options = {}) {
+    // An unset environment variable must not turn authentication off.
+    if ("token" in options && !options.token) {
+      throw new TypeError("the token is empty; pass a secret, or omit it for no authentication");
+    }
+    this.#authorization = options.token ? digest(`Bearer ${options.token}`) : undefined;
+  }
+
+  /**
+   * @param {string} stepType
+   * @param {StepDefinition | StepDefinition["execute"]} definition
+   */
+  step(stepType, definition) {
+    if (!STEP_TYPE.test(stepType)) {
+      throw new TypeError(
+        `"${stepType}" is not a step type: write lowercase words with dots, as in "shop.charge"`);
+    }
+    if (this.#steps.has(stepType)) throw new TypeError(`the step ${stepType} is defined twice`);
+    const step = typeof definition === "function" ? { execute: definition } : definition;
+    if (typeof step?.execute !== "function") {
+      throw new TypeError(`the step ${stepType} needs a function, or an object with execute`);
+    }
+    for (const [name, value] of Object.entries(step)) {
+      if (SETTINGS.includes(name) || value === undefined) continue;
+      if (!FUNCTIONS.includes(name)) {
+        const known = [...FUNCTIONS, ...SETTINGS].join(", ");
+        throw new TypeError(`the step ${stepType} has the unknown field ${name}; use ${known}`);
+      }
+      if (typeof value !== "function") {
+        throw new TypeError(`${name} of the step ${stepType} is not a function`);
+      }
+    }
+    this.#steps.set(stepType, step);
+    return this;
+  }
+
+  /**
+   * @param {any} request an http.IncomingMessage
+   * @param {any} response an http.ServerResponse
+   * @returns {Promise<void>}
+   */
+  handler = async (request, response) => {
+    const rejection = this.#check(request);
+    if (rejection) {
+      const [status, code, message] = rejection;
+      // A retry, because the job is not at fault.
+      return respond(response, status, { outcome: "retry", code, message });
+    }
+    const body = await bodyOf(request).catch(() => undefined);
+    if (body === undefined) return; // the connection is gone
+    respond(response, 200, await this.#answer(body).catch(thrown));
+  };
+
+  /**
+   * @param {number} [port]
+   * @param {string} [host]
+   * @returns {Promise<import("../types/steps.js").StepServer>}
+   */
+  async listen(port = 7070, host = "127.0.0.1") {
+    if (!this.#authorization && !LOOPBACK.test(host)) {
+      throw new TypeError(`anyone who reaches "${host}" could run these steps: pass a token to `
+        + "Steps, or listen on 127.0.0.1");
+    }
+    /** @type {Set<http.ServerResponse>} */
+    const running = new Set();
+    const server = http.createServer((request, response) => {
+      if (!server.listening) {
+        response.setHeader("Connection", "close");
+        const closing = new Retry("step_unavailable", "the step server is shutting down");
+        return respond(response, 503, thrown(closing));
+      }
+      running.add(response);
+      this.handler(request, response).finally(() => running.delete(response));
+    });
+    server.keepAliveTimeout = 120_000; // stepd and proxies drop an idle connection sooner
+    await once(server.listen(port, host), "listening");
+    const bound = /** @type {import("node:net").AddressInfo} */ (server.address()).port;
+    return {
+      url: `http://${host.includes(":") ? `[${host}]` : host}:${bound}/`,
+      close: () => new Promise((resolve) => {
+        for (const response of running) {
+          if (!response.headersSent) response.setHeader("Connection", "close");
+        }
+        server.close(() => resolve());
+        server.closeIdleConnections?.();
+      }),
+    };
+  }
+
+  /**
+   * @param {http.IncomingMessage} request
+   * @returns {[status: number, code: string, message: string] | undefined}
+   */
+  #check({ method, headers, readableEnded }) {
+    const expected = this.#authorization;
+    if (expected && !timingSafeEqual(digest(headers.authorization ?? ""), expected)) {
+      return [401, "unauthorized", "the token is missing or wrong"];
+    }
+    // A web page cannot send this content type to another origin without permission.
+    const isJson = /^application\/json\s*(;|$)/i.test(headers["content-type"] ?? "");
+    if (method !== "POST" || !isJson || !(Number(headers["content-length"]) <= BODY_BYTES_MAX)) {
+      return [400, "bad_request",
+        "a step server takes a POST of application/json with a Content-Length of at most 64 MiB"];
+    }
+    if (readableEnded) {
+      return [500, "body_consumed", "mount the steps before any middleware that parses the body"];
+    }
+    return undefined;
+  }
+
+  /**
+   * @param {string} body
+   * @returns {Promise<Answer>}
+   */
+  async #answer(body) {
+    let question;
+    try {
+      question = parse(body);
+    } catch {
+      question = undefined;
+    }
+    /** @type {"describe" | "execute" | "compensate" | "probe"} */
+    const phase = question?.phase;
+    if (phase === "describe") {
+      const steps = [...this.#steps].map(([name, step]) => [name, described(step)]);
+      return { outcome: "succeeded", output: { steps: Object.fromEntries(steps) } };
+    }
+    if (!FUNCTIONS.includes(phase)) {
+      throw new Retry("bad_request", "the body is not a call of the remote protocol");
+    }
+    const step = this.#steps.get(question.step_type);
+    if (!step) throw new Retry("step_unavailable", `this server has no step ${question.step_type}`);
+    const run = step[phase];
+    if (!run) {
+      throw new Retry("phase_not_offered", `${question.step_type} has no ${phase} function, `
+        + "but the job was accepted with one; deploy it again");
+    }
+    return returned(phase, await run.call(step, question.args, callOf(question)));
+  }
+}
+
+module.exports = { Steps, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend };

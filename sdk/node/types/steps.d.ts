@@ -1,0 +1,112 @@
+// Serves functions as steps of stepd, by the `remote` protocol.
+
+/** One call of a step. */
+export interface Call<Output = unknown> {
+  readonly stepType: string;
+  readonly tenant: string;
+  readonly job: string;
+  /** The step's id within the job. */
+  readonly step: string;
+  /** Counted from 1. */
+  readonly attempt: number;
+  /** The previous call may or may not have taken effect. */
+  readonly outcomeUnknown: boolean;
+  /** The same for all calls of one phase (execute, compensate, probe) of this step. */
+  readonly idempotencyKey: string;
+  /** The idempotency key of execute, in every phase. */
+  readonly executeKey: string;
+  /** When the call began, stepd was going to wait this long. */
+  readonly timeLeftMs: number;
+  /** In a compensation: the step's output, if stepd has received it. */
+  readonly output?: Output;
+  /** From the last `Suspend` that had one. */
+  readonly checkpoint?: unknown;
+}
+
+export type ProbeResult<Output> = { tookEffect: true; output?: Output } | { tookEffect: false };
+
+/** An integer beyond `Number.MAX_SAFE_INTEGER` arrives as a `bigint`, and may be returned as one. */
+export interface StepDefinition<Args, Output> {
+  /** Returns the step's output, or throws an `Outcome`. Any other exception counts as `Retry`. */
+  execute: (args: Args, call: Call) => Output | Promise<Output>;
+  /** Undoes the step. It may be called although the step took no effect, and must then succeed. */
+  compensate?: (args: Args, call: Call<Output>) => unknown;
+  /** Tells whether a call in doubt took effect. */
+  probe?: (args: Args, call: Call) => ProbeResult<Output> | Promise<ProbeResult<Output>>;
+  title?: string;
+  description?: string;
+  /** JSON Schema, which stepd checks. By default, any object. */
+  argsSchema?: object;
+  outputSchema?: object;
+  /** For one call; 30000 by default. */
+  timeoutMs?: number;
+  retry?: {
+    attemptsMax?: number;
+    initialMs?: number;
+    maxMs?: number;
+    multiplier?: number;
+    jitter?: number;
+  };
+  /** Without a probe, the step is parked, not called again, when its effect is unknown. */
+  notRepeatable?: boolean;
+}
+
+export interface StepServer {
+  /** For stepd's configuration. */
+  readonly url: string;
+  /** Accepts no more calls, and resolves when the running ones have been answered. */
+  close(): Promise<void>;
+}
+
+/** A set of steps. stepd needs only its address, in `[plugin.remote.servers.NAME]`. */
+export class Steps {
+  /** With a `token`, only requests with `Authorization: Bearer TOKEN` are answered. */
+  constructor(options?: { token?: string });
+  /** Adds the step `stepType`, such as "shop.charge". */
+  step<Args = Record<string, unknown>, Output = unknown>(
+    stepType: string,
+    definition: StepDefinition<Args, Output> | StepDefinition<Args, Output>["execute"],
+  ): this;
+  /**
+   * The steps as a request listener of `node:http`, or a route of Express, for any path. It must
+   * come before any middleware that reads the body.
+   */
+  readonly handler: (request: object, response: object) => Promise<void>;
+  /** By default on 127.0.0.1:7070. Port 0 takes a free one. Only loopback needs no token. */
+  listen(port?: number, host?: string): Promise<StepServer>;
+}
+
+export interface OutcomeOptions {
+  /** Goes into the job's journal. */
+  details?: Record<string, unknown>;
+}
+
+/** The base of what a step throws instead of returning. */
+export class Outcome extends Error {
+  /** `code` is for programs, `message` for people. */
+  constructor(code: string, message?: string, options?: OutcomeOptions);
+  readonly code: string;
+  readonly details: Record<string, unknown> | undefined;
+}
+
+/** A temporary failure. The next attempt follows the retry policy, at least `afterMs` later. */
+export class Retry extends Outcome {
+  constructor(code: string, message?: string, options?: OutcomeOptions & { afterMs?: number });
+  readonly afterMs: number | undefined;
+}
+
+/** A permanent failure of a call that had no effect. */
+export class Refused extends Outcome {}
+
+/** A permanent failure that may have had an effect, so the step is compensated. */
+export class Failed extends Outcome {}
+
+/** The call may or may not have taken effect. stepd asks the probe, if there is one. */
+export class EffectUnknown extends Outcome {}
+
+/** Not finished: call again after `afterMs` (1000), with this checkpoint. Uses no attempt. */
+export class Suspend extends Outcome {
+  constructor(options?: { afterMs?: number; checkpoint?: unknown });
+  readonly afterMs: number | undefined;
+  readonly checkpoint: unknown;
+}
