@@ -86,11 +86,12 @@ def check_shop(daemon, name):
         require(ask(port, call("execute", "shop.gone")) == (200, "step_unavailable"), "step")
         require(ask(port, call("compensate", "shop.pay")) == (200, "phase_not_offered"), "phase")
 
+        os.mkfifo(daemon.place / "application/released")
         held = start(daemon, step("it", "shop.hold"))
         wait_for("the call runs", (daemon.place / "application/holding").exists)
         server.terminate()
         wait_for("the server stops listening", lambda: not listens(port))
-        (daemon.place / "application/released").touch()
+        (daemon.place / "application/released").write_bytes(b"")
         require(first_step(daemon, held)["output"] == server.pid, "another process answered")
         require(server.wait(60) == 0, "the server has failed")
     require(daemon.stop() == 0, "stepd has not ended in order")

@@ -1,24 +1,22 @@
 #!/usr/bin/env python3
 """Jobs of a Python or Node.js step, beside jobs that make the same request with http.request."""
 
-import sys
-
-sys.dont_write_bytecode = True
-
 import argparse
 import json
 import os
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
 from typing import Any
 
-TREE = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tools"))
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from daemon import Daemon, Trouble, wait_for  # noqa: E402
 
+TREE = Path(__file__).resolve().parents[2]
 ROUNDS = 3
 ARGUMENTS = {"text": "x" * 100}
 SERVERS = {

@@ -2,7 +2,6 @@
 // The steps of step_servers_test.py; shop.py has the same. Usage: shop.js PORT
 
 const fs = require("node:fs");
-const { setTimeout: sleep } = require("node:timers/promises");
 const { EffectUnknown, Failed, Refused, Retry, Steps, Suspend } = require("stepd/steps");
 
 const steps = new Steps({ token: "a long secret" });
@@ -46,7 +45,7 @@ steps.step("shop.hold", {
   retry: { attemptsMax: 1 },
   async execute() {
     fs.writeFileSync("holding", "");
-    while (!fs.existsSync("released")) await sleep(10);
+    await fs.promises.readFile("released"); // a FIFO
     return process.pid;
   },
 });

@@ -3,7 +3,6 @@
 import asyncio
 import os
 import sys
-import time
 from pathlib import Path
 from typing import Any
 
@@ -17,8 +16,7 @@ QUICKLY = {"attempts_max": 2, "initial_ms": 1, "multiplier": 1.23456}
 
 @steps.step("shop.next", title="Add one")
 async def following(number: int) -> int:
-    await asyncio.sleep(0)
-    return number + 1
+    return await asyncio.to_thread(lambda: number + 1)
 
 
 @steps.step("shop.book", retry=QUICKLY)
@@ -59,8 +57,7 @@ def paid(arrives: bool) -> TookEffect | TookNoEffect:
 @steps.step("shop.hold", retry={"attempts_max": 1})
 def hold() -> int:
     Path("holding").touch()
-    while not Path("released").exists():
-        time.sleep(0.01)
+    Path("released").read_bytes()  # a FIFO
     return os.getpid()
 
 
