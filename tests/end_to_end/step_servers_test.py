@@ -19,9 +19,11 @@ import sys
 from pathlib import Path
 from typing import Annotated, Literal, NotRequired, TypedDict
 
-from case import case, main, require, require_in, shown, step, wait_for, wait_for_state
+from case import (
+    case, main, require, require_in, shown, step, wait_for, wait_for_state, wait_for_step,
+)
 from step_server_support import (
-    PLUGINS, TREE, Call, Steps, configure, first_step, listens, output_of, post, remote_line,
+    PLUGINS, TREE, Call, Steps, configure, first_step, output_of, post, remote_line,
     reserved_port, running, shop, start, tables, url_of, wait_for_reason, wait_for_types,
     wait_for_warnings, web_server,
 )
@@ -90,7 +92,9 @@ def check_shop(daemon, name):
         held = start(daemon, step("it", "shop.hold"))
         wait_for("the call runs", (daemon.place / "application/holding").exists)
         server.terminate()
-        wait_for("the server stops listening", lambda: not listens(port))
+        wait_for("the server turns calls away",
+                 lambda: ask(port, "{}") == (503, "step_unavailable"))
+        wait_for_types(daemon)
         (daemon.place / "application/released").write_bytes(b"")
         require(first_step(daemon, held)["output"] == server.pid, "another process answered")
         require(server.wait(60) == 0, "the server has failed")
@@ -122,7 +126,7 @@ def _(daemon):
             wait_for_state(daemon, early, "succeeded")
             require(remote_line(daemon)["warning"] is None, remote_line(daemon))
             undone = start(daemon, once(), step("stay", "absent.step"))
-            wait_for_reason(daemon, undone, "absent.step")
+            wait_for_step(daemon, undone, "it", "succeeded")
         # Unless the machine stalls, this is called before stepd withdraws the types.
         late = start(daemon, once())
         daemon.stepctl("job", "cancel", undone)
@@ -161,7 +165,7 @@ def check_changes(daemon, first):
         configure(daemon, first + tables(shop=url, mail=url))
         daemon.start()
         old = start(daemon, step("it", "shop.one"), step("stay", "absent.step"))
-        wait_for_reason(daemon, old, "absent.step")
+        wait_for_step(daemon, old, "it", "succeeded")
 
         deployed.append(version("shop.two", "mail.send"))
         wait_for_types(daemon, "shop.two", "mail.send")
@@ -175,6 +179,15 @@ def check_changes(daemon, first):
         deployed.append(version("shop.one", undone=undone))
         wait_for_state(daemon, old, "cancelled")
         require(undone == [True], undone)
+
+        # Like any plugin without its file, it executes nothing and still compensates.
+        last = start(daemon, step("it", "shop.one"), step("stay", "absent.step"))
+        wait_for_step(daemon, last, "it", "succeeded")
+        (daemon.place / "plugins/remote.so").unlink()
+        wait_for_types(daemon)
+        daemon.stepctl("job", "cancel", last)
+        wait_for_state(daemon, last, "cancelled")
+        require(undone == [True, True], undone)
 
 
 @case("J10: step types come and change and go without a restart", plugins=PLUGINS)
@@ -308,8 +321,10 @@ def _(daemon):
                             ("lines", [{"size": "s", "price": 1.5}]), ("speed", "now")]:
             status, text = post(daemon, step("it", "shop.ship", good | {name: value}))
             require(status == 422 and f"/steps/0/args/{name}" in text, text)
-        status, text = post(daemon, step("it", "shop.ship", good), step(
-            "next", "shop.ship", good | {"day": {"$ref": "/steps/it/output/weight"}}))
+        _, text = daemon.ask("POST", "/v1/jobs:plan", json.dumps({"name": "order", "steps": [
+            step("it", "shop.ship", good),
+            step("next", "shop.ship", good | {"day": {"$ref": "/steps/it/output/weight"}})]}))
+        text = json.dumps(json.loads(text).get("warnings"))
         require("weight" in text, f"the output's schema is not used: {text}")
         job = start(daemon, step("it", "shop.ship", good | {"day": "soon"}))
         error = first_step(daemon, job, "failed")["error"]

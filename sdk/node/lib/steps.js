@@ -4,6 +4,7 @@
 const { createHash, timingSafeEqual } = require("node:crypto");
 const { once } = require("node:events");
 const http = require("node:http");
+const { setTimeout: sleep } = require("node:timers/promises");
 const { parse, stringify } = require("./json.js");
 
 /** @typedef {import("../types/steps.js").StepDefinition<any, any>} StepDefinition */
@@ -11,6 +12,11 @@ const { parse, stringify } = require("./json.js");
 /** @typedef {Record<string, unknown>} Answer */
 
 const BODY_BYTES_MAX = 64 * 1024 * 1024;
+// Closing the port would reset the connections of calls on their way, whose effect stepd would then
+// not know. So a server turns calls away until they stop, which stepd does once descriptions fail.
+const QUIET_MS = 1500;
+const LINGER_MS_MAX = 10_000;
+const LOOK_EVERY_MS = 200;
 const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
 const LOOPBACK = /^(localhost|::1|127(\.\d+){3})$/;
 const FUNCTIONS = ["execute", "compensate", "probe"];
@@ -174,6 +180,51 @@ function respond(response, status, answer) {
   response.end(body);
 }
 
+/**
+ * @param {(request: http.IncomingMessage, response: http.ServerResponse) => Promise<void>} handler
+ * @param {number} port
+ * @param {string} host
+ * @returns {Promise<import("../types/steps.js").StepServer>}
+ */
+async function serve(handler, port, host) {
+  /** @type {Set<Promise<unknown>>} */
+  const running = new Set();
+  /** @type {Promise<void> | undefined} */
+  let closing;
+  let quietAt = 0;
+  const server = http.createServer((request, response) => {
+    const isDescription = !("idempotency-key" in request.headers);
+    if (!isDescription) quietAt = performance.now() + QUIET_MS;
+    if (closing) {
+      const answer = thrown(new Retry("step_unavailable", "the step server is shutting down"));
+      response.setHeader("Connection", "close");
+      request.resume().once("end", () => respond(response, 503, answer));
+      return;
+    }
+    const call = handler(request, response).finally(() => running.delete(call));
+    running.add(call);
+  });
+
+  async function close() {
+    await Promise.allSettled(running);
+    for (let waited = 0; waited < LINGER_MS_MAX; waited += LOOK_EVERY_MS) {
+      await sleep(LOOK_EVERY_MS);
+      if (performance.now() >= quietAt) break;
+    }
+    server.close();
+    server.closeIdleConnections?.();
+    await once(server, "close");
+  }
+
+  server.keepAliveTimeout = 120_000; // stepd and proxies drop an idle connection sooner
+  await once(server.listen(port, host), "listening");
+  const bound = /** @type {import("node:net").AddressInfo} */ (server.address()).port;
+  return {
+    url: `http://${host.includes(":") ? `[${host}]` : host}:${bound}/`,
+    close: () => (closing ??= close()),
+  };
+}
+
 class Steps {
   /** @type {Map<string, StepDefinition>} */
   #steps = new Map();
@@ -244,30 +295,7 @@ class Steps {
       throw new TypeError(`anyone who reaches "${host}" could run these steps: pass a token to `
         + "Steps, or listen on 127.0.0.1");
     }
-    /** @type {Set<http.ServerResponse>} */
-    const running = new Set();
-    const server = http.createServer((request, response) => {
-      if (!server.listening) {
-        response.setHeader("Connection", "close");
-        const closing = new Retry("step_unavailable", "the step server is shutting down");
-        return respond(response, 503, thrown(closing));
-      }
-      running.add(response);
-      this.handler(request, response).finally(() => running.delete(response));
-    });
-    server.keepAliveTimeout = 120_000; // stepd and proxies drop an idle connection sooner
-    await once(server.listen(port, host), "listening");
-    const bound = /** @type {import("node:net").AddressInfo} */ (server.address()).port;
-    return {
-      url: `http://${host.includes(":") ? `[${host}]` : host}:${bound}/`,
-      close: () => new Promise((resolve) => {
-        for (const response of running) {
-          if (!response.headersSent) response.setHeader("Connection", "close");
-        }
-        server.close(() => resolve());
-        server.closeIdleConnections?.();
-      }),
-    };
+    return serve(this.handler, port, host);
   }
 
   /**

@@ -54,7 +54,7 @@ export interface StepDefinition<Args, Output> {
 export interface StepServer {
   /** For stepd's configuration. */
   readonly url: string;
-  /** Accepts no more calls, and resolves when the running ones have been answered. */
+  /** Finishes the running calls, and turns new ones away until stepd stops sending them. */
   close(): Promise<void>;
 }
 

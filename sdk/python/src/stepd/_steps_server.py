@@ -5,12 +5,19 @@ import socket
 import socketserver
 import sys
 import threading
+import time
 from collections.abc import Callable
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from typing import Any, NamedTuple, Self
 
 BODY_BYTES_MAX = 64 << 20
+
+# Closing the port would reset the connections of calls on their way, whose effect stepd would then
+# not know. So a server turns calls away until they stop, which stepd does once descriptions fail.
+_QUIET_SECONDS = 1.5
+_LINGER_SECONDS_MAX = 10
+_LOOK_EVERY_SECONDS = 0.2
 
 
 class Head(NamedTuple):
@@ -50,7 +57,7 @@ class _Handler(BaseHTTPRequestHandler):
         rejection = self.server.check(head)
         if rejection:
             self._reject(rejection, head)
-        elif self.server.begin_call():
+        elif self.server.begin_call(is_description="Idempotency-Key" not in self.headers):
             try:
                 body = self.rfile.read(int(head.content_length))
                 self._respond(HTTPStatus.OK, self.server.answer(body))
@@ -97,11 +104,14 @@ class _Listener(socketserver.ThreadingTCPServer):
         self.answer = answer
         self.closing = False
         self._calls = 0
+        self._quiet_at = 0.0  # by time.monotonic
         self._changed = threading.Condition()
         super().__init__(address, _Handler)
 
-    def begin_call(self) -> bool:
+    def begin_call(self, is_description: bool) -> bool:
         with self._changed:
+            if not is_description:
+                self._quiet_at = time.monotonic() + _QUIET_SECONDS
             if self.closing:
                 return False
             self._calls += 1
@@ -116,6 +126,10 @@ class _Listener(socketserver.ThreadingTCPServer):
         with self._changed:
             self.closing = True
             self._changed.wait_for(lambda: self._calls == 0)
+        for _ in range(round(_LINGER_SECONDS_MAX / _LOOK_EVERY_SECONDS)):
+            time.sleep(_LOOK_EVERY_SECONDS)
+            if time.monotonic() >= self._quiet_at:
+                return
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """stepd closes the connection of a call that it stops, which is no error here."""
@@ -136,10 +150,10 @@ class StepServer:
                          daemon=True).start()
 
     def close(self) -> None:
-        """Accepts no more calls, and returns when the running ones have been answered."""
+        """Finishes the running calls, and turns new ones away until stepd stops sending them."""
+        self._listener.drain()
         self._listener.shutdown()
         self._listener.server_close()
-        self._listener.drain()
 
     def __enter__(self) -> Self:
         return self
