@@ -24,6 +24,8 @@ Complaint complaint_of(const SqlError& error, const std::string& database) {
                                " (name the server that does, or let the user of stepd write)"};
     case Trouble::no_table:
       return {"table_missing", problem_of({Standing::missing}, database)};
+    case Trouble::no_transactions:
+      return {"no_transactions", named + " does not support transactions: " + said};
     case Trouble::duplicate:
     case Trouble::refused:
     case Trouble::failed:

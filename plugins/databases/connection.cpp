@@ -83,6 +83,11 @@ std::string text_of(const boost::json::value& parameter) {
   return stepd::json_text(parameter);
 }
 
+std::string text_in(const boost::json::object& row, std::string_view column) {
+  const auto* found = row.if_contains(column);
+  return found == nullptr || found->is_null() ? std::string{} : text_of(*found);
+}
+
 boost::json::value cell_of(double number) {
   if (std::isfinite(number)) return number;
   return std::isnan(number) ? "NaN" : number < 0 ? "-Infinity" : "Infinity";

@@ -21,14 +21,15 @@ namespace databases {
 
 /// What a failed statement means for who sent it.
 enum class Trouble : std::uint8_t {
-  unreachable,  // there is no connection
-  lost,         // there is none any more: the last statement may have worked
-  locked,       // by another transaction, for longer than one waits
-  read_only,    // the database takes no writes, or not from this user
-  no_table,     // one that the statement names
-  duplicate,    // of a key that is there
-  refused,      // it never works
-  failed        // it may work later
+  unreachable,     // there is no connection
+  lost,            // there is none any more: the last statement may have worked
+  locked,          // by another transaction, for longer than one waits
+  read_only,       // the database takes no writes, or not from this user
+  no_table,        // one that the statement names
+  duplicate,       // of a key that is there
+  refused,         // it never works
+  failed,          // it may work later
+  no_transactions  // the server is not set up for them
 };
 
 class SqlError : public std::runtime_error {
@@ -73,6 +74,8 @@ class Answer {
 
 /// A parameter as text: a string bare, all else as JSON has it.
 [[nodiscard]] std::string text_of(const boost::json::value& parameter);
+/// A column as text; empty if it is NULL or absent.
+[[nodiscard]] std::string text_in(const boost::json::object& row, std::string_view column);
 /// As a number where JSON has one for it, as text otherwise.
 [[nodiscard]] boost::json::value cell_of(double number);
 
@@ -132,7 +135,7 @@ class Connection {
 /// A kind of database.
 struct Driver {
   std::string_view plugin;
-  stepd::SqlDialect dialect;
+  stepd::SqlDialect dialect;  // unused if the database has no SQL
   /// Whether a connection that nobody uses stays open.
   bool keeps_connections;
   /// Makes no file and no database.

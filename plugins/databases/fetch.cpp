@@ -1,6 +1,7 @@
 #include "plugins/databases/fetch.hpp"
 
 #include <algorithm>
+#include <array>
 #include <stepd/messages.hpp>
 #include <stepd/outbox.hpp>
 #include <string_view>
@@ -30,9 +31,12 @@ struct Fetched {
 };
 BOOST_DESCRIBE_STRUCT(Fetched, (), (rows, pause_ms))
 
+constexpr std::array<std::string_view, 4> job_types{"sqlite.job", "postgres.job", "mariadb.job",
+                                                    "mongodb.job"};
+
 /// A job that an application has written, or a row that nobody can make use of. Each plugin has a
-/// type of messages for them.
-template <stepd::SqlDialect dialect>
+/// type of messages for them, and `type` is its index in `job_types`.
+template <std::size_t type>
 struct Written {
   std::string database;
   std::optional<stepd::JsonText> job;
@@ -41,10 +45,9 @@ struct Written {
   BOOST_DESCRIBE_CLASS(Written, (), (database, job, problem, content), (), ())
 };
 
-template <stepd::SqlDialect dialect>
-constexpr std::string_view stepd_message_type(std::type_identity<Written<dialect>>) {
-  constexpr std::array<std::string_view, 3> types{"sqlite.job", "postgres.job", "mariadb.job"};
-  return types.at(static_cast<std::size_t>(dialect));
+template <std::size_t type>
+constexpr std::string_view stepd_message_type(std::type_identity<Written<type>>) {
+  return job_types.at(type);
 }
 
 [[nodiscard]] std::string json_in(const OutboxRow& row) {
@@ -75,24 +78,21 @@ class Publisher {
       problem = refused.message;
     }
     const bool is_base64 = stepd::once_output(row.content).has_value();
-    publish(
-        {.name = row.name, .message_id = row.message_id}, job_type_,
-        Written<any>{.database = database_,
-                     .problem = "the row " + std::to_string(row.name.number) +
-                                " of the table stepd_outbox in the database " + database_ +
-                                " says nothing that could be done: " + problem,
-                     .content = is_base64 ? row.content : stepd::detail::base64_of(row.content)});
+    publish({.label = row.label, .message_id = row.message_id}, job_type_,
+            Written<any>{
+                .database = database_,
+                .problem = "the row " + row.label + " of the table stepd_outbox in the database " +
+                           database_ + " says nothing that could be done: " + problem,
+                .content = is_base64 ? row.content : stepd::detail::base64_of(row.content)});
   }
 
  private:
-  static constexpr auto any = stepd::SqlDialect::sqlite;  // they differ in their types alone
+  static constexpr std::size_t any = 0;  // they differ in their types alone
 
   template <class Body>
   void publish(const OutboxRow& row, const std::string& type, const Body& body) {
     context_.publish_as(type, body,
-                        {.name = std::to_string(row.name.number),
-                         .correlation = row.correlation,
-                         .id = row.message_id});
+                        {.name = row.label, .correlation = row.correlation, .id = row.message_id});
   }
 
   stepd::Context& context_;
@@ -147,7 +147,7 @@ class FetchCall {
 
   [[nodiscard]] std::vector<OutboxRow> remove_and_look(const std::vector<RowName>& published) {
     Session session = databases_.pool.session(address_);
-    remove_rows(session, published);
+    databases_.backend->remove_rows(session, published);
     session.begin_reading();
     auto rows = look(*session);
     session->roll_back();
@@ -170,7 +170,7 @@ class FetchCall {
   }
 
   [[nodiscard]] std::vector<OutboxRow> look(Connection& connection) const {
-    return first_rows(connection, databases_.pool.driver(), address_, tenant_);
+    return databases_.backend->first_rows(connection, address_, tenant_);
   }
 
   Databases& databases_;
@@ -179,14 +179,14 @@ class FetchCall {
   std::string tenant_;
 };
 
-template <stepd::SqlDialect dialect>
+template <std::size_t type>
 void describe_start(stepd::Plugin& plugin, const std::string& name) {
-  const auto start = [name](stepd::Context& context, const Written<dialect>& written) {
+  const auto start = [name](stepd::Context& context, const Written<type>& written) {
     if (written.problem) throw stepd::Refused{"bad_row", *written.problem};
     if (!written.job) throw stepd::Refused{"no_job", "the message holds no job to start"};
     start_or_park(context, name, *written.job);
   };
-  plugin.consumer<Written<dialect>>(name + ".start", start)
+  plugin.consumer<Written<type>>(name + ".start", start)
       .title("Start a job that an application has written into its outbox");
 }
 
@@ -219,14 +219,10 @@ void describe_outbox(stepd::Plugin& plugin, const SharedDatabases& databases) {
       .retry({.initial = 1s, .max = 10s})
       .timeout(2min);
   describe_mend(plugin, prefix);
-  switch (driver.dialect) {
-    case stepd::SqlDialect::sqlite:
-      return describe_start<stepd::SqlDialect::sqlite>(plugin, prefix);
-    case stepd::SqlDialect::postgres:
-      return describe_start<stepd::SqlDialect::postgres>(plugin, prefix);
-    case stepd::SqlDialect::mariadb:
-      return describe_start<stepd::SqlDialect::mariadb>(plugin, prefix);
-  }
+  constexpr std::array starts{&describe_start<0>, &describe_start<1>, &describe_start<2>,
+                              &describe_start<3>};
+  const auto type = std::ranges::find(job_types, prefix + ".job") - job_types.begin();
+  starts.at(static_cast<std::size_t>(type))(plugin, prefix);
 }
 
 }  // namespace databases

@@ -382,8 +382,9 @@ class MariadbConnection final : public Connection {
     std::string settings =
         "SET NAMES utf8mb4, SESSION autocommit = 1, innodb_lock_wait_timeout = " + lock +
         ", lock_wait_timeout = " + lock;
-    if (is_mariadb())
-      settings += ", max_statement_time = " + std::to_string(seconds(patience_.answer));
+    // MySQL can limit only SELECT.
+    settings += is_mariadb() ? ", max_statement_time = " + std::to_string(seconds(patience_.answer))
+                             : ", max_execution_time = " + std::to_string(patience_.answer.count());
     run_alone(settings);
   }
 

@@ -31,10 +31,15 @@ constexpr auto permanent_errors = std::to_array<unsigned int>({
     1423,  // a view's column has no default
     1442,  // a trigger changes a table that is in use
     1471,  // the table is not insertable
+    1525,  // an incorrect date or time in MySQL
     1526,  // no partition for the value
     1906,  // a value for a generated column
     3105,  // the same in MySQL
+    3530,  // the role is not granted in MySQL
+    3636,  // a recursive query is too deep in MySQL
     3819,  // a CHECK constraint in MySQL
+    3854,  // a string cannot be converted in MySQL
+    3988,  // the same for a parameter
 });
 
 [[nodiscard]] Trouble classify(unsigned int number, std::string_view state) {
@@ -46,6 +51,7 @@ constexpr auto permanent_errors = std::to_array<unsigned int>({
       return Trouble::no_table;
     case 1205:
     case 1213:
+    case 3572:  // NOWAIT in MySQL
       return Trouble::locked;
     case 1927:
       return Trouble::lost;

@@ -1,30 +1,16 @@
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <stepd/context.hpp>
 #include <stepd/once.hpp>
 #include <string>
 
-#include "plugins/databases/pool.hpp"
+#include "plugins/databases/backend.hpp"
 
 namespace databases {
 
-/// Whether the table `stepd_once` of a database can be used.
-enum class Standing : std::uint8_t { ready, missing, other_name, other_version };
-
-struct Inspection {
-  Standing standing = Standing::missing;
-  std::string names{};  // that the table gives its database
-};
-
-/// The text that inserts the row of a step, for its call to execute.
-[[nodiscard]] std::string row_insert(const stepd::Context& context, std::string_view state,
-                                     const std::string& database);
-
-/// Without its key the table would take `void` beside `done`. For the transaction that has written
-/// a row; throws SqlError.
-void require_key(Session& session);
+/// The row of the step that this call belongs to.
+[[nodiscard]] stepd::OnceRow row_of(const stepd::Context& context, std::string_view state);
 
 /// The table `stepd_once` of one database, as a step uses it: see <stepd/once.hpp>. Throws
 /// SqlError, and stepd::Retry for a table that is not this database's.
@@ -35,8 +21,8 @@ class OnceTable {
     std::optional<stepd::JsonText> output;
   };
 
-  OnceTable(Session& session, const stepd::Context& context)
-      : session_{session}, context_{context} {}
+  OnceTable(const Backend& backend, Session& session, const stepd::Context& context)
+      : backend_{backend}, session_{session}, context_{context} {}
 
   /// Begins a transaction and inserts a row under the step's key for execute. False, and no
   /// transaction: there is one.
@@ -48,11 +34,10 @@ class OnceTable {
   /// False: there is nothing to undo, or no more.
   [[nodiscard]] bool undo();
 
-  [[nodiscard]] Inspection inspect();
-
  private:
   [[noreturn]] void throw_not_ours();
 
+  const Backend& backend_;
   Session& session_;
   const stepd::Context& context_;
 };

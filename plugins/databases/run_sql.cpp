@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "plugins/databases/answers.hpp"
-#include "plugins/databases/keywords.hpp"
 #include "plugins/databases/once_table.hpp"
 #include "plugins/databases/steps.hpp"
 
@@ -16,28 +15,18 @@ constexpr std::size_t output_max = 524'288;
 using Statements = std::vector<SqlStatement>;
 
 /// Refuses statements that cannot run as written, before any statement runs.
-void check_statements(stepd::SqlDialect dialect, const Statements& statements,
+void check_statements(const Backend& backend, const Statements& statements,
                       const std::string& list) {
   for (std::size_t at = 0; at < statements.size(); ++at) {
-    const std::string where = "/" + list + "/" + std::to_string(at) + ": ";
-    const std::string& sql = statements[at].sql;
-    if (sql.find('\0') != sql.npos) {
-      throw stepd::Refused{"statement_refused",
-                           where + "the statement contains a zero byte: remove it"};
-    }
-    const Keywords words = leading_keywords(dialect, sql);
-    if (!ends_transaction(dialect, words)) continue;
-    throw stepd::Refused{"ends_transaction", where + words[0] +
-                                                 " would end the transaction that all statements "
-                                                 "are in: leave it out, or run it elsewhere"};
+    backend.check_statement(statements[at].sql, "/" + list + "/" + std::to_string(at) + ": ");
   }
 }
 
 [[nodiscard]] Address permitted(const Databases& databases, const stepd::Context& context,
-                                const SqlWork& work) {
+                                const SqlWork& work, const std::string& list) {
   const Address address = address_of(databases.settings, context, work.database);
-  check_statements(databases.pool.driver().dialect, work.statements, "statements");
-  if (work.undo) check_statements(databases.pool.driver().dialect, *work.undo, "undo");
+  check_statements(*databases.backend, work.statements, list);
+  if (work.undo) check_statements(*databases.backend, *work.undo, "undo");
   if (address.sql_steps) return address;
   throw stepd::Refused{"sql_steps_off", "the database " + work.database +
                                             " runs no statements of jobs: set sql_steps = true in "
@@ -121,11 +110,11 @@ void commit_statements(Session& session) {
 }
 
 [[nodiscard]] SqlResults run_once(Databases& databases, stepd::Context& context,
-                                  const SqlWork& work) {
-  Session session = session_on(databases.pool, context, permitted(databases, context, work));
-  OnceTable table{session, context};
+                                  const SqlWork& work, const std::string& list) {
+  Session session = session_on(databases.pool, context, permitted(databases, context, work, list));
+  OnceTable table{*databases.backend, session, context};
   if (!table.insert("done")) return earlier_results(table.existing(), work.database);
-  SqlResults results = run_all(context, session, work.statements, "statements");
+  SqlResults results = run_all(context, session, work.statements, list);
   const std::string json = stepd::json_text(results);
   if (json.size() > output_max || !context.takes_output(results)) {
     throw stepd::Refused{"output_refused",
@@ -137,9 +126,10 @@ void commit_statements(Session& session) {
   return results;
 }
 
-void undo_once(Databases& databases, stepd::Context& context, const SqlWork& work) {
-  Session session = session_on(databases.pool, context, permitted(databases, context, work));
-  OnceTable table{session, context};
+void undo_once(Databases& databases, stepd::Context& context, const SqlWork& work,
+               const std::string& list) {
+  Session session = session_on(databases.pool, context, permitted(databases, context, work, list));
+  OnceTable table{*databases.backend, session, context};
   if (table.insert("void")) {
     session->commit();
     return context.info("nothing was done to undo", {{"database", work.database}});
@@ -151,8 +141,8 @@ void undo_once(Databases& databases, stepd::Context& context, const SqlWork& wor
                         "run: correct the data, then resolve the step"};
   }
   session.begin();
-  if (!table.undo()) return;
-  static_cast<void>(run_all(context, session, *work.undo, "undo"));
+  // On MongoDB only the commit confirms that an earlier undo has reached a majority.
+  if (table.undo()) static_cast<void>(run_all(context, session, *work.undo, "undo"));
   commit_statements(session);
 }
 
@@ -172,12 +162,12 @@ auto answered(const std::string& database, Work work) {
 }  // namespace
 
 SqlResults RunSql::execute(stepd::Context& context, const SqlWork& work) {
-  return answered(work.database, [&] { return run_once(*databases_, context, work); });
+  return answered(work.database, [&] { return run_once(*databases_, context, work, list_); });
 }
 
 void RunSql::compensate(stepd::Context& context, const SqlWork& work,
                         const std::optional<SqlResults>&) {
-  answered(work.database, [&] { undo_once(*databases_, context, work); });
+  answered(work.database, [&] { undo_once(*databases_, context, work, list_); });
 }
 
 }  // namespace databases

@@ -1,12 +1,11 @@
 #include "plugins/databases/steps.hpp"
 
-#include <stepd/outbox.hpp>
 #include <utility>
 
 #include "plugins/databases/answers.hpp"
 #include "plugins/databases/fetch.hpp"
 #include "plugins/databases/once_table.hpp"
-#include "plugins/databases/outbox_rows.hpp"
+#include "plugins/databases/sql_backend.hpp"
 
 namespace databases {
 namespace {
@@ -15,10 +14,11 @@ using namespace std::chrono_literals;
 
 [[nodiscard]] Decision decide(Databases& databases, stepd::Context& context, const Asked& asked) {
   const Address address = address_of(databases.settings, context, asked.database);
-  const std::string insert = row_insert(context, "void", address.name);
-  if (databases.void_rows.write(databases.pool, address, insert)) return {.committed = false};
+  if (databases.backend->write_void(databases.pool, address, row_of(context, "void"))) {
+    return {.committed = false};
+  }
   Session session = databases.pool.session(address);
-  OnceTable table{session, context};
+  OnceTable table{*databases.backend, session, context};
   if (table.insert("void")) {
     session->commit();
     return {.committed = false};
@@ -32,79 +32,48 @@ using namespace std::chrono_literals;
 }
 
 /// What is wrong with the two tables; nothing: both can be written.
-[[nodiscard]] std::optional<std::string> problem_in(Session& session, OnceTable& table) {
+[[nodiscard]] std::optional<std::string> problem_in(const Backend& backend, Session& session,
+                                                    const stepd::Context& context) {
   const std::string& database = session.address().name;
   try {
-    static_cast<void>(table.insert("void"));
+    static_cast<void>(OnceTable{backend, session, context}.insert("void"));
     session->roll_back();
-    if (session.address().outbox) require_outbox(session);
   } catch (const SqlError& error) {
     return complaint_of(error, database).message;
-  } catch (const Complaint& complaint) {
-    return complaint.message;
+  }
+  try {
+    if (session.address().outbox) backend.require_outbox(session);
+  } catch (const SqlError& error) {
+    return outbox_complaint(error, database).message;
   }
   return std::nullopt;
 }
 
-void look_into(Session session, const stepd::Context& context, Inspected& inspected) {
-  OnceTable table{session, context};
+void look_into(const Backend& backend, Session session, const stepd::Context& context,
+               Inspected& inspected) {
   inspected.server = session->server();
-  const Inspection found = table.inspect();
+  const Inspection found = backend.inspect(session);
   inspected.table = word_of(found.standing);
-  inspected.problem = found.standing == Standing::ready ? problem_in(session, table)
+  inspected.problem = found.standing == Standing::ready ? problem_in(backend, session, context)
                                                         : problem_of(found, session.address().name);
 }
 
 [[nodiscard]] Inspected inspect(Databases& databases, stepd::Context& context, const Asked& asked) {
   const Address address = address_of(databases.settings, context, asked.database);
-  const stepd::SqlDialect dialect = databases.pool.driver().dialect;
-  Inspected inspected{.sql = stepd::once_table(dialect, asked.database)};
-  if (address.outbox) inspected.sql += stepd::outbox_table(dialect);
+  Inspected inspected{.sql = databases.backend->definition(address)};
   // What makes the tables is wanted before there is a database, too.
   try {
-    look_into(databases.pool.session(address), context, inspected);
+    look_into(*databases.backend, databases.pool.session(address), context, inspected);
   } catch (const SqlError& error) {
     inspected.problem = complaint_of(error, asked.database).message;
   }
   return inspected;
 }
 
-/// The last key of the batch that follows `after`; nothing if less than a full batch is left.
-[[nodiscard]] std::optional<std::string> end_of_batch(Session& session, const std::string& after) {
-  constexpr int batch_rows = 5'000;
-  const bool is_postgres = session.driver().dialect == stepd::SqlDialect::postgres;
-  session.begin_reading();
-  const Answer found =
-      session->run(std::string{"SELECT execute_key FROM stepd_once WHERE execute_key > "} +
-                       (is_postgres ? "$1" : "?") + " ORDER BY execute_key LIMIT 1 OFFSET " +
-                       std::to_string(batch_rows - 1),
-                   {boost::json::value(after)});
-  session->roll_back();
-  if (found.rows.empty()) return std::nullopt;
-  return text_of(found.rows.front().at("execute_key"));
-}
-
-/// A range of the primary key limits the rows that are read and locked, as well as those deleted.
-[[nodiscard]] std::int64_t delete_batch(Session& session, const std::string& after,
-                                        const std::optional<std::string>& last,
-                                        std::int64_t before_unix_ms) {
-  const bool is_postgres = session.driver().dialect == stepd::SqlDialect::postgres;
-  std::string sql =
-      "DELETE FROM stepd_once WHERE execute_key LIKE '%/transaction/execute' AND at_unix_ms < " +
-      std::to_string(before_unix_ms) + " AND execute_key > " + (is_postgres ? "$1" : "?");
-  std::vector<boost::json::value> keys;
-  keys.emplace_back(after);
-  if (last) {
-    sql += is_postgres ? " AND execute_key <= $2" : " AND execute_key <= ?";
-    keys.emplace_back(*last);
-  }
-  session.begin();
-  const std::int64_t removed = session->run(sql, keys).changed;
-  session->commit();
-  return removed;
-}
-
 }  // namespace
+
+Databases::Databases(const Driver& driver, const Patience& patience, const PoolLimits& limits)
+    : pool{driver, patience, limits}, backend{std::make_unique<SqlBackend>(driver)} {}
 
 Decision Committed::execute(stepd::Context& context, const Asked& asked) {
   // No answer is no decision, whatever it is that keeps the database from one.
@@ -137,8 +106,8 @@ Tidied Tidy::execute(stepd::Context& context, const Tidying& tidying) {
         databases_->pool.session(address_of(databases_->settings, context, tidying.database));
     for (std::optional<std::string> after{""}; after;) {
       context.throw_if_stop_requested();
-      auto last = end_of_batch(session, *after);
-      tidied.removed += delete_batch(session, *after, last, before);
+      auto last = databases_->backend->end_of_batch(session, *after);
+      tidied.removed += databases_->backend->delete_batch(session, {*after, last, before});
       after = std::move(last);
     }
     return tidied;
@@ -154,7 +123,7 @@ Tidied Tidy::execute(stepd::Context& context, const Tidying& tidying) {
   }
 }
 
-void describe(stepd::Plugin& plugin, const SharedDatabases& databases) {
+void describe_shared_steps(stepd::Plugin& plugin, const SharedDatabases& databases) {
   const std::string prefix{databases->pool.driver().plugin};
   plugin.on_init<Settings>(
       [databases](const Settings& settings) { databases->settings = settings; });
@@ -164,13 +133,6 @@ void describe(stepd::Plugin& plugin, const SharedDatabases& databases) {
           "If it was not, it never will be: the row that it would write is taken. Whatever keeps "
           "the database from answering is a retry.")
       .timeout(1min);
-  plugin.saga<RunSql>(prefix + ".sql", databases)
-      .title("Run SQL statements once, in one transaction")
-      .description("Undone by the statements in undo; without them what was done stays.")
-      .default_value(&SqlStatement::params, {})
-      .retry({.attempts_max = 60, .initial = 500ms, .max = 1min})  // an outage is no refusal
-      .timeout(5min)
-      .compensate_timeout(5min);
   plugin.step<Inspect>(prefix + ".inspect", databases)
       .title("See whether a database can be used for transactions")
       .retry({.attempts_max = 5, .initial = 500ms, .max = 1s})
@@ -180,6 +142,17 @@ void describe(stepd::Plugin& plugin, const SharedDatabases& databases) {
       .retry({.attempts_max = 5, .initial = 500ms, .max = 1s})
       .timeout(5min);
   describe_outbox(plugin, databases);
+}
+
+void describe(stepd::Plugin& plugin, const SharedDatabases& databases) {
+  describe_shared_steps(plugin, databases);
+  plugin.saga<RunSql>(std::string{databases->pool.driver().plugin} + ".sql", databases)
+      .title("Run SQL statements once, in one transaction")
+      .description("Undone by the statements in undo; without them what was done stays.")
+      .default_value(&SqlStatement::params, {})
+      .retry({.attempts_max = 60, .initial = 500ms, .max = 1min})  // an outage is no refusal
+      .timeout(5min)
+      .compensate_timeout(5min);
 }
 
 }  // namespace databases

@@ -10,21 +10,23 @@
 #include <string>
 #include <vector>
 
+#include "plugins/databases/backend.hpp"
 #include "plugins/databases/pool.hpp"
-#include "plugins/databases/void_rows.hpp"
 
-/// The step types of all three plugins: what a database is asked is the same for each.
+/// The step types of all database plugins: what a database is asked is the same for each.
 namespace databases {
 
 /// What the calls of a plugin share.
 struct Databases {
+  /// For an SQL database.
   explicit Databases(const Driver& driver, const Patience& patience = {},
-                     const PoolLimits& limits = {})
-      : pool{driver, patience, limits} {}
+                     const PoolLimits& limits = {});
+  Databases(const Driver& driver, std::unique_ptr<Backend> own)
+      : pool{driver}, backend{std::move(own)} {}
 
   Settings settings;  // not changed once the plugin has been configured
   Pool pool;
-  VoidRows void_rows;
+  std::unique_ptr<Backend> backend;
   std::atomic<int> listening = 0;  // calls that wait for a notice of their database
 };
 /// Owned by the plugin's description and by the object of each call.
@@ -119,15 +121,21 @@ BOOST_DESCRIBE_STRUCT(SqlResults, (), (results))
 /// Runs statements in one transaction, with the row that makes them happen once.
 class RunSql : public stepd::SagaStep<SqlWork, SqlResults> {
  public:
-  explicit RunSql(SharedDatabases databases) : databases_{std::move(databases)} {}
+  /// `list` is the name that error messages give to the argument `statements`.
+  explicit RunSql(SharedDatabases databases, std::string list = "statements")
+      : databases_{std::move(databases)}, list_{std::move(list)} {}
   SqlResults execute(stepd::Context& context, const SqlWork& work);
   void compensate(stepd::Context& context, const SqlWork& work,
                   const std::optional<SqlResults>& results);
 
  private:
   SharedDatabases databases_;
+  std::string list_;
 };
 
+/// All step types except the one that runs a job's statements.
+void describe_shared_steps(stepd::Plugin& plugin, const SharedDatabases& databases);
+/// All step types of an SQL database.
 void describe(stepd::Plugin& plugin, const SharedDatabases& databases);
 
 }  // namespace databases

@@ -1,8 +1,7 @@
 #include "plugins/databases/void_rows.hpp"
 
+#include <array>
 #include <chrono>
-
-#include "plugins/databases/once_table.hpp"
 
 namespace databases {
 namespace {
@@ -10,6 +9,31 @@ namespace {
 constexpr std::chrono::milliseconds patience{500};  // with those that write before
 
 }  // namespace
+
+void require_key(Session& session) {
+  // An index that is unique over all rows, and has these two columns and no other.
+  constexpr std::array by_dialect{
+      R"sql(
+SELECT 1 FROM pragma_index_list('stepd_once') AS one, pragma_index_info(one.name) AS col
+WHERE one."unique" AND NOT one.partial GROUP BY one.name
+HAVING count(*) = 2 AND sum(lower(col.name) IN ('execute_key', 'part')) = 2)sql",
+      R"sql(
+SELECT 1 FROM pg_index
+WHERE indrelid = 'stepd_once'::regclass AND indisunique AND indisvalid AND indpred IS NULL
+  AND indnkeyatts = 2 AND 2 = (
+    SELECT count(*) FROM pg_attribute WHERE attrelid = indrelid
+      AND attnum IN (indkey[0], indkey[1]) AND attname IN ('execute_key', 'part')))sql",
+      R"sql(
+SELECT 1 FROM information_schema.statistics
+WHERE table_schema = database() AND table_name = 'stepd_once' AND non_unique = 0
+GROUP BY index_name
+HAVING count(*) = 2 AND sum(column_name IN ('execute_key', 'part') AND sub_part IS NULL) = 2)sql"};
+  const auto dialect = static_cast<std::size_t>(session.driver().dialect);
+  if (!session->run(by_dialect.at(dialect)).rows.empty()) return;
+  throw SqlError{Trouble::failed,
+                 "its table stepd_once has no key, and would take a row twice: give it PRIMARY KEY "
+                 "(execute_key, part)"};
+}
 
 void VoidRows::write_all(Pool& pool, const Address& address, Group& group) {
   try {

@@ -13,6 +13,10 @@
 
 namespace databases {
 
+/// Without its key the table would take `void` beside `done`. For the transaction that has written
+/// a row; throws SqlError.
+void require_key(Session& session);
+
 /// Rows that say "not committed". Those that are to be written at the same time share a
 /// transaction, for it is the disk that takes the time.
 class VoidRows {
