@@ -60,6 +60,7 @@ MAY_INCLUDE = {
     "plugins": ("sdk",),
     "plugins/dtm": ("sdk", "plugins/http"),
     "plugins/long_request": ("sdk", "plugins/http"),
+    "plugins/mongodb": ("sdk", "plugins/databases"),
     "plugins/sms": ("sdk", "plugins/http", "plugins/mail"),
     "plugins/remote": ("sdk", "plugins/http", "plugins/grpc"),
     "tools/stepctl": ("host/operations", "host/text"),

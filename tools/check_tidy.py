@@ -22,7 +22,8 @@ from new_code import BASE, SKIPPED, NewCode
 TREE = Path(__file__).resolve().parents[1]
 TIDY = "clang-tidy-22"  # Debian's usual one cannot read the ranges of libstdc++ 12
 SDK_FLAGS = ["-std=c++20", f"-I{TREE}", f"-I{TREE}/sdk/include",
-             "-isystem/usr/include/postgresql", "-isystem/usr/include/mariadb"]
+             "-isystem/usr/include/postgresql", "-isystem/usr/include/mariadb",
+             "-isystem/usr/include/libmongoc-1.0", "-isystem/usr/include/libbson-1.0"]
 MUST_NOT_COMPILE = TREE / "tests/sdk/refused"
 # The analyzer takes minutes over one file of tests.
 CHECKS = "-clang-analyzer-*"

@@ -48,7 +48,9 @@ std::vector<Endpoint> endpoints_of(const Config& config) {
                            .tenant = tenant,
                            .driver = database.driver,
                            .step_type = database.driver + ".inspect",
-                           .has_only_outbox = database.outbox && !database.sql_steps});
+                           // MongoDB's outbox needs stepd_once too.
+                           .has_only_outbox = database.outbox && !database.sql_steps &&
+                                              database.driver != "mongodb"});
       const bool is_shared = endpoints.back().name == database.name &&
                              database.url.find(engine::tenant_mark) == std::string::npos &&
                              database.file.find(engine::tenant_mark) == std::string::npos;

@@ -5,6 +5,7 @@
 #include <boost/json/string.hpp>
 
 #include "host/daemon/broker_config.hpp"
+#include "host/daemon/store_config.hpp"
 #include "host/daemon/toml_reader.hpp"
 
 namespace stepd::daemon {
@@ -33,8 +34,8 @@ DatabaseConfig read_database(TomlReader& at, std::string name, const std::filesy
   }
   if (database.driver.empty()) {
     at.note("driver",
-            "is missing: name the plugin that speaks to it, \"sqlite\", \"postgres\" or "
-            "\"mariadb\"");
+            "is missing: name the plugin that speaks to it, \"sqlite\", \"postgres\", "
+            "\"mariadb\" (also for MySQL) or \"mongodb\"");
   }
   if (database.file.empty() == database.url.empty()) {
     at.note("url", "say where the database is, with either file or url");
@@ -124,7 +125,12 @@ std::string database_tables(const Config& config) {
     text += "\n[database." + in_quotes(each.name) + "]\n";
     put("driver", each.driver);
     put("file", each.file);
-    put("url", each.url);
+    const std::string shown = without_password(each.url);
+    if (shown == each.url) {
+      put("url", shown);
+    } else {
+      text += "url = " + in_quotes(shown) + "  # password left out\n";
+    }
     put("password_file", each.password_file);
     put("password_env", each.password_env);
     if (!each.tenants.empty()) {

@@ -173,7 +173,8 @@ std::string without_password(std::string_view url) {
   for (const auto each : std::views::split(query, '&')) {
     const std::string_view parameter(each.begin(), each.end());
     const std::string_view key = parameter.substr(0, parameter.find('='));
-    if (key.ends_with("password") || key.find('%') != key.npos) continue;
+    if (key.ends_with("password") || key.ends_with("Password") || key.find('%') != key.npos)
+      continue;
     shown.append(1, std::exchange(separator, '&')).append(parameter);
   }
   return shown;

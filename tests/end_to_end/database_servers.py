@@ -10,12 +10,13 @@ that started them.
 
 import contextlib
 import ctypes
+import json
 import os
+import re
 import shutil
 import signal
 import socket
 import subprocess
-import zlib
 from pathlib import Path
 
 from broker_servers import free_ports
@@ -99,13 +100,15 @@ class Server:
 class Mongodb(Server):
     """A replica set of one, or with `standalone` a server without transactions.
 
-    Logging in is optional, but a wrong password is refused. Fail points are enabled.
+    Logging in is optional, but a wrong password is refused. Fail points are enabled. The server
+    aborts a transaction after `lifetime` seconds, and not before, even if its client has died.
     """
 
     driver = "mongodb"
 
-    def __init__(self, standalone=False):
+    def __init__(self, standalone=False, lifetime=60):
         super().__init__()
+        self.lifetime = lifetime
         self.standalone = standalone
 
     def find_program(self):
@@ -116,6 +119,7 @@ class Mongodb(Server):
                 "--nounixsocket", "--wiredTigerCacheSizeGB", "0.25",
                 "--setParameter", "enableTestCommands=1",
                 "--setParameter", "diagnosticDataCollectionEnabled=false",
+                "--setParameter", f"transactionLifetimeLimitSeconds={self.lifetime}",
                 *([] if self.standalone else ["--replSet", "stepd", "--oplogSize", "64"])]
 
     def create(self):
@@ -148,8 +152,13 @@ class Mongodb(Server):
         """Its URL. MongoDB creates a database with its first collection."""
         return f"mongodb://{user}@127.0.0.1:{self.port}/{name}?authSource=admin"
 
+    def run_script(self, database, script):
+        """Runs the output of `stepctl database table`, as mongosh would."""
+        for line in script.splitlines():
+            self.command(database, json.loads(re.fullmatch(r"db\.runCommand\((.*)\);", line)[1]))
+
     def create_tables(self, database, name, outbox=True):
-        """Does what `stepctl database table NAME` prints."""
+        """For use without a daemon: the script's effect, apart from the outbox's validator."""
         self.command(database, {"insert": "stepd_once", "documents": [
             {"_id": "database", "name": name, "version": 1, "outbox": outbox}]})
         if outbox:
@@ -172,11 +181,13 @@ class Mariadb(Server):
         return Path("/usr/sbin/mariadbd")
 
     def options(self):
-        return ["--no-defaults", f"--datadir={self.data}", f"--socket={self.socket}",
-                "--bind-address=127.0.0.1", f"--port={self.port}",
-                *(["--user=root"] if os.geteuid() == 0 else []), "--innodb-buffer-pool-size=16M",
-                "--innodb-flush-log-at-trx-commit=2", "--innodb-flush-method=nosync",
-                *self.own_options()]
+        return [*self.settings(), f"--datadir={self.data}", f"--socket={self.socket}",
+                "--bind-address=127.0.0.1", f"--port={self.port}"]
+
+    def settings(self):
+        return ["--no-defaults", *(["--user=root"] if os.geteuid() == 0 else []),
+                "--innodb-buffer-pool-size=16M", "--innodb-flush-log-at-trx-commit=2",
+                "--innodb-flush-method=nosync", *self.own_options()]
 
     def own_options(self):
         return ["--innodb-log-file-size=8M"]
@@ -221,7 +232,7 @@ class Mariadb(Server):
 
 
 class Mysql(Mariadb):
-    """MySQL 8 with its default authentication, caching_sha2_password, and its own certificate.
+    """MySQL 8 with its default authentication, caching_sha2_password.
 
     stepd's driver for it is `mariadb`. A new data folder is made once for each build folder.
     """
@@ -229,6 +240,19 @@ class Mysql(Mariadb):
     def __init__(self, build):
         super().__init__()
         self.build = Path(build)
+        self.tls = []
+
+    def use_tls(self, folder):
+        """Call before it starts. Returns the file of a new certificate for 127.0.0.1."""
+        subprocess.run(
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mysql "
+            "-addext subjectAltName=IP:127.0.0.1 -keyout mysql.key -out mysql.pem".split(),
+            cwd=folder, check=True, capture_output=True)
+        self.tls = [f"--ssl-cert={folder}/mysql.pem", f"--ssl-key={folder}/mysql.key"]
+        return folder / "mysql.pem"
+
+    def options(self):
+        return [*super().options(), *self.tls]
 
     def find_program(self):
         return installed("mysql", "mysqld")
@@ -237,15 +261,22 @@ class Mysql(Mariadb):
         return ["--innodb-redo-log-capacity=8M", "--mysqlx=off", "--skip-log-bin",
                 "--performance-schema=off", "--innodb-doublewrite=off"]
 
-    def fill(self):
-        version = zlib.crc32(str(self.program.stat().st_size).encode())
-        kept = self.build / f"mysql-template-{version:08x}"
+    def template(self):
+        """The data folder of a new server."""
+        program = self.find_program()
+        kept = self.build / f"mysql-template-{program.stat().st_size}"
         if kept.exists():
-            shutil.copytree(kept, self.data)
-            return
-        self.run("--initialize-insecure")
-        copy = shutil.copytree(self.data, f"{kept}.{os.getpid()}")
+            return kept
+        made = Path(f"{kept}.{os.getpid()}").resolve()
+        command = [program, *self.settings(), f"--datadir={made}", "--initialize-insecure"]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise Trouble(f"{program} failed:\n{done.stderr}")
         try:
-            os.rename(copy, kept)
+            made.rename(kept)
         except OSError:  # another case was faster
-            shutil.rmtree(copy)
+            shutil.rmtree(made)
+        return kept
+
+    def fill(self):
+        shutil.copytree(self.template(), self.data)

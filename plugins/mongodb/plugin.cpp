@@ -1,0 +1,5 @@
+#include <stepd/plugin.hpp>
+
+#include "plugins/mongodb/steps.hpp"
+
+STEPD_PLUGIN("mongodb", "0.1.0", plugin) { mongodb::describe(plugin); }
