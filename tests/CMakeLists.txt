@@ -135,6 +135,11 @@ stepd_add_test(databases MORE_THREADS TOGETHER LIBRARIES stepd_databases)
 stepd_add_test(brokers MORE_THREADS TOGETHER
   LIBRARIES stepd_brokers PkgConfig::libmosquitto)
 stepd_add_test(client MORE_THREADS TOGETHER FULL LIBRARIES stepd_client stepd_databases)
+foreach(folder databases client)
+  add_test(NAME "${folder}/on MySQL 8" COMMAND ${Python3_EXECUTABLE}
+    ${CMAKE_CURRENT_SOURCE_DIR}/databases/on_mysql.py ${CMAKE_BINARY_DIR} ${folder}_test)
+  set_tests_properties("${folder}/on MySQL 8" PROPERTIES COST 500 TIMEOUT 900 SKIP_RETURN_CODE 77)
+endforeach()
 stepd_add_test(mail TOGETHER LIBRARIES stepd_mail)
 stepd_add_test(sms TOGETHER LIBRARIES stepd_sms)
 target_sources(sms_test PRIVATE plugins/servers.cpp)
@@ -220,12 +225,24 @@ set_tests_properties("crash/M9: every message is counted once over kill after ki
 # Orders with their mails, while the application, stepd and the database are killed in turn.
 add_executable(order_placer crash/order_placer.cpp)
 target_link_libraries(order_placer PRIVATE stepd_client stepd_build_options SQLite::SQLite3
-  PkgConfig::libpq PkgConfig::mariadb)
+  PkgConfig::libpq PkgConfig::mariadb PkgConfig::mongoc)
 add_test(NAME "crash/P2: no kill leaves an order without its job or a job without its order"
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/crash/order_storm.py
           ${CMAKE_BINARY_DIR} --orders 300)
 set_tests_properties("crash/P2: no kill leaves an order without its job or a job without its order"
   PROPERTIES TIMEOUT 600 COST 850 LABELS storm)
+add_test(NAME "crash/P2: no kill separates an order from its job on MongoDB"
+  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/crash/order_storm.py
+          ${CMAKE_BINARY_DIR} --orders 200 --databases mongodb)
+set_tests_properties("crash/P2: no kill separates an order from its job on MongoDB"
+  PROPERTIES TIMEOUT 600 COST 850 LABELS storm SKIP_RETURN_CODE 77)
+foreach(database mongodb mysql)
+  add_test(NAME "long/P2: three thousand orders on ${database} have their jobs over kills"
+    COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/crash/order_storm.py
+            ${CMAKE_BINARY_DIR} --orders 3000 --databases ${database})
+  set_tests_properties("long/P2: three thousand orders on ${database} have their jobs over kills"
+    PROPERTIES TIMEOUT 7200 LABELS long SKIP_RETURN_CODE 77)
+endforeach()
 # What takes too long for every run: tools/test --long.
 add_test(NAME "long/J2: no job is lost over a thousand replacements of its plugin"
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/crash/replacement_storm.py

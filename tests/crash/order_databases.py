@@ -1,9 +1,11 @@
-"""The databases of an order storm: each in a folder of its own, and on a unix socket in it alone.
+"""The databases of an order storm: each in a folder of its own, and on a unix socket in it or
+on loopback.
 
 They keep what they were told when they are killed, but not when the machine loses its power: that
 would only make them slower here.
 """
 
+import contextlib
 import ctypes
 import os
 import shutil
@@ -11,6 +13,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+import database_servers
 from daemon import Trouble, wait_for
 
 PR_SET_PDEATHSIG = 1
@@ -147,4 +150,41 @@ class Mariadb(Server):
                 "--innodb-flush-method=nosync"]
 
 
+class Mysql(database_servers.Mysql):
+    has_server = True
+    number = Mariadb.number
+
+    def create(self):
+        super().create()
+        self.address = str(self.socket)
+        self.config = f'url = "{self.new_database("shop")}"'
+
+
+class Mongodb(database_servers.Mongodb):
+    has_server = True
+
+    def __init__(self):
+        super().__init__(lifetime=3)  # so long a killed application's transaction holds its keys
+
+    def create(self):
+        super().create()
+        self.address = self.new_database("shop")
+        self.config = f'url = "{self.address}"'
+
+
 DATABASES = {kind.driver: kind for kind in (Sqlite, Postgres, Mariadb)}
+
+
+@contextlib.contextmanager
+def running(name, place, build):
+    """Raises Skip if MySQL or MongoDB is not installed."""
+    if name in ("mysql", "mongodb"):
+        with Mysql(build) if name == "mysql" else Mongodb() as database:
+            yield database
+        return
+    database = DATABASES[name](place)
+    try:
+        database.launch()
+        yield database
+    finally:
+        database.kill()

@@ -11,8 +11,10 @@
 #include <chrono>
 #include <iostream>
 #include <memory>
+#include <random>
 #include <stepd/client/client.hpp>
 #include <stepd/client/mariadb.hpp>
+#include <stepd/client/mongodb.hpp>
 #include <stepd/client/postgres.hpp>
 #include <stepd/client/sqlite.hpp>
 #include <string>
@@ -93,8 +95,15 @@ class Shop {
   virtual ~Shop() = default;
   [[nodiscard]] virtual const stepd::client::Database& database() const = 0;
   virtual Rows rows(const std::string& sql) = 0;
-  virtual void write_row(PreparedJob& job, const boost::json::value& output) = 0;
+  /// Returns the order's id.
+  virtual std::int64_t insert_order(int cart) = 0;
+  /// Writes the job's row, the order and then the row's output, as with another database library.
+  virtual void write_by_steps(PreparedJob& job, int cart) = 0;
+  /// Throws if the connection has ended.
+  virtual void ping() = 0;
 };
+
+boost::json::object output_of(std::int64_t order) { return {{"order", order}}; }
 
 template <class Handle, class Database, auto close>
 class ShopBy final : public Shop {
@@ -103,17 +112,64 @@ class ShopBy final : public Shop {
 
   [[nodiscard]] const stepd::client::Database& database() const override { return database_; }
   Rows rows(const std::string& sql) override { return rows_of(handle_.get(), sql); }
-  void write_row(PreparedJob& job, const boost::json::value& output) override {
-    job.write_row(handle_.get(), output);
+  std::int64_t insert_order(int cart) override {
+    const std::string insert = "INSERT INTO orders (cart) VALUES (" + std::to_string(cart) + ")";
+    if constexpr (std::is_same_v<Handle, MYSQL>) {  // MySQL has no RETURNING
+      rows(insert);
+      return static_cast<std::int64_t>(mysql_insert_id(handle_.get()));
+    }
+    return std::stoll(rows(insert + " RETURNING id").at(0).at(0));
   }
+  void write_by_steps(PreparedJob& job, int cart) override {
+    const auto run = [this](const std::string& sql) { return database_.run(sql); };
+    job.write_row(run);
+    job.write_output(run, output_of(insert_order(cart)));
+  }
+  void ping() override { rows("SELECT 1"); }
 
  private:
   std::unique_ptr<Handle, decltype(close)> handle_;
   Database database_;
 };
 
+class MongoShop final : public Shop {
+ public:
+  explicit MongoShop(const std::string& url)
+      : client_(mongoc_client_new(url.c_str()), &mongoc_client_destroy),
+        session_(session_of(client_.get()), &mongoc_client_session_destroy),
+        database_(session_.get(), "shop") {}
+
+  [[nodiscard]] const stepd::client::Database& database() const override { return database_; }
+  Rows rows(const std::string&) override { fail("MongoDB has no SQL"); }
+  std::int64_t insert_order(int cart) override {
+    const auto order = std::uniform_int_distribution<std::int64_t>()(chance_);
+    database_.run(R"({"insert":"orders","documents":[{"_id":)" + std::to_string(order) +
+                  R"(,"cart":)" + std::to_string(cart) + "}]}");
+    return order;
+  }
+  void write_by_steps(PreparedJob& job, int cart) override {
+    job.write_row(session_.get());
+    job.write_output(session_.get(), output_of(insert_order(cart)));
+  }
+  void ping() override { database_.run(R"({"ping":1})"); }
+
+ private:
+  static mongoc_client_session_t* session_of(mongoc_client_t* client) {
+    bson_error_t error{};
+    mongoc_client_session_t* const session = mongoc_client_start_session(client, nullptr, &error);
+    if (session == nullptr) fail(error.message);
+    return session;
+  }
+
+  std::unique_ptr<mongoc_client_t, decltype(&mongoc_client_destroy)> client_;
+  std::unique_ptr<mongoc_client_session_t, decltype(&mongoc_client_session_destroy)> session_;
+  stepd::client::MongoDb database_;
+  std::random_device chance_;
+};
+
 /// `address` is a file, a URL or a socket. Throws while the database is down.
 std::unique_ptr<Shop> connect(const std::string& driver, const std::string& address) {
+  if (driver == "mongodb") return std::make_unique<MongoShop>(address);
   if (driver == "sqlite") {
     sqlite3* handle = nullptr;
     sqlite3_open(address.c_str(), &handle);
@@ -135,29 +191,31 @@ std::unique_ptr<Shop> connect(const std::string& driver, const std::string& addr
   return shop;
 }
 
-/// The mail leaves when it is written into the table `mails`. Some jobs are checked back so early
-/// that this meets transactions which are still under way.
+/// The mail leaves when it is written into the table `mails`.
+stepd::client::Step mail_step(const std::string& driver) {
+  using boost::json::array;
+  using boost::json::object;
+  const boost::json::value order = stepd::client::ref("/steps/transaction/output/order");
+  const boost::json::value cart = stepd::client::ref("/args/cart");
+  if (driver == "mongodb") {
+    const object mail{{"order_id", order}, {"cart", cart}};
+    const object command{{"insert", "mails"}, {"documents", array(1, mail)}};
+    return {"mail", "mongodb.run", {{"database", "shop"}, {"commands", array(1, command)}}};
+  }
+  const object statement{{"sql", std::string("INSERT INTO mails (order_id, cart) VALUES ") +
+                                     (driver == "postgres" ? "($1, $2)" : "(?, ?)")},
+                         {"params", {order, cart}}};
+  return {"mail", driver + ".sql", {{"database", "shop"}, {"statements", array(1, statement)}}};
+}
+
+/// Some jobs are checked back so early that this meets transactions which are still under way.
 stepd::client::Job mail_of(const std::string& driver, int cart) {
-  const bool numbered = driver == "postgres";
-  const boost::json::object statement{
-      {"sql", std::string("INSERT INTO mails (order_id, cart) VALUES ") +
-                  (numbered ? "($1, $2)" : "(?, ?)")},
-      {"params",
-       {stepd::client::ref("/steps/transaction/output/order"), stepd::client::ref("/args/cart")}}};
   return stepd::client::Job("mail")
       .key("cart-" + std::to_string(cart))
       .args({{"cart", cart}})
       .check_after(cart % 3 == 0 ? 50ms : 1s)
-      .step(stepd::client::Step("mail", driver + ".sql",
-                                {{"database", "shop"},
-                                 {"statements", boost::json::array{boost::json::value(statement)}}})
-                .retry(stepd::client::RetryPolicy().attempts_max(1000).initial(50ms).max(500ms)));
-}
-
-boost::json::object insert_order(Shop& shop, int cart) {
-  const Rows made =
-      shop.rows("INSERT INTO orders (cart) VALUES (" + std::to_string(cart) + ") RETURNING id");
-  return {{"order", std::stoll(made.at(0).at(0))}};
+      .step(mail_step(driver).retry(
+          stepd::client::RetryPolicy().attempts_max(1000).initial(50ms).max(500ms)));
 }
 
 /// As a program does whose transactions are begun elsewhere.
@@ -168,9 +226,7 @@ void place_by_steps(stepd::client::Client& client, Shop& shop, const stepd::clie
   const stepd::client::Database& database = shop.database();
   database.begin();
   try {
-    start.write_row([&](const std::string& sql) { return database.run(sql); });
-    start.write_output([&](const std::string& sql) { return database.run(sql); },
-                       insert_order(shop, cart));
+    shop.write_by_steps(start, cart);
     if (!database.commit()) fail("the answer to COMMIT was lost");
   } catch (...) {
     database.roll_back();
@@ -182,7 +238,7 @@ void place_by_steps(stepd::client::Client& client, Shop& shop, const stepd::clie
 void place(stepd::client::Client& client, Shop& shop, const std::string& driver, int cart) {
   const stepd::client::Job mail = mail_of(driver, cart);
   if (cart % 4 == 1) return place_by_steps(client, shop, mail, cart);
-  client.transaction(shop.database(), mail, [&] { return insert_order(shop, cart); });
+  client.transaction(shop.database(), mail, [&] { return output_of(shop.insert_order(cart)); });
 }
 
 /// Every fifth cart is ordered in two windows at once.
@@ -224,7 +280,7 @@ class Placer {
     std::cerr << "cart " << cart << ": " << type << " " << error.code() << ": " << error.what()
               << std::endl;
     try {
-      if (shop_ != nullptr) shop_->rows("SELECT 1");
+      if (shop_ != nullptr) shop_->ping();
     } catch (const DatabaseFailed&) {
       shop_.reset();
     }
@@ -259,6 +315,7 @@ void run_sql(const std::vector<std::string>& words) {
 
 int main(int count, char** arguments) try {
   const std::vector<std::string> words(arguments + 1, arguments + count);
+  mongoc_init();
   words.at(0) == "place" ? place_all(words) : run_sql(words);
   return 0;
 } catch (const std::exception& error) {

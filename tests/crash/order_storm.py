@@ -3,7 +3,7 @@
 
 Four processes of order_placer place the orders of their carts, each in a transaction that a job
 belongs to, and take up again what they were at when SIGKILL came. That job writes the mail into the
-same database, by SQL that happens once. Afterwards `order_audit.py` asks the database alone, and
+same database, by a step that happens once. Afterwards `order_audit.py` asks the database alone, and
 then stepd: each cart has one order, each order one mail, and no job is left without its order.
 Prints its seed; run it again with --seed to get the same choices.
 """
@@ -15,6 +15,7 @@ sys.dont_write_bytecode = True
 import argparse
 import base64
 import json
+import os
 import random
 import re
 import shutil
@@ -26,9 +27,11 @@ from collections import Counter
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+from case import SKIPPED, Skip  # noqa: E402
 from daemon import Daemon, Trouble, Unreachable, wait_for  # noqa: E402
 from order_audit import Shop, judge  # noqa: E402
-from order_databases import DATABASES, end_with_the_storm  # noqa: E402
+from order_databases import DATABASES, end_with_the_storm, running  # noqa: E402
 
 PLACERS = 4                  # as order_placer.cpp has it
 LIFE_SECONDS = (0.01, 0.4)   # before a kill
@@ -75,8 +78,8 @@ class Placer:
 
 
 class Storm:
-    def __init__(self, arguments, driver):
-        self.chance = random.Random(f"{arguments.seed} {driver}")
+    def __init__(self, arguments, name):
+        self.chance = random.Random(f"{arguments.seed} {name}")
         self.carts = arguments.orders
         self.folder = Path(tempfile.mkdtemp(prefix="stepd-order-storm-"))
         self.folder.chmod(0o755)  # a server that runs as nobody passes through it
@@ -85,12 +88,12 @@ class Storm:
         self.placers = []
         self.kills = Counter()
         self.over = threading.Event()  # nobody sets it
-        self.build, self.driver = arguments.build, driver
+        self.build, self.name, self.driver = arguments.build, name, None
 
     # What is killed ------------------------------------------------------------------------------
 
-    def start(self):
-        self.database = DATABASES[self.driver](self.folder)
+    def start(self, database):
+        self.database, self.driver = database, database.driver
         plugins = self.folder / "plugins"
         plugins.mkdir()
         shutil.copy(self.build / f"plugins/{self.driver}.so", plugins)
@@ -99,7 +102,6 @@ class Storm:
                           'tenants = ["default"]\nsql_steps = true\n', encoding="utf-8")
         self.daemon = Daemon(self.build, self.folder, ["--config", config, "--log-level", "warn"],
                              plugins)
-        self.database.launch()
         self.daemon.start()
         self.make_tables()
         for number in range(PLACERS):
@@ -110,6 +112,11 @@ class Storm:
 
     def make_tables(self):
         once = self.daemon.stepctl("database", "table", "shop").stdout
+        if self.driver == "mongodb":
+            self.database.run_script("shop", once)
+            for collection in ("orders", "mails"):
+                self.database.command("shop", {"create": collection})
+            return
         statements = [part for part in once.split(";\n") if part.strip()]
         wait_for("the database answers", lambda: self.sql("SELECT 1", check=False) is not None)
         self.sql(f"CREATE TABLE orders (id {self.database.number}, cart INTEGER)",
@@ -186,6 +193,15 @@ class Storm:
             page = answer["next"] and f"/v1/jobs?name=mail&limit=200&before={answer['next']}"
         return found
 
+    def shop_on_mongodb(self):
+        self.database.wait_until(self.database.is_ready)
+        orders, mails, once = (self.database.find("shop", name)
+                               for name in ("orders", "mails", "stepd_once"))
+        return Shop(self.carts, [(order["_id"], order["cart"]) for order in orders],
+                    [(mail["order_id"], mail["cart"]) for mail in mails],
+                    [(row["job"], row["state"], json.loads(row["output"] or "{}").get("order"))
+                     for row in once if "/transaction/" in row["_id"]], self.jobs())
+
     def shop(self):
         def numbers(sql):
             return [tuple(map(int, row)) for row in self.sql(sql)]
@@ -206,37 +222,42 @@ class Storm:
 
     def run(self):
         begin = time.monotonic()
-        self.start()
-        self.rage()
-        self.settle()
-        shop = self.shop()
-        faults = judge(shop)
-        if faults:
-            raise Trouble("\n".join([f"{len(faults)} faults", *faults[:20]]))
+        with running(self.name, self.folder, self.build) as database:
+            self.start(database)
+            self.rage()
+            self.settle()
+            shop = self.shop_on_mongodb() if self.driver == "mongodb" else self.shop()
+            faults = judge(shop)
+            if faults:
+                raise Trouble("\n".join([f"{len(faults)} faults", *faults[:20]]))
         ends = Counter(state for _, state in shop.jobs.values())
-        print(f"{self.driver}: {len(shop.orders)} orders, each with its mail, over kills of "
+        print(f"{self.name}: {len(shop.orders)} orders, each with its mail, over kills of "
               f"{dict(self.kills)} in {time.monotonic() - begin:.0f} s; jobs {dict(ends)}; "
               f"errors {self.complaints()}", flush=True)
 
     def end(self):
-        for one in (*self.placers, self.daemon, self.database):
+        for one in (*self.placers, self.daemon):
             if one:
                 one.kill()
 
 
 def weather(arguments, driver):
-    """Whether the storm over one database is survived."""
+    """The exit code of the storm over one database."""
     storm = Storm(arguments, driver)
+    code = 0
     try:
         storm.run()
     except (Trouble, Unreachable) as trouble:
         print(f"FAILED on {driver} after kills of {dict(storm.kills)}: {trouble}\n"
               f"all is kept in {storm.folder}")
-        return False
+        return 1
+    except Skip as why:
+        print(f"SKIPPED on {driver}: {why}")
+        code = SKIPPED
     finally:
         storm.end()
     shutil.rmtree(storm.folder)
-    return True
+    return code
 
 
 def main():
@@ -244,13 +265,15 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=Path, help="a build folder, with bin/ and plugins/")
     parser.add_argument("--orders", type=int, default=500, help="on each database")
-    parser.add_argument("--databases", default=",".join(DATABASES))
+    parser.add_argument("--databases", default=",".join(DATABASES),
+                        help="also mysql and mongodb")
     parser.add_argument("--placer", type=Path, help="order_placer, where it is not in bin/")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     arguments = parser.parse_args()
     print(f"order storm: --orders {arguments.orders} --seed {arguments.seed}", flush=True)
-    survived = [weather(arguments, driver) for driver in arguments.databases.split(",")]
-    return 0 if all(survived) else 1
+    os.environ["MONGOC_DISABLE_SHM"] = "1"  # or each killed application leaves a file in /dev/shm
+    codes = {weather(arguments, driver) for driver in arguments.databases.split(",")}
+    return next((code for code in (1, SKIPPED) if code in codes), 0)
 
 
 if __name__ == "__main__":

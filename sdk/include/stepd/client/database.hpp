@@ -2,12 +2,21 @@
 
 #include <cstdint>
 #include <stepd/once.hpp>
+#include <stepd/outbox.hpp>
 #include <string>
 
 namespace stepd::client {
+namespace detail {
+
+[[nodiscard]] inline std::string output_statement(const std::string& execute_key,
+                                                  const std::string& json) {
+  return json.empty() ? once_select(execute_key, "") : once_set_output(execute_key, "", json);
+}
+
+}  // namespace detail
 
 /// A connection to the application's own database, and what stepd's configuration calls that.
-/// `Postgres`, `MariaDb` and `Sqlite` are ready to use; derive from it to give
+/// `Postgres`, `MariaDb`, `MongoDb` and `Sqlite` are ready to use; derive from it to give
 /// `Client::transaction` another library.
 class Database {
  public:
@@ -31,6 +40,18 @@ class Database {
   /// The same for a statement that ends with a WHERE clause for the row that this transaction has
   /// inserted.
   virtual std::int64_t run_on_own_row(const std::string& sql) const { return run(sql); }
+  /// The same for setting the output of the `stepd_once` row that this transaction has inserted.
+  /// With an empty `json`, it only finds that row.
+  virtual std::int64_t set_output(const std::string& execute_key, const std::string& json) const {
+    return run_on_own_row(detail::output_statement(execute_key, json));
+  }
+  /// The same for a job in `stepd_outbox`. Throws `std::invalid_argument` if it is beyond the
+  /// limits.
+  virtual std::int64_t insert_job(const OutboxJob& job) const { return run(outbox_job(job)); }
+  /// The same for a message.
+  virtual std::int64_t insert_message(const OutboxMessage& message) const {
+    return run(outbox_message(message));
+  }
   /// False: whether it is committed is not known, as the answer was lost. Throws `DatabaseFailed`
   /// when it is not.
   [[nodiscard]] virtual bool commit() const = 0;
@@ -44,7 +65,8 @@ struct DatabaseOf {
   static_assert(
       sizeof(Handle) == 0,
       "give a function that runs a text of SQL and returns the number of rows, or include "
-      "<stepd/client/postgres.hpp>, mariadb.hpp or sqlite.hpp for a handle of its library");
+      "<stepd/client/postgres.hpp>, mariadb.hpp, mongodb.hpp or sqlite.hpp for a handle of its "
+      "library");
 };
 
 }  // namespace stepd::client

@@ -7,10 +7,10 @@
 #include <string>
 #include <utility>
 
-/// For applications that speak to MariaDB by its C library. Link that, too.
+/// For applications that speak to MariaDB or MySQL by its C library. Link that, too.
 namespace stepd::client {
 
-/// A connection to MariaDB, which stays the caller's.
+/// A connection to MariaDB or MySQL, which stays the caller's.
 class MariaDb final : public Database {
  public:
   /// `name` is what stepd's configuration calls the database.

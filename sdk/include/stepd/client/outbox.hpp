@@ -11,6 +11,7 @@
 #include <string>
 #include <type_traits>
 #include <utility>
+#include <variant>
 
 namespace stepd::client {
 
@@ -25,12 +26,21 @@ namespace stepd::client {
 ///     // commit
 class Outbox {
  public:
-  /// `connection` is a `PGconn*`, `MYSQL*` or `sqlite3*`, or a function that runs a text of SQL and
-  /// returns the number of rows. Where several tenants share the database, `tenant` is the
-  /// writer's; empty: the first that stepd's configuration lists.
-  template <class Connection>
+  /// `connection` is a `PGconn*`, `MYSQL*`, `sqlite3*` or `mongoc_client_session_t*`, or a function
+  /// that runs a text of SQL and returns the number of rows. Where several tenants share the
+  /// database, `tenant` is the writer's; empty: the first that stepd's configuration lists.
+  template <class Connection, class = std::enable_if_t<!std::is_base_of_v<Database, Connection>>>
   explicit Outbox(Connection connection, std::string tenant = {})
-      : run_(running_on(std::move(connection))), tenant_(std::move(tenant)) {}
+      : insert_(inserting_on(std::move(connection))), tenant_(std::move(tenant)) {}
+
+  /// The same for a `Database`.
+  explicit Outbox(const Database& database, std::string tenant = {})
+      : insert_([&database](const Row& row) {
+          return insert(database, database.in_transaction(), row);
+        }),
+        tenant_(std::move(tenant)) {}
+  /// A temporary would not outlive the outbox.
+  explicit Outbox(const Database&& database, std::string tenant = {}) = delete;
 
   /// Has the job started once stepd has fetched it, and returns the id of the message that brings
   /// it. It has no key: the transaction that writes it is what makes it one job. What stepd then
@@ -44,7 +54,7 @@ class Outbox {
     OutboxJob row;
     row.job = detail::text_of(job.json());
     row.tenant = tenant_;
-    write([&row] { return outbox_job(row); });
+    write(&row);
     return row.id;
   }
 
@@ -56,46 +66,56 @@ class Outbox {
     row.body = detail::text_of(body);
     row.correlation = correlation;
     row.tenant = tenant_;
-    write([&row] { return outbox_message(row); });
+    write(&row);
     return row.id;
   }
 
  private:
-  using Run = std::function<std::int64_t(const std::string&)>;
+  using Row = std::variant<const OutboxJob*, const OutboxMessage*>;
+  using Insert = std::function<std::int64_t(const Row&)>;
 
   template <class Connection>
-  [[nodiscard]] static Run running_on(Connection connection) {
+  [[nodiscard]] static Insert inserting_on(Connection connection) {
     if constexpr (std::is_invocable_v<Connection&, const std::string&>) {
-      return [connection = std::move(connection)](const std::string& sql) mutable {
-        return static_cast<std::int64_t>(connection(sql));
+      return [connection = std::move(connection)](const Row& row) mutable {
+        return static_cast<std::int64_t>(connection(checked_sql(row)));
       };
     } else {
-      return [connection](const std::string& sql) {
+      return [connection](const Row& row) {
         const typename DatabaseOf<Connection>::type opened(connection, {});
-        if (!opened.commits_each()) return opened.run(sql);
-        throw DatabaseFailed(Refusal::own(
-            "no_transaction",
-            "the connection has no open transaction, and the row would be committed alone: begin "
-            "one"));
+        return insert(opened, !opened.commits_each(), row);
       };
     }
   }
 
-  template <class Text>
-  void write(const Text& text) const {
-    std::string sql;
-    try {
-      sql = text();
-    } catch (const std::invalid_argument& error) {
-      throw Refused(Refusal::own("not_in_outbox", error.what()));
+  [[nodiscard]] static std::string checked_sql(const Row& row) try {
+    const auto* const job = std::get_if<0>(&row);
+    return job != nullptr ? outbox_job(**job) : outbox_message(*std::get<1>(row));
+  } catch (const std::invalid_argument& error) {
+    throw Refused(Refusal::own("not_in_outbox", error.what()));
+  }
+
+  static std::int64_t insert(const Database& database, bool in_transaction, const Row& row) try {
+    if (!in_transaction) {
+      throw DatabaseFailed(Refusal::own(
+          "no_transaction",
+          "the connection has no open transaction, and the row would be committed alone: begin "
+          "one"));
     }
-    if (run_(sql) == 1) return;
+    const auto* const job = std::get_if<0>(&row);
+    return job != nullptr ? database.insert_job(**job) : database.insert_message(*std::get<1>(row));
+  } catch (const std::invalid_argument& error) {
+    throw Refused(Refusal::own("not_in_outbox", error.what()));
+  }
+
+  void write(const Row& row) const {
+    if (insert_(row) == 1) return;
     throw DatabaseFailed(Refusal::own("not_written",
                                       "the table stepd_outbox has not taken the row: see whether a "
                                       "trigger or a rule keeps it out"));
   }
 
-  Run run_;
+  Insert insert_;
   std::string tenant_;
 };
 

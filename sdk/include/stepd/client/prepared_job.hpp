@@ -44,9 +44,9 @@ class PreparedJob {
   [[nodiscard]] bool committed() const noexcept { return committed_; }
 
   /// Writes the row that makes the commit count, in the transaction that is open. `connection` is a
-  /// `PGconn*`, `MYSQL*` or `sqlite3*`, or a function that runs a text of SQL and returns the
-  /// number of rows. `output` is what the job's steps find at `/steps/transaction/output`, 64 KiB
-  /// at most.
+  /// `Database`, `PGconn*`, `MYSQL*`, `sqlite3*` or `mongoc_client_session_t*`, or a function that
+  /// runs a text of SQL and returns the number of rows. `output` is what the job's steps find at
+  /// `/steps/transaction/output`, 64 KiB at most.
   ///
   /// What it throws has to reach the ROLLBACK: a COMMIT would leave the order without its job. Run
   /// all of it again then, from the prepare on.
@@ -72,16 +72,23 @@ class PreparedJob {
   [[nodiscard]] Decision check(std::chrono::milliseconds wait = std::chrono::seconds(5));
 
  private:
+  struct RowOutput {
+    std::string execute_key;
+    std::string json;  // empty: none
+  };
+
   template <class Connection, class Statement>
   [[nodiscard]] std::int64_t run(Connection& connection, const Statement& statement) const;
   template <class Connection>
   [[nodiscard]] std::int64_t insert(Connection& connection, const OnceRow& once) const;
-  [[nodiscard]] const std::string& text_of(const std::string& sql) const { return sql; }
+  [[nodiscard]] static std::string text_of(const RowOutput& output) {
+    return detail::output_statement(output.execute_key, output.json);
+  }
   [[nodiscard]] std::string text_of(const OnceRow& row) const {
     return once_insert(row, database_);
   }
-  [[nodiscard]] static std::int64_t run_on(const Database& database, const std::string& sql) {
-    return database.run_on_own_row(sql);
+  [[nodiscard]] static std::int64_t run_on(const Database& database, const RowOutput& output) {
+    return database.set_output(output.execute_key, output.json);
   }
   [[nodiscard]] static std::int64_t run_on(const Database& database, const OnceRow& row) {
     return database.insert(row);
@@ -166,10 +173,8 @@ void PreparedJob::write_row(Connection&& connection, const boost::json::value& o
 template <class Connection>
 void PreparedJob::write_output(Connection&& connection, const boost::json::value& output) {
   try {
-    const std::string sql = output.is_null()
-                                ? once_select(execute_key_, "")
-                                : once_set_output(execute_key_, "", detail::output_text(output));
-    if (run(connection, sql) != 1) {
+    const RowOutput text{execute_key_, output.is_null() ? "" : detail::output_text(output)};
+    if (run(connection, text) != 1) {
       throw DatabaseFailed(Refusal::own("no_row",
                                         "the transaction does not hold the job's row: write that "
                                         "first, and neither commit nor roll back in between",
