@@ -352,7 +352,7 @@ TEST_CASE("P7: a database that takes no writes never says that nothing is there"
   if (driver == &databases::postgres) {
     connection->run("ALTER DATABASE orders SET default_transaction_read_only = on");
   } else {
-    connection->run("CREATE OR REPLACE USER reader");
+    connection->run("CREATE USER IF NOT EXISTS reader");
     connection->run("GRANT SELECT ON orders.* TO reader");
     auto reader = shop.entry;
     reader.url = stepd::support::mariadb_server().url("orders", "reader");

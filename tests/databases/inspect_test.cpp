@@ -1,6 +1,7 @@
 #include <catch2/catch.hpp>
 
 #include "tests/databases/outbox_shop.hpp"
+#include "tests/support/database_server.hpp"
 
 using boost::json::value;
 using databases::Inspected;
@@ -22,6 +23,7 @@ TEST_CASE("an inspection tells the server and the table and leaves nothing") {
   CHECK(ready.sql == stepd::once_table(driver->dialect, "orders"));
   CHECK(ready.server.starts_with(driver == &databases::sqlite     ? "SQLite 3."
                                  : driver == &databases::postgres ? "PostgreSQL 1"
+                                 : stepd::support::on_mysql()     ? "MySQL 8."
                                                                   : "MariaDB 1"));
   CHECK(connection->run("SELECT state FROM stepd_once").rows.size() == 1);
 

@@ -95,5 +95,6 @@ void Shop::configure(const databases::ConfiguredDatabase& database) const {
 }
 
 std::vector<const Driver*> every_database() {
+  if (stepd::support::on_mysql()) return {&databases::mariadb};
   return {&databases::sqlite, &databases::postgres, &databases::mariadb};
 }

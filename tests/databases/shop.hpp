@@ -48,5 +48,5 @@ class Shop {
   std::unique_ptr<stepd::Plugin> plugin_;
 };
 
-/// All three, for GENERATE.
+/// All three, for GENERATE; on MySQL, only its driver.
 [[nodiscard]] std::vector<const databases::Driver*> every_database();

@@ -1,6 +1,7 @@
 #include <catch2/catch.hpp>
 
 #include "tests/databases/shop.hpp"
+#include "tests/support/database_server.hpp"
 
 using boost::json::array;
 using boost::json::value;
@@ -237,7 +238,9 @@ TEST_CASE("an answer that no step could return is refused") {
   const std::string count =
       "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100000) ";
   const bool is_mariadb = driver == &databases::mariadb;
-  if (is_mariadb) open.shop.connect()->run("SET GLOBAL max_recursive_iterations = 1000000");
+  const std::string depth =
+      stepd::support::on_mysql() ? "cte_max_recursion_depth" : "max_recursive_iterations";
+  if (is_mariadb) open.shop.connect()->run("SET GLOBAL " + depth + " = 1000000");
   const std::string bytes =
       driver == &databases::sqlite ? "hex(zeroblob(1000000))" : "repeat('x', 2000000)";
 

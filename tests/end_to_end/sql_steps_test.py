@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import database_servers
 from case import SETTLED, Skip, case, main, require, require_in, step, wait_for, wait_for_state
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "sdk/example/shop"))
@@ -338,8 +339,8 @@ CREATE PROCEDURE restart(state integer) BEGIN START TRANSACTION; \
 """
 
 
-def check_mariadb_transactions(shop):
-    shop.fails("4025", ("CALL transfer(?)", "[50]"))
+def check_mariadb_transactions(shop, check_violated="4025"):
+    shop.fails(check_violated, ("CALL transfer(?)", "[50]"))
     shop.gives([100, 100], "SELECT cents FROM accounts ORDER BY id")
     shop.gives([100, "debited", 7], ("CALL transfer(?)", "[10]"))
     shop.gives([90, 110], "SELECT cents FROM accounts ORDER BY id")
@@ -356,7 +357,7 @@ def check_mariadb_transactions(shop):
     for sql in ("ANALYZE TABLE people", "# why\ncheck table people", "OPTIMIZE TABLE people",
                 "REPAIR TABLE people", "FLUSH TABLES", "SET PASSWORD = PASSWORD('x')"):
         shop.fails("/statements/1", INSERT_BOB, sql, code="ends_transaction")
-    shop.gives([1, "ada"], "ANALYZE SELECT * FROM people", "SELECT * FROM people")
+    shop.gives([1, "ada"], "SELECT * FROM people")
 
 
 @case("MariaDB steps pass values exactly and survive failover, restart and overload", ("mariadb",))
@@ -374,6 +375,7 @@ def mariadb_steps(daemon):
         check_decimals(shop)
         check_tidy(shop, old.execute)
         check_mariadb_transactions(shop)
+        shop.gives([1, "ada"], "ANALYZE SELECT * FROM people", "SELECT * FROM people")
 
         shop.fails("1265", ("INSERT INTO shirts (size) VALUES (?)", '["XL"]'))
         shop.fails("1265", ("INSERT INTO shirts (stock) VALUES (?)", '["12x"]'))
@@ -397,6 +399,52 @@ def mariadb_steps(daemon):
 
         check_failover(shop, switch_over)
         check_restart_and_overload(shop, new)
+
+
+def check_mysql_logins(daemon, server):
+    """Each login is a full one, which needs TLS or the server's RSA key."""
+    for name, words in (("shop", "ready: MySQL 8."), ("sha256", "it is shop"),
+                        ("tls", "it is shop"), ("no_tls", "Access denied")):
+        server.sql("FLUSH PRIVILEGES")
+        tested = daemon.stepctl("database", "test", name, check=False)
+        require_in(words, tested.stdout + tested.stderr)
+
+
+@case("MySQL 8 accepts each login and its steps pass values exactly", ("mariadb",))
+def mysql_steps(daemon):
+    server = database_servers.Mysql(daemon.build)
+    certificate = server.use_tls(daemon.place)
+    with server:
+        server.sql("CREATE USER old@localhost IDENTIFIED WITH sha256_password BY 'secret';"
+                   "CREATE USER safe@localhost IDENTIFIED BY 'secret' REQUIRE SSL;"
+                   "GRANT ALL ON shop.* TO old@localhost, safe@localhost")
+        others = {"sha256": server.new_database("shop", "old:secret"),
+                  "no_tls": server.new_database("shop", "safe:secret"),
+                  "tls": server.new_database("shop", "safe:secret") + f"?ssl_ca={certificate}"}
+        shop = Shop(daemon, "mariadb", f'url = "{server.new_database("shop", "app:secret")}"\n'
+                    + "".join(f'[database.{name}]\ndriver = "mariadb"\nurl = "{url}"\n'
+                              for name, url in others.items()))
+        server.sql("DELIMITER //\n" + (shop.tables + MARIADB).replace(";\n", "//\n"), "shop")
+        check_mysql_logins(daemon, server)
+        check_common_refusals(shop)
+        check_zero_byte_is_kept(shop)
+        check_decimals(shop)
+        check_tidy(shop, lambda sql: server.sql(sql, "shop"))
+        check_mariadb_transactions(shop, check_violated="3819")
+
+        shop.fails("1265", ("INSERT INTO shirts (size) VALUES (?)", '["XL"]'))
+        shop.fails("3636", "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c) "
+                   "SELECT count(*) FROM c")
+        shop.fails("3530", "SET ROLE nobody")
+        shop.gives([30_000], "SELECT @@max_execution_time")
+        shop.gives([], "SET NAMES latin1")
+        shop.gives([6], ("SELECT char_length(?) AS n", '["Müller"]'))
+        shop.gives(["`clerk`@`%`"], "SET ROLE clerk", "SELECT current_role()")
+        shop.gives(["NONE"], "SELECT current_role()")
+
+        server.sql("SET GLOBAL super_read_only = ON")
+        with shop.recovers_from("read_only"):
+            server.sql("SET GLOBAL read_only = OFF")
 
 
 if __name__ == "__main__":

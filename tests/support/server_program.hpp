@@ -34,14 +34,15 @@ class BackgroundProgram {
     std::vector<std::string> command;
     std::filesystem::path log;
     std::string input = "/dev/null";
-    int end = SIGKILL;  // the signal that ends it
+    int end = SIGKILL;        // the signal that ends it
+    bool stays_root = false;  // for a program in root's home folder, which nobody cannot read
   };
 
   explicit BackgroundProgram(const Plan& plan) : end_{plan.end} {
     std::vector<char*> arguments;
     for (const std::string& one : plan.command) arguments.push_back(const_cast<char*>(one.c_str()));
     arguments.push_back(nullptr);
-    const passwd* const nobody = geteuid() == 0 ? getpwnam("nobody") : nullptr;
+    const passwd* const nobody = geteuid() == 0 && !plan.stays_root ? getpwnam("nobody") : nullptr;
     const pid_t parent = getpid();
     pid_ = fork();
     if (pid_ < 0) throw std::system_error{errno, std::generic_category(), "fork"};
