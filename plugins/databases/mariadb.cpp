@@ -135,6 +135,11 @@ class Statement {
   };
 
   [[noreturn]] void throw_error() {
+    // The library records an error that arrives between the rows only on the connection.
+    if (mysql_stmt_errno(statement_.get()) == 0) {
+      throw mariadb_error(mysql_errno(connection_), mysql_sqlstate(connection_),
+                          mysql_error(connection_));
+    }
     throw mariadb_error(mysql_stmt_errno(statement_.get()), mysql_stmt_sqlstate(statement_.get()),
                         mysql_stmt_error(statement_.get()));
   }

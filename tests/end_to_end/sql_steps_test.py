@@ -345,6 +345,7 @@ def check_mariadb_transactions(shop, check_violated="4025"):
     shop.gives([100, "debited", 7], ("CALL transfer(?)", "[10]"))
     shop.gives([90, 110], "SELECT cents FROM accounts ORDER BY id")
 
+    shop.fails("1242", "SELECT (SELECT id FROM accounts WHERE id <= a.id) FROM accounts a")
     shop.fails("may be committed", "CALL restart(0)", code="transaction_ended")
     shop.fails("may remain", "CALL restart(1)", code="not_rolled_back")
     shop.fails("may be committed", "CALL restart(2)", code="transaction_ended", attempts=2)
