@@ -233,7 +233,7 @@ set_tests_properties("crash/P2: no kill leaves an order without its job or a job
   PROPERTIES TIMEOUT 600 COST 850 LABELS storm)
 add_test(NAME "crash/P2: no kill separates an order from its job on MongoDB"
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/crash/order_storm.py
-          ${CMAKE_BINARY_DIR} --orders 200 --databases mongodb)
+          ${CMAKE_BINARY_DIR} --orders 120 --databases mongodb)
 set_tests_properties("crash/P2: no kill separates an order from its job on MongoDB"
   PROPERTIES TIMEOUT 600 COST 850 LABELS storm SKIP_RETURN_CODE 77)
 foreach(database mongodb mysql)

@@ -316,6 +316,7 @@ void run_sql(const std::vector<std::string>& words) {
 int main(int count, char** arguments) try {
   const std::vector<std::string> words(arguments + 1, arguments + count);
   mongoc_init();
+  mongoc_log_set_handler(nullptr, nullptr);  // it would write between the carts on standard output
   words.at(0) == "place" ? place_all(words) : run_sql(words);
   return 0;
 } catch (const std::exception& error) {

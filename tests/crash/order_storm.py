@@ -98,7 +98,9 @@ class Storm:
         plugins.mkdir()
         shutil.copy(self.build / f"plugins/{self.driver}.so", plugins)
         config = self.folder / "stepd.toml"
-        config.write_text(f'[database.shop]\ndriver = "{self.driver}"\n{self.database.config}\n'
+        # A server that starts slowly fails so many check-backs that their backoff reaches minutes.
+        config.write_text('[retry.plain]\nmax = "2s"\n'
+                          f'[database.shop]\ndriver = "{self.driver}"\n{self.database.config}\n'
                           'tenants = ["default"]\nsql_steps = true\n', encoding="utf-8")
         self.daemon = Daemon(self.build, self.folder, ["--config", config, "--log-level", "warn"],
                              plugins)

@@ -224,11 +224,11 @@ TEST_CASE("values come and go as they are") {
   const Ending ending =
       open.run("SELECT " + typed(1, "bigint") + " AS whole, " + typed(2, "float8") + " AS part, " +
                    typed(3, "text") + " AS words, " + typed(4, "text") + " AS absent, " +
-                   typed(5, "text") + " AS empty",
+                   typed(5, "text") + " AS blank",
                {9'007'199'254'740'993, 0.1, "Bär \"O'Neil\" \\ \n", nullptr, ""});
 
   CHECK(ending.output == R"({"results":[{"changed":0,"rows":[{"whole":9007199254740993,"part":0.1,)"
-                         R"("words":"Bär \"O'Neil\" \\ \n","absent":null,"empty":""}]}]})");
+                         R"("words":"Bär \"O'Neil\" \\ \n","absent":null,"blank":""}]}]})");
 }
 
 TEST_CASE("an answer that no step could return is refused") {
