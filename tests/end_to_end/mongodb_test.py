@@ -1,5 +1,6 @@
 """The mongodb plugin against a real server: check-backs, commands, the outbox and bad input."""
 
+import contextlib
 import json
 import sys
 import time
@@ -94,6 +95,16 @@ def fail_commands(server, mode, *commands, **how):
 NO_MAJORITY = {"writeConcernError": {"code": 64, "errmsg": "waiting for replication timed out"}}
 
 
+@contextlib.contextmanager
+def without_majority(server):
+    """Writes succeed on the primary, but no majority has them until the block ends."""
+    server.command("admin", {"setDefaultRWConcern": 1, "defaultWriteConcern": {"w": 1}})
+    server.command("admin", {"configureFailPoint": "disableSnapshotting", "mode": "alwaysOn"})
+    yield
+    server.command("admin", {"configureFailPoint": "disableSnapshotting", "mode": "off"})
+    server.command("other", {"insert": "wake", "documents": [{}]})
+
+
 def check_setup(daemon, server):
     """Without the collection, or with another name in it, nothing is decided or created."""
     job = prepare(daemon)
@@ -130,10 +141,17 @@ def check_decisions(daemon, server, client):
     client.begin()
     require_failure(11000, write_barrier, client, job)
 
-    # The void is written, but a majority does not confirm it.
+    # A failover could still lose the void or the barrier.
+    voided, committed = prepare(daemon), prepare(daemon)
+    with without_majority(server):
+        with MongoClient(server.port) as careless:
+            write_barrier(careless, committed)
+        for job in (voided, committed):
+            require_no_answer(daemon, job, "database_failed")
+    require_decision(daemon, voided, "discarded")
+    require_decision(daemon, committed, "succeeded")
+
     job = prepare(daemon)
-    fail_commands(server, "alwaysOn", "insert", **NO_MAJORITY)
-    require_no_answer(daemon, job, "database_failed")
     fail_commands(server, "alwaysOn", "insert", errorCode=10107)
     require_no_answer(daemon, job, "read_only")
     fail_commands(server, "off")
@@ -253,6 +271,13 @@ def check_once(daemon, server):
     results_of(daemon, job)
     require_cups(server, 4)
 
+    with without_majority(server):
+        job = submit(daemon, {"steps": [run_step(take(0))]})
+        wait_for("the commit waits", lambda: server.command("admin", {
+            "currentOp": 1, "command.commitTransaction": 1, "secs_running": {"$gte": 1}})["inprog"],
+            interval=0.2)
+    results_of(daemon, job)
+
     job = submit(daemon, {"steps": [run_step(take(4), undo=[take(-4)]),
                                     step("wait", "demo.sleep", {"milliseconds": 600_000})]})
     wait_for("the cups are taken", lambda: server.find("shop", "shelf")[0]["cups"] == 0)
@@ -286,6 +311,13 @@ def write_rows(writer, *rows, **options):
 def messages(daemon, tenant="default"):
     _, text = daemon.ask("GET", "/v1/messages?type=shop.ordered&limit=1000", tenant=tenant)
     return [message["id"] for message in reversed(json.loads(text)["messages"])]
+
+
+def outbox_reads(server):
+    """How often stepd has looked for the rows of the tenant `default`, since the first call."""
+    server.command("shop", {"profile": 2})
+    looks = [entry["command"].get("filter", {}) for entry in server.find("shop", "system.profile")]
+    return sum(look.get("tenant") == {"$in": ["default", None]} for look in looks)
 
 
 def wait_until_fetched(server, left=0):
@@ -324,11 +356,16 @@ def _(daemon):
         daemon.kill()
         daemon.start()
         wait_until_fetched(server, left=1)
+        with without_majority(server):
+            write_rows(server, row("unsafe"))
+            wait_for("the outbox is read twice", lambda: outbox_reads(server) >= 2, interval=0.2)
+            require("unsafe" not in messages(daemon), "a row without a majority was published")
+        wait_until_fetched(server, left=1)
         slow.commit()
         write_rows(server, row(names[0]))  # as after a restore
         wait_until_fetched(server, left=1)
 
-        expected = [*names, *(f"large-{n}" for n in range(6)), "slow"]
+        expected = [*names, *(f"large-{n}" for n in range(6)), "unsafe", "slow"]
         require(messages(daemon) == expected, messages(daemon))
         require(messages(daemon, "acme") == ["theirs"], messages(daemon, "acme"))
         require(len(daemon.get("/v1/messages?type=shop.other")["messages"]) == 1, "no ObjectId")
