@@ -135,6 +135,11 @@ class Statement {
   };
 
   [[noreturn]] void throw_error() {
+    // The library records an error that arrives between the rows only on the connection.
+    if (mysql_stmt_errno(statement_.get()) == 0) {
+      throw mariadb_error(mysql_errno(connection_), mysql_sqlstate(connection_),
+                          mysql_error(connection_));
+    }
     throw mariadb_error(mysql_stmt_errno(statement_.get()), mysql_stmt_sqlstate(statement_.get()),
                         mysql_stmt_error(statement_.get()));
   }
@@ -382,8 +387,9 @@ class MariadbConnection final : public Connection {
     std::string settings =
         "SET NAMES utf8mb4, SESSION autocommit = 1, innodb_lock_wait_timeout = " + lock +
         ", lock_wait_timeout = " + lock;
-    if (is_mariadb())
-      settings += ", max_statement_time = " + std::to_string(seconds(patience_.answer));
+    // MySQL can limit only SELECT.
+    settings += is_mariadb() ? ", max_statement_time = " + std::to_string(seconds(patience_.answer))
+                             : ", max_execution_time = " + std::to_string(patience_.answer.count());
     run_alone(settings);
   }
 
