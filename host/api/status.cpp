@@ -8,6 +8,7 @@
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/names.hpp"
+#include "host/operations/openapi.hpp"
 
 namespace stepd::http {
 namespace {
@@ -172,7 +173,8 @@ Answer show_health(const Scope& scope, Request&) {
 }
 
 Answer show_openapi(const Scope& scope, Request&) {
-  return Reply{.body = operations::openapi_document(scope.settings.version)};
+  const std::string document = operations::openapi_document(scope.settings.version);
+  return Reply{.body = operations::self_contained(document, job_schema())};
 }
 
 Answer show_job_schema(const Scope&, Request&) {
