@@ -1,0 +1,173 @@
+"use strict";
+// The client. types/index.d.ts documents it.
+
+const { randomUUID } = require("node:crypto");
+
+const { prepare, transact, withKey } = require("./transactions.js");
+const { Transport, jobPath } = require("./transport.js");
+const { wait, watch } = require("./watch.js");
+
+/** @typedef {import("../types/index.js").Client} Declared */
+
+const HOLD_MILLISECONDS = 30_000;
+
+class Client {
+  #transport;
+
+  /** @param {string | import("../types/index.js").ClientOptions} [options] */
+  constructor(options = {}) {
+    this.#transport = new Transport(typeof options === "string" ? { server: options } : options);
+  }
+
+  close() {
+    this.#transport.close();
+  }
+
+  /** @type {Declared["run"]} */
+  async run(job, { timeout = Infinity } = {}) {
+    const deadline = performance.now() + timeout;
+    const body = withKey(job);
+    // Repeating an interrupted wait could start another rerun.
+    const hold = body.on_settled === "rerun_unsuccessful"
+      ? 0 : Math.round(Math.min(Math.max(timeout, 0), HOLD_MILLISECONDS));
+    const found = await this.#transport.call("POST", `/v1/jobs?wait=${hold}ms`, body,
+      { key: body.key, hold });
+    return found.settled_at ? found : wait(this.#transport, found.id, deadline - performance.now());
+  }
+
+  /** @type {Declared["submit"]} */
+  async submit(job) {
+    const body = withKey(job);
+    const { key } = body;
+    return { ...await this.#transport.call("POST", "/v1/jobs", body, { key }), key };
+  }
+
+  /** @type {Declared["job"]} */
+  job(id) {
+    return this.#transport.call("GET", jobPath(id));
+  }
+
+  /** @type {Declared["wait"]} */
+  wait(id, { timeout = Infinity } = {}) {
+    return wait(this.#transport, id, timeout);
+  }
+
+  /** @type {Declared["follow"]} */
+  follow(id, { timeout = Infinity } = {}) {
+    return watch(this.#transport, id, "0", timeout);
+  }
+
+  /** @type {Declared["search"]} */
+  async* search({ tags = {}, ...filter } = {}) {
+    const tag = Object.entries(tags).map(([name, value]) => `${name}=${value}`);
+    const query = Object.entries({ ...filter, tag, limit: 200 })
+      .flatMap(([name, values]) => [values ?? []].flat()
+        .map((value) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`))
+      .join("&");
+    for (let before = ""; ;) {
+      const page = await this.#transport.call("GET", `/v1/jobs?${query}${before}`);
+      yield* page.jobs;
+      if (page.next === null) return;
+      before = `&before=${encodeURIComponent(page.next)}`;
+    }
+  }
+
+  /** @type {Declared["sendEvent"]} */
+  sendEvent(key, data, { id = randomUUID(), ...options } = {}) {
+    return this.#transport.call("POST", "/v1/events", { id, key, data, ...options }, { key: id });
+  }
+
+  /** @type {Declared["publish"]} */
+  publish(type, body, { id = randomUUID(), ...options } = {}) {
+    const message = { id, type, body, ...options };
+    return this.#transport.call("POST", "/v1/messages", message, { key: id });
+  }
+
+  /** @type {Declared["cancel"]} */
+  cancel(id, options) {
+    return this.#act(id, "cancel", options);
+  }
+
+  /** @type {Declared["pause"]} */
+  pause(id, options) {
+    return this.#act(id, "pause", options);
+  }
+
+  /** @type {Declared["resume"]} */
+  resume(id, options) {
+    return this.#act(id, "resume", options);
+  }
+
+  /** @type {Declared["retry"]} */
+  retry(id, options) {
+    return this.#act(id, "retry", options);
+  }
+
+  /** @type {Declared["abandon"]} */
+  abandon(id, step, options) {
+    return this.#act(id, "abandon", options, { step });
+  }
+
+  /** @type {Declared["skip"]} */
+  skip(id, step, options) {
+    return this.#act(id, "skip", options, { step });
+  }
+
+  /** @type {Declared["resolve"]} */
+  resolve(id, step, truth, options) {
+    return this.#act(id, "resolve", options, { step, truth });
+  }
+
+  /** @type {Declared["setPriority"]} */
+  setPriority(id, priority, options) {
+    return this.#act(id, "priority", options, { priority });
+  }
+
+  /** @type {Declared["rerun"]} */
+  rerun(id, options) {
+    return this.#act(id, "rerun", options);
+  }
+
+  /** @type {Declared["undo"]} */
+  undo(id, options) {
+    return this.#act(id, "undo", options);
+  }
+
+  /** @type {Declared["delete"]} */
+  async delete(id) {
+    await this.#transport.call("DELETE", jobPath(id), undefined, { key: id });
+  }
+
+  /**
+   * @param {unknown} connection
+   * @param {string} database
+   * @param {import("../types/index.js").JobToSubmit} job
+   * @param {(connection: any) => unknown} callback
+   */
+  transaction(connection, database, job, callback) {
+    return transact(this.#transport, connection, database, job, callback);
+  }
+
+  /** @type {Declared["prepare"]} */
+  prepare(database, job) {
+    return prepare(this.#transport, database, job);
+  }
+
+  /** @type {Declared["request"]} */
+  request(method, path, body) {
+    return this.#transport.call(method, path, body);
+  }
+
+  /**
+   * @param {string} id
+   * @param {string} verb
+   * @param {import("../types/index.js").ActionOptions} [options]
+   * @param {object} [fields]
+   */
+  #act(id, verb, { requestId = randomUUID(), ...options } = {}, fields = {}) {
+    return this.#transport.call("POST", `${jobPath(id)}:${verb}`,
+      { ...options, ...fields, request_id: requestId }, { key: requestId });
+  }
+}
+
+module.exports = { Client };

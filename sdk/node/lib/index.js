@@ -1,0 +1,14 @@
+"use strict";
+
+const { Client } = require("./client.js");
+const {
+  StepdError, Refused, NotAllowed, NotFound, KeyTaken, WrongState, NotStored, Unreachable, Unsure,
+  WaitTimeout, DatabaseFailed, RowTaken, CommitUnknown,
+} = require("./errors.js");
+const { Outbox } = require("./transactions.js");
+
+// A literal, from which Node.js finds the names for `import`.
+module.exports = {
+  Client, Outbox, StepdError, Refused, NotAllowed, NotFound, KeyTaken, WrongState, NotStored,
+  Unreachable, Unsure, WaitTimeout, DatabaseFailed, RowTaken, CommitUnknown,
+};

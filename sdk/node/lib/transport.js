@@ -1,0 +1,280 @@
+"use strict";
+// HTTP requests to stepd, repeated until it answers.
+
+const fs = require("node:fs");
+const http = require("node:http");
+const https = require("node:https");
+const os = require("node:os");
+const { text: textOf } = require("node:stream/consumers");
+const { setTimeout: sleep } = require("node:timers/promises");
+
+const errors = require("./errors.js");
+const { parse, stringify } = require("./json.js");
+
+const SYSTEM_SOCKET = "/var/lib/stepd/stepd.sock";
+const NETWORK_ADDRESS = /^(tcp:|tls:|https?:\/\/)(?:\[([\da-f:.]+)\]|([\w.-]+))(?::(\d+))?\/*$/i;
+const TIMER_MAX = 2 ** 31 - 1;
+/** @type {Record<number, typeof errors.StepdError>} */
+const ERROR_TYPES = {
+  400: errors.Refused, 401: errors.NotAllowed, 403: errors.NotAllowed, 404: errors.NotFound,
+  409: errors.WrongState, 413: errors.Refused, 422: errors.Refused, 503: errors.Unreachable,
+  507: errors.NotStored,
+};
+
+/** @param {unknown} error */
+function messageOf(error) {
+  // Connecting to a name with several addresses fails with an AggregateError without a message.
+  if (error instanceof AggregateError) return error.errors.map(String).join("; ");
+  return error instanceof Error ? error.message : String(error);
+}
+
+/** @param {unknown} value */
+function encode(value) {
+  let text;
+  try {
+    text = stringify(value);
+  } catch (cause) {
+    throw new errors.Refused(`the value cannot be sent as JSON: ${messageOf(cause)}`, "not_json",
+      { cause });
+  }
+  // JSON.stringify escapes only the surrogates that have no partner.
+  if (text.includes("\\ud") && /\\ud[89a-f]/.test(text.replaceAll("\\\\", ""))) {
+    throw new errors.Refused("the value cannot be sent as JSON: a string has half of a "
+      + "surrogate pair", "not_json");
+  }
+  return text;
+}
+
+/** @param {string} id */
+function jobPath(id) {
+  return `/v1/jobs/${encodeURIComponent(id)}`;
+}
+
+/**
+ * @param {string} text
+ * @returns {any} undefined unless the text is a JSON object
+ */
+function objectIn(text) {
+  try {
+    return text.startsWith("{") ? parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * The error for a problem document, or for whatever a proxy sent in its place.
+ * @param {number} status
+ * @param {string} body
+ */
+function errorIn(status, body) {
+  /** @type {{code?: string, detail?: string, id?: string} & import("./errors.js").Details} */
+  const { code = "", detail, id, errors: remarks = [] } = objectIn(body) ?? {};
+  const Type = status === 409 && code.endsWith("_taken")
+    ? errors.KeyTaken : ERROR_TYPES[status] ?? errors.StepdError;
+  const message = remarks.map((one) => `${one.pointer || one.code} ${one.message}`).join("; ");
+  return new Type(message || detail || `stepd answered with status ${status}`, code,
+    { status, job: id, errors: remarks });
+}
+
+/** The address that stepctl uses. */
+function defaultServer() {
+  const { STEPD_SERVER, XDG_STATE_HOME } = process.env;
+  if (STEPD_SERVER) return STEPD_SERVER;
+  const folder = XDG_STATE_HOME?.startsWith("/") ? XDG_STATE_HOME : `${os.homedir()}/.local/state`;
+  const own = `${folder}/stepd/stepd.sock`;
+  const system = process.geteuid?.() === 0 || (!fs.existsSync(own) && fs.existsSync(SYSTEM_SOCKET));
+  return `unix:${system ? SYSTEM_SOCKET : own}`;
+}
+
+/**
+ * @param {string} server
+ * @returns {{socketPath?: string, host: string, port?: number, secure: boolean}}
+ */
+function addressOf(server) {
+  if (/^(\/|unix:.)/.test(server)) {
+    return { socketPath: server.replace(/^unix:/, ""), host: "localhost", secure: false };
+  }
+  const [, scheme, literal, name, port] = NETWORK_ADDRESS.exec(server) ?? [];
+  if (!scheme || !(port || scheme.endsWith("//")) || Number(port) > 65535) {
+    throw new errors.Refused(`"${server}" is not an address of stepd: use unix:PATH, `
+      + "tcp:HOST:PORT or tls:HOST:PORT", "bad_address");
+  }
+  const secure = /^(tls|https)/i.test(scheme);
+  return { host: literal ?? name, port: Number(port ?? (secure ? 443 : 80)), secure };
+}
+
+/** @param {string} file */
+function readToken(file) {
+  let token;
+  try {
+    token = fs.readFileSync(file, "utf8").split("\n")[0].trim();
+  } catch (cause) {
+    throw new errors.NotAllowed(`cannot read the token file: ${messageOf(cause)}`, "no_token");
+  }
+  if (token) return token;
+  throw new errors.NotAllowed(`there is no token in the first line of ${file}`, "no_token");
+}
+
+/** @param {string | undefined} file */
+function readCertificates(file) {
+  try {
+    return file ? fs.readFileSync(file) : undefined;
+  } catch (cause) {
+    throw new errors.Refused(`cannot read the certificates: ${messageOf(cause)}`, "bad_ca_file");
+  }
+}
+
+/** The pauses between attempts, which double up to a second, and their deadline. */
+class Backoff {
+  #pause = 20;
+
+  /** @param {number} milliseconds */
+  constructor(milliseconds) {
+    this.deadline = performance.now() + milliseconds;
+  }
+
+  remaining() {
+    return Math.max(this.deadline - performance.now(), 1);
+  }
+
+  /** Resolves to false at once if the pause would pass the deadline. */
+  async wait() {
+    if (this.#pause >= this.remaining()) return false;
+    await sleep(this.#pause);
+    this.#pause = Math.min(2 * this.#pause, 1000);
+    return true;
+  }
+}
+
+/** The connections to one stepd. */
+class Transport {
+  #address;
+  #agent;
+  /** @type {Record<string, string>} */
+  #headers = {};
+
+  /** @param {import("../types/index.js").ClientOptions} options */
+  constructor({ server, tenant, token, tokenFile, caFile, timeout = 30_000 }) {
+    this.server = server || defaultServer();
+    this.timeout = timeout;
+    this.#address = addressOf(this.server);
+    tokenFile ||= process.env.STEPD_TOKEN_FILE;
+    if (!token && tokenFile && !this.#address.socketPath) token = readToken(tokenFile);
+    for (const [name, value] of Object.entries({ tenant, token })) {
+      if (!value || /^[ -~]*$/.test(value)) continue;
+      throw new errors.Refused(`the ${name} may contain only printable ASCII characters`,
+        `bad_${name}`);
+    }
+    if (tenant) this.#headers["X-Stepd-Tenant"] = tenant;
+    if (token) this.#headers.Authorization = `Bearer ${token}`;
+    // Idle connections are dropped before stepd closes them, which would race with a request.
+    const pool = { keepAlive: true, timeout: 5000 };
+    this.#agent = this.#address.secure
+      ? new https.Agent({ ...pool, ca: readCertificates(caFile || process.env.STEPD_CA_FILE) })
+      : new http.Agent(pool);
+  }
+
+  close() {
+    this.#agent.destroy();
+  }
+
+  /**
+   * Resolves to the response, or throws the error in it.
+   *
+   * `key` is what makes a repeat harmless. Without one, only a GET is sent again after its response
+   * was lost. `hold` is how long stepd may delay its response on purpose.
+   * @param {string} method
+   * @param {string} path
+   * @param {unknown} [body]
+   * @param {{key?: string, timeout?: number, hold?: number}} [options]
+   * @returns {Promise<any>}
+   */
+  async call(method, path, body, { key, timeout = this.timeout, hold = 0 } = {}) {
+    const content = body === undefined ? undefined : encode(body);
+    const backoff = new Backoff(timeout);
+    const lastDeadline = backoff.deadline + hold;
+    for (let unsure = false; ;) {
+      const began = performance.now();
+      try {
+        return await this.#json(await this.open(method, path, content, backoff.remaining() + hold));
+      } catch (error) {
+        // An earlier attempt has deleted it.
+        if (error instanceof errors.NotFound && unsure && method === "DELETE") return {};
+        if (!(error instanceof errors.Unreachable)) throw error;
+        unsure ||= method !== "GET" && ["connection_lost", "unsure"].includes(error.code);
+        backoff.deadline = Math.min(backoff.deadline + performance.now() - began, lastDeadline);
+        if ((key || !unsure) && await backoff.wait()) continue;
+        if (!unsure) throw error;
+        const advice = key ? `: repeat it with the key ${key} to find out` : "";
+        throw Object.assign(
+          new errors.Unsure(`${error.message}; the request may have been recorded${advice}`,
+            "unsure", { status: error.status, cause: error }), { key: key ?? "" });
+      }
+    }
+  }
+
+  /**
+   * One attempt. Resolves to a successful response; throws Unreachable if a retry may help.
+   * @param {string} method
+   * @param {string} path
+   * @param {string | undefined} content
+   * @param {number} silenceMax milliseconds without a byte from stepd
+   * @returns {Promise<http.IncomingMessage>}
+   */
+  async open(method, path, content, silenceMax) {
+    const { secure, ...address } = this.#address;
+    const headers = { ...this.#headers, ...(content && { "Content-Type": "application/json" }) };
+    const request = (secure ? https : http).request({
+      ...address, method, path, headers, agent: this.#agent,
+      timeout: Math.min(Math.ceil(silenceMax), TIMER_MAX),
+    });
+    /** @type {http.IncomingMessage} */
+    const response = await new Promise((resolve, reject) => {
+      let connected = false;
+      request.on("socket", (socket) => {
+        connected = request.reusedSocket;
+        if (!connected) socket.once(secure ? "secureConnect" : "connect", () => (connected = true));
+      });
+      request.on("timeout", () => request.destroy(new Error("timed out")));
+      request.on("error", (cause) => {
+        reject(connected ? this.lost(cause) : this.#notConnected(cause));
+      });
+      request.on("response", resolve).end(content);
+    });
+    const status = response.statusCode ?? 0;
+    if (status >= 300) throw errorIn(status, await this.#text(response));
+    return response;
+  }
+
+  /** @param {unknown} cause */
+  lost(cause) {
+    return new errors.Unreachable(`no response from stepd at ${this.server}: ${messageOf(cause)}`,
+      "connection_lost", { cause });
+  }
+
+  /** @param {NodeJS.ErrnoException} cause */
+  #notConnected(cause) {
+    const message = `cannot connect to stepd at ${this.server}: ${messageOf(cause)}`;
+    if (/EACCES|CERT|UNABLE_TO_VERIFY/.test(cause.code ?? "")) {
+      return new errors.NotAllowed(message, "cannot_connect", { cause });
+    }
+    return new errors.Unreachable(`${message} (start stepd, or set STEPD_SERVER)`, "unreachable",
+      { cause });
+  }
+
+  /** @param {http.IncomingMessage} response */
+  #text(response) {
+    return textOf(response).catch((cause) => Promise.reject(this.lost(cause)));
+  }
+
+  /** @param {http.IncomingMessage} response */
+  async #json(response) {
+    const answer = objectIn(await this.#text(response));
+    if (answer) return answer;
+    throw new errors.StepdError(`the response from ${this.server} is not a JSON object: check that `
+      + "this is the address of stepd", "bad_response");
+  }
+}
+
+module.exports = { Backoff, Transport, encode, jobPath, messageOf };

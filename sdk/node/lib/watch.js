@@ -1,0 +1,102 @@
+"use strict";
+// Follows a job's server-sent events, and reconnects until the job has settled.
+
+const { Unreachable, WaitTimeout } = require("./errors.js");
+const { parse } = require("./json.js");
+const { Backoff, jobPath } = require("./transport.js");
+
+/** @typedef {import("./transport.js").Transport} Transport */
+
+const AFTER_LAST_ROW = "999999999";
+const SILENCE_MAX = 45_000; // stepd sends a comment every 15 s
+
+/**
+ * The fields of each complete event (HTML standard, 9.2), until the deadline.
+ * @param {Transport} transport
+ * @param {import("node:http").IncomingMessage} response
+ * @param {number} deadline
+ * @returns {AsyncGenerator<Record<string, string>>}
+ */
+async function* events(transport, response, deadline) {
+  let rest = "";
+  try {
+    for await (const piece of response.setEncoding("utf8")) {
+      const blocks = (rest + piece).split("\n\n");
+      rest = blocks.pop() ?? "";
+      for (const block of blocks) {
+        yield Object.fromEntries(
+          block.split("\n").map((line) => /^(\w+): ?(.*)$/s.exec(line)?.slice(1) ?? []));
+      }
+      const left = deadline - performance.now();
+      if (left <= 0) return;
+      if (!response.complete) response.setTimeout(Math.min(Math.ceil(left), SILENCE_MAX));
+    }
+  } catch (cause) {
+    throw transport.lost(cause);
+  }
+}
+
+/**
+ * Yields the journal rows after the row `after`, progress notes, and last the settled job.
+ * @param {Transport} transport
+ * @param {string} id
+ * @param {string} after
+ * @param {number} timeout
+ * @returns {AsyncGenerator<any, void>}
+ */
+async function* watch(transport, id, after, timeout) {
+  const deadline = performance.now() + timeout;
+  let backoff = new Backoff(transport.timeout);
+  for (let left = timeout; left > 0; left = deadline - performance.now()) {
+    let connected = false;
+    let failure = transport.lost("the event stream ended");
+    try {
+      const response = await transport.open("GET", `${jobPath(id)}:watch?after=${after}`, undefined,
+        Math.min(left, SILENCE_MAX));
+      connected = true;
+      for await (const event of events(transport, response, deadline)) {
+        if (!event.data) continue;
+        after = event.id ?? after;
+        yield { kind: event.event, data: parse(event.data) };
+        if (event.event === "settled") return;
+      }
+      if (response.statusCode === 204) {
+        yield { kind: "settled", data: await transport.call("GET", jobPath(id)) };
+        return;
+      }
+    } catch (error) {
+      if (!(error instanceof Unreachable)) throw error;
+      failure = error;
+    }
+    if (connected) backoff = new Backoff(transport.timeout);
+    if (performance.now() < deadline && !await backoff.wait()) {
+      throw Object.assign(failure, { job: id });
+    }
+  }
+  throw new WaitTimeout(`job ${id} has not settled in time (see: stepctl job why ${id})`,
+    "wait_timeout", { job: id });
+}
+
+/**
+ * @param {Transport} transport
+ * @param {string} id
+ * @param {number} timeout
+ * @returns {Promise<any>}
+ */
+async function wait(transport, id, timeout) {
+  try {
+    for await (const update of watch(transport, id, AFTER_LAST_ROW, timeout)) {
+      if (update.kind === "settled") return update.data;
+    }
+  } catch (error) {
+    if (!(error instanceof WaitTimeout)) throw error;
+    // However short the timeout, a job that has already settled is returned.
+    const job = await transport
+      .call("GET", jobPath(id), undefined, { timeout: Math.min(transport.timeout, 2000) })
+      .catch((failure) => Promise.reject(failure instanceof Unreachable ? error : failure));
+    if (job.settled_at) return job;
+    throw error;
+  }
+}
+
+module.exports = { wait, watch };

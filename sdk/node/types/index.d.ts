@@ -1,0 +1,222 @@
+// Times in options are milliseconds. Durations inside a job are strings such as "200ms" or "7d".
+// In JSON from stepd, an integer beyond Number.MAX_SAFE_INTEGER is a bigint; you may send bigints.
+
+import type {
+  ActionResult, EventSent, Job, JobFilter, JobSummary, JobToSubmit, MessagePublished, Remark,
+  Submitted, Update,
+} from "./jobs.js";
+
+export * from "./jobs.js";
+
+export interface ClientOptions {
+  /**
+   * unix:PATH, tcp:HOST:PORT, tls:HOST:PORT, or an http:// or https:// address. The default is
+   * $STEPD_SERVER, then the socket that stepctl uses.
+   */
+  server?: string;
+  tenant?: string;
+  /** Needed for a port, unless there is a `tokenFile`. */
+  token?: string;
+  /** Default: $STEPD_TOKEN_FILE. */
+  tokenFile?: string;
+  /** Trusted certificates (PEM). Default: $STEPD_CA_FILE, then those of Node.js. */
+  caFile?: string;
+  /** How long a request is repeated, with the same key, while stepd is down. Default: 30,000. */
+  timeout?: number;
+}
+
+export interface WaitOptions {
+  /** Throw WaitTimeout after this long. Default: never. */
+  timeout?: number;
+}
+
+export interface ActionOptions {
+  reason?: string;
+  actor?: string;
+  /** An action takes effect once for each id. Default: a random one. */
+  requestId?: string;
+}
+
+/** A client of `pg`, or a connection of `mysql2/promise`. */
+export interface SqlConnection {
+  query(sql: string): Promise<unknown>;
+}
+
+/** A session of `mongodb`, and the database that has stepd's collections. */
+export interface MongoConnection<Session = object> {
+  session: Session;
+  db: { databaseName: string };
+}
+
+export type Connection = SqlConnection | MongoConnection;
+
+/** A pool of `pg` or of `mysql2/promise`. */
+export type Pool<C> =
+  | { totalCount: number; connect(callback: (error: unknown, client?: C) => void): void }
+  | { getConnection(): Promise<C> };
+
+export interface Transacted {
+  /** The job's id. */
+  job: string;
+  /** An earlier run with the same key had committed, so the callback was not called. */
+  repeated: boolean;
+  /** False if stepd did not answer after the commit. It starts the job when it can. */
+  confirmed: boolean;
+}
+
+export type Decision = "committed" | "discarded" | "open";
+
+/** A stored job that waits for a transaction that you manage. */
+export interface PreparedJob {
+  readonly id: string;
+  /** An earlier run with the same key has committed, and there is nothing left to do. */
+  readonly committed: boolean;
+  /**
+   * Writes the job's row in the open transaction. If this throws, you must roll back. The job's
+   * steps find `output`, up to 64 KiB of JSON, at /steps/transaction/output.
+   */
+  writeRow(connection: Connection, output?: unknown): Promise<void>;
+  /** Adds the output to a row that this transaction wrote without one. */
+  writeOutput(connection: Connection, output: unknown): Promise<void>;
+  /**
+   * Starts the job. Call it only after the commit has succeeded. Resolves to false if stepd did not
+   * confirm; its check-back then starts the job.
+   */
+  submit(): Promise<boolean>;
+  /**
+   * Makes stepd ask the database now, and waits for the answer (default: 5,000). Use it after a
+   * rollback, or if the outcome of a commit is unknown.
+   */
+  check(options?: { wait?: number }): Promise<Decision>;
+}
+
+/** Talks to one stepd. Idle connections stay open, but do not keep the process alive. */
+export class Client {
+  constructor(options?: string | ClientOptions);
+  /** Closes all connections. */
+  close(): void;
+
+  /** Submits the job and resolves once it has settled, also if it did not succeed. */
+  run<Output = unknown>(job: JobToSubmit, options?: WaitOptions): Promise<Job<Output>>;
+  /** Resolves once the job is on disk. A job without a key gets a random one. */
+  submit(job: JobToSubmit): Promise<Submitted>;
+  /** The job as it is now. */
+  job<Output = unknown>(id: string): Promise<Job<Output>>;
+  /** Resolves once the job has settled. A parked job waits for an operator. */
+  wait<Output = unknown>(id: string, options?: WaitOptions): Promise<Job<Output>>;
+  /** Yields each journal row once and in order, progress notes, and last the settled job. */
+  follow(id: string, options?: WaitOptions): AsyncGenerator<Update, void>;
+  /** Yields the matching jobs, newest first. Pages are fetched as needed. */
+  search(filter?: JobFilter): AsyncGenerator<JobSummary, void>;
+
+  /** Sends an event to the step that waits for `key`, now or later; with `job`, only to that. */
+  sendEvent(key: string, data?: unknown, options?: { job?: string; id?: string }):
+    Promise<EventSent>;
+  /** Publishes a message to the subscribers of its type; with `to`, only to that one. */
+  publish(type: string, body?: object, options?: {
+    correlation?: string; to?: string; headers?: Record<string, string>; id?: string;
+  }): Promise<MessagePublished>;
+
+  /** Stops the job and compensates what it did. */
+  cancel(id: string, options?: ActionOptions): Promise<ActionResult>;
+  /** Starts no more steps of the job. */
+  pause(id: string, options?: ActionOptions): Promise<ActionResult>;
+  resume(id: string, options?: ActionOptions): Promise<ActionResult>;
+  /** Retries waiting or parked steps now. */
+  retry(id: string, options?: ActionOptions & { step?: string }): Promise<ActionResult>;
+  /** Fails the step permanently, so that the job rolls back. */
+  abandon(id: string, step: string, options: ActionOptions & { reason: string }):
+    Promise<ActionResult>;
+  /** Skips the step or its compensation. Later steps see `output`. */
+  skip(id: string, step: string, options: ActionOptions & { reason: string; output?: unknown }):
+    Promise<ActionResult>;
+  /** States the effect of a step whose outcome stepd does not know. */
+  resolve(id: string, step: string, truth: "done" | "none" | "undone",
+    options: ActionOptions & { reason: string; output?: unknown }): Promise<ActionResult>;
+  /** From -100 to 100. */
+  setPriority(id: string, priority: number, options?: ActionOptions): Promise<ActionResult>;
+  /** Runs a settled job again, as the new job `job`. */
+  rerun(id: string, options?: ActionOptions & { from?: string; latest?: boolean }):
+    Promise<ActionResult & { job: string }>;
+  /** Compensates a job that succeeded, in the new job `job`. */
+  undo(id: string, options?: ActionOptions): Promise<ActionResult & { job: string }>;
+  /** Deletes a settled job and its journal. */
+  delete(id: string): Promise<void>;
+
+  /**
+   * Calls `callback` in a transaction, and starts the job if and only if that commits. `database`
+   * is the database's name in stepd's configuration.
+   *
+   * The callback's result is at /steps/transaction/output in the job. The callback must write
+   * through the connection that it is given, and must not commit or roll back. If it throws, the
+   * transaction is rolled back. It is not called if a run with the same job key has committed.
+   */
+  transaction<C>(source: Pool<C> | MongoConnection<C>, database: string, job: JobToSubmit,
+    callback: (connection: C) => unknown): Promise<Transacted>;
+  transaction<C extends SqlConnection>(connection: C, database: string, job: JobToSubmit,
+    callback: (connection: C) => unknown): Promise<Transacted>;
+  /** Stores a job for a transaction that you begin and commit yourself. */
+  prepare(database: string, job: JobToSubmit): Promise<PreparedJob>;
+
+  /**
+   * Calls any route of the HTTP API that answers with a JSON object. If the response to a change is
+   * lost, this throws Unsure and does not repeat the request.
+   */
+  request<Response = unknown>(method: "GET" | "POST" | "DELETE", path: string, body?: unknown):
+    Promise<Response>;
+}
+
+/**
+ * Writes jobs and messages to `stepd_outbox` in the open transaction; stepd may be down. stepd
+ * later fetches each committed row once.
+ */
+export class Outbox {
+  /** If several tenants share the database, `tenant` names the owner. Default: the first. */
+  constructor(connection: Connection, options?: { tenant?: string });
+  /** Resolves to the id of the message that carries the job. */
+  submit(job: Omit<JobToSubmit, "key" | "on_settled" | "transaction">): Promise<string>;
+  /** Resolves to the message's id. */
+  publish(type: string, body?: object, options?: { correlation?: string }): Promise<string>;
+}
+
+/** Base class. Thrown directly when stepd fails internally; its log says why. */
+export class StepdError extends Error {
+  constructor(message: string, code?: string);
+  /** Stable, and meant for programs. */
+  code: string;
+  /** The HTTP status, or 0 if the client raised the error itself. */
+  status: number;
+  /** The id of the job concerned. */
+  job: string | null;
+  /** The problems in the request. */
+  errors: Remark[];
+}
+/** The request is invalid and will never be accepted. See `errors`. */
+export class Refused extends StepdError {}
+/** The token is missing or wrong, or lacks the role. */
+export class NotAllowed extends StepdError {}
+/** There is no such job or step, or it belongs to another tenant. */
+export class NotFound extends StepdError {}
+/** The key or id was already used with different content. See `job`. */
+export class KeyTaken extends StepdError {}
+/** The job's state does not allow the action. */
+export class WrongState extends StepdError {}
+/** Nothing was recorded, because stepd's disk is full or its store is damaged. */
+export class NotStored extends StepdError {}
+/** stepd did not answer within the timeout, and nothing was recorded. */
+export class Unreachable extends StepdError {}
+/** The request may have been recorded. Repeat it with `key` as its key or id. */
+export class Unsure extends StepdError {
+  key: string;
+}
+/** The job has not settled in time, and keeps running. `job` is its id. */
+export class WaitTimeout extends StepdError {}
+/** The application's database failed or cannot be used. `cause` is the driver's error. */
+export class DatabaseFailed extends StepdError {}
+/** Another run with the same key, or a check-back, was faster. Roll back and run it again. */
+export class RowTaken extends DatabaseFailed {}
+/**
+ * The reply to COMMIT was lost and the database is unreachable. stepd runs `job` if the transaction
+ * committed. Run it again with the same key to find out.
+ */
+export class CommitUnknown extends StepdError {}

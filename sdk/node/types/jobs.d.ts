@@ -1,0 +1,159 @@
+// The JSON of stepd's HTTP API, as far as most applications need it. For every field, generate
+// types from /v1/openapi.json.
+
+export interface RetryPolicy {
+  attempts_max?: number | "unlimited";
+  initial?: string;
+  max?: string;
+  multiplier?: number;
+  jitter?: number;
+}
+
+/** What a step, its `else` or its `catch` runs. */
+export interface StepBody {
+  step?: string;
+  steps?: readonly StepToSubmit[];
+  workflow?: string;
+  fail?: object;
+  args?: object;
+  output?: unknown;
+  retry?: RetryPolicy;
+  compensate_retry?: RetryPolicy;
+  timeout?: string;
+  heartbeat?: string;
+  compensate_timeout?: string;
+}
+
+export interface StepBranch extends StepBody {
+  if?: string | boolean;
+  else?: StepBranch;
+  for_each?: string;
+  as?: string;
+  parallel?: number;
+  until?: string | boolean;
+  every?: string;
+  times_max?: number;
+  initial?: unknown;
+  catch?: StepBody & { codes?: readonly string[]; in_doubt?: boolean };
+}
+
+export interface StepToSubmit extends StepBranch {
+  id: string;
+  after?: readonly string[];
+  pivot?: boolean;
+}
+
+/** A job has either `steps`, or the name of a stored `workflow`. */
+export interface JobToSubmit {
+  name?: string;
+  /** The idempotency key. */
+  key?: string;
+  steps?: readonly StepToSubmit[];
+  workflow?: string;
+  args?: object;
+  output?: unknown;
+  tags?: object;
+  expressions?: boolean;
+  on_settled?: "return" | "rerun_unsuccessful";
+  deadline?: string;
+  queue?: string;
+  run_at?: string;
+  delay?: string;
+  pin?: "compatible" | "exact" | "latest";
+  priority?: number;
+  transaction?: { database?: string; check_after?: string };
+}
+
+export type JobState =
+  | "prepared" | "queued" | "running" | "waiting" | "paused" | "parked" | "compensating"
+  | "succeeded" | "compensated" | "failed" | "cancelled" | "discarded";
+
+export interface JobSummary {
+  id: string;
+  name: string;
+  key: string | null;
+  tenant: string;
+  state: JobState;
+  attention: boolean;
+  priority: number;
+  created_at: string;
+  /** Null until the job is in an end state. */
+  settled_at: string | null;
+  [field: string]: unknown;
+}
+
+export interface Job<Output = unknown> extends JobSummary {
+  /** Why the job rolled back or is parked. */
+  reason: string | null;
+  args: unknown;
+  /** Null unless the job has succeeded. */
+  output: Output | null;
+  steps: Step[];
+}
+
+export interface Step {
+  id: string;
+  state: string;
+  output: unknown;
+  error: { code: string; message: string } | null;
+  [field: string]: unknown;
+}
+
+/** A problem or warning about a request. `pointer` is a JSON pointer into it. */
+export interface Remark {
+  code: string;
+  pointer: string;
+  message: string;
+}
+
+export interface Submitted {
+  id: string;
+  key: string;
+  /** The key named this job already. */
+  existing: boolean;
+  warnings: Remark[];
+}
+
+export type Update =
+  | { kind: "journal"; data: { row: number; at: string; entries: Record<string, unknown>[] } }
+  | { kind: "progress"; data: { step: string; permille: number | null; note: string | null } }
+  | { kind: "settled"; data: Job };
+
+export interface JobFilter {
+  state?: JobState | readonly JobState[];
+  name?: string;
+  key?: string;
+  tags?: Record<string, string | number | bigint>;
+  /** A duration back from now such as "2d", a date, or a UTC time. */
+  since?: string;
+  until?: string;
+  /** An error code. */
+  error?: string;
+  workflow?: string;
+  /** A step type. */
+  step?: string;
+  attention?: boolean;
+  child?: boolean;
+}
+
+export interface EventSent {
+  id: string;
+  /** The job that took it, or null if it is kept for a later wait. */
+  given_to: string | null;
+  repeated: boolean;
+}
+
+export interface MessagePublished {
+  id: string;
+  correlation: string;
+  /** The number of deliveries. */
+  letters: number;
+  repeated: boolean;
+}
+
+export interface ActionResult {
+  id: string;
+  request_id: string;
+  /** False if the job was already as requested. */
+  changed?: boolean;
+}

@@ -1,0 +1,249 @@
+"""HTTP requests to stepd, repeated until it answers."""
+
+import http.client
+import json
+import os
+import re
+import selectors
+import socket
+import ssl
+import time
+import weakref
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+from urllib.parse import quote
+
+from . import errors
+
+Json = dict[str, Any]
+
+SYSTEM_SOCKET = "/var/lib/stepd/stepd.sock"
+NETWORK_ADDRESS = re.compile(r"(tcp:|tls:|https?://)(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::(\d{1,5}))?/*")
+ERROR_TYPES: dict[int, type[errors.Error]] = {
+    400: errors.Refused, 401: errors.NotAllowed, 403: errors.NotAllowed, 404: errors.NotFound,
+    409: errors.WrongState, 413: errors.Refused, 422: errors.Refused, 503: errors.Unreachable,
+    507: errors.NotStored,
+}
+
+
+def encode(value: Any) -> bytes:
+    try:
+        return json.dumps(value, ensure_ascii=False, allow_nan=False,
+                          separators=(",", ":")).encode()
+    except (TypeError, ValueError) as error:
+        raise errors.Refused(f"the value cannot be sent as JSON: {error}", "not_json") from error
+
+
+def job_path(job_id: str) -> str:
+    return "/v1/jobs/" + quote(job_id, safe="")
+
+
+def duration(seconds: float) -> str:
+    return f"{round(seconds * 1000)}ms"
+
+
+def error_in(status: int, body: bytes) -> errors.Error:
+    """The exception for a problem document, or for whatever a proxy sent in its place."""
+    try:
+        problem = dict(json.loads(body))
+    except (TypeError, ValueError):
+        problem = {}
+    code = str(problem.get("code", ""))
+    details = problem.get("errors") or []
+    message = "; ".join(f"{one.get('pointer') or one['code']} {one['message']}" for one in details)
+    kind = ERROR_TYPES.get(status, errors.Error)
+    if status == 409 and code.endswith("_taken"):
+        kind = errors.KeyTaken
+    return kind(message or problem.get("detail") or f"stepd answered with status {status}", code,
+                status=status, job=problem.get("id"), errors=details)
+
+
+def default_server() -> str:
+    """The address that stepctl uses."""
+    if os.environ.get("STEPD_SERVER"):
+        return os.environ["STEPD_SERVER"]
+    folder = os.environ.get("XDG_STATE_HOME", "")
+    if not folder.startswith("/"):
+        folder = os.path.expanduser("~/.local/state")
+    own = folder + "/stepd/stepd.sock"
+    if os.geteuid() == 0 or not os.path.exists(own) and os.path.exists(SYSTEM_SOCKET):
+        return "unix:" + SYSTEM_SOCKET
+    return "unix:" + own
+
+
+def read_token(file: str | os.PathLike[str]) -> str:
+    try:
+        with open(file, encoding="utf-8") as lines:
+            token = lines.readline().strip()
+    except (OSError, ValueError) as error:
+        raise errors.NotAllowed(f"cannot read the token file: {error}", "no_token") from error
+    if not token:
+        raise errors.NotAllowed(f"there is no token in the first line of {file}", "no_token")
+    return token
+
+
+class Backoff:
+    """The pauses between attempts, which double up to a second, and their deadline."""
+
+    def __init__(self, seconds: float) -> None:
+        self.deadline = time.monotonic() + seconds
+        self._pause = 0.02
+
+    def remaining(self) -> float:
+        return max(self.deadline - time.monotonic(), 0.001)
+
+    def wait(self) -> bool:
+        """Returns False at once if the pause would pass the deadline."""
+        if self._pause >= self.remaining():
+            return False
+        time.sleep(self._pause)
+        self._pause = min(2 * self._pause, 1.0)
+        return True
+
+
+class _UnixConnection(http.client.HTTPConnection):
+    def __init__(self, path: str) -> None:
+        super().__init__("localhost")
+        self._path = path
+
+    def connect(self) -> None:
+        self.sock = socket.socket(socket.AF_UNIX)
+        self.sock.settimeout(self.timeout)
+        self.sock.connect(self._path)
+
+
+def _close_all(connections: list[http.client.HTTPConnection]) -> None:
+    with suppress(IndexError):
+        while True:
+            connections.pop().close()
+
+
+def _is_closed_by_peer(connection: http.client.HTTPConnection) -> bool:
+    with selectors.DefaultSelector() as selector:
+        selector.register(connection.sock, selectors.EVENT_READ)
+        return bool(selector.select(0))
+
+
+class Transport:
+    """The connections to one stepd. Thread-safe; a forked process opens its own."""
+
+    def __init__(self, server: str, ca_file: str | None, timeout: float) -> None:
+        self.server = server
+        self.timeout = timeout
+        self.socket_path = server.removeprefix("unix:") if re.match("/|unix:.", server) else None
+        self.headers: dict[str, str] = {}
+        self._tls = None
+        if self.socket_path is None:
+            parts = NETWORK_ADDRESS.fullmatch(server)
+            if not parts or not (parts[3] or "//" in parts[1]) or int(parts[3] or 0) > 65535:
+                raise errors.Refused(f'"{server}" is not an address of stepd: use unix:PATH, '
+                                     "tcp:HOST:PORT or tls:HOST:PORT", "bad_address")
+            secure = parts[1] in ("tls:", "https://")
+            self._host = parts[2].strip("[]")
+            self._port = int(parts[3] or (443 if secure else 80))
+            try:
+                self._tls = ssl.create_default_context(cafile=ca_file) if secure else None
+            except OSError as error:
+                raise errors.Refused(f"cannot read the certificates in {ca_file}: {error}",
+                                     "bad_ca_file") from error
+        self._idle: list[http.client.HTTPConnection] = []
+        self._process = os.getpid()
+        weakref.finalize(self, _close_all, self._idle)
+
+    def close(self) -> None:
+        _close_all(self._idle)
+
+    def call(self, method: str, path: str, body: Any = None, *, key: str | None = None,
+             timeout: float | None = None, hold: float = 0) -> Json:
+        """Returns the response, or raises the error in it.
+
+        `key` is what makes a repeat harmless. Without one, only a GET is sent again after its
+        response was lost. `hold` is how long stepd may delay its response on purpose.
+        """
+        content = body if body is None or isinstance(body, bytes) else encode(body)
+        backoff = Backoff(self.timeout if timeout is None else timeout)
+        last_deadline = backoff.deadline + hold
+        unsure = False
+        while True:
+            began = time.monotonic()
+            try:
+                limit = backoff.remaining() + hold
+                with self.exchange(method, path, content, limit) as (response, _):
+                    return self._parse(response.read())
+            except errors.NotFound:
+                if unsure and method == "DELETE":  # an earlier attempt has deleted it
+                    return {}
+                raise
+            except errors.Unreachable as error:
+                unsure |= method != "GET" and error.code in ("connection_lost", "unsure")
+                backoff.deadline = min(backoff.deadline + time.monotonic() - began, last_deadline)
+                if (key or not unsure) and backoff.wait():
+                    continue
+                if not unsure:
+                    raise
+                advice = f": repeat it with the key {key} to find out" if key else ""
+                failure = errors.Unsure(f"{error}; the request may have been recorded{advice}",
+                                        "unsure", status=error.status)
+                failure.key = key or ""
+                raise failure from error
+
+    @contextmanager
+    def exchange(self, method: str, path: str, content: bytes | None,
+                 timeout: float) -> Iterator[tuple[http.client.HTTPResponse, socket.socket]]:
+        """One attempt. Yields a successful response; raises Unreachable if a retry may help."""
+        connection = self._connection(timeout)
+        sock = connection.sock
+        headers = self.headers | ({"Content-Type": "application/json"} if content else {})
+        reusable = False
+        try:
+            # stepd may refuse a request, and close the connection, before it has read all of it.
+            with suppress(BrokenPipeError, ConnectionResetError):
+                connection.request(method, path, content, headers)
+            with connection.getresponse() as response:
+                if response.status >= 300:
+                    raise error_in(response.status, response.read())
+                yield response, sock
+                reusable = response.isclosed() and connection.sock is not None
+        except (OSError, http.client.HTTPException) as error:
+            raise errors.Unreachable(f"no response from stepd at {self.server}: {error}",
+                                     "connection_lost") from error
+        finally:
+            if reusable:
+                self._idle.append(connection)
+            else:
+                connection.close()
+
+    def _parse(self, body: bytes) -> Json:
+        try:
+            return dict(json.loads(body))
+        except (TypeError, ValueError):
+            raise errors.Error(f"the response from {self.server} is not a JSON object: check that "
+                               "this is the address of stepd", "bad_response") from None
+
+    def _connection(self, timeout: float) -> http.client.HTTPConnection:
+        if self._process != os.getpid():
+            self.close()
+            self._process = os.getpid()
+        with suppress(IndexError):
+            while _is_closed_by_peer(connection := self._idle.pop()):
+                connection.close()
+            connection.sock.settimeout(timeout)
+            return connection
+        if self.socket_path:
+            connection = _UnixConnection(self.socket_path)
+        elif self._tls:
+            connection = http.client.HTTPSConnection(self._host, self._port, context=self._tls)
+        else:
+            connection = http.client.HTTPConnection(self._host, self._port)
+        connection.timeout = timeout
+        try:
+            connection.connect()
+        except OSError as error:
+            connection.close()
+            message = f"cannot connect to stepd at {self.server}: {error}"
+            if isinstance(error, (PermissionError, ssl.SSLCertVerificationError)):
+                raise errors.NotAllowed(message, "cannot_connect") from error
+            raise errors.Unreachable(message + " (start stepd, or set STEPD_SERVER)",
+                                     "unreachable") from error
+        return connection

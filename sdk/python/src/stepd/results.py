@@ -1,0 +1,67 @@
+"""What the client's methods return."""
+
+from dataclasses import dataclass
+from typing import Any, Literal
+
+
+class Job(dict[str, Any]):
+    """A job with all fields of `GET /v1/jobs/ID`. The most used ones are also attributes."""
+
+    @property
+    def id(self) -> str:
+        return str(self["id"])
+
+    @property
+    def state(self) -> str:
+        """Such as "running", "parked", "succeeded", "compensated" or "failed"."""
+        return str(self["state"])
+
+    @property
+    def settled(self) -> bool:
+        """Whether the job is in an end state."""
+        return self.get("settled_at") is not None
+
+    @property
+    def succeeded(self) -> bool:
+        return self.state == "succeeded"
+
+    @property
+    def output(self) -> Any:
+        """None unless the job has succeeded."""
+        return self["output"]
+
+    def step(self, step_id: str) -> dict[str, Any]:
+        """A step with its `state`, `output` and `error`. Raises KeyError for an unknown id."""
+        return {step["id"]: step for step in self["steps"]}[step_id]
+
+
+@dataclass(frozen=True)
+class Submitted:
+    """A job that is on disk. `existing` is true if its key named it already."""
+
+    id: str
+    key: str
+    existing: bool
+    warnings: list[dict[str, Any]]
+
+
+@dataclass(frozen=True)
+class Update:
+    """An item of `Client.follow`: a journal row, a step's progress, or the settled job."""
+
+    kind: Literal["journal", "progress", "settled"]
+    data: dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Transacted:
+    """The result of a transaction that has committed.
+
+    `job` is the job's id. `repeated` means that an earlier run with the same key had committed, so
+    the function was not called. `confirmed` is false if stepd did not answer after the commit; it
+    then starts the job when it can.
+    """
+
+    job: str
+    repeated: bool
+    confirmed: bool

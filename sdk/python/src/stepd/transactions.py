@@ -1,0 +1,274 @@
+"""Jobs that start if and only if the application's transaction commits (rules P1 to P15)."""
+
+import time
+import uuid
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import Any, Literal
+
+from . import errors
+from ._databases import Database, database_of
+from ._transport import Transport, duration, encode, job_path
+from .results import Transacted
+
+Decision = Literal["committed", "discarded", "open"]
+
+ATTEMPTS_MAX = 3
+OUTPUT_BYTES_MAX = 64 * 1024
+OUTBOX_BYTES_MAX = 512 * 1024
+PREPARED_SECONDS_MAX = 24 * 3600
+
+
+def with_key(job: Mapping[str, Any]) -> dict[str, Any]:
+    """The job with a key, so that a repeated request makes no second job."""
+    if not isinstance(job, Mapping):
+        raise errors.Refused(f"a job is a dict, not a {type(job).__name__}", "not_a_job")
+    return {**job, "key": uuid.uuid4().hex} if job.get("key") is None else dict(job)
+
+
+def _output_text(output: Any) -> bytes | None:
+    text = None if output is None else encode(output)
+    if text and len(text) > OUTPUT_BYTES_MAX:
+        raise errors.Refused(f"the output of the transaction has {len(text)} bytes: at most "
+                             f"{OUTPUT_BYTES_MAX} are allowed", "output_too_large")
+    return text
+
+
+def _check(transport: Transport, job_id: str, wait: float) -> Decision:
+    wait = min(max(wait, 0), 60)
+    try:
+        state = transport.call("POST", job_path(job_id) + ":check", {"wait": duration(wait)},
+                               key=job_id, timeout=min(transport.timeout, 2), hold=wait)["state"]
+    except errors.Error:
+        return "open"
+    return "open" if state == "prepared" else "discarded" if state == "discarded" else "committed"
+
+
+class PreparedJob:
+    """A stored job that waits for a transaction that you manage. See `Client.prepare`.
+
+    `id` is the job's id. If `committed` is true, an earlier run with the same key has committed,
+    and there is nothing left to do.
+    """
+
+    def __init__(self, transport: Transport, database: str, job: Mapping[str, Any]) -> None:
+        body = with_key(job)
+        body["transaction"] = {**body.get("transaction", {}), "database": database}
+        # A job left by an earlier run may be discarded while stepd answers, which frees its key.
+        for _ in range(ATTEMPTS_MAX):
+            answer = transport.call("POST", "/v1/jobs", body, key=body["key"])
+            if answer["state"] != "discarded":
+                break
+        self.id: str = answer["id"]
+        self.committed: bool = answer["state"] not in ("prepared", "discarded")
+        self._transport = transport
+        self._database = database
+        self._execute_key = answer.get("execute_key", "")
+        self._written = False
+        self._output: bytes | None = None
+
+    def write_row(self, connection: Any, output: Any = None) -> None:
+        """Writes the job's row in the open transaction. If this raises, you must roll back.
+
+        The job's steps find `output`, up to 64 KiB of JSON, at /steps/transaction/output.
+        """
+        with self._writing(database_of(connection)) as database:
+            self._insert(database, output)
+
+    def write_output(self, connection: Any, output: Any) -> None:
+        """Adds the output to a row that this transaction wrote without one."""
+        with self._writing(database_of(connection)) as database:
+            self._update(database, output)
+
+    def submit(self) -> bool:
+        """Starts the job. Call it only after the commit has succeeded.
+
+        Returns False if stepd did not confirm; its check-back then starts the job.
+        """
+        return self._submit(confirm=True)
+
+    def check(self, wait: float = 5) -> Decision:
+        """Makes stepd ask the database now, and waits up to `wait` seconds for the answer.
+
+        Use it after a rollback, or if the outcome of a commit is unknown.
+        """
+        decision = _check(self._transport, self.id, wait)
+        self.committed |= decision == "committed"
+        return decision
+
+    @contextmanager
+    def _writing(self, database: Database) -> Iterator[Database]:
+        try:
+            with database.translating(self._database):
+                database.require_transaction()
+                yield database
+        except errors.Error as error:
+            error.job = self.id
+            self._written = False
+            # Otherwise the next run would find this job still prepared, until `check_after`.
+            _check(self._transport, self.id, 0)
+            raise
+
+    def _insert(self, database: Database, output: Any) -> None:
+        if self.committed:
+            raise errors.WrongState("an earlier run has committed: write nothing if `committed` "
+                                    "is true", "committed")
+        created = int(self.id.replace("-", "")[:12], 16) / 1000  # RFC 9562, section 5.7
+        if time.time() - created > PREPARED_SECONDS_MAX:
+            raise errors.WrongState("the job was prepared more than a day ago: prepare it again",
+                                    "prepared_too_long_ago")
+        text = _output_text(output)
+        if not database.insert_barrier(self._database, self._execute_key, self.id, text):
+            raise errors.DatabaseFailed(
+                f'stepd_once does not say that this database is "{self._database}": connect to '
+                "that database, or correct the name", "wrong_database")
+        self._written = True
+        self._output = text
+
+    def _update(self, database: Database, output: Any) -> None:
+        text = _output_text(output)
+        if not database.set_output(self._execute_key, text):
+            raise errors.DatabaseFailed(
+                "the transaction does not hold the job's row: write the row first, and do not "
+                "commit or roll back in between", "no_row")
+        self._output = text or self._output
+
+    def _submit(self, confirm: bool) -> bool:
+        if self._written and not self.committed:
+            output = b',"output":' + self._output if self._output else b""
+            with suppress(errors.Error):
+                self._transport.call("POST", job_path(self.id) + ":submit",
+                                     b'{"confirm":%b%b}' % (encode(confirm), output), key=self.id,
+                                     timeout=min(self._transport.timeout, 5))
+                self.committed = True
+        return self.committed
+
+
+def _prepare(transport: Transport, name: str, job: Mapping[str, Any]) -> PreparedJob:
+    """Also takes over the key of a job with other content, if its transaction did not commit."""
+    try:
+        return PreparedJob(transport, name, job)
+    except errors.KeyTaken as taken:
+        if not taken.job or _check(transport, taken.job, 5) != "discarded":
+            raise
+    return PreparedJob(transport, name, job)
+
+
+@contextmanager
+def _rolling_back(database: Database, start: PreparedJob) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        with suppress(Exception):  # a broken connection has rolled back by itself
+            database.rollback()
+        start.check(0)
+        raise
+
+
+def _commit(database: Database, start: PreparedJob) -> None:
+    try:
+        database.commit()
+    except Exception as error:
+        if database.proves_rollback(error):
+            raise database.failure(error, start._database) from error
+        with suppress(Exception):
+            database.rollback()
+        decision = start.check()
+        if decision == "discarded":
+            raise errors.DatabaseFailed(f"COMMIT failed, and nothing is committed: {error}",
+                                        "commit_lost", job=start.id) from error
+        if decision == "open":
+            raise errors.CommitUnknown(
+                f"the outcome of COMMIT is unknown ({error}); if it succeeded, job {start.id} "
+                "will run", "commit_unknown", job=start.id) from error
+
+
+def _finish(database: Database, start: PreparedJob, output: Any) -> None:
+    database.flush()
+    with database.translating(start._database):
+        if not database.in_transaction():
+            raise errors.DatabaseFailed(
+                "the function has ended the transaction, and the job runs if it committed: remove "
+                "COMMIT, ROLLBACK and statements that commit implicitly", "transaction_ended",
+                job=start.id)
+        start._update(database, output)
+    _commit(database, start)
+
+
+def transact(transport: Transport, connection: Any, name: str, job: Mapping[str, Any],
+             function: Callable[[Any], Any]) -> Transacted:
+    database = database_of(connection)
+    with database.translating(name):
+        if database.in_transaction():
+            raise errors.DatabaseFailed(
+                "the connection is already in a transaction: commit or roll back first, or use "
+                "prepare(), write_row() and submit()", "transaction_open")
+    job = with_key(job)
+    attempts_left = ATTEMPTS_MAX
+    while not (start := _prepare(transport, name, job)).committed:
+        attempts_left -= 1
+        try:
+            with _rolling_back(database, start), database.translating(name):
+                database.begin()
+                start._insert(database, None)
+        except errors.RowTaken:
+            # Another run or a check-back was faster. The next prepare tells which.
+            decision = start.check()
+            if decision == "open" or decision == "discarded" and not attempts_left:
+                raise
+            if decision == "committed":
+                break
+            continue
+        with _rolling_back(database, start):
+            output = function(connection[0] if isinstance(connection, tuple) else connection)
+            _finish(database, start, output)
+        return Transacted(start.id, repeated=False, confirmed=start._submit(confirm=False))
+    return Transacted(start.id, repeated=True, confirmed=True)
+
+
+class Outbox:
+    """Writes jobs and messages to `stepd_outbox` in the open transaction; stepd may be down.
+
+    stepd later fetches each committed row once. If several tenants share the database, `tenant`
+    names the owner; the default is the first in stepd's configuration.
+    """
+
+    def __init__(self, connection: Any, *, tenant: str | None = None) -> None:
+        self._database = database_of(connection)
+        self._tenant = tenant
+
+    def submit(self, job: Mapping[str, Any]) -> str:
+        """Returns the id of the message that carries the job."""
+        for field in ("key", "on_settled", "transaction"):
+            if field in job:
+                raise errors.Refused(f"a job in an outbox cannot have `{field}`: remove it",
+                                     "not_in_outbox")
+        return self._write(job, kind="job", type=None, correlation=None)
+
+    def publish(self, type: str, body: Mapping[str, Any] | None = None, *,
+                correlation: str | None = None) -> str:
+        """Returns the message's id."""
+        if not type:
+            raise errors.Refused("a message needs a type", "not_in_outbox")
+        return self._write({} if body is None else body, kind="message", type=type,
+                           correlation=correlation)
+
+    def _write(self, content: Mapping[str, Any], **fields: str | None) -> str:
+        fields = {name: value or None for name, value in {"tenant": self._tenant, **fields}.items()}
+        for name, value in fields.items():
+            if value and (not isinstance(value, str) or len(value.encode()) > 200):
+                raise errors.Refused(f"the {name} must be a string of at most 200 bytes",
+                                     "not_in_outbox")
+        if not isinstance(content, Mapping):
+            raise errors.Refused("a job or a message's body must be a dict", "not_in_outbox")
+        text = encode(dict(content))
+        if len(text) > OUTBOX_BYTES_MAX:
+            raise errors.Refused(f"the {fields['kind']} has {len(text)} bytes: an outbox takes at "
+                                 f"most {OUTBOX_BYTES_MAX}", "not_in_outbox")
+        row_id = str(uuid.uuid4())
+        with self._database.translating():
+            self._database.require_transaction()
+            if not self._database.insert_outbox(row_id, fields, text):
+                raise errors.DatabaseFailed("stepd_outbox did not take the row: check its "
+                                            "triggers and rules", "not_written")
+        return row_id
