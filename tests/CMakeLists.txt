@@ -197,6 +197,7 @@ set_tests_properties(long/tidy PROPERTIES TIMEOUT 7200 SKIP_RETURN_CODE 77 LABEL
 
 add_subdirectory(model_checking)
 add_subdirectory(manual)
+add_subdirectory(clients)
 
 # The real daemon killed again and again while money moves, judged from outside. It takes longest by
 # far, so it starts first; `ctest -LE storm` leaves it out.
@@ -258,7 +259,8 @@ include(crash/cluster_storm.cmake)
 # Each case of the files in end_to_end is a test of its own, and so is each of the dashboard; the
 # name stands where it is registered.
 file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/end_to_end/*_test.py
-  ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/*_test.py ${CMAKE_CURRENT_SOURCE_DIR}/manual/*_test.py)
+  ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/*_test.py ${CMAKE_CURRENT_SOURCE_DIR}/manual/*_test.py
+  ${CMAKE_CURRENT_SOURCE_DIR}/clients/*_test.py)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${scripts})
 foreach(script ${scripts})
   file(STRINGS ${script} cases REGEX "^@case")

@@ -1,0 +1,3 @@
+add_executable(client_driver driver.cpp)
+target_link_libraries(client_driver PRIVATE stepd_client stepd_build_options SQLite::SQLite3
+  PkgConfig::libpq PkgConfig::mariadb PkgConfig::mongoc)

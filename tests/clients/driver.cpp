@@ -1,0 +1,312 @@
+/// The C++ application of the shared scenarios; see applications.py.
+
+#include <boost/algorithm/string.hpp>
+#include <boost/core/demangle.hpp>
+#include <chrono>
+#include <functional>
+#include <iostream>
+#include <memory>
+#include <stepd/client/client.hpp>
+#include <stepd/client/mariadb.hpp>
+#include <stepd/client/mongodb.hpp>
+#include <stepd/client/outbox.hpp>
+#include <stepd/client/postgres.hpp>
+#include <stepd/client/sqlite.hpp>
+#include <string>
+#include <vector>
+
+namespace {
+
+namespace json = boost::json;
+namespace client = stepd::client;
+using client::detail::text_at;
+
+/// The application's own failure.
+struct Declined : client::Error {
+  Declined() : Error({}) {}
+};
+
+/// The client returns an empty optional where the others throw.
+struct WaitTimeout : client::Error {
+  using Error::Error;
+};
+
+void pause_at(std::string_view point, const json::object& command) {
+  if (text_at(command, "pause") != point) return;
+  std::cout << R"({"paused": true})" << '\n' << std::flush;
+  std::string line;
+  std::getline(std::cin, line);
+}
+
+std::chrono::milliseconds timeout_of(const json::object& command) {
+  return std::chrono::milliseconds(
+      command.contains("timeout_ms") ? command.at("timeout_ms").as_int64() : 60'000);
+}
+
+client::Job job_of(const json::object& command) {
+  return client::Job(command.at("job").as_object());
+}
+
+std::vector<std::string> parts_of(const std::string& url) {
+  std::vector<std::string> parts;
+  boost::split(parts, url, boost::is_any_of(":/@?"), boost::token_compress_on);
+  return parts;
+}
+
+/// The application's connection.
+class Shop {
+ public:
+  Shop() = default;
+  Shop(const Shop&) = delete;
+  Shop& operator=(const Shop&) = delete;
+  virtual ~Shop() = default;
+  [[nodiscard]] virtual std::unique_ptr<client::Database> named(const std::string& name) = 0;
+  virtual void insert(const std::string& cart) = 0;
+  virtual void write_row(client::PreparedJob& job, const json::value& output) = 0;
+  [[nodiscard]] virtual client::Outbox outbox() = 0;
+};
+
+template <class Handle, class Database, auto close>
+class SqlShop final : public Shop {
+ public:
+  explicit SqlShop(Handle* handle) : handle_(handle, close) {}
+
+  std::unique_ptr<client::Database> named(const std::string& name) override {
+    return std::make_unique<Database>(handle_.get(), name);
+  }
+  void insert(const std::string& cart) override {
+    named("shop")->run("INSERT INTO orders VALUES ('" + cart + "')");
+  }
+  void write_row(client::PreparedJob& job, const json::value& output) override {
+    job.write_row(handle_.get(), output);
+  }
+  client::Outbox outbox() override { return client::Outbox(handle_.get()); }
+
+ private:
+  std::unique_ptr<Handle, decltype(close)> handle_;
+};
+
+class MongoShop final : public Shop {
+ public:
+  explicit MongoShop(const std::string& url)
+      : name_(parts_of(url).at(3)),
+        client_(mongoc_client_new(url.c_str()), mongoc_client_destroy),
+        session_(mongoc_client_start_session(client_.get(), nullptr, nullptr),
+                 mongoc_client_session_destroy),
+        database_(session_.get(), name_, "shop") {}
+
+  std::unique_ptr<client::Database> named(const std::string& name) override {
+    return std::make_unique<client::MongoDb>(session_.get(), name_, name);
+  }
+  void insert(const std::string& cart) override {
+    const Owned<bson_t> order(bson_new(), bson_destroy);
+    const Owned<bson_t> options(bson_new(), bson_destroy);
+    const Owned<mongoc_collection_t> orders(
+        mongoc_client_get_collection(client_.get(), name_.c_str(), "orders"),
+        mongoc_collection_destroy);
+    bson_append_utf8(order.get(), "cart", -1, cart.c_str(), -1);
+    bson_error_t error{};
+    if (!mongoc_client_session_append(session_.get(), options.get(), &error) ||
+        !mongoc_collection_insert_one(orders.get(), order.get(), options.get(), nullptr, &error)) {
+      throw std::runtime_error(error.message);
+    }
+  }
+  void write_row(client::PreparedJob& job, const json::value& output) override {
+    job.write_row(database_, output);
+  }
+  client::Outbox outbox() override { return client::Outbox(database_); }
+
+ private:
+  template <class Handle>
+  using Owned = std::unique_ptr<Handle, void (*)(Handle*)>;
+
+  std::string name_;
+  Owned<mongoc_client_t> client_;
+  Owned<mongoc_client_session_t> session_;
+  client::MongoDb database_;
+};
+
+std::unique_ptr<Shop> open_shop(const std::string& driver, const std::string& url) {
+  if (driver == "mongodb") return std::make_unique<MongoShop>(url);
+  if (driver == "postgres") {
+    return std::make_unique<SqlShop<PGconn, client::Postgres, &PQfinish>>(PQconnectdb(url.c_str()));
+  }
+  if (driver == "sqlite") {
+    sqlite3* handle = nullptr;
+    sqlite3_open(url.c_str(), &handle);
+    sqlite3_busy_timeout(handle, 60'000);
+    return std::make_unique<SqlShop<sqlite3, client::Sqlite, &sqlite3_close>>(handle);
+  }
+  const std::vector<std::string> parts = parts_of(url);  // mysql://USER:PASSWORD@HOST:PORT/NAME
+  MYSQL* const handle = mysql_init(nullptr);
+  if (mysql_real_connect(handle, parts.at(3).c_str(), parts.at(1).c_str(), parts.at(2).c_str(),
+                         parts.at(5).c_str(), static_cast<unsigned int>(std::stoi(parts.at(4))),
+                         nullptr, 0) == nullptr) {
+    throw std::runtime_error(mysql_error(handle));
+  }
+  return std::make_unique<SqlShop<MYSQL, client::MariaDb, &mysql_close>>(handle);
+}
+
+class Application {
+ public:
+  json::value perform(const json::object& command) {
+    const std::string name = text_at(command, "do");
+    const std::string id = text_at(command, "id");
+    if (name == "run") return wait(client_->submit(job_of(command)).id, command);
+    if (name == "wait") return wait(id, command);
+    if (name == "job") return client_->job(id).json();
+    if (name == "follow") return follow(id, command);
+    if (name == "act") return json::value(act(text_at(command, "verb"), id).job);
+    if (name == "simple") return simple(command);
+    if (name == "manual") return manual(command);
+    if (name == "submit") {
+      const client::Submitted made = client_->submit(job_of(command));
+      return json::object{{"id", made.id}, {"existing", made.existing}};
+    }
+    if (name == "event") {
+      const auto sent =
+          client_->send_event(text_at(command, "key"), command.at("data"), {.id = id});
+      return json::object{{"repeated", sent.repeated}};
+    }
+    if (name == "publish") {
+      const auto sent =
+          client_->publish(text_at(command, "type"), command.at("body").as_object(), {.id = id});
+      return json::object{{"repeated", sent.repeated}};
+    }
+    if (name == "connect") connect(command);
+    if (name == "open") shop_ = open_shop(text_at(command, "driver"), text_at(command, "url"));
+    if (name == "delete") client_->remove(id);
+    if (name == "outbox") outbox(command);
+    if (name == "nested") in_transaction(command, [&] { simple(command); });
+    return nullptr;
+  }
+
+ private:
+  void connect(const json::object& command) {
+    client_ = std::make_unique<client::Client>(
+        text_at(command, "server"), client::Settings{.tenant = text_at(command, "tenant"),
+                                                     .token_file = text_at(command, "token_file"),
+                                                     .timeout = timeout_of(command)});
+  }
+
+  json::value wait(const std::string& id, const json::object& command) {
+    const auto settled = client_->wait_for(id, timeout_of(command));
+    if (!settled) throw WaitTimeout(client::Refusal::own("wait_timeout", "", id));
+    return settled->json();
+  }
+
+  json::value follow(const std::string& id, const json::object& command) {
+    json::array rows;
+    const client::JobRecord settled = client_->follow(id, [&](const client::JobNews& news) {
+      if (news.kind != "journal") return;
+      rows.push_back(news.content.at("row"));
+      if (rows.size() == 1) pause_at("row", command);
+    });
+    return json::object{{"rows", rows}, {"state", settled.state()}};
+  }
+
+  client::VerbAnswer act(const std::string& verb, const std::string& id) {
+    const client::Request request{.reason = "test"};
+    if (verb == "cancel") return client_->cancel(id, request);
+    if (verb == "pause") return client_->pause(id, request);
+    if (verb == "resume") return client_->resume(id, request);
+    if (verb == "retry") return client_->retry(id, {}, request);
+    if (verb == "skip") return client_->skip(id, "it", request);
+    if (verb == "abandon") return client_->abandon(id, "it", request);
+    if (verb == "resolve") return client_->resolve(id, "it", client::Truth::done, request);
+    if (verb == "priority") return client_->set_priority(id, 7, request);
+    return verb == "rerun" ? client_->rerun(id, {}, request) : client_->undo(id, request);
+  }
+
+  json::value insert_order(const json::object& command) {
+    pause_at("row", command);
+    shop_->insert(text_at(command, "cart"));
+    pause_at("order", command);
+    if (text_at(command, "then") == "fail") throw Declined();
+    if (text_at(command, "then") == "commit") commit();
+    return command.at("output");
+  }
+
+  void commit() {
+    if (!shop_->named("shop")->commit()) throw std::runtime_error("the reply to COMMIT was lost");
+  }
+
+  void in_transaction(const json::object& command, const std::function<void()>& write) {
+    const auto database = shop_->named("shop");
+    if (!command.contains("begin")) database->begin();
+    try {
+      write();
+    } catch (const client::Error&) {
+      database->roll_back();
+      throw;
+    }
+    pause_at("written", command);
+    commit();
+    pause_at("committed", command);
+  }
+
+  json::value simple(const json::object& command) {
+    const client::Transacted done =
+        client_->transaction(*shop_->named(text_at(command, "name")), job_of(command),
+                             [&] { return insert_order(command); });
+    return json::object{
+        {"job", done.job}, {"repeated", done.repeated}, {"confirmed", done.confirmed}};
+  }
+
+  json::value manual(const json::object& command) {
+    client::PreparedJob start = client_->prepare(text_at(command, "name"), job_of(command));
+    if (start.committed()) return json::object{{"job", start.id()}, {"repeated", true}};
+    pause_at("prepared", command);
+    in_transaction(command, [&] {
+      const bool row_first = command.contains("row_first");
+      shop_->write_row(start, row_first ? json::value() : command.at("output"));
+      const json::value output = insert_order(command);
+      if (row_first) start.write_output(*shop_->named("shop"), output);
+    });
+    return json::object{{"job", start.id()}, {"repeated", false}, {"confirmed", start.submit()}};
+  }
+
+  void outbox(const json::object& command) {
+    in_transaction(command, [&] {
+      const client::Outbox outbox = shop_->outbox();
+      outbox.submit(job_of(command));
+      outbox.publish("shop.ordered", command.at("output").as_object(), text_at(command, "cart"));
+      insert_order(command);
+    });
+  }
+
+  std::unique_ptr<client::Client> client_;
+  std::unique_ptr<Shop> shop_;
+};
+
+json::object reply_to(const client::Error& error) {
+  std::string type = boost::core::demangle(typeid(error).name());
+  type.erase(0, type.rfind(':') + 1);
+  const auto* const unsure = dynamic_cast<const client::Unsure*>(&error);
+  return {{"error", type},
+          {"message", error.what()},
+          {"code", error.code()},
+          {"job", error.job()},
+          {"key", unsure == nullptr ? std::string() : unsure->key()}};
+}
+
+}  // namespace
+
+int main() try {
+  mongoc_init();
+  Application application;
+  for (std::string line; std::getline(std::cin, line);) {
+    json::object reply;
+    try {
+      json::value result = application.perform(json::parse(line).as_object());
+      reply["result"] = std::move(result);
+    } catch (const client::Error& error) {
+      reply = reply_to(error);
+    }
+    std::cout << reply << '\n' << std::flush;
+  }
+  return 0;
+} catch (const std::exception& error) {
+  std::cerr << "client_driver: " << error.what() << '\n';
+  return 1;
+}

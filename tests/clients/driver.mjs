@@ -1,0 +1,147 @@
+// The Node.js application of the shared scenarios; see applications.py.
+
+import { createInterface } from "node:readline";
+
+import { Client, Outbox, StepdError } from "../../sdk/node/lib/index.js";
+import { parse, stringify } from "../../sdk/node/lib/json.js";
+
+/** The application's own failure. */
+class Declined extends Error {
+  name = "Declined";
+}
+
+const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+let client;
+let shop;
+
+async function pauseAt(point, command) {
+  if (command.pause !== point) return;
+  console.log('{"paused": true}');
+  await lines.next();
+}
+
+function sqlShop(connection) {
+  return {
+    connection,
+    begin: () => connection.query("BEGIN"),
+    insert: (given, cart) => given.query(`INSERT INTO orders VALUES ('${cart}')`),
+    end: (commit, given = connection) => given.query(commit ? "COMMIT" : "ROLLBACK"),
+  };
+}
+
+async function openShop(driver, url) {
+  if (driver === "mongodb") {
+    const mongo = new (await import("mongodb")).MongoClient(url);
+    const [session, db] = [mongo.startSession(), mongo.db()];
+    return {
+      connection: { session, db },
+      begin: (w = "majority") => session.startTransaction({ writeConcern: { w } }),
+      insert: (_, cart) => db.collection("orders").insertOne({ cart }, { session }),
+      end: (commit) => (commit ? session.commitTransaction() : session.abortTransaction()),
+    };
+  }
+  const library = (await import(driver.startsWith("pg") ? "pg" : "mysql2/promise")).default;
+  // With one connection in a pool, a scenario hangs if the client does not give it back.
+  if (driver === "pg pool") return sqlShop(new library.Pool({ connectionString: url, max: 1 }));
+  if (driver === "mysql2 pool") return sqlShop(library.createPool(`${url}?connectionLimit=1`));
+  const connection =
+    await (driver === "pg" ? new library.Client(url) : library.createConnection(url));
+  connection.on("error", () => {});
+  if (driver === "pg") await connection.connect();
+  return sqlShop(connection);
+}
+
+async function insertOrder(connection, c) {
+  await pauseAt("row", c);
+  await shop.insert(connection, c.cart);
+  await pauseAt("order", c);
+  if (c.then === "fail") throw new Declined();
+  if (c.then === "commit") await shop.end(true, connection);
+  return c.output;
+}
+
+async function inTransaction(c, write) {
+  if (c.begin ?? true) await shop.begin(...c.w ?? []);
+  try {
+    await write(shop.connection);
+  } catch (error) {
+    if (c.begin ?? true) await shop.end(false);
+    throw error;
+  }
+  await pauseAt("written", c);
+  await shop.end(true);
+  await pauseAt("committed", c);
+}
+
+async function all(items) {
+  const list = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
+
+const commands = {
+  connect(c) {
+    client = new Client({
+      server: c.server, tenant: c.tenant, tokenFile: c.token_file, caFile: c.ca_file,
+      timeout: c.timeout_ms ?? 60_000,
+    });
+  },
+  async open(c) {
+    shop = await openShop(c.driver, c.url);
+  },
+  run: (c) => client.run(c.job, { timeout: c.timeout_ms }),
+  submit: (c) => client.submit(c.job),
+  job: (c) => client.job(c.id),
+  wait: (c) => client.wait(c.id, { timeout: c.timeout_ms }),
+  async follow(c) {
+    const rows = [];
+    for await (const { kind, data } of client.follow(c.id)) {
+      if (kind === "settled") return { rows, state: data.state };
+      if (kind === "journal" && rows.push(data.row) === 1) await pauseAt("row", c);
+    }
+  },
+  search: async (c) => (await all(client.search(c.filter))).map((job) => job.id),
+  event: (c) => client.sendEvent(c.key, c.data, { id: c.id }),
+  publish: (c) => client.publish(c.type, c.body, { id: c.id }),
+  async act(c) {
+    const more = { skip: ["it"], abandon: ["it"], resolve: ["it", "done"], priority: [7] };
+    const verb = c.verb.replace("priority", "setPriority");
+    return (await client[verb](c.id, ...more[c.verb] ?? [], { reason: "test" })).job ?? c.id;
+  },
+  delete: (c) => client.delete(c.id),
+  simple: (c) => client.transaction(shop.connection, c.name, c.job, (it) => insertOrder(it, c)),
+  async manual(c) {
+    const start = await client.prepare(c.name, c.job);
+    if (start.committed) return { job: start.id, repeated: true };
+    await pauseAt("prepared", c);
+    await inTransaction(c, async (connection) => {
+      await start.writeRow(connection, c.row_first ? undefined : c.output);
+      const output = await insertOrder(connection, c);
+      if (c.row_first) await start.writeOutput(connection, output);
+    });
+    return { job: start.id, repeated: false, confirmed: await start.submit() };
+  },
+  outbox: (c) => inTransaction(c, async (connection) => {
+    const outbox = new Outbox(connection);
+    await outbox.submit(c.job);
+    await outbox.publish("shop.ordered", c.output, { correlation: c.cart });
+    await insertOrder(connection, c);
+  }),
+  nested: (c) => inTransaction(c, () => commands.simple(c)),
+  async together(c) {
+    const runs = await Promise.allSettled(c.orders.map(commands.simple));
+    return runs.map((run) => run.reason?.code ?? run.status);
+  },
+};
+
+for (let line = await lines.next(); !line.done; line = await lines.next()) {
+  const command = parse(line.value);
+  try {
+    console.log(stringify({ result: await commands[command.do](command) ?? null }));
+  } catch (error) {
+    if (!(error instanceof StepdError || error instanceof Declined)) throw error;
+    const { name, message, code = "", job, key } = error;
+    console.log(stringify({ error: name, message, code, job, key }));
+  }
+}
+process.exit();

@@ -1,0 +1,208 @@
+"""The same requests through the C++, Python and Node.js clients."""
+
+import json
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+from applications import EXACT, Application  # noqa: E402
+from case import (  # noqa: E402
+    case, listen_on_port, main, require, shown, step, submit, wait_for, wait_for_state,
+)
+from relay import Relay  # noqa: E402
+
+PLUGINS = ("demo", "wait")
+NOOP = {"steps": [step("it", "demo.noop")]}
+ECHO = {**NOOP, "args": EXACT, "output": {"$ref": "/args"}}
+
+
+def waiting_for(key, **more):
+    return {"steps": [step("it", "wait.event", {"key": key})],
+            "output": {"$ref": "/steps/it/output/data"}, **more}
+
+
+def jobs_named(daemon, name):
+    return [job["id"] for job in daemon.get(f"/v1/jobs?name={name}")["jobs"]]
+
+
+def jobs_and_errors(daemon, app):
+    done = app.ask("run", job=ECHO)
+    require((done["state"], done["output"]) == ("succeeded", EXACT), done)
+    require(shown(daemon, done["id"])["args"] == EXACT, "stepd got other values")
+    require(app.ask("wait", id=done["id"], timeout_ms=0)["state"] == "succeeded", "not settled")
+    require(app.ask("run", job={"steps": [step("it", "demo.refuse")]})["state"] == "failed", "ran")
+    daemon.stepctl("apply", "-", given=json.dumps({"kind": "workflow", "name": "greet", "steps": [
+        step("it", "demo.greet", {"name": {"$ref": "/args/who"}})]}))
+    greeted = app.ask("run", job={"workflow": "greet", "args": {"who": "Ada"}})
+    require(greeted["output"] == {"text": "hello Ada"}, greeted)
+
+    first, second = (app.ask("submit", job={**NOOP, "key": "k"}) for _ in range(2))
+    require((first["existing"], second["existing"], second["id"]) == (False, True, first["id"]),
+            second)
+    taken = app.fails("KeyTaken", "key_taken", "submit", job={**ECHO, "key": "k"})
+    require(taken["job"] == first["id"], taken)
+    app.fails("Refused", "duplicate_step", "submit", job={"steps": NOOP["steps"] * 2},
+              says="/steps/1/id")
+    app.fails("Refused", None, "submit", job={**NOOP, "args": {"large": "x" * (17 << 20)}})
+    app.fails("WrongState", "wrong_state", "act", verb="pause", id=done["id"])
+    app.ask("delete", id=done["id"])
+    app.fails("NotFound", None, "job", id=done["id"])
+    app.fails("NotFound", None, "follow", id=done["id"])
+    app.fails("Refused", "bad_address", "connect", server="localhost", says="unix:PATH")
+
+
+def events_and_messages(daemon, app):
+    job = app.ask("submit", job=waiting_for("go"))["id"]
+    require(app.fails("WaitTimeout", None, "wait", id=job, timeout_ms=50)["job"] == job, "no id")
+    app.fails("WaitTimeout", None, "run", job=waiting_for("never"), timeout_ms=50)
+    sent = [app.ask("event", key="go", data=EXACT, id="e")["repeated"] for _ in range(2)]
+    require(sent == [False, True], sent)
+    require(app.ask("wait", id=job, timeout_ms=60_000)["output"] == EXACT, "other data arrived")
+    published = [app.ask("publish", type="a.b", body=EXACT, id="m")["repeated"] for _ in range(2)]
+    require(published == [False, True] and daemon.get("/v1/messages/m")["body"] == EXACT, published)
+    app.fails("KeyTaken", "message_id_taken", "publish", type="a.b", body={}, id="m")
+
+
+def search(daemon, app):
+    later = {**NOOP, "delay": "1d", "tags": {"customer": "a&b c+d"}}
+    status, text = daemon.ask("POST", "/v1/jobs:batch", f"{json.dumps(later)}\n" * 203,
+                              "application/x-ndjson")
+    require(status == 200, text)
+    made = sorted((json.loads(line)["id"] for line in text.splitlines()), reverse=True)
+    found = app.ask("search", filter={"tags": later["tags"], "attention": False,
+                                      "state": ["waiting", "queued"]})
+    require(found == made, f"{len(found)} jobs were found")
+
+
+def actions(daemon, app):
+    job = submit(daemon, waiting_for("never"))
+    wait_for_state(daemon, job, "waiting")
+    for verb, state in (("priority", "waiting"), ("pause", "paused"), ("resume", "waiting"),
+                        ("cancel", "cancelled")):
+        app.ask("act", verb=verb, id=job)
+        require(wait_for_state(daemon, job, state)["priority"] == 7, "the priority is not set")
+    for verb, state in (("skip", "succeeded"), ("abandon", "failed"), ("retry", "succeeded")):
+        job = submit(daemon, {"steps": [step("it", "demo.flaky", {"failures": 1},
+                                             retry={"initial": "1h", "max": "1h"})]})
+        wait_for_state(daemon, job, "waiting")
+        app.ask("act", verb=verb, id=job)
+        wait_for_state(daemon, job, state)
+    job = submit(daemon, {"steps": [step("it", "demo.flaky", {"failures": 1}, pivot=True,
+                                         retry={"attempts_max": 1})]})
+    wait_for_state(daemon, job, "parked")
+    app.ask("act", verb="resolve", id=job)
+    wait_for_state(daemon, job, "succeeded")
+    job = app.ask("run", job={"steps": [step("it", "demo.undoable", {"note": "n"})]})["id"]
+    again = app.ask("act", verb="rerun", id=job)
+    require(wait_for_state(daemon, again, "succeeded")["origin"]["job"] == job, "it is no rerun")
+    wait_for_state(daemon, app.ask("act", verb="undo", id=again), "compensated")
+
+
+def lost_responses(daemon, app):
+    relay = Relay(str(daemon.socket), str(daemon.place / "relay"))
+    app.ask("connect", server=relay.address)
+    for do in ("submit", "run"):
+        trap = relay.trap(b"POST /v1/jobs", "response").release(forward=False)
+        job = app.ask(do, job={**NOOP, "name": do})["id"]
+        trap.wait()
+        require(jobs_named(daemon, do) == [job], "the retry had another key")
+    wait_for_state(daemon, job, "succeeded")
+    relay.trap(b":rerun", "response").release(forward=False)
+    again = app.ask("act", verb="rerun", id=job)
+    require(jobs_named(daemon, "run") == [again, job], "the retry had another request id")
+
+    # stepd answers at once, with the job unsettled.
+    relay.replace = (b"wait=30000ms", b"wait=00000ms")
+    trap = relay.trap(b":watch", "request").release(forward=True)
+    app.send("run", job=waiting_for("later"))
+    trap.wait()
+    daemon.stepctl("event", "send", "later", "--data", "5")
+    require(app.result()["output"] == 5, "run did not wait for the job")
+
+    app.ask("connect", server=relay.address, timeout_ms=300)
+    trap = relay.trap(b"POST /v1/jobs", "response", every_time=True).release(forward=False)
+    key = app.fails("Unsure", "unsure", "submit", job={**NOOP, "name": "unsure"})["key"]
+    trap.wait()
+    app.ask("connect")
+    job = app.ask("submit", job={**NOOP, "name": "unsure", "key": key})["id"]
+    require(jobs_named(daemon, "unsure") == [job], "the error names another key")
+
+
+def tokens_and_tenants(daemon, app, port):
+    token = daemon.place / "token"
+    token.write_text(daemon.stepctl("token", "add", "app", "--role", "operate").stdout, "utf-8")
+    tls = app.language != "c++"
+    settings = {"server": f"{'tls' if tls else 'tcp'}:127.0.0.1:{port}", "tenant": "acme"}
+    if tls:
+        app.ask("connect", **settings, token_file=str(token))
+        app.fails("NotAllowed", "cannot_connect", "submit", job=NOOP, says="certificate")
+        settings["ca_file"] = str(daemon.place / "cert.pem")
+    app.ask("connect", **settings)
+    app.fails("NotAllowed", None, "submit", job=NOOP)
+    app.ask("connect", **settings, token_file=str(token))
+    job = app.ask("run", job=NOOP)["id"]
+    require(app.ask("job", id=job)["tenant"] == "acme", "the tenant was not sent")
+    app.ask("connect")
+    app.fails("NotFound", None, "job", id=job)
+
+
+def restart(daemon, app):
+    job = app.ask("submit", job=waiting_for("restarted"))["id"]
+    with Application(daemon, app.language) as follower, Application(daemon, app.language) as runner:
+        for other in (follower, runner):
+            other.ask("connect")
+        follower.send("follow", id=job, pause="row")
+        follower.paused()
+        follower.go_on()
+        runner.send("run", job=waiting_for("restarted", name="interrupted"))
+        wait_for("the job is stored", lambda: jobs_named(daemon, "interrupted"))
+        daemon.kill()
+        app.ask("connect", timeout_ms=100)
+        app.fails("Unreachable", "unreachable", "submit", job=NOOP, says=daemon.server)
+        daemon.start()
+        for _ in range(2):
+            daemon.stepctl("event", "send", "restarted")
+        followed = follower.result()
+        rows = [row["row"] for row in daemon.get(f"/v1/jobs/{job}/journal")["rows"]]
+        require(followed == {"rows": rows, "state": "succeeded"}, f"{followed} for {rows}")
+        ran = runner.result()
+        require(ran["state"] == "succeeded", ran)
+        require(jobs_named(daemon, "interrupted") == [ran["id"]], "the retry had another key")
+
+
+def scenarios(daemon, language):
+    if language != "c++":
+        subprocess.run(
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test "
+            "-addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem".split(),
+            cwd=daemon.place, check=True, capture_output=True)
+        (daemon.place / "stepd.toml").write_text(
+            '[tls]\ncertificate = "cert.pem"\nkey = "key.pem"\n', "utf-8")
+    port = listen_on_port(daemon, "tcp" if language == "c++" else "tls")
+    with Application(daemon, language) as app:
+        app.ask("connect")
+        for scenario in (jobs_and_errors, events_and_messages, actions, lost_responses):
+            scenario(daemon, app)
+        if language != "c++":  # its client has only `get` for this
+            search(daemon, app)
+        tokens_and_tenants(daemon, app, port)
+        restart(daemon, app)
+
+
+@case("the C++ client runs jobs and acts on them and repeats lost requests", PLUGINS)
+def _(daemon):
+    scenarios(daemon, "c++")
+
+
+@case("the Python client runs jobs and acts on them and repeats lost requests", PLUGINS)
+def _(daemon):
+    scenarios(daemon, "python")
+
+
+@case("the Node client runs jobs and acts on them and repeats lost requests", PLUGINS)
+def _(daemon):
+    scenarios(daemon, "node")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
