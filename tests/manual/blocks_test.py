@@ -27,6 +27,8 @@ from postgres import Postgres  # noqa: E402
 
 # These tests run all of a page.
 PAGE_RUN_BY = {
+    "guides/node.md": "tests/clients/projects_test.py",
+    "guides/python.md": "tests/clients/projects_test.py",
     "guides/plugins.md": "tests/sdk/tutorial/follow.py",
     "guides/other-languages.md": "tests/manual/steps_test.py",
 }

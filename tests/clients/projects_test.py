@@ -1,0 +1,140 @@
+"""New projects outside the source tree, which install a package and follow its guide.
+
+In a guide, a code block is saved under the name in its first line, a shell block is run, and a text
+block is the output of the shell block before it.
+"""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+from applications import (  # noqa: E402
+    HERE, NODE_MODULES, PYTHON, TREE, environment_of, install_node_modules,
+)
+from broker_servers import free_ports  # noqa: E402
+from case import case, main, require, require_in, wait_for  # noqa: E402
+from postgres import Postgres  # noqa: E402
+
+
+class Project:
+    """`~/stepd` is a git repository with the packages; the project is in `~/shop`."""
+
+    def __init__(self, daemon, **variables):
+        self.daemon = daemon
+        self.folder = daemon.place / "shop"
+        self.folder.mkdir()
+        for package in ("python", "node"):
+            shutil.copytree(TREE / "sdk" / package, daemon.place / "stepd/sdk" / package,
+                            ignore=shutil.ignore_patterns("build", "*.egg-info", "__pycache__"))
+        self.environment = environment_of(daemon) | variables | {
+            "HOME": str(daemon.place),
+            "PATH": f"{self.folder}/venv/bin:{daemon.build}/bin:{os.environ['PATH']}"}
+        self.environment.pop("PYTHONPATH", None)
+        self.shell("cd ~/stepd; git init -q; git add .; "
+                   "git -c user.name=test -c user.email=test@localhost commit -qm test")
+
+    def shell(self, commands):
+        done = subprocess.run(["bash", "-euo", "pipefail", "-c", commands], cwd=self.folder,
+                              env=self.environment, stdin=subprocess.DEVNULL, capture_output=True,
+                              text=True, check=False, timeout=200)
+        require(done.returncode == 0, f"{commands}\n{done.stdout}{done.stderr}")
+        return done.stdout
+
+    def follow(self, page, replacements, installed=lambda: None):
+        """`installed` runs after the first shell block."""
+        text = (TREE / "docs/guides" / page).read_text("utf-8")
+        replacements |= {"7070": str(*free_ports(1)),
+                         "~/.local/state/stepd": str(self.daemon.state)}
+        for old, new in replacements.items():
+            text = text.replace(old, new)
+        blocks = re.findall(r"(?ms)^```(\w+)\n(.*?)^```", text)
+        (self.daemon.place / "stepd.toml").write_text(dict(blocks)["toml"], "utf-8")
+        self.daemon.start()
+        with contextlib.ExitStack() as running:
+            for number, (language, block) in enumerate(blocks):
+                if language == "sh" and "shop_steps" in block:
+                    self.serve(block, running)
+                elif language == "sh":
+                    output = self.shell(block)
+                elif language == "text":
+                    require(output == block, f"the guide says:\n{block}but the output is:\n{output}")
+                elif language != "toml":
+                    (self.folder / block.split()[1]).write_text(block, "utf-8")
+                if number == 0:
+                    installed()
+            wait_for("the job from the outbox has run", lambda: "charged order 4" in self.served())
+        require(self.served().splitlines() == ["charged order 1", "charged order 2",
+                                               "refunded order 2", "charged order 4"], self.served())
+        wait_for("the message from the outbox is published",
+                 lambda: self.daemon.get("/v1/messages?type=shop.ordered")["messages"])
+
+    def serve(self, command, running):
+        with (self.folder / "served").open("wb") as log:
+            server = subprocess.Popen(["bash", "-c", "exec " + command], cwd=self.folder,
+                                      env=self.environment, stdout=log)
+        running.callback(server.wait)
+        running.callback(server.kill)
+        wait_for("stepd knows the steps",
+                 lambda: self.daemon.ask("GET", "/v1/step-types/shop.charge")[0] == 200,
+                 interval=0.2)
+
+    def served(self):
+        return (self.folder / "served").read_text("utf-8")
+
+
+@case("a new Python project places an order and serves a compensated step",
+      ("demo", "remote", "sqlite"))
+def _(daemon):
+    # Debian's pip, setuptools and build, without a registry. For pip, "0" turns isolation off.
+    project = Project(daemon, PIP_NO_INDEX="1", PIP_NO_BUILD_ISOLATION="0")
+    project.shell(f"{PYTHON} -m venv --without-pip --system-site-packages venv")
+
+    def from_git():
+        require_in(str(project.folder / "venv"), project.shell(
+            "python3 -c 'import stepd.steps; print(stepd.__file__)'"))
+
+    project.follow("python.md", {"/srv/shop": str(project.folder)}, from_git)
+    record, = project.folder.glob("venv/**/stepd-*.dist-info/RECORD")
+    require_in(["stepd/py.typed", "LICENSE"], record.read_text("utf-8"))
+    require_in(".whl", record.with_name("direct_url.json").read_text("utf-8"))
+
+
+def job_fields(schema):
+    """TypeScript that compiles only if the package's types have the fields of the job format."""
+    return "".join(
+        f"export const {name}: Record<keyof import('stepd').{name}, 1> = "
+        f"{json.dumps(dict.fromkeys(part['properties'], 1))};\n"
+        for name, part in (("JobToSubmit", schema), ("StepToSubmit", schema["$defs"]["step"]),
+                           ("RetryPolicy", schema["$defs"]["retry"])))
+
+
+@case("a new Node project places an order and serves a compensated step and has types",
+      ("demo", "postgres", "remote"))
+def _(daemon):
+    install_node_modules()
+    with Postgres(daemon.build, fsync="off") as server:
+        url = server.new_database("shop")
+        project = Project(daemon, DATABASE_URL=url, npm_config_offline="true",
+                          npm_config_audit="false", npm_config_update_notifier="false")
+        (project.folder / "package.json").write_text('{"private": true}', "utf-8")
+        # The project finds the drivers and tools in its parent folder.
+        (daemon.place / "node_modules").symlink_to(NODE_MODULES)
+        project.follow("node.md", {"postgresql://stepd@localhost/shop": url})
+
+    references = re.findall(r'"\$ref": ?"(.*?)"', (project.folder / "openapi.json").read_text())
+    require({one.partition("/")[0] for one in references} == {"#"}, "it is not self-contained")
+    shutil.copy(HERE / "typed.mts", project.folder)
+    shutil.copytree(TREE / "sdk/node", project.folder / "source")
+    (project.folder / "fields.cts").write_text(job_fields(daemon.get("/v1/job.schema.json")))
+    # --skipLibCheck would skip the generated file, which is therefore checked as a source.
+    project.shell("mv stepd-api.d.ts stepd-api.mts; ../node_modules/.bin/tsc --noEmit --strict "
+                  "--allowJs --skipLibCheck --target es2022 --module node16 typed.mts fields.cts")
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,45 @@
+// Only compiled, in the project of projects_test.py: `stepd` is the installed package, `source` is
+// sdk/node, and stepd-api.mts was generated from the daemon's OpenAPI document.
+
+import type { ClientSession, Db } from "mongodb";
+import type * as mysql from "mysql2/promise";
+import type * as pg from "pg";
+import * as stepd from "stepd";
+import * as steps from "stepd/steps";
+
+import clientSource from "./source/lib/index.js";
+import stepsSource from "./source/lib/steps.js";
+import type { components, paths } from "./stepd-api.mjs";
+
+export const implementsClient: Omit<typeof stepd, "default"> = clientSource;
+export const implementsSteps: Omit<typeof steps, "default"> = stepsSource;
+
+type Body = paths["/v1/jobs"]["post"]["requestBody"]["content"]["application/json"];
+export const job: Body = {
+  steps: [{ id: "a", step: "demo.greet", args: { name: "Ada" }, retry: { initial: "1s" } }],
+};
+// @ts-expect-error: a step needs an id
+export const withoutId: Body = { steps: [{ step: "demo.noop" }] };
+
+type Schemas = components["schemas"];
+export const responses = (
+  found: Schemas["Job"], line: Schemas["JobLine"], sent: Schemas["EventSent"],
+  published: Schemas["MessagePublished"], acted: Schemas["VerbAnswer"],
+): [stepd.Job, stepd.JobSummary, stepd.EventSent, stepd.MessagePublished, stepd.ActionResult] =>
+  [found, line, sent, published, acted];
+
+export async function use(client: stepd.Client, postgres: pg.Pool, single: pg.Client,
+  pool: mysql.Pool, connection: mysql.Connection, session: ClientSession, db: Db) {
+  const done = await client.run<{ text: string }>(job);
+  // @ts-expect-error: the field is `steps`
+  await client.submit({ stpes: [] });
+  await client.transaction(postgres, "shop", job, (it) => it satisfies pg.PoolClient);
+  await client.transaction(single, "shop", job, (it) => it satisfies pg.Client);
+  await client.transaction(pool, "shop", job, (it) => it satisfies mysql.PoolConnection);
+  await client.transaction(connection, "shop", job, (it) => it satisfies mysql.Connection);
+  await client.transaction({ session, db }, "shop", job, (it) => it satisfies ClientSession);
+  // @ts-expect-error: the callback's parameter is typed
+  await client.transaction(postgres, "shop", job, (it) => it.qeury("SELECT 1"));
+  for (const it of [single, connection, { session, db }]) await new stepd.Outbox(it).submit(job);
+  return done.output?.text.length;
+}
