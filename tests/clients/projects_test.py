@@ -62,14 +62,15 @@ class Project:
                 elif language == "sh":
                     output = self.shell(block)
                 elif language == "text":
-                    require(output == block, f"the guide says:\n{block}but the output is:\n{output}")
+                    require(output == block, f"the guide has:\n{block}the output is:\n{output}")
                 elif language != "toml":
                     (self.folder / block.split()[1]).write_text(block, "utf-8")
                 if number == 0:
                     installed()
             wait_for("the job from the outbox has run", lambda: "charged order 4" in self.served())
-        require(self.served().splitlines() == ["charged order 1", "charged order 2",
-                                               "refunded order 2", "charged order 4"], self.served())
+        require(self.served().splitlines() == [
+            "charged order 1", "charged order 2", "refunded order 2", "charged order 4"],
+            self.served())
         wait_for("the message from the outbox is published",
                  lambda: self.daemon.get("/v1/messages?type=shop.ordered")["messages"])
 

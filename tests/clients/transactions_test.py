@@ -85,8 +85,8 @@ class Shop:
 
     def audit(self):
         wanted = sorted(self.committed)
-        require(sorted(self.read_orders()) == wanted,
-                f"these orders differ: {set(self.read_orders()) ^ self.committed or 'one is twice'}")
+        orders = sorted(self.read_orders())
+        require(orders == wanted, f"the orders are {orders}, not {wanted}")
 
         def messages():
             return self.daemon.get("/v1/messages?type=shop.ordered&limit=1000")["messages"]
@@ -275,7 +275,8 @@ def concurrent_calls(shop, seller):
     """In Node.js, two calls must not share the transaction of one connection."""
     orders = [shop.order(), shop.order()]
     results = seller.app.ask("together", orders=orders)
-    require(results == ["fulfilled", "fulfilled" if seller.is_pool else "transaction_open"], results)
+    require(results == ["fulfilled", "fulfilled" if seller.is_pool else "transaction_open"],
+            results)
     for order in orders[:1 + seller.is_pool]:
         shop.expect(order)
 

@@ -365,7 +365,7 @@ class Mongo(Database):
     def insert_outbox(self, row_id: str, fields: dict[str, str | None], content: bytes) -> bool:
         self._name_document("stepd_outbox", "NAME", outbox=True)
         self._database.stepd_outbox.update_one(
-            {"_id": row_id}, {"$setOnInsert": {**fields, "content": content.decode()},
+            {"_id": row_id}, {"$setOnInsert": dict(fields, content=content.decode()),
                               "$currentDate": {"number": {"$type": "timestamp"}}},
             upsert=True, session=self.connection)
         return True

@@ -32,7 +32,8 @@ class Job(dict[str, Any]):
 
     def step(self, step_id: str) -> dict[str, Any]:
         """A step with its `state`, `output` and `error`. Raises KeyError for an unknown id."""
-        return {step["id"]: step for step in self["steps"]}[step_id]
+        steps: dict[str, dict[str, Any]] = {step["id"]: step for step in self["steps"]}
+        return steps[step_id]
 
 
 @dataclass(frozen=True)
