@@ -24,7 +24,9 @@ def _events(lines: Iterable[bytes]) -> Iterator[dict[str, Any]]:
         name, _, value = line.decode().rstrip("\r\n").partition(":")
         if name:
             fields[name] = value.removeprefix(" ")
-        elif not line.strip():
+        elif line.strip():
+            yield {}
+        else:
             yield fields
             fields = {}
 
