@@ -36,7 +36,8 @@ def install_node_modules():
 def environment_of(daemon):
     """Nothing in it leads a client anywhere but to this daemon."""
     return {name: value for name, value in os.environ.items() if not name.startswith("STEPD_")} | {
-        "STEPD_SERVER": daemon.server, "no_proxy": "*"}
+        "STEPD_SERVER": daemon.server, "no_proxy": "*",
+        "MONGOC_DISABLE_SHM": "1"}  # a killed libmongoc would leave a file in /dev/shm
 
 
 class Application:

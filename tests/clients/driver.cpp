@@ -13,6 +13,7 @@
 #include <stepd/client/postgres.hpp>
 #include <stepd/client/sqlite.hpp>
 #include <string>
+#include <type_traits>
 #include <vector>
 
 namespace {
@@ -67,15 +68,17 @@ class Shop {
 };
 
 template <class Handle, class Database, auto close>
-class SqlShop final : public Shop {
+class ShopOn final : public Shop {
  public:
-  explicit SqlShop(Handle* handle) : handle_(handle, close) {}
+  explicit ShopOn(Handle* handle) : handle_(handle, close) {}
 
   std::unique_ptr<client::Database> named(const std::string& name) override {
     return std::make_unique<Database>(handle_.get(), name);
   }
   void insert(const std::string& cart) override {
-    named("shop")->run("INSERT INTO orders VALUES ('" + cart + "')");
+    named("shop")->run(std::is_same_v<Database, client::MongoDb>
+                           ? R"({"insert": "orders", "documents": [{"cart": ")" + cart + R"("}]})"
+                           : "INSERT INTO orders VALUES ('" + cart + "')");
   }
   void write_row(client::PreparedJob& job, const json::value& output) override {
     job.write_row(handle_.get(), output);
@@ -86,56 +89,27 @@ class SqlShop final : public Shop {
   std::unique_ptr<Handle, decltype(close)> handle_;
 };
 
-class MongoShop final : public Shop {
- public:
-  explicit MongoShop(const std::string& url)
-      : name_(parts_of(url).at(3)),
-        client_(mongoc_client_new(url.c_str()), mongoc_client_destroy),
-        session_(mongoc_client_start_session(client_.get(), nullptr, nullptr),
-                 mongoc_client_session_destroy),
-        database_(session_.get(), name_, "shop") {}
+using MongoSession = mongoc_client_session_t;
 
-  std::unique_ptr<client::Database> named(const std::string& name) override {
-    return std::make_unique<client::MongoDb>(session_.get(), name_, name);
-  }
-  void insert(const std::string& cart) override {
-    const Owned<bson_t> order(bson_new(), bson_destroy);
-    const Owned<bson_t> options(bson_new(), bson_destroy);
-    const Owned<mongoc_collection_t> orders(
-        mongoc_client_get_collection(client_.get(), name_.c_str(), "orders"),
-        mongoc_collection_destroy);
-    bson_append_utf8(order.get(), "cart", -1, cart.c_str(), -1);
-    bson_error_t error{};
-    if (!mongoc_client_session_append(session_.get(), options.get(), &error) ||
-        !mongoc_collection_insert_one(orders.get(), order.get(), options.get(), nullptr, &error)) {
-      throw std::runtime_error(error.message);
-    }
-  }
-  void write_row(client::PreparedJob& job, const json::value& output) override {
-    job.write_row(database_, output);
-  }
-  client::Outbox outbox() override { return client::Outbox(database_); }
-
- private:
-  template <class Handle>
-  using Owned = std::unique_ptr<Handle, void (*)(Handle*)>;
-
-  std::string name_;
-  Owned<mongoc_client_t> client_;
-  Owned<mongoc_client_session_t> session_;
-  client::MongoDb database_;
-};
+void close_mongodb(MongoSession* session) {
+  mongoc_client_t* const owner = mongoc_client_session_get_client(session);
+  mongoc_client_session_destroy(session);
+  mongoc_client_destroy(owner);
+}
 
 std::unique_ptr<Shop> open_shop(const std::string& driver, const std::string& url) {
-  if (driver == "mongodb") return std::make_unique<MongoShop>(url);
+  if (driver == "mongodb") {
+    return std::make_unique<ShopOn<MongoSession, client::MongoDb, &close_mongodb>>(
+        mongoc_client_start_session(mongoc_client_new(url.c_str()), nullptr, nullptr));
+  }
   if (driver == "postgres") {
-    return std::make_unique<SqlShop<PGconn, client::Postgres, &PQfinish>>(PQconnectdb(url.c_str()));
+    return std::make_unique<ShopOn<PGconn, client::Postgres, &PQfinish>>(PQconnectdb(url.c_str()));
   }
   if (driver == "sqlite") {
     sqlite3* handle = nullptr;
     sqlite3_open(url.c_str(), &handle);
     sqlite3_busy_timeout(handle, 60'000);
-    return std::make_unique<SqlShop<sqlite3, client::Sqlite, &sqlite3_close>>(handle);
+    return std::make_unique<ShopOn<sqlite3, client::Sqlite, &sqlite3_close>>(handle);
   }
   const std::vector<std::string> parts = parts_of(url);  // mysql://USER:PASSWORD@HOST:PORT/NAME
   MYSQL* const handle = mysql_init(nullptr);
@@ -144,7 +118,7 @@ std::unique_ptr<Shop> open_shop(const std::string& driver, const std::string& ur
                          nullptr, 0) == nullptr) {
     throw std::runtime_error(mysql_error(handle));
   }
-  return std::make_unique<SqlShop<MYSQL, client::MariaDb, &mysql_close>>(handle);
+  return std::make_unique<ShopOn<MYSQL, client::MariaDb, &mysql_close>>(handle);
 }
 
 class Application {

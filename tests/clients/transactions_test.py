@@ -13,6 +13,7 @@ sys.dont_write_bytecode = True
 from applications import EXACT, Application  # noqa: E402
 from case import SETTLED, case, main, require, shown, step, wait_for  # noqa: E402
 from database_servers import Mariadb, Mongodb, Mysql  # noqa: E402
+from mongodb_wire import MongoError  # noqa: E402
 from postgres import PASSWORD, Postgres  # noqa: E402
 from relay import Relay  # noqa: E402
 
@@ -43,6 +44,7 @@ class Shop:
         daemon.start()
         self.to_stepd = Relay(str(daemon.socket), str(daemon.place / "relay"))
         self.to_database = self.commit = None
+        self.abort_abandoned = lambda: None  # SQL servers notice that a client is gone
         self.urls = urls
         self.carts = 0
         self.committed, self.published, self.without_output = set(), set(), set()
@@ -258,6 +260,7 @@ def deaths(shop, seller, turn):
             trap.wait()
             seller.app.kill()
             trap.release(forward=False)
+        shop.abort_abandoned()
         seller.start()
         if committed:
             shop.expect(order)
@@ -383,6 +386,13 @@ MONGODB_DRIVERS = [("c++", "mongodb"), ("python", "pymongo"), ("node", "mongodb"
 def mongodb_shop(daemon, server):
     shop = Shop(daemon, "mongodb", [server.new_database(name) for name in ("shop", "bare")],
                 lambda: [order["cart"] for order in server.find("shop", "orders")])
+
+    def abort_abandoned():
+        """MongoDB would do so after a minute."""
+        with contextlib.suppress(MongoError):  # the command may interrupt itself
+            server.command("admin", {"killAllSessions": []})
+
+    shop.abort_abandoned = abort_abandoned
     server.create_tables("shop", "shop")
     server.command("shop", {"create": "orders"})
     shop.relay(("127.0.0.1", server.port), lambda port, name:

@@ -197,7 +197,7 @@ class Mongo {
   async begin() {
     this.connection.startTransaction({
       readConcern: { level: "snapshot" },
-      writeConcern: { w: "majority" },
+      writeConcern: { w: "majority", wtimeoutMS: 30_000 },
       readPreference: "primary",
     });
   }

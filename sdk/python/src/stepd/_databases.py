@@ -316,8 +316,8 @@ class Mongo(Database):
     def begin(self) -> None:
         pymongo = sys.modules["pymongo"]
         self.connection.start_transaction(
-            pymongo.read_concern.ReadConcern("snapshot"), pymongo.WriteConcern("majority"),
-            pymongo.ReadPreference.PRIMARY)
+            pymongo.read_concern.ReadConcern("snapshot"),
+            pymongo.WriteConcern("majority", wtimeout=30_000), pymongo.ReadPreference.PRIMARY)
 
     def commit(self) -> None:
         self.connection.commit_transaction()
