@@ -81,10 +81,13 @@ def actions(daemon, app):
                         ("cancel", "cancelled")):
         app.ask("act", verb=verb, id=job)
         require(wait_for_state(daemon, job, state)["priority"] == 7, "the priority is not set")
-    for verb, state in (("skip", "succeeded"), ("abandon", "failed"), ("retry", "succeeded")):
+    for verb, state in (("skip", "succeeded"), ("abandon", "failed")):
         job = submit(daemon, {"steps": [step("it", "demo.flaky", {"failures": 1},
                                              retry={"initial": "1h", "max": "1h"})]})
         wait_for_state(daemon, job, "waiting")
+        app.ask("act", verb="retry", id=job)
+        wait_for("the retry has failed too", lambda: (it := shown(daemon, job)["steps"][0])
+                 and (it["calls"], it["state"]) == (2, "retrying"))
         app.ask("act", verb=verb, id=job)
         wait_for_state(daemon, job, state)
     job = submit(daemon, {"steps": [step("it", "demo.flaky", {"failures": 1}, pivot=True,

@@ -361,7 +361,7 @@ def mysql_scenarios(daemon, server, *drivers):
     shop = Shop(daemon, "mariadb", [server.new_database(name) for name in ("shop", "bare")],
                 lambda: server.sql("SELECT cart FROM orders", "shop").split())
     server.sql(ORDERS + shop.tables(), "shop")
-    shop.relay(("127.0.0.1", server.port), through(server), b"\x03COMMIT")
+    shop.relay(("127.0.0.1", server.port), through(server), b"COMMIT")
     scenarios(shop, *drivers)
 
 
