@@ -126,6 +126,8 @@ class Application:
 
     def open(self, c):
         self.shop = open_shop(c["driver"], c["url"], c.get("autocommit", False))
+        if "sql" in c:
+            self.shop.connection.execute(c["sql"])
 
     def run(self, c):
         job = self.client.run(c["job"], timeout=c.get("timeout_ms", 120_000) / 1000)

@@ -160,6 +160,9 @@ def commits_and_rollbacks(shop, seller):
 def bad_input(shop, seller):
     app = seller.app
     app.fails("Refused", "output_too_large", **shop.order(output="x" * 65536))
+    if seller.language != "c++":  # JSON that stepd would refuse after the commit
+        for output in (2**64, "\ud800", json.loads("[" * 91 + "]" * 91)):
+            app.fails("Refused", "not_json", **shop.order(output=output))
     app.fails("Refused", "unknown_database", **shop.order(name="unknown"))
     undecidable = [shop.order(name="misnamed"), shop.order(name="bare")]
     shop.without_output |= {order["cart"] for order in undecidable}
@@ -176,6 +179,12 @@ def bad_input(shop, seller):
         shop.check_back(order)
         shop.expect(order)
         shop.without_output.add(order["cart"])
+
+    if shop.driver == "postgres":  # COMMIT itself is refused
+        app.fails("DatabaseFailed", "23P01", **shop.order(cart="taken"))
+    if seller.driver == "sqlite3":
+        seller.open(sql="PRAGMA synchronous = OFF")
+        app.fails("DatabaseFailed", "not_durable", **shop.order())
 
     seller.open(database=1)
     app.fails("DatabaseFailed", None, **undecidable[1], says="stepctl database table bare")
@@ -345,8 +354,11 @@ def _(daemon):
 def _(daemon):
     with Postgres(daemon.build, fsync="off") as server:
         shop = Shop(daemon, "postgres", [server.new_database(name) for name in ("shop", "bare")],
-                    lambda: server.sql("SELECT cart FROM orders", "shop").split())
-        server.sql(ORDERS + shop.tables(), "shop", role="stepd")
+                    lambda: server.sql("SELECT cart FROM orders WHERE cart <> 'taken'",
+                                       "shop").split())
+        server.sql(ORDERS + shop.tables() + """
+            ALTER TABLE orders ADD EXCLUDE (cart WITH =) WHERE (cart = 'taken') INITIALLY DEFERRED;
+            INSERT INTO orders VALUES ('taken')""", "shop", role="stepd")
         shop.relay(str(server.socket), lambda port, name:
                    f"postgresql://stepd:{PASSWORD}@127.0.0.1:{port}/{name}", b"COMMIT")
         scenarios(shop, [("c++", "postgres"), ("python", "psycopg"), ("node", "pg")],

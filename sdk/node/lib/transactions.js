@@ -19,6 +19,7 @@ const { encode, jobPath, messageOf } = require("./transport.js");
  */
 
 const ATTEMPTS_MAX = 3;
+const DEPTH_MAX = 90; // stepd's default limit is 100, and it adds levels around the value
 const OUTPUT_BYTES_MAX = 64 * 1024;
 const OUTBOX_BYTES_MAX = 512 * 1024;
 const PREPARED_MILLISECONDS_MAX = 24 * 3600 * 1000;
@@ -40,9 +41,31 @@ function withKey(job) {
   return { ...job, key: job.key ?? randomUUID() };
 }
 
+/**
+ * Like `encode`, but also finds valid JSON that stepd would refuse only after the commit.
+ * @param {unknown} value
+ */
+function encodeAcceptable(value) {
+  const text = encode(value);
+  /** @type {(item: unknown, depth: number) => void} */
+  const visit = (item, depth) => {
+    if (typeof item === "bigint" && (item < -(2n ** 63n) || item >= 2n ** 64n)) {
+      throw new errors.Refused(`the integer ${item} exceeds 64 bits: send it as a string`,
+        "not_json");
+    }
+    if (typeof item !== "object" || item === null) return;
+    if (depth === DEPTH_MAX) {
+      throw new errors.Refused(`the value nests deeper than ${DEPTH_MAX} levels`, "not_json");
+    }
+    for (const inner of Object.values(item)) visit(inner, depth + 1);
+  };
+  visit(parse(text), 0);
+  return text;
+}
+
 /** @param {unknown} output */
 function outputText(output) {
-  const text = encode(output);
+  const text = encodeAcceptable(output);
   const bytes = Buffer.byteLength(text);
   if (bytes <= OUTPUT_BYTES_MAX) return text === "null" ? null : text;
   throw new errors.Refused(`the output of the transaction has ${bytes} bytes: at most `
@@ -409,7 +432,7 @@ class Outbox {
     if (!isObject(content)) {
       throw new errors.Refused("a job or a message's body must be an object", "not_in_outbox");
     }
-    const text = encode(content);
+    const text = encodeAcceptable(content);
     if (Buffer.byteLength(text) > OUTBOX_BYTES_MAX) {
       throw new errors.Refused(`the ${fields.kind} has ${Buffer.byteLength(text)} bytes: an outbox `
         + `takes at most ${OUTBOX_BYTES_MAX}`, "not_in_outbox");

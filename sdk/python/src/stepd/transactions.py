@@ -1,5 +1,6 @@
 """Jobs that start if and only if the application's transaction commits (rules P1 to P15)."""
 
+import json
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
@@ -14,6 +15,7 @@ from .results import Transacted
 Decision = Literal["committed", "discarded", "open"]
 
 ATTEMPTS_MAX = 3
+DEPTH_MAX = 90  # stepd's default limit is 100, and it adds levels around the value
 OUTPUT_BYTES_MAX = 64 * 1024
 OUTBOX_BYTES_MAX = 512 * 1024
 PREPARED_SECONDS_MAX = 24 * 3600
@@ -26,7 +28,24 @@ def with_key(job: Mapping[str, Any]) -> dict[str, Any]:
     return {**job, "key": uuid.uuid4().hex} if job.get("key") is None else dict(job)
 
 
+def _require_acceptable(value: Any, depth: int = 0) -> None:
+    """Finds valid JSON that stepd would refuse only after the commit."""
+    problem = None
+    if isinstance(value, int) and not -2**63 <= value < 2**64:
+        problem = f"the integer {value} exceeds 64 bits: send it as a string"
+    elif isinstance(value, (dict, list, tuple)) and depth == DEPTH_MAX:
+        problem = f"the value nests deeper than {DEPTH_MAX} levels"
+    elif isinstance(value, dict) and len(json.loads(encode(dict.fromkeys(value)))) < len(value):
+        problem = "two keys of a dict are the same in JSON: use only strings as keys"
+    elif isinstance(value, (dict, list, tuple)):
+        for item in value.values() if isinstance(value, dict) else value:
+            _require_acceptable(item, depth + 1)
+    if problem:
+        raise errors.Refused(problem, "not_json")
+
+
 def _output_text(output: Any) -> bytes | None:
+    _require_acceptable(output)
     text = None if output is None else encode(output)
     if text and len(text) > OUTPUT_BYTES_MAX:
         raise errors.Refused(f"the output of the transaction has {len(text)} bytes: at most "
@@ -261,6 +280,7 @@ class Outbox:
                                      "not_in_outbox")
         if not isinstance(content, Mapping):
             raise errors.Refused("a job or a message's body must be a dict", "not_in_outbox")
+        _require_acceptable(dict(content))
         text = encode(dict(content))
         if len(text) > OUTBOX_BYTES_MAX:
             raise errors.Refused(f"the {fields['kind']} has {len(text)} bytes: an outbox takes at "
