@@ -268,6 +268,7 @@ json::object reply_to(const client::Error& error) {
 
 int main() try {
   mongoc_init();
+  mongoc_log_set_handler(nullptr, nullptr);  // it would write to standard output
   Application application;
   for (std::string line; std::getline(std::cin, line);) {
     json::object reply;

@@ -132,9 +132,10 @@ def _(daemon):
     shutil.copy(HERE / "typed.mts", project.folder)
     shutil.copytree(TREE / "sdk/node", project.folder / "source")
     (project.folder / "fields.cts").write_text(job_fields(daemon.get("/v1/job.schema.json")))
-    # --skipLibCheck would skip the generated file, which is therefore checked as a source.
-    project.shell("mv stepd-api.d.ts stepd-api.mts; ../node_modules/.bin/tsc --noEmit --strict "
-                  "--allowJs --skipLibCheck --target es2022 --module node16 typed.mts fields.cts")
+    tsc = "../node_modules/.bin/tsc --noEmit --strict --target es2022 --module node16"
+    # The declarations alone, without @types/node. The second run skips all declarations.
+    project.shell(f"{tsc} --lib es2022 --typeRoots none node_modules/stepd/types/* stepd-api.d.ts")
+    project.shell(f"{tsc} --allowJs --skipLibCheck typed.mts fields.cts")
 
 
 if __name__ == "__main__":

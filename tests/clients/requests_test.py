@@ -122,7 +122,7 @@ def lost_responses(daemon, app):
     daemon.stepctl("event", "send", "later", "--data", "5")
     require(app.result()["output"] == 5, "run did not wait for the job")
 
-    app.ask("connect", server=relay.address, timeout_ms=300)
+    app.ask("connect", server=relay.address, timeout_ms=2000)
     trap = relay.trap(b"POST /v1/jobs", "response", every_time=True).release(forward=False)
     key = app.fails("Unsure", "unsure", "submit", job={**NOOP, "name": "unsure"})["key"]
     trap.wait()

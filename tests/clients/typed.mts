@@ -1,5 +1,5 @@
 // Only compiled, in the project of projects_test.py: `stepd` is the installed package, `source` is
-// sdk/node, and stepd-api.mts was generated from the daemon's OpenAPI document.
+// sdk/node, and stepd-api.d.ts was generated from the daemon's OpenAPI document.
 
 import type { ClientSession, Db } from "mongodb";
 import type * as mysql from "mysql2/promise";
@@ -9,7 +9,7 @@ import * as steps from "stepd/steps";
 
 import clientSource from "./source/lib/index.js";
 import stepsSource from "./source/lib/steps.js";
-import type { components, paths } from "./stepd-api.mjs";
+import type { components, paths } from "./stepd-api.js";
 
 export const implementsClient: Omit<typeof stepd, "default"> = clientSource;
 export const implementsSteps: Omit<typeof steps, "default"> = stepsSource;
