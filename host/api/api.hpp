@@ -21,8 +21,13 @@ namespace stepd::rehearsal {
 class CalledCode;
 }
 
+namespace stepd::storage {
+class Survey;
+}
+
 namespace stepd::http {
 
+class JobFigures;
 class Upkeep;
 struct Scope;
 
@@ -31,6 +36,14 @@ struct Mount {
   std::string_view base{};  // for messages; a literal
   bool (*serves)(std::string_view path) = [](std::string_view) { return false; };
   Reply (*answer)(const Scope& scope, const Head& head, Body& body) = nullptr;
+};
+
+/// A configured broker, without its address and credentials.
+struct BrokerLine {
+  std::string name{};
+  std::string driver{};
+  std::vector<std::string> tenants{};
+  std::vector<std::string> sources{};  // one without `{tenant}` belongs to the first tenant
 };
 
 /// What the door checks and says by itself.
@@ -51,6 +64,9 @@ struct ApiSettings {
   bool traces = false;          // a submit's traceparent is recorded
   bool audits_submits = false;  // what programs do with the role `submit` is in the audit, too
   std::optional<engine::Duration> events_kept{};
+  storage::Survey* survey = nullptr;  // borrowed; needed for dead letters and children
+  JobFigures* figures = nullptr;      // borrowed; needed for counts, history and failures
+  std::vector<BrokerLine> brokers{};
   /// Where a browser finds the dashboard, without a path; empty: the daemon has no TCP address.
   std::function<std::string()> dashboard = [] { return std::string(); };
   std::function<std::vector<RecentCalls::Minute>()> recent_calls = [] {

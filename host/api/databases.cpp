@@ -14,7 +14,7 @@
 #include "host/text/json_children.hpp"
 #include "host/text/json_cursor.hpp"
 
-/// The databases of applications, which the configuration names.
+/// The databases of applications and the brokers that the configuration names.
 namespace stepd::http {
 namespace {
 
@@ -97,6 +97,44 @@ Answer list_databases(const Scope& scope, Request&) {
     json.key("tenants");
     json.begin_array();
     for (const std::string& tenant : tenants) json.text(tenant);
+    json.end_array();
+    json.end_object();
+  }
+  json.end_array();
+  json.end_object();
+  return reply;
+}
+
+Answer list_brokers(const Scope& scope, Request&) {
+  const auto is_visible = [&](const std::string& tenant) {
+    return scope.caller.has_tenant(tenant);
+  };
+  const auto catalogue = scope.host.catalogue();
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.key("brokers");
+  json.begin_array();
+  for (const BrokerLine& broker : scope.settings.brokers) {
+    if (std::ranges::none_of(broker.tenants, is_visible)) continue;
+    json.begin_object();
+    json.member("name", broker.name);
+    json.member("driver", broker.driver);
+    const auto type = catalogue->types.lower_bound(broker.driver + ".");
+    json.member("loaded",
+                type != catalogue->types.end() && type->first.starts_with(broker.driver + "."));
+    json.key("tenants");
+    json.begin_array();
+    for (const std::string& tenant : broker.tenants) {
+      if (is_visible(tenant)) json.text(tenant);
+    }
+    json.end_array();
+    json.key("sources");
+    json.begin_array();
+    for (const std::string& source : broker.sources) {
+      const bool is_of_each = source.find(engine::tenant_mark) != std::string::npos;
+      if (is_of_each || is_visible(broker.tenants.front())) json.text(source);
+    }
     json.end_array();
     json.end_object();
   }

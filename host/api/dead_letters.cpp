@@ -1,13 +1,18 @@
+#include <algorithm>
 #include <charconv>
+#include <span>
+#include <utility>
 
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
 #include "host/api/render_messages.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/tenants.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::http {
 namespace {
@@ -87,20 +92,193 @@ Reply answer_about(const storage::LetterLine& letter, std::string_view verb,
   return reply;
 }
 
+/// A new delivery uses the subscription as it is now (V4).
+std::optional<engine::JobId> job_to_rerun(const Scope& scope, const storage::LetterLine& letter,
+                                          const engine::Verb& verb) {
+  return verb.latest ? std::nullopt : job_to_rerun(scope.host.reader(), letter);
+}
+
+/// Whether the letter is dead once more.
+bool redeliver(const Scope& scope, const std::string& tenant, const storage::LetterLine& letter,
+               const engine::Verb& verb) {
+  if (letter.message.body.empty()) {
+    refuse(409, "not_possible",
+           "the message of letter " + std::to_string(letter.number.value) +
+               " was removed after its retention period; discard the letter, or publish the "
+               "message again");
+  }
+  return see_to(scope, asked_of(letter, tenant),
+                " actor=" + in_quotes(verb.actor) + " reason=" + in_quotes(verb.reason));
+}
+
+constexpr std::size_t letters_counted_max = 10'000;
+constexpr std::size_t letters_replayed_max = 100'000;
+
+/// Replays letters in order, and writes the result for each.
+class BulkReplay {
+ public:
+  BulkReplay(const Scope& scope, const std::string& tenant, const engine::Verb& verb,
+             JsonWriter& json)
+      : scope_(scope), tenant_(tenant), verb_(verb), json_(json) {}
+
+  /// It stops early when the host accepts no more requests.
+  void replay(std::span<const engine::EventNumber> numbers) {
+    constexpr std::size_t reruns_per_commit = 256;
+    for (const engine::EventNumber number : numbers) {
+      if (is_host_refusing_) break;
+      replay_or_queue(number);
+      if (jobs_.size() == reruns_per_commit) rerun_queued();
+    }
+    rerun_queued();
+  }
+
+  [[nodiscard]] std::size_t accepted() const { return accepted_; }
+  [[nodiscard]] std::size_t refused() const { return refused_; }
+
+ private:
+  void replay_or_queue(engine::EventNumber number) {
+    try {
+      const auto letter = scope_.host.reader().dead_letter(tenant_, number);
+      if (!letter) refuse(404, "no_such_letter", "it has been replayed or discarded meanwhile");
+      const auto job = job_to_rerun(scope_, *letter, verb_);
+      if (!job) return write_accepted(number, {}, redeliver(scope_, tenant_, *letter, verb_));
+      jobs_.push_back(*job);
+      numbers_.push_back(number);
+    } catch (const Refusal& refusal) {
+      write_refused(number, refusal.problem);
+    }
+  }
+
+  void rerun_queued() {
+    if (jobs_.empty()) return;
+    const auto verdicts = scope_.host.act_on_each(std::exchange(jobs_, {}), verb_);
+    for (std::size_t at = 0; at < verdicts.size(); ++at) {
+      if (const auto* refusal = std::get_if<engine::Refused>(&verdicts[at])) {
+        write_refused(numbers_.at(at), problem_of(scope_.host, *refusal));
+      } else {
+        write_accepted(numbers_.at(at), std::get<engine::Accepted>(verdicts[at]).job, false);
+      }
+    }
+    numbers_.clear();
+  }
+
+  void write_accepted(engine::EventNumber number, std::optional<engine::JobId> job, bool dead) {
+    ++accepted_;
+    json_.begin_object();
+    json_.member("number", number.value);
+    json_.member("accepted", true);
+    write_job_id(json_, "job", job);
+    json_.member("dead", dead);
+    json_.end_object();
+  }
+
+  void write_refused(engine::EventNumber number, const Problem& problem) {
+    ++refused_;
+    is_host_refusing_ = is_host_refusing_ || problem.status == 503 || problem.status == 507;
+    json_.begin_object();
+    json_.member("number", number.value);
+    json_.member("accepted", false);
+    json_.member("code", problem.code);
+    json_.member("detail", problem.detail);
+    json_.end_object();
+  }
+
+  const Scope& scope_;
+  const std::string& tenant_;
+  const engine::Verb& verb_;
+  JsonWriter& json_;
+  std::vector<engine::JobId> jobs_;           // to be rerun in one commit
+  std::vector<engine::EventNumber> numbers_;  // their letters
+  std::size_t accepted_ = 0;
+  std::size_t refused_ = 0;
+  bool is_host_refusing_ = false;
+};
+
+storage::DeadLetterFilter dead_letter_filter_in(const JsonBody& body, const std::string& tenant) {
+  // An empty value, as an unset shell variable leaves it, must not select all letters.
+  const auto given = [&body](std::string_view name) {
+    if (body.member(name) == R"("")") {
+      invalid("wrong_value", "/" + std::string(name), "is empty: give a value, or omit it");
+    }
+    return body.text(name, engine::message_limits::body_bytes_max);
+  };
+  storage::DeadLetterFilter filter{tenant, given("subscriber"), given("type"),
+                                   given("correlation")};
+  const std::string_view early = body.member("early");
+  if (early == "true" || early == "false") filter.early = early == "true";
+  return filter;
+}
+
 }  // namespace
 
 Answer list_dead_letters(const Scope& scope, Request& request) {
   const std::size_t limit = request.query.limit();
-  const storage::LetterFilter filter{.tenant = request.tenant,
-                                     .subscriber = request.query.one("subscriber").value_or(""),
-                                     .type = request.query.one("type").value_or("")};
-  auto letters = scope.host.reader().dead_letters(filter, before_in(request.query), limit + 1);
-  const bool more = cut_to(limit, letters);
+  storage::Survey& survey = *scope.settings.survey;
+  storage::DeadLetterFilter filter{.subscriber = request.query.one("subscriber").value_or(""),
+                                   .type = request.query.one("type").value_or(""),
+                                   .correlation = request.query.one("correlation").value_or(""),
+                                   .early = request.query.truth("early")};
+  std::vector<std::pair<engine::EventNumber, std::string>> found;  // with their tenants
+  std::size_t total = 0;
+  for (const std::string& tenant : tenants_of(scope, request)) {
+    filter.tenant = tenant;
+    for (const auto number :
+         survey.dead_letter_numbers(filter, before_in(request.query), limit + 1)) {
+      found.emplace_back(number, tenant);
+    }
+    if (total > letters_counted_max) continue;
+    total += survey.dead_letter_numbers(filter, {}, letters_counted_max + 1 - total).size();
+  }
+  std::ranges::sort(found, std::ranges::greater{});
+  const bool more = cut_to(limit, found);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
-  write_letters(json, letters);
-  write_next_number(json, more ? std::optional(letters.back().number) : std::nullopt);
+  json.key("letters");
+  json.begin_array();
+  for (const auto& [number, tenant] : found) {
+    const auto letter = scope.host.reader().dead_letter(tenant, number);
+    if (letter) write_letter(json, tenant, *letter);
+  }
+  json.end_array();
+  write_next_number(json, more ? std::optional(found.back().first) : std::nullopt);
+  json.member("total", std::min(total, letters_counted_max));
+  json.member("complete", total <= letters_counted_max);
+  json.end_object();
+  return reply;
+}
+
+Answer replay_letters(const Scope& scope, Request& request) {
+  const JsonBody body = json_body_of(scope, request);
+  const engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::rerun);
+  const auto expected = body.whole_number("expect");
+  auto numbers = scope.settings.survey->dead_letter_numbers(
+      dead_letter_filter_in(body, request.tenant), {}, letters_replayed_max + 1);
+  if (numbers.size() > letters_replayed_max) {
+    refuse(422, "too_many_letters",
+           "more than " + std::to_string(letters_replayed_max) +
+               " dead letters match: narrow the filter, or replay them by number");
+  }
+  if (expected && std::cmp_not_equal(numbers.size(), *expected)) {
+    refuse(409, "count_differs",
+           "the number of matching dead letters is " + std::to_string(numbers.size()) + ", not " +
+               std::to_string(*expected) + "; nothing was replayed: ask again with the new count");
+  }
+  std::ranges::reverse(numbers);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("request_id", verb.request_id);
+  json.member("matched", numbers.size());
+  json.member("carried_out", expected.has_value());
+  json.key("letters");
+  json.begin_array();
+  BulkReplay bulk(scope, request.tenant, verb, json);
+  if (expected) bulk.replay(numbers);
+  json.end_array();
+  json.member("accepted", bulk.accepted());
+  json.member("refused", bulk.refused());
+  json.member("left", expected ? numbers.size() - bulk.accepted() - bulk.refused() : 0);
   json.end_object();
   return reply;
 }
@@ -108,19 +286,11 @@ Answer list_dead_letters(const Scope& scope, Request& request) {
 Answer replay_letter(const Scope& scope, Request& request) {
   const engine::Verb verb = verb_in(scope, json_body_of(scope, request), engine::Verb::Kind::rerun);
   const storage::LetterLine letter = find_letter(scope, request);
-  // A new delivery uses the subscription as it is now (V4).
-  if (const auto job = verb.latest ? std::nullopt : job_to_rerun(scope.host.reader(), letter)) {
+  if (const auto job = job_to_rerun(scope, letter, verb)) {
     return answer_about(letter, "replay", rerun(scope, *job, verb), false);
   }
-  if (letter.message.body.empty()) {
-    refuse(409, "not_possible",
-           "the message of letter " + request.subject +
-               " was removed after its retention period; discard the letter, or publish the "
-               "message again");
-  }
-  const bool dead = see_to(scope, asked_of(letter, request.tenant),
-                           " actor=" + in_quotes(verb.actor) + " reason=" + in_quotes(verb.reason));
-  return answer_about(letter, "replay", std::nullopt, dead);
+  return answer_about(letter, "replay", std::nullopt,
+                      redeliver(scope, request.tenant, letter, verb));
 }
 
 Answer discard_letter(const Scope& scope, Request& request) {

@@ -7,6 +7,7 @@
 
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/names.hpp"
 #include "host/rules/why.hpp"
 
 namespace stepd::http {
@@ -18,6 +19,37 @@ constexpr std::array told_late{JobWord::queued, JobWord::running, JobWord::waiti
 
 bool is_told_late(JobWord word) { return std::ranges::count(told_late, word) > 0; }
 
+void add_error(ListedJob& listed, const engine::JobState& job) {
+  const auto of_step = [&job](std::size_t index, const engine::Error& error) {
+    const engine::StepDefinition& step = job.definition->steps.at(index);
+    const engine::Error& known = error == engine::Error{} ? job.steps.at(index).last_error : error;
+    return ListedError{known.code, known.message, step.id, step.type};
+  };
+  for (std::size_t index = 0; index < job.steps.size(); ++index) {
+    const engine::StepCondition& condition = job.steps[index].condition;
+    if (const auto* parked = std::get_if<engine::Parked>(&condition)) {
+      listed.park_reason = engine::name_of(parked->reason);
+      listed.error = of_step(index, parked->error);
+      return;
+    }
+    const bool has_failed = job.steps[index].last_error != engine::Error{};
+    if (!listed.error && has_failed && std::holds_alternative<engine::Retrying>(condition)) {
+      listed.error = of_step(index, {});
+    }
+  }
+  if (!job.cause) return;
+  if (job.cause->kind == engine::Cause::Kind::step_abandoned) {
+    listed.error = of_step(job.cause->step, job.cause->error);
+  } else if (job.cause->kind == engine::Cause::Kind::deadline) {
+    listed.error = ListedError{.message = engine::in_words(job, *job.cause)};
+  }
+}
+
+bool has_explanation(const engine::JobHead& head) {
+  return !engine::is_settled(head.word) || head.attention || head.word == JobWord::failed ||
+         head.word == JobWord::compensated;
+}
+
 /// What cannot be read stays as the record of jobs has it.
 void look_at(runtime::Host& host, ListedJob& job, bool explained) {
   try {
@@ -26,11 +58,16 @@ void look_at(runtime::Host& host, ListedJob& job, bool explained) {
     const engine::JobState state = engine::fold(*loaded);
     JobWord& word = job.line.head.word;
     word = engine::word_of(state, loaded->head);
-    if (!explained || word == JobWord::running || word == JobWord::compensating) return;
+    if (!explained) return;
+    add_error(job, state);
+    if (word == JobWord::running || word == JobWord::compensating) return;
+    if (engine::is_settled(word) && !job.line.head.attention) return;
     const auto reasons = why_on_any_host(state, *host.catalogue(), loaded->mail);
     if (reasons.empty()) return;
     // A settled job's first reason is that it has settled; the last is why it needs attention.
-    job.waits_for = (engine::is_settled(word) ? reasons.back() : reasons.front()).message;
+    const engine::Reason& reason = engine::is_settled(word) ? reasons.back() : reasons.front();
+    job.waits_for = reason.message;
+    job.waits_code = reason.code;
   } catch (const engine::UnreadableRecord&) {
     return;
   } catch (const storage::StoreError& error) {
@@ -65,6 +102,17 @@ storage::FoundJobs next_lines(storage::Reader& reader, const JobQuery& query, Pa
                         .examined_max = examined_max});
 }
 
+/// Empty: all tenants at once. Tags are indexed by tenant, so a few tenants are searched one by
+/// one.
+std::set<std::string> tenants_to_search(const Scope& scope, const JobQuery& query) {
+  constexpr std::size_t few = 100;
+  std::set<std::string> tenants(scope.caller.tenants.begin(), scope.caller.tenants.end());
+  if (!tenants.empty() || query.tags.empty()) return tenants;
+  for (const auto& line : scope.host.reader().tenants("", few + 1)) tenants.insert(line.name);
+  if (tenants.size() > few) tenants.clear();
+  return tenants;
+}
+
 }  // namespace
 
 JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
@@ -74,7 +122,7 @@ JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
   const auto named = std::ranges::count_if(words, is_told_late);
   const bool tells_apart = named > 0 && named < std::ssize(told_late);
   if (tells_apart) std::ranges::copy(told_late, std::back_inserter(query.filter.words));
-  const bool sifts = tells_apart || query.needs_definition();
+  const bool sifts = tells_apart || query.needs_definition() || !query.prefix.empty();
   JobPage page;
   for (std::size_t examined = 0; page.jobs.size() < asked.limit;) {
     const std::size_t open = asked.limit - page.jobs.size();
@@ -82,11 +130,11 @@ JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
     const storage::FoundJobs found = next_lines(
         host.reader(), query, {.before = asked.before, .limit = wanted}, examined_max - examined);
     for (const storage::JobLine& line : found.lines) {
-      if (!has_fitting_definition(host.reader(), query, line.id)) continue;
+      if (!query.has_prefix(line) || !has_fitting_definition(host.reader(), query, line.id))
+        continue;
       ListedJob job{.line = line};
-      const bool has_reason = !engine::is_settled(line.head.word) || line.head.attention;
-      const bool looks =
-          (asked.explained && has_reason) || (tells_apart && is_told_late(line.head.word));
+      const bool looks = (asked.explained && has_explanation(line.head)) ||
+                         (tells_apart && is_told_late(line.head.word));
       if (looks) look_at(host, job, asked.explained);
       const bool fits = !tells_apart || std::ranges::count(words, job.line.head.word) > 0;
       if (fits) page.jobs.push_back(std::move(job));
@@ -104,13 +152,13 @@ JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
 }
 
 JobPage page_of_all_tenants(const Scope& scope, JobQuery query, PageAsked asked) {
-  const std::set<std::string> tenants(scope.caller.tenants.begin(), scope.caller.tenants.end());
+  const std::set<std::string> tenants = tenants_to_search(scope, query);
   query.filter.tenant.clear();
   if (tenants.empty()) return page_of(scope.host, std::move(query), asked);
   JobPage all;
   for (const std::string& tenant : tenants) {
     query.filter.tenant = tenant;
-    JobPage page = page_of(scope.host, query, asked);
+    JobPage page = page_of(scope.host, query, {.before = asked.before, .limit = asked.limit});
     std::ranges::move(page.jobs, std::back_inserter(all.jobs));
     all.looked_to = std::max(all.looked_to, page.looked_to);
   }
@@ -120,6 +168,9 @@ JobPage page_of_all_tenants(const Scope& scope, JobQuery query, PageAsked asked)
     return one.line.id > other.line.id;
   });
   if (all.jobs.size() > asked.limit) all.jobs.resize(asked.limit);
+  for (ListedJob& job : all.jobs) {
+    if (asked.explained && has_explanation(job.line.head)) look_at(scope.host, job, true);
+  }
   return all;
 }
 

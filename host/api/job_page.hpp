@@ -10,10 +10,21 @@
 
 namespace stepd::http {
 
+/// Why a job has failed, is parked or is being retried.
+struct ListedError {
+  std::string code{};
+  std::string message{};
+  std::string step{};  // empty: the job as a whole, as when its deadline has passed
+  std::string step_type{};
+};
+
 /// A job of a list, as it stands.
 struct ListedJob {
   storage::JobLine line;
   std::string waits_for;  // a sentence; empty: it does not wait, or nobody asked
+  std::string waits_code{};
+  std::string_view park_reason{};  // a literal
+  std::optional<ListedError> error{};
 };
 struct JobPage {
   std::vector<ListedJob> jobs;
@@ -23,7 +34,7 @@ struct JobPage {
 struct PageAsked {
   std::optional<engine::JobId> before{};
   std::size_t limit = 0;
-  bool explained = false;  // with what each waits for
+  bool explained = false;  // with what each waits for, and its error
 };
 
 /// The jobs that match, the newest first. The record of a job is not rewritten for every short

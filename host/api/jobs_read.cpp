@@ -3,10 +3,12 @@
 #include "host/api/job_page.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/tenants.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/why.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::http {
 namespace {
@@ -22,6 +24,77 @@ std::optional<engine::JobId> cursor_of(const Query& query) {
 [[noreturn]] void no_such_job(const std::string& subject) {
   refuse(404, "no_such_job",
          "there is no job " + subject + "; it may have been removed (see: GET /v1/jobs)");
+}
+
+std::optional<engine::StepIndex> step_in(const Query& query, std::string_view parameter,
+                                         const engine::JobDefinition& job) {
+  const auto id = query.one(parameter);
+  if (!id) return std::nullopt;
+  const auto step = engine::find_step(job, *id);
+  if (!step) refuse(400, "bad_parameter", "the job has no step \"" + *id + "\"");
+  return step;
+}
+
+void write_child_counts(JsonWriter& json, const std::vector<engine::ChildCounts>& steps,
+                        const StepIds& ids) {
+  json.key("steps");
+  json.begin_array();
+  for (const engine::ChildCounts& counts : steps) {
+    if (counts.step >= ids.size()) continue;
+    json.begin_object();
+    json.member("step", ids[counts.step]);
+    json.member("started", counts.spawned);
+    json.member("settled", counts.settled);
+    json.member("unsuccessful", counts.unsuccessful);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+/// Absent while the instance has taken none.
+std::optional<engine::Letter> first_letter_of(const engine::LoadedJob& instance) {
+  std::optional<engine::Letter> first;
+  const auto note = [&first](const engine::JobState&, const engine::JournalRow& row) {
+    for (const engine::Entry& entry : row.entries) {
+      const auto* taken = std::get_if<engine::LetterTaken>(&entry);
+      if (taken != nullptr && !first) first = taken->letter;
+    }
+  };
+  static_cast<void>(engine::fold(instance, note));
+  return first;
+}
+
+struct StartingMessage {
+  engine::MessageLink link;
+  engine::JobId job;  // that received it
+};
+
+/// Follows parents and reruns back to a job that a message started.
+std::optional<StartingMessage> starting_message(storage::Reader& reader, engine::LoadedJob job) {
+  constexpr int ancestors_max = 100;
+  for (int ancestors = 0; ancestors <= ancestors_max; ++ancestors) {
+    const engine::JobDefinition definition = engine::decode_definition(job.definition);
+    if (definition.message) {
+      StartingMessage found{*definition.message, job.id};
+      if (!found.link.instance) return found;
+      const auto letter = first_letter_of(job);
+      if (!letter) return std::nullopt;
+      found.link.id = letter->id;
+      found.link.type = letter->type;
+      found.link.correlation = letter->correlation;
+      return found;
+    }
+    std::optional<engine::LoadedJob> ancestor;
+    if (definition.parent) {
+      ancestor = reader.find(definition.parent->job);
+    } else if (definition.origin && definition.origin->kind == engine::Origin::Kind::rerun) {
+      ancestor = reader.find(definition.origin->job);
+    }
+    // After an import, the id may belong to another tenant's job.
+    if (!ancestor || ancestor->tenant != job.tenant) break;
+    job = *std::move(ancestor);
+  }
+  return std::nullopt;
 }
 
 }  // namespace
@@ -50,9 +123,8 @@ Answer list_jobs(const Scope& scope, Request& request) {
   const std::size_t limit = request.query.limit();
   const JobQuery query = job_query_in(request, scope.host.now().wall);
   const PageAsked asked{.before = cursor_of(request.query), .limit = limit + 1, .explained = true};
-  auto [jobs, next] = request.query.truth("all_tenants").value_or(false)
-                          ? page_of_all_tenants(scope, query, asked)
-                          : page_of(scope.host, query, asked);
+  auto [jobs, next] = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
+                                                    : page_of(scope.host, query, asked);
   if (cut_to(limit, jobs)) next = jobs.back().line.id;
   Reply reply;
   JsonWriter json(reply.body);
@@ -76,26 +148,47 @@ Answer show_job(const Scope& scope, Request& request) {
 
 Answer list_children(const Scope& scope, Request& request) {
   const std::size_t limit = request.query.limit();
-  const auto after_step = request.query.one("after_step");
   const std::string after_key = request.query.one("after_key").value_or("");
   const engine::LoadedJob loaded = find_job(scope, request);
   const engine::JobDefinition job = engine::decode_definition(loaded.definition);
   std::optional<storage::ChildPlace> after;
-  if (after_step) {
-    const auto step = engine::find_step(job, *after_step);
-    if (!step) refuse(400, "bad_parameter", "the job has no step \"" + *after_step + "\"");
-    after = {*step, after_key};
-  }
-  auto lines = scope.host.reader().children(loaded.id, after, limit + 1);
+  if (const auto step = step_in(request.query, "after_step", job)) after = {*step, after_key};
+  const storage::ChildFilter filter{
+      .step = step_in(request.query, "step", job),
+      .unsuccessful_only = request.query.truth("unsuccessful").value_or(false)};
+  const bool is_numeric = request.query.one("order") || filter.step || filter.unsuccessful_only;
+  auto lines = is_numeric
+                   ? scope.settings.survey->numbered_children(loaded.id, filter, after, limit + 1)
+                   : scope.host.reader().children(loaded.id, after, limit + 1);
+  const StepIds steps = step_ids(job);
   const bool more = cut_to(limit, lines);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
   json.key("children");
   json.begin_array();
-  for (const storage::ChildLine& line : lines) write_child(json, line, step_ids(job));
+  for (const storage::ChildLine& line : lines) write_child(json, line, steps);
   json.end_array();
   json.member("more", more);
+  write_child_counts(json, loaded.mail.children, steps);
+  json.end_object();
+  return reply;
+}
+
+Answer show_job_message(const Scope& scope, Request& request) {
+  const auto found = starting_message(scope.host.reader(), find_job(scope, request));
+  if (!found) return Reply{.body = R"({"message":null})"};
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.key("message");
+  json.begin_object();
+  json.member("id", found->link.id);
+  json.member("type", found->link.type);
+  json.member("correlation", found->link.correlation);
+  json.member("subscriber", found->link.subscriber);
+  json.member("job", engine::to_text(found->job));
+  json.end_object();
   json.end_object();
   return reply;
 }

@@ -1,8 +1,11 @@
+#include <algorithm>
+
 #include "host/api/job_refused.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/render_messages.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/tenants.hpp"
 #include "host/definition/message_check.hpp"
 #include "host/http/text.hpp"
 
@@ -27,6 +30,41 @@ engine::Publish message_in(const Scope& scope, Request& request) {
       engine::problems_of(message, *scope.host.catalogue(), scope.settings.limits);
   if (!problems.empty()) throw Refusal(job_refused(std::move(problems)));
   return message;
+}
+
+std::vector<storage::MessageLine> messages_of(storage::Reader& reader, const std::string& tenant,
+                                              const Query& query, std::size_t limit) {
+  const storage::MessageFilter filter{.tenant = tenant,
+                                      .type = query.one("type").value_or(""),
+                                      .correlation = query.one("correlation").value_or("")};
+  const auto before = before_in(query);
+  const auto id = query.one("id");
+  if (!id) return reader.messages(filter, before, limit);
+  auto message = reader.message(tenant, *id);
+  if (!message || (before && message->number >= *before)) return {};
+  if (!filter.type.empty() && message->type != filter.type) return {};
+  if (!filter.correlation.empty() && message->correlation != filter.correlation) return {};
+  return {*std::move(message)};
+}
+
+struct ListedMessage {
+  std::string tenant;
+  storage::MessageLine line;
+};
+
+/// Newest first.
+std::vector<ListedMessage> listed_messages(const Scope& scope, const Request& request,
+                                           std::size_t limit) {
+  std::vector<ListedMessage> messages;
+  for (const std::string& tenant : tenants_of(scope, request)) {
+    for (auto& line : messages_of(scope.host.reader(), tenant, request.query, limit)) {
+      messages.push_back({tenant, std::move(line)});
+    }
+    std::ranges::sort(messages, std::ranges::greater{},
+                      [](const ListedMessage& message) { return message.line.number; });
+    if (messages.size() > limit) messages.resize(limit);
+  }
+  return messages;
 }
 
 }  // namespace
@@ -57,24 +95,22 @@ Answer publish_message(const Scope& scope, Request& request) {
 
 Answer list_messages(const Scope& scope, Request& request) {
   const std::size_t limit = request.query.limit();
-  const storage::MessageFilter filter{.tenant = request.tenant,
-                                      .type = request.query.one("type").value_or(""),
-                                      .correlation = request.query.one("correlation").value_or("")};
-  auto messages = scope.host.reader().messages(filter, before_in(request.query), limit + 1);
+  auto messages = listed_messages(scope, request, limit + 1);
   const bool more = cut_to(limit, messages);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
   json.key("messages");
   json.begin_array();
-  for (const storage::MessageLine& message : messages) {
+  for (const auto& [tenant, message] : messages) {
     json.begin_object();
     write_head(json, message);
+    json.member("tenant", tenant);
     json.member("letters", message.letters);
     json.end_object();
   }
   json.end_array();
-  write_next_number(json, more ? std::optional(messages.back().number) : std::nullopt);
+  write_next_number(json, more ? std::optional(messages.back().line.number) : std::nullopt);
   json.end_object();
   return reply;
 }
@@ -94,7 +130,8 @@ Answer show_message(const Scope& scope, Request& request) {
   json.member("body", message->body);
   json.member("headers", message->headers.empty() ? text::JsonText("{}") : message->headers);
   write_letters(
-      json, reader.letters(request.tenant, message->id, engine::message_limits::letters_told_max));
+      json, request.tenant,
+      reader.letters(request.tenant, message->id, engine::message_limits::letters_told_max));
   json.end_object();
   return reply;
 }

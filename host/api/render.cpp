@@ -12,6 +12,7 @@
 #include "host/model/names.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/resolution.hpp"
+#include "host/text/utf8.hpp"
 
 namespace stepd::http {
 namespace {
@@ -237,6 +238,19 @@ void write_left(JsonWriter& json, const JobState& job) {
   json.end_array();
 }
 
+void write_listed_error(JsonWriter& json, const std::optional<ListedError>& error) {
+  constexpr std::size_t message_bytes_max = 500;
+  json.key("error");
+  if (!error) return json.null();
+  json.begin_object();
+  json.member_or_null("code", error->code);
+  json.member("message", text::readable(error->message, message_bytes_max));
+  json.member("truncated", error->message.size() > message_bytes_max);
+  json.member_or_null("step", error->step);
+  json.member_or_null("step_type", error->step_type);
+  json.end_object();
+}
+
 }  // namespace
 
 void write_span(JsonWriter& json, std::string_view name, engine::Duration span) {
@@ -352,6 +366,9 @@ void write_line(JsonWriter& json, const ListedJob& job) {
   write_time(json, "due", line.head.due);
   json.member_or_null("needs", line.head.needs);
   json.member_or_null("waits_for", job.waits_for);
+  json.member_or_null("waits_code", job.waits_code);
+  json.member_or_null("park_reason", job.park_reason);
+  write_listed_error(json, job.error);
   write_time(json, "settled_at", line.head.settled_at);
   json.end_object();
 }

@@ -43,9 +43,21 @@ std::string_view name_of(storage::DeadReason reason) {
   return "";
 }
 
-void write_letter(JsonWriter& json, const storage::LetterLine& letter) {
+}  // namespace
+
+void write_head(JsonWriter& json, const storage::MessageLine& message) {
+  json.member("number", message.number.value);
+  json.member("id", message.id);
+  json.member("type", message.type);
+  json.member("correlation", message.correlation);
+  json.member("at", to_text(message.at));
+  write_job_id(json, "by", message.by);
+}
+
+void write_letter(JsonWriter& json, const std::string& tenant, const storage::LetterLine& letter) {
   json.begin_object();
   json.member("number", letter.number.value);
+  json.member("tenant", tenant);
   json.member("message", letter.message.id);
   json.member("type", letter.message.type);
   json.member("correlation", letter.message.correlation);
@@ -59,21 +71,11 @@ void write_letter(JsonWriter& json, const storage::LetterLine& letter) {
   json.end_object();
 }
 
-}  // namespace
-
-void write_head(JsonWriter& json, const storage::MessageLine& message) {
-  json.member("number", message.number.value);
-  json.member("id", message.id);
-  json.member("type", message.type);
-  json.member("correlation", message.correlation);
-  json.member("at", to_text(message.at));
-  write_job_id(json, "by", message.by);
-}
-
-void write_letters(JsonWriter& json, const std::vector<storage::LetterLine>& letters) {
+void write_letters(JsonWriter& json, const std::string& tenant,
+                   const std::vector<storage::LetterLine>& letters) {
   json.key("letters");
   json.begin_array();
-  for (const storage::LetterLine& letter : letters) write_letter(json, letter);
+  for (const storage::LetterLine& letter : letters) write_letter(json, tenant, letter);
   json.end_array();
 }
 

@@ -1,9 +1,11 @@
 #include <algorithm>
+#include <tuple>
 
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/api/render.hpp"
 #include "host/api/render_messages.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/tenants.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
@@ -19,18 +21,85 @@ using storage::InstancePlace;
 // Of those that wait for an instance; it tells of the first ones.
 constexpr std::size_t letters_max = 100;
 
-std::string text_of(const InstancePlace& place) { return place.saga + "/" + place.correlation; }
+struct SagaCursor {
+  std::string tenant;
+  InstancePlace place;
+};
 
-/// A step type has no slash; a correlation id may.
-std::optional<InstancePlace> place_after(const Query& query) {
-  const auto text = query.one("after");
+/// A tenant and a step type have no slash; a correlation id may.
+std::optional<SagaCursor> cursor_in(const Request& request) {
+  const auto text = request.query.one("after");
   if (!text) return std::nullopt;
-  const auto slash = text->find('/');
+  const bool has_tenant = asks_for_all_tenants(request);
+  const std::size_t start = has_tenant ? text->find('/') + 1 : 0;
+  const std::size_t slash = text->find('/', start);
   if (slash == std::string::npos) {
     refuse(400, "bad_parameter",
-           "the parameter after is " + in_quotes(*text) + "; it is SAGA/CORRELATION");
+           "the parameter after is " + in_quotes(*text) + "; it is " +
+               (has_tenant ? "TENANT/" : "") + "SAGA/CORRELATION");
   }
-  return InstancePlace{text->substr(0, slash), text->substr(slash + 1)};
+  return SagaCursor{has_tenant ? text->substr(0, start - 1) : request.tenant,
+                    {text->substr(start, slash - start), text->substr(slash + 1)}};
+}
+
+/// The names of the sagas that have instances, with one look into the index for each.
+std::vector<std::string> saga_names(storage::Reader& reader, const std::string& tenant) {
+  std::vector<std::string> names;
+  std::optional<InstancePlace> after;
+  while (true) {
+    const auto next = reader.instances({.tenant = tenant}, after, 1);
+    if (next.empty()) return names;
+    names.push_back(next.front().saga);
+    after = InstancePlace{names.back(), "\xFF"};  // above all UTF-8
+  }
+}
+
+std::vector<InstanceLine> instances_of(storage::Reader& reader, const std::string& tenant,
+                                       const Query& query,
+                                       const std::optional<InstancePlace>& after) {
+  const storage::InstanceFilter filter{.tenant = tenant,
+                                       .saga = query.one("name").value_or(""),
+                                       .live_only = query.truth("live").value_or(false)};
+  const std::string correlation = query.one("correlation").value_or("");
+  if (correlation.empty()) return reader.instances(filter, after, query.limit() + 1);
+  std::vector<InstanceLine> lines;
+  for (const std::string& saga :
+       filter.saga.empty() ? saga_names(reader, tenant) : std::vector{filter.saga}) {
+    if (after && std::tie(saga, correlation) <= std::tie(after->saga, after->correlation)) continue;
+    auto line = reader.instance(tenant, {saga, correlation});
+    if (line && !(filter.live_only && line->ended_at)) lines.push_back(*std::move(line));
+  }
+  return lines;
+}
+
+/// With their tenants. It has more than the limit if there is a next page.
+std::vector<std::pair<std::string, InstanceLine>> listed_instances(const Scope& scope,
+                                                                   const Request& request) {
+  const auto cursor = cursor_in(request);
+  std::vector<std::pair<std::string, InstanceLine>> instances;
+  for (const std::string& tenant : tenants_of(scope, request)) {
+    if (cursor && tenant < cursor->tenant) continue;
+    std::optional<InstancePlace> after;
+    if (cursor && tenant == cursor->tenant) after = cursor->place;
+    for (InstanceLine& line : instances_of(scope.host.reader(), tenant, request.query, after)) {
+      instances.emplace_back(tenant, std::move(line));
+    }
+    if (instances.size() > request.query.limit()) break;
+  }
+  return instances;
+}
+
+void write_timeouts(JsonWriter& json, std::vector<engine::Timeout> timeouts) {
+  std::ranges::stable_sort(timeouts, {}, [](const engine::Timeout& each) { return each.due.at; });
+  json.key("timeouts");
+  json.begin_array();
+  for (const engine::Timeout& timeout : timeouts) {
+    json.begin_object();
+    json.member("name", timeout.name);
+    write_time(json, "due", timeout.due.at);
+    json.end_object();
+  }
+  json.end_array();
 }
 
 /// Nothing: the job has been removed. Of one that cannot be read it is what its head says.
@@ -67,26 +136,26 @@ text::JsonText saved_by(storage::Reader& reader, engine::JobId job, std::size_t 
 }  // namespace
 
 Answer list_sagas(const Scope& scope, Request& request) {
-  const std::size_t limit = request.query.limit();
-  const storage::InstanceFilter filter{.tenant = request.tenant,
-                                       .saga = request.query.one("name").value_or(""),
-                                       .live_only = request.query.truth("live").value_or(false)};
   storage::Reader& reader = scope.host.reader();
-  auto instances = reader.instances(filter, place_after(request.query), limit + 1);
-  const bool more = cut_to(limit, instances);
+  auto instances = listed_instances(scope, request);
+  std::string next;
+  if (cut_to(request.query.limit(), instances)) {
+    const auto& [tenant, last] = instances.back();
+    next = (asks_for_all_tenants(request) ? tenant + "/" : "") + last.saga + "/" + last.correlation;
+  }
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
   json.key("sagas");
   json.begin_array();
-  for (const InstanceLine& instance : instances) {
+  for (const auto& [tenant, instance] : instances) {
     json.begin_object();
+    json.member("tenant", tenant);
     write_instance(json, instance, reader.find(instance.job));
     json.end_object();
   }
   json.end_array();
-  json.member_or_null("next", more ? text_of({instances.back().saga, instances.back().correlation})
-                                   : std::string{});
+  json.member_or_null("next", next);
   json.end_object();
   return reply;
 }
@@ -102,8 +171,10 @@ Answer show_saga(const Scope& scope, Request& request) {
   }
   const auto job = reader.find(instance->job);
   std::vector<engine::Reason> reasons;
+  std::vector<engine::Timeout> timeouts;
   if (job) {
     const engine::JobState state = engine::fold(*job);
+    if (!state.settled && !state.steps.empty()) timeouts = state.steps.front().timeouts;
     reasons = why_on_any_host(state, *scope.host.catalogue(), job->mail);
     if (storage::Hosts* hosts = scope.host.hosts()) {
       reasons = HostReasons(*hosts, state).added_to(std::move(reasons));
@@ -114,8 +185,9 @@ Answer show_saga(const Scope& scope, Request& request) {
   json.begin_object();
   write_instance(json, *instance, job);
   json.member("saved", saved_by(reader, instance->job, scope.settings.limits.json_depth_max));
+  write_timeouts(json, std::move(timeouts));
   write_reasons(json, "reasons", reasons);
-  write_letters(json, reader.open_letters(instance->job, letters_max));
+  write_letters(json, request.tenant, reader.open_letters(instance->job, letters_max));
   json.end_object();
   return reply;
 }

@@ -1,10 +1,10 @@
 #include <algorithm>
-#include <set>
 
 #include "host/api/definitions/admission_figures.hpp"
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/resources.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/tenants.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/names.hpp"
@@ -78,29 +78,6 @@ Reply unhealthy(std::string_view status, const std::string& detail, const access
   if (caller.role != access::Role::none && caller.tenants.empty()) json.member("detail", detail);
   json.end_object();
   return reply;
-}
-
-/// With zero counts if the tenant has no data.
-storage::TenantLine tenant_named(storage::Reader& reader, const std::string& name) {
-  // No tenant name sorts between this text and `name`: '~' is above every allowed character.
-  std::string just_before = name;
-  --just_before.back();
-  just_before += '~';
-  const auto found = reader.tenants(just_before, 1);
-  return !found.empty() && found.front().name == name ? found.front()
-                                                      : storage::TenantLine{.name = name};
-}
-
-std::vector<storage::TenantLine> visible_tenants(const Scope& scope, const std::string& after,
-                                                 std::size_t limit) {
-  storage::Reader& reader = scope.host.reader();
-  const std::set<std::string> own(scope.caller.tenants.begin(), scope.caller.tenants.end());
-  if (own.empty()) return reader.tenants(after, limit);
-  std::vector<storage::TenantLine> lines;
-  for (auto name = own.upper_bound(after); name != own.end() && lines.size() < limit; ++name) {
-    lines.push_back(tenant_named(reader, *name));
-  }
-  return lines;
 }
 
 }  // namespace

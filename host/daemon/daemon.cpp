@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "host/access/secret_text.hpp"
+#include "host/api/figures/job_figures.hpp"
 #include "host/api/http_server.hpp"
 #include "host/contained/process_containment.hpp"
 #include "host/daemon/connection_check.hpp"
@@ -66,6 +67,10 @@ void log_missed_firings(const engine::StoredDefinition& schedule, std::uint64_t 
                              " missed=" + std::to_string(missed);
   if (error.empty()) return log::warn("firings missed" + fields);
   log::error("firing refused" + fields + field("reason", error));
+}
+
+void log_summary_failure(const std::string& reason) {
+  log::warn("job summary not renewed" + field("reason", reason));
 }
 
 runtime::SchedulerSettings scheduler_settings(const Config& config) {
@@ -150,7 +155,8 @@ class Daemon {
         standing_jobs_(config, host_),
         scheduler_(host_, scheduler_settings(config)),
         upkeep_({config, host_, storage.access(), spans_, connections_, certificate_.get()}),
-        server_(host_, access_, http_settings(config, tested_, upkeep_, certificate_.get())) {
+        figures_(storage.survey(), clock_, log_summary_failure),
+        server_(host_, access_, server_settings()) {
     if (member_) member_->guard().wrap(runner_);
   }
   ~Daemon();
@@ -161,6 +167,7 @@ class Daemon {
 
  private:
   plugin::RegistrySettings registry_settings();
+  http::HttpSettings server_settings();
   runtime::LiveHost::Plugins load_plugins();
   runtime::LiveHost::Plugins plugins() {
     return {.catalogue = registry_.catalogue(), .lines = builds_.blotted(registry_.lines())};
@@ -207,6 +214,7 @@ class Daemon {
   StandingJobs standing_jobs_;
   runtime::Scheduler scheduler_;
   LiveUpkeep upkeep_;
+  http::JobFigures figures_;
   http::HttpServer server_;
   bool is_listening_ = false;
   std::string audit_head_;  // as the log has it
@@ -235,6 +243,13 @@ plugin::RegistrySettings Daemon::registry_settings() {
   settings.crashed = mark_.found().build;
   settings.now = [this] { return clock_.now().wall; };
   settings.look_again = [this](const auto& file) { folders_.look_again(file); };
+  return settings;
+}
+
+http::HttpSettings Daemon::server_settings() {
+  auto settings = http_settings(config_, tested_, upkeep_, certificate_.get());
+  settings.api.survey = &storage_.survey();
+  settings.api.figures = &figures_;
   return settings;
 }
 

@@ -41,7 +41,9 @@ void OpenStore::open_sqlite(const Config& config) {
   auto store = std::make_unique<storage::SqliteStore>(config.state_dir);
   const bool is_another_file = store->is_another_file();
   store_ = std::move(store);
-  reader_ = std::make_unique<storage::SqliteReader>(config.state_dir);
+  auto reader = std::make_unique<storage::SqliteReader>(config.state_dir);
+  survey_ = reader.get();
+  reader_ = std::move(reader);
   access_ = std::make_unique<storage::SqliteAccess>(config.state_dir,
                                                     storage::sqlite::Database::Access::write);
   if (!is_another_file) return;
@@ -56,7 +58,9 @@ void OpenStore::open_postgres(const Config& config) {
   auto store = std::make_unique<storage::PostgresStore>(url);
   shared_ = store.get();
   store_ = std::move(store);
-  reader_ = std::make_unique<storage::PostgresReader>(url);
+  auto reader = std::make_unique<storage::PostgresReader>(url);
+  survey_ = reader.get();
+  reader_ = std::move(reader);
   access_ = std::make_unique<storage::PostgresAccess>(url);
   committer_reader_ = std::make_unique<storage::PostgresReader>(url, 1);
   hosts_ = std::make_unique<storage::PostgresHosts>(url);

@@ -12,6 +12,7 @@
 #include "storage/access_store.hpp"
 #include "storage/hosts.hpp"
 #include "storage/sqlite/folder_lock.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::daemon {
 
@@ -24,6 +25,7 @@ class OpenStore {
 
   [[nodiscard]] storage::Store& store() { return *store_; }
   [[nodiscard]] storage::Reader& reader() { return *reader_; }
+  [[nodiscard]] storage::Survey& survey() { return *survey_; }
   [[nodiscard]] storage::AccessStore& access() { return *access_; }
   [[nodiscard]] const runtime::Clock& clock() const;
   /// Null on SQLite, like the next.
@@ -42,6 +44,7 @@ class OpenStore {
   std::optional<storage::sqlite::FolderLock> lock_;  // a SQLite store takes it itself
   std::unique_ptr<storage::Store> store_;
   std::unique_ptr<storage::Reader> reader_;
+  storage::Survey* survey_ = nullptr;  // `reader_`
   std::unique_ptr<storage::AccessStore> access_;
   storage::SharedStore* shared_ = nullptr;  // `store_`, if it is one
   std::unique_ptr<storage::Reader> committer_reader_;

@@ -75,6 +75,13 @@ http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& co
   settings.api.traces = !config.traces.endpoint.empty();
   settings.api.audits_submits = config.audit.submits;
   settings.api.events_kept = config.retention.events;
+  settings.api.brokers.reserve(config.brokers.size());
+  for (const BrokerConfig& broker : config.brokers) {
+    http::BrokerLine line{broker.name, broker.driver, broker.tenants};
+    line.sources.reserve(broker.receive.size());
+    for (const auto& [source, type] : broker.receive) line.sources.push_back(source);
+    settings.api.brokers.push_back(std::move(line));
+  }
   if (config.real_steps) settings.api.real_steps = &code;
   settings.api.note = [](const std::string& line) { log::info(line); };
   settings.report = [](const std::string& line) { log::warn(line); };

@@ -5,6 +5,7 @@
 
 #include "storage/postgres/read_transaction.hpp"
 #include "storage/store.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::storage {
 
@@ -12,7 +13,7 @@ namespace stepd::storage {
 /// `away` while the database cannot be reached.
 ///
 /// Lists by name order strings of 400 bytes or more by their first 368 bytes and then by a hash.
-class PostgresReader final : public Reader {
+class PostgresReader final : public Reader, public Survey {
  public:
   /// Any thread. It connects when it is first used.
   explicit PostgresReader(std::string url, std::size_t connections_max = 4)
@@ -89,6 +90,14 @@ class PostgresReader final : public Reader {
   [[nodiscard]] std::optional<TimePoint> next_admission() override;
   [[nodiscard]] std::vector<engine::StoredDefinition> definitions_of_kind(
       engine::DefinitionKind kind) override;
+
+  [[nodiscard]] std::vector<JobFacts> job_facts(const JobRange& range, std::size_t limit) override;
+  [[nodiscard]] std::vector<ChildLine> numbered_children(JobId parent, const ChildFilter& filter,
+                                                         const std::optional<ChildPlace>& after,
+                                                         std::size_t limit) override;
+  [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
+      const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
+      std::size_t limit) override;
 
  private:
   postgres::ReadSource source_;

@@ -12,6 +12,7 @@
 #include "storage/sqlite/job_rows.hpp"
 #include "storage/sqlite/key_lookup.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
+#include "storage/sqlite/survey_lines.hpp"
 #include "storage/sqlite/tenant_lines.hpp"
 
 namespace stepd::storage {
@@ -48,6 +49,7 @@ class SqliteReader::Connection {
         rows(database_, ends),
         lines(database_),
         tenants(database_),
+        survey(database_),
         definitions(database_),
         key_holder(database_, sqlite::select_key_holder),
         blobs(database_, select_blobs),
@@ -63,6 +65,7 @@ class SqliteReader::Connection {
   sqlite::JobRows rows;
   sqlite::JobLines lines;
   sqlite::TenantLines tenants;
+  sqlite::SurveyLines survey;
   sqlite::DefinitionRows definitions;
   Statement key_holder;
   Statement blobs;
@@ -326,6 +329,29 @@ std::vector<TenantLine> SqliteReader::tenants(const std::string& after, std::siz
 
 std::optional<JobId> SqliteReader::oldest_unsettled() {
   return Borrowed { *this } -> lines.oldest_unsettled();
+}
+
+std::vector<JobFacts> SqliteReader::job_facts(const JobRange& range, std::size_t limit) {
+  return Borrowed { *this } -> survey.job_facts(range, limit);
+}
+
+std::vector<ChildLine> SqliteReader::numbered_children(JobId parent, const ChildFilter& filter,
+                                                       const std::optional<ChildPlace>& after,
+                                                       std::size_t limit) {
+  const Borrowed connection{*this};
+  std::vector<ChildLine> lines = connection->survey.child_places(parent, filter, after, limit);
+  for (ChildLine& line : lines) {
+    auto whole = connection->rows.children().find(parent, {line.step, line.key});
+    if (!whole) continue;
+    whole->word = whole->outcome ? whole->outcome->word : line.word;
+    line = *std::move(whole);
+  }
+  return lines;
+}
+
+std::vector<engine::EventNumber> SqliteReader::dead_letter_numbers(
+    const DeadLetterFilter& filter, std::optional<engine::EventNumber> before, std::size_t limit) {
+  return Borrowed { *this } -> survey.dead_letter_numbers(filter, before, limit);
 }
 
 }  // namespace stepd::storage

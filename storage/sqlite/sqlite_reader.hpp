@@ -8,13 +8,14 @@
 #include <vector>
 
 #include "storage/store.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::storage {
 
 /// Reads what a SqliteStore has committed, over a few connections of its own that never write and
 /// never checkpoint. Any thread; one more than there are connections waits for one to be free.
 /// It is made after the store and ends before it.
-class SqliteReader final : public Reader {
+class SqliteReader final : public Reader, public Survey {
  public:
   explicit SqliteReader(const std::filesystem::path& folder, std::size_t connections_max = 4);
   ~SqliteReader() override;
@@ -88,6 +89,14 @@ class SqliteReader final : public Reader {
   [[nodiscard]] std::optional<TimePoint> next_admission() override;
   [[nodiscard]] std::vector<engine::StoredDefinition> definitions_of_kind(
       engine::DefinitionKind kind) override;
+
+  [[nodiscard]] std::vector<JobFacts> job_facts(const JobRange& range, std::size_t limit) override;
+  [[nodiscard]] std::vector<ChildLine> numbered_children(JobId parent, const ChildFilter& filter,
+                                                         const std::optional<ChildPlace>& after,
+                                                         std::size_t limit) override;
+  [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
+      const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
+      std::size_t limit) override;
 
  private:
   class Connection;

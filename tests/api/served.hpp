@@ -16,6 +16,7 @@
 #include "host/api/http_server.hpp"
 #include "host/api/upkeep.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
+#include "storage/survey.hpp"
 #include "tests/api/fake_host.hpp"
 
 namespace stepd::http::testing {
@@ -141,6 +142,34 @@ class RawClient {
   std::string buffer_;
 };
 
+/// Finds the dead letters of a fake host. Figures are tested against the real stores.
+class FakeSurvey final : public storage::Survey {
+ public:
+  explicit FakeSurvey(storage::Reader& reader) : reader_(reader) {}
+
+  std::vector<storage::JobFacts> job_facts(const storage::JobRange&, std::size_t) override {
+    return {};
+  }
+  std::vector<storage::ChildLine> numbered_children(engine::JobId, const storage::ChildFilter&,
+                                                    const std::optional<storage::ChildPlace>&,
+                                                    std::size_t) override {
+    return {};
+  }
+  std::vector<engine::EventNumber> dead_letter_numbers(const storage::DeadLetterFilter& filter,
+                                                       std::optional<engine::EventNumber> before,
+                                                       std::size_t limit) override {
+    std::vector<engine::EventNumber> numbers;
+    for (const storage::LetterLine& letter :
+         reader_.dead_letters({filter.tenant, filter.subscriber, filter.type}, before, limit)) {
+      numbers.push_back(letter.number);
+    }
+    return numbers;
+  }
+
+ private:
+  storage::Reader& reader_;
+};
+
 /// All that stands behind a server. Tokens and audit are real, and go by the host's time and what
 /// the test lets pass.
 class Behind final : public Upkeep, public runtime::Clock {
@@ -158,6 +187,7 @@ class Behind final : public Upkeep, public runtime::Clock {
   }
 
   FakeHost host;
+  FakeSurvey survey{host.reader()};
   std::atomic<engine::Duration> passed{};
   TemporaryFolder folder;
   storage::SqliteAccess kept{folder.path(), storage::sqlite::Database::Access::write};
@@ -209,6 +239,7 @@ class Served {
   HttpSettings with_addresses(HttpSettings settings) {
     settings.listen = {"unix:" + socket_path().string(), "tcp:127.0.0.1:0"};
     settings.api.upkeep = &behind;
+    settings.api.survey = &behind.survey;
     settings.api.version = "1.2.3";
     return settings;
   }

@@ -50,11 +50,13 @@ TEST_CASE("the command tree holds every command of the command line") {
         "job submit\njob plan\njob test\njob list\njob show\njob watch\njob children\n"
         "job why\njob cancel\njob pause\njob resume\njob retry\njob abandon\njob skip\n"
         "job resolve\njob rerun\njob undo\njob priority\njob committed\njob check\n"
-        "job delete\njob export\njob import\n"
+        "job delete\njob export\njob import\njob count\njob history\njob failures\n"
+        "job message\n"
         "event send\nevent list\nmessage publish\nmessage list\nmessage show\n"
-        "message dead\nmessage replay\nmessage discard\nsaga list\nsaga show\ntenant list\n"
-        "database list\n"
-        "database test\ndatabase tidy\ndatabase table\nsubscription list\nsubscription add\n"
+        "message dead\nmessage replay\nmessage replay-all\nmessage discard\nsaga list\n"
+        "saga show\ntenant list\ndatabase list\n"
+        "database test\ndatabase tidy\ndatabase table\nbroker list\n"
+        "subscription list\nsubscription add\n"
         "subscription delete\napply\nworkflow list\nworkflow show\nworkflow delete\n"
         "queue list\nqueue show\nqueue delete\nqueue pause\nqueue resume\n"
         "limit list\nlimit show\nlimit delete\nlimit pause\nlimit resume\n"
@@ -69,8 +71,8 @@ TEST_CASE("the command tree holds every command of the command line") {
 
 TEST_CASE("bash completes commands and flags and values") {
   CHECK(offered("stepctl ") ==
-        "job event message saga tenant database subscription apply workflow queue limit schedule "
-        "plugin step status host top dashboard token audit backup doctor completion\n");
+        "job event message saga tenant database broker subscription apply workflow queue limit "
+        "schedule plugin step status host top dashboard token audit backup doctor completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun\n");

@@ -7,6 +7,7 @@
 #include "host/api/render_access.hpp"
 #include "host/http/text.hpp"
 #include "host/model/flow.hpp"
+#include "host/model/name_check.hpp"
 #include "host/model/names.hpp"
 #include "host/model/tags.hpp"
 #include "host/text/json_cursor.hpp"
@@ -78,6 +79,7 @@ void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now)
   }
   if (const auto workflow = terms.one("workflow")) add_workflow(query, terms, *workflow);
   query.step_type = terms.one("step").value_or("");
+  query.prefix = terms.one("prefix").value_or("");
   query.from = terms.first_id("since", now).value_or(engine::JobId{});
   query.before = terms.first_id("until", now);
   if (query.before && *query.before < query.from) {
@@ -117,6 +119,12 @@ bool JobQuery::fits(const engine::JobDefinition& job) const {
   const bool has_version =
       workflow_version == 0 || (job.workflow && job.workflow->version == workflow_version);
   return has_version && (step_type.empty() || has_step_type(job, step_type));
+}
+
+bool JobQuery::has_prefix(const storage::JobLine& job) const {
+  // The key of a firing is internal (S1).
+  return job.name.starts_with(prefix) ||
+         (job.key.starts_with(prefix) && engine::is_printable(job.key));
 }
 
 void JobQuery::narrow_to(engine::JobId id) {

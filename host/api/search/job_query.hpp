@@ -18,6 +18,7 @@ struct JobQuery {
   std::optional<engine::JobId> before{};  // above the highest
   std::string step_type{};                // empty: any
   std::uint32_t workflow_version = 0;     // 0: any
+  std::string prefix{};                   // of the name or the key
 
   /// No index tells whether a job matches.
   [[nodiscard]] bool needs_definition() const {
@@ -25,9 +26,11 @@ struct JobQuery {
   }
   /// It has more than a JobFilter can say.
   [[nodiscard]] bool is_search() const {
-    return !tags.empty() || from != engine::JobId{} || before || needs_definition();
+    return !tags.empty() || from != engine::JobId{} || before || needs_definition() ||
+           !prefix.empty();
   }
   [[nodiscard]] bool fits(const engine::JobDefinition& job) const;
+  [[nodiscard]] bool has_prefix(const storage::JobLine& job) const;
 
   /// Narrows it to this job, which still has to meet the rest.
   void narrow_to(engine::JobId id);

@@ -43,6 +43,7 @@ std::string actor() {
 
 /// The flag under which the same request can be sent again, and what it was given.
 std::string repeat_of(const Asked& asked) {
+  if (asked.operation->id == "replay_letters") return "see: stepctl message dead";
   for (const operations::Flag& flag : asked.operation->command.flags) {
     const Member* member = asked.operation->find(flag.member);
     const bool names_request = flag.member == "request_id" || flag.member == "id";
@@ -126,12 +127,13 @@ void sign(Asked& asked) {
 Answer send(const Client& client, const Asked& asked, const Asked& typed) {
   const std::string target = target_of(asked);
   const std::string& method = asked.operation->method;
+  const std::string& id = asked.operation->id;
   const bool reads_all =
-      asked.operation->id == "examine_host" || asked.operation->id == "verify_audit";
+      id == "examine_host" || id == "verify_audit" || asked.operation->find("quick") != nullptr;
   if (reads_all) return client.get_patiently(target);
   if (method == "GET") return client.get(target);
   try {
-    if (asked.operation->id == "backfill_schedule") {
+    if (id == "backfill_schedule" || id == "replay_letters") {
       return client.post_patiently(target, body_of(asked));
     }
     return method == "DELETE" ? client.remove(target) : client.post(target, body_of(asked));

@@ -34,6 +34,12 @@ using View = ExitCode (*)(const Session&, const Answered&);
 
 constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>>({
     {"show_why", view_why},
+    {"count_jobs", view_job_counts},
+    {"show_job_history", view_job_history},
+    {"list_failures", view_failures},
+    {"show_job_message", view_job_message},
+    {"replay_letters", view_letters_replayed},
+    {"list_brokers", view_brokers},
     {"send_event", view_sent_event},
     {"list_events", view_events},
     {"publish_message", view_published},
@@ -113,7 +119,9 @@ ExitCode run(const Session& session, const Ask& command) {
   const View view = view_of(asked.operation->id);
   if (!session.json && view != nullptr) return view(session, {asked, answer, *document});
   session.output.print(indented(answer.body));
-  return tells_of_fault(*document) ? ExitCode::refused : ExitCode::done;
+  const bool is_partial = asked.operation->id == "replay_letters" &&
+                          number_at(*document, "refused") + number_at(*document, "left") > 0;
+  return is_partial || tells_of_fault(*document) ? ExitCode::refused : ExitCode::done;
 }
 
 }  // namespace stepd::stepctl

@@ -128,6 +128,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"saga", "Inspect message saga instances"},
       {"subscription", "Manage message subscriptions"},
       {"database", "List and test application databases"},
+      {"broker", "List message brokers"},
       {"host", "List, drain and bury the hosts that share a PostgreSQL store"},
       {"tenant", "List tenants"},
       {"token", "Manage access tokens"},

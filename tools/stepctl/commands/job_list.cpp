@@ -29,13 +29,25 @@ std::string next_of(const json::object& job, std::optional<Instant> now) {
   return due && (!now || *due > *now) ? relative_text(*due, now) : "";
 }
 
+/// What the job waits for, or else why it failed.
+std::string reason_of(const json::object& job) {
+  std::string reason = text_at(job, "waits_for");
+  const json::object& error = object_at(job, "error");
+  if (!reason.empty()) return reason;
+  for (const std::string_view name : {"step", "code", "message"}) {
+    const std::string part = text_at(error, name);
+    if (!part.empty()) reason.append(reason.empty() ? "" : ": ").append(part);
+  }
+  return reason;
+}
+
 void print_table(const Session& session, const json::array& jobs, std::optional<Instant> now,
                  bool with_tenants) {
   const bool ranked = std::ranges::any_of(jobs, [](const json::value& job) {
     return job.is_object() && number_at(job.get_object(), "priority") != 0;
   });
   std::vector<std::string> headings{"ID",        "STATE", "NAME", "KEY",
-                                    "SUBMITTED", "TOOK",  "DUE",  "WAITS FOR"};
+                                    "SUBMITTED", "TOOK",  "DUE",  "REASON"};
   if (ranked) headings.insert(headings.begin() + 2, "PRIORITY");
   if (with_tenants) headings.insert(headings.begin() + 1, "TENANT");
   Table table(headings);
@@ -52,7 +64,7 @@ void print_table(const Session& session, const json::array& jobs, std::optional<
         {age_of(job, now), Tone::dim},
         {took_of(job)},
         {next_of(job, now)},
-        {cut(text_at(job, "waits_for"), reason_shown_max, true)}};
+        {cut(reason_of(job), reason_shown_max, true)}};
     if (ranked) cells.insert(cells.begin() + 2, {std::to_string(number_at(job, "priority"))});
     if (with_tenants) cells.insert(cells.begin() + 1, {text_at(job, "tenant")});
     table.add(std::move(cells));

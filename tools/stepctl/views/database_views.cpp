@@ -34,6 +34,35 @@ ExitCode view_databases(const Session& session, const Answered& answered) {
   return ExitCode::done;
 }
 
+ExitCode view_brokers(const Session& session, const Answered& answered) {
+  Table table({"BROKER", "DRIVER", "TENANTS", "RECEIVES FROM"});
+  std::string names;
+  for (const json::value& entry : list_at(answered.document, "brokers")) {
+    if (!entry.is_object()) continue;
+    const json::object& broker = entry.get_object();
+    const bool loaded = true_at(broker, "loaded");
+    std::string sources;
+    for (const json::value& source : list_at(broker, "sources")) {
+      if (source.is_string())
+        sources.append(sources.empty() ? "" : ", ").append(source.get_string().subview());
+    }
+    names += escaped(text_at(broker, "name")) + "\n";
+    table.add({{text_at(broker, "name")},
+               {text_at(broker, "driver") + (loaded ? "" : " (not loaded)"),
+                loaded ? Tone::plain : Tone::bad},
+               {tenants_text(broker, "")},
+               {sources}});
+  }
+  if (session.output.quiet()) {
+    session.output.print(names);
+  } else if (names.empty()) {
+    session.output.note("no brokers: name one in the configuration, [broker.NAME]\n");
+  } else {
+    session.output.print(table.text(session.output.out()));
+  }
+  return ExitCode::done;
+}
+
 ExitCode view_database_test(const Session& session, const Answered& answered) {
   const json::object& test = answered.document;
   const std::string name = text_at(test, "name");

@@ -55,6 +55,18 @@ void print_letters(const Session& session, const json::array& letters) {
 
 }  // namespace
 
+TenantTable::TenantTable(const Answered& answered, std::vector<std::string> headings)
+    : has_tenants_(!answered.asked.text("all_tenants").empty()), table_(headings) {
+  if (!has_tenants_) return;
+  headings.insert(headings.begin(), "TENANT");
+  table_ = Table(std::move(headings));
+}
+
+void TenantTable::add(const json::object& entry, std::vector<Cell> cells) {
+  if (has_tenants_) cells.insert(cells.begin(), {text_at(entry, "tenant")});
+  table_.add(std::move(cells));
+}
+
 Cell letter_state(const json::object& letter) {
   const std::string state = text_at(letter, "state");
   return {state, state == "dead" ? Tone::bad : Tone::plain};
@@ -100,17 +112,17 @@ ExitCode view_messages(const Session& session, const Answered& answered) {
     session.output.note("no such messages (publish one: stepctl message publish TYPE BODY)\n");
     return ExitCode::done;
   }
-  Table table({"PUBLISHED", "TYPE", "ID", "CORRELATION", "DELIVERIES"});
+  TenantTable table(answered, {"PUBLISHED", "TYPE", "ID", "CORRELATION", "DELIVERIES"});
   for (const json::value& entry : messages) {
     if (!entry.is_object()) continue;
     const json::object& message = entry.get_object();
     const bool undelivered = number_at(message, "letters") == 0;
-    table.add({time_of(message, "at", answered.answer.at),
-               {text_at(message, "type")},
-               {text_at(message, "id")},
-               {text_at(message, "correlation")},
-               {undelivered ? "none" : text_at(message, "letters"),
-                undelivered ? Tone::warn : Tone::plain}});
+    table.add(message, {time_of(message, "at", answered.answer.at),
+                        {text_at(message, "type")},
+                        {text_at(message, "id")},
+                        {text_at(message, "correlation")},
+                        {undelivered ? "none" : text_at(message, "letters"),
+                         undelivered ? Tone::warn : Tone::plain}});
   }
   session.output.print(table.text(session.output.out()));
   note_more(session, answered);
@@ -168,19 +180,68 @@ ExitCode view_dead_letters(const Session& session, const Answered& answered) {
     session.output.note("no such dead letters\n");
     return ExitCode::done;
   }
-  Table table({"NUMBER", "FAILED", "SUBSCRIBER", "TYPE", "MESSAGE", "WHY"});
+  TenantTable table(answered, {"NUMBER", "FAILED", "SUBSCRIBER", "TYPE", "MESSAGE", "WHY"});
   for (const json::value& entry : letters) {
     if (!entry.is_object()) continue;
     const json::object& letter = entry.get_object();
-    table.add({{text_at(letter, "number")},
-               time_of(letter, "died_at", answered.answer.at),
-               {text_at(letter, "subscriber")},
-               {text_at(letter, "type")},
-               {text_at(letter, "message")},
-               {why_dead(letter)}});
+    table.add(letter, {{text_at(letter, "number")},
+                       time_of(letter, "died_at", answered.answer.at),
+                       {text_at(letter, "subscriber")},
+                       {text_at(letter, "type")},
+                       {text_at(letter, "message")},
+                       {why_dead(letter)}});
   }
   session.output.print(table.text(session.output.out()));
   note_more(session, answered);
+  return ExitCode::done;
+}
+
+/// With --quiet the number that matched.
+ExitCode view_letters_replayed(const Session& session, const Answered& answered) {
+  const json::object& result = answered.document;
+  const std::int64_t matched = number_at(result, "matched");
+  std::int64_t dead = 0;
+  for (const json::value& entry : list_at(result, "letters")) {
+    if (!entry.is_object()) continue;
+    const json::object& letter = entry.get_object();
+    if (true_at(letter, "dead")) ++dead;
+    if (true_at(letter, "accepted")) continue;
+    session.output.note(
+        printable("delivery " + text_at(letter, "number") + ": " + text_at(letter, "detail")) +
+        "\n");
+  }
+  const std::string letters = counted(matched, "dead letter");
+  if (session.output.quiet()) {
+    session.output.print(std::to_string(matched) + "\n");
+  } else if (!true_at(result, "carried_out")) {
+    session.output.print(
+        "found " + letters +
+        (matched == 0 ? "" : "; to replay, add --expect " + std::to_string(matched)) + "\n");
+  } else {
+    session.output.print("replayed " + text_at(result, "accepted") + " of " + letters +
+                         (dead == 0 ? "" : "; " + std::to_string(dead) + " failed again") + "\n");
+  }
+  const bool is_partial = number_at(result, "refused") + number_at(result, "left") > 0;
+  return is_partial ? ExitCode::refused : ExitCode::done;
+}
+
+/// With --quiet the message's id.
+ExitCode view_job_message(const Session& session, const Answered& answered) {
+  const json::object& message = object_at(answered.document, "message");
+  const std::string id = text_at(message, "id");
+  if (message.empty()) {
+    session.output.note("no message started job " + answered.asked.text("id") + "\n");
+  } else if (session.output.quiet()) {
+    session.output.print(escaped(id) + "\n");
+  } else {
+    Table table({});
+    add_line(table, "message", id, Tone::strong);
+    add_line(table, "type", text_at(message, "type"));
+    add_line(table, "correlation", text_at(message, "correlation"));
+    add_line(table, "subscriber", text_at(message, "subscriber"));
+    add_line(table, "received by", text_at(message, "job"));
+    session.output.print(table.text(session.output.out()));
+  }
   return ExitCode::done;
 }
 

@@ -28,18 +28,18 @@ void print_letters(const Session& session, const json::array& letters) {
 
 /// With --quiet what `saga show` wants to know of each.
 ExitCode view_sagas(const Session& session, const Answered& answered) {
-  Table table({"SAGA", "CORRELATION", "STATE", "JOB", "ENDED"});
+  TenantTable table(answered, {"SAGA", "CORRELATION", "STATE", "JOB", "ENDED"});
   std::string names;
   for (const json::value& entry : list_at(answered.document, "sagas")) {
     if (!entry.is_object()) continue;
     const json::object& saga = entry.get_object();
     const std::optional<Instant> ended = parse_instant(text_at(saga, "ended_at"));
     names += escaped(text_at(saga, "name") + " " + text_at(saga, "correlation")) + "\n";
-    table.add({{text_at(saga, "name")},
-               {text_at(saga, "correlation")},
-               state_of(saga),
-               {text_at(saga, "job")},
-               {ended ? relative_text(*ended, answered.answer.at) : "", Tone::dim}});
+    table.add(saga, {{text_at(saga, "name")},
+                     {text_at(saga, "correlation")},
+                     state_of(saga),
+                     {text_at(saga, "job")},
+                     {ended ? relative_text(*ended, answered.answer.at) : "", Tone::dim}});
   }
   if (session.output.quiet()) {
     session.output.print(names);
@@ -71,6 +71,12 @@ ExitCode view_saga(const Session& session, const Answered& answered) {
   add_line(table, "job", job);
   add_line(table, "ended", moment(saga, "ended_at", answered.answer.at));
   add_line(table, "saved", saved == nullptr ? "" : one_line(*saved));
+  for (const json::value& entry : list_at(saga, "timeouts")) {
+    if (!entry.is_object()) continue;
+    const json::object& timeout = entry.get_object();
+    add_line(table, "time-out",
+             text_at(timeout, "name") + ", " + moment(timeout, "due", answered.answer.at));
+  }
   const Screen& screen = session.output.out();
   session.output.print(table.text(screen));
   if (!list_at(saga, "reasons").empty()) {

@@ -24,6 +24,18 @@ struct Answered {
 /// Those of a database or a token, one after the other.
 [[nodiscard]] std::string tenants_text(const json::object& holder, const std::string& of_none);
 
+/// A table whose first column is the tenant if the command had --all-tenants.
+class TenantTable {
+ public:
+  TenantTable(const Answered& answered, std::vector<std::string> headings);
+  void add(const json::object& entry, std::vector<Cell> cells);
+  [[nodiscard]] std::string text(const Screen& screen) const { return table_.text(screen); }
+
+ private:
+  bool has_tenants_;
+  Table table_;
+};
+
 /// The state of a letter as a cell, and why it is dead; empty where it is not.
 [[nodiscard]] Cell letter_state(const json::object& letter);
 [[nodiscard]] std::string why_dead(const json::object& letter);
@@ -34,6 +46,12 @@ struct Answered {
 [[nodiscard]] std::string host_text(const json::object& host);
 
 [[nodiscard]] ExitCode view_why(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_job_counts(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_job_history(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_failures(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_job_message(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_letters_replayed(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_brokers(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_sent_event(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_events(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_published(const Session& session, const Answered& answered);

@@ -1,0 +1,194 @@
+#include "host/api/figures/figure_routes.hpp"
+
+#include <algorithm>
+#include <array>
+#include <limits>
+#include <map>
+#include <numeric>
+
+#include "host/api/job_page.hpp"
+#include "host/api/render.hpp"
+#include "host/api/routes.hpp"
+#include "host/api/search/tenants.hpp"
+#include "host/model/names.hpp"
+#include "host/model/tags.hpp"
+
+namespace stepd::http {
+namespace {
+
+using engine::JobWord;
+
+bool is_quick(const Request& request) { return request.query.truth("quick").value_or(false); }
+
+/// Whether a JobKind tells if its jobs match.
+bool is_summarized(const JobQuery& query) {
+  return query.filter.name.empty() && query.filter.key.empty() && query.prefix.empty() &&
+         !query.needs_definition() && std::ranges::all_of(query.tags, storage::is_failure_tag);
+}
+
+bool kind_matches(const JobKind& kind, const JobQuery& query) {
+  const storage::JobFilter& filter = query.filter;
+  const auto has = [&kind](const std::string& tag) {
+    return std::ranges::binary_search(kind.failure_tags, tag);
+  };
+  return (filter.words.empty() || std::ranges::count(filter.words, kind.word) > 0) &&
+         filter.attention.value_or(kind.attention) == kind.attention &&
+         filter.child.value_or(kind.is_child) == kind.is_child &&
+         std::ranges::all_of(query.tags, has);
+}
+
+class StateCounts {
+ public:
+  void add(JobWord word, bool attention, std::uint64_t jobs) {
+    const bool is_active = word == JobWord::running || word == JobWord::waiting;
+    jobs_.at(static_cast<std::size_t>(is_active ? JobWord::queued : word)) += jobs;
+    if (attention) attention_ += jobs;
+  }
+
+  void write(JsonWriter& json) const {
+    json.member("total", std::accumulate(jobs_.begin(), jobs_.end(), std::uint64_t{0}));
+    json.member("attention", attention_);
+    json.key("states");
+    json.begin_object();
+    for (std::size_t code = 0; code < jobs_.size(); ++code) {
+      const auto word = static_cast<JobWord>(code);
+      if (word == JobWord::running || word == JobWord::waiting) continue;
+      json.member(word == JobWord::queued ? "active" : engine::name_of(word), jobs_.at(code));
+    }
+    json.end_object();
+  }
+
+ private:
+  // The store does not tell queued, running and waiting jobs apart, so all count as queued.
+  std::array<std::uint64_t, static_cast<std::size_t>(JobWord::discarded) + 1> jobs_{};
+  std::uint64_t attention_ = 0;
+};
+
+/// Counts page by page, as a list would find them. A quick count stops after one page.
+Coverage count_listed(const Scope& scope, const Request& request, JobQuery query,
+                      StateCounts& counts) {
+  query.from = std::max(query.from, engine::JobId{1});  // makes it a search, which is bounded
+  PageAsked asked{.limit = 1000};
+  while (true) {
+    const JobPage page = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
+                                                       : page_of(scope.host, query, asked);
+    for (const ListedJob& job : page.jobs) {
+      counts.add(job.line.head.word, job.line.head.attention, 1);
+    }
+    asked.before = page.jobs.size() == asked.limit ? page.jobs.back().line.id : page.looked_to;
+    if (!asked.before || is_quick(request)) return {.complete = !asked.before};
+  }
+}
+
+/// The values of the tags with this name.
+std::vector<std::string> tag_values(const std::vector<std::string>& tags, std::string_view name) {
+  const std::string start = engine::tag_text(name, "");
+  std::vector<std::string> values;
+  for (const std::string& tag : tags) {
+    if (tag.starts_with(start)) values.push_back(tag.substr(start.size()));
+  }
+  return values;
+}
+
+struct FailureGroup {
+  std::string error;  // empty: any
+  std::string step_type;
+  std::uint64_t jobs = 0;
+};
+
+/// A group has the jobs with both of its tags, so that a list by these tags has the same count. If
+/// a step type has failed without a code, it also gets a group for any error.
+std::vector<FailureGroup> failure_groups(
+    const std::map<std::vector<std::string>, std::uint64_t>& jobs_by_tags) {
+  std::map<std::pair<std::string, std::string>, std::uint64_t> jobs_by_pair;
+  std::map<std::string, std::uint64_t> jobs_by_type;
+  for (const auto& [tags, jobs] : jobs_by_tags) {
+    std::vector<std::string> codes = tag_values(tags, engine::error_tag);
+    if (codes.empty()) codes.emplace_back();
+    for (const std::string& type : tag_values(tags, engine::failed_step_tag)) {
+      jobs_by_type[type] += jobs;
+      for (const std::string& code : codes) jobs_by_pair[{code, type}] += jobs;
+    }
+  }
+  std::vector<FailureGroup> groups;
+  groups.reserve(jobs_by_pair.size());
+  for (const auto& [pair, jobs] : jobs_by_pair) {
+    const auto& [code, type] = pair;
+    groups.push_back({code, type, code.empty() ? jobs_by_type[type] : jobs});
+  }
+  std::ranges::stable_sort(groups, std::ranges::greater{}, &FailureGroup::jobs);
+  return groups;
+}
+
+}  // namespace
+
+Coverage visit_selected(const Scope& scope, const Request& request, const JobQuery& query,
+                        bool with_failure_tags,
+                        std::function<void(const JobKind&, const JobGroup&)> visit) {
+  const bool of_all = asks_for_all_tenants(request);
+  const auto selects = [&](const JobKind& kind) {
+    return (of_all ? scope.caller.has_tenant(kind.tenant) : kind.tenant == request.tenant) &&
+           kind_matches(kind, query);
+  };
+  const GroupVisitor visitor{selects, std::move(visit)};
+  const storage::JobRange range{
+      .tenant = of_all ? "" : request.tenant,
+      .from = query.from,
+      .before = query.before.value_or(engine::JobId{std::numeric_limits<std::int64_t>::max()}),
+      .with_failure_tags = with_failure_tags || !query.tags.empty()};
+  if (is_quick(request)) return scope.settings.figures->visit_quickly(range, visitor);
+  scope.settings.figures->visit_all(range, visitor);
+  return {};
+}
+
+void write_coverage(JsonWriter& json, const Coverage& coverage) {
+  json.member("complete", coverage.complete);
+  write_time(json, "counted_at", coverage.counted_at);
+}
+
+Answer count_jobs(const Scope& scope, Request& request) {
+  const JobQuery query = job_query_in(request, scope.host.now().wall);
+  StateCounts counts;
+  const auto add = [&counts](const JobKind& kind, const JobGroup& group) {
+    counts.add(kind.word, kind.attention, group.jobs);
+  };
+  const Coverage coverage = is_summarized(query) ? visit_selected(scope, request, query, false, add)
+                                                 : count_listed(scope, request, query, counts);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  counts.write(json);
+  write_coverage(json, coverage);
+  json.end_object();
+  return reply;
+}
+
+Answer list_failures(const Scope& scope, Request& request) {
+  std::map<std::vector<std::string>, std::uint64_t> jobs_by_tags;
+  const auto add = [&jobs_by_tags](const JobKind& kind, const JobGroup& group) {
+    if (!kind.failure_tags.empty()) jobs_by_tags[kind.failure_tags] += group.jobs;
+  };
+  const Coverage coverage =
+      visit_selected(scope, request, job_query_in(request, scope.host.now().wall), true, add);
+  std::vector<FailureGroup> groups = failure_groups(jobs_by_tags);
+  const bool more = cut_to(request.query.limit(), groups);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.key("failures");
+  json.begin_array();
+  for (const FailureGroup& group : groups) {
+    json.begin_object();
+    json.member_or_null("error", group.error);
+    json.member("step_type", group.step_type);
+    json.member("jobs", group.jobs);
+    json.end_object();
+  }
+  json.end_array();
+  json.member("more", more);
+  write_coverage(json, coverage);
+  json.end_object();
+  return reply;
+}
+
+}  // namespace stepd::http

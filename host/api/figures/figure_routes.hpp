@@ -1,0 +1,22 @@
+#pragma once
+
+#include <functional>
+
+#include "host/api/figures/job_figures.hpp"
+#include "host/api/search/job_query.hpp"
+#include "host/http/json_writer.hpp"
+
+/// What the routes of figures share.
+namespace stepd::http {
+
+/// Visits the jobs that the query selects, with the request's `quick` and `all_tenants`. The query
+/// has no filter that a JobKind lacks. A kind has its failure tags if the query has tags, or if
+/// `with_failure_tags` is set.
+[[nodiscard]] Coverage visit_selected(const Scope& scope, const Request& request,
+                                      const JobQuery& query, bool with_failure_tags,
+                                      std::function<void(const JobKind&, const JobGroup&)> visit);
+
+/// The fields `complete` and `counted_at`.
+void write_coverage(JsonWriter& json, const Coverage& coverage);
+
+}  // namespace stepd::http

@@ -1,0 +1,105 @@
+#include "host/api/figures/job_figures.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <limits>
+
+namespace stepd::http {
+namespace {
+
+constexpr std::size_t jobs_read_at_once = 10'000;
+// A range of ids cuts at most two blocks, and their jobs are read again.
+constexpr std::size_t jobs_per_block = 1000;
+
+void visit_jobs(std::span<const storage::JobFacts> jobs, const storage::JobRange& range,
+                const GroupVisitor& visitor) {
+  JobSummary summary;
+  summary.add(jobs);
+  summary.visit({range.from, range.before}, visitor);
+}
+
+}  // namespace
+
+void JobFigures::visit_all(storage::JobRange range, const GroupVisitor& visitor) {
+  while (range.from < range.before) {
+    const auto jobs = survey_.job_facts(range, jobs_read_at_once);
+    visit_jobs(jobs, range, visitor);
+    if (jobs.size() < jobs_read_at_once) return;
+    range.before = jobs.back().id;
+  }
+}
+
+Coverage JobFigures::visit_quickly(storage::JobRange range, const GroupVisitor& visitor) {
+  const auto newest = survey_.job_facts(range, jobs_read_at_once + 1);
+  const bool has_more = newest.size() > jobs_read_at_once;
+  const auto snapshot = has_more ? request_snapshot() : nullptr;
+  if (!snapshot || snapshot->summary.end() <= range.from) {
+    visit_jobs(newest, range, visitor);
+    return {.complete = !has_more};
+  }
+  // With a gap between the summary and the newest jobs, a chart would show a dip that is not real.
+  const bool has_gap = snapshot->summary.end() < newest.back().id;
+  if (!has_gap) visit_jobs(newest, range, visitor);
+  range.before = has_gap ? snapshot->summary.end() : newest.back().id;
+
+  const IdRange summarized = snapshot->summary.visit({range.from, range.before}, visitor);
+  Coverage coverage{.counted_at = snapshot->begun_at};
+  for (const IdRange edge :
+       {IdRange{range.from, summarized.from}, IdRange{summarized.before, range.before}}) {
+    const storage::JobRange part{range.tenant, edge.from, edge.before, range.with_failure_tags};
+    const auto jobs = survey_.job_facts(part, jobs_read_at_once);
+    visit_jobs(jobs, part, visitor);
+    if (jobs.size() == jobs_read_at_once) coverage.complete = false;
+  }
+  return coverage;
+}
+
+std::shared_ptr<const JobFigures::Snapshot> JobFigures::request_snapshot() {
+  const std::scoped_lock lock(mutex_);
+  is_requested_ = true;
+  requested_.notify_one();
+  if (!thread_.joinable()) {
+    thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
+  }
+  return snapshot_;
+}
+
+void JobFigures::run(const std::stop_token& stop) {
+  constexpr std::chrono::minutes kept_unused{10};
+  constexpr engine::Duration rest_min = std::chrono::seconds(1);
+  constexpr int rest_per_work = 19;
+  std::unique_lock lock(mutex_);
+  while (!stop.stop_requested()) {
+    if (!requested_.wait_for(lock, stop, kept_unused, [this] { return is_requested_; })) {
+      snapshot_.reset();
+      continue;
+    }
+    is_requested_ = false;
+    lock.unlock();
+    const engine::SteadyPoint begun = clock_.steady();
+    auto renewed = summarize(stop);
+    const engine::Duration rest = std::max(rest_min, (clock_.steady() - begun) * rest_per_work);
+    lock.lock();
+    if (renewed) snapshot_ = std::move(renewed);
+    requested_.wait_for(lock, stop, rest, [] { return false; });
+  }
+}
+
+std::shared_ptr<const JobFigures::Snapshot> JobFigures::summarize(const std::stop_token& stop) try {
+  auto snapshot = std::make_shared<Snapshot>();
+  snapshot->begun_at = clock_.now().wall;
+  storage::JobRange range{.before = {std::numeric_limits<std::int64_t>::max()},
+                          .with_failure_tags = true};
+  while (!stop.stop_requested()) {
+    const auto jobs = survey_.job_facts(range, jobs_per_block);
+    snapshot->summary.add(jobs);
+    if (jobs.size() < jobs_per_block) return snapshot;
+    range.before = jobs.back().id;
+  }
+  return nullptr;
+} catch (const std::exception& error) {
+  on_failure_(error.what());
+  return nullptr;
+}
+
+}  // namespace stepd::http

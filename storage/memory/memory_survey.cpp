@@ -1,0 +1,69 @@
+#include "storage/memory/memory_survey.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <limits>
+#include <tuple>
+
+namespace stepd::storage {
+namespace {
+
+constexpr std::size_t without_limit = std::numeric_limits<std::size_t>::max();
+
+/// Of a ChildLine or a ChildPlace.
+template <class Child>
+auto numeric_order(const Child& child) {
+  return std::tuple(child.step, child.key.size(), child.key);
+}
+
+}  // namespace
+
+std::vector<JobFacts> MemorySurvey::job_facts(const JobRange& range, std::size_t limit) {
+  const MemoryRecord record = store_.snapshot();
+  std::vector<JobFacts> jobs;
+  auto position = record.jobs.lower_bound(range.before);
+  while (position != record.jobs.begin() && jobs.size() < limit) {
+    const MemoryRecord::Job& job = *(--position)->second;
+    if (job.kept.id < range.from) break;
+    if (!range.tenant.empty() && job.kept.tenant != range.tenant) continue;
+    jobs.push_back({.id = job.kept.id,
+                    .tenant = job.kept.tenant,
+                    .word = job.kept.head.word,
+                    .attention = job.kept.head.attention,
+                    .is_child = job.parent.has_value(),
+                    .settled_at = job.kept.head.settled_at});
+    if (!range.with_failure_tags) continue;
+    std::ranges::copy_if(job.tags, std::back_inserter(jobs.back().failure_tags), is_failure_tag);
+  }
+  return jobs;
+}
+
+std::vector<ChildLine> MemorySurvey::numbered_children(JobId parent, const ChildFilter& filter,
+                                                       const std::optional<ChildPlace>& after,
+                                                       std::size_t limit) {
+  std::vector<ChildLine> lines = store_.children(parent, std::nullopt, without_limit);
+  std::erase_if(lines, [&](const ChildLine& line) {
+    const bool is_unsuccessful = line.outcome && line.outcome->word != engine::JobWord::succeeded;
+    return (filter.step && line.step != *filter.step) ||
+           (filter.unsuccessful_only && !is_unsuccessful) ||
+           (after && numeric_order(line) <= numeric_order(*after));
+  });
+  std::ranges::sort(lines, {}, numeric_order<ChildLine>);
+  if (lines.size() > limit) lines.resize(limit);
+  return lines;
+}
+
+std::vector<engine::EventNumber> MemorySurvey::dead_letter_numbers(
+    const DeadLetterFilter& filter, std::optional<engine::EventNumber> before, std::size_t limit) {
+  std::vector<engine::EventNumber> numbers;
+  for (const LetterLine& letter : store_.dead_letters(
+           {filter.tenant, filter.subscriber, filter.type}, before, without_limit)) {
+    const bool fits =
+        (filter.correlation.empty() || letter.message.correlation == filter.correlation) &&
+        (!filter.early || *filter.early == (letter.reason == DeadReason::no_instance));
+    if (fits && numbers.size() < limit) numbers.push_back(letter.number);
+  }
+  return numbers;
+}
+
+}  // namespace stepd::storage

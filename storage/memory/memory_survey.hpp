@@ -1,0 +1,25 @@
+#pragma once
+
+#include "storage/memory/memory_store.hpp"
+#include "storage/survey.hpp"
+
+namespace stepd::storage {
+
+/// Surveys a memory store, which it borrows. Any thread.
+class MemorySurvey final : public Survey {
+ public:
+  explicit MemorySurvey(MemoryStore& store) : store_(store) {}
+
+  [[nodiscard]] std::vector<JobFacts> job_facts(const JobRange& range, std::size_t limit) override;
+  [[nodiscard]] std::vector<ChildLine> numbered_children(JobId parent, const ChildFilter& filter,
+                                                         const std::optional<ChildPlace>& after,
+                                                         std::size_t limit) override;
+  [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
+      const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
+      std::size_t limit) override;
+
+ private:
+  MemoryStore& store_;
+};
+
+}  // namespace stepd::storage

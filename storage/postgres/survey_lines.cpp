@@ -1,0 +1,72 @@
+#include "storage/postgres/columns.hpp"
+#include "storage/postgres/postgres_reader.hpp"
+
+/// The statements of `Survey`.
+namespace stepd::storage {
+
+std::vector<JobFacts> PostgresReader::job_facts(const JobRange& range, std::size_t limit) {
+  constexpr std::string_view columns = R"(
+    id, tenant, word, attention, parent IS NOT NULL, settled_at,
+    CASE WHEN $5 THEN ARRAY(
+      SELECT tag FROM job_tag WHERE job_tag.job = job.id
+        AND (tag LIKE 'error=%' OR tag LIKE 'failed_step=%')) END)";
+  constexpr std::string_view of_all =
+      "FROM job WHERE id >= $1 AND id < $2 ORDER BY id DESC LIMIT $3";
+  constexpr std::string_view of_tenant = R"(
+    FROM job WHERE tenant BETWEEN $4 AND $4 AND id >= $1 AND id < $2
+    ORDER BY tenant DESC, id DESC LIMIT $3)";
+  const postgres::Rows rows = source_.query(
+      postgres::select_sql(columns, range.tenant.empty() ? of_all : of_tenant), range.from,
+      range.before, postgres::clamped(limit), range.tenant, range.with_failure_tags);
+  std::vector<JobFacts> jobs;
+  jobs.reserve(rows.size());
+  for (const postgres::Row& row : rows) {
+    JobFacts& job = jobs.emplace_back();
+    row.read(0, job.id, job.tenant, job.word, job.attention, job.is_child, job.settled_at,
+             job.failure_tags);
+  }
+  return jobs;
+}
+
+std::vector<ChildLine> PostgresReader::numbered_children(JobId parent, const ChildFilter& filter,
+                                                         const std::optional<ChildPlace>& after,
+                                                         std::size_t limit) {
+  // Word 7 is `succeeded`.
+  constexpr std::string_view rest = R"(,
+      coalesce(child.word, (SELECT shown FROM job WHERE job.id = child.job))
+    FROM child WHERE parent = $1 AND ($2 IS NULL OR step = $2) AND (NOT $3 OR word <> 7)
+      AND (step, length(key), key) > ($4, length($5), $5)
+      AND EXISTS (SELECT FROM job WHERE id = $1)
+    ORDER BY step, length(key), key LIMIT $6)";
+  const std::int64_t step = after ? std::int64_t{after->step} : -1;
+  std::vector<ChildLine> lines;
+  for (const postgres::Row& row :
+       source_.query(postgres::select_sql(postgres::child_columns, rest), parent, filter.step,
+                     filter.unsuccessful_only, step, after ? after->key : std::string(),
+                     postgres::clamped(limit))) {
+    ChildLine& line = lines.emplace_back(read_child(row));
+    row.read(postgres::count_columns(postgres::child_columns), line.word);
+  }
+  return lines;
+}
+
+std::vector<engine::EventNumber> PostgresReader::dead_letter_numbers(
+    const DeadLetterFilter& filter, std::optional<engine::EventNumber> before, std::size_t limit) {
+  // Reason 2: it waits for its saga instance.
+  constexpr const char* select = R"(
+    SELECT number FROM letter WHERE state = 3 AND tenant BETWEEN $1 AND $1 AND number < $2
+      AND ($3 = '' OR subscriber = $3) AND ($6 IS NULL OR (reason = 2) = $6)
+      AND (($4 = '' AND $5 = '') OR (
+        SELECT ($4 = '' OR type = $4) AND ($5 = '' OR correlation = $5)
+        FROM message AS its WHERE its.number = letter.message))
+    ORDER BY tenant DESC, number DESC LIMIT $7)";
+  const postgres::Rows rows = source_.query(
+      select, filter.tenant, before ? postgres::clamped(before->value) : postgres::above_all,
+      filter.subscriber, filter.type, filter.correlation, filter.early, postgres::clamped(limit));
+  std::vector<engine::EventNumber> numbers;
+  numbers.reserve(rows.size());
+  for (const postgres::Row& row : rows) numbers.push_back(row.get<engine::EventNumber>(0));
+  return numbers;
+}
+
+}  // namespace stepd::storage

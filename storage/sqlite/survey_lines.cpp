@@ -1,0 +1,122 @@
+#include "storage/sqlite/survey_lines.hpp"
+
+#include <limits>
+#include <string>
+
+#include "storage/sqlite/job_columns.hpp"
+
+namespace stepd::storage::sqlite {
+namespace {
+
+std::string select_job_facts(std::string_view source) {
+  return std::string("SELECT id, tenant, word, attention, parent IS NOT NULL, settled_at FROM ")
+      .append(source)
+      .append(" id >= ?1 AND id < ?2 ORDER BY id DESC LIMIT ?3");
+}
+
+constexpr std::string_view jobs_of_one_tenant =
+    "job INDEXED BY job_tenant WHERE tenant <> 'default' AND tenant = ?4 AND";
+
+constexpr std::string_view select_failure_tags = R"sql(
+SELECT job, tag FROM job_tag INDEXED BY job_tag_job
+WHERE job BETWEEN ? AND ? AND (tag GLOB 'error=*' OR tag GLOB 'failed_step=*')
+ORDER BY job DESC)sql";
+
+// Word 7 is `succeeded`.
+std::string select_child_places() {
+  return "SELECT child.step, child.key, " + shown_word_column + R"sql(
+FROM child LEFT JOIN job ON job.id = child.job AND child.number IS NULL
+WHERE child.parent = ?1 AND (?2 IS NULL OR child.step = ?2) AND (?3 = 0 OR child.word <> 7)
+  AND (child.step, length(CAST(child.key AS BLOB)), child.key) > (?4, length(CAST(?5 AS BLOB)), ?5)
+ORDER BY child.step, length(CAST(child.key AS BLOB)), child.key LIMIT ?6)sql";
+}
+
+// Reason 2: it waits for its saga instance.
+constexpr std::string_view select_dead_numbers = R"sql(
+SELECT number FROM letter INDEXED BY letter_tenant
+WHERE state = 3 AND tenant = ?1 AND number < ?2 AND (?3 = '' OR subscriber = ?3)
+  AND (?6 IS NULL OR (reason = 2) = ?6)
+  AND ((?4 = '' AND ?5 = '') OR EXISTS (
+    SELECT 1 FROM message WHERE message.number = letter.message
+      AND (?4 = '' OR type = ?4) AND (?5 = '' OR correlation = ?5)))
+ORDER BY number DESC LIMIT ?7)sql";
+
+template <class Value>
+std::optional<std::int64_t> nullable_integer(const std::optional<Value>& value) {
+  return value ? std::optional(static_cast<std::int64_t>(*value)) : std::nullopt;
+}
+
+/// `jobs` are consecutive in the table, newest first.
+void add_failure_tags(Statement& select, std::span<JobFacts> jobs) {
+  if (jobs.empty()) return;
+  auto job = jobs.begin();
+  for (Rows found = select.query(jobs.back().id.value, jobs.front().id.value); found.next();) {
+    while (job->id.value > found.integer(0)) ++job;
+    if (job->id.value == found.integer(0)) job->failure_tags.push_back(found.bytes(1));
+  }
+}
+
+}  // namespace
+
+SurveyLines::SurveyLines(Database& database)
+    : jobs_(database, select_job_facts("job WHERE")),
+      jobs_of_tenant_(database, select_job_facts(jobs_of_one_tenant)),
+      failure_tags_(database, select_failure_tags),
+      children_(database, select_child_places()),
+      dead_letters_(database, select_dead_numbers) {}
+
+std::vector<JobFacts> SurveyLines::job_facts(const JobRange& range, std::size_t limit) {
+  const bool is_indexed = !range.tenant.empty() && range.tenant != "default";
+  const std::int64_t from = range.from.value;
+  const std::int64_t before = range.before.value;
+  std::vector<JobFacts> jobs;
+  Rows found = is_indexed ? jobs_of_tenant_.query(from, before, row_limit(limit), range.tenant)
+                          : jobs_.query(from, before, row_limit(limit));
+  while (found.next()) {
+    jobs.push_back({.id = {found.integer(0)},
+                    .tenant = found.bytes(1),
+                    .word = word_of(found.integer(2)),
+                    .attention = found.integer(3) != 0,
+                    .is_child = found.integer(4) != 0,
+                    .settled_at = settled_time(found.maybe_integer(5))});
+  }
+  if (!range.with_failure_tags) return jobs;
+  if (!is_indexed) {
+    add_failure_tags(failure_tags_, jobs);
+    return jobs;
+  }
+  // Any number of other tenants' jobs may lie between two of these.
+  for (JobFacts& job : jobs) add_failure_tags(failure_tags_, {&job, 1});
+  return jobs;
+}
+
+std::vector<ChildLine> SurveyLines::child_places(JobId parent, const ChildFilter& filter,
+                                                 const std::optional<ChildPlace>& after,
+                                                 std::size_t limit) {
+  std::vector<ChildLine> lines;
+  Rows found = children_.query(parent.value, nullable_integer(filter.step),
+                               std::int64_t{filter.unsuccessful_only},
+                               after ? std::int64_t{after->step} : std::int64_t{-1},
+                               after ? after->key : std::string(), row_limit(limit));
+  while (found.next()) {
+    ChildLine& line = lines.emplace_back();
+    line.step = static_cast<engine::StepIndex>(found.integer(0));
+    line.key = found.bytes(1);
+    if (const auto word = found.maybe_integer(2)) line.word = word_of(*word);
+  }
+  return lines;
+}
+
+std::vector<engine::EventNumber> SurveyLines::dead_letter_numbers(
+    const DeadLetterFilter& filter, std::optional<engine::EventNumber> before, std::size_t limit) {
+  const std::int64_t bound =
+      before ? row_limit(before->value) : std::numeric_limits<std::int64_t>::max();
+  std::vector<engine::EventNumber> numbers;
+  Rows found =
+      dead_letters_.query(filter.tenant, bound, filter.subscriber, filter.type, filter.correlation,
+                          nullable_integer(filter.early), row_limit(limit));
+  while (found.next()) numbers.push_back({static_cast<std::uint64_t>(found.integer(0))});
+  return numbers;
+}
+
+}  // namespace stepd::storage::sqlite

@@ -1,0 +1,69 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "storage/store.hpp"
+
+namespace stepd::storage {
+
+/// What counts and charts need to know of a job.
+struct JobFacts {
+  JobId id{};
+  std::string tenant{};
+  engine::JobWord word = engine::JobWord::queued;  // the head's, so a running job may be `queued`
+  bool attention = false;
+  bool is_child = false;
+  std::optional<TimePoint> settled_at{};
+  std::vector<std::string> failure_tags{};  // in any order
+  friend bool operator==(const JobFacts&, const JobFacts&) = default;
+};
+
+/// Whether a tag, "name=value", is `error` or `failed_step` (R1).
+[[nodiscard]] inline bool is_failure_tag(std::string_view tag) {
+  return tag.starts_with("error=") || tag.starts_with("failed_step=");
+}
+
+struct JobRange {
+  /// If it is given, a store leaves out other tenants' jobs where an index lets it skip them.
+  std::string tenant{};
+  JobId from{};
+  JobId before{};
+  bool with_failure_tags = false;
+};
+
+struct ChildFilter {
+  std::optional<engine::StepIndex> step{};
+  bool unsuccessful_only = false;  // settled in another state than `succeeded`
+};
+
+struct DeadLetterFilter {
+  std::string tenant{};
+  std::string subscriber{};  // empty: all; likewise the next two
+  std::string type{};
+  std::string correlation{};
+  std::optional<bool> early{};  // whether it waits for its saga instance
+};
+
+/// Reads that only operators need: for figures, and for lists with filters that have no index.
+/// Committed data only, any thread.
+class Survey {
+ public:
+  virtual ~Survey() = default;
+
+  /// Newest first. The work is proportional to the number of jobs returned.
+  [[nodiscard]] virtual std::vector<JobFacts> job_facts(const JobRange& range,
+                                                        std::size_t limit) = 0;
+  /// By step, length of the key and key, which puts 2 before 10. It sorts all of the children.
+  [[nodiscard]] virtual std::vector<ChildLine> numbered_children(
+      JobId parent, const ChildFilter& filter, const std::optional<ChildPlace>& after,
+      std::size_t limit) = 0;
+  /// Newest first. It reads no message body.
+  [[nodiscard]] virtual std::vector<engine::EventNumber> dead_letter_numbers(
+      const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
+      std::size_t limit) = 0;
+};
+
+}  // namespace stepd::storage
