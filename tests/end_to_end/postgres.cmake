@@ -23,6 +23,8 @@ set(quick_on_postgres
   "K2 K4: run and backfill"
   "R1 R2: jobs are found"
   "R3: an export is imported"
+  "R4 R6: figures of yesterday"
+  "R7 M21: an operator follows messages"
   "X6 X7 X12: tokens and what they did"
   "X6: an administrator finds every tenant's jobs"
   "TCC of a DTM client")

@@ -3,6 +3,7 @@
 #include <memory>
 
 #include "storage/memory/memory_store.hpp"
+#include "storage/memory/memory_survey.hpp"
 #include "storage/postgres/postgres_reader.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
@@ -18,6 +19,7 @@ class InMemory {
  public:
   Store& store() { return *store_; }
   Reader& reader() { return *store_; }
+  MemorySurvey survey() { return MemorySurvey(*store_); }
   void restart() { store_ = std::make_unique<MemoryStore>(store_->snapshot()); }
 
  private:
@@ -29,6 +31,7 @@ class InSqlite {
   InSqlite() { open(); }
   Store& store() { return *store_; }
   Reader& reader() { return *reader_; }
+  Survey& survey() { return *reader_; }
   void restart() {
     reader_.reset();
     store_.reset();
@@ -51,6 +54,7 @@ class InPostgres {
  public:
   PostgresStore& store() { return *store_; }
   Reader& reader() { return reader_; }
+  Survey& survey() { return reader_; }
   PostgresSchema& schema() { return schema_; }
   void restart() { store_ = std::make_unique<PostgresStore>(schema_.url(), without_fsync); }
 

@@ -70,6 +70,33 @@ STORE_TEST_CASE("W3: a second job of a name is the first and nothing of it is ke
   CHECK(numbers_of(store.claim(epoch, noon, 10).jobs) == std::vector<std::int64_t>{2, 3});
 }
 
+STORE_TEST_CASE("R4 R7: a survey gives the facts of jobs and children in numeric order") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1)});
+  change(store, epoch, {spawns(1, 2, {child(2, 1, "2"), child(3, 1, "10"), child(4, 1, "9")})});
+  Change fails = settles(3, 1, "10", JobWord::failed);
+  fails.tags = {"a=1", "error=x"};
+  change(store, epoch, {fails, settles(2, 1, "2", JobWord::succeeded)});
+  const auto keys = [&](const ChildFilter& filter, const std::optional<ChildPlace>& after) {
+    std::string text;
+    for (const ChildLine& line : backend.survey().numbered_children(id_of(1), filter, after, 9)) {
+      text += line.key + (line.word == JobWord::queued ? "? " : " ");
+    }
+    return text;
+  };
+
+  CHECK(keys({}, {}) == "2 9? 10 ");
+  CHECK(keys({.step = 0}, ChildPlace{0, "9"}) == "10 ");
+  CHECK(keys({.step = 1}, {}).empty());
+  CHECK(keys({.unsuccessful_only = true}, {}) == "10 ");
+  CHECK(backend.survey().job_facts({.before = id_of(4), .with_failure_tags = true}, 1) ==
+        std::vector<JobFacts>{
+            {id_of(3), "default", JobWord::failed, false, true, noon, {"error=x"}}});
+  CHECK(backend.survey().job_facts({.from = id_of(2), .before = id_of(9)}, 9).size() == 3);
+}
+
 STORE_TEST_CASE("W3: the parent hears when all jobs that its step started have settled") {
   TestType backend;
   Store& store = backend.store();

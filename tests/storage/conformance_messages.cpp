@@ -200,6 +200,13 @@ STORE_TEST_CASE("M11 M16: a letter that was given up is dead until it is deliver
   CHECK(letters[0].job == id_of(1));
   CHECK(letters[0].error.code == "full");
   CHECK_FALSE(reader.dead_letter("another", letters[0].number));
+  const auto surveyed = [&](const DeadLetterFilter& filter) {
+    return backend.survey().dead_letter_numbers(filter, {}, 10);
+  };
+  CHECK(surveyed({"default", "shop.mailer", "shop.ordered", "c", false}) ==
+        std::vector{letters[0].number});
+  CHECK(surveyed({.tenant = "default", .correlation = "d"}).empty());
+  CHECK(surveyed({.tenant = "default", .early = true}).empty());
 
   const Redelivery again{"default", letters[0].number, to_consumer(2), noon};
   CHECK(post(store, epoch, again) == EventResult{MessageStored{.letters = 1}});

@@ -80,6 +80,7 @@ void handle(Saga& saga, const std::string& what) {
   if (what == "chain" && saga.state.handled < 1010) return saga.publish(Say{what});
   note(saga, what, saga.letter().headers);
   if (what == "set") saga.timeout("due", 1s);
+  if (what == "remind") saga.timeout("due", 1h);
   if (what == "cut") saga.state.text = "Zo\xC3";
   if (what == "refuse") throw stepd::Refused{"no", "as asked"};
 }

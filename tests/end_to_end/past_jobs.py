@@ -1,0 +1,38 @@
+"""Gives a store a past, by copying settled jobs with SQL. The daemon must be stopped."""
+
+from stores import edit_store
+
+SQLITE = """
+INSERT INTO job (id, word, wait, needs, attention, settled_at, tenant, name, accepted_at, first_row,
+                 definition, last_rows)
+SELECT new_id, word, wait, needs, attention, ended, tenant, name, accepted_at, first_row,
+  definition, last_rows FROM copies JOIN job ON job.id = original;
+INSERT INTO journal SELECT new_id, row, at, entries FROM copies JOIN journal ON job = original;
+UPDATE word SET jobs = (SELECT count(*) FROM job WHERE job.word = code) WHERE code >= 7;
+"""
+POSTGRES = """
+INSERT INTO job (id, tenant, name, key, word, shown, wait, attention, settled_at, priority, target)
+SELECT new_id, tenant, name, key, word, shown, wait, attention, ended, priority, target
+FROM copies JOIN job ON job.id = original;
+INSERT INTO journal SELECT new_id, number, at, bytes FROM copies JOIN journal ON job = original;
+UPDATE commit_log SET job_counts = ARRAY(
+  SELECT (SELECT count(*) FROM job WHERE shown = code) FROM generate_series(0, 11) AS code
+  ORDER BY code) WHERE number = (SELECT max(number) FROM commit_log);
+"""
+
+
+def copy_job(daemon, name, count, first_ms, every_ms=1, latency_ms=5, ordinal=0):
+    """Copies the newest job of this name. The copies are submitted from `first_ms` since 1970 on.
+
+    Series that share a millisecond need different ordinals.
+    """
+    copies = f"""
+      CREATE TEMP TABLE copies AS
+      WITH RECURSIVE series (n) AS (
+        SELECT CAST(0 AS bigint) UNION ALL SELECT n + 1 FROM series WHERE n + 1 < {count})
+      SELECT (SELECT max(id) FROM job WHERE name = '{name}') AS original,
+        ({first_ms} + n * {every_ms}) * {2**21} + {ordinal} AS new_id,
+        ({first_ms} + n * {every_ms} + {latency_ms}) * 1000 AS ended FROM series;
+      INSERT INTO job_tag (tenant, tag, job)
+      SELECT tenant, tag, new_id FROM copies JOIN job_tag ON job = original;"""
+    edit_store(daemon, copies + SQLITE, copies + POSTGRES)
