@@ -18,8 +18,8 @@ using engine::JobId;
 using engine::Verb;
 
 constexpr std::size_t jobs_max = 100'000;  // of one request
-constexpr std::size_t page_jobs = 1000;
-constexpr std::size_t jobs_at_once = 256;  // one commit carries them all
+constexpr std::size_t matches_per_page = 1000;
+constexpr std::size_t verbs_per_commit = 256;  // one commit carries them all
 
 /// What the verb takes where it is about one job; a delete has no body there.
 const boost::json::value& body_schema_of(std::string_view verb) {
@@ -41,14 +41,14 @@ std::vector<JobId> matching(const Scope& scope, const JobQuery& query) {
   std::vector<JobId> jobs;
   std::optional<JobId> before;
   while (true) {
-    const auto page = page_of(scope.host, query, {.before = before, .limit = page_jobs});
+    const auto page = page_of(scope.host, query, {.before = before, .limit = matches_per_page});
     for (const ListedJob& job : page.jobs) jobs.push_back(job.line.id);
     if (jobs.size() > jobs_max) {
       refuse(422, "too_many_jobs",
              "more than " + std::to_string(jobs_max) +
                  " jobs match: narrow the filter, by state, name, tag or time");
     }
-    if (page.jobs.size() < page_jobs && !page.looked_to) return jobs;
+    if (page.jobs.size() < matches_per_page && !page.looked_to) return jobs;
     before = page.looked_to ? page.looked_to : page.jobs.back().line.id;
   }
 }
@@ -73,9 +73,9 @@ class Asking {
       : scope_(scope), verb_(verb), json_(json) {}
 
   void ask(const std::vector<JobId>& jobs) {
-    for (std::size_t at = 0; at < jobs.size() && !host_refuses_; at += jobs_at_once) {
+    for (std::size_t at = 0; at < jobs.size() && !host_refuses_; at += verbs_per_commit) {
       const auto first = jobs.begin() + static_cast<std::ptrdiff_t>(at);
-      const auto count = std::min(jobs_at_once, jobs.size() - at);
+      const auto count = std::min(verbs_per_commit, jobs.size() - at);
       ask_some({first, first + static_cast<std::ptrdiff_t>(count)});
     }
     left_ = jobs.size() - accepted_ - refused_;
