@@ -50,11 +50,12 @@ const std::string by_word = line_columns +
 
 std::string select_one_line() { return line_columns + "job WHERE job.id = ?9 AND" + line_filter; }
 
-constexpr std::string_view select_next_job = "SELECT max(id) FROM job WHERE id < ?";
+constexpr std::string_view select_next_job =
+    "SELECT id, word FROM job WHERE id < ? ORDER BY id DESC";
 
 constexpr std::string_view select_next_of_tenant = R"sql(
-SELECT max(id) FROM job INDEXED BY job_tenant
-WHERE tenant <> 'default' AND tenant = ? AND id < ?)sql";
+SELECT id, word FROM job INDEXED BY job_tenant
+WHERE tenant <> 'default' AND tenant = ? AND id < ? ORDER BY id DESC)sql";
 
 constexpr std::string_view select_next_tagged =
     "SELECT max(job) FROM job_tag WHERE tenant = ? AND tag = ? AND job < ?";
@@ -197,6 +198,7 @@ FoundJobs JobLines::search(const JobSearch& search) {
   }
   const std::int64_t mask = words.empty() ? all_words : mask_of(words);
   JobId before = search.before.value_or(JobId{std::numeric_limits<std::int64_t>::max()});
+  if (search.tags.empty()) return scan(search, mask, before);
   while (found.lines.size() < search.limit) {
     const Candidate next = candidate(search, before);
     if (next.id == JobId{} || next.id < search.from) break;
@@ -212,14 +214,32 @@ FoundJobs JobLines::search(const JobSearch& search) {
   return found;
 }
 
+/// Reads the rest of a job's row only if its word may match.
+FoundJobs JobLines::scan(const JobSearch& search, std::int64_t mask, JobId before) {
+  const std::string& tenant = search.filter.tenant;
+  const bool is_indexed = !tenant.empty() && tenant != "default";
+  FoundJobs found;
+  Rows jobs = is_indexed ? next_of_tenant_.query(tenant, before.value) : next_.query(before.value);
+  while (found.lines.size() < search.limit && jobs.next()) {
+    const JobId id{jobs.integer(0)};
+    if (id < search.from) break;
+    const std::int64_t word = jobs.integer(1);
+    if (word_of(word) == JobWord::queued || ((mask >> word) & 1) != 0) {
+      collect_lines(one_, search.filter, mask, {}, 1, found.lines, id.value);
+    }
+    if (++found.examined < search.examined_max) continue;
+    found.looked_to = id;
+    break;
+  }
+  return found;
+}
+
 /// With several tags each index skips to where the one before has arrived, so that the rarest tag
 /// sets the pace.
 JobLines::Candidate JobLines::candidate(const JobSearch& search, JobId before) {
   const std::string& tenant = search.filter.tenant;
-  if (search.tags.empty() || tenant.empty()) {
-    const bool is_indexed = !tenant.empty() && tenant != "default";
-    const JobId id = is_indexed ? highest_in(next_of_tenant_.query(tenant, before.value))
-                                : highest_in(next_.query(before.value));
+  if (tenant.empty()) {
+    const JobId id = highest_in(next_.query(before.value));
     const auto has = [&](const std::string& tag) { return has_tag_.query(id.value, tag).next(); };
     return {.id = id, .has_tags = std::ranges::all_of(search.tags, has)};
   }

@@ -29,6 +29,7 @@ class JobLines {
     bool has_tags = false;
     bool may_match_later = false;  // some of its tags have not been looked up
   };
+  [[nodiscard]] FoundJobs scan(const JobSearch& search, std::int64_t mask, JobId before);
   [[nodiscard]] Candidate candidate(const JobSearch& search, JobId before);
   [[nodiscard]] bool are_few(const std::set<engine::JobWord>& words);
 

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Counts, history and failures of jobs, and the lists that lead from a failure to its cause."""
 
+import functools
 import json
+import re
 import sys
 import time
 
@@ -17,10 +19,31 @@ STATES = {"submitted": "", "succeeded": "&state=succeeded",
           "unsettled": "&state=queued&state=running&state=waiting&state=parked"}
 
 
+@functools.cache
+def openapi(daemon):
+    return daemon.get("/v1/openapi.json")
+
+
+def require_documented(document, schema, value):
+    """Objects have the fields that the schema requires, and no others than it allows."""
+    while "$ref" in schema:
+        schema = document["components"]["schemas"][schema["$ref"].split("/")[-1]]
+    if isinstance(value, dict) and schema.get("additionalProperties") is False:
+        require(set(schema.get("required", ())) <= set(value) <= set(schema["properties"]), value)
+        for name, field in value.items():
+            require_documented(document, schema["properties"][name], field)
+    for item in value if isinstance(value, list) and "items" in schema else ():
+        require_documented(document, schema["items"], item)
+
+
 def ask(daemon, path, body=None, tenant=None, status=200):
     method, sent = ("GET", None) if body is None else ("POST", json.dumps(body))
     answered, text = daemon.ask(method, f"/v1/{path}", sent, tenant=tenant, timeout=120)
     require(answered == status, f"{path} answered {answered}: {text}")
+    for route, methods in openapi(daemon)["paths"].items() if status == 200 else ():
+        if re.fullmatch(re.sub("{.*}", "[^/:]+", route), f"/v1/{path}".split("?")[0]):
+            content = methods[method.lower()]["responses"]["200"]["content"]["application/json"]
+            require_documented(openapi(daemon), content["schema"], json.loads(text))
     return json.loads(text)
 
 
@@ -72,7 +95,8 @@ def _(daemon):
     daemon.start()
     run(daemon, "ship order", "succeeded", step("it", "demo.noop"), key="order-17")
     failed = run(daemon, "charge", "failed", refusing("declined"))
-    run(daemon, "charge", "compensated", step("hold", "demo.undoable"), refusing("expired"))
+    run(daemon, "charge", "compensated", step("hold", "demo.undoable", {"note": "n"}),
+        refusing("expired"))
     run(daemon, "foreign", "failed", refusing("declined"), tenant="acme")
     run(daemon, "hidden", "failed", refusing("secret"), tenant="beta")
     run(daemon, "greet", "parked", step("it", "demo.greet", {"name": "A" * 200}))
@@ -223,8 +247,8 @@ def _(daemon):
 
     same(across("messages?id=start-a", "messages", "correlation"),
          [("beta", "a/1"), ("acme", "a/1")])
-    same([tenant for tenant, _ in across("messages?correlation=x", "messages", "id")],
-         ["beta", "acme", "acme"])
+    same(across("messages?type=notes.work", "messages", "correlation"),
+         [("acme", "y"), ("beta", "x"), ("acme", "x"), ("acme", "x")])
     same(across("sagas?live=true", "sagas", "correlation", "after"),
          [("acme", "a/1"), ("acme", "b"), ("beta", "a/1")])
     same(across("sagas?correlation=a/1", "sagas", "name", "after"),
@@ -258,7 +282,7 @@ def _(daemon):
     replay = ("message", "replay-all", "--subscriber", "notes.worker")
     require_in("found 3 dead letters; to replay, add --expect 3", acme(*replay))
     require_in("is 3, not 2", acme(*replay, "--expect", "2", code=1))
-    require_in("is empty", acme("message", "replay-all", "--type", "", "--expect", "5", code=1))
+    require_in("is empty", ask(daemon, "dead-letters:replay", {"type": ""}, status=422)["detail"])
     same(len(noted(daemon, "refuse")), 4)
     done = ask(daemon, "dead-letters:replay", {"correlation": "x", "expect": 2}, "acme")
     numbers = [letter["number"] for letter in done["letters"]]

@@ -1,24 +1,32 @@
 """Gives a store a past, by copying settled jobs with SQL. The daemon must be stopped."""
 
-from stores import edit_store
+import contextlib
+import sqlite3
+
+from stores import edit_store, on_postgres
 
 SQLITE = """
 INSERT INTO job (id, word, wait, needs, attention, settled_at, tenant, name, accepted_at, first_row,
                  definition, last_rows)
 SELECT new_id, word, wait, needs, attention, ended, tenant, name, accepted_at, first_row,
-  definition, last_rows FROM copies JOIN job ON job.id = original;
+  definition, with_id(last_rows, original, new_id) FROM copies JOIN job ON job.id = original;
 INSERT INTO journal SELECT new_id, row, at, entries FROM copies JOIN journal ON job = original;
 UPDATE word SET jobs = (SELECT count(*) FROM job WHERE job.word = code) WHERE code >= 7;
 """
 POSTGRES = """
 INSERT INTO job (id, tenant, name, key, word, shown, wait, attention, settled_at, priority, target)
-SELECT new_id, tenant, name, key, word, shown, wait, attention, ended, priority, target
+SELECT new_id, tenant, name, '', word, shown, wait, attention, ended, priority, target
 FROM copies JOIN job ON job.id = original;
 INSERT INTO journal SELECT new_id, number, at, bytes FROM copies JOIN journal ON job = original;
 UPDATE commit_log SET job_counts = ARRAY(
   SELECT (SELECT count(*) FROM job WHERE shown = code) FROM generate_series(0, 11) AS code
   ORDER BY code) WHERE number = (SELECT max(number) FROM commit_log);
 """
+
+
+def with_id(packed_rows, old, new):
+    """In SQLite, each packed journal row begins with its job's id."""
+    return packed_rows and packed_rows.replace(old.to_bytes(8, "little"), new.to_bytes(8, "little"))
 
 
 def copy_job(daemon, name, count, first_ms, every_ms=1, latency_ms=5, ordinal=0):
@@ -35,4 +43,9 @@ def copy_job(daemon, name, count, first_ms, every_ms=1, latency_ms=5, ordinal=0)
         ({first_ms} + n * {every_ms} + {latency_ms}) * 1000 AS ended FROM series;
       INSERT INTO job_tag (tenant, tag, job)
       SELECT tenant, tag, new_id FROM copies JOIN job_tag ON job = original;"""
-    edit_store(daemon, copies + SQLITE, copies + POSTGRES)
+    if on_postgres():
+        edit_store(daemon, copies + POSTGRES)
+        return
+    with contextlib.closing(sqlite3.connect(daemon.state / "stepd.db")) as store:
+        store.create_function("with_id", 3, with_id)
+        store.executescript(copies + SQLITE)

@@ -18,6 +18,17 @@ void visit_jobs(std::span<const storage::JobFacts> jobs, const storage::JobRange
   summary.visit({range.from, range.before}, visitor);
 }
 
+/// Without the blocks that the range cuts.
+std::uint64_t count_summarized(const JobSummary& summary, const storage::JobRange& range) {
+  std::uint64_t jobs = 0;
+  const auto selects = [&range](const JobKind& kind) {
+    return range.tenant.empty() || kind.tenant == range.tenant;
+  };
+  summary.visit({range.from, range.before},
+                {selects, [&jobs](const JobKind&, const JobGroup& group) { jobs += group.jobs; }});
+  return jobs;
+}
+
 }  // namespace
 
 void JobFigures::visit_all(storage::JobRange range, const GroupVisitor& visitor) {
@@ -30,19 +41,29 @@ void JobFigures::visit_all(storage::JobRange range, const GroupVisitor& visitor)
 }
 
 Coverage JobFigures::visit_quickly(storage::JobRange range, const GroupVisitor& visitor) {
-  const auto newest = survey_.job_facts(range, jobs_read_at_once + 1);
-  const bool has_more = newest.size() > jobs_read_at_once;
-  const auto snapshot = has_more ? request_snapshot() : nullptr;
-  if (!snapshot || snapshot->summary.end() <= range.from) {
-    visit_jobs(newest, range, visitor);
-    return {.complete = !has_more};
+  const auto snapshot = last_snapshot();
+  const bool is_large = snapshot && count_summarized(snapshot->summary, range) > jobs_read_at_once;
+  if (!is_large) {
+    const auto jobs = survey_.job_facts(range, jobs_read_at_once + 1);
+    const bool has_more = jobs.size() > jobs_read_at_once;
+    if (!has_more || !snapshot || snapshot->summary.end() <= range.from) {
+      if (has_more) request_renewal();
+      visit_jobs(jobs, range, visitor);
+      return {.complete = !has_more};
+    }
   }
-  // With a gap between the summary and the newest jobs, a chart would show a dip that is not real.
-  const bool has_gap = snapshot->summary.end() < newest.back().id;
-  if (!has_gap) visit_jobs(newest, range, visitor);
-  range.before = has_gap ? snapshot->summary.end() : newest.back().id;
+  request_renewal();
 
-  const IdRange summarized = snapshot->summary.visit({range.from, range.before}, visitor);
+  // A part of the jobs that came after the summary would show as a dip in a chart.
+  storage::JobRange later = range;
+  later.from = snapshot->summary.end();
+  const auto newest = survey_.job_facts(later, jobs_read_at_once + 1);
+  if (newest.size() <= jobs_read_at_once) visit_jobs(newest, later, visitor);
+  range.before = std::min(range.before, later.from);
+
+  // The newest block is left to be read again, since its jobs are the most likely to have changed.
+  const IdRange summarized =
+      snapshot->summary.visit({range.from, {range.before.value - 1}}, visitor);
   Coverage coverage{.counted_at = snapshot->begun_at};
   for (const IdRange edge :
        {IdRange{range.from, summarized.from}, IdRange{summarized.before, range.before}}) {
@@ -54,14 +75,18 @@ Coverage JobFigures::visit_quickly(storage::JobRange range, const GroupVisitor& 
   return coverage;
 }
 
-std::shared_ptr<const JobFigures::Snapshot> JobFigures::request_snapshot() {
+std::shared_ptr<const JobFigures::Snapshot> JobFigures::last_snapshot() {
+  const std::scoped_lock lock(mutex_);
+  return snapshot_;
+}
+
+void JobFigures::request_renewal() {
   const std::scoped_lock lock(mutex_);
   is_requested_ = true;
   requested_.notify_one();
   if (!thread_.joinable()) {
     thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
   }
-  return snapshot_;
 }
 
 void JobFigures::run(const std::stop_token& stop) {

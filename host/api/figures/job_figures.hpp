@@ -21,9 +21,9 @@ struct Coverage {
 
 /// Visits the stored jobs of a range of ids, as groups (R4, R5). Any thread.
 ///
-/// A quick visit reads the newest 10,000 jobs of the range. For the others it uses a summary of the
-/// whole store, and asks a background thread to renew that. The thread rests 19 times as long as it
-/// works, and drops the summary after ten minutes without a request.
+/// A quick visit reads a range of up to 10,000 jobs. For a larger one it uses a summary of the
+/// whole store, reads the jobs that came later, and asks a background thread to renew the summary.
+/// The thread rests 19 times as long as it works, and drops the summary after ten idle minutes.
 class JobFigures {
  public:
   /// Survey and clock are borrowed and outlive it. The background thread calls `on_failure`.
@@ -42,7 +42,8 @@ class JobFigures {
   };
 
   /// Null if there is none yet.
-  [[nodiscard]] std::shared_ptr<const Snapshot> request_snapshot();
+  [[nodiscard]] std::shared_ptr<const Snapshot> last_snapshot();
+  void request_renewal();
   void run(const std::stop_token& stop);
   /// Null if it failed or was stopped.
   [[nodiscard]] std::shared_ptr<const Snapshot> summarize(const std::stop_token& stop);
