@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "host/access/secret_text.hpp"
+#include "host/api/figures/job_figures.hpp"
 #include "host/api/http_server.hpp"
 #include "host/contained/process_containment.hpp"
 #include "host/daemon/connection_check.hpp"
@@ -69,6 +70,10 @@ void log_missed_firings(const engine::StoredDefinition& schedule, std::uint64_t 
                              " missed=" + std::to_string(missed);
   if (error.empty()) return log::warn("firings missed" + fields);
   log::error("firing refused" + fields + field("reason", error));
+}
+
+void log_summary_failure(const std::string& reason) {
+  log::warn("job summary not renewed" + field("reason", reason));
 }
 
 runtime::SchedulerSettings scheduler_settings(const Config& config) {
@@ -154,6 +159,7 @@ class Daemon {
         standing_jobs_(config, host_),
         scheduler_(host_, scheduler_settings(config)),
         upkeep_({config, host_, storage.access(), spans_, connections_, certificate_.get()}),
+        figures_(storage.survey(), clock_, log_summary_failure),
         server_(host_, access_, server_settings()) {
     if (member_) member_->guard().wrap(runner_);
   }
@@ -214,6 +220,7 @@ class Daemon {
   StandingJobs standing_jobs_;
   runtime::Scheduler scheduler_;
   LiveUpkeep upkeep_;
+  http::JobFigures figures_;
   http::HttpServer server_;
   std::unique_ptr<dtm_grpc::DtmGrpcService> dtm_grpc_;  // null unless it listens
   bool is_listening_ = false;
@@ -254,6 +261,8 @@ http::HttpSettings Daemon::server_settings() {
     log::warn("connections_max lowered to=" + std::to_string(settings.connections_max) +
               field("reason", "the limit of open files allows no more"));
   }
+  settings.api.survey = &storage_.survey();
+  settings.api.figures = &figures_;
   return settings;
 }
 
