@@ -55,23 +55,39 @@ export function hasAllTenants() {
   return !session()?.tenants;
 }
 
-/** The tenant in the address; without one, `default` or the session's first. */
-export function tenant() {
+/** Stands for all tenants that the session may see. No tenant can have this name. */
+export const ALL_TENANTS = "*";
+
+/** `default`, or the session's first tenant if it may not see that one. */
+export function homeTenant() {
   const own = session()?.tenants ?? ["default"];
-  return new URLSearchParams(location.search).get("tenant") ||
-    (own.includes("default") ? "default" : own[0]);
+  return own.includes("default") ? "default" : own[0];
+}
+
+/** The tenant in the address, which may be ALL_TENANTS. */
+export function tenant() {
+  return new URLSearchParams(location.search).get("tenant") || homeTenant();
+}
+
+export function showsAllTenants() {
+  return tenant() === ALL_TENANTS;
 }
 
 /** A path of this page with the current tenant, unless it names one. */
 export function inTenant(path) {
   const [, query] = path.split("?");
-  if (tenant() === "default" || new URLSearchParams(query).has("tenant")) return path;
+  if (new URLSearchParams(query).has("tenant")) return path;
   return `${path}${query ? "&" : "?"}tenant=${encodeURIComponent(tenant())}`;
 }
 
 /** A path of this page with a query, for the named tenant. */
 export function ofTenant(name, path, query = {}) {
-  return address(path, { ...query, tenant: name === tenant() ? null : name });
+  return address(path, { ...query, tenant: name });
+}
+
+/** Reads a route that can cover all tenants, for the tenant in the address. */
+export function readChosen(path, query = {}) {
+  return read(address(path, { ...query, all_tenants: showsAllTenants() || null }));
 }
 
 /** All that the session may see: [{name, attention, dead_letters, early_letters}]. */
@@ -79,15 +95,15 @@ export async function readTenants() {
   const all = [];
   let after = "";
   while (after !== null) {
-    const page = await read(address("/v1/tenants", { after, limit: 1000 }));
+    const page = await read(address("/v1/tenants", { after, limit: 1000 }), homeTenant());
     all.push(...page.tenants);
     after = page.next;
   }
   return all;
 }
 
-function headers() {
-  return { "X-Stepd-Tenant": encodeURIComponent(tenant()),
+function headers(owner = tenant()) {
+  return { "X-Stepd-Tenant": encodeURIComponent(owner === ALL_TENANTS ? homeTenant() : owner),
     Authorization: `Bearer ${session()?.secret}` };
 }
 
@@ -103,8 +119,8 @@ async function answerOf(path, options) {
   throw new Refused(answer.status, problem);
 }
 
-async function documentOf(path, options) {
-  const answer = await answerOf(path, { ...options, signal: AbortSignal.timeout(PATIENCE) });
+async function documentOf(path, options, patience = PATIENCE) {
+  const answer = await answerOf(path, { ...options, signal: AbortSignal.timeout(patience) });
   try {
     return parseJson(await answer.text());
   } catch (error) {
@@ -112,13 +128,13 @@ async function documentOf(path, options) {
   }
 }
 
-export function read(path) {
-  return documentOf(path, { headers: headers() });
+export function read(path, owner = tenant(), patience = PATIENCE) {
+  return documentOf(path, { headers: headers(owner) }, patience);
 }
 
 /** Asks for a change; without a body to send it is a removal. */
-export function change(method, path, body) {
-  const own = headers();
+export function change(method, path, body, owner = tenant()) {
+  const own = headers(owner);
   if (body === undefined) return documentOf(path, { method, headers: own });
   own["Content-Type"] = "application/json";
   return documentOf(path, { method, headers: own, body: jsonText(body) });

@@ -3,9 +3,10 @@
 
 import { address, change, tenant } from "./access.js";
 import { verbatim } from "./exact_json.js";
+import { instantOf } from "./times.js";
 import { statesFor } from "./verbs.js";
 
-const ACTOR = "dashboard";
+export const ACTOR = "dashboard";
 
 /** A word of a command line, in quotes where a shell would take it for more. */
 function quoted(text) {
@@ -16,15 +17,19 @@ function isGiven(value) {
   return value !== undefined && value !== null && value !== "" && value !== false;
 }
 
-function line(words, flags = {}) {
-  const scope = tenant() === "default" ? [] : ["--tenant", tenant()];
-  const typed = [...scope, ...words].filter(isGiven).map((word) => quoted(String(word)));
+/** A command about the whole daemon, which takes no tenant. */
+export function hostLine(words, flags = {}) {
+  const typed = words.filter(isGiven).map((word) => quoted(String(word)));
   for (const [flag, value] of Object.entries(flags)) {
     for (const each of [value].flat().filter(isGiven)) {
       typed.push(each === true ? flag : `${flag} ${quoted(String(each))}`);
     }
   }
   return `stepctl ${typed.join(" ")}`;
+}
+
+export function line(words, flags = {}, owner = tenant()) {
+  return hostLine(["--tenant", owner, ...words], flags);
 }
 
 /** What was left empty is not sent; `output` is JSON already. */
@@ -43,26 +48,44 @@ function flagsOf({ reason, output, truth }) {
 
 export function jobCommand(verb, job) {
   const path = `/v1/jobs/${job.id}`;
+  const typed = (words, flags) => line(["job", ...words], flags, job.tenant);
+  const post = (body) => change("POST", `${path}:${verb}`, body, job.tenant);
   switch (verb) {
     case "delete":
-      return { line: () => line(["job", "delete", job.id]),
-        send: () => change("DELETE", address(path, { actor: ACTOR })) };
+      return { line: () => typed(["delete", job.id]),
+        send: () => change("DELETE", address(path, { actor: ACTOR }), undefined, job.tenant) };
     case "check":
-      return { line: () => line(["job", "check", job.id, "--wait", "5s"]),
-        send: () => change("POST", `${path}:check`, { wait: "5s" }) };
+      return { line: () => typed(["check", job.id, "--wait", "5s"]),
+        send: () => post({ wait: "5s" }) };
     case "submit":
-      return { line: (values) => line(["job", "committed", job.id], flagsOf(values)),
-        send: (values, id) => change("POST", `${path}:submit`, bodyOf(values, id)) };
+      return { line: (values) => typed(["committed", job.id], flagsOf(values)),
+        send: (values, id) => post(bodyOf(values, id)) };
     case "priority":
-      return {
-        line: (values) => line(["job", "priority", job.id, values.priority], flagsOf(values)),
-        send: (values, id) => change("POST", `${path}:priority`,
-          bodyOf({ reason: values.reason, priority: Number(values.priority) }, id)),
-      };
+      return { line: (values) => typed(["priority", job.id, values.priority], flagsOf(values)),
+        send: (values, id) =>
+          post(bodyOf({ reason: values.reason, priority: Number(values.priority) }, id)) };
     default:
-      return { line: (values) => line(["job", verb, job.id], flagsOf(values)),
-        send: (values, id) => change("POST", `${path}:${verb}`, bodyOf(values, id)) };
+      return { line: (values) => typed([verb, job.id], flagsOf(values)),
+        send: (values, id) => post(bodyOf(values, id)) };
   }
+}
+
+/** Sends each, and answers as a bulk action does. A refusal does not stop the others. */
+export function eachCommand(commands) {
+  const answers = []; // kept, so that a repeat sends only what was not answered
+  const send = async (values, id) => {
+    for (const command of commands.slice(answers.length)) {
+      try {
+        answers.push({ ...await command.send(values, id), accepted: true });
+      } catch (fault) {
+        if (fault.status === undefined || fault.isUnsure) throw fault;
+        answers.push({ accepted: false, detail: fault.message });
+      }
+    }
+    const accepted = answers.filter((answer) => answer.accepted).length;
+    return { accepted, refused: answers.length - accepted, left: 0, jobs: answers };
+  };
+  return { line: (values) => commands.map((command) => command.line(values)).join("\n"), send };
 }
 
 function eventCommand(job, step) {
@@ -101,7 +124,8 @@ export function manyCommand(verb, filter) {
   return {
     count: (id) => change("POST", "/v1/jobs:act", { ...body, request_id: id, actor: ACTOR }),
     line: ({ reason }) => line(["job", verb], { "--state": shownStates, "--name": filter.name,
-      "--key": filter.key, "--attention": own.attention, "--no-children": own.child === false,
+      "--prefix": filter.prefix, "--key": filter.key, "--attention": own.attention,
+      "--no-children": own.child === false,
       "--tag": filter.tag, "--workflow": filter.workflow, "--step": filter.step,
       "--error": filter.error, "--since": filter.since, "--until": filter.until,
       "--reason": reason }),
@@ -112,18 +136,28 @@ export function manyCommand(verb, filter) {
 
 export function letterCommand(verb, letter) {
   const path = `/v1/dead-letters/${letter.number}`;
-  if (verb === "discard") {
-    return { line: () => line(["message", "discard", letter.number]),
-      send: () => change("DELETE", address(path, { actor: ACTOR })) };
-  }
-  return { line: (values) => line(["message", "replay", letter.number], flagsOf(values)),
-    send: (values, id) => change("POST", `${path}:replay`, bodyOf(values, id)) };
+  const owner = letter.tenant ?? tenant();
+  return {
+    line: (values) => line(["message", verb, letter.number], flagsOf(values), owner),
+    send: (values, id) => (verb === "discard"
+      ? change("DELETE", address(path, { actor: ACTOR }), undefined, owner)
+      : change("POST", `${path}:replay`, bodyOf(values, id), owner)),
+  };
 }
 
-/** A time from a form, which is in the browser's zone, as RFC 3339. */
-function instantOf(local) {
-  const date = new Date(local);
-  return Number.isNaN(date.getTime()) ? "" : date.toISOString().replace(".000Z", "Z");
+/** `filter` as the address of the list of dead letters has it. */
+export function replayAllCommand({ subscriber, type, correlation, early }) {
+  const isEarly = early === "true";
+  const given = Object.entries({ subscriber, type, correlation }).filter(([, each]) => each);
+  const filter = { ...Object.fromEntries(given), early: isEarly };
+  const post = (body) => change("POST", "/v1/dead-letters:replay", { ...filter, ...body });
+  return {
+    count: (id) => post(bodyOf({}, id)),
+    line: ({ reason }, expect) => line(["message", "replay-all"], { "--subscriber": subscriber,
+      "--type": type, "--correlation": correlation, "--early": isEarly, "--no-early": !isEarly,
+      "--expect": expect, "--reason": reason }),
+    send: ({ reason }, id, expect) => post(bodyOf({ reason, expect }, id)),
+  };
 }
 
 /** A verb of a queue, a limit or a schedule. Only `run` needs an id to be repeatable. */
@@ -131,8 +165,9 @@ export function definitionCommand(kind, verb, name) {
   const path = `/v1/${kind}s/${encodeURIComponent(name)}`;
   const fieldsOf = ({ from, to, force, reason }) =>
     ({ from: instantOf(from), to: instantOf(to), force, reason });
+  const typed = kind === "limit" || kind === "host" ? hostLine : line;
   return {
-    line: (values) => line([kind, verb, name], Object.fromEntries(
+    line: (values) => typed([kind, verb, name], Object.fromEntries(
       Object.entries(fieldsOf(values)).map(([field, value]) => [`--${field}`, value]))),
     send: (values, id) => (verb === "delete" ? change("DELETE", address(path, { actor: ACTOR }))
       : change("POST", `${path}:${verb}`,

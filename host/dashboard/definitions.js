@@ -4,6 +4,7 @@ import { address, hasAllTenants, hasRole, read } from "./access.js";
 import { make } from "./dom.js";
 import { jsonText } from "./exact_json.js";
 import { say } from "./language.js";
+import { dataTable, emptyNote, factList } from "./tables.js";
 import { askAboutDefinition, verbButton } from "./verb_dialog.js";
 
 /**
@@ -11,7 +12,7 @@ import { askAboutDefinition, verbButton } from "./verb_dialog.js";
  * @typedef {{name: string, paused: boolean, attention: boolean, applied_at: string,
  *   definition: Object<string, any>}} Definition
  * @typedef {{query: URLSearchParams, go: (path: string) => void, look: () => void}} PageContext
- * @typedef {[string, string, (each: any) => any]} Column Its word, its class and its content.
+ * @typedef {import("./tables.js").Column} Column
  */
 
 const PAGE_LINES = 100;
@@ -35,23 +36,13 @@ export function taggedJobsLink(kind, name) {
 
 /** @param {unknown[]} facts Each list is a word and its content; all else is left out. */
 export function definitionFacts(facts) {
-  return make("section", { id: "facts" }, make("dl", { class: "facts" },
-    facts.filter(Array.isArray).map(([key, ...content]) =>
-      [make("dt", {}, say(`definition.${key}`)), make("dd", {}, content)])));
+  return make("section", { id: "facts" }, factList(
+    facts.filter(Array.isArray).map(([key, ...content]) => [`definition.${key}`, content])));
 }
 
 /** @param {Column[]} columns @param {any[]} rows @param {(each: any) => string} idOf */
 export function columnTable(columns, rows, idOf) {
-  /** @param {Column} column */
-  const head = ([key, style]) =>
-    make("th", { scope: "col", class: style }, key && say(`definition.${key}`));
-  /** @type {(row: any) => (column: Column) => Element} */
-  const cell = (row) => ([key, style, content]) => make("td",
-    { class: style, "data-label": style === "n" && say(`definition.${key}`) }, content(row));
-  return make("table", { class: "jobs definitions" },
-    make("thead", {}, make("tr", {}, columns.map(head))),
-    make("tbody", {}, rows.map((row) =>
-      make("tr", { class: "row", "data-id": idOf(row) }, columns.map(cell(row))))));
+  return dataTable({ columns, rows, idOf, words: "definition" });
 }
 
 /** @param {Kind} kind @param {string} verb @param {Definition} each @param {PageContext} page */
@@ -82,7 +73,7 @@ export function definitionsView(page, { kind, verbs, state, columns, details, re
   /** @param {Object<string, any>} given */
   const drawList = (given) => [make("h1", {}, say(`nav.${plural}`)),
     make("section", { id: plural }, given[plural].length === 0
-      ? make("p", { class: "quiet" }, say(`${kind}.none`))
+      ? emptyNote(say(`${kind}.none`))
       : columnTable(allColumns, given[plural], (each) => each.name),
     make("p", { class: "pages" },
       after && make("a", { href: `/${plural}` }, say("definition.first_page")),

@@ -52,6 +52,7 @@ function fitAttributes(old, fresh) {
   for (const name of EVENTS) {
     if (old[name] !== fresh[name]) old[name] = fresh[name];
   }
+  if (old.type === "checkbox") old.checked = fresh.checked;
 }
 
 /**

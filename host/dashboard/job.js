@@ -2,10 +2,12 @@
 
 import { address, inTenant, read } from "./access.js";
 import { make } from "./dom.js";
-import { childrenList, factsList, journalTable, valueBlock } from "./job_facts.js";
+import { Children } from "./job_children.js";
+import { factsList, journalTable, valueBlock } from "./job_facts.js";
 import { stepsTable } from "./job_steps.js";
 import { say } from "./language.js";
 import { stateMark } from "./marks.js";
+import { startedBy } from "./messages.js";
 import { reasonsList } from "./reasons.js";
 import { askAboutJob, verbButton } from "./verb_dialog.js";
 import { isSettled, JOB_VERBS, PREPARED_VERBS } from "./verbs.js";
@@ -51,6 +53,15 @@ export function job({ subject, query, redraw, look, go }) {
   const page = { look, go };
   const journal = new Journal(path);
   const state = { chosen: query.get("step"), shown: STEPS_AT_ONCE, progress: new Map(),
+    opened: new Set(), isZoomed: null,
+    toggle: (group) => {
+      if (!state.opened.delete(group)) state.opened.add(group);
+      redraw();
+    },
+    zoom: (isZoomed) => {
+      state.isZoomed = isZoomed;
+      redraw();
+    },
     choose: (step) => {
       state.chosen = step;
       history.replaceState(null, "", inTenant(address(location.pathname, { step })));
@@ -60,6 +71,8 @@ export function job({ subject, query, redraw, look, go }) {
       state.shown += STEPS_AT_ONCE;
       redraw();
     } };
+  const kin = new Children(path, look);
+  let origin = null;
   let hasJournal = false;
   const toggleJournal = () => {
     hasJournal = !hasJournal;
@@ -75,22 +88,26 @@ export function job({ subject, query, redraw, look, go }) {
     watch: () => address(`${path}:watch`, { after: FROM_NOW_ON }),
     hear: (type, told) => type === "progress" && state.progress.set(told.step, told),
     load: async () => {
-      const [found, why] = await Promise.all([read(path), read(`${path}/why`),
+      const [found, why, start] = await Promise.all([read(path), read(`${path}/why`),
+        origin?.message ? origin : read(`${path}/message`),
         journal.next === null && journal.readOn()]);
-      const children = found.children && await read(`${path}/children`);
+      origin = start;
+      const children = found.children && await kin.load(found.children);
       state.chosen ??= stepInNeed(found);
       return { found, why, children };
     },
     draw: ({ found, why, children }) => [
       make("section", { id: "job" }, make("h1", {}, found.name || found.id, " ",
-        stateMark(found.state)), reasonsList(why, found), verbs(found, page)),
+        stateMark(found.state)), startedBy(origin.message, found), reasonsList(why, found),
+      verbs(found, page)),
       stepsTable(found, journal.rows, state, page, children),
       journal.next !== null && make("p", { class: "verbs" }, say("job.calls_cut"),
         make("button", { onclick: readOn }, say("job.more_journal"))),
-      childrenList(children),
-      make("section", { class: "values" }, valueBlock(say("job.args"), found.args),
-        valueBlock(say("job.output"), found.output)),
-      make("section", {}, make("h2", {}, say("job.facts")), factsList(found)),
+      children && kin.draw(children),
+      make("div", { class: "columns", "data-id": "about" },
+        make("section", {}, make("h2", {}, say("job.facts")), factsList(found)),
+        make("section", { class: "values" }, valueBlock(say("job.args"), found.args, true),
+          valueBlock(say("job.output"), found.output, true))),
       journalTable(journal, hasJournal, toggleJournal, readOn)],
   };
 }

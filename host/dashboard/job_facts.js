@@ -1,18 +1,23 @@
 // What a job is beside its steps: where it comes from, what came of it, and its journal.
 
-import { ofTenant } from "./access.js";
+import { address, ofTenant } from "./access.js";
 import { definitionLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { jsonText } from "./exact_json.js";
 import { say, word } from "./language.js";
 import { stateMark } from "./marks.js";
-import { errorText } from "./reasons.js";
+import { factList } from "./tables.js";
+import { errorText, folded } from "./texts.js";
 import { clock, distance, moment, span } from "./times.js";
 
 const TEXT_MAX = 20_000; // characters of a value that are shown at once
 
 function jobLink(id, text = id) {
   return make("a", { href: `/jobs/${id}`, class: "id" }, text);
+}
+
+function workflowLink(name) {
+  return make("a", { href: address("/workflows", { name }) }, name);
 }
 
 /** A value as JSON, folded when there is much of it. Nothing where there is none. */
@@ -36,9 +41,6 @@ function kin(job) {
     job.origin && ["origin", made(job.origin)],
     job.derived.length > 0 && ["derived", job.derived.map((each) => make("div", {}, made(each)))],
     job.undo && ["undo", jobLink(job.undo.job), " ", job.undo.state && stateMark(job.undo.state)],
-    job.message && ["message", `${job.message.type ?? ""} ${job.message.correlation}`,
-      ` → ${job.message.subscriber}`],
-    job.children && ["children", say("job.children_counts", job.children)],
   ];
 }
 
@@ -54,7 +56,8 @@ export function factsList(job) {
   const facts = [
     ["id", make("code", { class: "id" }, job.id)],
     job.key !== null && ["key", make("code", {}, job.key)],
-    job.tenant !== "default" && ["tenant", job.tenant],
+    ["tenant", job.tenant],
+    job.workflow && ["workflow", workflowLink(`${job.workflow.name}@${job.workflow.version}`)],
     Object.keys(job.tags).length > 0 && ["tags", tagLinks(job)],
     job.imported_at && ["imported", moment(job.imported_at)],
     job.submitted_by !== null && ["by", job.submitted_by],
@@ -68,23 +71,10 @@ export function factsList(job) {
     job.priority !== 0 && ["priority", String(job.priority)],
     job.past_pivot && ["pivot", say("job.past_pivot")],
     job.left.length > 0 && ["left", job.left.join(", ")],
-    job.output_error && ["output_error", errorText(job.output_error)],
+    job.output_error && ["output_error", folded(errorText(job.output_error))],
     ...kin(job),
   ].filter(Boolean);
-  return make("dl", { class: "facts" }, facts.map(([key, ...text]) =>
-    [make("dt", {}, say(`job.${key}`)), make("dd", {}, text)]));
-}
-
-/** The jobs that its steps have started, those that went wrong first. */
-export function childrenList(children) {
-  if (!children?.children.length) return null;
-  return make("section", {}, make("h2", {}, say("job.children")),
-    make("table", { class: "lines" }, make("tbody", {}, children.children.map((child) =>
-      make("tr", { class: "row", "data-id": `${child.step}/${child.key}` },
-        make("td", {}, child.word && stateMark(child.word)), make("td", {}, child.step),
-        make("td", {}, child.error?.code === "not_made" ? child.key : jobLink(child.id, child.key)),
-        make("td", { class: "wide" }, errorText(child.error)))))),
-    children.more && make("p", { class: "quiet" }, say("job.more_children")));
+  return factList(facts.map(([key, ...text]) => [`job.${key}`, text]));
 }
 
 /** The members of an entry that have something to say, as they are. */

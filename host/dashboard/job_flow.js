@@ -4,6 +4,7 @@ import { make } from "./dom.js";
 import { jsonText } from "./exact_json.js";
 import { say } from "./language.js";
 import { stateMark } from "./marks.js";
+import { numericOrder } from "./texts.js";
 
 /**
  * @typedef {{form: string, workflow?: string, fail?: {code?: unknown}, steps: Step[]}} Body
@@ -82,7 +83,7 @@ function bodyLinks(step, children) {
     child.step === step.id && child.error?.code !== "not_made");
   const shown = own.sort((one, other) =>
     Number(one.word === "succeeded") - Number(other.word === "succeeded") ||
-    one.key.localeCompare(other.key, "en", { numeric: true })).slice(0, CHILDREN_SHOWN);
+    numericOrder(one.key, other.key)).slice(0, CHILDREN_SHOWN);
   return shown.length > 0 && make("p", { class: "bodies" }, shown.map((child) =>
     make("span", {}, make("a", { href: `/jobs/${child.id}` }, child.key), " ",
       child.word && stateMark(child.word))), own.length > shown.length && "…");

@@ -1,18 +1,25 @@
 // The steps of a job, a line each: their graph, their states and their calls on one scale of time.
 
 import { make } from "./dom.js";
+import { groupFans } from "./fans.js";
 import { valueBlock } from "./job_facts.js";
 import { flowOutline } from "./job_flow.js";
 import { number, say, word } from "./language.js";
 import { stateMark, toneOf } from "./marks.js";
-import { inOrder, railsBelow, railsOf, railsPicture, widthOf } from "./rails.js";
-import { errorText } from "./reasons.js";
-import { axisPicture, barsPicture, callsIn, scaleOf } from "./timeline.js";
-import { distance } from "./times.js";
+import { railsBelow, railsOf, railsPicture, widthOf } from "./rails.js";
+import { dataTable } from "./tables.js";
+import { clamped, errorLine, errorText, folded } from "./texts.js";
+import {
+  axisPicture, barsPicture, callsIn, lengthOf, outcomeOfCall, scaleOf, timelineLegend, toneOfCall,
+} from "./timeline.js";
+import { distance, moment, span } from "./times.js";
 import { askAboutStep, verbButton } from "./verb_dialog.js";
 import { isSettled, STEP_VERBS } from "./verbs.js";
 
-const DRAWN_MAX = 200; // steps; more of them are lines without a graph
+const DRAWN_MAX = 200; // steps and groups; more of them are lines without a graph
+const CALLS_LISTED = 20; // of one step, the latest
+const TROUBLED_SHOWN = 5; // of a closed group
+const TROUBLED = ["parked", "retrying", "abandoned"];
 
 const URGENCY = [
   "parked", "retrying", "stopping", "running", "abandoned", "suspended", "left", "ready"];
@@ -32,71 +39,128 @@ function factsOf(step) {
     step.waits_for && say("step.waits_for", { key: step.waits_for })].filter(Boolean).join(" · ");
 }
 
-function details(job, step, page) {
+function callsTable(calls, scale) {
+  const rows = calls.map((call, place) => ({ ...call, place })).slice(-CALLS_LISTED);
+  return rows.length > 0 && make("details", { "data-id": "calls" },
+    make("summary", {}, say(rows.length < calls.length ? "step.last_calls" : "step.all_calls",
+      { n: rows.length })),
+    dataTable({ rows, idOf: (call) => String(call.place), columns: [
+      ["call", "n", (call) => number(call.call)],
+      ["phase", "", (call) => word("phase", call.phase)],
+      ["started", "nowrap", (call) => moment(new Date(call.from).toISOString())],
+      ["took", "n", (call) => span((call.to ?? scale.end) - call.from)],
+      ["outcome", "wide", (call) => clamped(
+        make("span", { class: toneOfCall(call) }, outcomeOfCall(call)), " ",
+        errorLine(call.error))]] }));
+}
+
+function details(step, { job, page, calls, scale }) {
   return make("div", { class: "details" }, make("p", {}, factsOf(step),
     step.due && [" · ", distance(step.due)],
     step.kept_from && [" · ", say("step.kept_from"), " ",
       make("a", { href: `/jobs/${step.kept_from}` }, step.kept_from)]),
-  step.error && make("p", { class: "error" }, errorText(step.error)),
+  step.error && make("div", { class: "error" }, folded(errorText(step.error))),
   valueBlock(say("step.args"), step.args, true), valueBlock(say("step.output"), step.output, true),
   step.error?.details && valueBlock(say("step.error_details"), step.error.details),
-  stepVerbs(job, step, page));
+  callsTable(calls.get(step.id) ?? [], scale), stepVerbs(job, step, page));
 }
 
-function stepLine(step, given) {
-  const { calls, scale, width, line, chosen, choose, progress } = given;
+/** `graph` is the cell of the rails. */
+function stepLine(step, graph, given, style = "") {
+  const { calls, scale, chosen, choose, progress } = given;
   const isChosen = chosen === step.id;
   const told = progress.get(step.id);
   const attempts = step.attempts > (step.error ? 0 : 1) ? ` ×${number(step.attempts)}` : "";
-  return make("tr", { class: isChosen ? "row chosen" : "row", "data-id": step.id },
-    width > 0 && make("td", { class: "graph" }, railsPicture(line, width, toneOf(step.state))),
-    make("td", { class: "name" }, make("button", { class: "plain",
+  return make("tr", { class: `row ${style} ${isChosen ? "chosen" : ""}`, "data-id": step.id },
+    graph, make("td", { class: "name" }, make("button", { class: "plain",
       "aria-expanded": String(isChosen),
       onclick: () => choose(isChosen ? "" : step.id) }, step.id)),
     make("td", { class: "type" }, step.type),
     make("td", { class: "now" }, stateMark(step.state), make("span", { class: "quiet" }, attempts)),
-    make("td", { class: "time" }, barsPicture(calls.get(step.id) ?? [], scale),
+    make("td", { class: "n spare" }, lengthOf([step], calls, scale)),
+    make("td", { class: "time" }, barsPicture([step], calls, scale),
       told && step.state === "running" &&
         make("small", {}, `${told.permille / 10} % ${told.note}`)));
 }
 
-/** Those that somebody may be looking for come first where not all are drawn. */
-function picked(steps, shown) {
-  if (steps.length <= DRAWN_MAX) return inOrder(steps);
-  const rank = (step) => {
-    const place = URGENCY.indexOf(step.state);
-    return place < 0 ? URGENCY.length : place;
-  };
-  return steps.toSorted((one, other) => rank(one) - rank(other)).slice(0, shown);
+/** The step's line, its control flow and, if it is chosen, its details. */
+function stepLines(step, graph, below, given, style) {
+  const under = (id, content) => content && make("tr",
+    { class: "below", "data-id": `${step.id}/${id}` }, below(),
+    make("td", { colspan: 5 }, content));
+  return [stepLine(step, graph, given, style), under("flow", flowOutline(step, given.children)),
+    under("details", given.chosen === step.id && details(step, given))];
 }
 
-/** `state`: {chosen, shown, progress}, and `choose` and `showMore` to change it. */
+function urgencyOf(step) {
+  const place = URGENCY.indexOf(step.state);
+  return place < 0 ? URGENCY.length : place;
+}
+
+function mostUrgent(steps) {
+  return steps.reduce((found, step) => (urgencyOf(step) < urgencyOf(found) ? step : found));
+}
+
+/** A closed group still shows the members that have trouble. */
+function groupLines({ id, members }, graph, below, given) {
+  const { calls, scale, opened, chosen } = given;
+  const isOpen = opened.has(id);
+  const types = new Set(members.map((step) => step.type));
+  const states = [...new Set(members.map((step) => step.state))].map((state) => make("div", {},
+    stateMark(state, `${number(members.filter((step) => step.state === state).length)} ` +
+      word("state", state))));
+  const troubled = members.filter((step) => TROUBLED.includes(step.state)).slice(0, TROUBLED_SHOWN);
+  const shown = members.filter((step, place) =>
+    step.id === chosen || troubled.includes(step) || (isOpen && place < given.shown));
+  return [make("tr", { class: "row group", "data-id": `${id}/group` }, graph,
+    make("td", { class: "name" }, make("button", { class: "plain fold",
+      "aria-expanded": String(isOpen), onclick: () => given.toggle(id) },
+    `${id} … ${members.at(-1).id}`), " ",
+    make("span", { class: "quiet nowrap" }, say("job.steps", { n: members.length }))),
+    make("td", { class: "type" },
+      types.size === 1 ? members[0].type : say("host.types", { n: types.size })),
+    make("td", { class: "now" }, states),
+    make("td", { class: "n spare" }, lengthOf(members, calls, scale)),
+    make("td", { class: "time" }, barsPicture(members, calls, scale))),
+  shown.map((step) => stepLines(step, below(), below, given, "member"))];
+}
+
+function zoomChoice(isZoomed, zoom) {
+  const choice = (key, value) => make("button", { "aria-pressed": String(value === isZoomed),
+    onclick: () => zoom(value) }, say(key));
+  return make("span", { class: "segments", id: "zoom" }, choice("job.whole", false),
+    choice("job.zoomed", true));
+}
+
+/** `state`: {chosen, shown, opened, isZoomed, progress}, with the functions that change them. */
 export function stepsTable(job, rows, state, page, children) {
-  const steps = picked(job.steps, state.shown);
-  const hasGraph = job.steps.length <= DRAWN_MAX;
-  const lines = hasGraph ? railsOf(steps) : [];
+  const all = groupFans(job.steps);
+  const hasGraph = all.length <= DRAWN_MAX;
+  // Those that somebody may be looking for come first where not all are drawn.
+  const nodes = hasGraph ? all : all.toSorted((one, other) =>
+    urgencyOf(mostUrgent(one.members)) - urgencyOf(mostUrgent(other.members)))
+    .slice(0, state.shown);
+  const lines = hasGraph ? railsOf(nodes) : [];
   const width = hasGraph ? widthOf(lines) : 0;
   const calls = callsIn(rows);
-  const begin = Date.parse(job.created_at);
-  const scale = scaleOf(calls, begin, job.settled_at ? Date.parse(job.settled_at) : Date.now());
-  const body = steps.flatMap((step, place) => {
-    const line = lines[place];
-    const isChosen = state.chosen === step.id;
-    const flow = flowOutline(step, children);
-    return [stepLine(step, { ...state, calls, scale, width, line }),
-      flow && make("tr", { class: "below", "data-id": `${step.id}/flow` },
-        width > 0 && make("td", { class: "graph" }, railsBelow(line, width)),
-        make("td", { colspan: 4 }, flow)),
-      isChosen && make("tr", { class: "below", "data-id": `${step.id}/details` },
-        width > 0 && make("td", { class: "graph" }, railsBelow(line, width)),
-        make("td", { colspan: 4 }, details(job, step, page)))];
+  const scale = scaleOf(job, calls, state.isZoomed ?? job.state === "parked");
+  const given = { ...state, job, page, children, calls, scale };
+  const body = nodes.map((node, place) => {
+    const cell = (picture) => width > 0 && make("td", { class: "graph" }, picture(lines[place]));
+    const graph = cell((line) => railsPicture(line, width, toneOf(mostUrgent(node.members).state)));
+    const below = () => cell((line) => railsBelow(line, width));
+    return node.members.length > 1 ? groupLines(node, graph, below, given)
+      : stepLines(node.members[0], graph, below, given);
   });
-  return make("section", { id: "steps" }, make("h2", {}, say("job.steps", { n: job.steps.length })),
+  const isCut = nodes.length < all.length ||
+    nodes.some(({ id, members }) => state.opened.has(id) && members.length > state.shown);
+  const head = (key, style) => make("th", { scope: "col", class: style }, say(`column.${key}`));
+  return make("section", { id: "steps" },
+    make("div", { class: "heading" }, make("h2", {}, say("job.steps", { n: job.steps.length })),
+      calls.size > 0 && zoomChoice(scale.zooms, state.zoom)),
     make("table", { class: "steps" }, make("thead", {}, make("tr", {},
-      width > 0 && make("th", { class: "graph", width }),
-      make("th", {}, say("column.step")), make("th", { class: "type" }, say("column.type")),
-      make("th", {}, say("column.state")), make("th", { class: "time" }, axisPicture(scale)))),
-    make("tbody", {}, body)),
-    steps.length < job.steps.length &&
-      make("button", { onclick: state.showMore }, say("job.more_steps")));
+      width > 0 && make("td", { class: "graph", width }), head("step"), head("type", "type"),
+      head("state"), head("took", "n spare"), make("td", { class: "time" }, axisPicture(scale)))),
+    make("tbody", {}, body)), timelineLegend(scale),
+    isCut && make("button", { onclick: state.showMore }, say("job.more_steps")));
 }

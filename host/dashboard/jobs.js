@@ -1,127 +1,75 @@
-// The list of jobs. Its address is its filter, so that a link to it can be sent to somebody.
+// The list of jobs, with the reason why each waits or has failed, and verbs for many of them.
 
-import { address, ofTenant, read } from "./access.js";
+import { ofTenant, readChosen, showsAllTenants } from "./access.js";
 import { make } from "./dom.js";
-import { say } from "./language.js";
-import { OPEN_STATES, SETTLED_STATES, stateMark } from "./marks.js";
+import { countText, jobFilterForm, jobFilterIn, matchesOf, stateChips } from "./job_filter.js";
+import { knows, say } from "./language.js";
+import { stateMark } from "./marks.js";
+import { dataTable, emptyNote, PAGE_ROWS, pageLinks, tenantColumn, Ticks } from "./tables.js";
+import { clamped, errorLine } from "./texts.js";
 import { distance, span } from "./times.js";
 import { askAboutMany, verbButton } from "./verb_dialog.js";
 import { verbsForMany } from "./verbs.js";
-
-const LINES = 50;
-// The filters that are typed, with an example of each. Tags are added one at a time.
-const TYPED = { name: "", key: "", workflow: "", step: "http.request", error: "", since: "2d",
-  until: "2030-12-31" };
-
-function filterOf(query) {
-  const typed = Object.keys(TYPED).map((name) => [name, query.get(name)]);
-  return { state: query.getAll("state"), ...Object.fromEntries(typed),
-    tag: query.getAll("tag").filter(Boolean),
-    attention: query.get("attention"), child: query.get("child"),
-    all_tenants: query.get("all_tenants") };
-}
-
-function stateLinks(filter) {
-  const link = (state) => {
-    const isChosen = filter.state.includes(state);
-    const states = isChosen ? filter.state.filter((each) => each !== state)
-      : [...filter.state, state];
-    return make("a", { class: "chip", "data-id": state, "aria-current": isChosen && "true",
-      href: address("/jobs", { ...filter, state: states }) }, stateMark(state));
-  };
-  const flag = (name, value, key) => {
-    const isChosen = filter[name] === value;
-    return make("a", { class: "chip", "aria-current": isChosen && "true",
-      href: address("/jobs", { ...filter, [name]: isChosen ? null : value }) }, say(key));
-  };
-  const tagLink = (tag) => make("a", { class: "chip", "data-id": tag, "aria-current": "true",
-    href: address("/jobs", { ...filter, tag: filter.tag.filter((each) => each !== tag) }) }, tag);
-  return make("div", { class: "chips" }, flag("attention", "true", "filter.attention"),
-    flag("child", "false", "filter.no_children"), flag("all_tenants", "true", "filter.all_tenants"),
-    [...OPEN_STATES, ...SETTLED_STATES].map(link), [...new Set(filter.tag)].map(tagLink));
-}
-
-function textFilters(filter, go) {
-  const submit = (event) => {
-    event.preventDefault();
-    const { tag, ...typed } = Object.fromEntries(
-      [...new FormData(event.target)].map(([name, value]) => [name, value.trim()]));
-    event.target.elements.tag.value = "";
-    go(address("/jobs", { ...filter, ...typed, tag: [...new Set([...filter.tag, tag])] }));
-  };
-  const field = (name, placeholder, value) => make("label", {}, say(`filter.${name}`),
-    make("input", { name, value: value ?? "", placeholder, autocomplete: "off" }));
-  return make("form", { class: "filter", onsubmit: submit },
-    Object.entries(TYPED).map(([name, example]) => field(name, example, filter[name])),
-    field("tag", "account=A-1", ""),
-    make("button", {}, say("filter.apply")),
-    Object.values(filter).some((each) => each?.length) &&
-      make("a", { href: "/jobs" }, say("filter.none")));
-}
 
 function duration(job) {
   if (!job.settled_at) return "";
   return span(Math.max(new Date(job.settled_at) - new Date(job.created_at), 0));
 }
 
-/** Links to the same list of one tenant, where bulk actions are offered. */
-function tenantCell(job, filter) {
-  const href = ofTenant(job.tenant, "/jobs", { ...filter, all_tenants: null });
-  return make("td", { class: "tenant" }, make("a", { href }, job.tenant));
+export function jobNameLink(job) {
+  return make("a", { href: ofTenant(job.tenant, `/jobs/${job.id}`) }, job.name || job.id);
 }
 
-function line(job, filter) {
-  return make("tr", { "data-id": job.id, class: "row" },
-    make("td", {}, stateMark(job.state), job.attention &&
-      make("span", { class: "flag", title: say("filter.attention") }, "!")),
-    make("td", { class: "name" },
-      make("a", { href: ofTenant(job.tenant, `/jobs/${job.id}`) }, job.name || job.id)),
-    filter.all_tenants === "true" && tenantCell(job, filter),
-    make("td", { class: "key" }, job.key ?? ""),
-    make("td", { class: "wide" }, job.waits_for ?? ""),
-    make("td", { class: "n" }, duration(job)),
-    make("td", { class: "when" }, distance(job.created_at)));
+/** Its error, or else what it waits for. */
+export function jobReason({ error, waits_for: sentence, waits_code: code, needs }) {
+  if (error) {
+    return clamped(error.step && make("span", { class: "quiet" }, `${error.step} `),
+      errorLine(error), error.truncated && "…");
+  }
+  return sentence && clamped(knows(`waits.${code}`)
+    ? make("span", { title: sentence }, say(`waits.${code}`, { type: needs })) : sentence);
 }
 
-function pages(query, given) {
-  const filter = filterOf(query);
-  const newest = query.get("before") &&
-    make("a", { href: address("/jobs", filter) }, say("list.newest"));
-  const last = given.jobs.at(-1);
-  // Fewer lines than were asked for: the daemon has looked at as many jobs as it does at once.
-  const isCut = given.next && given.jobs.length < LINES;
-  return make("p", { class: "pages" }, newest,
-    given.next && make("a", { id: "older",
-      href: address("/jobs", { ...filter, before: given.next }) },
-    say(isCut ? "list.look_on" : "list.older")),
-    !given.next && last && make("span", { class: "quiet" }, say("list.end")));
+export function jobsTable(rows, filter, ticks) {
+  return dataTable({ rows, ticks, idOf: (job) => job.id, columns: [
+    ["state", "nowrap", (job) => [stateMark(job.state), job.attention &&
+      make("span", { class: "flag", title: say("filter.attention") }, "!")]],
+    ["name", "name", (job) => clamped(jobNameLink(job))], tenantColumn("/jobs", filter),
+    ["key", "key", (job) => job.key && clamped(job.key)], ["why", "wide", jobReason],
+    ["took", "when", duration], ["submitted", "when", (job) => distance(job.created_at)]] });
 }
 
-function forAll({ all_tenants: allTenants, ...filter }, look) {
-  if (allTenants === "true") return make("p", { class: "quiet" }, say("many.one_tenant"));
-  return make("div", { class: "verbs" }, make("span", {}, say("many.title")),
-    verbsForMany(filter.state).map((verb) => verbButton("verb", verb, null,
-      () => askAboutMany(verb, filter, look))));
+function toolbar({ jobs: rows, count }, filter, ticks) {
+  const states = ticks.rows.length > 0 ? ticks.rows.map((job) => job.state) : filter.state;
+  const obstacle = ticks.rows.length === 0 && showsAllTenants() ? "many.one_tenant" : null;
+  const n = matchesOf(filter, count);
+  const scope = n === null ? say("many.title")
+    : say("many.jobs", { n, count: countText(n, count) });
+  return ticks.toolbar(rows, scope, verbsForMany(states).map((verb) =>
+    verbButton("verb", verb, obstacle, () => askAboutMany("jobs", verb, filter, ticks))));
 }
 
-export function jobs({ query, go, look }) {
-  const filter = filterOf(query);
-  const asked = address("/v1/jobs", { ...filter, before: query.get("before"), limit: LINES });
-  const head = (key, own = "") => make("th", { class: own, scope: "col" }, say(`column.${key}`));
+export function jobs(page) {
+  const { query } = page;
+  const filter = jobFilterIn(query);
+  const ticks = new Ticks(page, (job) => job.id);
+  const load = async () => {
+    const [found, count] = await Promise.all([
+      readChosen("/v1/jobs", { ...filter, before: query.get("before"), limit: PAGE_ROWS }),
+      readChosen("/v1/jobs:count", { ...filter, state: [], attention: null, quick: true })]);
+    return { ...found, count };
+  };
+  // A short page with a `next`: the daemon has examined as many jobs as it does at once.
+  const further = ({ jobs: rows, next }) =>
+    ({ cursor: "before", next, text: say(rows.length < PAGE_ROWS ? "list.look_on" : "list.next") });
   return {
     title: () => say("nav.jobs"),
-    every: () => (query.get("before") ? 0 : 3000),
-    load: () => read(asked),
-    draw: (given) => [make("section", { id: "jobs" }, make("h1", {}, say("nav.jobs")),
-      stateLinks(filter), textFilters(filter, go),
-      given.jobs.length === 0
-        ? make("p", { class: "quiet" }, say(given.next ? "list.nothing_yet" : "list.nothing"))
-        : make("table", { class: "jobs" },
-          make("thead", {}, make("tr", {}, head("state"), head("name"),
-            filter.all_tenants === "true" && head("tenant"), head("key"),
-            head("waits_for", "wide"), head("took", "n"), head("submitted", "when"))),
-          make("tbody", {}, given.jobs.map((job) => line(job, filter)))),
-      pages(query, given),
-      given.jobs.length > 0 && forAll(filter, look))],
+    every: () => (query.get("before") || ticks.rows.length > 0 ? 0 : 3000),
+    load: () => ticks.hold(load),
+    draw: (given) => make("section", { id: "jobs" }, make("h1", {}, say("nav.jobs")),
+      jobFilterForm(filter, page.go), stateChips(filter, given.count),
+      given.jobs.length === 0 ? emptyNote(say(given.next ? "list.nothing_yet" : "list.nothing"))
+        : [toolbar(given, filter, ticks), jobsTable(given.jobs, filter, ticks)],
+      pageLinks("/jobs", filter, query, further(given))),
   };
 }

@@ -5,8 +5,8 @@ import { say } from "./language.js";
 
 const VIEWS = { 1: "/", 2: "/jobs", 3: "/plugins", 4: "/messages", 5: "/workflows",
   6: "/schedules", 7: "/queues", 8: "/limits" };
-const HELP = [["/", "find"], ["j  k", "lines"], ["Enter", "open"], ["1 … 8", "views"],
-  ["?", "keys"], ["Esc", "close"]];
+const HELP = [["/", "find"], ["j  k", "lines"], ["Enter", "open"], ["x", "tick"],
+  ["1 … 8", "views"], ["?", "keys"], ["Esc", "close"]];
 
 export function showKeys() {
   const dialog = make("dialog", {}, make("h2", {}, say("keys.title")),
@@ -29,12 +29,13 @@ function step(by) {
 
 export function listen(go) {
   document.addEventListener("keydown", (event) => {
-    const isTyping = event.target.closest("input, textarea, select, dialog");
+    const isTyping = event.target.closest("input:not([type=checkbox]), textarea, select, dialog");
     if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
     const act = {
-      "/": () => document.getElementById("find").focus(),
+      "/": () => document.getElementById("find")?.focus(),
       j: () => step(1),
       k: () => step(-1),
+      x: () => document.activeElement.closest("tr.row")?.querySelector(".tick input")?.click(),
       "?": showKeys,
     }[event.key] ?? (VIEWS[event.key] && (() => go(VIEWS[event.key])));
     if (!act) return;

@@ -25,11 +25,16 @@ const LOOKS = {
   retrying: ["again", "wait"], suspended: ["clock", "wait"], skipped: ["dash", "quiet"],
   abandoned: ["cross", "bad"], never: ["dash", "quiet"], left: ["hand", "wait"],
   loaded: ["check", "good"], refused: ["cross", "bad"], replaced: ["back", "quiet"],
-  withdrawn: ["dash", "wait"], dead: ["cross", "bad"],
+  withdrawn: ["dash", "wait"], dead: ["cross", "bad"], given: ["play", "busy"],
+  taken: ["check", "good"], ok: ["check", "good"], warning: ["hand", "wait"],
+  fault: ["cross", "bad"], active: ["play", "busy"], expired: ["dash", "quiet"],
+  revoked: ["dash", "quiet"],
 };
 
 export const OPEN_STATES = [
   "prepared", "queued", "running", "waiting", "paused", "parked", "compensating"];
+/** The daemon counts these together. */
+export const ACTIVE_STATES = ["queued", "running", "waiting"];
 export const SETTLED_STATES = ["succeeded", "compensated", "failed", "cancelled", "discarded"];
 
 export function toneOf(state) {

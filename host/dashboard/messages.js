@@ -1,76 +1,110 @@
-// Messages: first the letters that nobody could take, then the sagas that live, then what was sent.
+// Published messages: the list, and one message with its body and its deliveries.
 
-import { address, read } from "./access.js";
+import { ofTenant, read, readChosen, tenant } from "./access.js";
 import { make } from "./dom.js";
-import { say, word } from "./language.js";
+import { valueBlock } from "./job_facts.js";
+import { number, say, word } from "./language.js";
 import { stateMark } from "./marks.js";
-import { errorText } from "./reasons.js";
-import { distance } from "./times.js";
+import {
+  dataTable, emptyNote, factList, filterForm, filterIn, PAGE_ROWS, pageLinks, tenantColumn,
+} from "./tables.js";
+import { clamped, errorText, folded } from "./texts.js";
+import { distance, moment } from "./times.js";
 import { askAboutLetter, verbButton } from "./verb_dialog.js";
 
-const LINES = 50;
+const FIELDS = [{ name: "type" }, { name: "correlation" }];
 
-function table(columns, rows) {
-  return make("table", { class: "jobs" }, make("thead", {}, make("tr", {}, columns.map((column) =>
-    make("th", { scope: "col" }, column && say(`column.${column}`))))), make("tbody", {}, rows));
+/** `row` is a line of a list; without a tenant it is of the current one. */
+function linkFrom(row, path, query, text) {
+  return make("a", { href: ofTenant(row.tenant ?? tenant(), path, query) }, text);
 }
 
-function jobOf(id, text = id) {
-  return id ? make("a", { href: `/jobs/${id}` }, text) : "";
+export function messageLink(row, id) {
+  return linkFrom(row, "/messages", { id }, row.type);
 }
 
-function letterLine(letter, page) {
-  const act = (verb) => verbButton("letter_verb", verb, null,
-    () => askAboutLetter(verb, letter, page));
-  return make("tr", { class: "row", "data-id": letter.number },
-    make("td", {}, letter.subscriber), make("td", {}, letter.type),
-    make("td", { class: "key" }, letter.correlation),
-    make("td", { class: "wide" }, word("letter", letter.reason), " ", errorText(letter.error), " ",
-      jobOf(letter.job, say("column.job"))),
-    make("td", { class: "when" }, letter.died_at && distance(letter.died_at)),
-    make("td", {}, make("div", { class: "verbs" }, act("replay"), act("discard"))));
+/** To everything that has this correlation id. */
+export function correlationLink(row) {
+  return linkFrom(row, "/search", { q: row.correlation }, row.correlation);
 }
 
-function sagaLine(saga) {
-  return make("tr", { class: "row", "data-id": `${saga.name} ${saga.correlation}` },
-    make("td", {}, saga.state && stateMark(saga.state)), make("td", {}, saga.name),
-    make("td", { class: "wide" }, jobOf(saga.job, saga.correlation)));
+export function jobLinkOf(row, id, text = say("message.open_job")) {
+  return id && linkFrom(row, `/jobs/${id}`, {}, text);
 }
 
-function messageLine(message) {
-  return make("tr", { class: "row", "data-id": message.number }, make("td", {}, message.type),
-    make("td", { class: "key" }, message.correlation),
-    make("td", { class: "wide" }, say("message.letters", { n: message.letters })),
-    make("td", {}, jobOf(message.by, say("column.job"))),
-    make("td", { class: "when" }, distance(message.at)));
+/** The line on a job's page that says which message started it. */
+export function startedBy(message, job) {
+  const isInstance = job.message?.id === null;
+  const saga = isInstance && linkFrom(job, "/sagas",
+    { name: job.message.subscriber, id: job.message.correlation }, say("message.open_saga"));
+  if (!message) return saga && make("p", { id: "origin" }, saga);
+  return make("p", { id: "origin" },
+    say(message.job === job.id ? "message.started" : "message.led_to"), " ",
+    messageLink(message, message.id), ` · ${say("column.correlation")} `, correlationLink(message),
+    saga && [" · ", saga]);
 }
 
-/** One of the lists; its `more` is a link to the next page of all three. */
-function list(key, columns, rows, more) {
-  return make("section", { id: key }, make("h2", {}, say(`message.${key}`)),
-    rows.length === 0 ? make("p", { class: "quiet" }, say(`message.no_${key}`))
-      : table(columns, rows), more && make("p", { class: "pages" },
-      make("a", { href: more }, say("list.older"))));
+export function messagesTable(rows, filter) {
+  return dataTable({ rows, idOf: (message) => `${message.tenant} ${message.number}`, columns: [
+    ["message_type", "name", (message) => clamped(messageLink(message, message.id))],
+    tenantColumn("/messages", filter),
+    ["correlation", "key", (message) => clamped(correlationLink(message))],
+    ["letters", "n", (message) => number(message.letters)],
+    ["by", "", (message) => jobLinkOf(message, message.by, say("column.job"))],
+    ["published", "when", (message) => distance(message.at)]] });
 }
 
-export function messages({ query, look, go }) {
-  const [letters, sagas, sent] = ["letters", "sagas", "sent"].map((name) => query.get(name));
-  const further = (name, next) =>
-    next !== null && address("/messages", { letters, sagas, sent, [name]: next });
+export function letterButtons(letter, page) {
+  return letter.state === "dead" && make("div", { class: "verbs" }, ["replay", "discard"].map(
+    (verb) => verbButton("letter_verb", verb, null, () => askAboutLetter(verb, letter, page))));
+}
+
+export function letterState(letter) {
+  return stateMark(letter.state, say(`delivery.${letter.state}`));
+}
+
+function deliveries(letters, page) {
+  return make("section", { id: "deliveries" }, make("h2", {}, say("column.letters")),
+    letters.length === 0 ? emptyNote(say("message.no_deliveries"))
+      : dataTable({ rows: letters, idOf: (letter) => letter.number, columns: [
+        ["state", "", letterState], ["subscriber", "name", (letter) => letter.subscriber],
+        ["reason", "wide", ({ reason, error }) => [reason && word("letter", reason),
+          error && make("div", { class: "error" }, folded(errorText(error)))]],
+        ["job", "nowrap", (letter) => jobLinkOf(letter, letter.job)],
+        ["", "act", (letter) => letterButtons(letter, page)]] }));
+}
+
+function oneMessage(id, page) {
+  return {
+    title: (message) => message?.type ?? say("nav.messages"),
+    every: () => 5000,
+    load: () => read(`/v1/messages/${encodeURIComponent(id)}`),
+    draw: (message) => [make("h1", {}, message.type), make("div", { class: "columns" },
+      make("section", { id: "message" }, factList([["column.id", make("code", {}, message.id)],
+        ["column.correlation", correlationLink(message)],
+        ["column.published", moment(message.at), " · ", distance(message.at)],
+        message.by && ["column.by", jobLinkOf(message, message.by, message.by)]])),
+      make("section", { id: "body" }, valueBlock(say("message.body"), message.body, true) ??
+        make("p", { class: "quiet" }, say("message.no_body")),
+      Object.keys(message.headers).length > 0 &&
+        valueBlock(say("message.headers"), message.headers, true))),
+    deliveries(message.letters, page)],
+  };
+}
+
+/** The list, or with `?id=` one message. */
+export function messages(page) {
+  const { query } = page;
+  if (query.has("id")) return oneMessage(query.get("id"), page);
+  const filter = filterIn(query, FIELDS);
   return {
     title: () => say("nav.messages"),
-    every: () => 5000,
-    load: () => Promise.all([
-      read(address("/v1/dead-letters", { limit: LINES, before: letters })),
-      read(address("/v1/sagas", { live: true, limit: LINES, after: sagas })),
-      read(address("/v1/messages", { limit: LINES, before: sent }))]),
-    draw: ([dead, live, all]) => [make("h1", {}, say("nav.messages")),
-      list("dead", ["subscriber", "type", "correlation", "reason", "died", ""],
-        dead.letters.map((letter) => letterLine(letter, { look, go })),
-        further("letters", dead.next)),
-      list("live", ["state", "saga", "correlation"], live.sagas.map(sagaLine),
-        further("sagas", live.next)),
-      list("sent", ["type", "correlation", "letters", "by", "submitted"],
-        all.messages.map(messageLine), further("sent", all.next))],
+    every: () => (query.has("before") ? 0 : 5000),
+    load: () =>
+      readChosen("/v1/messages", { ...filter, before: query.get("before"), limit: PAGE_ROWS }),
+    draw: ({ messages: rows, next }) => make("section", { id: "messages" },
+      make("h1", {}, say("nav.messages")), filterForm("/messages", FIELDS, page),
+      rows.length === 0 ? emptyNote(say("message.none")) : messagesTable(rows, filter),
+      pageLinks("/messages", filter, query, { cursor: "before", next })),
   };
 }

@@ -1,57 +1,79 @@
-// The first page: what needs attention, then how many jobs there are, then what the calls do.
+// The first page: what needs attention, jobs over time, their failures, and what the calls do.
 
-import { address, ofTenant, read, readTenants } from "./access.js";
+import {
+  address, hasAllTenants, ofTenant, read, readChosen, readTenants, showsAllTenants, tenant,
+} from "./access.js";
 import { mayManageLimits } from "./definitions.js";
 import { draw, make } from "./dom.js";
+import { attentionTable, failuresSection, readFailures } from "./failures.js";
+import { historySection, RANGES } from "./history.js";
 import { hostLink } from "./hosts.js";
+import { countText, stateChips } from "./job_filter.js";
 import { number, say } from "./language.js";
-import { OPEN_STATES, SETTLED_STATES, shape, stateMark } from "./marks.js";
+import { shape } from "./marks.js";
 import { isHourOld, note, noteHour, rates } from "./rates.js";
+import { folded } from "./texts.js";
 import { bytes, distance, moment, span } from "./times.js";
 
-const LISTED = 10;
-
-async function load() {
-  const [status, tenants, usage, recent] = await Promise.all([read("/v1/status"), readTenants(),
+/** What is about the whole daemon; null for a session that is limited to some tenants. */
+async function readDaemon() {
+  if (!hasAllTenants()) return { status: null, plugins: [] };
+  const [status, usage, recent] = await Promise.all([read("/v1/status"),
     read("/v1/step-types:usage"), isHourOld() && read("/v1/step-types:recent")]);
   note(usage);
   if (recent) noteHour(recent);
-  const [jobs, plugins] = await Promise.all([
-    status.attention > 0
-      ? read(address("/v1/jobs", { attention: true, all_tenants: true, limit: LISTED })) : null,
-    status.plugins_refused > 0 ? read("/v1/plugins") : null]);
-  return { status, tenants, jobs: jobs?.jobs ?? [], plugins: plugins?.plugins ?? [] };
+  return { status, plugins: status.plugins_refused > 0 ? (await read("/v1/plugins")).plugins : [] };
 }
 
-/** The counts on this page cover all tenants, and so do the lists that they link to. */
-function listAddress(tenants, filter) {
-  return tenants.length > 1 ? address("/jobs", { ...filter, all_tenants: true })
-    : ofTenant("default", "/jobs", filter);
+async function readCounts() {
+  const count = await readChosen("/v1/jobs:count", { quick: true });
+  if (count.attention === 0) return { count };
+  const [{ jobs }, groups] = await Promise.all([
+    readChosen("/v1/jobs", { attention: true, limit: 50 }),
+    readChosen("/v1/jobs:failures", { attention: true, quick: true, limit: 10 })]);
+  return { count, jobs, groups };
+}
+
+async function readHistory(range) {
+  const history = await readChosen("/v1/jobs:history", { since: range, quick: true });
+  return { history, failures: await readFailures(history) };
+}
+
+async function load(range) {
+  const [tenants, ...parts] =
+    await Promise.all([readTenants(), readDaemon(), readCounts(), readHistory(range)]);
+  return Object.assign({ tenants }, ...parts);
 }
 
 function finding(tone, text, more) {
-  return make("li", {}, shape(tone === "bad" ? "cross" : "hand", tone),
-    make("div", {}, text, more && make("p", { class: "quiet" }, more)));
+  return make("li", {}, shape(tone === "bad" ? "cross" : "hand", tone), make("div", {}, text,
+    typeof more === "string" ? make("div", { class: "quiet" }, folded(more))
+      : more && make("div", {}, more)));
 }
 
-function jobsInNeed({ status, tenants, jobs }) {
-  const rows = jobs.map((job) => make("tr", { "data-id": job.id, class: "row" },
-    make("td", {}, stateMark(job.state)),
-    make("td", {},
-      make("a", { href: ofTenant(job.tenant, `/jobs/${job.id}`) }, job.name || job.id)),
-    tenants.length > 1 && make("td", {}, job.tenant),
-    make("td", { class: "wide" }, job.waits_for ?? ""),
-    make("td", { class: "when" }, distance(job.created_at))));
-  const href = listAddress(tenants, { attention: true });
-  return finding("bad", make("a", { href }, say("need.jobs", { n: status.attention })),
-    rows.length > 0 && make("table", { class: "lines" }, make("tbody", {}, rows)));
+function jobsInNeed({ count, jobs, groups }) {
+  const text = say("need.jobs", { n: count.attention, count: countText(count.attention, count) });
+  return finding("bad", make("a", { href: address("/jobs", { attention: true }) }, text),
+    attentionTable(groups, jobs));
 }
 
-/** One finding for each tenant that has any; `field` is dead_letters or early_letters. */
+function isShown({ name }) {
+  return showsAllTenants() || name === tenant();
+}
+
+/** `field` is dead_letters or early_letters. */
 function deadLetters(tenants, field, tone) {
-  return tenants.filter((each) => each[field] > 0).map((each) => finding(tone, [
-    make("a", { href: ofTenant(each.name, "/messages") }, say(`need.${field}`, { n: each[field] })),
-    tenants.length > 1 && ` · ${each.name}`]));
+  const n = tenants.filter(isShown).reduce((sum, each) => sum + each[field], 0);
+  const href = address("/dead-letters", { early: field === "early_letters" || null });
+  return n > 0 && finding(tone, make("a", { href }, say(`need.${field}`, { n })));
+}
+
+function otherTenants(tenants) {
+  const troubled =
+    tenants.filter((each) => !isShown(each) && each.attention + each.dead_letters > 0);
+  return troubled.length > 0 && finding("wait", say("need.other_tenants"),
+    troubled.slice(0, 20).map(({ name }, place) =>
+      [place > 0 && " · ", make("a", { href: ofTenant(name, "/") }, name)]));
 }
 
 function openBreakers({ breakers_open: n }) {
@@ -63,10 +85,10 @@ function hostsFinding(key, n) {
   return finding("bad", make("a", { href: "/hosts" }, say(key, { n })));
 }
 
-function failingSchedules({ status, tenants }) {
-  const links = status.failing_schedules.map(({ tenant, name }, place) => [place > 0 && " · ",
-    make("a", { href: ofTenant(tenant, "/schedules", { name }) },
-      tenants.length > 1 || tenant !== "default" ? `${name} (${tenant})` : name)]);
+function failingSchedules(status) {
+  const links = status.failing_schedules.map(({ tenant: owner, name }, place) => [
+    place > 0 && " · ", make("a", { href: ofTenant(owner, "/schedules", { name }) },
+      owner === tenant() ? name : `${name} (${owner})`)]);
   return finding("bad", say("need.schedules", { n: status.schedules_failing }), links);
 }
 
@@ -74,45 +96,41 @@ function failingSchedules({ status, tenants }) {
 function failingTypes() {
   const { types, past } = rates();
   return types.filter(({ hour }) => hour.failed > 0 && hour.failed * 2 >= hour.calls)
-    .map(({ type, hour }) => finding("wait", [say("need.failing", { type }), " ",
+    .map(({ type, hour }) => finding("wait", [make("a", { href: address("/jobs", { step: type,
+      since: "1h" }) }, say("need.failing", { type })), " ",
       make("span", { class: "quiet" }, say("need.failing_calls",
         { n: hour.calls, failed: number(hour.failed), span: span(past) }))]));
 }
 
-function findings({ status, tenants, jobs, plugins }) {
+function daemonFindings({ status, plugins }) {
   return [
     status.storage.trouble && finding("bad", say("need.storage"), status.storage.trouble),
     status.clock_trouble && finding("wait", say("need.clock"), status.clock_trouble),
     status.hosts?.silent > 0 && hostsFinding("need.silent_hosts", status.hosts.silent),
     status.hosts?.active === 0 && hostsFinding("need.no_active_host", 0),
-    status.attention > 0 && jobsInNeed({ status, tenants, jobs }),
     status.breakers_open > 0 && openBreakers(status),
-    status.schedules_failing > 0 && failingSchedules({ status, tenants }),
+    status.schedules_failing > 0 && failingSchedules(status),
     plugins.filter((plugin) => plugin.state === "refused").map((plugin) =>
       finding("bad", make("a", { href: "/plugins" }, say("need.plugin", { file: plugin.file })),
         plugin.refused)),
-    deadLetters(tenants, "dead_letters", "bad"),
-    deadLetters(tenants, "early_letters", "wait"),
-    status.warnings.map((warning) => finding("wait", warning)),
+    status.warnings.map((warning) => finding("wait", folded(warning))),
     failingTypes(),
-  ].flat().filter(Boolean);
+  ];
 }
 
 function needs(given) {
-  const found = findings(given);
+  const { tenants } = given;
+  const found = [given.count.attention > 0 && jobsInNeed(given),
+    deadLetters(tenants, "dead_letters", "bad"), deadLetters(tenants, "early_letters", "wait"),
+    given.status && daemonFindings(given), otherTenants(tenants)].flat(2).filter(Boolean);
   return make("section", { id: "needs" }, make("h2", {}, say("need.title")),
     found.length > 0 ? make("ul", { class: "findings" }, found)
       : make("p", { class: "well" }, shape("check", "good"), say("need.nothing")));
 }
 
-function counts({ status, tenants }) {
-  const group = (title, states) => make("div", { class: "counts" }, make("h3", {}, title),
-    states.filter((state) => status.jobs[state] || state === "running" || state === "succeeded")
-      .map((state) => make("a", { href: listAddress(tenants, { state }), "data-id": state },
-        make("b", {}, number(status.jobs[state] ?? 0)), stateMark(state))));
-  return make("section", { id: "counts" }, make("h2", {}, say("jobs.title")),
-    make("div", { class: "groups" }, group(say("jobs.open"), OPEN_STATES),
-      group(say("jobs.settled"), SETTLED_STATES)));
+function counts({ count }) {
+  return make("section", { id: "counts" }, make("h2", {}, say("jobs.now")),
+    stateChips(null, count));
 }
 
 /** Calls by the minute; the height is that of the busiest one. */
@@ -136,7 +154,8 @@ function rateRow(type) {
     : make("span", { class: type.isOld && "quiet" }, span(value)));
   const perSecond = type.rate >= 10 ? Math.round(type.rate) : Math.round(type.rate * 100) / 100;
   return make("tr", { "data-id": type.type },
-    make("td", {}, type.type || say("rates.others")),
+    make("td", {}, type.type ? make("a", { href: address("/jobs", { step: type.type, since: "1h" }),
+      title: say("rates.jobs") }, type.type) : say("rates.others")),
     make("td", { class: "n" }, amount(hour.calls)),
     make("td", { class: "n spare" }, courseOf(hour.course)),
     make("td", { class: share > 0 ? "n bad" : "n" }, share > 0 ? `${number(share)} %` : ""),
@@ -180,11 +199,18 @@ function facts(status) {
         " · ", say("host.types", { n: status.step_types }))));
 }
 
-export function overview() {
+export function overview({ query, redraw }) {
+  const range = RANGES.find((each) => each === query.get("range")) ?? "24h";
+  const table = { isOpen: false, toggle: () => {
+    table.isOpen = !table.isOpen;
+    redraw();
+  } };
   return {
     title: () => say("nav.status"),
-    every: () => 2000,
-    load,
-    draw: (given) => [needs(given), counts(given), calls(), facts(given.status)],
+    every: (given) => (given?.history.complete && given.count.complete ? 5000 : 1000),
+    load: () => load(range),
+    draw: (given) => [make("h1", {}, say("nav.status")), needs(given), counts(given),
+      historySection(given.history, range, table), failuresSection(given.failures, given.history),
+      given.status && [calls(), facts(given.status)]],
   };
 }

@@ -16,9 +16,10 @@ constexpr std::string_view rules_of_the_page =
     "Referrer-Policy: no-referrer\r\n";
 
 bool is_view(std::string_view path) {
-  constexpr std::array<std::string_view, 9> views{"/",         "/jobs",      "/plugins",
-                                                  "/messages", "/workflows", "/schedules",
-                                                  "/queues",   "/limits",    "/hosts"};
+  constexpr auto views = std::to_array<std::string_view>(
+      {"/", "/jobs", "/search", "/messages", "/dead-letters", "/sagas", "/subscriptions",
+       "/workflows", "/schedules", "/queues", "/limits", "/doctor", "/connections", "/plugins",
+       "/hosts", "/audit", "/tokens"});
   if (std::ranges::find(views, path) != views.end()) return true;
   constexpr std::string_view job = "/jobs/";
   return path.size() > job.size() && path.starts_with(job) &&

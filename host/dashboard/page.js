@@ -2,48 +2,35 @@
 // is on the screen is still true.
 
 import {
-  address, follow, forgetSession, hasAllTenants, inTenant, logIn, logOut, read, readTenants,
-  session, takeCode, tenant,
+  address, ALL_TENANTS, follow, forgetSession, hasAllTenants, homeTenant, inTenant, logIn, logOut,
+  read, readTenants, session, showsAllTenants, takeCode, tenant,
 } from "./access.js";
-import { mayManageLimits } from "./definitions.js";
 import { fit, make } from "./dom.js";
-import { hosts, learnWhetherShared, mayListHosts } from "./hosts.js";
-import { job } from "./job.js";
-import { jobs } from "./jobs.js";
+import { learnWhetherShared } from "./hosts.js";
 import { listen, showKeys } from "./keys.js";
 import { language, say, speak } from "./language.js";
-import { messages } from "./messages.js";
-import { overview } from "./overview.js";
-import { plugins } from "./plugins.js";
-import { schedules } from "./schedules.js";
-import { limits, queues } from "./semaphores.js";
+import { navigation, pageAt, sameListOf, tenantChooser } from "./navigation.js";
+import { isJobId } from "./texts.js";
 import { clock } from "./times.js";
-import { workflows } from "./workflows.js";
 
-const VIEWS = [[/^\/$/, overview], [/^\/jobs$/, jobs], [/^\/jobs\/([^/]+)$/, job],
-  [/^\/plugins$/, plugins], [/^\/messages$/, messages], [/^\/workflows$/, workflows],
-  [/^\/queues$/, queues], [/^\/limits$/, limits], [/^\/schedules$/, schedules],
-  [/^\/hosts$/, hosts]];
 const NEWS_BREATH = 250; // milliseconds between two looks, however much happens
 
 const header = make("header");
+const menu = make("nav", { id: "menu" });
 const main = make("main", { tabindex: "-1" });
 const notice = make("p", { class: "notice", role: "alert", hidden: true });
-document.body.replaceChildren(header, notice, main);
+const skip = make("button", { class: "skip", onclick: () => main.focus() });
+document.body.replaceChildren(skip, header, menu, notice, main);
 
 /** What is shown now, one for each visit of an address. What an older one answers is ignored. */
 let visit = null;
+let arrivals = 0;
 let tenantNames = [];
 
-function navigation() {
-  const link = (path, key) => make("a", {
-    href: path, "aria-current": (path === "/" ? location.pathname === path
-      : location.pathname.startsWith(path)) && "page" }, say(key));
-  return make("nav", {}, hasAllTenants() && link("/", "nav.status"), link("/jobs", "nav.jobs"),
-    hasAllTenants() && link("/plugins", "nav.plugins"), link("/messages", "nav.messages"),
-    link("/workflows", "nav.workflows"), link("/schedules", "nav.schedules"),
-    link("/queues", "nav.queues"), mayManageLimits() && link("/limits", "nav.limits"),
-    mayListHosts() && link("/hosts", "nav.hosts"));
+/** On a narrow screen the menu is shown only on request. */
+function showMenu(isShown) {
+  menu.classList.toggle("open", isShown);
+  drawHeader();
 }
 
 function liveness() {
@@ -60,24 +47,26 @@ async function find(event) {
   const wanted = event.target.elements.wanted.value.trim();
   if (!wanted) return;
   event.target.reset();
-  if (/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(wanted)) {
-    go(`/jobs/${wanted.toLowerCase()}`);
+  if (/^[\w.-]+=/.test(wanted) && !wanted.endsWith("=")) {
+    go(address("/jobs", { tag: wanted }));
     return;
   }
-  const keyed = await read(address("/v1/jobs", { key: wanted, limit: 1 }));
-  go(address("/jobs", keyed.jobs.length > 0 ? { key: wanted } : { name: wanted }));
+  // A correlation id may look like a job's id.
+  const job = `/jobs/${wanted.toLowerCase()}`;
+  const isJob = isJobId(wanted) &&
+    await read(`/v1${job}/why`).then(() => true, (fault) => Boolean(ownerIn(fault)));
+  go(isJob ? job : address("/search", { q: wanted }));
 }
 
 function tenantChoice() {
-  const choose = (event) => {
-    const section = `/${location.pathname.split("/")[1]}`;
-    go(address(section, { tenant: event.target.value }));
-  };
-  const names = [...new Set([...tenantNames, tenant()])].sort();
-  return make("select", { id: "tenant", "data-id": tenant(), onchange: choose,
-    title: say("tenant.title"), "aria-label": say("tenant.title") },
-  names.map((name) =>
-    make("option", { value: name, "data-id": name, selected: name === tenant() }, name)));
+  const names = [...new Set([...tenantNames, tenant()])].filter((name) => name !== ALL_TENANTS);
+  const offersAll = hasAllTenants() || names.length > 1 || showsAllTenants();
+  const option = (name, text = name) =>
+    make("option", { value: name, "data-id": name, selected: name === tenant() }, text);
+  return make("label", { class: "picker" }, make("span", {}, say("tenant.title")),
+    make("select", { id: "tenant", "data-id": tenant(), "aria-label": say("tenant.title"),
+      onchange: (event) => go(sameListOf(event.target.value)) },
+    offersAll && option(ALL_TENANTS, say("tenant.all")), names.sort().map((name) => option(name))));
 }
 
 /** A failure is not reported here: the view's own requests meet it too. */
@@ -89,17 +78,28 @@ async function loadTenantNames() {
 
 function drawHeader() {
   const other = language() === "en" ? "zh" : "en";
-  fit(header, make("header", {}, make("b", { class: "brand" }, "stepd"), navigation(),
-    make("form", { class: "find", role: "search", onsubmit: find },
+  const isOpen = menu.classList.contains("open");
+  skip.textContent = say("nav.skip");
+  fit(header, make("header", {}, make("b", { class: "brand" }, "stepd"),
+    session() && [tenantChoice(), make("form", { class: "find", role: "search", onsubmit: find },
       make("input", { id: "find", name: "wanted", type: "search", autocomplete: "off",
-        placeholder: say("find.hint"), "aria-label": say("find.hint") })),
-    liveness(),
-    session() && tenantChoice(),
-    make("button", { class: "plain", lang: other === "zh" ? "zh-CN" : "en",
+        placeholder: say("find.hint"), "aria-label": say("find.hint") })), liveness()],
+    make("button", { class: "plain", id: "language", lang: other === "zh" ? "zh-CN" : "en",
       onclick: () => { speak(other); drawAll(); } }, other === "zh" ? "中文" : "English"),
-    make("button", { class: "plain", onclick: showKeys, title: say("keys.title") }, "?"),
-    session() && make("button", { class: "plain", id: "leave", onclick: () => logOut().then(arrive),
-      title: session().actor }, `${say("token.leave")} (${session().role})`)));
+    session() && make("button", { id: "show-menu", "aria-expanded": String(isOpen),
+      "aria-controls": "menu", onclick: () => showMenu(!isOpen) }, say("nav.menu"))));
+  menu.hidden = !session();
+  fit(menu, make("nav", {}, session() && [navigation(), make("div", { class: "account" },
+    make("button", { class: "plain", onclick: showKeys }, say("keys.title")),
+    make("button", { class: "plain", id: "leave", onclick: leave }, say("token.leave")),
+    make("small", {}, `${session().actor} · ${session().role}`))]));
+}
+
+/** The next person may not be allowed to see this tenant. */
+async function leave() {
+  await logOut();
+  history.replaceState(null, "", location.pathname);
+  arrive();
 }
 
 function drawAll() {
@@ -130,6 +130,27 @@ function askForToken(why) {
   drawHeader();
 }
 
+/** The tenant of a job that was asked for in another tenant. */
+function ownerIn(fault) {
+  return fault.code === "no_such_job" &&
+    /^job \S+ belongs .* \(use X-Stepd-Tenant: ([\w.-]+)\)$/.exec(fault.message)?.[1];
+}
+
+function putTenantInAddress(name) {
+  const query = new URLSearchParams(location.search);
+  query.delete("all_tenants");
+  query.set("tenant", name);
+  history.replaceState(null, "", `${location.pathname}?${query}`);
+}
+
+/** For an address that names none. The overview starts with all tenants if there are several. */
+async function initialTenant() {
+  if (new URLSearchParams(location.search).get("all_tenants") === "true") return ALL_TENANTS;
+  if (location.pathname !== "/") return homeTenant();
+  await loadTenantNames();
+  return tenantNames.some((name) => name !== homeTenant()) ? ALL_TENANTS : homeTenant();
+}
+
 function showFault(own, fault) {
   own.fault = fault;
   if (fault.status === 401) {
@@ -137,11 +158,9 @@ function showFault(own, fault) {
     askForToken(say("token.ended"));
     return;
   }
-  const owner = fault.code === "no_such_job" &&
-    /^job \S+ belongs .* \(use X-Stepd-Tenant: ([\w.-]+)\)$/.exec(fault.message)?.[1];
+  const owner = ownerIn(fault);
   if (owner) {
-    const query = Object.fromEntries(new URLSearchParams(location.search));
-    history.replaceState(null, "", address(location.pathname, { ...query, tenant: owner }));
+    putTenantInAddress(owner);
     arrive();
     return;
   }
@@ -221,32 +240,40 @@ async function attend(own) {
 async function arrive() {
   visit?.end();
   notice.hidden = true;
+  arrivals += 1;
+  const arrival = arrivals;
   const code = takeCode();
   if (code) await Promise.allSettled([logIn(code)]);
   if (!session()) {
     askForToken(code ? say("token.used") : "");
     return;
   }
-  const isClosed = location.pathname === "/limits" ? !mayManageLimits()
-    : !hasAllTenants() && ["/", "/plugins", "/hosts"].includes(location.pathname);
-  if (isClosed) {
+  if (!new URLSearchParams(location.search).get("tenant")) {
+    const name = await initialTenant();
+    if (arrival !== arrivals) return;
+    putTenantInAddress(name);
+  }
+  if (pageAt(location.pathname).isOpen?.() === false) {
     history.replaceState(null, "", inTenant("/jobs"));
   }
-  const [pattern, view] = VIEWS.find(([each]) => each.test(location.pathname)) ?? VIEWS[0];
+  const page = pageAt(location.pathname);
+  const subject = location.pathname.split("/")[2];
+  if (subject && showsAllTenants()) putTenantInAddress(homeTenant()); // the daemon names the owner
+  const needsOneTenant = showsAllTenants() && page.needsOneTenant?.();
   const own = { view: null, given: null, end: null, took: 0 };
   const redraw = () => own === visit && drawAll();
   const context = { query: new URLSearchParams(location.search), redraw, go,
-    look: () => look(own), subject: pattern.exec(location.pathname)?.[1] };
+    look: () => look(own), subject };
   own.end = () => {
     own.hasEnded = true;
     clearTimeout(own.timer);
     own.watching?.abort();
   };
   visit = own;
-  own.view = view(context);
+  own.view = (needsOneTenant ? tenantChooser(page) : page.view)(context);
   attend(own);
   look(own);
-  drawHeader();
+  showMenu(false);
   loadTenantNames();
   learnWhetherShared().then(drawHeader);
 }
@@ -256,6 +283,7 @@ export function go(path) {
   main.replaceChildren();
   arrive();
   scrollTo(0, 0);
+  if (!header.contains(document.activeElement)) main.focus({ preventScroll: true });
 }
 
 document.addEventListener("click", (event) => {

@@ -1,17 +1,13 @@
-// Why a job is where it is. In English the daemon's own sentence; in another language one of the
-// same code, with what the step itself tells.
+// Why a job is where it is: the language's sentence for the reason's code if it has one, with what
+// the step itself tells, and else the daemon's own sentence.
 
 import { stepCommand } from "./commands.js";
 import { definitionLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { hostLink } from "./hosts.js";
-import { knows, language, say, word } from "./language.js";
+import { knows, say, word } from "./language.js";
+import { errorText, folded } from "./texts.js";
 import { distance } from "./times.js";
-
-export function errorText(error) {
-  if (!error) return "";
-  return error.message ? `${error.code}: ${error.message}` : error.code;
-}
 
 /** Without the HTTP request that the daemon appends: the page has a button or a list for it. */
 function withoutRequest({ message, next }) {
@@ -28,14 +24,14 @@ function gateLink({ next }) {
 
 function sentence(reason, job, step) {
   const key = `why.${reason.code}`;
-  if (language() === "en" || !knows(key) || reason.child) {
-    return make("span", { lang: "en" }, withoutRequest(reason));
+  if (!knows(key) || reason.child) {
+    return make("span", { lang: "en" }, folded(withoutRequest(reason)));
   }
-  return say(key, { type: step?.type, key: step?.waits_for, call: step?.calls,
+  return folded(say(key, { type: step?.type, key: step?.waits_for, call: step?.calls,
     attempt: step?.attempts, phase: step && word("phase", step.phase),
     error: errorText(step?.error) || say("why.no_error"), state: word("state", job.state),
     cause: word("park", step?.park_reason ?? "unknown"),
-    condition: step?.condition?.if, reason: job.reason ? `（${job.reason}）` : "" });
+    condition: step?.condition?.if, reason: job.reason ? `（${job.reason}）` : "" }));
 }
 
 /** Each with the step that it is about and the time it holds until. */
@@ -46,6 +42,8 @@ export function reasonsList(why, job) {
     return make("li", {}, reason.step && make("b", {}, reason.step, " "),
       sentence(reason, job, step), reason.until && [" (", distance(reason.until), ")"],
       gateLink(reason),
+      reason.code === "parked" && !reason.child && step?.error &&
+        make("div", { class: "error" }, folded(errorText(step.error))),
       reason.child && [" ", make("a", { href: `/jobs/${reason.child}` }, say("flow.open"))],
       wantsEvent && make("code", { class: "typed" }, stepCommand("event", job, step).line({})));
   }), why.holder && make("li", { id: "holder", class: "quiet" }, say("hosts.holder"), " ",

@@ -53,7 +53,7 @@ async function readScheduleJobs({ name }) {
 /** @param {string} id @param {JobLine[]} jobs */
 function jobLines(id, jobs) {
   return jobs.length > 0 && make("section", { id }, make("h2", {}, say(`schedule.${id}`)),
-    make("table", { class: "jobs" }, make("tbody", {}, jobs.map((job) =>
+    make("table", { class: "list" }, make("tbody", {}, jobs.map((job) =>
       make("tr", { class: "row", "data-id": job.id }, make("td", {}, stateMark(job.state)),
         make("td", {}, make("a", { class: "id", href: `/jobs/${job.id}` }, job.id)),
         make("td", { class: "wide" }, job.waits_for))))));

@@ -1,13 +1,16 @@
-// When the calls of a job were: a bar for each, on one scale for all steps. Jobs wait for days and
-// call for milliseconds, so that spans in which nothing was called are folded.
+// When the calls of a job ran: a bar for each, on one linear scale for all steps.
 
-import { draw } from "./dom.js";
+import { draw, make } from "./dom.js";
 import { say, word } from "./language.js";
 import { span, spanOf } from "./times.js";
 
-const FOLDS_SHARE = 0.6; // of what the calls take, for all spans between them together
 const GOOD = ["succeeded", "suspended", "no_effect"];
 const NEUTRAL = ["cancelled", "interrupted", "not_started", "lost"];
+const WAITS = ["retrying", "suspended", "parked"];
+const TICKS_MAX = 5;
+const TICK_LENGTHS = [[1, 1, 2, 5, 10, 20, 50, 100, 200, 500], [1000, 1, 2, 5, 10, 15, 30],
+  [60_000, 1, 2, 5, 10, 15, 30], [3_600_000, 1, 2, 3, 6, 12], [86_400_000, 1, 2, 5, 10, 30, 100]]
+  .flatMap(([unit, ...counts]) => counts.map((count) => count * unit));
 
 /** By step, from the rows of the journal: [{call, phase, from, to, outcome, error}]. */
 export function callsIn(rows) {
@@ -32,90 +35,98 @@ export function callsIn(rows) {
   return calls;
 }
 
-/** Spans in which something was called, in order and apart from each other. */
-function busySpans(calls, now) {
-  const spans = [...calls.values()].flat().map((call) => [call.from, call.to ?? now])
-    .sort((one, other) => one[0] - other[0]);
-  const busy = [];
-  for (const [from, to] of spans) {
-    const last = busy.at(-1);
-    if (last && from <= last[1]) last[1] = Math.max(last[1], to);
-    else busy.push([from, to]);
-  }
-  return busy;
+/**
+ * From the submit to the job's end or to now; with `isZoomed`, from the first call to the last.
+ * `at(time)` is 0 to 100, and `ticks` are milliseconds after `begin`.
+ */
+export function scaleOf(job, calls, isZoomed) {
+  const all = [...calls.values()].flat();
+  const zooms = isZoomed && all.length > 0;
+  const now = job.settled_at ? Date.parse(job.settled_at) : Date.now();
+  const begin = all.reduce((first, call) => Math.min(first, call.from),
+    zooms ? Infinity : Date.parse(job.created_at));
+  const end = all.reduce((last, call) => Math.max(last, call.to ?? now),
+    Math.max(zooms ? 0 : now, begin + 1));
+  const length = end - begin;
+  const apart = TICK_LENGTHS.find((each) => length / each <= TICKS_MAX) ?? length / TICKS_MAX;
+  const ticks = Array.from({ length: Math.ceil(length / apart) }, (_, place) => place * apart);
+  return { at: (time) => ((time - begin) / length) * 100, begin, end, length, ticks, zooms };
 }
 
-/** {at(time): 0 to 100, folds: [{from, to, length}], length}, from `begin` to `end` (ms). */
-export function scaleOf(calls, begin, end) {
-  const busy = busySpans(calls, end);
-  const parts = []; // {from, to, shown}
-  let time = begin;
-  const add = (from, to, isBusy) => to > from && parts.push({ from, to, isBusy });
-  for (const [from, to] of busy) {
-    add(time, from, false);
-    add(Math.max(time, from), to, true);
-    time = Math.max(time, to);
-  }
-  add(time, end, false);
-  const sum = (list) => list.reduce((all, part) => all + part.to - part.from, 0);
-  const between = parts.filter((part) => !part.isBusy);
-  const most = Math.max(sum(parts.filter((part) => part.isBusy)), 1) * FOLDS_SHARE / between.length;
-  let shown = 0;
-  for (const part of parts) {
-    part.begin = shown;
-    part.size = part.isBusy ? part.to - part.from : Math.min(part.to - part.from, most);
-    shown += part.size;
-  }
-  const at = (moment) => {
-    const part = parts.find((each) => moment <= each.to) ?? parts.at(-1);
-    if (!part) return 0;
-    const inside = Math.max(moment - part.from, 0) / (part.to - part.from);
-    return ((part.begin + Math.min(inside, 1) * part.size) / shown) * 100;
-  };
-  const folds = between.filter((part) => part.to - part.from > part.size * 1.5).map((part) => (
-    { from: (part.begin / shown) * 100, to: ((part.begin + part.size) / shown) * 100,
-      length: part.to - part.from }));
-  return { at, folds, length: end - begin, end };
-}
-
-function toneOfCall(call) {
+export function toneOfCall(call) {
   if (call.to === null) return "busy";
   if (GOOD.includes(call.outcome)) return "good";
   return NEUTRAL.includes(call.outcome) ? "quiet" : "bad";
 }
 
+export function outcomeOfCall(call) {
+  return call.to === null ? say("call.under_way") : word("outcome", call.outcome);
+}
+
 function told(call, end) {
-  const outcome = call.to === null ? say("call.under_way") : word("outcome", call.outcome);
-  const error = call.error ? ` (${call.error.code}: ${call.error.message})` : "";
   return `${say("call.title", { call: call.call, phase: word("phase", call.phase) })}, ` +
-    `${span((call.to ?? end) - call.from)}: ${outcome}${error}`;
+    `${span((call.to ?? end) - call.from)}: ${outcomeOfCall(call)}`;
 }
 
 const percent = (value) => `${Math.round(value * 100) / 100}%`;
 
-function foldsOf(scale) {
-  return scale.folds.map((fold) => draw("rect", { class: "fold", x: percent(fold.from), y: 0,
-    width: percent(fold.to - fold.from), height: "100%" }));
+function gridOf(scale) {
+  return scale.ticks.map((tick) => percent(scale.at(scale.begin + tick)))
+    .map((x) => draw("line", { class: "grid", x1: x, x2: x, y1: 0, y2: "100%" }));
 }
 
-/** The line of one step. */
-export function barsPicture(calls, scale) {
-  const bars = calls.map((call) => {
+/** After a call that is followed by another of its phase, and after the last if the step waits. */
+function waitsOf(step, calls, scale) {
+  return calls.flatMap((call, place) => {
+    const next = calls[place + 1];
+    const waits = next ? call.outcome !== "succeeded" : WAITS.includes(step.state);
+    const to = next?.from ?? scale.end;
+    if (!waits || call.to === null || to <= call.to) return [];
+    return draw("line", { class: "pause", x1: percent(scale.at(call.to)),
+      x2: percent(scale.at(to)), y1: 12, y2: 12 },
+    draw("title", {}, `${say("legend.pause")}, ${span(to - call.to)}`));
+  });
+}
+
+/** The line of one step, or of a group of steps. A call has a stroke, so the shortest is seen. */
+export function barsPicture(steps, calls, scale) {
+  const own = steps.flatMap((step) => calls.get(step.id) ?? []);
+  const bars = own.sort((one, other) =>
+    Number(toneOfCall(one) === "bad") - Number(toneOfCall(other) === "bad")).map((call) => {
     const from = scale.at(call.from);
-    const width = Math.max(scale.at(call.to ?? scale.end) - from, 0.4);
     return draw("rect", { class: `call ${toneOfCall(call)} ${call.phase}`, y: 7, height: 10,
-      x: percent(Math.min(from, 99.6)), width: percent(width) },
+      x: percent(from), width: percent(Math.max(scale.at(call.to ?? scale.end) - from, 0.01)) },
     draw("title", {}, told(call, scale.end)));
   });
   return draw("svg", { class: "bars", role: "img",
-    "aria-label": calls.map((call) => told(call, scale.end)).slice(-5).join("; ") },
-  foldsOf(scale), bars);
+    "aria-label": own.slice(-5).map((call) => told(call, scale.end)).join("; ") }, gridOf(scale),
+  steps.map((step) => waitsOf(step, calls.get(step.id) ?? [], scale)), bars);
 }
 
-/** Its head: how long each fold is, where there is room to say so. */
+/** From the first call's start to the last call's end; empty if nothing was called. */
+export function lengthOf(steps, calls, scale) {
+  const own = steps.flatMap((step) => calls.get(step.id) ?? []);
+  if (own.length === 0) return "";
+  const length = own.reduce((last, call) => Math.max(last, call.to ?? scale.end), 0) -
+    own.reduce((first, call) => Math.min(first, call.from), Infinity);
+  return length < 1 ? `< 1 ${say("unit.ms")}` : span(length);
+}
+
 export function axisPicture(scale) {
-  const labels = scale.folds.filter((fold) => fold.to - fold.from > 7).map((fold) =>
-    draw("text", { x: percent((fold.from + fold.to) / 2), y: 16, "text-anchor": "middle" },
-      span(fold.length)));
-  return draw("svg", { class: "bars axis", "aria-hidden": "true" }, foldsOf(scale), labels);
+  const labels = scale.ticks.filter((tick) => tick < scale.length * 0.9).map((tick) =>
+    draw("text", { x: percent(scale.at(scale.begin + tick)), dx: 4, y: 16 },
+      tick === 0 ? "0" : span(tick)));
+  return draw("svg", { class: "bars axis", "aria-hidden": "true" }, gridOf(scale), labels);
+}
+
+export function timelineLegend(scale) {
+  const entry = (key, mark) => make("span", {},
+    draw("svg", { class: "swatch", "aria-hidden": "true" }, mark), say(`legend.${key}`));
+  const bar = (key, style) =>
+    entry(key, draw("rect", { class: `call ${style}`, x: 1, y: 1, width: 12, height: 8 }));
+  return make("p", { class: "legend" }, bar("good", "good"), bar("bad", "bad"),
+    bar("busy", "busy"), bar("quiet", "quiet"), bar("compensate", "good compensate"),
+    entry("pause", draw("line", { class: "pause", x1: 0, x2: 14, y1: 5, y2: 5 })),
+    make("span", { class: "scale" },
+      say(scale.zooms ? "legend.of_calls" : "legend.of_job", { span: span(scale.length) })));
 }

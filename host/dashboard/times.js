@@ -43,8 +43,14 @@ export function clock(date) {
   return `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}`;
 }
 
-function day(date) {
+export function day(date) {
   return `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
+}
+
+/** As RFC 3339; empty if it is no time. A text without a zone is in the browser's zone. */
+export function instantOf(time) {
+  const date = new Date(time);
+  return Number.isNaN(date.getTime()) ? "" : date.toISOString().replace(".000Z", "Z");
 }
 
 /** When it was or will be: the whole time, and in UTC for who points at it. */

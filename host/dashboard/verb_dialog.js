@@ -4,7 +4,8 @@
 import { hasRole } from "./access.js";
 import { make } from "./dom.js";
 import {
-  definitionCommand, jobCommand, letterCommand, manyCommand, stepCommand,
+  definitionCommand, eachCommand, jobCommand, letterCommand, manyCommand, replayAllCommand,
+  stepCommand,
 } from "./commands.js";
 import { number, say } from "./language.js";
 import { JOB_VERBS, PREPARED_VERBS, STEP_VERBS } from "./verbs.js";
@@ -32,9 +33,9 @@ function control(name, choices) {
   if (name === "from" || name === "to") {
     return make("input", { ...own, type: "datetime-local", step: 1 });
   }
-  if (name !== "truth") return make("input", own);
+  if (name !== "truth" && name !== "role") return make("input", own);
   return make("select", own,
-    choices.map((choice) => make("option", { value: choice }, say(`truth.${choice}`))));
+    choices.map((choice) => make("option", { value: choice }, say(`${name}.${choice}`))));
 }
 
 function field(text, choices) {
@@ -65,10 +66,11 @@ function faultText(fault) {
 }
 
 /**
- * `asked`: {title, does, fields, choices, command, outcome}. `outcome(answer)` tells what is to be
- * read, or nothing where the page itself shows it.
+ * `asked`: {title, does, fields, choices, command, outcome, unsure}. `outcome(answer)` tells what
+ * is to be read, or nothing where the page itself shows it. `unsure` is for a request that is not
+ * safe to repeat.
  */
-function ask(asked) {
+export function ask(asked) {
   const id = asked.id ?? freshId();
   const typed = make("code", { class: "typed" });
   const told = make("p", { role: "alert" });
@@ -85,7 +87,8 @@ function ask(asked) {
   const end = (text) => {
     fields.remove();
     confirm.remove();
-    told.textContent = text;
+    told.replaceChildren(...[text].flat());
+    dialog.querySelector("button").focus();
   };
   const submit = async (event) => {
     event.preventDefault();
@@ -99,7 +102,7 @@ function ask(asked) {
       else dialog.close();
     } catch (fault) {
       if (fault.status === undefined) throw fault;
-      told.textContent = fault.isUnsure ? say("dialog.unsure") : faultText(fault);
+      told.textContent = fault.isUnsure ? asked.unsure ?? say("dialog.unsure") : faultText(fault);
       confirm.disabled = false;
       fields.disabled = fault.isUnsure;
       if (fault.isUnsure) confirm.textContent = say("dialog.again");
@@ -125,6 +128,7 @@ function after({ go, look }) {
       return "";
     }
     look();
+    if (answer.dead) return say("letter.dead_again", { n: 1 });
     return answer.changed === false ? say("dialog.so_already") : "";
   };
 }
@@ -169,19 +173,43 @@ export function askAboutDefinition(kind, verb, name, page) {
     command: definitionCommand(kind, verb, name) });
 }
 
-/** Counts first, and is carried out only while as many match as the person was told. */
-export async function askAboutMany(verb, filter, look) {
+function bulkOutcome(done) {
+  return (answer) => {
+    done();
+    const each = answer.jobs ?? answer.letters;
+    const dead = each.filter((one) => one.dead).length;
+    return [say("many.outcome", { accepted: number(answer.accepted),
+      refused: number(answer.refused), left: number(answer.left) }),
+    dead > 0 && say("letter.dead_again", { n: dead }),
+    each.find((one) => !one.accepted)?.detail].filter(Boolean).join(" ");
+  };
+}
+
+/** The words of a verb of jobs, or of dead letters, for `n` of them. */
+function bulkWords(kind, verb, n) {
+  const prefix = kind === "letters" ? "letter_" : "";
+  return { title: `${say(`${prefix}verb.${verb}`)}: ${say(`${kind}.n`, { n })}`,
+    does: `${say("many.each")} ${say(`${prefix}does.${verb}`)}`,
+    fields: verb === "delete" || verb === "discard" ? [] : ["reason"] };
+}
+
+/**
+ * Acts on the ticked rows of a list of "jobs" or "letters". If there are none, it counts what
+ * matches the filter, and acts only while as many match as the person was told.
+ */
+export async function askAboutMany(kind, verb, filter, ticks) {
+  const outcome = bulkOutcome(() => ticks.clear());
+  if (ticks.rows.length > 0) {
+    const commandOf = kind === "letters" ? letterCommand : jobCommand;
+    ask({ ...bulkWords(kind, verb, ticks.rows.length), outcome,
+      command: eachCommand(ticks.rows.map((row) => commandOf(verb, row))) });
+    return;
+  }
   const id = freshId();
-  const command = manyCommand(verb, filter);
+  const command = kind === "letters" ? replayAllCommand(filter) : manyCommand(verb, filter);
   const { matched } = await command.count(id);
-  ask({ id, title: `${say(`verb.${verb}`)}: ${say("jobs.n", { n: matched })}`,
-    does: `${say("many.expected", { n: matched })} ${say(`does.${verb}`)}`, fields: ["reason"],
-    command: { line: command.line, send: (values) => command.send(values, id, matched) },
-    outcome: (answer) => {
-      look();
-      const refused = answer.jobs.find((job) => !job.accepted);
-      return say("many.outcome", { accepted: number(answer.accepted),
-        refused: number(answer.refused), left: number(answer.left) }) +
-        (refused ? ` ${refused.detail}` : "");
-    } });
+  const words = bulkWords(kind, verb, matched);
+  ask({ ...words, id, outcome, does: `${say("many.expected", { n: matched })} ${words.does}`,
+    command: { line: (values) => command.line(values, matched),
+      send: (values) => command.send(values, id, matched) } });
 }

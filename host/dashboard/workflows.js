@@ -4,6 +4,7 @@ import { address, change, hasRole, read, Refused } from "./access.js";
 import { make } from "./dom.js";
 import { jsonText, verbatim } from "./exact_json.js";
 import { say } from "./language.js";
+import { emptyNote } from "./tables.js";
 import { distance } from "./times.js";
 
 /**
@@ -22,13 +23,13 @@ function workflowLink(name, text) {
 
 /** @param {WorkflowLine[]} all */
 function workflowList(all) {
-  if (all.length === 0) return make("p", { class: "quiet" }, say("workflow.none"));
+  if (all.length === 0) return emptyNote(say("workflow.none"));
   /** @param {WorkflowLine} each */
   const line = (each) => make("tr", { class: "row", "data-id": each.name },
     make("td", {}, workflowLink(each.name, each.name)), make("td", {}, String(each.version)),
     make("td", { class: "wide" }, each.description),
     make("td", { class: "when" }, distance(each.applied_at)));
-  return make("table", { class: "jobs" },
+  return make("table", { class: "list" },
     make("thead", {}, make("tr", {}, ["name", "latest", "description", "applied"].map((column) =>
       make("th", { scope: "col" }, say(`workflow.${column}`))))),
     make("tbody", {}, all.map(line)));
@@ -76,7 +77,8 @@ function workflowPage(workflow, form, context) {
     : workflowLink(`${workflow.name}@${each.version}`, String(each.version))];
   return [make("h1", {}, `${workflow.name}@${workflow.version}`),
     workflow.description && make("p", {}, workflow.description),
-    make("p", { id: "versions" }, say("workflow.versions"), workflow.versions.map(version)),
+    make("p", { id: "versions" }, say("workflow.versions"), workflow.versions.map(version), " · ",
+      make("a", { href: address("/jobs", { workflow: workflow.name }) }, say("nav.jobs"))),
     startForm(workflow, form, context),
     make("section", { id: "definition" }, make("h2", {}, say("workflow.definition")),
       make("pre", {}, jsonText(workflow.definition, 2)))];

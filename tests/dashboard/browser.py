@@ -104,6 +104,21 @@ class Page:
     def open(self, address):
         self._ask("Page.navigate", url=address)
 
+    def live_on_day_after(self, instant):
+        """From the next address on, its clock runs from noon of the day after this UTC time."""
+        self._ask("Emulation.setTimezoneOverride", timezoneId="UTC")
+        self._ask("Page.addScriptToEvaluateOnNewDocument", source=f"""{{
+          const Real = Date;
+          const ahead = Real.parse("{instant[:10]}T12:00:00Z") + 86400000 - Real.now();
+          globalThis.Date = class extends Real {{
+            constructor(...given) {{ super(...(given.length ? given : [Date.now()])); }}
+            static now() {{ return Real.now() + ahead; }}
+          }};
+        }}""")
+
+    def close(self):
+        self._ask("Page.close")
+
     def value(self, expression):
         """What a JavaScript expression comes to in the page."""
         answer = self._ask("Runtime.evaluate", expression=expression, returnByValue=True,
@@ -128,12 +143,16 @@ class Page:
         self.wait(f"document.querySelector({json.dumps(selector)})?.textContent"
                   f".includes({json.dumps(part)})")
 
+    def wait_for_rows(self, selector, count):
+        self.wait(f"document.querySelectorAll({json.dumps(selector + ' .row')}).length === {count}")
+
     def click(self, selector, text=""):
         """The first such element that says exactly the text, once it is there and can be used."""
         self.wait(f"""(() => {{
           const found = [...document.querySelectorAll({json.dumps(selector)})].find((each) =>
             !each.disabled && (!{json.dumps(text)} || each.textContent === {json.dumps(text)}));
-          found?.click();
+          if (found?.click) found.click();
+          else found?.dispatchEvent(new MouseEvent("click", {{bubbles: true, cancelable: true}}));
           return Boolean(found);
         }})()""")
 
@@ -177,6 +196,28 @@ def at(daemon, path):
 
 def require_calm(page):
     require(page.troubles() == [], f"the console shows {page.troubles()}")
+
+
+def look_at_all(browser, daemon, views):
+    """Saves pictures of each {name: (path, selector)} in English on a light desktop and in Chinese
+    on a dark phone. The browser has logged in already."""
+    origin = at(daemon, "").split("#")[0]
+    for language, dark, width in (("en-US", False, 1280), ("zh-CN", True, 360)):
+        page = Page(browser, width, dark, language)
+        page.open(origin + "/workflows")
+        page.wait("document.querySelector('main h1')")
+        for name, (path, part) in views.items():
+            page.value(f"history.pushState(null, '', {json.dumps(path)});"
+                       "dispatchEvent(new PopStateEvent('popstate'))")
+            page.wait(f"document.querySelector({json.dumps('main ' + part)})")
+            look = f"{name}-{language[:2]}-{width}"
+            page.picture(daemon.build / "results" / "dashboard" / f"{look}.png")
+            wide = page.value("document.documentElement.scrollWidth")
+            require(wide <= width, f"{look} is {wide} pixels wide")
+            require(page.value("document.querySelectorAll('main img').length") == 0,
+                    f"{look} has made elements of text")
+        require_calm(page)
+        page.close()
 
 
 def confirm(page, **fields):

@@ -52,7 +52,8 @@ def _(daemon):
         page = Page(browser)
         page.open(address)
         page.wait_for_text("#needs", "Nothing needs attention")
-        require(page.value("location.href") == address.split("#")[0], "the code is still there")
+        require(page.value("location.href") == address.split("#")[0] + "?tenant=default",
+                "the code is still there")
         require_calm(page)
 
         other_tab = Page(browser)
@@ -78,6 +79,7 @@ def _(daemon):
         page.write("#token input", token)
         page.click("#token button")
 
+        page.click("nav a", "Jobs")
         page.click(f"a[href='/jobs/{job}?tenant=acme']")
         page.wait_for_text("#why", "case/4711")
         titles = page.value("[...document.querySelectorAll('#verbs button')].map("
@@ -166,7 +168,8 @@ def _(daemon):
         for path, part in (("/", HOSTILE), ("/jobs", HOSTILE), (f"/jobs/{refused}", HOSTILE),
                            (f"/jobs/{refused}?step=told", HOSTILE), (f"/jobs/{greeted}", HOSTILE),
                            (f"/jobs/{greeted}?step=it", HOSTILE[:60]), (f"/jobs/{parked}", HOSTILE),
-                           ("/messages", HOSTILE), ("/plugins", "<img src=x onerror='harmed=1'>")):
+                           ("/messages", HOSTILE), ("/dead-letters", HOSTILE),
+                           ("/plugins", "<img src=x onerror='harmed=1'>")):
             page.open("about:blank")
             page.open(at(daemon, path))
             page.wait_for_text("main", part)
@@ -243,7 +246,8 @@ def _(daemon):
             confirm(page, **fields)
         page.click("#verbs button", "Retry")
         page.write("dialog #field-reason", "it's back")
-        page.wait_for_text("dialog .typed", f"stepctl job retry {parked} --reason 'it'\\''s back'")
+        page.wait_for_text("dialog .typed",
+                           f"stepctl --tenant default job retry {parked} --reason 'it'\\''s back'")
         confirm(page)
         wait_for_state(daemon, parked, "parked")
         page.click(".details button", "Resolve")
@@ -299,7 +303,7 @@ def _(daemon):
             wait_for_step(daemon, job, "it", "suspended")
         page.open(at(daemon, "/jobs?name=one&state=waiting"))
         page.click("#jobs button", "Cancel")
-        page.wait_for_text("dialog", "stepctl job cancel --state waiting --name one")
+        page.wait_for_text("dialog", "default job cancel --state waiting --name one")
         page.click("dialog .confirm", "Cancel: 3 jobs")
         page.wait_for_text("dialog", "3 accepted, 0 refused")
         for job in many:
@@ -325,10 +329,12 @@ def _(daemon):
         require(kept == [404, 200, 200], f"after the delete the jobs answer {kept}")
 
         daemon.stepctl("message", "publish", "shop.ordered", "{}", "--to", "shop.nobody")
-        page.open(at(daemon, "/messages"))
-        page.click("#dead button", "Discard")
+        page.open(at(daemon, "/dead-letters"))
+        page.click("#dead .row a")
+        page.click("#deliveries button", "Discard")
         confirm(page)
-        page.wait_for_text("#dead", "There are no dead letters")
+        page.click("nav a", "Dead letters")
+        page.wait_for_text("#dead", "No such dead letters")
         require_calm(page)
 
 
@@ -341,7 +347,7 @@ def _(daemon):
     with Browser() as browser:
         page = Page(browser, language="zh-CN")
         page.open(at(daemon, "/"))
-        page.click("#needs a", "2 个作业需要人工处理")
+        page.click("#needs a", "2 个任务需要人工处理")
         page.wait("document.querySelectorAll('#jobs tr.row').length === 2")
         page.click("#jobs .tenant a", "acme")
         page.click("#jobs button[data-id=pause]")
@@ -350,7 +356,7 @@ def _(daemon):
         page.click(f"a[href='/jobs/{job}?tenant=acme']")
         page.wait_for_text("#why", "结果无法记录")
 
-        page.wait("document.querySelector('#tenant').length === 2")
+        page.wait("document.querySelector('#tenant').length === 3")
         page.value("""(() => {
           const choice = document.querySelector("#tenant");
           choice.value = "default";
@@ -375,7 +381,7 @@ def _(daemon):
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{job}?step=ask"))
-        page.wait_for_text("#why .typed", f"stepctl event send k --job {job}")
+        page.wait_for_text("#why .typed", f"stepctl --tenant default event send k --job {job}")
         require("POST" not in page.text("#why"), page.text("#why"))
         require_in([*(f" {number},\n" for number in numbers), '"7.0\\" 1.0"'],
                    page.text(".values pre"))
@@ -397,7 +403,7 @@ def _(daemon):
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, "/"))
-        page.wait_for_text("#counts", "waiting")
+        page.wait_for_text("#counts", "active1")
         page.press("2")
         page.wait("document.querySelector('tr.row a')")
         page.press("j")

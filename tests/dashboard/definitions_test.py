@@ -7,11 +7,11 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
 from case import (  # noqa: E402
-    apply_failing_schedule, case, listen_on_port, main, require, require_in, step, submit, wait_for,
+    apply_failing_schedule, case, listen_on_port, main, require, step, submit, wait_for,
     wait_for_state,
 )
 
-from browser import Browser, Page, at, confirm, require_calm  # noqa: E402
+from browser import Browser, Page, at, confirm, look_at_all, require_calm  # noqa: E402
 
 MARKUP = "<img src=x onerror=alert(1)>"
 DEFINITIONS = [
@@ -41,7 +41,6 @@ def set_up(daemon):
 def _(daemon):
     holder, waiter, _ = set_up(daemon)
     apply_failing_schedule(daemon, "broken", "acme")
-    results = daemon.build / "results" / "dashboard"
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{waiter}"))
@@ -67,23 +66,17 @@ def _(daemon):
         page.wait_for_text("#refusal", "The last firing was refused")
         require_calm(page)
 
-        views = (("attention", "/", "#needs li"), ("queues", "/queues", ".row"),
-                 ("queue", "/queues?name=accounts", "#keys"), ("limits", "/limits", ".row"),
-                 ("limit", "/limits?name=partner", "#keys"), ("schedules", "/schedules", ".row"),
-                 ("schedule", "/schedules?name=broken&tenant=acme", "#firings"),
-                 ("waiter", f"/jobs/{waiter}", "#why a"))
-        for language, dark, width in (("en-US", False, 1280), ("zh-CN", True, 360)):
-            page = Page(browser, width, dark, language)
-            for name, path, part in views:
-                page.open("about:blank")
-                page.open(at(daemon, path))
-                page.wait(f"document.querySelector('{part}')")
-                look = f"{name}-{language[:2]}-{width}"
-                page.picture(results / f"{look}.png")
-                wide = page.value("document.documentElement.scrollWidth")
-                require(wide <= width, f"{look} is {wide} pixels wide")
-            require_calm(page)
-        require_in("等待队列的许可", page.text("#why"))
+        look_at_all(browser, daemon, {
+            "attention": ("/", "#needs li"), "queues": ("/queues", ".row"),
+            "queue": ("/queues?name=accounts", "#keys"), "limits": ("/limits", ".row"),
+            "limit": ("/limits?name=partner", "#keys"), "schedules": ("/schedules", ".row"),
+            "schedule": ("/schedules?name=broken&tenant=acme", "#firings"),
+            "waiter": (f"/jobs/{waiter}", "#why a")})
+        page.open(at(daemon, f"/jobs/{waiter}"))
+        page.click("#language")
+        page.wait_for_text("#why", "等待队列的许可")
+        page.click("nav a", "任务")
+        page.wait_for_text(f"[data-id='{waiter}']", "等待队列的许可")
 
 
 @case("X6 K4: the verbs of queues and limits and schedules work by role", plugins=("demo", "wait"))
@@ -95,7 +88,8 @@ def _(daemon):
             page.open(at(daemon, f"/{kind}s"))
             for verb, paused in (("Pause", True), ("Resume", False)):
                 page.click(f"#{kind}s button", verb)
-                page.wait_for_text("dialog .typed", f"stepctl {kind} {verb.lower()} {name}")
+                scope = "" if kind == "limit" else "--tenant default "
+                page.wait_for_text("dialog .typed", f"stepctl {scope}{kind} {verb.lower()} {name}")
                 confirm(page, reason="maintenance")
                 require(daemon.get(f"/v1/{kind}s/{name}")["paused"] == paused, f"{verb} {kind}")
 

@@ -48,7 +48,7 @@ def _(daemon):
                 wide = other.value("document.documentElement.scrollWidth")
                 require(wide <= width, f"{look} is {wide} pixels wide")
             require_calm(other)
-        require_in(["主机已失联", "持有主机"], other.text("#why"))
+        require_in(["宿主已失联", "持有宿主"], other.text("#why"))
 
         page.click("#verbs button", "Bury")
         confirm(page)

@@ -1,0 +1,85 @@
+// Jobs grouped by error code and step type. Each count links to the list of exactly those jobs.
+
+import { address, readChosen, showsAllTenants } from "./access.js";
+import { make } from "./dom.js";
+import { countText } from "./job_filter.js";
+import { jobNameLink, jobReason } from "./jobs.js";
+import { say } from "./language.js";
+import { dataTable, emptyNote } from "./tables.js";
+import { clamped } from "./texts.js";
+
+/**
+ * @typedef {{error: ?string, step_type: string, jobs: number}} Group
+ * @typedef {{failures: Group[], more: boolean, complete: boolean}} Failures
+ * @typedef {{since: string, until: string}} Period
+ * @typedef {{id: string, tenant: string, waits_for: ?string,
+ *   error: ?{code: ?string, step_type: ?string}}} JobLine
+ */
+
+const FAILED_STATES = ["failed", "compensated", "parked"];
+const UNGROUPED_MAX = 5;
+
+/** @param {Period} period */
+function failedIn({ since, until }) {
+  return { state: FAILED_STATES, since, until };
+}
+
+/** @param {Period} period */
+export function readFailures(period) {
+  return readChosen("/v1/jobs:failures", { ...failedIn(period), quick: true, limit: 20 });
+}
+
+/** @param {Group} group @param {object} filter @param {any} content */
+function groupLink({ error, step_type: type }, filter, content) {
+  const href = address("/jobs", { ...filter, error, tag: `failed_step=${type}` });
+  return make("a", { href }, content);
+}
+
+/** @param {Group} group @param {Failures} answer */
+function jobCount({ jobs }, answer) {
+  return say("jobs.count", { n: jobs, count: countText(jobs, answer) });
+}
+
+/** @param {Failures} answer @param {Period} period */
+export function failuresSection(answer, period) {
+  const { failures: rows } = answer;
+  const filter = failedIn(period);
+  return make("section", { id: "failures" },
+    make("h2", {}, say("failures.title"), make("small", {}, say("failures.about"))),
+    rows.length === 0 ? emptyNote(say(answer.complete ? "failures.none" : "history.counting"))
+      : dataTable({ rows, idOf: (group) => `${group.error} ${group.step_type}`, columns: [
+        ["error", "name", (group) => clamped(groupLink(group, filter,
+          make("code", {}, group.error ?? say("failures.no_code"))))],
+        ["step_type", "name", (group) => make("code", {}, group.step_type)],
+        ["jobs", "when count", (group) => groupLink(group, filter, jobCount(group, answer))],
+        ["", "share spare", (group) => make("meter",
+          { value: group.jobs, max: rows[0].jobs, "aria-hidden": "true" })]] }),
+    answer.more && make("p", { class: "quiet" }, say("failures.more", { n: rows.length })));
+}
+
+/**
+ * One row for each cause, with its newest job.
+ * @param {Failures} answer @param {JobLine[]} jobs The newest that need attention.
+ */
+export function attentionTable(answer, jobs) {
+  /** @param {JobLine} job */
+  const causeOf = ({ error, waits_for: reason }) =>
+    (error ? `${error.code} ${error.step_type}` : String(reason));
+  const newest = new Map([...jobs].reverse().map((job) => [causeOf(job), job]));
+  const grouped = answer.failures.map((group) => {
+    const cause = `${group.error} ${group.step_type}`;
+    const job = newest.get(cause);
+    newest.delete(cause);
+    return { cause, group, job };
+  });
+  const others = [...newest].slice(0, UNGROUPED_MAX).map(([cause, job]) => ({ cause, job }));
+  return dataTable({ rows: [...grouped, ...others], idOf: (row) => row.cause, columns: [
+    ["jobs", "nowrap count", ({ group }) =>
+      group && groupLink(group, { attention: true }, jobCount(group, answer))],
+    ["step_type", "name", ({ group, job }) =>
+      make("code", {}, group?.step_type ?? job.error?.step_type ?? job.needs)],
+    ["why", "wide", ({ group, job }) =>
+      (job ? jobReason(job) : make("code", { class: "code" }, group.error))],
+    ["newest", "name", ({ job }) => job && clamped(jobNameLink(job),
+      showsAllTenants() && make("span", { class: "quiet" }, ` ${job.tenant}`))]] });
+}

@@ -1,0 +1,68 @@
+// Everything that a text names: jobs by the start of their name or key, the rest by correlation id.
+
+import {
+  address, ALL_TENANTS, hasAllTenants, ofTenant, readChosen, session, showsAllTenants,
+} from "./access.js";
+import { lettersTable } from "./dead_letters.js";
+import { make } from "./dom.js";
+import { jobsTable } from "./jobs.js";
+import { say } from "./language.js";
+import { messagesTable } from "./messages.js";
+import { sagasTable } from "./sagas.js";
+import { emptyNote } from "./tables.js";
+
+/**
+ * @typedef {{id: string, path: string, filter: object, rows: any[], hasMore: boolean,
+ *   table: (rows: any[], filter: object) => Element}} Found
+ */
+
+const LISTED = 10;
+
+/**
+ * A prefix is looked for only among the newest jobs; an exact key is found at any age.
+ * @param {string} text @returns {Promise<Found[]>}
+ */
+async function findAll(text) {
+  /** @type {(path: string, filter: object) => Promise<any>} */
+  const ask = (path, filter) => readChosen(`/v1${path}`, { ...filter, limit: LISTED });
+  const filter = { correlation: text };
+  const [keyed, jobs, named, messages, sagas, letters] = await Promise.all([
+    ask("/jobs", { key: text }), ask("/jobs", { prefix: text }), ask("/messages", { id: text }),
+    ask("/messages", filter), ask("/sagas", filter), ask("/dead-letters", filter)]);
+  /** @param {any[]} rows */
+  const distinct = (rows) =>
+    [...new Map(rows.map((row) => [`${row.tenant} ${row.id}`, row])).values()];
+  return [{ id: "jobs", path: "/jobs", filter: { prefix: text }, table: jobsTable,
+    rows: distinct([...keyed.jobs, ...jobs.jobs]), hasMore: jobs.next !== null },
+  { id: "sagas", path: "/sagas", filter, table: sagasTable, rows: sagas.sagas,
+    hasMore: sagas.next !== null },
+  { id: "messages", path: "/messages", filter, table: messagesTable,
+    rows: distinct([...named.messages, ...messages.messages]), hasMore: messages.next !== null },
+  { id: "dead_letters", path: "/dead-letters", filter, table: lettersTable, rows: letters.letters,
+    hasMore: letters.next !== null }];
+}
+
+/** @param {Found} found */
+function foundSection({ id, path, filter, rows, hasMore, table }) {
+  return (rows.length > 0 || hasMore) && make("section", { id },
+    make("h2", {}, say(`nav.${id}`)), rows.length > 0 && table(rows, filter),
+    hasMore && make("p", {}, make("a", { href: address(path, filter) },
+      say(rows.length < LISTED ? "list.look_on" : "search.all"))));
+}
+
+/** @param {import("./tables.js").Page} page */
+export function search({ query }) {
+  const text = query.get("q") ?? "";
+  const mayWiden = !showsAllTenants() && (hasAllTenants() || session().tenants.length > 1);
+  return {
+    title: () => `${say("nav.search")}: ${text}`,
+    every: () => 0,
+    load: async () => (text ? findAll(text) : []),
+    /** @param {Found[]} found */
+    draw: (found) => [make("h1", {}, `${say("nav.search")}: ${text}`),
+      found.every(({ rows }) => rows.length === 0) && emptyNote(say("search.nothing")),
+      found.map(foundSection), mayWiden && make("p", {}, make("a",
+        { id: "widen", href: ofTenant(ALL_TENANTS, "/search", { q: text }) },
+        say("search.widen")))],
+  };
+}

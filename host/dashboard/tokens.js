@@ -1,0 +1,74 @@
+// Tokens: the list, and creating and revoking one.
+
+import { address, change, read } from "./access.js";
+import { ACTOR, hostLine } from "./commands.js";
+import { make } from "./dom.js";
+import { say } from "./language.js";
+import { stateMark } from "./marks.js";
+import { dataTable, emptyNote } from "./tables.js";
+import { distance } from "./times.js";
+import { ask } from "./verb_dialog.js";
+
+/**
+ * @typedef {{id: string, name: string, role: string, tenants: ?string[], state: string,
+ *   created_at: string, expires_at: ?string, used_on: ?string}} Token
+ * @typedef {{name: string, role: string, tenants: string, expires: string}} TokenForm
+ */
+
+/** @param {TokenForm} form */
+function tenantsIn(form) {
+  return form.tenants.split(/[\s,]+/).filter(Boolean);
+}
+
+/** @param {() => void} look */
+function askForNewToken(look) {
+  ask({ title: say("tokens.add"), does: say("tokens.add_does"), unsure: say("tokens.unsure"),
+    fields: ["name!", "role!", "tenants", "expires"],
+    choices: ["read", "submit", "operate", "administer", "observe"],
+    command: {
+      line: (/** @type {TokenForm} */ form) => hostLine(["token", "add", form.name],
+        { "--role": form.role, "--tenant": tenantsIn(form), "--expires": form.expires }),
+      send: (/** @type {TokenForm} */ form) => change("POST", "/v1/tokens", { name: form.name,
+        role: form.role, tenants: tenantsIn(form), expires: form.expires || undefined,
+        actor: ACTOR }),
+    },
+    outcome: (/** @type {{token: string}} */ { token }) => {
+      look();
+      return [say("tokens.once"), make("code", { class: "typed", id: "secret" }, token)];
+    } });
+}
+
+/** @param {Token} token @param {() => void} look */
+function revokeButton({ id, name, state }, look) {
+  const onclick = () => ask({ title: `${say("tokens.revoke")}: ${name}`, fields: [],
+    does: say("tokens.revoke_does"), outcome: () => look(),
+    command: { line: () => hostLine(["token", "revoke", id]),
+      send: () => change("DELETE", address(`/v1/tokens/${id}`, { actor: ACTOR })) } });
+  return state === "active" && make("button", { onclick }, say("tokens.revoke"));
+}
+
+/** @param {import("./tables.js").Page} page */
+export function tokens(page) {
+  const look = () => void page.look();
+  /** @type {import("./tables.js").Column[]} */
+  const columns = [["state", "", (token) => stateMark(token.state === "active" ? "ok" : token.state,
+    say(`tokens.${token.state}`))],
+    ["name", "name", (token) => token.name], ["id", "", (token) => make("code", {}, token.id)],
+    ["role", "", (token) => make("code", {}, token.role)],
+    ["tenants", "name", (token) => token.tenants?.join(", ") ?? say("tenant.all")],
+    ["created", "n", (token) => distance(token.created_at)],
+    ["expires", "n", ({ expires_at: end }) => (end ? distance(end) : say("tokens.never"))],
+    ["used", "n", (token) => token.used_on ?? say("tokens.never")],
+    ["", "act", (token) => revokeButton(token, look)]];
+  return {
+    title: () => say("nav.tokens"),
+    every: () => 5000,
+    load: () => read("/v1/tokens"),
+    /** @param {{tokens: Token[]}} given */
+    draw: ({ tokens: rows }) => make("section", { id: "tokens" },
+      make("div", { class: "heading" }, make("h1", {}, say("nav.tokens")), make("button",
+        { id: "add", class: "confirm", onclick: () => askForNewToken(look) }, say("tokens.add"))),
+      rows.length === 0 ? emptyNote(say("tokens.none"))
+        : dataTable({ columns, rows, idOf: (token) => token.id })),
+  };
+}
