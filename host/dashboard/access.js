@@ -102,9 +102,12 @@ export async function readTenants() {
   return all;
 }
 
+/** An `owner` of null names no tenant. */
 function headers(owner = tenant()) {
-  return { "X-Stepd-Tenant": encodeURIComponent(owner === ALL_TENANTS ? homeTenant() : owner),
-    Authorization: `Bearer ${session()?.secret}` };
+  const own = { Authorization: `Bearer ${session()?.secret}` };
+  if (owner === null) return own;
+  own["X-Stepd-Tenant"] = encodeURIComponent(owner === ALL_TENANTS ? homeTenant() : owner);
+  return own;
 }
 
 async function answerOf(path, options) {
@@ -133,7 +136,7 @@ export function read(path, owner = tenant(), patience = PATIENCE) {
 }
 
 /** Asks for a change; without a body to send it is a removal. */
-export function change(method, path, body, owner = tenant()) {
+export function change(method, path, body, owner) {
   const own = headers(owner);
   if (body === undefined) return documentOf(path, { method, headers: own });
   own["Content-Type"] = "application/json";

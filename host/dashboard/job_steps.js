@@ -114,9 +114,9 @@ function groupLines({ id, members }, graph, below, given) {
     step.id === chosen || troubled.includes(step) || (isOpen && place < given.shown));
   return [make("tr", { class: "row group", "data-id": `${id}/group` }, graph,
     make("td", { class: "name" }, make("button", { class: "plain fold",
-      "aria-expanded": String(isOpen), onclick: () => given.toggle(id) },
-    `${id} … ${members.at(-1).id}`), " ",
-    make("span", { class: "quiet nowrap" }, say("job.steps", { n: members.length }))),
+      "aria-expanded": String(isOpen), onclick: () => given.toggle(id),
+      title: say("job.steps", { n: members.length }) },
+    `${id} … ${members.at(-1).id}`)),
     make("td", { class: "type" },
       types.size === 1 ? members[0].type : say("host.types", { n: types.size })),
     make("td", { class: "now" }, states),

@@ -1,7 +1,8 @@
 // The first page: what needs attention, jobs over time, their failures, and what the calls do.
 
 import {
-  address, hasAllTenants, ofTenant, read, readChosen, readTenants, showsAllTenants, tenant,
+  address, ALL_TENANTS, hasAllTenants, ofTenant, read, readChosen, readTenants, showsAllTenants,
+  tenant,
 } from "./access.js";
 import { mayManageLimits } from "./definitions.js";
 import { draw, make } from "./dom.js";
@@ -92,17 +93,22 @@ function failingSchedules(status) {
   return finding("bad", say("need.schedules", { n: status.schedules_failing }), links);
 }
 
+/** Calls are counted for all tenants together. */
+function jobsWithStep(type, tenants) {
+  return ofTenant(tenants.length > 1 ? ALL_TENANTS : tenant(), "/jobs", { step: type });
+}
+
 /** Step types of which half the calls fail: a plain step is retried for ever and parks nothing. */
-function failingTypes() {
+function failingTypes(tenants) {
   const { types, past } = rates();
   return types.filter(({ hour }) => hour.failed > 0 && hour.failed * 2 >= hour.calls)
-    .map(({ type, hour }) => finding("wait", [make("a", { href: address("/jobs", { step: type,
-      since: "1h" }) }, say("need.failing", { type })), " ",
+    .map(({ type, hour }) => finding("wait", [
+      make("a", { href: jobsWithStep(type, tenants) }, say("need.failing", { type })), " ",
       make("span", { class: "quiet" }, say("need.failing_calls",
         { n: hour.calls, failed: number(hour.failed), span: span(past) }))]));
 }
 
-function daemonFindings({ status, plugins }) {
+function daemonFindings({ status, plugins, tenants }) {
   return [
     status.storage.trouble && finding("bad", say("need.storage"), status.storage.trouble),
     status.clock_trouble && finding("wait", say("need.clock"), status.clock_trouble),
@@ -114,7 +120,7 @@ function daemonFindings({ status, plugins }) {
       finding("bad", make("a", { href: "/plugins" }, say("need.plugin", { file: plugin.file })),
         plugin.refused)),
     status.warnings.map((warning) => finding("wait", folded(warning))),
-    failingTypes(),
+    failingTypes(tenants),
   ];
 }
 
@@ -147,14 +153,14 @@ function amount(value) {
   return value === 0 ? make("span", { class: "quiet" }, "0") : number(value);
 }
 
-function rateRow(type) {
+function rateRow(type, tenants) {
   const { hour } = type;
   const share = hour.failed > 0 ? Math.max(Math.round((hour.failed / hour.calls) * 100), 1) : 0;
   const length = (value) => (value === null ? ""
     : make("span", { class: type.isOld && "quiet" }, span(value)));
   const perSecond = type.rate >= 10 ? Math.round(type.rate) : Math.round(type.rate * 100) / 100;
   return make("tr", { "data-id": type.type },
-    make("td", {}, type.type ? make("a", { href: address("/jobs", { step: type.type, since: "1h" }),
+    make("td", {}, type.type ? make("a", { href: jobsWithStep(type.type, tenants),
       title: say("rates.jobs") }, type.type) : say("rates.others")),
     make("td", { class: "n" }, amount(hour.calls)),
     make("td", { class: "n spare" }, courseOf(hour.course)),
@@ -168,7 +174,7 @@ function rateRow(type) {
     make("td", { class: "n spare" }, type.memory === null ? "" : bytes(type.memory)));
 }
 
-function calls() {
+function calls({ tenants }) {
   const { types, window, past } = rates();
   const used = types.filter((type) => type.callsEver + type.running + type.waiting > 0)
     .sort((one, other) => other.hour.calls - one.hour.calls || other.callsEver - one.callsEver);
@@ -182,7 +188,7 @@ function calls() {
           head("failed"), head("rate"), head("p50"), head("p99", "n spare"),
           head("waited", "n spare"), head("running"), head("waiting", "n spare"),
           head("memory", "n spare"))),
-        make("tbody", {}, used.map(rateRow))));
+        make("tbody", {}, used.map((type) => rateRow(type, tenants)))));
 }
 
 function facts(status) {
@@ -211,6 +217,6 @@ export function overview({ query, redraw }) {
     load: () => load(range),
     draw: (given) => [make("h1", {}, say("nav.status")), needs(given), counts(given),
       historySection(given.history, range, table), failuresSection(given.failures, given.history),
-      given.status && [calls(), facts(given.status)]],
+      given.status && [calls(given), facts(given.status)]],
   };
 }

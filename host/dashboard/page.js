@@ -79,6 +79,7 @@ async function loadTenantNames() {
 function drawHeader() {
   const other = language() === "en" ? "zh" : "en";
   const isOpen = menu.classList.contains("open");
+  const isChoosing = document.activeElement.id === "tenant"; // each choice replaces the picker
   skip.textContent = say("nav.skip");
   fit(header, make("header", {}, make("b", { class: "brand" }, "stepd"),
     session() && [tenantChoice(), make("form", { class: "find", role: "search", onsubmit: find },
@@ -88,6 +89,7 @@ function drawHeader() {
       onclick: () => { speak(other); drawAll(); } }, other === "zh" ? "中文" : "English"),
     session() && make("button", { id: "show-menu", "aria-expanded": String(isOpen),
       "aria-controls": "menu", onclick: () => showMenu(!isOpen) }, say("nav.menu"))));
+  if (isChoosing) document.getElementById("tenant")?.focus();
   menu.hidden = !session();
   fit(menu, make("nav", {}, session() && [navigation(), make("div", { class: "account" },
     make("button", { class: "plain", onclick: showKeys }, say("keys.title")),
@@ -283,7 +285,7 @@ export function go(path) {
   main.replaceChildren();
   arrive();
   scrollTo(0, 0);
-  if (!header.contains(document.activeElement)) main.focus({ preventScroll: true });
+  if (document.activeElement.id !== "tenant") main.focus({ preventScroll: true });
 }
 
 document.addEventListener("click", (event) => {

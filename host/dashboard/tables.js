@@ -66,7 +66,8 @@ export class Ticks {
     const n = this.#rows.size;
     return make("div", { class: n > 0 ? "toolbar ticked" : "toolbar" },
       this.box(rows, say("list.tick_all")),
-      make("span", { role: "status" }, n > 0 ? say("list.ticked", { n }) : scope), buttons);
+      make("span", { role: "status" }, n > 0 ? say("list.ticked", { n }) : scope), buttons,
+      n === 0 && showsAllTenants() && make("small", { class: "quiet" }, say("many.one_tenant")));
   }
 }
 

@@ -20,6 +20,13 @@ function tenantsIn(form) {
   return form.tenants.split(/[\s,]+/).filter(Boolean);
 }
 
+/** A tenant in the request's header would limit the token to it. @param {TokenForm} form */
+function addToken(form) {
+  const tenants = tenantsIn(form);
+  return change("POST", "/v1/tokens", { name: form.name, role: form.role, actor: ACTOR,
+    tenants: tenants.length > 0 ? tenants : undefined, expires: form.expires || undefined }, null);
+}
+
 /** @param {() => void} look */
 function askForNewToken(look) {
   ask({ title: say("tokens.add"), does: say("tokens.add_does"), unsure: say("tokens.unsure"),
@@ -28,9 +35,7 @@ function askForNewToken(look) {
     command: {
       line: (/** @type {TokenForm} */ form) => hostLine(["token", "add", form.name],
         { "--role": form.role, "--tenant": tenantsIn(form), "--expires": form.expires }),
-      send: (/** @type {TokenForm} */ form) => change("POST", "/v1/tokens", { name: form.name,
-        role: form.role, tenants: tenantsIn(form), expires: form.expires || undefined,
-        actor: ACTOR }),
+      send: addToken,
     },
     outcome: (/** @type {{token: string}} */ { token }) => {
       look();

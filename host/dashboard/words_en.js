@@ -29,8 +29,7 @@ export default {
   "need.failing_calls": ["{failed} of {n} call in {span}", "{failed} of {n} calls in {span}"],
 
   "jobs.n": ["{n} job", "{n} jobs"], "rates.title": "Calls of all tenants",
-  "rates.window": "in the last {past}; rates and times: in the last {span}, grey ones since " +
-    "the start",
+  "rates.window": "Counts: last {past}. Rates and times: last {span}, or since the start if grey.",
   "rates.none": "No step has been called yet.", "rates.others": "others", "rates.type": "Step type",
   "rates.rate": "per s", "rates.calls": "calls", "rates.course": "", "rates.failed": "failed",
   "rates.p50": "median", "rates.p99": "p99", "rates.waited": "waited p99",
@@ -242,7 +241,7 @@ export default {
   "failures.about": "failed, compensated and parked jobs of this period",
   "failures.none": "No step failed permanently in this period.", "failures.no_code": "(no code)",
   "failures.more": "These are the {n} most frequent causes.",
-  "rates.jobs": "Jobs of the last hour with a step of this type",
+  "rates.jobs": "Jobs with a step of this type",
 
   "filter.prefix": "Name or key starts with", "filter.all": "all", "filter.more": "More filters",
   "filter.remove": "Remove this filter", "filter.child": "Child jobs",

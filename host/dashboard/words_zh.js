@@ -20,7 +20,7 @@ export default {
   "need.failing_calls": "{span}内 {n} 次调用中有 {failed} 次失败",
 
   "jobs.n": "{n} 个任务",
-  "rates.title": "所有租户的调用", "rates.window": "最近 {past}；速率和时长：最近 {span}，灰色为启动以来",
+  "rates.title": "所有租户的调用", "rates.window": "次数：最近 {past}；速率和时长：最近 {span}，灰色为启动以来",
   "rates.none": "尚无任何调用。",
   "rates.others": "其他", "rates.type": "步骤类型", "rates.rate": "每秒", "rates.calls": "次数",
   "rates.course": "", "rates.failed": "失败", "rates.p50": "中位数", "rates.p99": "p99",
@@ -172,7 +172,7 @@ export default {
   "history.p95": "p95", "history.table": "以表格显示", "failures.title": "失败原因",
   "failures.about": "该时段内失败、已补偿和已搁置的任务",
   "failures.none": "该时段内没有永久失败的步骤。", "failures.no_code": "（无错误码）",
-  "failures.more": "以上是最常见的 {n} 种原因。", "rates.jobs": "最近一小时内含此类型步骤的任务",
+  "failures.more": "以上是最常见的 {n} 种原因。", "rates.jobs": "含此类型步骤的任务",
 
   "filter.prefix": "名称或键的前缀", "filter.all": "全部", "filter.more": "更多筛选条件",
   "filter.remove": "移除此筛选条件", "filter.child": "子任务", "filter.with_children": "包含",

@@ -170,7 +170,7 @@ def _(daemon):
                        "first", json.dumps({"article": MARKUP, "cents": 1200}))
         daemon.stepctl("message", "publish", "orders.cancel", "--correlation", "order-24",
                        '{"reason": "mistyped"}')
-        for number, to in enumerate(["mailer"] * 3 + ["x" * 200]):
+        for number, to in enumerate(["demo.greet"] * 3 + ["x" * 200]):
             daemon.stepctl("message", "publish", "shop.greeted", f'{{"name": "n{number}"}}', "--to",
                            to, "--correlation", f"greeting-{number}")
         wait_for("the saga waits", lambda: daemon.get(
@@ -194,23 +194,23 @@ def _(daemon):
         page.click("nav a", "Overview")
         page.click("#needs a", "1 dead letter waits for its saga instance to start")
         page.wait_for_text("#dead .row", "order-24")
-        page.press("1")
+        page.click(".toolbar input")
+        page.click(".toolbar button", "Replay")
+        page.click("dialog .confirm")
+        page.wait_for_text("dialog", "1 became a dead letter again")
+        page.click("dialog button[type=button]")
+        page.click("nav a", "Overview")
         page.click("#needs a", "4 dead letters")
         page.wait_for_rows("#dead", 4)
         page.click("#dead .row a")
         page.wait_for_text("#body", '"name": "n3"')
-        page.click("#deliveries button", "Replay")
-        page.click("dialog .confirm")
-        page.wait_for_text("dialog", "1 became a dead letter again")
-        page.click("dialog button[type=button]")
 
-        daemon.stepctl("subscription", "add", "shop.greeted", "--step", "demo.greet", "--name",
-                       "mailer")
+        daemon.stepctl("subscription", "add", "shop.greeted", "--step", "demo.greet")
         page.open(at(daemon, "/dead-letters?correlation=greeting-0"))
         page.click(".toolbar button", "Replay")
         run_printed(daemon, page)
         page.click("#dead .reset")
-        page.write("#dead input[name=subscriber]", "mailer")
+        page.write("#dead input[name=subscriber]", "demo.greet")
         page.click("#dead .filter button")
         page.wait_for_rows("#dead", 2)
         page.click(".toolbar button", "Replay")
@@ -241,7 +241,7 @@ def _(daemon):
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{job}"))
-        page.wait_for_text("#steps .group", "load_0 … load_19 20 steps")
+        page.wait_for_text("#steps .group", "load_0 … load_19demo.noop20 succeeded")
         require(page.value("document.querySelectorAll('#steps .rails .stop').length") == 4, "graph")
         marks = page.value("""[...document.querySelectorAll("#steps tbody :is(.call, .pause)")]
           .map((mark) => [mark.getBBox().width / mark.ownerSVGElement.clientWidth,
