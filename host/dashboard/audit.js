@@ -25,7 +25,8 @@ function objectOf({ object, tenant: owner }) {
 }
 
 /** @param {Entry} entry */
-function outcomeOf({ outcome }) {
+function outcomeOf({ verb, outcome }) {
+  if (verb === "plugin") return stateMark(outcome);
   if (outcome === "done") return stateMark("ok", say("audit.done"));
   return outcome === "unknown" ? stateMark("waiting", say("audit.unknown"))
     : stateMark("fault", outcome);

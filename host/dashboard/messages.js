@@ -50,7 +50,7 @@ export function messagesTable(rows, filter) {
     tenantColumn("/messages", filter),
     ["correlation", "key", (message) => clamped(correlationLink(message))],
     ["letters", "n", (message) => number(message.letters)],
-    ["by", "", (message) => jobLinkOf(message, message.by, say("column.job"))],
+    ["by", "", (message) => jobLinkOf(message, message.by)],
     ["published", "when", (message) => distance(message.at)]] });
 }
 

@@ -42,7 +42,7 @@ function pending({ timeouts, letters }) {
     timeouts.length === 0 ? emptyNote(say("saga.no_timeouts"))
       : dataTable({ rows: timeouts, idOf: (timeout) => timeout.name, columns: [
         ["name", "name", (timeout) => timeout.name],
-        ["due", "wide", ({ due }) => [moment(due), " · ", distance(due)]]] })),
+        ["due", "nowrap", ({ due }) => [moment(due), " · ", distance(due)]]] })),
   letters.length > 0 && make("section", { id: "pending" }, make("h2", {}, say("saga.pending")),
     dataTable({ rows: letters, idOf: (letter) => letter.number, columns: [
       ["state", "", letterState],

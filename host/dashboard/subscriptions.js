@@ -6,6 +6,7 @@ import { make } from "./dom.js";
 import { valueBlock } from "./job_facts.js";
 import { say } from "./language.js";
 import { dataTable, emptyNote, filterForm, filterIn } from "./tables.js";
+import { numericOrder } from "./texts.js";
 import { ask, verbButton } from "./verb_dialog.js";
 
 /**
@@ -24,6 +25,11 @@ function deleteButton({ type, subscriber }, look) {
     command: { line: () => line(["subscription", "delete", type, subscriber]),
       send: () => change("DELETE", path) },
     outcome: () => void look() }));
+}
+
+/** @param {Subscription} one @param {Subscription} other */
+function byType(one, other) {
+  return numericOrder(one.type, other.type);
 }
 
 /** @param {Subscription} subscription */
@@ -52,7 +58,7 @@ export function subscriptions(page) {
   return {
     title: () => say("nav.subscriptions"),
     every: () => 5000,
-    load: async () => (await read("/v1/subscriptions")).subscriptions.filter(matches),
+    load: async () => (await read("/v1/subscriptions")).subscriptions.filter(matches).sort(byType),
     /** @param {Subscription[]} rows */
     draw: (rows) => make("section", { id: "subscriptions" },
       make("h1", {}, say("nav.subscriptions")), filterForm("/subscriptions", FIELDS, page),

@@ -48,7 +48,8 @@ function revokeButton({ id, name, state }, look) {
   const onclick = () => ask({ title: `${say("tokens.revoke")}: ${name}`, fields: [],
     does: say("tokens.revoke_does"), outcome: () => look(),
     command: { line: () => hostLine(["token", "revoke", id]),
-      send: () => change("DELETE", address(`/v1/tokens/${id}`, { actor: ACTOR })) } });
+      send: () =>
+        change("DELETE", address(`/v1/tokens/${id}`, { actor: ACTOR }), undefined, null) } });
   return state === "active" && make("button", { onclick }, say("tokens.revoke"));
 }
 

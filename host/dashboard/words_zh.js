@@ -243,5 +243,5 @@ export default {
   "role.operate": "operate：还可重试、取消和删除", "role.administer": "administer：所有权限",
 
   "time.in": "{span}后", "time.ago": "{span}前", "unit.us": "µs", "unit.ms": "ms", "unit.s": "秒",
-  "unit.min": "分", "unit.h": "小时", "unit.d": "天",
+  "unit.min": "分钟", "unit.h": "小时", "unit.d": "天",
 };

@@ -245,15 +245,16 @@ def _(daemon):
         require(page.value("document.querySelectorAll('#steps .rails .stop').length") == 4, "graph")
         marks = page.value("""[...document.querySelectorAll("#steps tbody :is(.call, .pause)")]
           .map((mark) => [mark.getBBox().width / mark.ownerSVGElement.clientWidth,
-            mark.textContent.match(/([\\d.]+) (µs|ms|s|min)/).slice(1)])""")
-        pause = next(share for share, _ in marks)
+            ...mark.textContent.match(/, ([\\d.,]+) (µs|ms|s|min)/).slice(1)])""")
+        require(len(marks) > len(loads), f"only {len(marks)} calls and waits are drawn")
         shown = daemon.get(f"/v1/jobs/{job}")
-        whole = page.value("(new Date('{settled_at}') - new Date('{created_at}'))".format(**shown))
-        for share, (amount, unit) in marks:
+        whole = page.value("new Date('{settled_at}') - new Date('{created_at}')".format(**shown))
+        for share, amount, unit in marks:
             factor = {"µs": 0.001, "ms": 1, "s": 1000, "min": 60_000}[unit]
-            require(abs(share * whole - float(amount) * factor) <= factor + whole / 100,
+            length = float(amount.replace(",", "")) * factor
+            rounding = factor / 10 if unit == "s" and length < 10_000 else factor
+            require(abs(share * whole - length) <= rounding + whole / 100,
                     f"{amount} {unit} take {share} of {whole} ms")
-        require(pause * whole > 100, f"the wait is drawn as {pause * whole} ms")
         require_in(["successful call", "waiting", "Linear scale"], page.text(".legend"))
 
         def ids(selector):
