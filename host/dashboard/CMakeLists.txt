@@ -19,7 +19,7 @@ foreach(page_file ${page_files})
       OUTPUT_VARIABLE page_text COMMAND_ERROR_IS_FATAL ANY)
   endif()
   string(APPEND page_rows "PageFile{\"/dashboard/${page_name}\", "
-    "\"${kind_${page_suffix}}; charset=utf-8\", R\"document(${page_text})document\"},\n")
+    "\"${kind_${page_suffix}}; charset=utf-8\", R\"document(${page_text})document\"sv},\n")
 endforeach()
 configure_file(page_files.cpp.in page_files.cpp @ONLY)
 target_sources(stepd_dashboard PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/page_files.cpp)
