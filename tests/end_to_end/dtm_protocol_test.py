@@ -261,8 +261,8 @@ def _(daemon):
     same(len(daemon.get("/v1/jobs")["jobs"]), 4)
 
 
-@case("Y4: what DTM's clients were told outlasts the retention of jobs and events",
-      plugins=("dtm",), config='[retention]\nsucceeded = "1s"\nunsuccessful = "1s"\nevents = "1s"\n')
+@case("Y4: what DTM's clients were told outlasts retention", plugins=("dtm",),
+      config='[retention]\nsucceeded = "1s"\nunsuccessful = "1s"\nevents = "1s"\n')
 def _(daemon):
     daemon.start()
     bank = Participant({"/no": [(409, "")]})
