@@ -3,6 +3,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
+#include "host/model/dtm_key.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
 
@@ -162,7 +163,7 @@ std::vector<EndedWait> ended_waits_of(const StepState& step) {
   for (const EndedWait& wait : step.ended_waits) {
     if (wait.phase == step.phase) {
       ended.push_back(wait);
-    } else if (wait.phase == Phase::execute && step.phase == Phase::compensate) {  // (A6)
+    } else if (wait.phase == Phase::execute && is_dtm_key(wait.key)) {  // for its compensation (Y2)
       ended.push_back({wait.phase, "execute:" + wait.key, wait.event});
     }
   }

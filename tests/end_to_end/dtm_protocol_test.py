@@ -118,7 +118,7 @@ def verbs(scene):
     same(scene.rows(done), [("01", "compensate", "succeed"), ("01", "action", "succeed")])
 
 
-@case("A6 Y2: DTM's HTTP details hold and stepd's verbs are safe on its jobs", plugins=("dtm",))
+@case("Y2: DTM's HTTP details hold and stepd's verbs are safe on its jobs", plugins=("dtm",))
 def _(daemon):
     run_checks(daemon, HttpWire(), [http_participants, json_rpc, verbs])
 
