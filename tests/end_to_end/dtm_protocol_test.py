@@ -118,7 +118,7 @@ def verbs(scene):
     same(scene.rows(done), [("01", "compensate", "succeed"), ("01", "action", "succeed")])
 
 
-@case("A6 Y2: DTM's HTTP details hold and stepd's verbs are safe on its jobs", plugins=("dtm",))
+@case("Y2: DTM's HTTP details hold and stepd's verbs are safe on its jobs", plugins=("dtm",))
 def _(daemon):
     run_checks(daemon, HttpWire(), [http_participants, json_rpc, verbs])
 
@@ -261,8 +261,8 @@ def _(daemon):
     same(len(daemon.get("/v1/jobs")["jobs"]), 4)
 
 
-@case("Y4: what DTM's clients were told outlasts the retention of jobs and events",
-      plugins=("dtm",), config='[retention]\nsucceeded = "1s"\nunsuccessful = "1s"\nevents = "1s"\n')
+@case("Y4: what DTM's clients were told outlasts retention", plugins=("dtm",),
+      config='[retention]\nsucceeded = "1s"\nunsuccessful = "1s"\nevents = "1s"\n')
 def _(daemon):
     daemon.start()
     bank = Participant({"/no": [(409, "")]})
