@@ -16,9 +16,9 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/end_to_end"))
-from case import Daemon, step, wait_for  # noqa: E402
-from past_jobs import copy_job  # noqa: E402
-from stores import chosen_store  # noqa: E402
+from case import Daemon, step, wait_for  # type: ignore[import]  # noqa: E402
+from past_jobs import copy_job  # type: ignore[import]  # noqa: E402
+from stores import chosen_store  # type: ignore[import]  # noqa: E402
 
 ROUNDS = 15
 PERIOD_MS = 6 * 24 * 3600 * 1000
