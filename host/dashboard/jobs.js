@@ -7,13 +7,18 @@ import { knows, say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { dataTable, emptyNote, PAGE_ROWS, pageLinks, tenantColumn, Ticks } from "./tables.js";
 import { clamped, errorLine } from "./texts.js";
-import { distance, span } from "./times.js";
+import { distance, moment, span } from "./times.js";
 import { askAboutMany, verbButton } from "./verb_dialog.js";
 import { verbsForMany } from "./verbs.js";
 
 function duration(job) {
   if (!job.settled_at) return "";
   return span(Math.max(new Date(job.settled_at) - new Date(job.created_at), 0));
+}
+
+/** "1 d ago" would not tell yesterday's jobs apart. */
+function submitTime({ created_at: time }) {
+  return Date.now() - Date.parse(time) < 3_600_000 ? distance(time) : moment(time);
 }
 
 export function jobNameLink(job) {
@@ -36,7 +41,7 @@ export function jobsTable(rows, filter, ticks) {
       make("span", { class: "flag", title: say("filter.attention") }, "!")]],
     ["name", "name", (job) => clamped(jobNameLink(job))], tenantColumn("/jobs", filter),
     ["key", "key", (job) => job.key && clamped(job.key)], ["why", "wide", jobReason],
-    ["took", "when", duration], ["submitted", "when", (job) => distance(job.created_at)]] });
+    ["took", "when", duration], ["submitted", "when", submitTime]] });
 }
 
 function toolbar({ jobs: rows, count }, filter, ticks) {

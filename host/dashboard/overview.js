@@ -9,7 +9,7 @@ import { draw, make } from "./dom.js";
 import { attentionTable, failuresSection, readFailures } from "./failures.js";
 import { historySection, RANGES } from "./history.js";
 import { hostLink } from "./hosts.js";
-import { countText, stateChips } from "./job_filter.js";
+import { stateChips } from "./job_filter.js";
 import { number, say } from "./language.js";
 import { shape } from "./marks.js";
 import { isHourOld, note, noteHour, rates } from "./rates.js";
@@ -26,13 +26,22 @@ async function readDaemon() {
   return { status, plugins: status.plugins_refused > 0 ? (await read("/v1/plugins")).plugins : [] };
 }
 
-async function readCounts() {
-  const count = await readChosen("/v1/jobs:count", { quick: true });
-  if (count.attention === 0) return { count };
+function isShown({ name }) {
+  return showsAllTenants() || name === tenant();
+}
+
+/** Of the tenants that are shown. These counts are exact, also while others are being made. */
+function sumOf(tenants, field) {
+  return tenants.filter(isShown).reduce((sum, each) => sum + each[field], 0);
+}
+
+async function readNeeds() {
+  const tenants = await readTenants();
+  if (sumOf(tenants, "attention") === 0) return { tenants };
   const [{ jobs }, groups] = await Promise.all([
     readChosen("/v1/jobs", { attention: true, limit: 50 }),
     readChosen("/v1/jobs:failures", { attention: true, quick: true, limit: 10 })]);
-  return { count, jobs, groups };
+  return { tenants, jobs, groups };
 }
 
 async function readHistory(range) {
@@ -41,9 +50,9 @@ async function readHistory(range) {
 }
 
 async function load(range) {
-  const [tenants, ...parts] =
-    await Promise.all([readTenants(), readDaemon(), readCounts(), readHistory(range)]);
-  return Object.assign({ tenants }, ...parts);
+  const [count, ...parts] = await Promise.all([readChosen("/v1/jobs:count", { quick: true }),
+    readNeeds(), readDaemon(), readHistory(range)]);
+  return Object.assign({ count }, ...parts);
 }
 
 function finding(tone, text, more) {
@@ -52,19 +61,15 @@ function finding(tone, text, more) {
       : more && make("div", {}, more)));
 }
 
-function jobsInNeed({ count, jobs, groups }) {
-  const text = say("need.jobs", { n: count.attention, count: countText(count.attention, count) });
+function jobsInNeed({ tenants, jobs, groups }) {
+  const text = say("need.jobs", { n: sumOf(tenants, "attention") });
   return finding("bad", make("a", { href: address("/jobs", { attention: true }) }, text),
     attentionTable(groups, jobs));
 }
 
-function isShown({ name }) {
-  return showsAllTenants() || name === tenant();
-}
-
 /** `field` is dead_letters or early_letters. */
 function deadLetters(tenants, field, tone) {
-  const n = tenants.filter(isShown).reduce((sum, each) => sum + each[field], 0);
+  const n = sumOf(tenants, field);
   const href = address("/dead-letters", { early: field === "early_letters" || null });
   return n > 0 && finding(tone, make("a", { href }, say(`need.${field}`, { n })));
 }
@@ -126,7 +131,7 @@ function daemonFindings({ status, plugins, tenants }) {
 
 function needs(given) {
   const { tenants } = given;
-  const found = [given.count.attention > 0 && jobsInNeed(given),
+  const found = [given.groups && jobsInNeed(given),
     deadLetters(tenants, "dead_letters", "bad"), deadLetters(tenants, "early_letters", "wait"),
     given.status && daemonFindings(given), otherTenants(tenants)].flat(2).filter(Boolean);
   return make("section", { id: "needs" }, make("h2", {}, say("need.title")),

@@ -20,7 +20,7 @@ export default {
   "no.role": "The role of this session does not allow it.", "job.by": "submitted by",
 
   "need.title": "Needs attention", "need.nothing": "Nothing needs attention.",
-  "need.jobs": ["{count} job needs attention", "{count} jobs need attention"],
+  "need.jobs": ["{n} job needs attention", "{n} jobs need attention"],
   "need.storage": "The store has a problem", "need.plugin": "A plugin was refused: {file}",
   "need.dead_letters": ["{n} dead letter", "{n} dead letters"],
   "need.early_letters": ["{n} dead letter waits for its saga instance to start",

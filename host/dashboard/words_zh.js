@@ -13,7 +13,7 @@ export default {
   "token.leave": "退出", "token.ended": "会话已结束。", "token.used": "此地址已被使用，或已超过一分钟。",
   "no.role": "当前会话的角色无权执行此操作。", "job.by": "提交者",
 
-  "need.title": "需要处理", "need.nothing": "没有需要处理的事项。", "need.jobs": "{count} 个任务需要人工处理",
+  "need.title": "需要处理", "need.nothing": "没有需要处理的事项。", "need.jobs": "{n} 个任务需要人工处理",
   "need.storage": "存储出现故障", "need.plugin": "插件被拒绝：{file}",
   "need.early_letters": "{n} 条消息正在等待 Saga 实例启动",
   "need.dead_letters": "{n} 条死信", "need.failing": "{type} 的调用正在失败：",
