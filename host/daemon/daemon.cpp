@@ -64,25 +64,8 @@ void log_troubles(const std::vector<std::string>& troubles) {
   for (const auto& trouble : troubles) log::warn("plugins not watched" + field("reason", trouble));
 }
 
-void log_missed_firings(const engine::StoredDefinition& schedule, std::uint64_t missed) {
-  const std::string& error = schedule.progress.error;
-  const std::string fields = " schedule=" + schedule.key.name + " tenant=" + schedule.key.tenant +
-                             " missed=" + std::to_string(missed);
-  if (error.empty()) return log::warn("firings missed" + fields);
-  log::error("firing refused" + fields + field("reason", error));
-}
-
 void log_summary_failure(const std::string& reason) {
   log::warn("job summary not renewed" + field("reason", reason));
-}
-
-runtime::SchedulerSettings scheduler_settings(const Config& config) {
-  return {.limits = config.limits,
-          .defaults = config.retry,
-          .on_missed = log_missed_firings,
-          .on_failure = [](const std::string& reason) {
-            log::error("schedules not read" + field("reason", reason));
-          }};
 }
 
 /// The folder within the state is stepd's own to make. Any other is there, or misspelt.

@@ -6,6 +6,17 @@
 #include "host/dtm/dtm_mount.hpp"
 
 namespace stepd::daemon {
+namespace {
+
+void log_missed_firings(const engine::StoredDefinition& schedule, std::uint64_t missed) {
+  const std::string& error = schedule.progress.error;
+  const std::string fields = " schedule=" + schedule.key.name + " tenant=" + schedule.key.tenant +
+                             " missed=" + std::to_string(missed);
+  if (error.empty()) return log::warn("firings missed" + fields);
+  log::error("firing refused" + fields + log::field("reason", error));
+}
+
+}  // namespace
 
 contained::ProcessSettings process_settings(const Config& config, std::uint64_t files,
                                             const SharedSecrets& secrets) {
@@ -58,6 +69,15 @@ runtime::HostSettings host_settings(const Config& config,
               " call=" + std::to_string(crashed->number));
   }
   return settings;
+}
+
+runtime::SchedulerSettings scheduler_settings(const Config& config) {
+  return {.limits = config.limits,
+          .defaults = config.retry,
+          .on_missed = log_missed_firings,
+          .on_failure = [](const std::string& reason) {
+            log::error("schedules not read" + log::field("reason", reason));
+          }};
 }
 
 http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& code,

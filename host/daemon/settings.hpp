@@ -5,6 +5,7 @@
 #include "host/daemon/config.hpp"
 #include "host/daemon/plugin_log.hpp"
 #include "host/runtime/live_host.hpp"
+#include "host/runtime/scheduler.hpp"
 
 /// The configuration in the words of each room. What is passed by reference is borrowed.
 namespace stepd::daemon {
@@ -16,6 +17,7 @@ namespace stepd::daemon {
                                                          const SharedSecrets& secrets);
 [[nodiscard]] runtime::HostSettings host_settings(const Config& config,
                                                   const std::optional<engine::CallId>& crashed);
+[[nodiscard]] runtime::SchedulerSettings scheduler_settings(const Config& config);
 [[nodiscard]] http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& code,
                                                http::Upkeep& upkeep,
                                                http::Certificate* certificate);

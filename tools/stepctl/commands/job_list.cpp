@@ -29,16 +29,15 @@ std::string next_of(const json::object& job, std::optional<Instant> now) {
   return due && (!now || *due > *now) ? relative_text(*due, now) : "";
 }
 
-/// What the job waits for, or else why it failed.
-std::string reason_of(const json::object& job) {
-  std::string reason = text_at(job, "waits_for");
+/// "STEP: CODE: MESSAGE"; empty if the job has no error.
+std::string error_text_of(const json::object& job) {
+  std::string text;
   const json::object& error = object_at(job, "error");
-  if (!reason.empty()) return reason;
   for (const std::string_view name : {"step", "code", "message"}) {
     const std::string part = text_at(error, name);
-    if (!part.empty()) reason.append(reason.empty() ? "" : ": ").append(part);
+    if (!part.empty()) text.append(text.empty() ? "" : ": ").append(part);
   }
-  return reason;
+  return text;
 }
 
 void print_table(const Session& session, const json::array& jobs, std::optional<Instant> now,
@@ -46,8 +45,12 @@ void print_table(const Session& session, const json::array& jobs, std::optional<
   const bool ranked = std::ranges::any_of(jobs, [](const json::value& job) {
     return job.is_object() && number_at(job.get_object(), "priority") != 0;
   });
+  const bool has_errors = std::ranges::any_of(jobs, [](const json::value& job) {
+    return job.is_object() && !error_text_of(job.get_object()).empty();
+  });
   std::vector<std::string> headings{"ID",        "STATE", "NAME", "KEY",
-                                    "SUBMITTED", "TOOK",  "DUE",  "REASON"};
+                                    "SUBMITTED", "TOOK",  "DUE",  "WAITS FOR"};
+  if (has_errors) headings.emplace_back("ERROR");
   if (ranked) headings.insert(headings.begin() + 2, "PRIORITY");
   if (with_tenants) headings.insert(headings.begin() + 1, "TENANT");
   Table table(headings);
@@ -64,7 +67,8 @@ void print_table(const Session& session, const json::array& jobs, std::optional<
         {age_of(job, now), Tone::dim},
         {took_of(job)},
         {next_of(job, now)},
-        {cut(reason_of(job), reason_shown_max, true)}};
+        {cut(text_at(job, "waits_for"), reason_shown_max, true)}};
+    if (has_errors) cells.push_back({cut(error_text_of(job), reason_shown_max, true)});
     if (ranked) cells.insert(cells.begin() + 2, {std::to_string(number_at(job, "priority"))});
     if (with_tenants) cells.insert(cells.begin() + 1, {text_at(job, "tenant")});
     table.add(std::move(cells));
