@@ -75,7 +75,7 @@ Answer run(const Errand& errand, const Scope& scope, const Request& request, Err
                         const Scope&, const std::optional<engine::JobState>& job) {
     if (job && job->settled) return reply(name, job->steps.front());
     refuse(504, "no_answer",
-           "the database " + text::in_quotes(name) + " has not answered within 30 s; job " +
+           "the database " + text::in_quotes(name) + " has not answered yet; job " +
                engine::to_text(id) + " tells when it does");
   };
   return after_job(scope, {.job = accepted->id, .longest = longest}, then);

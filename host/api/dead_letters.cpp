@@ -1,6 +1,6 @@
 #include <algorithm>
 #include <charconv>
-#include <span>
+#include <memory>
 #include <utility>
 
 #include "host/api/posting.hpp"
@@ -114,34 +114,49 @@ bool redeliver(const Scope& scope, const std::string& tenant, const storage::Let
 constexpr std::size_t letters_counted_max = 10'000;
 constexpr std::size_t letters_replayed_max = 100'000;
 
-/// Replays letters in order, and writes the result for each.
-class BulkReplay {
+/// Replays letters in order, a few in each turn, and writes the result for each. It stops early if
+/// the host accepts no more requests, the daemon stops or the client leaves.
+class BulkReplay final : public Pending {
  public:
-  BulkReplay(const Scope& scope, const std::string& tenant, const engine::Verb& verb,
-             JsonWriter& json)
-      : scope_(scope), tenant_(tenant), verb_(verb), json_(json) {}
-
-  /// It stops early when the host accepts no more requests.
-  void replay(std::span<const engine::EventNumber> numbers) {
-    constexpr std::size_t reruns_per_commit = 256;
-    for (const engine::EventNumber number : numbers) {
-      if (is_host_refusing_) break;
-      replay_or_queue(number);
-      if (jobs_.size() == reruns_per_commit) rerun_queued();
-    }
-    rerun_queued();
+  /// Without `is_carried_out`, it only reports the count.
+  BulkReplay(const Scope& scope, std::string tenant, engine::Verb verb,
+             std::vector<engine::EventNumber> letters, bool is_carried_out)
+      : scope_(scope), tenant_(std::move(tenant)), verb_(std::move(verb)) {
+    json_.begin_object();
+    json_.member("request_id", verb_.request_id);
+    json_.member("matched", letters.size());
+    json_.member("carried_out", is_carried_out);
+    json_.key("letters");
+    json_.begin_array();
+    if (is_carried_out) letters_ = std::move(letters);
   }
 
-  [[nodiscard]] std::size_t accepted() const { return accepted_; }
-  [[nodiscard]] std::size_t refused() const { return refused_; }
+  std::optional<Answer> poll(const Turn& turn) override {
+    constexpr std::size_t letters_per_turn = 256;
+    const std::size_t end = std::min(letters_.size(), next_ + letters_per_turn);
+    while (next_ < end && !is_host_refusing_) replay_or_queue(letters_[next_++]);
+    rerun_queued();
+    if (next_ < letters_.size() && !is_host_refusing_ && !turn.is_last) {
+      turn.wake();
+      return std::nullopt;
+    }
+    json_.end_array();
+    json_.member("accepted", accepted_);
+    json_.member("refused", refused_);
+    json_.member("left", letters_.size() - next_);
+    json_.end_object();
+    return std::move(reply_);
+  }
+
+  [[nodiscard]] Lane lane() const override { return Lane::request; }
 
  private:
   void replay_or_queue(engine::EventNumber number) {
     try {
-      const auto letter = scope_.host.reader().dead_letter(tenant_, number);
+      const auto letter = scope_->host.reader().dead_letter(tenant_, number);
       if (!letter) refuse(404, "no_such_letter", "it has been replayed or discarded meanwhile");
-      const auto job = job_to_rerun(scope_, *letter, verb_);
-      if (!job) return write_accepted(number, {}, redeliver(scope_, tenant_, *letter, verb_));
+      const auto job = job_to_rerun(*scope_, *letter, verb_);
+      if (!job) return write_accepted(number, {}, redeliver(*scope_, tenant_, *letter, verb_));
       jobs_.push_back(*job);
       numbers_.push_back(number);
     } catch (const Refusal& refusal) {
@@ -151,10 +166,10 @@ class BulkReplay {
 
   void rerun_queued() {
     if (jobs_.empty()) return;
-    const auto verdicts = scope_.host.act_on_each(std::exchange(jobs_, {}), verb_);
+    const auto verdicts = scope_->host.act_on_each(std::exchange(jobs_, {}), verb_);
     for (std::size_t at = 0; at < verdicts.size(); ++at) {
       if (const auto* refusal = std::get_if<engine::Refused>(&verdicts[at])) {
-        write_refused(numbers_.at(at), problem_of(scope_.host, *refusal));
+        write_refused(numbers_.at(at), problem_of(scope_->host, *refusal));
       } else {
         write_accepted(numbers_.at(at), std::get<engine::Accepted>(verdicts[at]).job, false);
       }
@@ -183,10 +198,13 @@ class BulkReplay {
     json_.end_object();
   }
 
-  const Scope& scope_;
-  const std::string& tenant_;
-  const engine::Verb& verb_;
-  JsonWriter& json_;
+  const KeptScope scope_;
+  const std::string tenant_;
+  const engine::Verb verb_;
+  Reply reply_;
+  JsonWriter json_{reply_.body};
+  std::vector<engine::EventNumber> letters_;
+  std::size_t next_ = 0;
   std::vector<engine::JobId> jobs_;           // to be rerun in one commit
   std::vector<engine::EventNumber> numbers_;  // their letters
   std::size_t accepted_ = 0;
@@ -265,22 +283,8 @@ Answer replay_letters(const Scope& scope, Request& request) {
                std::to_string(*expected) + "; nothing was replayed: ask again with the new count");
   }
   std::ranges::reverse(numbers);
-  Reply reply;
-  JsonWriter json(reply.body);
-  json.begin_object();
-  json.member("request_id", verb.request_id);
-  json.member("matched", numbers.size());
-  json.member("carried_out", expected.has_value());
-  json.key("letters");
-  json.begin_array();
-  BulkReplay bulk(scope, request.tenant, verb, json);
-  if (expected) bulk.replay(numbers);
-  json.end_array();
-  json.member("accepted", bulk.accepted());
-  json.member("refused", bulk.refused());
-  json.member("left", expected ? numbers.size() - bulk.accepted() - bulk.refused() : 0);
-  json.end_object();
-  return reply;
+  return Later{std::make_shared<BulkReplay>(scope, request.tenant, verb, std::move(numbers),
+                                            expected.has_value())};
 }
 
 Answer replay_letter(const Scope& scope, Request& request) {

@@ -270,6 +270,7 @@ class SingleSubmit final : public Pending {
                                                 const std::optional<AwaitedJob>& job) {
       // The id of a removed job may have been imported since, by any tenant.
       if (!job || job->loaded.tenant != tenant) return reply->without_job(true);
+      if (!scope.access.still_admits(scope.caller)) return reply->without_job(false);  // (X7)
       return reply->with(scope, *job);
     };
     return ending_with([&] { return after_loading_job(*scope_, std::move(wait), show); },

@@ -207,9 +207,12 @@ export async function askAboutMany(kind, verb, filter, ticks) {
   }
   const id = freshId();
   const command = kind === "letters" ? replayAllCommand(filter) : manyCommand(verb, filter);
+  const page = location.href;
   const { matched } = await command.count(id);
+  if (location.href !== page) return; // the count is of another tenant or filter
   const words = bulkWords(kind, verb, matched);
   ask({ ...words, id, outcome, does: `${say("many.expected", { n: matched })} ${words.does}`,
+    unsure: kind === "letters" ? say("letters.unsure") : undefined,
     command: { line: (values) => command.line(values, matched),
       send: (values) => command.send(values, id, matched) } });
 }

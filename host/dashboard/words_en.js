@@ -312,6 +312,8 @@ export default {
   "tokens.none": "There are no tokens.", "tokens.add": "Create token",
   "tokens.add_does": "Whoever has the token can act in this role.",
   "tokens.once": "Copy the token now. It is not shown again.",
+  "letters.unsure": "There was no response, but some letters may have been replayed. Check the " +
+    "list before you replay again.",
   "tokens.unsure": "There was no response, but the token may have been created. Check the " +
     "list, and revoke it if it is there.",
   "tokens.revoke": "Revoke",

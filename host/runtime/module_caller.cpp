@@ -35,9 +35,10 @@ engine::Outcome not_there(const engine::CallRequest& request) {
 }
 
 /// A call that did not reach its step on a step server uses no attempt and has no effect (J11).
+/// Of the remote plugin's steps, only those of step servers have no `conduct`.
 void excuse_if_unavailable(const plugin::StepModule& step, engine::Outcome& outcome) {
   if (outcome.kind == engine::OutcomeKind::retry &&
-      outcome.error.code == plugin::step_unavailable_code &&
+      outcome.error.code == plugin::step_unavailable_code && !step.conduct &&
       engine::plugin_id_of(step.type) == plugin::remote_plugin_id) {
     outcome.kind = engine::OutcomeKind::not_started;
   }

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import threading
 
 sys.dont_write_bytecode = True
 from applications import EXACT, Application  # noqa: E402
@@ -129,6 +130,19 @@ def lost_responses(daemon, app):
     app.ask("connect")
     job = app.ask("submit", job={**NOOP, "name": "unsure", "key": key})["id"]
     require(jobs_named(daemon, "unsure") == [job], "the error names another key")
+
+    # The refusal of a retry says nothing about the first attempt.
+    def refuse_the_retry():
+        trap.wait()
+        relay.replace = (b"HTTP/1.1\r\n", b"HTTP/1.1\r\nAuthorization: Bearer wrong\r\n")
+        trap.release(forward=False)
+
+    app.ask("connect", server=relay.address)
+    trap = relay.trap(b"POST /v1/jobs", "response")
+    threading.Thread(target=refuse_the_retry).start()
+    app.fails("Unsure", "unsure", "submit", job={**NOOP, "name": "refused retry"})
+    require(len(jobs_named(daemon, "refused retry")) == 1, "the first attempt made no job")
+    app.ask("connect")
 
 
 def tokens_and_tenants(daemon, app, port):

@@ -123,6 +123,23 @@ def _(daemon):
     require(status == 201 and answer["settled_at"] is None, answer)
 
 
+@case("J12 X7: a submit with wait does not show its job to a revoked token", ("wait",))
+def _(daemon):
+    daemon.start()
+    token = daemon.stepctl("token", "add", "ann", "--role", "submit").stdout.strip()
+    text = json.dumps(held("late"))
+    waiting = connect(daemon)
+    waiting.sendall(f"POST /v1/jobs?wait=5m HTTP/1.1\r\nAuthorization: Bearer {token}\r\n"
+                    f"Content-Length: {len(text)}\r\n\r\n{text}".encode())
+    wait_for_metric(daemon, "waiting_requests", 1)
+
+    daemon.stepctl("token", "revoke", daemon.stepctl("-q", "token", "list").stdout.strip())
+    release(daemon, "late")
+
+    status, answer = response(waiting)
+    require(status == 201 and answer["state"] is None and "output" not in answer, answer)
+
+
 @case("J12: a submit with wait says that its job has been removed",
       config='[retention]\nsucceeded = "1s"\n')
 def _(daemon):

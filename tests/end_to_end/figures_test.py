@@ -296,6 +296,12 @@ def _(daemon):
     require_in(["nobody does not subscribe", "replayed 0 of 1"],
                acme("message", "replay-all", "--correlation", "z", "--expect", "1", code=1))
 
+    for _ in range(260):  # more than one turn of the replay takes
+        publish(daemon, "many", "notes.say", "typo", "early")
+    done = ask(daemon, "dead-letters:replay", {"early": True, "expect": 260}, "many")
+    same((done["accepted"], done["left"], len({each["number"] for each in done["letters"]})),
+         (260, 0, 260))
+
     ask(daemon, "subscriptions", {"type": "shop.ordered", "workflow": FLOW}, status=201)
     publish(daemon, None, "shop.ordered", "4711", id="order-1")
     parent = ask(daemon, "messages/order-1")["letters"][0]["job"]

@@ -243,6 +243,9 @@ def _(daemon):
         job = start(daemon, step("it", "shop.good", retry={"attempts_max": 1, "initial": "1ms"}))
         wait_for_reason(daemon, job, "not deployed yet")
         require(shown(daemon, job)["steps"][0]["attempts"] == 0, shown(daemon, job))
+        # For a step that is configured by hand, the code means nothing special.
+        by_hand = start(daemon, step("it", "shop.by_hand", retry={"attempts_max": 1}))
+        wait_for_state(daemon, by_hand, "failed")
         answers["call"] = {"outcome": "succeeded", "output": "served"}
         require(first_step(daemon, job)["output"] == "served", "another answer")
         require(daemon.stop() == 0, "a silent server keeps stepd from ending")

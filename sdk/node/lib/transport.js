@@ -201,10 +201,14 @@ class Transport {
       } catch (error) {
         // An earlier attempt has deleted it.
         if (error instanceof errors.NotFound && unsure && method === "DELETE") return {};
-        if (!(error instanceof errors.Unreachable)) throw error;
-        unsure ||= method !== "GET" && ["connection_lost", "unsure"].includes(error.code);
-        backoff.deadline = Math.min(backoff.deadline + performance.now() - began, lastDeadline);
-        if ((key || !unsure) && await backoff.wait()) continue;
+        if (!(error instanceof errors.StepdError)) throw error;
+        if (error instanceof errors.Unreachable) {
+          unsure ||= method !== "GET" && ["connection_lost", "unsure"].includes(error.code);
+          backoff.deadline = Math.min(backoff.deadline + performance.now() - began, lastDeadline);
+          if ((key || !unsure) && await backoff.wait()) continue;
+        } else if (error.status < 500 && error.status !== 401 && error.status !== 403) {
+          throw error; // other refusals come before stepd looks for the key
+        }
         if (!unsure) throw error;
         const advice = key ? `: repeat it with the key ${key} to find out` : "";
         throw Object.assign(

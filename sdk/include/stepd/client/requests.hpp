@@ -184,7 +184,12 @@ class Requests {
     for (;;) {
       HttpAnswer answer = exchange(asked.request, time.now());
       const bool answered = answer.end == HttpAnswer::End::answered;
-      if (answered && answer.status != 503) return {answer.status, std::move(answer.body), unsure};
+      if (answered && answer.status != 503) {
+        // These refusals come before stepd looks for the key.
+        const bool is_early = answer.status >= 500 || answer.status == 401 || answer.status == 403;
+        if (is_early && unsure && !asked.key.empty()) throw_unsure(refusal_of(answer), asked.key);
+        return {answer.status, std::move(answer.body), unsure};
+      }
       Refusal refusal = refusal_of(answer);
       unsure = unsure || answer.end == HttpAnswer::End::lost || refusal.code == "unsure";
       if (pause.wait(time)) continue;

@@ -125,6 +125,14 @@ def _is_closed_by_peer(connection: http.client.HTTPConnection) -> bool:
         return bool(selector.select(0))
 
 
+def _unsure(error: errors.Error, key: str | None) -> errors.Unsure:
+    advice = f": repeat it with the key {key} to find out" if key else ""
+    failure = errors.Unsure(f"{error}; the request may have been recorded{advice}", "unsure",
+                            status=error.status)
+    failure.key = key or ""
+    return failure
+
+
 class Transport:
     """The connections to one stepd. Thread-safe; a forked process opens its own."""
 
@@ -182,11 +190,12 @@ class Transport:
                     continue
                 if not unsure:
                     raise
-                advice = f": repeat it with the key {key} to find out" if key else ""
-                failure = errors.Unsure(f"{error}; the request may have been recorded{advice}",
-                                        "unsure", status=error.status)
-                failure.key = key or ""
-                raise failure from error
+                raise _unsure(error, key) from error
+            except errors.Error as error:
+                # These refusals come before stepd looks for the key.
+                if unsure and (error.status >= 500 or error.status in (401, 403)):
+                    raise _unsure(error, key) from error
+                raise
 
     @contextmanager
     def exchange(self, method: str, path: str, content: bytes | None,
