@@ -103,10 +103,13 @@ function jobsWithStep(type, tenants) {
   return ofTenant(tenants.length > 1 ? ALL_TENANTS : tenant(), "/jobs", { step: type });
 }
 
-/** Step types of which half the calls fail: a plain step is retried for ever and parks nothing. */
+/**
+ * Step types of which half the calls, and at least three, fail: a plain step is retried for ever
+ * and parks nothing.
+ */
 function failingTypes(tenants) {
   const { types, past } = rates();
-  return types.filter(({ hour }) => hour.failed > 0 && hour.failed * 2 >= hour.calls)
+  return types.filter(({ hour }) => hour.failed >= 3 && hour.failed * 2 >= hour.calls)
     .map(({ type, hour }) => finding("wait", [
       make("a", { href: jobsWithStep(type, tenants) }, say("need.failing", { type })), " ",
       make("span", { class: "quiet" }, say("need.failing_calls",

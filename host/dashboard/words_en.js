@@ -90,8 +90,8 @@ export default {
   "does.resume": "The job continues where it was paused.",
   "does.cancel": "The job rolls back: its steps are compensated in reverse order.",
   "does.priority": "-100 to 100. A point counts as 10 s of waiting; no call is interrupted.",
-  "does.rerun": "A new job does the same again, with idempotency keys of its own. The old one " +
-    "stays as it is.",
+  "does.rerun": "A new job does the same again, and the old one stays as it is. It gets new " +
+    "idempotency keys, except that a replayed message usually keeps its keys.",
   "does.undo": "A new job compensates what this one did, in reverse order.",
   "does.delete": "The job and its journal are removed permanently.",
   "does.check": "The database is asked now whether the job's transaction is committed.",
@@ -253,7 +253,7 @@ export default {
   "list.first": "First page", "list.next": "Next page", "list.tick": "Select {id}",
   "list.tick_all": "Select all rows of this page", "list.ticked": "{n} selected:",
   "many.jobs": ["The {count} matching job:", "All {count} matching jobs:"],
-  "many.letters": ["The {count} matching letter:", "All {count} matching letters:"],
+  "many.letters": ["The {count} matching dead letter:", "All {count} matching dead letters:"],
   "many.each": "For each:", "many.tick_first": "Select the rows first.",
   "many.one_tenant": "Select rows, or choose one tenant to act on all that match.",
   "many.expected": "If the number of matches is no longer {n}, nothing is done.",

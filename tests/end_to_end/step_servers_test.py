@@ -111,6 +111,31 @@ def _(daemon):
     check_shop(daemon, "shop.js")
 
 
+MISTAKES = """
+const { Client } = require("./index.js");
+const { Steps, Suspend, Refused } = require("./steps.js");
+const say = (mistake) => { try { mistake(); } catch (error) { console.log(error.message); } };
+say(() => new Client({ url: "unix:nowhere" }));
+say(() => new Steps({ tokn: "secret" }));
+say(() => new Suspend({ after: 3 }));
+say(() => new Steps().step("shop.pay", { execute() {}, retry: { attempts_max: 1 } }));
+new Steps().step("shop.pay", () => new Refused("no")).listen(0).then(async ({ url }) => {
+  const answer = await fetch(url, { method: "POST", headers: { "Content-Type": "application/json" },
+    body: JSON.stringify({ phase: "execute", step_type: "shop.pay", args: {} }) });
+  console.log(await answer.text());
+  process.exit();
+});
+"""
+
+
+@case("the Node package refuses misspelled options and a returned error")
+def _(daemon):
+    ran = subprocess.run(["node", "-e", MISTAKES], cwd=TREE / "sdk/node/lib", capture_output=True,
+                         text=True, timeout=120, check=False)
+    require_in([f"has no option {name};" for name in ("url", "tokn", "after", "attempts_max")]
+               + ['"outcome":"failed","code":"bad_output"'], ran.stdout + ran.stderr)
+
+
 @case("J11: jobs wait for a step server that is down and use no attempt", plugins=PLUGINS)
 def _(daemon):
     def once():

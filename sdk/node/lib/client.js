@@ -3,6 +3,7 @@
 
 const { randomUUID } = require("node:crypto");
 
+const { checkOptions } = require("./options.js");
 const { prepare, transact, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
 const { wait, watch } = require("./watch.js");
@@ -16,7 +17,9 @@ class Client {
 
   /** @param {string | import("../types/index.js").ClientOptions} [options] */
   constructor(options = {}) {
-    this.#transport = new Transport(typeof options === "string" ? { server: options } : options);
+    const given = typeof options === "string" ? { server: options } : options;
+    checkOptions("Client", given, ["server", "tenant", "token", "tokenFile", "caFile", "timeout"]);
+    this.#transport = new Transport(given);
   }
 
   close() {

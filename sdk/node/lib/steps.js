@@ -6,6 +6,7 @@ const { once } = require("node:events");
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { parse, stringify } = require("./json.js");
+const { checkOptions } = require("./options.js");
 
 /** @typedef {import("../types/steps.js").StepDefinition<any, any>} StepDefinition */
 /** @typedef {import("../types/steps.js").OutcomeOptions} OutcomeOptions */
@@ -22,6 +23,7 @@ const LOOPBACK = /^(localhost|::1|127(\.\d+){3})$/;
 const FUNCTIONS = ["execute", "compensate", "probe"];
 const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
   "notRepeatable"];
+const RETRY_SETTINGS = ["attemptsMax", "initialMs", "maxMs", "multiplier", "jitter"];
 
 class Outcome extends Error {
   /**
@@ -45,6 +47,7 @@ class Retry extends Outcome {
    */
   constructor(code, message, options = {}) {
     super(code, message, options);
+    checkOptions("Retry", options, ["afterMs", "details"]);
     this.afterMs = options.afterMs;
   }
 }
@@ -55,10 +58,11 @@ class EffectUnknown extends Outcome {}
 
 class Suspend extends Outcome {
   /** @param {{ afterMs?: number, checkpoint?: unknown }} [options] */
-  constructor({ afterMs, checkpoint } = {}) {
+  constructor(options = {}) {
     super("suspended");
-    this.afterMs = afterMs;
-    this.checkpoint = checkpoint;
+    checkOptions("Suspend", options, ["afterMs", "checkpoint"]);
+    this.afterMs = options.afterMs;
+    this.checkpoint = options.checkpoint;
   }
 }
 
@@ -94,6 +98,9 @@ function thrown(error) {
  * @returns {Answer}
  */
 function returned(phase, result) {
+  if (result instanceof Error) {
+    throw new Failed("bad_output", `${phase} has returned an error (${result}); throw it instead`);
+  }
   if (phase === "execute") return { outcome: "succeeded", output: result };
   if (phase === "compensate") return { outcome: "succeeded" };
   if (result?.tookEffect === true) return { outcome: "succeeded", output: result.output };
@@ -233,6 +240,7 @@ class Steps {
 
   /** @param {{ token?: string }} [options] */
   constructor(options = {}) {
+    checkOptions("Steps", options, ["token"]);
     // An unset environment variable must not turn authentication off.
     if ("token" in options && !options.token) {
       throw new TypeError("the token is empty; pass a secret, or omit it for no authentication");
@@ -264,6 +272,7 @@ class Steps {
         throw new TypeError(`${name} of the step ${stepType} is not a function`);
       }
     }
+    checkOptions(`the retry policy of ${stepType}`, step.retry, RETRY_SETTINGS);
     this.#steps.set(stepType, step);
     return this;
   }

@@ -36,6 +36,8 @@ def encode(value: Any) -> bytes:
 
 
 def job_path(job_id: str) -> str:
+    if not isinstance(job_id, str):
+        raise TypeError(f"a job's id is a str, not a {type(job_id).__name__}: pass job.id")
     return "/v1/jobs/" + quote(job_id, safe="")
 
 
