@@ -38,6 +38,7 @@ class Relay:
         self._listener = socket.create_server(address, family=self._family(address))
         self.address = self._listener.getsockname()
         self.replace = (b"", b"")  # in requests
+        self.own_response = b""  # if set, new connections get it and do not reach the server
         self._trap = None
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -59,6 +60,11 @@ class Relay:
 
     def _serve(self, client):
         with client, socket.socket(self._family(self._target)) as server:
+            if self.own_response:
+                client.sendall(self.own_response if client.recv(65536) else b"")
+                while client.recv(65536):
+                    pass
+                return
             for end in (client, server):
                 if end.family == socket.AF_INET:
                     end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -134,14 +134,15 @@ def lost_responses(daemon, app):
     # The refusal of a retry says nothing about the first attempt.
     def refuse_the_retry():
         trap.wait()
-        relay.replace = (b"HTTP/1.1\r\n", b"HTTP/1.1\r\nAuthorization: Bearer wrong\r\n")
+        relay.own_response = (b"HTTP/1.1 502 Bad Gateway\r\nConnection: close\r\n"
+                              b"Content-Length: 2\r\n\r\n{}")
         trap.release(forward=False)
 
     app.ask("connect", server=relay.address)
     trap = relay.trap(b"POST /v1/jobs", "response")
     threading.Thread(target=refuse_the_retry).start()
-    app.fails("Unsure", "unsure", "submit", job={**NOOP, "name": "refused retry"})
-    require(len(jobs_named(daemon, "refused retry")) == 1, "the first attempt made no job")
+    app.fails("Unsure", "unsure", "submit", job={**NOOP, "name": "proxied"})
+    require(len(jobs_named(daemon, "proxied")) == 1, "the first attempt made no job")
     app.ask("connect")
 
 

@@ -43,10 +43,10 @@ def connect(daemon, port=None):
     return connection
 
 
-def begin(daemon, target, body=None, port=None, length=None):
+def begin(daemon, target, body=None, port=None, length=None, token=TOKEN):
     """A connection on which the request has been sent."""
     text = body if isinstance(body, str) else json.dumps(body) if body else ""
-    fields = f"Host: localhost:{port}\r\nAuthorization: Bearer {TOKEN}\r\n" if port else ""
+    fields = f"Host: localhost:{port}\r\nAuthorization: Bearer {token}\r\n" if port else ""
     connection = connect(daemon, port)
     connection.sendall(f"{target} HTTP/1.1\r\n{fields}Content-Length: {length or len(text)}\r\n\r\n"
                        f"{text}".encode())
@@ -125,12 +125,9 @@ def _(daemon):
 
 @case("J12 X7: a submit with wait does not show its job to a revoked token", ("wait",))
 def _(daemon):
-    daemon.start()
+    port = listen_on_port(daemon)
     token = daemon.stepctl("token", "add", "ann", "--role", "submit").stdout.strip()
-    text = json.dumps(held("late"))
-    waiting = connect(daemon)
-    waiting.sendall(f"POST /v1/jobs?wait=5m HTTP/1.1\r\nAuthorization: Bearer {token}\r\n"
-                    f"Content-Length: {len(text)}\r\n\r\n{text}".encode())
+    waiting = begin(daemon, "POST /v1/jobs?wait=5m", held("late"), port, token=token)
     wait_for_metric(daemon, "waiting_requests", 1)
 
     daemon.stepctl("token", "revoke", daemon.stepctl("-q", "token", "list").stdout.strip())
