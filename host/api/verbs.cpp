@@ -11,7 +11,10 @@
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/dtm_verbs.hpp"
+#include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"
 
@@ -20,7 +23,28 @@ namespace {
 
 using engine::Verb;
 
+/// The submit of a TCC or XA transaction is stored, but the engine has not seen it, because the
+/// step is paused or busy (Y2).
+bool has_unseen_dtm_submit(const Scope& scope, const engine::LoadedJob& job) {
+  constexpr std::size_t events_max = 1000;  // above the branches that it may have
+  if ((job.name != "dtm.tcc" && job.name != "dtm.xa") || engine::is_settled(job.head.word)) {
+    return false;
+  }
+  const std::string key = std::string(engine::dtm_key_prefix) + engine::to_text(job.id);
+  const std::string decision = key + "/decision";
+  const storage::EventFilter filter{.tenant = job.tenant, .key = key, .kept_only = true};
+  const auto kept = scope.host.reader().events(filter, std::nullopt, events_max);
+  return std::ranges::any_of(kept, [&decision](const storage::EventLine& event) {
+    return event.id == decision && text::child(event.data.view(), "forward") == "true";
+  });
+}
+
 engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb& verb) {
+  const bool turns_back = verb.kind == Verb::Kind::cancel || verb.kind == Verb::Kind::abandon;
+  if (turns_back && has_unseen_dtm_submit(scope, job)) {
+    return engine::Refused{.message = "job " + engine::to_text(job.id) + " " +
+                                      std::string(engine::dtm_must_confirm)};
+  }
   if (auto problem = output_problem(scope, job, verb)) throw Refusal(*std::move(problem));
   return scope.host.act(job.id, verb.latest ? with_latest_workflow(scope, job, verb) : verb);
 }

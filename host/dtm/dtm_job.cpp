@@ -4,6 +4,8 @@
 #include <boost/json/array.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
+#include <condition_variable>
+#include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -62,6 +64,48 @@ json::object literal(json::object args) {
   wrapped["$literal"] = std::move(args);
   return wrapped;
 }
+
+std::size_t size_as_json(std::string_view text) {
+  return json::serialize(json::string_view(text)).size();
+}
+
+/// A share of the memory for building jobs. Together, the large jobs that this process is building
+/// have at most twice the size limit of one.
+class Reservation {
+ public:
+  /// Waits for room, and throws Refusal if there is none in time.
+  Reservation(const Scope& scope, std::uint64_t bytes) : bytes_(bytes) {
+    constexpr std::chrono::seconds wait_max{5};
+    Pool& all = pool();
+    std::unique_lock lock(all.mutex);
+    const auto fits = [&] { return all.bytes + bytes <= 2 * scope.settings.job_bytes_max; };
+    if (!all.freed.wait_for(lock, wait_max, fits)) {
+      refuse(503, "busy", "too many large transactions are being stored: send the request again");
+    }
+    all.bytes += bytes;
+  }
+  Reservation(const Reservation&) = delete;
+  Reservation& operator=(const Reservation&) = delete;
+  ~Reservation() {
+    Pool& all = pool();
+    const std::scoped_lock lock(all.mutex);
+    all.bytes -= bytes_;
+    all.freed.notify_all();
+  }
+
+ private:
+  struct Pool {
+    std::mutex mutex;
+    std::condition_variable freed;
+    std::uint64_t bytes = 0;
+  };
+  static Pool& pool() {
+    static Pool shared;
+    return shared;
+  }
+
+  std::uint64_t bytes_;
+};
 
 class JobBuilder {
  public:
@@ -163,18 +207,27 @@ class JobBuilder {
   /// describe a huge job.
   [[nodiscard]] json::array branch_steps() {
     constexpr std::size_t step_overhead = 150;
+    constexpr std::uint64_t large_from = 64U << 10U;
     const std::vector<std::string_view> payloads = dtm_payloads_of(sent_);
     const std::vector<Planned> planned = plan();
     const std::size_t shared = json::serialize(manner_).size() + step_overhead;
+    std::vector<std::size_t> step_bytes;
+    step_bytes.reserve(sent_.steps.size());
+    for (std::size_t step = 0; step < sent_.steps.size(); ++step) {
+      json::object stored;
+      put_dtm_payload(stored, payloads[step]);
+      step_bytes.push_back(size_as_json(stored.at("payload").as_string()) +
+                           size_as_json(sent_.steps[step].compensate));
+    }
     std::uint64_t bytes = 0;
     for (const Planned& each : planned) {
-      const std::size_t own = shared + each.action.size() + payloads[each.step].size() +
-                              sent_.steps[each.step].compensate.size();
+      const std::size_t own = shared + size_as_json(each.action) + step_bytes[each.step];
       check_dtm_size("a branch with its headers", own, scope_.settings.limits.args_bytes_max);
       bytes += own;
     }
     check_dtm_size("the transaction, with its headers counted for each branch,", bytes,
                    scope_.settings.job_bytes_max);
+    if (bytes >= large_from) reservation_.emplace(scope_, bytes);
     json::array steps;
     for (const Planned& each : planned) steps.push_back(branch_step(each, payloads[each.step]));
     // A job needs a step, and a transaction does not.
@@ -231,6 +284,7 @@ class JobBuilder {
   const bool is_saga_;
   std::optional<std::map<std::string, DtmTopic>> topics_;  // read for the first that is named
   json::object topic_steps_;                               // their actions, by step number
+  std::optional<Reservation> reservation_;                 // of a large job
 };
 
 }  // namespace
@@ -267,8 +321,8 @@ DtmOffered offer_dtm_job(const Scope& scope, const DtmTransaction& transaction, 
   check_dtm_size("custom_data", transaction.custom_data.size(),
                  scope.settings.limits.args_bytes_max);
   const std::string tenant(dtm_tenant);
-  Judged judged =
-      judge(JobBuilder(scope, transaction).build(start), {scope, tenant, scope.host.catalogue()});
+  JobBuilder builder(scope, transaction);  // holds its reservation until the job is stored
+  Judged judged = judge(builder.build(start), {scope, tenant, scope.host.catalogue()});
   if (const auto* problem = std::get_if<Problem>(&judged.result)) throw Refusal(*problem);
   std::vector<runtime::JobOffer> offers;
   offers.push_back(std::move(std::get<runtime::JobOffer>(judged.result)));

@@ -28,10 +28,12 @@ void take_event(DtmState& state, const engine::TakenEvent& event) {
   }
 }
 
-/// Its submit is on disk, and it waits only for the end of a back-check (P9).
-bool is_just_submitted(const engine::JobState& job) {
+/// A submit or abort counts once it is on disk, although a back-check has yet to end (P9, Y3).
+DtmStatus status_of_prepared(const engine::JobState& job) {
   const auto* stopping = std::get_if<engine::Stopping>(&job.steps.back().condition);
-  return stopping != nullptr && stopping->cause == engine::StopCause::submitted;
+  if (stopping == nullptr) return DtmStatus::prepared;
+  if (stopping->cause == engine::StopCause::submitted) return DtmStatus::submitted;
+  return stopping->cause == engine::StopCause::abandon ? DtmStatus::failed : DtmStatus::prepared;
 }
 
 DtmStatus status_of_two_phase(const DtmState& state) {
@@ -72,14 +74,14 @@ DtmStatus DtmState::status() const {
   if (job.settled == engine::SettledState::succeeded) return DtmStatus::succeed;
   if (job.settled) return DtmStatus::failed;
   if (job.backward) return DtmStatus::aborting;
-  return engine::is_prepared(job) && !is_just_submitted(job) ? DtmStatus::prepared
-                                                             : DtmStatus::submitted;
+  return engine::is_prepared(job) ? status_of_prepared(job) : DtmStatus::submitted;
 }
 
 std::string DtmState::rollback_reason() const {
   using Cause = engine::Cause::Kind;
   std::string given = decision ? dtm_string(*decision, "reason") : "";
   if (!given.empty() || !job.cause) return given;
+  if (goes_forward() && status() != DtmStatus::failed) return given;  // a cancel came too late
   const engine::Error& error = job.cause->error;
   if (job.cause->kind == Cause::transaction || error.code == "aborted") return given;
   if (job.cause->kind == Cause::deadline) {

@@ -83,7 +83,9 @@ void hurry_dtm_job(const Scope& scope, const DtmState& state) {
   for (const engine::StepIndex step : state.job.progress.active) {
     if (!next_try_of(state, step)) continue;
     act_on_dtm_job(scope, state.job.id,
-                   {.kind = Kind::retry, .step = state.job.definition->steps[step].id});
+                   {.kind = Kind::retry,
+                    .step = state.job.definition->steps[step].id,
+                    .reason = std::string(engine::dtm_due_now)});
   }
 }
 

@@ -12,7 +12,7 @@ namespace stepd::http {
 /// False: the job's state does not allow it.
 bool act_on_dtm_job(const Scope& scope, engine::JobId job, engine::Verb verb);
 
-/// Fails a prepared saga or message without a back-check; one that is under way may end first.
+/// Fails a prepared saga or message without a back-check; the answer of one under way is ignored.
 /// False: it is not prepared any more.
 [[nodiscard]] bool discard_dtm_job(const Scope& scope, engine::JobId job);
 
@@ -20,7 +20,7 @@ bool act_on_dtm_job(const Scope& scope, engine::JobId job, engine::Verb verb);
 /// Delays and timeouts do not count.
 [[nodiscard]] std::optional<engine::Due> next_dtm_try(const DtmState& state);
 
-/// Makes those calls due now.
+/// Makes those calls due now. The count of attempts continues.
 void hurry_dtm_job(const Scope& scope, const DtmState& state);
 
 /// Fails the transaction without calling any more branches. False: it has finished meanwhile.

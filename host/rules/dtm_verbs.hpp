@@ -14,6 +14,13 @@ namespace stepd::engine {
 /// The reason of the verbs by which `forceStop` deliberately leaves branches as they are.
 inline constexpr std::string_view dtm_force_stop = "stopped by forceStop";
 
+/// The reason of a `retry` that only makes the next attempt due, and keeps the count of attempts.
+inline constexpr std::string_view dtm_due_now = "made due by a DTM request";
+
+inline constexpr std::string_view dtm_must_confirm =
+    "is a submitted TCC or XA transaction, so all its branches must be confirmed; resume or retry "
+    "it, or use DTM's forceStop to give up";
+
 [[nodiscard]] inline bool is_dtm_transaction(const JobDefinition& job) {
   return is_dtm_key(job.key) && job.name.starts_with("dtm.");
 }
@@ -29,6 +36,10 @@ inline constexpr std::string_view dtm_force_stop = "stopped by forceStop";
   }
   if (definition.name != "dtm.tcc" && definition.name != "dtm.xa") return {};
   if (verb.kind == Kind::undo) return "is a TCC or XA transaction, whose decision is final";
+  if (verb.kind == Kind::resolve && !job.settled) {
+    return "is a TCC or XA transaction whose branches would not be called; retry it, or call them "
+           "yourself and use DTM's forceStop";
+  }
   if (job.settled || job.backward || verb.reason == dtm_force_stop) return {};
   const StepState& step = job.steps.front();
   const auto has_decision = [&step](std::string_view forward) {
@@ -37,10 +48,7 @@ inline constexpr std::string_view dtm_force_stop = "stopped by forceStop";
     });
   };
   const bool turns_back = verb.kind == Kind::cancel || verb.kind == Kind::abandon;
-  if (turns_back && has_decision("true")) {
-    return "is a submitted TCC or XA transaction, so all its branches must be confirmed; retry "
-           "it, or use DTM's forceStop to give up";
-  }
+  if (turns_back && has_decision("true")) return dtm_must_confirm;
   const bool skips_all = verb.kind == Kind::skip && !has_decision("true") && !has_decision("false");
   if (skips_all || (turns_back && !needs_compensation(job, 0))) {
     return "is a TCC or XA transaction whose branches would not be rolled back; use DTM's abort";

@@ -44,6 +44,12 @@ void discard(Entries& entries, const JobState& job, StepMoved as) {
   entries.push_back(std::move(as));
 }
 
+/// DTM's `abort` is on disk, and waits only for the end of a back-check (Y3).
+bool is_aborted(const StepCondition& condition) {
+  const auto* stopping = std::get_if<Stopping>(&condition);
+  return stopping != nullptr && stopping->cause == StopCause::abandon;
+}
+
 /// What a check-back has learned; anything but a word of the database's is no answer (P7).
 struct CheckedBack {
   bool is_answer = false;
@@ -106,8 +112,16 @@ class TransactionVerb {
     const bool has_no_answer = std::holds_alternative<Retrying>(condition_) ||
                                std::holds_alternative<Parked>(condition_) ||
                                std::holds_alternative<Ready>(condition_);
-    // DTM's `abort` decides without a back-check (Y3).
-    if (!has_no_answer && !(waits() && is_dtm_transaction(*job_.definition))) {
+    // DTM's `abort` decides without a back-check, and overrules one that is under way (Y3).
+    const bool is_dtm = is_dtm_transaction(*job_.definition);
+    if (is_dtm && verb_.truth == Verb::Truth::none && is_in_call(job_.steps[step_]) &&
+        !is_submitted()) {
+      act();
+      const Stopping aborted{job_.steps[step_].last_call, StopCause::abandon};
+      if (!is_aborted(condition_)) entries_.push_back(moved(job_, step_, aborted));
+      return std::move(entries_);
+    }
+    if (!has_no_answer && !(waits() && is_dtm)) {
       return refuse(job_, "is decided by the database \"" + database() +
                               "\": you can resolve the transaction only if the database has not "
                               "answered; use check to query it");
@@ -175,6 +189,7 @@ Entries check_back_over(const JobState& job, StepIndex step, const Outcome& outc
   StepMoved as = moved(job, step, Ready{});
   as.resuming = false;
   if (outcome.kind != OutcomeKind::not_started) ++as.attempts;
+  if (is_aborted(state.condition)) said = {.is_answer = true};
   if (stopping && stopping->cause == StopCause::submitted) {
     commit_transaction(entries, job, std::move(as), state.output);
   } else if (said.committed) {
@@ -210,7 +225,8 @@ Decision asked_of_transaction(const JobState& job, const Verb& verb) {
                            std::string(name_of(verb.kind)));
   }
   const bool submits = verb.kind == Verb::Kind::submit;
-  if (submits && job.settled == SettledState::discarded) {
+  if (submits &&
+      (job.settled == SettledState::discarded || is_aborted(job.steps[*step].condition))) {
     return Refused{Refused::Why::discarded,
                    "job " + to_text(job.id) +
                        " was discarded, because its transaction had not been committed and can no "

@@ -126,6 +126,14 @@ def saga_limits(scene):
     same(scene.facts(limited)["rollback_reason"],
          "RetryCount is greater than RetryLimit, RetryLimit: 2")
     same(scene.facts(late)["rollback_reason"], "Timeout after 2 seconds")
+    # Neither a resubmit nor a reset restarts the count, or the backoff.
+    scene.answers = {"Down": "error"}
+    again = scene.transaction("saga", "again", "Down", retry_limit=2, retry_interval=60)
+    for seconds in (120, 240):
+        scene.expect("failure", "submit", again, wait_result=True)
+        same(scene.facts(again)["next_cron_interval"], seconds)
+    hurry(scene, again, "failed")
+    same(scene.heard(again), ["01 action"] * 3 + ["01 compensate"])
 
 
 @check
@@ -316,13 +324,13 @@ def force_stop(scene):
 def stopped_during_a_call(scene):
     def answer_late():
         over.wait(50)
-        return "error"
+        return "success"
 
     over = threading.Event()
     scene.answers = {"Slow": answer_late}
     saga = scene.transaction("saga", "a", "Out", "Slow", request_timeout=60)
     message = scene.transaction("msg", "b", "Mail", query_prepared=scene.url("Slow"),
-                                request_timeout=2, retry_interval=HOUR, timeout_to_fail=1)
+                                request_timeout=60, retry_interval=HOUR, timeout_to_fail=1)
     try:
         scene.expect("success", "submit", saga)
         scene.called(saga, 2)
@@ -330,9 +338,12 @@ def stopped_during_a_call(scene):
         scene.expect("success", "prepare", message)
         scene.called(message, 1)
         scene.expect("success", "abort", message)
+        same(scene.facts(message)["status"], "failed")
+        scene.expect("failure", "submit", message)
     finally:
         over.set()
 
+    wait_for_state(scene.daemon, scene.job(message), "discarded")
     same([(scene.facts(each)["status"], scene.heard(each)) for each in (saga, message)],
          [("failed", ["01 action", "02 action"]), ("failed", ["00 msg"])])
 

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tarfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from case import (case, deeds, listen_on_port, main, require, require_in, require_sqlite, wait_for,
@@ -118,9 +119,49 @@ def verbs(scene):
     same(scene.rows(done), [("01", "compensate", "succeed"), ("01", "action", "succeed")])
 
 
+def cancel_after_submit(scene):
+    """The job is paused, so its step has not seen the submit."""
+    daemon = scene.daemon
+    tcc = scene.transaction("tcc", "a", timeout_to_fail=HOUR)
+    scene.expect("success", "prepare", tcc)
+    job = scene.job(tcc)
+    wait_for_state(daemon, job, "waiting")
+    daemon.stepctl("job", "pause", job)
+    scene.register(tcc, "01")
+    scene.expect("success", "submit", tcc)
+
+    for words in (("cancel", job), ("abandon", job, "branches", "--reason", "why")):
+        require_in("must be confirmed", daemon.stepctl("job", *words, check=False).stderr)
+    daemon.stepctl("job", "cancel", "--key", f"dtm/{tcc['gid']}", "--yes")
+
+    wait_for_state(daemon, job, "cancelled")
+    facts = scene.facts(tcc)
+    same((scene.heard(tcc), facts["status"], facts.get("rollback_reason")),
+         (["01 confirm"], "succeed", None))
+
+
+def parked(scene):
+    daemon = scene.daemon
+    scene.answers = {"Cancel": "error"}
+    tcc = scene.transaction("tcc", "a", timeout_to_fail=HOUR, retry_interval=HOUR, wait_result=True)
+    scene.expect("success", "prepare", tcc)
+    scene.register(tcc, "01")
+    scene.expect("error", "abort", tcc)
+    job = scene.job(tcc)
+    daemon.stepctl("job", "abandon", job, "branches", "--reason", "why")
+    wait_for_state(daemon, job, "parked")
+
+    done = daemon.stepctl("job", "resolve", job, "branches", "--undone", "--reason", "why",
+                          check=False)
+
+    require_in(["would not be called", "forceStop"], done.stderr)
+    same((scene.operate("forceStop", tcc), scene.facts(tcc)["status"]), (200, "failed"))
+
+
 @case("Y2: DTM's HTTP details hold and stepd's verbs are safe on its jobs", plugins=("dtm",))
 def _(daemon):
-    run_checks(daemon, HttpWire(), [http_participants, json_rpc, verbs])
+    run_checks(daemon, HttpWire(), [http_participants, json_rpc, verbs, cancel_after_submit,
+                                    parked])
 
 
 def pages_of(daemon, call, field, position=""):
@@ -312,6 +353,8 @@ def _(daemon):
     for huge in (saga(bank, "g", *["/in"] * 1000, branch_headers={"A": "x" * 900_000}),
                  saga(bank, "g", trans_type="msg", steps=[{"action": "topic://t"}],
                       payloads=["x" * 900_000]),
+                 *(saga(bank, "g", trans_type="msg", steps=[{"action": "topic://t"}],
+                        payloads=[grows]) for grows in ('"' * 450_000, "\0" + "x" * 700_000)),
                  saga(bank, "g", trans_type="msg", steps=[{"action": "topic://t"}] * 1000,
                       payloads=[""] * 1000),
                  saga(bank, "g", steps=[{}] * 300_000)):
@@ -319,6 +362,29 @@ def _(daemon):
         require(status == 500 and re.search("limit|more than", answer["message"]), answer)
 
     require(peak_memory(daemon) - before < 100e6, f"{peak_memory(daemon) - before} bytes more")
+    # Each of these is built, with 15 MB, and only then refused for its cycle.
+    large = saga(bank, "g", *["/in"] * 300, branch_headers={"A": "x" * 50_000},
+                 custom_data='{"concurrent": true, "orders": {"0": [1], "1": [0]}}')
+    with ThreadPoolExecutor(16) as pool:
+        answers = list(pool.map(lambda _: ask(daemon, "POST", "submit", large), range(16)))
+    require({500} <= {status for status, _ in answers} <= {500, 503}, answers)
+    require(peak_memory(daemon) - before < 700e6, f"{peak_memory(daemon) - before} bytes more")
+
+
+def check_old_large_tcc(daemon, bank):
+    """Its branches pass as one output, so it needs higher limits."""
+    job = daemon.get("/v1/jobs?key=dtm/large")["jobs"][0]["id"]
+    same(ask(daemon, "POST", "submit", {"gid": "large", "trans_type": "tcc"})[0], 200)
+    wait_for_state(daemon, job, "parked")
+    require_in("output_too_big", str(daemon.get(f"/v1/jobs/{job}")))
+    daemon.stop()
+    with (daemon.place / "stepd.toml").open("a", encoding="utf-8") as file:
+        file.write("[limits]\nargs_bytes_max = 2097152\noutput_bytes_max = 2097152\n")
+    daemon.start()
+    daemon.stepctl("job", "retry", job)
+    wait_for_status(daemon, "large", "succeed")
+    same([(asked["branch_id"], len(body)) for _, asked, _, body in bank.calls
+          if asked["gid"] == "large"], [("02", 600_000), ("01", 600_000)])
 
 
 @case("DTM transactions that release a7f0a74 has begun finish with their branch ids",
@@ -338,6 +404,7 @@ def _(daemon):
     daemon.start()
 
     job = daemon.get("/v1/jobs?key=dtm/xa")["jobs"][0]["id"]
+    shown = daemon.get(f"/v1/jobs/{job}")
     require_in("use DTM's abort", daemon.stepctl("job", "cancel", job, check=False).stderr)
     flow = {"gid": "flow", "trans_type": "workflow"}
     same(len(ask(daemon, "POST", "prepareWorkflow", flow)[1]["progresses"]), 1)
@@ -364,8 +431,12 @@ def _(daemon):
     same(status_of(daemon, "flow"), "succeed")
     same([row["status"] for row in ask(daemon, "GET", "query?gid=half")[1]["branches"]],
          ["prepared", "succeed"] * 2)
-    require("old-secret" in str([dict(each) for each in bank.headers]), "the header is lost")
-    require("old-secret" not in daemon.stepctl("job", "export").stdout, "the header is shown")
+    check_old_large_tcc(daemon, bank)
+    same({asked["gid"] for (_, asked, _, _), headers in zip(bank.calls, bank.headers)
+          if headers["Token"] == "old-secret"}, {"saga", "tcc", "half", "xa"})
+    export = daemon.stepctl("job", "export").stdout
+    records = [base64.b64decode(json.loads(line)["record"]) for line in export.splitlines()[:-1]]
+    require("old-secret" not in str([shown, export, records]), "the header is shown")
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@
 
 /// The `branch_headers` of DTM transactions may hold tokens, so their values are never shown or
 /// exported (Y1). Wherever they are stored, they are the `headers` of an object named `manner`
-/// that has a `gid`.
+/// that has a `gid`. Release a7f0a74 has wrapped that of `dtm.finish` in `$literal`.
 namespace stepd::http {
 
 inline constexpr std::string_view hidden_header = "(hidden)";
@@ -22,7 +22,9 @@ inline bool hide_branch_headers(boost::json::value& value) {
   if (object == nullptr) return false;
   bool has_hidden = false;
   for (auto& field : *object) {
-    auto* const manner = field.key() == "manner" ? field.value().if_object() : nullptr;
+    auto* manner = field.key() == "manner" ? field.value().if_object() : nullptr;
+    auto* const literal = manner != nullptr ? manner->if_contains("$literal") : nullptr;
+    if (literal != nullptr) manner = literal->if_object();
     auto* const headers =
         manner != nullptr && manner->contains("gid") ? manner->if_contains("headers") : nullptr;
     if (headers == nullptr || !headers->is_object()) {
