@@ -6,6 +6,7 @@
 #include "host/model/names.hpp"
 #include "host/model/shared_catalogue.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/dtm_verbs.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/rules.hpp"
 #include "host/text/json_cursor.hpp"
@@ -149,6 +150,9 @@ class StepReason {
                     "waiting for the next message with correlation id \"" +
                         job_.definition->message->correlation + "\"" + timeout_in_words(),
                     until);
+    }
+    if (wait.takes_event && is_dtm_transaction(*job_.definition)) {
+      return reason("waiting_for_event", "waiting for the DTM client to submit or abort", until);
     }
     if (wait.takes_event) {
       return reason("waiting_for_event",

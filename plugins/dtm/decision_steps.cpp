@@ -45,6 +45,15 @@ struct Taken {
   return "dtm/" + std::string(context.job_id());
 }
 
+/// Anyone may send an event with this key. One that cannot be read says nothing.
+[[nodiscard]] Word word_in(std::string_view event) {
+  try {
+    return stepd::detail::event_in<Word>(event).data;
+  } catch (const stepd::BadValue&) {
+    return {};
+  }
+}
+
 /// Adds the ended waits for `key`. Unlike Context::wait_for, it never suspends.
 [[nodiscard]] Taken with_events(Taken taken, stepd::Context& context, const std::string& key) {
   for (std::uint32_t index = 0;; ++index, ++taken.waits) {
@@ -53,7 +62,7 @@ struct Taken {
                                                    stepd::borrowed(key), index, &text);
     if (status == STEPD_TIMED_OUT) continue;
     if (!stepd::detail::granted(status, "how a wait ended")) return taken;
-    Word word = stepd::detail::event_in<Word>(stepd::text_of(text)).data;
+    Word word = word_in(stepd::text_of(text));
     if (word.forward) {
       taken.decision = std::move(word);
     } else if (word.branch) {

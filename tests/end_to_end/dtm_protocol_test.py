@@ -140,6 +140,24 @@ def cancel_after_submit(scene):
          (["01 confirm"], "succeed", None))
 
 
+def stray_events(scene):
+    daemon = scene.daemon
+    tcc = scene.transaction("tcc", "a", timeout_to_fail=HOUR)
+    scene.expect("success", "prepare", tcc)
+    job = scene.job(tcc)
+    wait_for_state(daemon, job, "waiting")
+    why = daemon.stepctl("job", "why", job).stdout
+    same(("submit or abort" in why, "event send" in why), (True, False))
+    for data in ("null", '{"forward": "yes"}', '{"branch": 7}'):
+        daemon.stepctl("event", "send", f"dtm/{job}", "--data", data)
+    scene.register(tcc, "01")
+
+    scene.expect("success", "abort", tcc)
+
+    scene.reaches(tcc, "failed")
+    same(scene.heard(tcc), ["01 cancel"])
+
+
 def parked(scene):
     daemon = scene.daemon
     scene.answers = {"Cancel": "error"}
@@ -161,7 +179,7 @@ def parked(scene):
 @case("Y2: DTM's HTTP details hold and stepd's verbs are safe on its jobs", plugins=("dtm",))
 def _(daemon):
     run_checks(daemon, HttpWire(), [http_participants, json_rpc, verbs, cancel_after_submit,
-                                    parked])
+                                    stray_events, parked])
 
 
 def pages_of(daemon, call, field, position=""):
