@@ -154,7 +154,7 @@ def _(daemon):
     daemon.start()
 
     wait_for_state(daemon, waiting, "succeeded")
-    require_in("lost", json.dumps(daemon.journal(killing)))
+    wait_for("the call is lost", lambda: "lost" in json.dumps(daemon.journal(killing)))
     _, killer = daemon.get(f"/v1/jobs/{killing}")["steps"]
     require(killer["attempts"] == 0, f"the death of stepd is charged: {killer}")
 
