@@ -11,6 +11,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -24,6 +25,7 @@ TIDY = "clang-tidy-22"  # Debian's usual one cannot read the ranges of libstdc++
 SDK_FLAGS = ["-std=c++20", f"-I{TREE}", f"-I{TREE}/sdk/include",
              "-isystem/usr/include/postgresql", "-isystem/usr/include/mariadb",
              "-isystem/usr/include/libmongoc-1.0", "-isystem/usr/include/libbson-1.0"]
+NEEDS_PROTOC = TREE / "tools/bench/connectors/grpc.cpp"
 MUST_NOT_COMPILE = TREE / "tests/sdk/refused"
 # The analyzer takes minutes over one file of tests.
 CHECKS = "-clang-analyzer-*"
@@ -47,7 +49,17 @@ def units_in(build: Path) -> list[Unit]:
     return units
 
 
-def units_for(files: set[Path], built: list[Unit]) -> list[Unit]:
+def protoc_headers(build: Path) -> Path:
+    """Generates the headers of the remote protocol, which no default target needs."""
+    folder = build / "tidy"
+    folder.mkdir(exist_ok=True)
+    subprocess.run(["protoc", f"--cpp_out={folder}", f"--grpc_out={folder}",
+                    f"--plugin=protoc-gen-grpc={shutil.which('grpc_cpp_plugin')}",
+                    f"-I{TREE / 'plugins/remote'}", "remote.proto"], check=True)
+    return folder
+
+
+def units_for(files: set[Path], built: list[Unit], build: Path) -> list[Unit]:
     """Units that together contain or include each of the files."""
     left = set(files)
     units = []
@@ -63,6 +75,8 @@ def units_for(files: set[Path], built: list[Unit]) -> list[Unit]:
     for file in sorted(left):
         if file.suffix == ".hpp":
             headers.setdefault(file.parent, []).append(file)
+        elif file == NEEDS_PROTOC:
+            units.append(([file], [*SDK_FLAGS, f"-isystem{protoc_headers(build)}"]))
         elif file.parent != MUST_NOT_COMPILE:
             units.append(([file], SDK_FLAGS))
     return units + [(own, by_folder.get(folder, SDK_FLAGS)) for folder, own in headers.items()]
@@ -103,7 +117,7 @@ def main(build: str, base: str = BASE) -> int:
         return SKIPPED
     lines = {TREE / name: numbers
              for name, numbers in NewCode(TREE, base).lines((".cpp", ".hpp")).items()}
-    units = units_for(set(lines), units_in(Path(build)))
+    units = units_for(set(lines), units_in(Path(build)), Path(build).resolve())
     with ThreadPoolExecutor(os.cpu_count()) as threads:
         found = "".join(threads.map(lambda unit: findings(unit, lines), units))
     print(found or f"tidy: nothing is found in the new lines of {len(lines)} files")

@@ -29,7 +29,7 @@ std::optional<engine::Duration> wait_of(const Query& query) {
   const auto given = query.one("wait");
   if (!given) return std::nullopt;
   const auto span = text::parse_span(*given);
-  if (span && *span <= std::chrono::minutes(10)) return *span;
+  if (span && *span <= std::chrono::minutes(10)) return span;
   refuse(
       400, "bad_parameter",
       "the parameter wait is \"" + *given + "\"; it must be a duration of up to 10m, such as 30s");

@@ -328,6 +328,7 @@ std::shared_ptr<const engine::Catalogue> PluginRegistry::catalogue() const {
 std::vector<PluginLine> PluginRegistry::lines() const {
   const std::shared_lock lock(readers_);
   std::vector<PluginLine> all;
+  all.reserve(loaded_.size() + earlier_.size() + refused_.size());
   for (const auto& [id, build] : loaded_) all.push_back(with_described(build->line));
   for (const Earlier& earlier : earlier_) all.push_back(with_described(earlier.build->line));
   for (const auto& [file, line] : refused_) all.push_back(line);

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from case import (
-    SETTLED, case, main, require, require_in, require_sqlite, step, submit, wait_for,
+    SETTLED, case, main, require, require_sqlite, step, submit, wait_for,
     wait_for_state,
 )
 

@@ -42,6 +42,7 @@ class BackgroundProgram {
     std::vector<char*> arguments;
     for (const std::string& one : plan.command) arguments.push_back(const_cast<char*>(one.c_str()));
     arguments.push_back(nullptr);
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): tests start servers from one thread
     const passwd* const nobody = geteuid() == 0 && !plan.stays_root ? getpwnam("nobody") : nullptr;
     const pid_t parent = getpid();
     pid_ = fork();
