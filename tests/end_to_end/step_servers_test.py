@@ -204,6 +204,9 @@ def check_changes(daemon, first):
         deployed.append(version("shop.one", undone=undone))
         wait_for_state(daemon, old, "cancelled")
         require(undone == [True], undone)
+        # The compensation may have been retried before the new description was fetched.
+        wait_for("it is a saga step",
+                 lambda: daemon.get("/v1/step-types/shop.one")["kind"] == "saga")
 
         # Like any plugin without its file, it executes nothing and still compensates.
         last = start(daemon, step("it", "shop.one"), step("stay", "absent.step"))
