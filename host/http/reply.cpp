@@ -1,8 +1,6 @@
 #include "host/http/reply.hpp"
 
-#include <condition_variable>
 #include <exception>
-#include <mutex>
 #include <utility>
 
 namespace stepd::http {
@@ -54,31 +52,6 @@ Answer ending_with(const Work& work, Ending ending) {
     answer = ending.recover();
   }
   return concluded(std::move(answer), std::move(ending));
-}
-
-Reply await_reply(Answer answer) {
-  struct Signal {
-    std::mutex mutex;
-    std::condition_variable changed;
-    bool is_woken = false;
-  };
-  const auto signal = std::make_shared<Signal>();  // with every copy of the waker
-  const Waker wake = [signal] {
-    const std::scoped_lock lock(signal->mutex);
-    signal->is_woken = true;
-    signal->changed.notify_one();
-  };
-  while (const auto* later = std::get_if<Later>(&answer)) {
-    if (auto next = later->pending->poll({.wake = wake})) {
-      answer = *std::move(next);
-      continue;
-    }
-    const std::chrono::milliseconds patience = later->pending->patience();
-    std::unique_lock lock(signal->mutex);
-    signal->changed.wait_for(lock, patience, [&] { return signal->is_woken; });
-    signal->is_woken = false;
-  }
-  return std::get<Reply>(std::move(answer));
 }
 
 }  // namespace stepd::http

@@ -106,7 +106,4 @@ struct Ending {
 };
 [[nodiscard]] Answer ending_with(const Work& work, Ending ending);
 
-/// Waits on the calling thread until the answer, a Reply or a Later, has become a Reply.
-[[nodiscard]] Reply await_reply(Answer answer);
-
 }  // namespace stepd::http

@@ -227,6 +227,16 @@ def _(daemon):
     require(daemon.stop() == 0, f"it did not end in order with {len(idle)} idle connections")
 
 
+@case("X45: a low limit of open files lowers connections_max with a warning")
+def _(daemon):
+    daemon.command = ["prlimit", "--nofile=2000", *daemon.command]
+    daemon.start()
+
+    limit = metric(daemon, "connections_limit")
+    require(256 < limit < 2000, limit)
+    require_in(f"connections_max lowered to={limit} ", daemon.log.read_text("utf-8"))
+
+
 @case("X45: slow uploads and unread downloads keep no other request out")
 def _(daemon):
     daemon.start()

@@ -169,6 +169,20 @@ def _(daemon):
         require_in(words, ask(daemon, path, status=400)["detail"])
 
 
+@case("R6: a list shows the error of a retrying job and an export takes a prefix")
+def _(daemon):
+    daemon.start()
+    run(daemon, "ship order", "succeeded", step("it", "demo.noop"))
+    run(daemon, "charge", "waiting",
+        step("it", "demo.flaky", {"failures": 1}, retry={"initial": "1h", "max": "1h"}))
+
+    line, = listed(daemon, "jobs?name=charge")
+    same((line["waits_code"], line["error"]["code"], line["error"]["step"]),
+         ("retrying", "flaky", "it"))
+    exported = daemon.stepctl("job", "export", "--prefix", "ship").stdout.splitlines()
+    same([json.loads(each)["job"]["name"] for each in exported[:-1]], ["ship order"])
+
+
 @case("R5: quick figures of a large store come from a summary that is renewed")
 def _(daemon):
     daemon.start()
