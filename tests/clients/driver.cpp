@@ -273,7 +273,8 @@ int main() try {
   for (std::string line; std::getline(std::cin, line);) {
     json::object reply;
     try {
-      json::value result = application.perform(json::parse(line).as_object());
+      json::value result =
+          application.perform(json::parse(line, {}, {.max_depth = 200}).as_object());
       reply["result"] = std::move(result);
     } catch (const client::Error& error) {
       reply = reply_to(error);

@@ -118,6 +118,16 @@ inline constexpr std::size_t transaction_output_max = std::size_t{64} << 10U;
 
 [[nodiscard]] inline std::string output_text(const boost::json::value& output) {
   std::string text = text_of(output);
+  // stepd would refuse these only after the commit. Its request adds the hundredth level.
+  boost::json::parse_options options;
+  options.max_depth = 99;
+  boost::system::error_code error;
+  static_cast<void>(boost::json::parse(text, error, {}, options));
+  if (error) {
+    throw Refused(Refusal::own("not_json",
+                               "the output of a transaction nests deeper than 99 levels, or has a "
+                               "string that is not UTF-8"));
+  }
   if (text.size() <= transaction_output_max) return text;
   throw Refused(Refusal::own(
       "output_too_large",
