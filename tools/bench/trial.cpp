@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <future>
 #include <stdexcept>
 #include <thread>
 #include <utility>
@@ -82,10 +83,10 @@ double submit_all(const std::filesystem::path& socket, const Submits& submits) {
   std::atomic<std::size_t> refused{0};
   const auto begin = Clock::now();
   {
-    std::vector<std::jthread> senders;
+    std::vector<std::future<void>> senders;
     senders.reserve(submits.connections);
     for (std::size_t each = 0; each < submits.connections; ++each) {
-      senders.emplace_back([&] {
+      senders.push_back(std::async(std::launch::async, [&] {
         SocketClient client(socket);
         while (next.fetch_add(1) < submits.requests) {
           const auto answer =
@@ -93,8 +94,9 @@ double submit_all(const std::filesystem::path& socket, const Submits& submits) {
                        : client.ask("POST", "/v1/jobs", body);
           if (answer.status != (is_batch ? 200 : 201)) refused.fetch_add(1);
         }
-      });
+      }));
     }
+    for (std::future<void>& sender : senders) sender.get();
   }
   if (refused != 0) throw std::runtime_error("a submit was refused");
   return seconds_since(begin);
