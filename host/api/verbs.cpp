@@ -27,9 +27,7 @@ using engine::Verb;
 /// step is paused or busy (Y2).
 bool has_unseen_dtm_submit(const Scope& scope, const engine::LoadedJob& job) {
   constexpr std::size_t events_max = 1000;  // above the branches that it may have
-  if ((job.name != "dtm.tcc" && job.name != "dtm.xa") || engine::is_settled(job.head.word)) {
-    return false;
-  }
+  if (!engine::is_dtm_two_phase(job.name) || engine::is_settled(job.head.word)) return false;
   const std::string key = std::string(engine::dtm_key_prefix) + engine::to_text(job.id);
   const std::string decision = key + "/decision";
   const storage::EventFilter filter{.tenant = job.tenant, .key = key, .kept_only = true};
@@ -40,16 +38,21 @@ bool has_unseen_dtm_submit(const Scope& scope, const engine::LoadedJob& job) {
 }
 
 engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb& verb) {
-  const bool turns_back = verb.kind == Verb::Kind::cancel || verb.kind == Verb::Kind::abandon;
-  if (turns_back && has_unseen_dtm_submit(scope, job)) {
-    return engine::Refused{.message = "job " + engine::to_text(job.id) + " " +
-                                      std::string(engine::dtm_must_confirm)};
-  }
+  if (auto refused = refusal_for_dtm_submit(scope, job, verb)) return *std::move(refused);
   if (auto problem = output_problem(scope, job, verb)) throw Refusal(*std::move(problem));
   return scope.host.act(job.id, verb.latest ? with_latest_workflow(scope, job, verb) : verb);
 }
 
 }  // namespace
+
+std::optional<engine::Refused> refusal_for_dtm_submit(const Scope& scope,
+                                                      const engine::LoadedJob& job,
+                                                      const Verb& verb) {
+  const bool turns_back = verb.kind == Verb::Kind::cancel || verb.kind == Verb::Kind::abandon;
+  if (!turns_back || !has_unseen_dtm_submit(scope, job)) return std::nullopt;
+  return engine::Refused{.message = "job " + engine::to_text(job.id) + " " +
+                                    std::string(engine::dtm_must_confirm)};
+}
 
 Problem problem_of(const runtime::Host& host, const engine::Refused& refused) {
   const auto problem = [&refused](int status, std::string code) {

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <boost/json.hpp>
+#include <set>
 #include <utility>
 
 #include "host/api/definitions/named_jobs.hpp"
@@ -10,6 +11,7 @@
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/dtm_verbs.hpp"
 
 namespace stepd::http {
 namespace {
@@ -35,20 +37,28 @@ Verb verb_of(const Scope& scope, const JsonBody& body) {
   return verb_in(scope, body, engine::parse_verb(name).value());
 }
 
+struct Matches {
+  std::vector<JobId> jobs;
+  std::set<JobId> two_phase;  // DTM's TCC and XA transactions among them
+};
+
 /// All jobs that match, at one moment or in a few: what changes meanwhile is found out when each is
 /// asked.
-std::vector<JobId> matching(const Scope& scope, const JobQuery& query) {
-  std::vector<JobId> jobs;
+Matches matching(const Scope& scope, const JobQuery& query) {
+  Matches matches;
   std::optional<JobId> before;
   while (true) {
     const auto page = page_of(scope.host, query, {.before = before, .limit = matches_per_page});
-    for (const ListedJob& job : page.jobs) jobs.push_back(job.line.id);
-    if (jobs.size() > jobs_max) {
+    for (const ListedJob& job : page.jobs) {
+      matches.jobs.push_back(job.line.id);
+      if (engine::is_dtm_two_phase(job.line.name)) matches.two_phase.insert(job.line.id);
+    }
+    if (matches.jobs.size() > jobs_max) {
       refuse(422, "too_many_jobs",
              "more than " + std::to_string(jobs_max) +
                  " jobs match: narrow the filter, by state, name, tag or time");
     }
-    if (page.jobs.size() < matches_per_page && !page.looked_to) return jobs;
+    if (page.jobs.size() < matches_per_page && !page.looked_to) return matches;
     before = page.looked_to ? page.looked_to : page.jobs.back().line.id;
   }
 }
@@ -69,8 +79,8 @@ bool is_of_the_host(engine::Refused::Why why) {
 /// Asks the jobs one handful after the other and writes what each was answered.
 class Asking {
  public:
-  Asking(const Scope& scope, const Verb& verb, JsonWriter& json)
-      : scope_(scope), verb_(verb), json_(json) {}
+  Asking(const Scope& scope, const Verb& verb, const std::set<JobId>& two_phase, JsonWriter& json)
+      : scope_(scope), verb_(verb), two_phase_(two_phase), json_(json) {}
 
   void ask(const std::vector<JobId>& jobs) {
     for (std::size_t at = 0; at < jobs.size() && !host_refuses_; at += verbs_per_commit) {
@@ -103,7 +113,8 @@ class Asking {
       for (const JobId id : jobs) rerun_latest(id);
       return;
     }
-    std::erase_if(jobs, [this](JobId id) { return !may_have_output(id); });
+    std::erase_if(jobs,
+                  [this](JobId id) { return !may_have_output(id) || is_refused_for_dtm(id); });
     const auto verdicts = scope_.host.act_on_each(jobs, verb_);
     for (std::size_t at = 0; at < jobs.size(); ++at) write(jobs[at], verdicts.at(at));
   }
@@ -115,6 +126,13 @@ class Asking {
     const auto problem = job ? output_problem(scope_, *job, verb_) : std::nullopt;
     if (problem) write_refused(id, *problem);
     return !problem;
+  }
+
+  bool is_refused_for_dtm(JobId id) {
+    const auto job = two_phase_.contains(id) ? scope_.host.reader().find(id) : std::nullopt;
+    const auto refused = job ? refusal_for_dtm_submit(scope_, *job, verb_) : std::nullopt;
+    if (refused) write(id, *refused);
+    return refused.has_value();
   }
 
   void write(JobId id, const engine::Verdict& verdict) {
@@ -144,6 +162,7 @@ class Asking {
 
   const Scope& scope_;
   const Verb& verb_;
+  const std::set<JobId>& two_phase_;
   JsonWriter& json_;
   std::size_t accepted_ = 0;
   std::size_t refused_ = 0;
@@ -169,7 +188,7 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
                                 request.tenant, scope.host.now().wall);
   storage::JobFilter& filter = query.filter;
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made
-  std::vector<JobId> jobs = matching(scope, query);
+  auto [jobs, two_phase] = matching(scope, query);
   if (verb.kind == Verb::Kind::rerun && !filter.key.empty()) {
     keep_latest_run(jobs, scope.host.reader(), filter);
   }
@@ -184,7 +203,7 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   json.member("carried_out", expected.has_value());
   json.key("jobs");
   json.begin_array();
-  Asking asking(scope, verb, json);
+  Asking asking(scope, verb, two_phase, json);
   if (expected) asking.ask(jobs);
   json.end_array();
   json.member("accepted", asking.accepted());

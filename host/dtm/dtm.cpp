@@ -59,7 +59,7 @@ DtmResult with_query(const DtmCall& call) {
 }
 
 DtmResult serve_new_gid(const DtmCall&) {
-  return json::object{{"dtm_result", "SUCCESS"}, {"gid", fresh_id()}};
+  return json::object{{"dtm_result", "SUCCESS"}, {"gid", new_dtm_gid()}};
 }
 
 DtmResult serve_version(const DtmCall& call) {

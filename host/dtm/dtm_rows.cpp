@@ -43,7 +43,8 @@ void note_ends(std::vector<Ends>& ends, const Scope& scope, engine::JobId job) {
       if (moved == nullptr) continue;
       Ends& step = ends.at(moved->step);
       const auto* abandoned = std::get_if<engine::Abandoned>(&moved->to);
-      const bool has_failed = abandoned != nullptr && abandoned->error.code == "failure";
+      const bool has_failed = abandoned != nullptr && abandoned->error.code == "failure" &&
+                              abandoned->reason != engine::AbandonReason::turned_back;
       if (!step.acted_at && (has_failed || std::holds_alternative<engine::Succeeded>(moved->to))) {
         step.action = has_failed ? "failed" : "succeed";
         step.acted_at = row.at;

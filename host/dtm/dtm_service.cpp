@@ -226,6 +226,9 @@ DtmOutcome dtm_abort(const Scope& scope, const DtmTransaction& transaction) {
     state = load_dtm_state(scope, *job);
   }
   if (!state || !state->is_two_phase()) return wrong_status(state, "abort");
+  if (transaction.trans_type != "tcc" && transaction.trans_type != "xa") {
+    return dtm_failure("trans_type must be tcc or xa to abort this transaction.");
+  }
   const bool waits = dtm_field(state->job.definition->args.view(), "wait_result") == "true";
   if (state->status() == DtmStatus::prepared) {
     json::object decision{{"forward", false}};

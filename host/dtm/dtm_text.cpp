@@ -4,6 +4,10 @@
 #include <Poco/Base64Encoder.h>
 
 #include <algorithm>
+#include <array>
+#include <bit>
+#include <boost/uuid/random_generator.hpp>
+#include <cstdint>
 #include <iterator>
 #include <sstream>
 
@@ -45,6 +49,19 @@ std::string_view dtm_literal(std::string_view json) {
 std::string dtm_ending_in_failure(std::string message) {
   if (!message.ends_with(" FAILURE")) message += " FAILURE";
   return message;
+}
+
+std::string new_dtm_gid() {
+  constexpr std::string_view digits = "23456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
+  constexpr int digits_per_half = 11;
+  std::string gid;
+  for (auto half :
+       std::bit_cast<std::array<std::uint64_t, 2>>(boost::uuids::random_generator()())) {
+    for (int place = 0; place < digits_per_half; ++place, half /= digits.size()) {
+      gid += digits[half % digits.size()];
+    }
+  }
+  return gid;
 }
 
 std::string dtm_base64(std::string_view bytes) {

@@ -29,6 +29,9 @@ namespace stepd::http {
 void put_dtm_payload(boost::json::object& object, std::string_view bytes);
 [[nodiscard]] std::string dtm_payload(const boost::json::object& object);
 
+/// A random UUID in 22 letters and digits, which is the length that DTM's users have room for.
+[[nodiscard]] std::string new_dtm_gid();
+
 /// Stands for a text that is too long or unfit for a name.
 [[nodiscard]] std::string dtm_digest(std::string_view text);
 

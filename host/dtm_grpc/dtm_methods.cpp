@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "host/api/damage.hpp"
-#include "host/api/json_body.hpp"
 #include "host/dtm/dtm_mount.hpp"
+#include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_topics.hpp"
 #include "host/dtm/dtm_wait.hpp"
 #include "host/dtm_grpc/dtm_messages.hpp"
@@ -53,7 +53,7 @@ Reply reply_to_exception(runtime::Host& host, Code refusal) {
 }
 
 Answer new_gid(const Scope&, const Request&) {
-  return reply_with(Code::ok, encode_gid_reply(http::fresh_id()));
+  return reply_with(Code::ok, encode_gid_reply(http::new_dtm_gid()));
 }
 
 template <DtmOutcome (*call)(const Scope&, const http::DtmTransaction&)>

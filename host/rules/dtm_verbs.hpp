@@ -25,6 +25,10 @@ inline constexpr std::string_view dtm_must_confirm =
   return is_dtm_key(job.key) && job.name.starts_with("dtm.");
 }
 
+[[nodiscard]] inline bool is_dtm_two_phase(std::string_view job_name) {
+  return job_name == "dtm.tcc" || job_name == "dtm.xa";
+}
+
 /// Why the verb is refused, as the predicate of a sentence about the job; empty if it is not.
 [[nodiscard]] inline std::string_view dtm_objection(const JobState& job, const Verb& verb) {
   using Kind = Verb::Kind;
@@ -34,7 +38,7 @@ inline constexpr std::string_view dtm_must_confirm =
     return "is a DTM transaction, whose participants ignore a repeated gid; submit it under a "
            "new gid";
   }
-  if (definition.name != "dtm.tcc" && definition.name != "dtm.xa") return {};
+  if (!is_dtm_two_phase(definition.name)) return {};
   if (verb.kind == Kind::undo) return "is a TCC or XA transaction, whose decision is final";
   if (verb.kind == Kind::resolve && !job.settled) {
     return "is a TCC or XA transaction whose branches would not be called; retry it, or call them "

@@ -23,7 +23,7 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::size_t body_bytes_max = std::size_t{1} << 20U;
+constexpr std::size_t body_bytes_max = std::size_t{16} << 20U;
 constexpr std::size_t shown_bytes_max = 500;
 constexpr std::size_t reason_bytes_max = 8000;
 constexpr int redirects_max = 10;
@@ -264,6 +264,10 @@ Heard send(const stepd::Context& context, const Sent& sent) {
   };
   try {
     auto [head, body, is_cut] = follow_redirects(context, sent);
+    // The part that was not read may say FAILURE.
+    if (head.status == 200 && (is_cut || head.cut)) {
+      return silent("the response is too large to be read: answer with at most 16 MiB");
+    }
     std::string words = subject_of(sent.url) + " answered " + std::to_string(head.status) + " " +
                         showable(body, shown_bytes_max, sent.headers);
     return {.status = head.status, .body = std::move(body), .words = std::move(words)};

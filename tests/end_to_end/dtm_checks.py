@@ -22,7 +22,7 @@ def hurry(scene, transaction, status):
 @check
 def saga_in_order(scene):
     gids = {scene.expect("success", "newGid", {}).body["gid"] for _ in range(2)}
-    same(len(gids), 2)
+    same([(len(gid), gid.isalnum()) for gid in gids], [(22, True)] * 2)
     saga = scene.transaction("saga", "a", "Out", "In", wait_result=True, concurrent=True,
                              branch_headers={"X-Shop": "north"}, retry_interval=HOUR)
     saga["gid"] += "é" * (128 - len(saga["gid"])) if scene.wire.name == "http" else ""
@@ -108,6 +108,13 @@ def saga_concurrent(scene):
     same((sorted(heard[:2]), heard[2:4], sorted(heard[4:])),
          (["01 action", "02 action"], ["03 action", "03 compensate"],
           ["01 compensate", "02 compensate"]))
+
+    scene.answers = {"Busy": "ongoing", "No": ["error", "failure"]}
+    saga = scene.transaction("saga", "b", "Busy", "No", wait_result=True, retry_interval=HOUR,
+                             custom_data='{"concurrent": true}')
+    scene.expect("failure", "submit", saga)
+    hurry(scene, saga, "failed")
+    same([status for _, op, status in scene.rows(saga) if op == "action"], ["prepared", "failed"])
 
 
 @check

@@ -52,6 +52,10 @@ def http_participants(scene):
     same(sum(path == "/loop" for path, *_ in bank.calls), 10)
     refused = scene.expect("failure", "submit", saga(bank, "no", "/no", wait_result=True))
     same(refused.message, f"url:{bank.at('/no')} return failed: 余额不足 FAILURE")
+    for megabytes, kind in ((2, "failure"), (17, "error")):
+        bank.answers["/long"] = [(200, "x" * (megabytes << 20) + "FAILURE")]
+        scene.expect(kind, "submit", saga(bank, f"long-{kind}", "/long", trans_type="msg",
+                                          wait_result=True, request_timeout=60))
     calls = len(bank.calls)
     bare = [{"action": bank.at("/a.B/C").removeprefix("http://")}]
     scene.expect("error", "submit", saga(bank, "bare", "/", trans_type="msg", wait_result=True),
@@ -119,22 +123,41 @@ def verbs(scene):
     same(scene.rows(done), [("01", "compensate", "succeed"), ("01", "action", "succeed")])
 
 
-def cancel_after_submit(scene):
-    """The job is paused, so its step has not seen the submit."""
-    daemon = scene.daemon
-    tcc = scene.transaction("tcc", "a", timeout_to_fail=HOUR)
+def paused_tcc(scene, name):
+    """Its step does not see a submit."""
+    tcc = scene.transaction("tcc", name, timeout_to_fail=HOUR)
     scene.expect("success", "prepare", tcc)
     job = scene.job(tcc)
-    wait_for_state(daemon, job, "waiting")
-    daemon.stepctl("job", "pause", job)
+    wait_for_state(scene.daemon, job, "waiting")
+    scene.daemon.stepctl("job", "pause", job)
     scene.register(tcc, "01")
+    return tcc, job
+
+
+def cancel_after_submit(scene):
+    daemon = scene.daemon
+    (tcc, job), (undecided, _) = paused_tcc(scene, "a-1"), paused_tcc(scene, "a-2")
     scene.expect("success", "submit", tcc)
 
-    for words in (("cancel", job), ("abandon", job, "branches", "--reason", "why")):
-        require_in("must be confirmed", daemon.stepctl("job", *words, check=False).stderr)
-    daemon.stepctl("job", "cancel", "--key", f"dtm/{tcc['gid']}", "--yes")
+    for words in (("cancel", job), ("abandon", job, "branches", "--reason", "why"),
+                  ("cancel", "--prefix", f"dtm/{tcc['gid'][:-1]}", "--yes")):
+        done = daemon.stepctl("job", *words, check=False)
+        require_in("must be confirmed", done.stdout + done.stderr)
+    daemon.stepctl("job", "resume", job)
 
-    wait_for_state(daemon, job, "cancelled")
+    wait_for_state(daemon, job, "succeeded")
+    scene.reaches(undecided, "failed")
+    same((scene.heard(tcc), scene.heard(undecided)), (["01 confirm"], ["01 cancel"]))
+
+
+def cancel_races_submit(scene):
+    """The cancel does not notice a decision under another id, like one that is stored just then."""
+    tcc, job = paused_tcc(scene, "a")
+    scene.daemon.stepctl("event", "send", f"dtm/{job}", "--data", '{"forward": true}')
+
+    scene.daemon.stepctl("job", "cancel", job)
+
+    wait_for_state(scene.daemon, job, "cancelled")
     facts = scene.facts(tcc)
     same((scene.heard(tcc), facts["status"], facts.get("rollback_reason")),
          (["01 confirm"], "succeed", None))
@@ -152,6 +175,7 @@ def stray_events(scene):
         daemon.stepctl("event", "send", f"dtm/{job}", "--data", data)
     scene.register(tcc, "01")
 
+    scene.expect("failure", "abort", tcc, trans_type="msg")
     scene.expect("success", "abort", tcc)
 
     scene.reaches(tcc, "failed")
@@ -179,7 +203,7 @@ def parked(scene):
 @case("Y2: DTM's HTTP details hold and stepd's verbs are safe on its jobs", plugins=("dtm",))
 def _(daemon):
     run_checks(daemon, HttpWire(), [http_participants, json_rpc, verbs, cancel_after_submit,
-                                    stray_events, parked])
+                                    cancel_races_submit, stray_events, parked])
 
 
 def pages_of(daemon, call, field, position=""):
@@ -428,8 +452,10 @@ def _(daemon):
     same(len(ask(daemon, "POST", "prepareWorkflow", flow)[1]["progresses"]), 1)
     wait_for("the workflow is resumed", lambda: ("/resume", "pay order") in bank.heard())
     for name, body in (
-            ("registerBranch", branch(bank, "tcc", "03")), ("abort", {"gid": "xa"}),
-            ("submit", {"gid": "tcc", "trans_type": "tcc"}), ("abort", {"gid": "aborted"}),
+            ("registerBranch", branch(bank, "tcc", "03")),
+            ("abort", {"gid": "xa", "trans_type": "xa"}),
+            ("submit", {"gid": "tcc", "trans_type": "tcc"}),
+            ("abort", {"gid": "aborted", "trans_type": "msg"}),
             ("submit", {"gid": "prepared", "trans_type": "msg", "branch_headers": {"Late": "1"}}),
             ("submit", flow | {"req_extra": {"status": "succeed"}}),
             ("submit", saga(bank, "new", trans_type="msg", steps=[{"action": "topic://orders"}],
