@@ -122,7 +122,8 @@ JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
   const auto named = std::ranges::count_if(words, is_told_late);
   const bool tells_apart = named > 0 && named < std::ssize(told_late);
   if (tells_apart) std::ranges::copy(told_late, std::back_inserter(query.filter.words));
-  const bool sifts = tells_apart || query.needs_definition() || !query.prefix.empty();
+  const bool sifts =
+      tells_apart || query.needs_definition() || !query.prefix.empty() || query.unsettled_at;
   JobPage page;
   for (std::size_t examined = 0; page.jobs.size() < asked.limit;) {
     const std::size_t open = asked.limit - page.jobs.size();
@@ -130,8 +131,7 @@ JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
     const storage::FoundJobs found = next_lines(
         host.reader(), query, {.before = asked.before, .limit = wanted}, examined_max - examined);
     for (const storage::JobLine& line : found.lines) {
-      if (!query.has_prefix(line) || !has_fitting_definition(host.reader(), query, line.id))
-        continue;
+      if (!query.fits(line) || !has_fitting_definition(host.reader(), query, line.id)) continue;
       ListedJob job{.line = line};
       const bool looks = (asked.explained && has_explanation(line.head)) ||
                          (tells_apart && is_told_late(line.head.word));

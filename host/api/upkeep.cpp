@@ -90,6 +90,11 @@ Answer examine_host(const Scope& scope, Request&) {
     json.member("state", name_of(finding.state));
     json.member("fact", finding.fact);
     json.member_or_null("remedy", finding.remedy);
+    json.member("code", finding.code);
+    json.key("values");
+    json.begin_object();
+    for (const auto& [name, value] : finding.values) json.member(name, value);
+    json.end_object();
     json.end_object();
   }
   json.end_array();

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <fstream>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,6 +20,8 @@ struct Finding {
   State state = State::ok;
   std::string fact{};
   std::string remedy{};
+  std::string code{};                           // of its kind
+  std::map<std::string, std::string> values{};  // that the fact and the remedy name
 };
 [[nodiscard]] std::string_view name_of(Finding::State state);
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "host/daemon/finding_texts.hpp"
 #include "host/daemon/jobless_ports.hpp"
 #include "host/model/database.hpp"
 #include "host/rules/why.hpp"
@@ -14,8 +15,6 @@
 
 namespace stepd::daemon {
 namespace {
-
-using Verdict = http::Finding::State;
 
 constexpr std::chrono::seconds connections_checked_within{10};
 constexpr std::size_t checks_at_a_time = 16;
@@ -30,12 +29,12 @@ struct Endpoint {
   std::string step_type;
   bool has_only_outbox = false;
 
-  [[nodiscard]] http::Finding finding(Verdict state, const std::string& fact,
-                                      std::string remedy = {}) const {
-    return {kind + "s", state, name + " (tenant " + tenant + "): " + fact, std::move(remedy)};
-  }
-  [[nodiscard]] std::string section() const {
-    return "[" + kind + "." + text::in_quotes(table) + "]";
+  [[nodiscard]] http::Finding finding(const FindingText& text, FindingValues values = {}) const {
+    values.insert({{"name", name},
+                   {"tenant", tenant},
+                   {"driver", driver},
+                   {"section", "[" + kind + "." + text::in_quotes(table) + "]"}});
+    return finding_of(kind + "s", text, std::move(values));
   }
 };
 
@@ -85,14 +84,8 @@ bool has_plugin(const engine::Catalogue& catalogue, const std::string& driver) {
 }
 
 http::Finding without_step_type(const Endpoint& endpoint, const engine::Catalogue& catalogue) {
-  if (has_plugin(catalogue, endpoint.driver)) {
-    return endpoint.finding(Verdict::warning,
-                            "not checked, because its plugin has no step " + endpoint.step_type,
-                            "upgrade the plugin " + endpoint.driver);
-  }
-  return endpoint.finding(
-      Verdict::fault, "the plugin " + endpoint.driver + " is not loaded",
-      "put it into the plugins folder, or correct the driver in " + endpoint.section());
+  if (!has_plugin(catalogue, endpoint.driver)) return endpoint.finding(found::driver_missing);
+  return endpoint.finding(found::driver_outdated, {{"type", endpoint.step_type}});
 }
 
 std::string text_in_output(const engine::Outcome& outcome, std::string_view name) {
@@ -104,29 +97,25 @@ std::string text_in_output(const engine::Outcome& outcome, std::string_view name
 
 http::Finding finding_from(const Endpoint& endpoint,
                            const std::optional<engine::Outcome>& outcome) {
-  const std::string remedy = "check the server and " + endpoint.section();
   if (!outcome) {
+    return endpoint.finding(found::connection_silent,
+                            {{"seconds", std::to_string(connections_checked_within.count())}});
+  }
+  if (outcome->retry_after || outcome->kind != engine::OutcomeKind::succeeded) {
     return endpoint.finding(
-        Verdict::fault,
-        "no answer within " + std::to_string(connections_checked_within.count()) + " s", remedy);
-  }
-  if (outcome->retry_after) {
-    return endpoint.finding(Verdict::warning, "not checked: " + engine::in_words(outcome->error),
-                            "run the doctor again; if that does not help, " + remedy);
-  }
-  if (outcome->kind != engine::OutcomeKind::succeeded) {
-    return endpoint.finding(Verdict::fault, engine::in_words(outcome->error), remedy);
+        outcome->retry_after ? found::connection_busy : found::connection_failed,
+        {{"error", engine::in_words(outcome->error)}});
   }
   const std::string problem = text_in_output(*outcome, "problem");
   if (problem.empty()) {
     const std::string server = text_in_output(*outcome, "server");
-    return endpoint.finding(Verdict::ok, server.empty() ? "connected" : server + ", tables ready");
+    if (server.empty()) return endpoint.finding(found::broker_ready);
+    return endpoint.finding(found::database_ready, {{"server", server}});
   }
-  if (endpoint.has_only_outbox && text_in_output(*outcome, "table") == "missing") {
-    return endpoint.finding(Verdict::warning, problem,
-                            "create it before you use transactions; the outbox does not need it");
-  }
-  return endpoint.finding(Verdict::fault, problem, remedy);
+  const bool is_harmless =
+      endpoint.has_only_outbox && text_in_output(*outcome, "table") == "missing";
+  return endpoint.finding(is_harmless ? found::barrier_table_missing : found::connection_failed,
+                          {{"error", problem}});
 }
 
 }  // namespace
@@ -138,7 +127,7 @@ std::vector<http::Finding> ConnectionCheck::findings() {
     if (!database.tenants.empty()) continue;
     const Endpoint any{"database", database.name, database.name, "any", database.driver, {}};
     findings.push_back(has_plugin(*catalogue, database.driver)
-                           ? any.finding(Verdict::ok, "not checked, because it lists no tenants")
+                           ? any.finding(found::database_without_tenants)
                            : without_step_type(any, *catalogue));
   }
   std::vector<Endpoint> called;
@@ -146,8 +135,7 @@ std::vector<http::Finding> ConnectionCheck::findings() {
   for (Endpoint& endpoint : endpoints_of(config_)) {
     const engine::StepType* type = catalogue->find(endpoint.step_type);
     if (type != nullptr && type->elsewhere) {
-      findings.push_back(endpoint.finding(
-          Verdict::ok, "not checked, because only other hosts have the plugin " + endpoint.driver));
+      findings.push_back(endpoint.finding(found::driver_elsewhere));
     } else if (type != nullptr) {
       requests.push_back(request_for(endpoint, *type));
       called.push_back(std::move(endpoint));
@@ -157,10 +145,8 @@ std::vector<http::Finding> ConnectionCheck::findings() {
   }
   const auto outcomes = call_all(std::move(requests));
   for (std::size_t at = 0; at < called.size(); ++at) {
-    findings.push_back(at < outcomes.size()
-                           ? finding_from(called[at], outcomes[at])
-                           : called[at].finding(Verdict::warning, "not checked in time",
-                                                "fix the slow servers, and run the doctor again"));
+    findings.push_back(at < outcomes.size() ? finding_from(called[at], outcomes[at])
+                                            : called[at].finding(found::connection_not_reached));
   }
   return findings;
 }

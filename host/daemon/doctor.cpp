@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "host/access/audit.hpp"
+#include "host/daemon/finding_texts.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/store_doctor.hpp"
 #include "host/model/codec.hpp"
@@ -24,10 +25,6 @@ namespace stepd::daemon {
 namespace {
 
 namespace fs = std::filesystem;
-using State = http::Finding::State;
-
-constexpr const char* restore_it =
-    "stop stepd, keep the state folder, and put a backup into another: stepd --restore FILE";
 
 std::string to_the_minute(engine::TimePoint time) {
   return text::to_text(time).substr(0, 16).replace(10, 1, " ") + " UTC";
@@ -61,7 +58,7 @@ struct TypeNeeded {
   std::map<std::string, engine::JobId> missing{};
 };
 
-/// Each check notes what is wrong, and answers with what is to be said where nothing is.
+/// Each check notes what is wrong, and ends with what to say if nothing is.
 class Doctor {
  public:
   explicit Doctor(const Patient& patient) : patient_(patient), folder_(patient.config.state_dir) {}
@@ -70,10 +67,9 @@ class Doctor {
     if (is_shared()) {
       shared_store();
     } else {
-      run("store", &Doctor::store, restore_it);
-      run("audit", &Doctor::audit,
-          "stop stepd and move access.db away: it begins another, without tokens");
-      run("disk", &Doctor::disk, "make room, or look at the disk (dmesg)");
+      run("store", &Doctor::store, found::store_damaged);
+      run("audit", &Doctor::audit, found::audit_damaged);
+      run("disk", &Doctor::disk, found::disk_failed);
       run("clock", &Doctor::clock);
     }
     run("folders", &Doctor::folders);
@@ -88,24 +84,33 @@ class Doctor {
   }
 
  private:
-  /// `remedy` is for a check that breaks off.
-  void run(const char* name, std::string (Doctor::*check)(), const char* remedy = "") {
+  /// `failure` is for a check that throws.
+  void run(const char* name, void (Doctor::*check)(),
+           const FindingText& failure = found::check_failed) {
     check_ = name;
-    const std::size_t before = findings_.size();
+    earlier_ = findings_.size();
     try {
-      std::string well = (this->*check)();
-      if (findings_.size() == before && !well.empty()) note(State::ok, std::move(well), {});
+      (this->*check)();
     } catch (const storage::StoreError& error) {
-      // What is not damage says itself what to do.
-      note(State::fault, error.what(),
-           error.kind == storage::StoreError::Kind::damaged ? remedy : "");
+      // Other errors than damage name their own remedy.
+      const bool is_damage = error.kind == storage::StoreError::Kind::damaged;
+      note(is_damage ? failure : found::check_failed, {{"error", error.what()}});
     } catch (const std::runtime_error& error) {
-      note(State::fault, error.what(), remedy);
+      note(failure, {{"error", error.what()}});
     }
   }
-  void note(State state, std::string fact, std::string remedy) {
-    if (std::ranges::count(findings_, fact, &http::Finding::fact) != 0) return;
-    findings_.push_back({check_, state, std::move(fact), std::move(remedy)});
+  void note(const FindingText& text, FindingValues values = {}) {
+    http::Finding finding = finding_of(check_, text, std::move(values));
+    const bool is_repeat = std::ranges::count(findings_, finding.fact, &http::Finding::fact) != 0;
+    if (is_repeat && finding.state != http::Finding::State::ok) return;
+    findings_.push_back(std::move(finding));
+  }
+  void note_if_well(const FindingText& text, FindingValues values = {}) {
+    if (findings_.size() == earlier_) note(text, std::move(values));
+  }
+  void note_storage_trouble() {
+    if (patient_.storage_trouble.empty()) return;
+    note(found::store_not_writable, {{"error", patient_.storage_trouble}});
   }
 
   [[nodiscard]] bool is_shared() const { return !patient_.config.store.url.empty(); }
@@ -118,32 +123,33 @@ class Doctor {
     SharedStoreReport report = examine_shared_store(patient_.config);
     findings_ = std::move(report.findings);
     is_readable_ = report.is_readable;
-    run("store", &Doctor::shared_jobs, "restore the database from a backup");
+    run("store", &Doctor::shared_jobs, found::shared_store_damaged);
     if (is_readable_) run("audit", &Doctor::shared_audit);
   }
 
-  std::string shared_jobs() {
-    if (!patient_.storage_trouble.empty()) note(State::fault, patient_.storage_trouble, {});
-    if (!is_readable_) return {};
+  void shared_jobs() {
+    note_storage_trouble();
+    if (!is_readable_) return;
     const std::size_t count = read_unsettled();
     constexpr std::size_t types_named_max = 20;
     for (const auto& [type, jobs] : needed_) {
       if (examined_.awaited_types.size() < types_named_max) examined_.awaited_types.push_back(type);
     }
-    return "the journals of " + std::to_string(count) + " unsettled jobs can be read";
+    note_if_well(found::journals_readable, {{"jobs", std::to_string(count)}});
   }
 
-  std::string shared_audit() {
+  void shared_audit() {
     storage::PostgresAccess kept(patient_.config.store.url);
-    return audit_chain(kept, "the database");
+    audit_chain(kept, "PostgreSQL");
   }
 
-  std::string store() {
-    if (!patient_.storage_trouble.empty()) note(State::fault, patient_.storage_trouble, {});
+  void store() {
+    note_storage_trouble();
     examined_ = storage::examine_jobs(folder_, patient_.goes_on);
-    for (const std::string& damage : examined_.damage) note(State::fault, damage, restore_it);
-    return "whole; the journals of " + std::to_string(read_unsettled()) +
-           " unsettled jobs can be read";
+    for (const std::string& damage : examined_.damage) {
+      note(found::store_damaged, {{"error", damage}});
+    }
+    note_if_well(found::store_intact, {{"jobs", std::to_string(read_unsettled())}});
   }
 
   std::size_t read_unsettled() {
@@ -194,134 +200,120 @@ class Doctor {
     if (tenants.size() < tenants_named_max) tenants.emplace(line.tenant, line.id);
   }
 
-  std::string audit() {
-    if (!fs::exists(storage::access_file(folder_))) return "there is none yet";
+  void audit() {
+    if (!fs::exists(storage::access_file(folder_))) return note(found::audit_absent);
     storage::SqliteAccess kept(folder_, storage::sqlite::Database::Access::read);
     last_backup_ = last_backup(kept);
-    return audit_chain(kept, storage::access_file(folder_).string());
+    audit_chain(kept, storage::access_file(folder_).string());
   }
 
-  std::string audit_chain(storage::AccessStore& kept, const std::string& place) {
+  void audit_chain(storage::AccessStore& kept, const std::string& place) {
     const access::ChainVerdict verdict = access::verify_chain(kept, {});
     if (!verdict.fault.empty()) {
-      note(State::fault, verdict.fault,
-           "find out who can write " + place + ", and compare it with that of a backup");
+      note(found::audit_altered, {{"error", verdict.fault}, {"place", place}});
     }
-    return "the chain of its " + std::to_string(verdict.rows) + " rows holds";
+    note_if_well(found::audit_intact, {{"rows", std::to_string(verdict.rows)}});
   }
 
-  std::string disk() {
-    const std::string move_it = "move the state folder to a local disk";
+  void disk() {
     struct statfs system {};
     ::statfs(folder_.c_str(), &system);
-    if (system.f_type == TMPFS_MAGIC) {
-      note(State::warning, "the state folder lies in memory: a reboot takes all jobs", move_it);
-    }
-    if (system.f_type == NFS_SUPER_MAGIC) {
-      note(State::fault, "the state folder lies on NFS, whose locks SQLite cannot trust", move_it);
-    }
+    if (system.f_type == TMPFS_MAGIC) note(found::disk_is_memory);
+    if (system.f_type == NFS_SUPER_MAGIC) note(found::disk_is_nfs);
     const std::uint64_t room = fs::space(folder_).available;
     const std::uint64_t wanted = 2 * fs::file_size(storage::sqlite_file(folder_)) + 100'000'000;
     if (room < wanted) {
-      note(State::warning, "only " + in_megabytes(room) + " are free",
-           "make room for " + in_megabytes(wanted) + ", or shorten [retention]");
+      note(found::disk_nearly_full,
+           {{"free", in_megabytes(room)}, {"wanted", in_megabytes(wanted)}});
     }
     const auto took =
         std::min({time_of_a_sync(folder_), time_of_a_sync(folder_), time_of_a_sync(folder_)});
-    const std::string sync = "a sync takes " + std::to_string(took.count()) + " us";
-    if (took > std::chrono::milliseconds(100)) {
-      note(State::warning, sync + ", and each step waits for one", "see what else uses the disk");
-    }
-    return in_megabytes(room) + " are free; " + sync;
+    const std::string sync = std::to_string(took.count()) + " us";
+    if (took > std::chrono::milliseconds(100)) note(found::disk_slow, {{"sync", sync}});
+    note_if_well(found::disk_ready, {{"free", in_megabytes(room)}, {"sync", sync}});
   }
 
-  std::string clock() {
-    const std::string now = "it is " + to_the_minute(patient_.now);
-    if (examined_.newest_job >
-        patient_.now + (std::chrono::steady_clock::now() - began_) + std::chrono::minutes(1)) {
-      note(State::fault, now + ", and the newest job is of " + to_the_minute(*examined_.newest_job),
-           "the clock is behind, or was ahead: have it set by NTP (timedatectl)");
+  void clock() {
+    const std::string now = to_the_minute(patient_.now);
+    const engine::TimePoint newest = examined_.newest_job.value_or(engine::TimePoint{});
+    const auto elapsed = std::chrono::steady_clock::now() - began_;
+    if (newest > patient_.now + elapsed + std::chrono::minutes(1)) {
+      note(found::clock_before_jobs, {{"now", now}, {"newest", to_the_minute(newest)}});
     }
-    return now + ", and no job is dated in the future";
+    note_if_well(found::clock_plausible, {{"now", now}});
   }
 
-  std::string folders() {
+  void folders() {
     struct stat state {};
     ::stat(folder_.c_str(), &state);
-    look_at(folder_, S_IWGRP | S_IWOTH, "write to");
+    look_at(folder_, S_IWGRP | S_IWOTH);
     for (const auto& file : {storage::sqlite_file(folder_), storage::access_file(folder_)}) {
-      if ((state.st_mode & (S_IXGRP | S_IXOTH)) != 0) look_at(file, S_IRWXG | S_IRWXO, "open");
+      if ((state.st_mode & (S_IXGRP | S_IXOTH)) != 0) look_at(file, S_IRWXG | S_IRWXO);
     }
     for (const fs::path& each : patient_.config.plugins) {
-      look_at(each, S_IWGRP | S_IWOTH, "write to");
+      look_at(each, S_IWGRP | S_IWOTH);
       if (fs::is_directory(each) || each == folder_ / "plugins") continue;
-      note(State::warning, "the plugins folder " + each.string() + " is not there",
-           "make it, or name another");
+      note(found::plugins_folder_missing, {{"path", each.string()}});
     }
-    look_at(patient_.config.tls.key, S_IRWXO, "open");
-    look_at(patient_.config.store.url_file, S_IRWXO, "open");
-    for (const auto& [name, place] : patient_.config.secrets) look_at(place.file, S_IRWXO, "open");
-    return "no other user can read the jobs or put a plugin there";
+    look_at(patient_.config.tls.key, S_IRWXO);
+    look_at(patient_.config.store.url_file, S_IRWXO);
+    for (const auto& [name, place] : patient_.config.secrets) look_at(place.file, S_IRWXO);
+    note_if_well(found::folders_private);
   }
 
-  void look_at(const fs::path& path, mode_t unwanted, const std::string& verb) {
-    struct stat found {};
-    if (::stat(path.c_str(), &found) != 0 || (found.st_mode & unwanted) == 0) return;
+  void look_at(const fs::path& path, mode_t unwanted) {
+    struct stat status {};
+    if (::stat(path.c_str(), &status) != 0 || (status.st_mode & unwanted) == 0) return;
+    const bool is_secret = (unwanted & S_IROTH) != 0;
     const std::string whose = (unwanted & S_IWGRP) != 0 ? "go-" : "o-";
-    note(State::warning, "other users may " + verb + " " + path.string(),
-         "chmod " + whose + ((unwanted & S_IROTH) != 0 ? "rwx " : "w ") + path.string());
+    note(is_secret ? found::path_readable : found::path_writable,
+         {{"path", path.string()}, {"mode", whose + (is_secret ? "rwx" : "w")}});
   }
 
-  void note_crashed(const std::string& type, const TenantsJob& job) {
-    note(State::warning,
-         "jobs are parked because the step type " + type + " crashed (tenant " + job.tenant + ")",
-         "install a corrected build of its plugin, or retry or cancel them; for example, see: "
-         "stepctl --tenant " +
-             job.tenant + " job why " + engine::to_text(job.id));
-  }
-
-  void note_missing(const std::string& type, const TenantsJob& job) {
+  void awaited_type(const std::string& type) {
+    const auto note_each = [&](const FindingText& text, const auto& jobs) {
+      for (const auto& [tenant, job] : jobs) {
+        note(text, {{"type", type}, {"tenant", tenant}, {"job", engine::to_text(job)}});
+      }
+    };
     const bool is_loaded = patient_.catalogue && patient_.catalogue->find(type) != nullptr;
-    const std::string install =
-        is_loaded ? "the loaded build cannot run them: install one that can"
-                  : "put a plugin that offers it into the plugins folder, start its step server";
-    note(State::warning, "jobs wait for the step type " + type + " (tenant " + job.tenant + ")",
-         install + ", or cancel them; for example, see: stepctl --tenant " + job.tenant +
-             " job why " + engine::to_text(job.id));
+    note_each(found::step_type_crashed, needed_[type].crashed);
+    note_each(is_loaded ? found::step_type_incompatible : found::step_type_missing,
+              needed_[type].missing);
   }
 
-  std::string plugins() {
-    for (const std::string& type : examined_.awaited_types) {
-      for (const auto& [tenant, job] : needed_[type].crashed) note_crashed(type, {tenant, job});
-      for (const auto& [tenant, job] : needed_[type].missing) note_missing(type, {tenant, job});
-    }
-    if (!patient_.plugins) return {};
-    const std::string see = "see: stepctl plugin list";
+  void plugins() {
+    for (const std::string& type : examined_.awaited_types) awaited_type(type);
+    if (!patient_.plugins) return;
     std::size_t loaded = 0;
     for (const plugin::PluginLine& line : *patient_.plugins) {
-      if (line.standing == plugin::Standing::refused) note(State::fault, line.refused, see);
+      if (line.standing == plugin::Standing::refused) {
+        note(found::plugin_refused, {{"error", line.refused}});
+      }
       if (line.standing == plugin::Standing::withdrawn) {
-        note(State::warning,
-             line.id + " " + line.version + " is withdrawn: it only undoes what it did", see);
+        note(found::plugin_withdrawn, {{"plugin", line.id}, {"version", line.version}});
       }
       if (line.standing != plugin::Standing::loaded) continue;
       ++loaded;
-      if (!line.warning.empty()) note(State::warning, line.warning, see);
+      if (!line.warning.empty()) note(found::plugin_warning, {{"warning", line.warning}});
     }
     for (const std::string& table : unclaimed(patient_.config, *patient_.plugins)) {
-      note(State::warning, "no plugin is there for [" + table + "]",
-           "mend its name, or put the plugin there");
+      note(found::table_without_plugin, {{"table", table}});
     }
-    if (loaded == 0) note(State::warning, "none is loaded", "put one into the plugins folder");
-    return std::to_string(loaded) + " loaded, none refused";
+    if (loaded == 0) note(found::plugins_absent);
+    note_if_well(found::plugins_loaded, {{"count", std::to_string(loaded)}});
   }
 
-  std::string databases() { return patient_.config.databases.empty() ? "" : connections(); }
-  std::string brokers() { return patient_.config.brokers.empty() ? "" : connections(); }
+  void databases() {
+    if (!patient_.config.databases.empty()) connections();
+  }
+  void brokers() {
+    if (!patient_.config.brokers.empty()) connections();
+  }
 
   /// Adds the findings that belong to the current check.
-  std::string connections() {
-    if (!patient_.plugins) return "not checked: only a running stepd connects to them";
+  void connections() {
+    if (!patient_.plugins) return note(found::connections_unchecked);
     const auto add = [this](const std::vector<http::Finding>& all) {
       for (const http::Finding& each : all) {
         if (each.check == check_) findings_.push_back(each);
@@ -329,79 +321,65 @@ class Doctor {
     };
     add(patient_.connections);
     if (is_readable_) add(stalled_standing_jobs(patient_.config, *open_reader(), patient_.now));
-    return {};
   }
 
-  void note_lacking_secret(const std::string& fact, const TenantsJob& job) {
-    note(State::warning,
-         "job " + engine::to_text(job.id) + " waits (tenant " + job.tenant + "): " + fact,
-         "provide the secret, or cancel the job; to list such jobs: "
-         "stepctl job list --attention --all-tenants");
-  }
-
-  std::string secrets() {
-    for (const auto& [fact, job] : lacking_secrets_) note_lacking_secret(fact, job);
+  void secrets() {
+    for (const auto& [fact, job] : lacking_secrets_) {
+      note(found::secret_awaited,
+           {{"job", engine::to_text(job.id)}, {"tenant", job.tenant}, {"error", fact}});
+    }
     std::string unseen;
     for (const auto& [name, place] : patient_.config.secrets) {
       if (place.file.empty() && !patient_.plugins) {
-        unseen += " " + name;
+        unseen.append(unseen.empty() ? "" : " ").append(name);
         continue;
       }
       const auto secret = plugin::read_secret(name, place);
       if (const auto* missing = std::get_if<plugin::MissingSecret>(&secret)) {
-        note(State::fault, "stepd " + missing->fact, "put it there, or mend [secret." + name + "]");
+        note(found::secret_unreadable, {{"name", name}, {"error", missing->fact}});
       } else if (std::get<std::string>(secret).size() < text::Blotter::shortest) {
-        note(State::warning,
-             "the secret " + name + " is too short to be kept out of outputs and logs",
-             "choose one of 8 bytes or more");
+        note(found::secret_too_short, {{"name", name}});
       }
     }
-    if (!unseen.empty()) {
-      return "those in files can be read; only a running stepd can look at:" + unseen;
-    }
-    return patient_.config.secrets.empty() ? "" : "all can be read";
+    if (!unseen.empty()) return note_if_well(found::secrets_partly_checked, {{"names", unseen}});
+    if (!patient_.config.secrets.empty()) note_if_well(found::secrets_readable);
   }
 
-  std::string certificate() {
-    if (patient_.config.tls.key.empty()) return {};
+  void certificate() {
+    if (patient_.config.tls.key.empty()) return;
     const auto [context, ends_at, fault] =
         patient_.certificate
             ? *patient_.certificate
             : http::Certificate(patient_.config.tls, [](const auto&) {}).in_force();
-    if (!fault.empty())
-      note(State::fault, fault,
-           "mend it before the next start; until then the one before is shown");
-    std::string end = (ends_at < patient_.now ? "it has expired at " : "it is good until ") +
-                      to_the_minute(ends_at);
+    if (!fault.empty()) note(found::certificate_refused, {{"error", fault}});
+    const FindingValues values{{"end", to_the_minute(ends_at)},
+                               {"file", patient_.config.tls.certificate.string()}};
     if (ends_at < patient_.now + std::chrono::days(14)) {
-      note(ends_at < patient_.now ? State::fault : State::warning, end,
-           "write another to " + patient_.config.tls.certificate.string());
+      note(ends_at < patient_.now ? found::certificate_expired : found::certificate_expiring,
+           values);
     }
-    return end;
+    note_if_well(found::certificate_valid, values);
   }
 
-  std::string traces() {
-    if (!patient_.traces_trouble.empty()) {
-      note(State::warning,
-           patient_.config.traces.endpoint + " takes no spans: " + patient_.traces_trouble,
-           "start the collector, or mend [traces]");
-    }
-    return {};
+  void traces() {
+    if (patient_.traces_trouble.empty()) return;
+    note(found::traces_refused,
+         {{"endpoint", patient_.config.traces.endpoint}, {"error", patient_.traces_trouble}});
   }
 
-  std::string backup() {
-    if (is_shared()) return "not checked: back up PostgreSQL with pg_dump or continuous archiving";
-    std::string last =
-        last_backup_ ? "the last one is of " + to_the_minute(*last_backup_) : "none has been made";
-    if (last_backup_ < patient_.now - std::chrono::days(2))
-      note(State::warning, last, "stepctl backup FILE");
-    return last;
+  void backup() {
+    if (is_shared()) return note(found::backup_unchecked);
+    if (!last_backup_) return note(found::backup_absent);
+    const bool is_old = *last_backup_ < patient_.now - std::chrono::days(2);
+    note(is_old ? found::backup_old : found::backup_recent,
+         {{"time", to_the_minute(*last_backup_)}});
   }
 
   const Patient& patient_;
   const fs::path& folder_;
   const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
   std::string check_;
+  std::size_t earlier_ = 0;  // findings before the current check
   bool is_readable_ = true;  // the store
   storage::Examined examined_;
   std::map<std::string, TenantsJob> lacking_secrets_;  // a job for each complaint

@@ -161,12 +161,12 @@ void restore(const Config& config, const fs::path& backup) {
 bool print_findings(const Config& config) {
   if (config.store.url.empty()) require_jobs(config.state_dir);
   const auto findings = examine({.config = config, .now = runtime::SystemClock().now().wall});
-  for (const auto& [check, state, fact, remedy] : findings) {
-    std::cout << std::left << std::setw(9) << name_of(state) << std::setw(13) << check << fact
-              << "\n";
-    if (!remedy.empty())
+  for (const http::Finding& each : findings) {
+    std::cout << std::left << std::setw(9) << name_of(each.state) << std::setw(13) << each.check
+              << each.fact << "\n";
+    if (!each.remedy.empty())
       std::cout << std::setw(22) << ""
-                << "-> " << remedy << "\n";
+                << "-> " << each.remedy << "\n";
   }
   return std::ranges::count(findings, http::Finding::State::fault, &http::Finding::state) == 0;
 }

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/daemon/finding_texts.hpp"
 #include "host/daemon/log.hpp"
 #include "host/definition/validate.hpp"
 #include "host/model/codec.hpp"
@@ -44,7 +45,7 @@ StandingJob fetching_from(const DatabaseConfig& database, const std::string& ten
           .args = "\"database\":" + text::in_quotes(name),
           .check = "databases",
           .server = name,
-          .source = "the outbox"};
+          .source = "stepd_outbox"};
 }
 
 StandingJob receiving_from(const BrokerConfig& broker, const std::string& source,
@@ -161,18 +162,15 @@ std::string failure_of(const engine::StepState& step) {
 }
 
 std::optional<http::Finding> stall_of(const StandingJob& standing, const engine::JobState& job) {
-  const std::string id = engine::to_text(job.id);
-  const std::string subject = standing.server + " (tenant " + standing.tenant + "): job " + id +
-                              ", which reads " + standing.source;
-  const std::string command = "stepctl --tenant " + standing.tenant + " job ";
-  if (job.paused) {
-    return http::Finding{standing.check, http::Finding::State::warning, subject + ", is paused",
-                         command + "resume " + id};
-  }
+  FindingValues values{{"name", standing.server},
+                       {"tenant", standing.tenant},
+                       {"job", engine::to_text(job.id)},
+                       {"source", standing.source}};
+  if (job.paused) return finding_of(standing.check, found::reading_job_paused, std::move(values));
   const std::string failure = failure_of(job.steps.front());
   if (failure.empty()) return std::nullopt;
-  return http::Finding{standing.check, http::Finding::State::fault, subject + ", fails: " + failure,
-                       "fix the cause, then see: " + command + "why " + id};
+  values.emplace("error", failure);
+  return finding_of(standing.check, found::reading_job_fails, std::move(values));
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "host/daemon/finding_texts.hpp"
 #include "host/daemon/store_config.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
@@ -29,22 +30,21 @@ class SharedStoreDoctor {
       if (report_.is_readable) hosts();
     } catch (const storage::StoreError& error) {
       const bool is_away = error.kind == storage::StoreError::Kind::away;
-      note(report_.is_readable ? "hosts" : "postgresql", Level::fault, error.what(),
-           is_away ? "check the server, and the URL in [store] or --store" : "");
+      note(report_.is_readable ? "hosts" : "postgresql",
+           is_away ? found::postgresql_unreachable : found::check_failed,
+           {{"error", error.what()}});
     }
     return std::move(report_);
   }
 
  private:
-  using Level = http::Finding::State;
-
-  void note(const char* check, Level level, std::string fact, std::string remedy = {}) {
-    report_.findings.push_back({check, level, std::move(fact), std::move(remedy)});
+  void note(const char* check, const FindingText& text, FindingValues values = {}) {
+    report_.findings.push_back(finding_of(check, text, std::move(values)));
   }
-  void note_if_well(const char* check, std::string fact) {
+  void note_if_well(const char* check, const FindingText& text, FindingValues values) {
     const auto& all = report_.findings;
     if (std::ranges::find(all, check, &http::Finding::check) != all.end()) return;
-    note(check, Level::ok, std::move(fact));
+    note(check, text, std::move(values));
   }
   static std::string in_seconds(engine::Duration span) {
     return http::to_text(std::chrono::round<std::chrono::seconds>(span));
@@ -58,36 +58,29 @@ class SharedStoreDoctor {
     const std::string name =
         "PostgreSQL " + facts.version + " at " + postgres::describe(config_.store.url);
     report_.is_readable = facts.has_store;
-    if (!facts.has_store) {
-      note("postgresql", Level::warning, name + " holds no store yet", "start a host on it");
-    }
+    if (!facts.has_store) note("postgresql", found::postgresql_empty, {{"server", name}});
     snapshot(facts.oldest_snapshot.value_or(postgres::OldestSnapshot{}));
-    note_if_well("postgresql", name + " syncs its commits; a round trip takes " +
-                                   std::to_string(facts.round_trip.count()) +
-                                   " us; no old snapshot holds back vacuum");
+    note_if_well(
+        "postgresql", found::postgresql_ready,
+        {{"server", name}, {"round_trip", std::to_string(facts.round_trip.count()) + " us"}});
     clock(ahead, facts.round_trip);
   }
 
   void snapshot(const postgres::OldestSnapshot& oldest) {
     constexpr std::int64_t transactions_max = 10'000;
     if (oldest.transactions < transactions_max) return;
-    const std::string process = std::to_string(oldest.process);
-    note("postgresql", Level::warning,
-         "the snapshot of process " + process + " (" + oldest.application + ") is " +
-             std::to_string(oldest.transactions) + " transactions old and holds back vacuum",
-         "let its transaction end, or call pg_terminate_backend(" + process + ")");
+    note("postgresql", found::snapshot_old,
+         {{"process", std::to_string(oldest.process)},
+          {"application", oldest.application},
+          {"transactions", std::to_string(oldest.transactions)}});
   }
 
   void clock(engine::Duration ahead, engine::Duration round_trip) {
     constexpr std::chrono::seconds tolerance{5};
-    if (std::chrono::abs(ahead) <= tolerance + round_trip) {
-      return note("clock", Level::ok, "this machine's clock agrees with the database's");
-    }
-    note("clock", Level::warning,
-         "this machine's clock is " + in_seconds(std::chrono::abs(ahead)) +
-             (ahead > engine::Duration::zero() ? " ahead of" : " behind") +
-             " the database's, by which jobs are timed",
-         "have both set by NTP (timedatectl)");
+    if (std::chrono::abs(ahead) <= tolerance + round_trip)
+      return note("clock", found::clocks_agree);
+    note("clock", ahead > engine::Duration::zero() ? found::clock_ahead : found::clock_behind,
+         {{"span", in_seconds(std::chrono::abs(ahead))}});
   }
 
   void hosts() {
@@ -99,9 +92,8 @@ class SharedStoreDoctor {
     for (const storage::HostLine& host : list.hosts) {
       const std::string& name = host.identity.name;
       if (list.now - host.beat_at > silent_after) {
-        note("hosts", Level::warning,
-             "host " + name + " has been silent for " + in_seconds(list.now - host.beat_at),
-             "its jobs continue when a running host has buried it; see: stepctl host list");
+        note("hosts", found::host_silent,
+             {{"host", name}, {"span", in_seconds(list.now - host.beat_at)}});
         continue;
       }
       settings(host, own_settings);
@@ -109,28 +101,18 @@ class SharedStoreDoctor {
       ++working;
       if (const auto announced = on_record.catalogue(host.epoch)) step_types(name, *announced);
     }
-    if (working == 0 && !list.hosts.empty()) {
-      note("hosts", Level::warning, "no host takes jobs: all are draining or silent",
-           "start one, or: stepctl host resume NAME");
-    }
-    note_if_well("hosts", list.hosts.empty() ? "none is running"
-                                             : std::to_string(list.hosts.size()) +
-                                                   " running; their shared settings agree");
+    if (working == 0 && !list.hosts.empty()) note("hosts", found::hosts_idle);
+    note_if_well("hosts", list.hosts.empty() ? found::hosts_absent : found::hosts_agree,
+                 {{"count", std::to_string(list.hosts.size())}});
   }
 
   void settings(const storage::HostLine& host, const std::string& own_settings) {
     const storage::HostIdentity& identity = host.identity;
     if (identity.version != STEPD_VERSION) {
-      note("hosts", Level::warning,
-           "host " + identity.name + " runs stepd " + identity.version +
-               ", and this is " STEPD_VERSION "; their settings are not compared",
-           "finish the upgrade");
+      note("hosts", found::host_version_differs,
+           {{"host", identity.name}, {"version", identity.version}, {"own", STEPD_VERSION}});
     } else if (identity.configuration != own_settings) {
-      note("hosts", Level::warning,
-           "host " + identity.name +
-               " differs from this configuration in [retention], [limits], [retry], [audit], "
-               "[database], [broker] or [secret]",
-           "compare the output of `stepd --check-config`, and restart the host that is wrong");
+      note("hosts", found::host_settings_differ, {{"host", identity.name}});
     }
   }
 
@@ -142,7 +124,7 @@ class SharedStoreDoctor {
         offered(name, {std::string(engine::plugin_id_of(type)), host});
       }
     } catch (const engine::UnreadableRecord& error) {
-      note("hosts", Level::warning, "the step types of host " + host + ": " + error.what());
+      note("hosts", found::host_types_unreadable, {{"host", host}, {"error", error.what()}});
     }
   }
 
@@ -154,10 +136,12 @@ class SharedStoreDoctor {
     const Owner& first = owners_.try_emplace(type, owner).first->second;
     if (first.plugin == owner.plugin || !clashes_.emplace(first.plugin, owner.plugin).second)
       return;
-    note("hosts", Level::fault,
-         "the step type " + type + " comes from plugin " + first.plugin + " on host " + first.host +
-             " and from plugin " + owner.plugin + " on host " + owner.host,
-         "remove one of the two");
+    note("hosts", found::step_type_clash,
+         {{"type", type},
+          {"plugin", first.plugin},
+          {"host", first.host},
+          {"other_plugin", owner.plugin},
+          {"other_host", owner.host}});
   }
 
   const Config& config_;

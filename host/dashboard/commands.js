@@ -128,7 +128,7 @@ export function manyCommand(verb, filter) {
       "--no-children": own.child === false,
       "--tag": filter.tag, "--workflow": filter.workflow, "--step": filter.step,
       "--error": filter.error, "--since": filter.since, "--until": filter.until,
-      "--reason": reason }),
+      "--unsettled-at": filter.unsettled_at, "--reason": reason }),
     send: ({ reason }, id, expect) =>
       change("POST", "/v1/jobs:act", { ...body, ...bodyOf({ reason }, id), expect }),
   };

@@ -3,17 +3,27 @@
 import { read, tenant } from "./access.js";
 import { Check, CHECK_PATIENCE } from "./checks.js";
 import { make } from "./dom.js";
-import { say, word } from "./language.js";
+import { knows, say, word } from "./language.js";
 import { stateMark } from "./marks.js";
 import { dataTable } from "./tables.js";
 import { folded } from "./texts.js";
 
 /**
  * @typedef {import("./tables.js").Page} Page
- * @typedef {{check: string, state: string, fact: string, remedy: ?string}} Finding
+ * @typedef {{check: string, state: string, fact: string, remedy: ?string, code: string,
+ *   values: Object<string, string>}} Finding
  */
 
 const SEVERITIES = ["fault", "warning", "ok"];
+
+/** The daemon's own text is English. @param {Finding} finding */
+function findingCell({ code, values, fact, remedy }) {
+  /** @type {(key: string, english: string) => string} */
+  const translated = (key, english) => (knows(key) ? say(key, values) : english);
+  return make("div", {}, folded(translated(`finding.${code}`, fact)),
+    remedy && make("p", { class: "remedy" }, make("b", {}, say("doctor.remedy")), " ",
+      translated(`remedy.${code}`, remedy)));
+}
 
 /** @param {Finding[]} findings */
 function findingsTable(findings) {
@@ -21,8 +31,7 @@ function findingsTable(findings) {
   return dataTable({ rows, idOf: (each) => `${each.check} ${each.fact}`, columns: [
     ["state", "", (each) => stateMark(each.state)],
     ["check", "nowrap", (each) => word("check_name", each.check)],
-    ["finding", "full", (each) => make("div", { lang: "en" }, folded(each.fact), each.remedy &&
-      make("p", { class: "remedy" }, make("b", {}, say("doctor.remedy")), " ", each.remedy))]] });
+    ["finding", "full", findingCell]] });
 }
 
 /** The doctor reads the whole store, so it runs only on request. @param {Page} page */

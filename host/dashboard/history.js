@@ -25,9 +25,10 @@ const FIGURES = { submitted: [], succeeded: ["succeeded"], failed: ["failed", "c
   cancelled: ["cancelled", "discarded"], unsettled: OPEN_STATES };
 const STACKED = ["failed", "succeeded", "cancelled", "unsettled"];
 
-/** @param {string} figure @param {Period} period */
+/** A latency is that of the successful jobs. @param {string} figure @param {Period} period */
 function listOf(figure, { since, until }) {
-  return address("/jobs", { state: FIGURES[figure], since, until });
+  if (figure === "backlog") return address("/jobs", { unsettled_at: until });
+  return address("/jobs", { state: FIGURES[figure] ?? FIGURES.succeeded, since, until });
 }
 
 /** @param {Period} period */
@@ -51,24 +52,29 @@ function columnOf(bucket, { x, y }) {
     width: percent(x(bucket.until) - x(bucket.since)) });
 }
 
-/** The keyboard reaches these links in the table. @param {Bucket} bucket @param {Scale} scale */
+/**
+ * The keyboard reaches these links in the table.
+ * @param {string} figure @param {Bucket} bucket @param {Element} mark
+ */
+function markLink(figure, bucket, mark) {
+  return draw("a", { href: listOf(figure, bucket), tabindex: -1, "data-id": figure }, mark);
+}
+
+/** @param {Bucket} bucket @param {Scale} scale */
 function bar(bucket, scale) {
   const { x, y } = scale;
   const width = x(bucket.until) - x(bucket.since);
-  /** @type {(figure: string, mark: Element) => Element} */
-  const link = (figure, mark) =>
-    draw("a", { href: listOf(figure, bucket), tabindex: -1, "data-id": figure }, mark);
   let below = 0;
   const parts = STACKED.filter((figure) => bucket[figure] > 0).map((figure) => {
     // One failure among thousands must still be seen.
     const height = Math.max(y(0) - y(bucket[figure]), 1.5);
     const top = y(below) - height;
     below += bucket[figure];
-    return link(figure, draw("rect", { class: `series ${figure}`, y: top, height,
+    return markLink(figure, bucket, draw("rect", { class: `series ${figure}`, y: top, height,
       x: percent(x(bucket.since) + width * 0.1), width: percent(width * 0.8) }));
   });
   return draw("g", { "data-id": bucket.since }, tooltip(bucket),
-    link("submitted", columnOf(bucket, scale)), parts.reverse());
+    markLink("submitted", bucket, columnOf(bucket, scale)), parts.reverse());
 }
 
 /** @param {string} style */
@@ -90,9 +96,10 @@ function charts(history) {
   const busy = buckets.filter((bucket) => bucket.submitted > 0);
   /** @param {(bucket: Bucket) => number} valueOf */
   const most = (valueOf) => Math.max(0, ...buckets.map(valueOf));
-  /** @param {Scale} scale */
-  const tooltips = (scale) =>
-    buckets.map((bucket) => draw("g", {}, tooltip(bucket), columnOf(bucket, scale)));
+  /** @param {string} figure @param {Scale} scale */
+  const columns = (figure, scale) => buckets.filter((bucket) => bucket[figure]).map((bucket) =>
+    draw("g", { "data-id": bucket.since }, tooltip(bucket),
+      markLink(figure, bucket, columnOf(bucket, scale))));
   const slowest = most((bucket) => bucket.latency_ms?.p95 ?? 0);
   const title = say("history.bars", { span: span(spanOf(history.interval)) });
   return [make("figure", { id: "bars" }, make("figcaption", {}, title),
@@ -101,13 +108,13 @@ function charts(history) {
   make("div", { class: "columns" },
     make("figure", { id: "backlog" }, make("figcaption", {}, say("history.backlog_title")),
       chart({ period: history, height: 72, most: most((bucket) => bucket.backlog), text: number,
-        label: say("history.backlog_title"), marks: (scale) =>
-          [tooltips(scale), stepLine(buckets, (bucket) => bucket.backlog, scale, "unsettled")] })),
+        label: say("history.backlog_title"), marks: (scale) => [columns("backlog", scale),
+          stepLine(buckets, (bucket) => bucket.backlog, scale, "unsettled")] })),
     make("figure", { id: "latency" }, make("figcaption", {}, say("history.latency_title"),
       ["p50", "p95"].map((name) => make("span", {}, swatch(name), say(`history.${name}`)))),
     chart({ period: history, height: 72, most: slowest, text: span,
       unit: [86_400_000, 3_600_000, 60_000].find((unit) => slowest > unit),
-      label: say("history.latency_title"), marks: (scale) => [tooltips(scale),
+      label: say("history.latency_title"), marks: (scale) => [columns("latency_ms", scale),
         stepLine(buckets, (bucket) => bucket.latency_ms?.p95, scale, "p95"),
         stepLine(buckets, (bucket) => bucket.latency_ms?.p50, scale, "p50")] })))];
 }
@@ -117,12 +124,15 @@ function bucketTable(history) {
   /** @type {(figure: string) => import("./tables.js").Column} */
   const figureColumn = (figure) => [figure, "n", (bucket) => (bucket[figure] === 0 ? "0"
     : make("a", { href: listOf(figure, bucket) }, countText(bucket[figure], history)))];
-  return dataTable({ words: "history", idOf: (bucket) => bucket.since,
-    rows: history.buckets.filter((bucket) => bucket.submitted > 0).reverse(),
-    columns: [["period", "nowrap", periodText], ...Object.keys(FIGURES).map(figureColumn),
-      ["backlog", "n", (bucket) => number(bucket.backlog)],
-      ["p50", "n", ({ latency_ms: latency }) => latency && span(latency.p50)],
-      ["p95", "n", ({ latency_ms: latency }) => latency && span(latency.p95)]] });
+  /** @type {(rank: string) => import("./tables.js").Column} */
+  const latencyColumn = (rank) => [rank, "n", (bucket) => bucket.latency_ms &&
+    make("a", { href: listOf("latency_ms", bucket) }, span(bucket.latency_ms[rank]))];
+  const changes = history.buckets.filter((bucket, place, all) =>
+    bucket.submitted > 0 || bucket.backlog !== (all[place - 1]?.backlog ?? 0));
+  return dataTable({ words: "history", idOf: (bucket) => bucket.since, rows: changes.reverse(),
+    columns: [["period", "nowrap", periodText],
+      ...[...Object.keys(FIGURES), "backlog"].map(figureColumn),
+      ...["p50", "p95"].map(latencyColumn)] });
 }
 
 /**

@@ -15,7 +15,7 @@ import { clock, day, instantOf } from "./times.js";
 
 const USUAL = [{ name: "prefix" }, { name: "workflow" }, { name: "error" }];
 const RARE = [{ name: "name" }, { name: "key" }, { name: "step", example: "http.request" }];
-const TIMES = [{ name: "since" }, { name: "until" }];
+const TIMES = [{ name: "since" }, { name: "until" }, { name: "unsettled_at" }];
 const ALWAYS_SHOWN = ["active", "parked", "succeeded", "failed"];
 const COUNTED = ["prepared", "active", "paused", "parked", "compensating", "succeeded", "failed",
   "compensated", "cancelled", "discarded"];
@@ -120,6 +120,8 @@ export function jobFilterForm(filter, go) {
     }
     go(address("/jobs", { ...filter, ...typed, child, tag: [...filter.tag, tag] }));
   };
+  const hasRare = Boolean(filter.child || filter.unsettled_at) ||
+    RARE.some(({ name }) => filter[name]);
   /** @param {import("./tables.js").Field} field */
   const input = (field) => filterField(field, filter[field.name]);
   const children = filterField({ name: "child", choices: [["", say("filter.with_children")],
@@ -128,9 +130,9 @@ export function jobFilterForm(filter, go) {
     make("div", { class: "filter" }, input(USUAL[0]),
       filterField({ name: "tag", example: "customer=C-17" }, ""), USUAL.slice(1).map(input),
       filterButtons("/jobs", filter)),
-    make("details", { open: Boolean(filter.child) || RARE.some(({ name }) => filter[name]) },
+    make("details", { open: hasRare },
       make("summary", {}, say("filter.more")), make("div", { class: "filter" }, RARE.map(input),
-        children, TIMES.map(({ name }) => make("label", {}, say(`filter.submitted_${name}`),
+        children, TIMES.map(({ name }) => make("label", {}, say(`filter.time_${name}`),
           make("input", { name, type: "datetime-local", step: 1,
             value: localTime(filter[name]) }))))),
     make("div", { class: "chips" }, rangeLinks(filter), tagChips(filter)));

@@ -5,10 +5,11 @@ import english from "./words_en.js";
 import englishOfDaemon from "./words_en_daemon.js";
 import chinese from "./words_zh.js";
 import chineseOfDaemon from "./words_zh_daemon.js";
+import chineseOfDoctor from "./words_zh_doctor.js";
 
 const LANGUAGE = "stepd.language";
-const languages = {
-  en: { ...english, ...englishOfDaemon }, zh: { ...chinese, ...chineseOfDaemon } };
+const languages = { en: { ...english, ...englishOfDaemon },
+  zh: { ...chinese, ...chineseOfDaemon, ...chineseOfDoctor } };
 const tags = { en: "en", zh: "zh-CN" };
 
 function preferred() {

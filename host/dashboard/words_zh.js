@@ -177,8 +177,8 @@ export default {
 
   "filter.prefix": "名称或键的前缀", "filter.all": "全部", "filter.more": "更多筛选条件",
   "filter.remove": "移除此筛选条件", "filter.child": "子任务", "filter.with_children": "包含",
-  "filter.no_children": "排除", "filter.submitted_since": "提交时间起",
-  "filter.submitted_until": "提交时间止", "filter.type": "消息类型", "filter.subscriber": "订阅者",
+  "filter.no_children": "排除", "filter.time_since": "提交时间起", "filter.time_unsettled_at": "此时仍未结束",
+  "filter.time_until": "提交时间止", "filter.type": "消息类型", "filter.subscriber": "订阅者",
   "filter.correlation": "关联 ID", "filter.live": "实例", "filter.by": "操作者",
   "filter.verb": "操作", "filter.object": "对象", "filter.of_tenant": "租户",
   "list.first": "第一页", "list.next": "下一页", "list.tick": "勾选 {id}",

@@ -117,6 +117,14 @@ def _(daemon):
         job = wait_for_state(daemon, page.value("location.pathname.slice(6)"), "succeeded")
         require((job["workflow"]["version"], job["output"]) == (1, {"text": "hello Ada"}), job)
 
+        submit(daemon, ("demo.noop",))
+        page.click("nav a", "Jobs")
+        for workflow, rows in (("", 2), ("greet", 1), ("greet@2", 0), ("greet@1", 1)):
+            page.write("#jobs input[name=workflow]", workflow)
+            page.click("#jobs .filter button")
+            page.wait_for_text("#states [data-id=all]", str(rows))
+            page.wait_for_rows("#jobs", rows)
+
 
 @case("O2: a job's page draws its control flow and leads to its bodies", plugins=("demo", "wait"))
 def _(daemon):

@@ -3,6 +3,7 @@
 operating pages. Pictures go to BUILD/results/dashboard."""
 
 import json
+import re
 import shlex
 import sqlite3
 import sys
@@ -120,6 +121,13 @@ def _(daemon):
             page.wait_for_rows("#jobs", count)
             require_in(f"All {count} matching jobs", page.text(".toolbar"))
             page.press("1")
+        page.click("#latency g:last-of-type a")
+        page.wait("document.querySelector('#jobs .row .state')?.textContent === 'succeeded'")
+        page.press("1")
+        page.click("#backlog g:last-of-type a")
+        page.wait_for_rows("#jobs", 3)
+        require_in("All 3 matching jobs", page.text(".toolbar"))
+        page.press("1")
         page.click("#history button", "Show as a table")
         page.wait("document.querySelector('#history .row')")
         in_bucket = int(page.text("#history .row [data-label=Submitted]"))
@@ -271,6 +279,28 @@ def _(daemon):
         look_at_all(browser, daemon, {"fan": (f"/jobs/{job}", "#children")})
 
 
+def require_translated_findings(daemon, browser):
+    """Each text of the doctor has a translation with the same values, unless it is a command."""
+    page = Page(browser, 360, True, "zh-CN")
+    page.open(at(daemon, "/doctor"))
+    page.click("#doctor button")
+    page.wait_for_text("#doctor", "events（租户 acme）：插件 redis 未加载")
+    page.picture(daemon.build / "results" / "dashboard" / "doctor-zh-360.png")
+    chinese = page.value("import('/dashboard/words_zh_doctor.js').then((words) => words.default)")
+    page.close()
+    source = Path(__file__).resolve().parents[2] / "host/daemon/finding_texts.hpp"
+    english = {}
+    joined = re.sub(r'"\s+"', "", source.read_text())
+    for texts in re.findall(r'FindingText \w+\{(.*?")\};', joined, re.DOTALL):
+        code, fact, *remedy = re.findall('"(.*?)"', texts)
+        english[f"finding.{code}"] = fact
+        if remedy and not remedy[0].startswith(("stepctl ", "chmod ")):
+            english[f"remedy.{code}"] = remedy[0]
+    require(set(english) == set(chinese), set(english) ^ set(chinese))
+    for key, text in english.items():
+        require(set(re.findall(r"{\w+}", text)) == set(re.findall(r"{\w+}", chinese[key])), key)
+
+
 @case("X9: the operating pages work for an administrator and are closed to others",
       plugins=("demo", "sqlite"), config="""
 [database.till]
@@ -296,6 +326,7 @@ def _(daemon):
         page.wait_for_text("#doctor", "the plugin redis is not loaded")
         require(page.text("#doctor .row .state") == "fault", "faults do not come first")
         page.picture(daemon.build / "results" / "dashboard" / "doctor.png")
+        require_translated_findings(daemon, browser)
 
         page.click("nav a", "Tokens")
         secrets = {}

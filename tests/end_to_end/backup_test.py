@@ -38,7 +38,7 @@ def _(daemon):
     backup = daemon.place / "backup"
     daemon.stepctl("backup", backup)
     submit(daemon, ("demo.noop",))
-    require_in("the last one is of", daemon.stepctl("doctor").stdout)
+    require_in("the last backup was made at", daemon.stepctl("doctor").stdout)
     require(backup.stat().st_mode & 0o077 == 0, "others may read the backup")
     daemon.kill()
 
@@ -126,7 +126,7 @@ def _(daemon):
             subprocess.run([daemon.build / "bin/stepctl", "--server", f"unix:{daemon.socket}",
                             "backup", "-"], stdout=full, stderr=subprocess.DEVNULL, check=False)
         require(len(deeds(daemon, "back_up")) == 2, "it was not asked for")
-        require_in("none has been made", daemon.stepctl("doctor").stdout)
+        require_in("no backup has been made", daemon.stepctl("doctor").stdout)
 
 
 @case("X39: the doctor finds each ill that is planted and none in a healthy folder")

@@ -125,7 +125,7 @@ def _(daemon):
         waiting = submit(first, ("absent.type", {}))
         wait_for_state(first, waiting, "waiting")
         for check, fact in (("postgresql", "syncs its commits"), ("hosts", "1 running"),
-                            ("store", "1 unsettled"), ("audit", "holds"), ("backup", "pg_dump")):
+                            ("store", "1 unsettled"), ("audit", "intact"), ("backup", "pg_dump")):
             wait_for_finding(first, check, "ok", fact)
         require_in("absent.type", findings(first, "plugins", "warning"))
 

@@ -60,7 +60,7 @@ def _(daemon):
     require(not (daemon.place / "shop.db").exists(), "the doctor has created the file")
     wait_for("the cancelled job is replaced", lambda: len(jobs_of(daemon, "acme")) == 2)
     outbox = jobs_of(daemon, "acme")[0]
-    wait_for_finding(daemon, "databases", "fault", outbox["id"], "which reads the outbox, fails")
+    wait_for_finding(daemon, "databases", "fault", outbox["id"], "which reads stepd_outbox, fails")
     require([len(jobs_of(daemon, tenant)) for tenant in ("acme", "default")] == [2, 1],
             "the doctor has left jobs")
 

@@ -116,6 +116,12 @@ def _(daemon):
     same([(each["submitted"], each["succeeded"], each["failed"], each["backlog"])
           for each in history["buckets"]], [(22, 20, 2, 4), (1, 0, 1, 1), (0, 0, 0, 0)])
     same(history["buckets"][0]["latency_ms"], {"p50": 112, "p95": 112, "max": 7 * 2**20})
+    for time_ms, backlog in ((begin + HOUR, 4), (begin + 2 * HOUR, 1), (begin + 3 * HOUR, 0),
+                             (begin + 2 * MINUTE + 1, 2)):
+        at = f"unsettled_at={text_of(time_ms)}"
+        same((len(listed(daemon, f"jobs?{at}")), ask(daemon, f"jobs:count?{at}")["total"]),
+             (backlog, backlog))
+    same(len(daemon.stepctl("-q", "job", "list", "--unsettled-at", "0s").stdout.split()), 2)
     history = ask(daemon, "jobs:history?since=2d")
     same((history["interval"], history["buckets"][-1]["backlog"]), ("30m", 2))
     same(history["totals"],

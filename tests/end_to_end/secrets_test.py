@@ -150,7 +150,7 @@ def _(daemon):
     daemon.start()
     daemon.stop()
 
-    require_in("only a running stepd can look at: bank", run_stepd(daemon, "--doctor").stdout)
+    require_in("only a running stepd can check: bank", run_stepd(daemon, "--doctor").stdout)
 
 
 @case("X33: step types get a secret by name", config='secret.a = {env = "A", steps = ["demo.*"]}')

@@ -89,7 +89,7 @@ def _(daemon):
     show(daemon, "second.key")
     require(stepctl("second", "status").returncode == 0, "the new one is not shown")
     require(stepctl("first", "status").returncode == 3, "stepctl trusts anybody")
-    require_in("write another to", daemon.stepctl("doctor").stdout)
+    require_in("write a new certificate to", daemon.stepctl("doctor").stdout)
 
     subprocess.run("openssl x509 -in second.crt -key second.key -days -1 -out shown.crt".split(),
                    cwd=daemon.place, check=True, capture_output=True)

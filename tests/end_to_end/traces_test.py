@@ -81,7 +81,7 @@ def _(daemon):
     unsampled = submit_in_trace(daemon, {"steps": [step("it", "demo.noop")]}, flags="00")
     wait_for_state(daemon, unsampled, "succeeded")
     wait_for("the log tells", lambda: "spans not taken" in daemon.log.read_text())
-    require_in("takes no spans: it answers 503", daemon.stepctl("doctor").stdout)
+    require_in("accepts no spans: it answers 503", daemon.stepctl("doctor").stdout)
     collector.status = 200
 
     (whole,) = wait_for("the job's span", lambda: spans_in(collector, "one"))

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <limits>
 #include <map>
 #include <numeric>
@@ -20,10 +21,18 @@ using engine::JobWord;
 
 bool is_quick(const Request& request) { return request.query.truth("quick").value_or(false); }
 
-/// Whether a JobKind tells if its jobs match.
+/// In minutes since 1970; 0 if there is no such filter.
+std::int64_t unsettled_minute(const JobQuery& query) {
+  const engine::TimePoint time = query.unsettled_at.value_or(engine::TimePoint{});
+  return std::chrono::floor<std::chrono::minutes>(time.time_since_epoch()).count();
+}
+
+/// Whether a JobGroup and its kind tell if its jobs match.
 bool is_summarized(const JobQuery& query) {
-  return query.filter.name.empty() && query.filter.key.empty() && query.prefix.empty() &&
-         !query.needs_definition() && std::ranges::all_of(query.tags, storage::is_failure_tag);
+  const engine::TimePoint minute{std::chrono::minutes(unsettled_minute(query))};
+  return query.unsettled_at.value_or(minute) == minute && query.filter.name.empty() &&
+         query.filter.key.empty() && query.prefix.empty() && !query.needs_definition() &&
+         std::ranges::all_of(query.tags, storage::is_failure_tag);
 }
 
 bool kind_matches(const JobKind& kind, const JobQuery& query) {
@@ -149,8 +158,9 @@ void write_coverage(JsonWriter& json, const Coverage& coverage) {
 Answer count_jobs(const Scope& scope, Request& request) {
   const JobQuery query = job_query_in(request, scope.host.now().wall);
   StateCounts counts;
-  const auto add = [&counts](const JobKind& kind, const JobGroup& group) {
-    counts.add(kind.word, kind.attention, group.jobs);
+  const std::int64_t minute = unsettled_minute(query);
+  const auto add = [&counts, minute](const JobKind& kind, const JobGroup& group) {
+    if (group.settled >= minute) counts.add(kind.word, kind.attention, group.jobs);
   };
   const Coverage coverage = is_summarized(query) ? visit_selected(scope, request, query, false, add)
                                                  : count_listed(scope, request, query, counts);

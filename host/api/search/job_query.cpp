@@ -85,6 +85,10 @@ void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now)
   if (query.before && *query.before < query.from) {
     terms.reject("until", "lies before since; a duration counts back from now");
   }
+  if (const auto end = terms.first_id("unsettled_at", now)) {
+    query.unsettled_at = engine::created_at(*end);
+    query.before = std::min(*end, query.before.value_or(*end));
+  }
 }
 
 /// A text, or each of a list.
@@ -121,7 +125,8 @@ bool JobQuery::fits(const engine::JobDefinition& job) const {
   return has_version && (step_type.empty() || has_step_type(job, step_type));
 }
 
-bool JobQuery::has_prefix(const storage::JobLine& job) const {
+bool JobQuery::fits(const storage::JobLine& job) const {
+  if (unsettled_at && job.head.settled_at && *job.head.settled_at < *unsettled_at) return false;
   // The key of a firing is internal (S1).
   return job.name.starts_with(prefix) ||
          (job.key.starts_with(prefix) && engine::is_printable(job.key));

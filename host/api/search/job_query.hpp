@@ -13,12 +13,13 @@ namespace stepd::http {
 /// The jobs that a request selects: those that meet all of this (R2).
 struct JobQuery {
   storage::JobFilter filter{};
-  std::vector<std::string> tags{};        // "name=value"
-  engine::JobId from{};                   // the lowest id
-  std::optional<engine::JobId> before{};  // above the highest
-  std::string step_type{};                // empty: any
-  std::uint32_t workflow_version = 0;     // 0: any
-  std::string prefix{};                   // of the name or the key
+  std::vector<std::string> tags{};                  // "name=value"
+  engine::JobId from{};                             // the lowest id
+  std::optional<engine::JobId> before{};            // above the highest
+  std::string step_type{};                          // empty: any
+  std::uint32_t workflow_version = 0;               // 0: any
+  std::string prefix{};                             // of the name or the key
+  std::optional<engine::TimePoint> unsettled_at{};  // `before` excludes the jobs submitted later
 
   /// No index tells whether a job matches.
   [[nodiscard]] bool needs_definition() const {
@@ -30,7 +31,8 @@ struct JobQuery {
            !prefix.empty();
   }
   [[nodiscard]] bool fits(const engine::JobDefinition& job) const;
-  [[nodiscard]] bool has_prefix(const storage::JobLine& job) const;
+  /// Whether it meets the filters that its line answers but no index does.
+  [[nodiscard]] bool fits(const storage::JobLine& job) const;
 
   /// Narrows it to this job, which still has to meet the rest.
   void narrow_to(engine::JobId id);

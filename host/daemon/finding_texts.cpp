@@ -1,0 +1,31 @@
+#include "host/daemon/finding_texts.hpp"
+
+#include <utility>
+
+namespace stepd::daemon {
+namespace {
+
+/// Braces within a value stay as they are.
+std::string filled_in(std::string_view text, const FindingValues& values) {
+  std::string filled;
+  for (auto open = text.find('{'); open != std::string_view::npos; open = text.find('{')) {
+    const auto close = text.find('}', open);
+    filled.append(text.substr(0, open));
+    filled.append(values.at(std::string(text.substr(open + 1, close - open - 1))));
+    text.remove_prefix(close + 1);
+  }
+  return filled.append(text);
+}
+
+}  // namespace
+
+http::Finding finding_of(std::string check, const FindingText& text, FindingValues values) {
+  return {.check = std::move(check),
+          .state = text.state,
+          .fact = filled_in(text.fact, values),
+          .remedy = filled_in(text.remedy, values),
+          .code = std::string(text.code),
+          .values = std::move(values)};
+}
+
+}  // namespace stepd::daemon
