@@ -39,6 +39,8 @@ _P = ParamSpec("_P")
 _R = TypeVar("_R")
 _F = TypeVar("_F", bound=Callable[..., Any])
 _Message = MutableMapping[str, Any]
+_Receive = Callable[[], Awaitable[_Message]]
+_Send = Callable[[_Message], Awaitable[None]]
 _RETRY_FIELDS = ("attempts_max", "initial_ms", "max_ms", "multiplier", "jitter")
 _log = logging.getLogger(__name__)
 
@@ -277,6 +279,16 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
+class _AsgiApplication:
+    """uvicorn would take a bound method for an ASGI 2 application, and call it as such."""
+
+    def __init__(self, serve: Callable[[_Message, _Receive, _Send], Awaitable[None]]) -> None:
+        self._serve = serve
+
+    async def __call__(self, scope: _Message, receive: _Receive, send: _Send) -> None:
+        await self._serve(scope, receive, send)
+
+
 class Steps:
     """A set of steps, served by `serve` or `start`, or inside an application by `wsgi` or `asgi`.
 
@@ -357,9 +369,12 @@ class Steps:
                        [("Content-Type", "application/json"), ("Content-Length", str(len(body)))])
         return [body]
 
-    async def asgi(self, scope: _Message, receive: Callable[[], Awaitable[_Message]],
-                   send: Callable[[_Message], Awaitable[None]]) -> None:
+    @property
+    def asgi(self) -> _AsgiApplication:
         """The steps as an ASGI 3 application. `async` steps run in the application's loop."""
+        return _AsgiApplication(self._serve_asgi)
+
+    async def _serve_asgi(self, scope: _Message, receive: _Receive, send: _Send) -> None:
         if scope["type"] != "http":
             return
         headers = dict(scope["headers"])
