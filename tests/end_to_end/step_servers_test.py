@@ -136,6 +136,37 @@ def _(daemon):
                + ['"outcome":"failed","code":"bad_output"'], ran.stdout + ran.stderr)
 
 
+LISTENING = """
+const { Steps } = require("./steps.js");
+const { Server } = require("node:net");
+// Only 127.0.0.1 is really bound, whatever the package asks for.
+const { listen } = Server.prototype;
+Server.prototype.listen = function (...address) {
+  console.log(JSON.stringify(address));
+  return listen.call(this, 0, "127.0.0.1");
+};
+(async () => {
+  for (const address of [[1, "::1"], [2, { host: "::1" }], [{ port: 3, host: "::1" }],
+    [{ port: 4 }], [], [0, { host: "127.1" }], [{ host: "127.1" }], [0, { hots: "" }],
+    [0, () => {}]]) {
+    await new Steps().listen(...address).catch((error) => console.log(error.message));
+  }
+  process.exit();
+})();
+"""
+
+
+@case("the Node step server takes its address as arguments or options")
+def _(daemon):
+    ran = subprocess.run(["node", "-e", LISTENING], cwd=TREE / "sdk/node/lib", capture_output=True,
+                         text=True, timeout=120, check=False)
+    expected = ['[1,"::1"]', '[2,"::1"]', '[3,"::1"]', '[4,"127.0.0.1"]', '[7070,"127.0.0.1"]',
+                "pass a token", "pass a token", "no option hots", "no callback"]
+    require(len(ran.stdout.splitlines()) == len(expected), ran.stdout + ran.stderr)
+    for words, line in zip(expected, ran.stdout.splitlines()):
+        require_in(words, line)
+
+
 @case("J11: jobs wait for a step server that is down and use no attempt", plugins=PLUGINS)
 def _(daemon):
     def once():

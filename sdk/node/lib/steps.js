@@ -10,6 +10,7 @@ const { checkOptions } = require("./options.js");
 
 /** @typedef {import("../types/steps.js").StepDefinition<any, any>} StepDefinition */
 /** @typedef {import("../types/steps.js").OutcomeOptions} OutcomeOptions */
+/** @typedef {import("../types/steps.js").ListenOptions} ListenOptions */
 /** @typedef {Record<string, unknown>} Answer */
 
 const BODY_BYTES_MAX = 64 * 1024 * 1024;
@@ -295,11 +296,23 @@ class Steps {
   };
 
   /**
-   * @param {number} [port]
-   * @param {string} [host]
+   * @param {number | ListenOptions} [portOrOptions]
+   * @param {string | ListenOptions} [hostOrOptions]
    * @returns {Promise<import("../types/steps.js").StepServer>}
    */
-  async listen(port = 7070, host = "127.0.0.1") {
+  async listen(portOrOptions, hostOrOptions) {
+    const options = {
+      ...(typeof portOrOptions === "object" ? portOrOptions : { port: portOrOptions }),
+      ...(typeof hostOrOptions === "object" ? hostOrOptions
+        : hostOrOptions !== undefined && { host: hostOrOptions }),
+    };
+    checkOptions("listen", options, ["port", "host"]);
+    const { port = 7070, host = "127.0.0.1" } = options;
+    // node:http would ignore such a host, and listen on every interface.
+    if (typeof host !== "string" || typeof port === "object") {
+      throw new TypeError("listen takes a port and a host, as in "
+        + 'listen(7070, { host: "127.0.0.1" }), and no callback: await its result');
+    }
     if (!this.#authorization && !LOOPBACK.test(host)) {
       throw new TypeError(`anyone who reaches "${host}" could run these steps: pass a token to `
         + "Steps, or listen on 127.0.0.1");

@@ -51,6 +51,11 @@ export interface StepDefinition<Args, Output> {
   notRepeatable?: boolean;
 }
 
+export interface ListenOptions {
+  port?: number;
+  host?: string;
+}
+
 export interface StepServer {
   /** For stepd's configuration. */
   readonly url: string;
@@ -73,7 +78,8 @@ export class Steps {
    */
   readonly handler: (request: object, response: object) => Promise<void>;
   /** By default on 127.0.0.1:7070. Port 0 takes a free one. Only loopback needs no token. */
-  listen(port?: number, host?: string): Promise<StepServer>;
+  listen(port?: number, host?: string | Pick<ListenOptions, "host">): Promise<StepServer>;
+  listen(options: ListenOptions): Promise<StepServer>;
 }
 
 export interface OutcomeOptions {
