@@ -117,6 +117,7 @@ const { Steps, Suspend, Refused } = require("./steps.js");
 const say = (mistake) => { try { mistake(); } catch (error) { console.log(error.message); } };
 say(() => new Client({ url: "unix:nowhere" }));
 say(() => new Steps({ tokn: "secret" }));
+say(() => new Steps({ token: "secret\\n" }));
 say(() => new Suspend({ after: 3 }));
 say(() => new Steps().step("shop.pay", { execute() {}, retry: { attempts_max: 1 } }));
 new Steps().step("shop.pay", () => new Refused("no")).listen(0).then(async ({ url }) => {
@@ -133,7 +134,21 @@ def _(daemon):
     ran = subprocess.run(["node", "-e", MISTAKES], cwd=TREE / "sdk/node/lib", capture_output=True,
                          text=True, timeout=120, check=False)
     require_in([f"has no option {name};" for name in ("url", "tokn", "after", "attempts_max")]
-               + ['"outcome":"failed","code":"bad_output"'], ran.stdout + ran.stderr)
+               + ["line break", '"outcome":"failed","code":"bad_output"'], ran.stdout + ran.stderr)
+
+
+@case("a wrong or missing token is reported by stepd and by the step server", plugins=PLUGINS)
+def _(daemon):
+    with (reserved_port() as python, shop(daemon, "shop.py", python),
+          reserved_port() as node, shop(daemon, "shop.js", node)):
+        configure(daemon, tables("another", py_wrong=url_of(python), js_wrong=url_of(node))
+                  + tables(py_missing=url_of(python), js_missing=url_of(node)))
+        daemon.start()
+        wait_for_warnings(daemon, *(
+            f"{language}_{fault} gives no description (the token is {fault}: set `token` in"
+            for language in ("py", "js") for fault in ("wrong", "missing")))
+    log = (daemon.place / "application/log").read_text("utf-8")
+    require(log.count("a request was refused") == 2, f"not once for each server: {log}")
 
 
 LISTENING = """
@@ -408,6 +423,7 @@ def _(daemon):
     require_error("no field attempts", lambda: steps.step("shop.a", retry={"attempts": 3}))
     require_error("no parameter colour", lambda: ship.probe(lambda colour: None))
     require_error("token is empty", lambda: Steps(token=""))
+    require_error("line break", lambda: Steps(token="secret\n"))
     require_error("pass a token", lambda: steps.start(0, "127.1"))  # not recognised as loopback
 
 

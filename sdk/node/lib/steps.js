@@ -238,6 +238,7 @@ class Steps {
   #steps = new Map();
   /** @type {Buffer | undefined} */
   #authorization;
+  #loggedUnauthorized = false;
 
   /** @param {{ token?: string }} [options] */
   constructor(options = {}) {
@@ -245,6 +246,10 @@ class Steps {
     // An unset environment variable must not turn authentication off.
     if ("token" in options && !options.token) {
       throw new TypeError("the token is empty; pass a secret, or omit it for no authentication");
+    }
+    if (/[\r\n]|[ \t]$/.test(options.token ?? "")) {
+      throw new TypeError("the token has a line break or ends with a space, so no request could "
+        + "match it: trim it");
     }
     this.#authorization = options.token ? digest(`Bearer ${options.token}`) : undefined;
   }
@@ -327,7 +332,13 @@ class Steps {
   #check({ method, headers, readableEnded }) {
     const expected = this.#authorization;
     if (expected && !timingSafeEqual(digest(headers.authorization ?? ""), expected)) {
-      return [401, "unauthorized", "the token is missing or wrong"];
+      const message = `the token is ${headers.authorization ? "wrong" : "missing"}: set \`token\` `
+        + "in stepd's configuration of this server to the one given to Steps";
+      if (!this.#loggedUnauthorized) { // stepd asks again every second
+        this.#loggedUnauthorized = true;
+        console.error(`stepd: a request was refused, and later ones are not logged; ${message}`);
+      }
+      return [401, "unauthorized", message];
     }
     // A web page cannot send this content type to another origin without permission.
     const isJson = /^application\/json\s*(;|$)/i.test(headers["content-type"] ?? "");

@@ -299,7 +299,11 @@ class Steps:
     def __init__(self, *, token: str | None = None) -> None:
         if token == "":
             raise ValueError("the token is empty; pass a secret, or None for no authentication")
+        if token and re.search(r"[\r\n]|[ \t]$", str(token)):
+            raise ValueError("the token has a line break or ends with a space, so no request "
+                             "could match it: strip it")
         self._authorization = None if token is None else f"Bearer {token}".encode()
+        self._logged_unauthorized = False
         self._steps: dict[str, Step[Any, Any]] = {}
         self._lock = threading.Lock()  # guards _loop
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -395,8 +399,7 @@ class Steps:
     def _check(self, head: Head) -> Rejection | None:
         if self._authorization is not None and not hmac.compare_digest(
                 head.authorization.encode("latin-1", "replace"), self._authorization):
-            return Rejection(HTTPStatus.UNAUTHORIZED, "unauthorized",
-                             "the token is missing or wrong")
+            return self._unauthorized(head)
         # A web page cannot send this content type to another origin without permission.
         is_json = head.content_type.partition(";")[0].strip().lower() == "application/json"
         length = body_length(head)
@@ -404,6 +407,14 @@ class Steps:
             return Rejection(HTTPStatus.BAD_REQUEST, "bad_request", "a step server takes a POST of "
                              "application/json with a Content-Length of at most 64 MiB")
         return None
+
+    def _unauthorized(self, head: Head) -> Rejection:
+        message = (f"the token is {'wrong' if head.authorization else 'missing'}: set `token` in "
+                   "stepd's configuration of this server to the one given to Steps")
+        if not self._logged_unauthorized:  # stepd asks again every second
+            self._logged_unauthorized = True
+            _log.warning("a request was refused, and later ones are not logged; %s", message)
+        return Rejection(HTTPStatus.UNAUTHORIZED, "unauthorized", message)
 
     def _bind(self, body: bytes) -> tuple[str, Callable[[], Any]]:
         """The phase, and the function that answers the request."""
