@@ -41,7 +41,7 @@ def environment_of(daemon):
 
 
 class Application:
-    def __init__(self, daemon, language):
+    def __init__(self, daemon, language, stderr=None):
         self.language = language
         if language == "node":
             install_node_modules()
@@ -50,7 +50,7 @@ class Application:
                    "node": ["node", HERE / "driver.mjs"]}[language]
         # A driver ends when its standard input closes.
         self._process = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8",
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, encoding="utf-8",
             env=environment_of(daemon) | {"PYTHONPATH": str(TREE / "sdk/python/src")})
         self._command = None
 

@@ -1,6 +1,7 @@
 """The same requests through the C++, Python and Node.js clients."""
 
 import json
+import re
 import subprocess
 import sys
 import threading
@@ -116,7 +117,8 @@ def lost_responses(daemon, app):
     require(jobs_named(daemon, "run") == [again, job], "the retry had another request id")
 
     # stepd answers at once, with the job unsettled.
-    relay.replace = (b"wait=30000ms", b"wait=00000ms")
+    relay.replace = ((b"wait=30000ms", b"wait=00000ms") if app.language == "c++"
+                     else (b"wait=1000ms", b"wait=0000ms"))
     trap = relay.trap(b":watch", "request").release(forward=True)
     app.send("run", job=waiting_for("later"))
     trap.wait()
@@ -220,6 +222,27 @@ def _(daemon):
 @case("the Node client runs jobs and acts on them and repeats lost requests", PLUGINS)
 def _(daemon):
     scenarios(daemon, "node")
+
+
+@case("the Python and Node clients warn of a misspelled step type",
+      config='[database.shop]\ndriver = "sqlite"\nfile = "PLACE/shop.db"\n')
+def _(daemon):
+    def warned_job(log, kind):
+        return wait_for(f"a warning names {kind}", lambda: re.search(
+            f'job (\\S+): .*"{kind}" .*"demo.noop"', log.read_text("utf-8")))[1]
+
+    daemon.start()
+    for language in ("python", "node"):
+        log = daemon.place / f"{language}.log"
+        with log.open("wb") as stderr, Application(daemon, language, stderr) as app:
+            app.ask("connect")
+            app.send("run", job={"steps": [step("it", "demo.nop")]})
+            daemon.stepctl("job", "cancel", warned_job(log, "demo.nop"))
+            require(app.result()["state"] == "cancelled", "run did not go on waiting")
+
+            app.send("manual", name="shop", job={"steps": [step("it", "demo.noopp")]},
+                     pause="prepared")
+            require(shown(daemon, warned_job(log, "demo.noopp"))["state"] == "prepared", "state")
 
 
 if __name__ == "__main__":

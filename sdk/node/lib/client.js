@@ -4,13 +4,13 @@
 const { randomUUID } = require("node:crypto");
 
 const { checkOptions } = require("./options.js");
-const { prepare, transact, withKey } = require("./transactions.js");
+const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
 const { wait, watch } = require("./watch.js");
 
 /** @typedef {import("../types/index.js").Client} Declared */
 
-const HOLD_MILLISECONDS = 30_000;
+const HOLD_MILLISECONDS = 1000; // short, because the job's warnings arrive only with the response
 
 class Client {
   #transport;
@@ -35,7 +35,10 @@ class Client {
       ? 0 : Math.round(Math.min(Math.max(timeout, 0), HOLD_MILLISECONDS));
     const found = await this.#transport.call("POST", `/v1/jobs?wait=${hold}ms`, body,
       { key: body.key, hold });
-    return found.settled_at ? found : wait(this.#transport, found.id, deadline - performance.now());
+    if (found.settled_at) return found;
+    warnOfUnknownTypes(found);
+    const settled = await wait(this.#transport, found.id, deadline - performance.now());
+    return Object.assign(settled, { existing: found.existing, warnings: found.warnings });
   }
 
   /** @type {Declared["submit"]} */

@@ -42,6 +42,18 @@ function withKey(job) {
 }
 
 /**
+ * stepd accepts such a job, and a caller that waits for it would not learn why it hangs.
+ * @param {{id: string, warnings?: import("../types/index.js").Remark[]}} answer
+ */
+function warnOfUnknownTypes({ id, warnings = [] }) {
+  for (const { code, message } of warnings) {
+    if (code !== "unknown_step_type") continue;
+    process.emitWarning(`job ${id}: ${message}; check the spelling, and for a step server: `
+      + "stepctl status", { type: "StepdWarning", code });
+  }
+}
+
+/**
  * Like `encode`, but also finds valid JSON that stepd would refuse only after the commit.
  * @param {unknown} value
  */
@@ -208,6 +220,7 @@ async function prepare(transport, name, job) {
   // A job left by an earlier run may be discarded while stepd answers, which frees its key.
   for (let attempt = 1; ; attempt++) {
     const answer = await transport.call("POST", "/v1/jobs", body, { key: body.key });
+    if (answer.state === "prepared") warnOfUnknownTypes(answer);
     if (answer.state !== "discarded" || attempt === ATTEMPTS_MAX) {
       return new PreparedJob(transport, name, answer);
     }
@@ -448,4 +461,4 @@ class Outbox {
   }
 }
 
-module.exports = { Outbox, prepare, transact, withKey };
+module.exports = { Outbox, prepare, transact, warnOfUnknownTypes, withKey };

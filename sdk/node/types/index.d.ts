@@ -96,7 +96,10 @@ export class Client {
   /** Closes all connections. */
   close(): void;
 
-  /** Submits the job and resolves once it has settled, also if it did not succeed. */
+  /**
+   * Submits the job and resolves once it has settled, also if it did not succeed. A step of an
+   * unknown type waits, which is reported as a process warning.
+   */
   run<Output = unknown>(job: JobToSubmit, options?: WaitOptions): Promise<Job<Output>>;
   /** Resolves once the job is on disk. A job without a key gets a random one. */
   submit(job: JobToSubmit): Promise<Submitted>;

@@ -10,11 +10,11 @@ from urllib.parse import quote, urlencode
 from . import _watch, errors
 from ._transport import Json, Transport, default_server, duration, job_path, read_token
 from .results import Job, Submitted, Transacted, Update
-from .transactions import PreparedJob, transact, with_key
+from .transactions import PreparedJob, transact, warn_of_unknown_types, with_key
 
 Connection = TypeVar("Connection")
 
-HOLD_SECONDS = 30.0
+HOLD_SECONDS = 1.0  # short, because the job's warnings arrive only with the response
 
 
 def _present(fields: Mapping[str, Any]) -> Json:
@@ -66,7 +66,8 @@ class Client:
     def run(self, job: Mapping[str, Any], *, timeout: float | None = None) -> Job:
         """Submits the job and returns it once it has settled, also if it did not succeed.
 
-        Raises WaitTimeout after `timeout` seconds. A parked job waits for an operator.
+        Raises WaitTimeout after `timeout` seconds. A parked job waits for an operator. A step of an
+        unknown type waits too, which is logged as a warning.
         """
         began = time.monotonic()
         body = with_key(job)
@@ -77,8 +78,10 @@ class Client:
                                          key=body["key"], hold=hold))
         if found.settled:
             return found
-        return self.wait(found.id,
-                         timeout=None if timeout is None else began + timeout - time.monotonic())
+        warn_of_unknown_types(found)
+        left = None if timeout is None else began + timeout - time.monotonic()
+        return Job(self.wait(found.id, timeout=left), existing=found["existing"],
+                   warnings=found["warnings"])
 
     def submit(self, job: Mapping[str, Any]) -> Submitted:
         """Returns once the job is on disk. A job without a key gets a random one."""

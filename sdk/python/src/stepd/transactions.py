@@ -1,6 +1,7 @@
 """Jobs that start if and only if the application's transaction commits (rules P1 to P15)."""
 
 import json
+import logging
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
@@ -26,6 +27,15 @@ def with_key(job: Mapping[str, Any]) -> dict[str, Any]:
     if not isinstance(job, Mapping):
         raise errors.Refused(f"a job is a dict, not a {type(job).__name__}", "not_a_job")
     return {**job, "key": uuid.uuid4().hex} if job.get("key") is None else dict(job)
+
+
+def warn_of_unknown_types(answer: Mapping[str, Any]) -> None:
+    """stepd accepts such a job, and a caller that waits for it would not learn why it hangs."""
+    for warning in answer.get("warnings", ()):
+        if warning["code"] == "unknown_step_type":
+            logging.getLogger("stepd").warning(
+                "job %s: %s; check the spelling, and for a step server: stepctl status",
+                answer["id"], warning["message"])
 
 
 def _require_acceptable(value: Any, depth: int = 0) -> None:
@@ -80,6 +90,8 @@ class PreparedJob:
                 break
         self.id: str = answer["id"]
         self.committed: bool = answer["state"] not in ("prepared", "discarded")
+        if not self.committed:
+            warn_of_unknown_types(answer)
         self._transport = transport
         self._database = database
         self._execute_key = answer.get("execute_key", "")
