@@ -79,6 +79,8 @@ async function all(items) {
   return list;
 }
 
+const withSucceeded = (job) => ({ ...job, succeeded: job.succeeded });
+
 const commands = {
   connect(c) {
     client = new Client({
@@ -89,10 +91,10 @@ const commands = {
   async open(c) {
     shop = await openShop(c.driver, c.url);
   },
-  run: (c) => client.run(c.job, { timeout: c.timeout_ms }),
+  run: (c) => client.run(c.job, { timeout: c.timeout_ms }).then(withSucceeded),
   submit: (c) => client.submit(c.job),
-  job: (c) => client.job(c.id),
-  wait: (c) => client.wait(c.id, { timeout: c.timeout_ms }),
+  job: (c) => client.job(c.id).then(withSucceeded),
+  wait: (c) => client.wait(c.id, { timeout: c.timeout_ms }).then(withSucceeded),
   async follow(c) {
     const rows = [];
     for await (const { kind, data } of client.follow(c.id)) {

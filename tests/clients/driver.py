@@ -131,7 +131,7 @@ class Application:
 
     def run(self, c):
         job = self.client.run(c["job"], timeout=c.get("timeout_ms", 120_000) / 1000)
-        return {"id": job.id, "state": job.state, "output": job.output}
+        return {"id": job.id, "state": job.state, "succeeded": job.succeeded, "output": job.output}
 
     def submit(self, c):
         return dataclasses.asdict(self.client.submit(c["job"]))

@@ -53,6 +53,14 @@ def jobs_and_errors(daemon, app):
     app.fails("Refused", "bad_address", "connect", server="localhost", says="unix:PATH")
 
 
+def succeeded(app):
+    for kind, expected in ("demo.noop", True), ("demo.refuse", False):
+        ran = app.ask("run", job={"steps": [step("it", kind)]})
+        jobs = [ran, app.ask("job", id=ran["id"]),
+                *(app.ask("wait", id=ran["id"], timeout_ms=ms) for ms in (0, 60_000))]
+        require(all(job.get("succeeded") is expected for job in jobs), jobs)
+
+
 def events_and_messages(daemon, app):
     job = app.ask("submit", job=waiting_for("go"))["id"]
     require(app.fails("WaitTimeout", None, "wait", id=job, timeout_ms=50)["job"] == job, "no id")
@@ -205,6 +213,8 @@ def scenarios(daemon, language):
             scenario(daemon, app)
         if language != "c++":  # its client has only `get` for this
             search(daemon, app)
+        if language == "node":
+            succeeded(app)
         tokens_and_tenants(daemon, app, port)
         restart(daemon, app)
 
@@ -238,7 +248,8 @@ def _(daemon):
             app.ask("connect")
             app.send("run", job={"steps": [step("it", "demo.nop")]})
             daemon.stepctl("job", "cancel", warned_job(log, "demo.nop"))
-            require(app.result()["state"] == "cancelled", "run did not go on waiting")
+            ran = app.result()
+            require((ran["state"], ran["succeeded"]) == ("cancelled", False), ran)
 
             app.send("manual", name="shop", job={"steps": [step("it", "demo.noopp")]},
                      pause="prepared")

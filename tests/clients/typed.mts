@@ -31,6 +31,7 @@ export const responses = (
 export async function use(client: stepd.Client, postgres: pg.Pool, single: pg.Client,
   pool: mysql.Pool, connection: mysql.Connection, session: ClientSession, db: Db) {
   const done = await client.run<{ text: string }>(job);
+  done.succeeded satisfies boolean;
   // @ts-expect-error: the field is `steps`
   await client.submit({ stpes: [] });
   await client.transaction(postgres, "shop", job, (it) => it satisfies pg.PoolClient);

@@ -6,7 +6,7 @@ const { randomUUID } = require("node:crypto");
 const { checkOptions } = require("./options.js");
 const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
-const { wait, watch } = require("./watch.js");
+const { jobOf, wait, watch } = require("./watch.js");
 
 /** @typedef {import("../types/index.js").Client} Declared */
 
@@ -35,7 +35,7 @@ class Client {
       ? 0 : Math.round(Math.min(Math.max(timeout, 0), HOLD_MILLISECONDS));
     const found = await this.#transport.call("POST", `/v1/jobs?wait=${hold}ms`, body,
       { key: body.key, hold });
-    if (found.settled_at) return found;
+    if (found.settled_at) return jobOf(found);
     warnOfUnknownTypes(found);
     const settled = await wait(this.#transport, found.id, deadline - performance.now());
     return Object.assign(settled, { existing: found.existing, warnings: found.warnings });
@@ -50,7 +50,7 @@ class Client {
 
   /** @type {Declared["job"]} */
   job(id) {
-    return this.#transport.call("GET", jobPath(id));
+    return this.#transport.call("GET", jobPath(id)).then(jobOf);
   }
 
   /** @type {Declared["wait"]} */

@@ -11,6 +11,15 @@ const AFTER_LAST_ROW = "999999999";
 const SILENCE_MAX = 45_000; // stepd sends a comment every 15 s
 
 /**
+ * Adds `succeeded`. It is not enumerable, so the job's JSON stays that of stepd.
+ * @param {any} job
+ */
+function jobOf(job) {
+  return Object.defineProperty(job, "succeeded",
+    { value: job.state === "succeeded", writable: true, configurable: true });
+}
+
+/**
  * The fields of each complete event (HTML standard, 9.2), until the deadline.
  * @param {Transport} transport
  * @param {import("node:http").IncomingMessage} response
@@ -57,11 +66,12 @@ async function* watch(transport, id, after, timeout) {
       for await (const event of events(transport, response, deadline)) {
         if (!event.data) continue;
         after = event.id ?? after;
-        yield { kind: event.event, data: parse(event.data) };
+        const data = parse(event.data);
+        yield { kind: event.event, data: event.event === "settled" ? jobOf(data) : data };
         if (event.event === "settled") return;
       }
       if (response.statusCode === 204) {
-        yield { kind: "settled", data: await transport.call("GET", jobPath(id)) };
+        yield { kind: "settled", data: jobOf(await transport.call("GET", jobPath(id))) };
         return;
       }
     } catch (error) {
@@ -94,9 +104,9 @@ async function wait(transport, id, timeout) {
     const job = await transport
       .call("GET", jobPath(id), undefined, { timeout: Math.min(transport.timeout, 2000) })
       .catch((failure) => Promise.reject(failure instanceof Unreachable ? error : failure));
-    if (job.settled_at) return job;
+    if (job.settled_at) return jobOf(job);
     throw error;
   }
 }
 
-module.exports = { wait, watch };
+module.exports = { jobOf, wait, watch };

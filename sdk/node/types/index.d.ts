@@ -2,7 +2,7 @@
 // In JSON from stepd, an integer beyond Number.MAX_SAFE_INTEGER is a bigint; you may send bigints.
 
 import type {
-  ActionResult, EventSent, Job, JobFilter, JobSummary, JobToSubmit, MessagePublished, Remark,
+  ActionResult, ClientJob, EventSent, JobFilter, JobSummary, JobToSubmit, MessagePublished, Remark,
   Submitted, Update,
 } from "./jobs.js";
 
@@ -100,13 +100,13 @@ export class Client {
    * Submits the job and resolves once it has settled, also if it did not succeed. A step of an
    * unknown type waits, which is reported as a process warning.
    */
-  run<Output = unknown>(job: JobToSubmit, options?: WaitOptions): Promise<Job<Output>>;
+  run<Output = unknown>(job: JobToSubmit, options?: WaitOptions): Promise<ClientJob<Output>>;
   /** Resolves once the job is on disk. A job without a key gets a random one. */
   submit(job: JobToSubmit): Promise<Submitted>;
   /** The job as it is now. */
-  job<Output = unknown>(id: string): Promise<Job<Output>>;
+  job<Output = unknown>(id: string): Promise<ClientJob<Output>>;
   /** Resolves once the job has settled. A parked job waits for an operator. */
-  wait<Output = unknown>(id: string, options?: WaitOptions): Promise<Job<Output>>;
+  wait<Output = unknown>(id: string, options?: WaitOptions): Promise<ClientJob<Output>>;
   /** Yields each journal row once and in order, progress notes, and last the settled job. */
   follow(id: string, options?: WaitOptions): AsyncGenerator<Update, void>;
   /** Yields the matching jobs, newest first. Pages are fetched as needed. */

@@ -91,6 +91,12 @@ export interface Job<Output = unknown> extends JobSummary {
   steps: Step[];
 }
 
+/** A job as the client returns it. */
+export interface ClientJob<Output = unknown> extends Job<Output> {
+  /** Whether `state` is "succeeded". Not enumerable, so a copy of the job lacks it. */
+  readonly succeeded: boolean;
+}
+
 export interface Step {
   id: string;
   state: string;
@@ -117,7 +123,7 @@ export interface Submitted {
 export type Update =
   | { kind: "journal"; data: { row: number; at: string; entries: Record<string, unknown>[] } }
   | { kind: "progress"; data: { step: string; permille: number | null; note: string | null } }
-  | { kind: "settled"; data: Job };
+  | { kind: "settled"; data: ClientJob };
 
 export interface JobFilter {
   state?: JobState | readonly JobState[];
