@@ -102,7 +102,10 @@ const commands = {
       if (kind === "journal" && rows.push(data.row) === 1) await pauseAt("row", c);
     }
   },
-  search: async (c) => (await all(client.search(c.filter))).map((job) => job.id),
+  async search(c) {
+    for (const [name, text] of Object.entries(c.times ?? {})) c.filter[name] = new Date(text);
+    return (await all(client.search(c.filter))).map((job) => job.id);
+  },
   event: (c) => client.sendEvent(c.key, c.data, { id: c.id }),
   publish: (c) => client.publish(c.type, c.body, { id: c.id }),
   async act(c) {

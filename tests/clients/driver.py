@@ -3,6 +3,7 @@
 import dataclasses
 import json
 import sys
+from datetime import datetime, timedelta
 
 import stepd
 
@@ -152,7 +153,9 @@ class Application:
         return {"rows": rows, "state": update.data["state"]}
 
     def search(self, c):
-        return [job["id"] for job in self.client.search(**c["filter"])]
+        times = {name: datetime.fromisoformat(text) for name, text in c.get("times", {}).items()}
+        times |= {name: timedelta(days=days) for name, days in c.get("days_ago", {}).items()}
+        return [job["id"] for job in self.client.search(**c["filter"], **times)]
 
     def event(self, c):
         return self.client.send_event(c["key"], c["data"], id=c["id"])

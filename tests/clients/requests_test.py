@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 import threading
+from datetime import datetime, timedelta, timezone
 
 sys.dont_write_bytecode = True
 from applications import EXACT, Application  # noqa: E402
@@ -82,6 +83,17 @@ def search(daemon, app):
     found = app.ask("search", filter={"tags": later["tags"], "attention": False,
                                       "state": ["waiting", "queued"]})
     require(found == made, f"{len(found)} jobs were found")
+
+    job = app.ask("run", job={**NOOP, "name": "timed"})["id"]
+    created = datetime.fromisoformat(shown(daemon, job)["created_at"])
+    before, after = ((created + timedelta(seconds=seconds)).astimezone(
+        timezone(timedelta(hours=9))).isoformat() for seconds in (-1, 1))
+    searches = [({"times": {"since": before, "until": after}}, [job]),
+                ({"times": {"since": after}}, []), ({"times": {"until": before}}, [])]
+    if app.language == "python":
+        searches += [({"days_ago": {"since": 1}}, [job]), ({"days_ago": {"until": 1}}, [])]
+    for period, expected in searches:
+        require(app.ask("search", filter={"name": "timed"}, **period) == expected, period)
 
 
 def actions(daemon, app):

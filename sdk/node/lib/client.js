@@ -68,6 +68,8 @@ class Client {
     const tag = Object.entries(tags).map(([name, value]) => `${name}=${value}`);
     const query = Object.entries({ ...filter, tag, limit: 200 })
       .flatMap(([name, values]) => [values ?? []].flat()
+        // An invalid Date has no JSON; stepd's refusal then names the parameter.
+        .map((value) => (value instanceof Date ? value.toJSON() ?? String(value) : value))
         .map((value) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`))
       .join("&");
     for (let before = ""; ;) {

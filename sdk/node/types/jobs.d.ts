@@ -130,9 +130,9 @@ export interface JobFilter {
   name?: string;
   key?: string;
   tags?: Record<string, string | number | bigint>;
-  /** A duration back from now such as "2d", a date, or a UTC time. */
-  since?: string;
-  until?: string;
+  /** A Date, or as text: a duration back from now such as "2d", a date, or a UTC time. */
+  since?: string | Date;
+  until?: string | Date;
   /** An error code. */
   error?: string;
   workflow?: string;

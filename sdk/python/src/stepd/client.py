@@ -4,6 +4,7 @@ import os
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import UTC, date, datetime, timedelta
 from typing import Any, Literal, Self, TypeVar, overload
 from urllib.parse import quote, urlencode
 
@@ -19,6 +20,14 @@ HOLD_SECONDS = 1.0  # short, because the job's warnings arrive only with the res
 
 def _present(fields: Mapping[str, Any]) -> Json:
     return {name: value for name, value in fields.items() if value is not None}
+
+
+def _time_text(moment: str | date | timedelta | None) -> str | None:
+    if isinstance(moment, datetime):
+        return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")
+    if isinstance(moment, timedelta):
+        return duration(moment.total_seconds())
+    return None if moment is None else str(moment)
 
 
 class Client:
@@ -103,12 +112,18 @@ class Client:
 
     def search(self, *, state: str | Sequence[str] | None = None, name: str | None = None,
                key: str | None = None, tags: Mapping[str, object] | None = None,
-               since: str | None = None, until: str | None = None, error: str | None = None,
+               since: str | date | timedelta | None = None,
+               until: str | date | timedelta | None = None, error: str | None = None,
                workflow: str | None = None, step: str | None = None,
                attention: bool | None = None, child: bool | None = None) -> Iterator[Json]:
-        """Yields a summary of each matching job, newest first. Pages are fetched as needed."""
+        """Yields a summary of each matching job, newest first. Pages are fetched as needed.
+
+        `since` and `until` are a datetime (local time if naive), a date (in UTC), a timedelta back
+        from now, or a string such as "2d".
+        """
         query = _present({
-            "state": state, "name": name, "key": key, "since": since, "until": until,
+            "state": state, "name": name, "key": key,
+            "since": _time_text(since), "until": _time_text(until),
             "error": error, "workflow": workflow, "step": step, "limit": 200,
             "tag": [f"{tag}={value}" for tag, value in (tags or {}).items()],
             "attention": None if attention is None else str(attention).lower(),
