@@ -223,6 +223,12 @@ class Application:
 
         self.in_transaction(c, write)
 
+    def misshapen(self, c):
+        session, db = self.shop.connection
+        given = {"alone": session, "swapped": (db, session), "named": (session, db.name),
+                 "list": [session, db]}[c["shape"]]
+        self.client.transaction(given, "shop", {}, lambda _: None)
+
     def nested(self, c):
         self.in_transaction(c, lambda it: (stepd.Outbox(it).publish("shop.never"), self.simple(c)))
 

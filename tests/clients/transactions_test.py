@@ -428,6 +428,14 @@ def _(daemon):
         scenarios(mongodb_shop(daemon, server), MONGODB_DRIVERS)
 
 
+def misshapen_sessions(app):
+    for shape, given in {"alone": "ClientSession", "swapped": "tuple of Database, ClientSession",
+                         "named": "tuple of ClientSession, str",
+                         "list": "list of ClientSession, Database"}.items():
+        app.fails("Refused", "unsupported_connection", "misshapen", shape=shape,
+                  says=["the tuple (session, database)", f"not a {given}"])
+
+
 @case("every client refuses a standalone MongoDB before it writes", ("demo", "mongodb"))
 def _(daemon):
     with Mongodb(standalone=True) as server:
@@ -437,6 +445,8 @@ def _(daemon):
                 for form in ("simple", "outbox"):
                     app.fails("DatabaseFailed", "no_transactions", **shop.order(form),
                               says="replica set")
+                if driver == "pymongo":
+                    misshapen_sessions(app)
         require(not shop.read_orders(), "an order was written")
 
 

@@ -410,11 +410,25 @@ def _sql_database(connection: Any) -> Sql:
         "database) of PyMongo", "unsupported_connection")
 
 
+def _refuse_misshapen_mongo(connection: Any) -> None:
+    is_sequence = isinstance(connection, (tuple, list))
+    parts = connection if is_sequence else [connection]
+    if not any(name.startswith("pymongo.") for part in parts for name in _classes_of(part)):
+        return
+    given = type(connection).__name__
+    if is_sequence:
+        given += " of " + ", ".join(type(part).__name__ for part in parts)
+    raise Refused(
+        "for PyMongo, pass the tuple (session, database) of a synchronous client, such as "
+        f'(mongo.start_session(), mongo["shop"]), not a {given}', "unsupported_connection")
+
+
 def database_of(connection: Any) -> Database:
     if isinstance(connection, tuple) and [
             _classes_of(part) & {"pymongo.ClientSession", "pymongo.Database"}
             for part in connection] == [{"pymongo.ClientSession"}, {"pymongo.Database"}]:
         return Mongo(*connection)
+    _refuse_misshapen_mongo(connection)
     classes = _classes_of(connection)
     if "sqlalchemy.scoped_session" in classes:
         return SqlAlchemy(connection())
