@@ -3,6 +3,7 @@
 import dataclasses
 import json
 import sys
+from datetime import datetime, timedelta
 
 import stepd
 
@@ -131,7 +132,7 @@ class Application:
 
     def run(self, c):
         job = self.client.run(c["job"], timeout=c.get("timeout_ms", 120_000) / 1000)
-        return {"id": job.id, "state": job.state, "output": job.output}
+        return {"id": job.id, "state": job.state, "succeeded": job.succeeded, "output": job.output}
 
     def submit(self, c):
         return dataclasses.asdict(self.client.submit(c["job"]))
@@ -152,7 +153,9 @@ class Application:
         return {"rows": rows, "state": update.data["state"]}
 
     def search(self, c):
-        return [job["id"] for job in self.client.search(**c["filter"])]
+        times = {name: datetime.fromisoformat(text) for name, text in c.get("times", {}).items()}
+        times |= {name: timedelta(days=days) for name, days in c.get("days_ago", {}).items()}
+        return [job["id"] for job in self.client.search(**c["filter"], **times)]
 
     def event(self, c):
         return self.client.send_event(c["key"], c["data"], id=c["id"])
@@ -219,6 +222,12 @@ class Application:
             self.insert_order(connection, c)
 
         self.in_transaction(c, write)
+
+    def misshapen(self, c):
+        session, db = self.shop.connection
+        given = {"alone": session, "swapped": (db, session), "named": (session, db.name),
+                 "list": [session, db]}[c["shape"]]
+        self.client.transaction(given, "shop", {}, lambda _: None)
 
     def nested(self, c):
         self.in_transaction(c, lambda it: (stepd.Outbox(it).publish("shop.never"), self.simple(c)))

@@ -1,9 +1,11 @@
 """The same requests through the C++, Python and Node.js clients."""
 
 import json
+import re
 import subprocess
 import sys
 import threading
+from datetime import datetime, timedelta, timezone
 
 sys.dont_write_bytecode = True
 from applications import EXACT, Application  # noqa: E402
@@ -52,6 +54,14 @@ def jobs_and_errors(daemon, app):
     app.fails("Refused", "bad_address", "connect", server="localhost", says="unix:PATH")
 
 
+def succeeded(app):
+    for kind, expected in ("demo.noop", True), ("demo.refuse", False):
+        ran = app.ask("run", job={"steps": [step("it", kind)]})
+        jobs = [ran, app.ask("job", id=ran["id"]),
+                *(app.ask("wait", id=ran["id"], timeout_ms=ms) for ms in (0, 60_000))]
+        require(all(job.get("succeeded") is expected for job in jobs), jobs)
+
+
 def events_and_messages(daemon, app):
     job = app.ask("submit", job=waiting_for("go"))["id"]
     require(app.fails("WaitTimeout", None, "wait", id=job, timeout_ms=50)["job"] == job, "no id")
@@ -73,6 +83,17 @@ def search(daemon, app):
     found = app.ask("search", filter={"tags": later["tags"], "attention": False,
                                       "state": ["waiting", "queued"]})
     require(found == made, f"{len(found)} jobs were found")
+
+    job = app.ask("run", job={**NOOP, "name": "timed"})["id"]
+    created = datetime.fromisoformat(shown(daemon, job)["created_at"])
+    before, after = ((created + timedelta(seconds=seconds)).astimezone(
+        timezone(timedelta(hours=9))).isoformat() for seconds in (-1, 1))
+    searches = [({"times": {"since": before, "until": after}}, [job]),
+                ({"times": {"since": after}}, []), ({"times": {"until": before}}, [])]
+    if app.language == "python":
+        searches += [({"days_ago": {"since": 1}}, [job]), ({"days_ago": {"until": 1}}, [])]
+    for period, expected in searches:
+        require(app.ask("search", filter={"name": "timed"}, **period) == expected, period)
 
 
 def actions(daemon, app):
@@ -116,7 +137,8 @@ def lost_responses(daemon, app):
     require(jobs_named(daemon, "run") == [again, job], "the retry had another request id")
 
     # stepd answers at once, with the job unsettled.
-    relay.replace = (b"wait=30000ms", b"wait=00000ms")
+    relay.replace = ((b"wait=30000ms", b"wait=00000ms") if app.language == "c++"
+                     else (b"wait=1000ms", b"wait=0000ms"))
     trap = relay.trap(b":watch", "request").release(forward=True)
     app.send("run", job=waiting_for("later"))
     trap.wait()
@@ -203,6 +225,8 @@ def scenarios(daemon, language):
             scenario(daemon, app)
         if language != "c++":  # its client has only `get` for this
             search(daemon, app)
+        if language == "node":
+            succeeded(app)
         tokens_and_tenants(daemon, app, port)
         restart(daemon, app)
 
@@ -220,6 +244,28 @@ def _(daemon):
 @case("the Node client runs jobs and acts on them and repeats lost requests", PLUGINS)
 def _(daemon):
     scenarios(daemon, "node")
+
+
+@case("the Python and Node clients warn of a misspelled step type",
+      config='[database.shop]\ndriver = "sqlite"\nfile = "PLACE/shop.db"\n')
+def _(daemon):
+    def warned_job(log, kind):
+        return wait_for(f"a warning names {kind}", lambda: re.search(
+            f'job (\\S+): .*"{kind}" .*"demo.noop"', log.read_text("utf-8")))[1]
+
+    daemon.start()
+    for language in ("python", "node"):
+        log = daemon.place / f"{language}.log"
+        with log.open("wb") as stderr, Application(daemon, language, stderr) as app:
+            app.ask("connect")
+            app.send("run", job={"steps": [step("it", "demo.nop")]})
+            daemon.stepctl("job", "cancel", warned_job(log, "demo.nop"))
+            ran = app.result()
+            require((ran["state"], ran["succeeded"]) == ("cancelled", False), ran)
+
+            app.send("manual", name="shop", job={"steps": [step("it", "demo.noopp")]},
+                     pause="prepared")
+            require(shown(daemon, warned_job(log, "demo.noopp"))["state"] == "prepared", "state")
 
 
 if __name__ == "__main__":

@@ -117,6 +117,7 @@ const { Steps, Suspend, Refused } = require("./steps.js");
 const say = (mistake) => { try { mistake(); } catch (error) { console.log(error.message); } };
 say(() => new Client({ url: "unix:nowhere" }));
 say(() => new Steps({ tokn: "secret" }));
+say(() => new Steps({ token: "secret\\n" }));
 say(() => new Suspend({ after: 3 }));
 say(() => new Steps().step("shop.pay", { execute() {}, retry: { attempts_max: 1 } }));
 new Steps().step("shop.pay", () => new Refused("no")).listen(0).then(async ({ url }) => {
@@ -133,7 +134,52 @@ def _(daemon):
     ran = subprocess.run(["node", "-e", MISTAKES], cwd=TREE / "sdk/node/lib", capture_output=True,
                          text=True, timeout=120, check=False)
     require_in([f"has no option {name};" for name in ("url", "tokn", "after", "attempts_max")]
-               + ['"outcome":"failed","code":"bad_output"'], ran.stdout + ran.stderr)
+               + ["line break", '"outcome":"failed","code":"bad_output"'], ran.stdout + ran.stderr)
+
+
+@case("a wrong or missing token is reported by stepd and by the step server", plugins=PLUGINS)
+def _(daemon):
+    with (reserved_port() as python, shop(daemon, "shop.py", python),
+          reserved_port() as node, shop(daemon, "shop.js", node)):
+        configure(daemon, tables("another", py_wrong=url_of(python), js_wrong=url_of(node))
+                  + tables(py_missing=url_of(python), js_missing=url_of(node)))
+        daemon.start()
+        wait_for_warnings(daemon, *(
+            f"{language}_{fault} gives no description (the token is {fault}: set `token` in"
+            for language in ("py", "js") for fault in ("wrong", "missing")))
+    log = (daemon.place / "application/log").read_text("utf-8")
+    require(log.count("a request was refused") == 2, f"not once for each server: {log}")
+
+
+LISTENING = """
+const { Steps } = require("./steps.js");
+const { Server } = require("node:net");
+// Only 127.0.0.1 is really bound, whatever the package asks for.
+const { listen } = Server.prototype;
+Server.prototype.listen = function (...address) {
+  console.log(JSON.stringify(address));
+  return listen.call(this, 0, "127.0.0.1");
+};
+(async () => {
+  for (const address of [[1, "::1"], [2, { host: "::1" }], [{ port: 3, host: "::1" }],
+    [{ port: 4 }], [], [0, { host: "127.1" }], [{ host: "127.1" }], [0, { hots: "" }],
+    [0, () => {}]]) {
+    await new Steps().listen(...address).catch((error) => console.log(error.message));
+  }
+  process.exit();
+})();
+"""
+
+
+@case("the Node step server takes its address as arguments or options")
+def _(daemon):
+    ran = subprocess.run(["node", "-e", LISTENING], cwd=TREE / "sdk/node/lib", capture_output=True,
+                         text=True, timeout=120, check=False)
+    expected = ['[1,"::1"]', '[2,"::1"]', '[3,"::1"]', '[4,"127.0.0.1"]', '[7070,"127.0.0.1"]',
+                "pass a token", "pass a token", "no option hots", "no callback"]
+    require(len(ran.stdout.splitlines()) == len(expected), ran.stdout + ran.stderr)
+    for words, line in zip(expected, ran.stdout.splitlines()):
+        require_in(words, line)
 
 
 @case("J11: jobs wait for a step server that is down and use no attempt", plugins=PLUGINS)
@@ -310,6 +356,7 @@ def through_asgi(steps, question):
     async def send(message):
         sent.append(message)
 
+    require(asyncio.iscoroutinefunction(steps.asgi.__call__), "uvicorn would take it for ASGI 2")
     headers = [(b"content-type", b"application/json"), (b"content-length", b"%d" % len(body))]
     asyncio.run(steps.asgi({"type": "http", "method": "POST", "headers": headers}, receive, send))
     return json.loads(sent[1]["body"])
@@ -376,6 +423,7 @@ def _(daemon):
     require_error("no field attempts", lambda: steps.step("shop.a", retry={"attempts": 3}))
     require_error("no parameter colour", lambda: ship.probe(lambda colour: None))
     require_error("token is empty", lambda: Steps(token=""))
+    require_error("line break", lambda: Steps(token="secret\n"))
     require_error("pass a token", lambda: steps.start(0, "127.1"))  # not recognised as loopback
 
 

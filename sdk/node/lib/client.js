@@ -4,13 +4,13 @@
 const { randomUUID } = require("node:crypto");
 
 const { checkOptions } = require("./options.js");
-const { prepare, transact, withKey } = require("./transactions.js");
+const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
-const { wait, watch } = require("./watch.js");
+const { jobOf, wait, watch } = require("./watch.js");
 
 /** @typedef {import("../types/index.js").Client} Declared */
 
-const HOLD_MILLISECONDS = 30_000;
+const HOLD_MILLISECONDS = 1000; // short, because the job's warnings arrive only with the response
 
 class Client {
   #transport;
@@ -35,7 +35,10 @@ class Client {
       ? 0 : Math.round(Math.min(Math.max(timeout, 0), HOLD_MILLISECONDS));
     const found = await this.#transport.call("POST", `/v1/jobs?wait=${hold}ms`, body,
       { key: body.key, hold });
-    return found.settled_at ? found : wait(this.#transport, found.id, deadline - performance.now());
+    if (found.settled_at) return jobOf(found);
+    warnOfUnknownTypes(found);
+    const settled = await wait(this.#transport, found.id, deadline - performance.now());
+    return Object.assign(settled, { existing: found.existing, warnings: found.warnings });
   }
 
   /** @type {Declared["submit"]} */
@@ -47,7 +50,7 @@ class Client {
 
   /** @type {Declared["job"]} */
   job(id) {
-    return this.#transport.call("GET", jobPath(id));
+    return this.#transport.call("GET", jobPath(id)).then(jobOf);
   }
 
   /** @type {Declared["wait"]} */
@@ -65,6 +68,8 @@ class Client {
     const tag = Object.entries(tags).map(([name, value]) => `${name}=${value}`);
     const query = Object.entries({ ...filter, tag, limit: 200 })
       .flatMap(([name, values]) => [values ?? []].flat()
+        // An invalid Date has no JSON; stepd's refusal then names the parameter.
+        .map((value) => (value instanceof Date ? value.toJSON() ?? String(value) : value))
         .map((value) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`))
       .join("&");
     for (let before = ""; ;) {

@@ -10,6 +10,7 @@ const { checkOptions } = require("./options.js");
 
 /** @typedef {import("../types/steps.js").StepDefinition<any, any>} StepDefinition */
 /** @typedef {import("../types/steps.js").OutcomeOptions} OutcomeOptions */
+/** @typedef {import("../types/steps.js").ListenOptions} ListenOptions */
 /** @typedef {Record<string, unknown>} Answer */
 
 const BODY_BYTES_MAX = 64 * 1024 * 1024;
@@ -237,6 +238,7 @@ class Steps {
   #steps = new Map();
   /** @type {Buffer | undefined} */
   #authorization;
+  #loggedUnauthorized = false;
 
   /** @param {{ token?: string }} [options] */
   constructor(options = {}) {
@@ -244,6 +246,10 @@ class Steps {
     // An unset environment variable must not turn authentication off.
     if ("token" in options && !options.token) {
       throw new TypeError("the token is empty; pass a secret, or omit it for no authentication");
+    }
+    if (/[\r\n]|[ \t]$/.test(options.token ?? "")) {
+      throw new TypeError("the token has a line break or ends with a space, so no request could "
+        + "match it: trim it");
     }
     this.#authorization = options.token ? digest(`Bearer ${options.token}`) : undefined;
   }
@@ -295,11 +301,23 @@ class Steps {
   };
 
   /**
-   * @param {number} [port]
-   * @param {string} [host]
+   * @param {number | ListenOptions} [portOrOptions]
+   * @param {string | ListenOptions} [hostOrOptions]
    * @returns {Promise<import("../types/steps.js").StepServer>}
    */
-  async listen(port = 7070, host = "127.0.0.1") {
+  async listen(portOrOptions, hostOrOptions) {
+    const options = {
+      ...(typeof portOrOptions === "object" ? portOrOptions : { port: portOrOptions }),
+      ...(typeof hostOrOptions === "object" ? hostOrOptions
+        : hostOrOptions !== undefined && { host: hostOrOptions }),
+    };
+    checkOptions("listen", options, ["port", "host"]);
+    const { port = 7070, host = "127.0.0.1" } = options;
+    // node:http would ignore such a host, and listen on every interface.
+    if (typeof host !== "string" || typeof port === "object") {
+      throw new TypeError("listen takes a port and a host, as in "
+        + 'listen(7070, { host: "127.0.0.1" }), and no callback: await its result');
+    }
     if (!this.#authorization && !LOOPBACK.test(host)) {
       throw new TypeError(`anyone who reaches "${host}" could run these steps: pass a token to `
         + "Steps, or listen on 127.0.0.1");
@@ -314,7 +332,13 @@ class Steps {
   #check({ method, headers, readableEnded }) {
     const expected = this.#authorization;
     if (expected && !timingSafeEqual(digest(headers.authorization ?? ""), expected)) {
-      return [401, "unauthorized", "the token is missing or wrong"];
+      const message = `the token is ${headers.authorization ? "wrong" : "missing"}: set \`token\` `
+        + "in stepd's configuration of this server to the one given to Steps";
+      if (!this.#loggedUnauthorized) { // stepd asks again every second
+        this.#loggedUnauthorized = true;
+        console.error(`stepd: a request was refused, and later ones are not logged; ${message}`);
+      }
+      return [401, "unauthorized", message];
     }
     // A web page cannot send this content type to another origin without permission.
     const isJson = /^application\/json\s*(;|$)/i.test(headers["content-type"] ?? "");

@@ -91,6 +91,12 @@ export interface Job<Output = unknown> extends JobSummary {
   steps: Step[];
 }
 
+/** A job as the client returns it. */
+export interface ClientJob<Output = unknown> extends Job<Output> {
+  /** Whether `state` is "succeeded". Not enumerable, so a copy of the job lacks it. */
+  readonly succeeded: boolean;
+}
+
 export interface Step {
   id: string;
   state: string;
@@ -117,16 +123,16 @@ export interface Submitted {
 export type Update =
   | { kind: "journal"; data: { row: number; at: string; entries: Record<string, unknown>[] } }
   | { kind: "progress"; data: { step: string; permille: number | null; note: string | null } }
-  | { kind: "settled"; data: Job };
+  | { kind: "settled"; data: ClientJob };
 
 export interface JobFilter {
   state?: JobState | readonly JobState[];
   name?: string;
   key?: string;
   tags?: Record<string, string | number | bigint>;
-  /** A duration back from now such as "2d", a date, or a UTC time. */
-  since?: string;
-  until?: string;
+  /** A Date, or as text: a duration back from now such as "2d", a date, or a UTC time. */
+  since?: string | Date;
+  until?: string | Date;
   /** An error code. */
   error?: string;
   workflow?: string;

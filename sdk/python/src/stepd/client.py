@@ -4,21 +4,30 @@ import os
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import UTC, date, datetime, timedelta
 from typing import Any, Literal, Self, TypeVar, overload
 from urllib.parse import quote, urlencode
 
 from . import _watch, errors
 from ._transport import Json, Transport, default_server, duration, job_path, read_token
 from .results import Job, Submitted, Transacted, Update
-from .transactions import PreparedJob, transact, with_key
+from .transactions import PreparedJob, transact, warn_of_unknown_types, with_key
 
 Connection = TypeVar("Connection")
 
-HOLD_SECONDS = 30.0
+HOLD_SECONDS = 1.0  # short, because the job's warnings arrive only with the response
 
 
 def _present(fields: Mapping[str, Any]) -> Json:
     return {name: value for name, value in fields.items() if value is not None}
+
+
+def _time_text(moment: str | date | timedelta | None) -> str | None:
+    if isinstance(moment, datetime):
+        return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")
+    if isinstance(moment, timedelta):
+        return duration(moment.total_seconds())
+    return None if moment is None else str(moment)
 
 
 class Client:
@@ -66,7 +75,8 @@ class Client:
     def run(self, job: Mapping[str, Any], *, timeout: float | None = None) -> Job:
         """Submits the job and returns it once it has settled, also if it did not succeed.
 
-        Raises WaitTimeout after `timeout` seconds. A parked job waits for an operator.
+        Raises WaitTimeout after `timeout` seconds. A parked job waits for an operator. A step of an
+        unknown type waits too, which is logged as a warning.
         """
         began = time.monotonic()
         body = with_key(job)
@@ -77,8 +87,10 @@ class Client:
                                          key=body["key"], hold=hold))
         if found.settled:
             return found
-        return self.wait(found.id,
-                         timeout=None if timeout is None else began + timeout - time.monotonic())
+        warn_of_unknown_types(found)
+        left = None if timeout is None else began + timeout - time.monotonic()
+        return Job(self.wait(found.id, timeout=left), existing=found["existing"],
+                   warnings=found["warnings"])
 
     def submit(self, job: Mapping[str, Any]) -> Submitted:
         """Returns once the job is on disk. A job without a key gets a random one."""
@@ -100,12 +112,18 @@ class Client:
 
     def search(self, *, state: str | Sequence[str] | None = None, name: str | None = None,
                key: str | None = None, tags: Mapping[str, object] | None = None,
-               since: str | None = None, until: str | None = None, error: str | None = None,
+               since: str | date | timedelta | None = None,
+               until: str | date | timedelta | None = None, error: str | None = None,
                workflow: str | None = None, step: str | None = None,
                attention: bool | None = None, child: bool | None = None) -> Iterator[Json]:
-        """Yields a summary of each matching job, newest first. Pages are fetched as needed."""
+        """Yields a summary of each matching job, newest first. Pages are fetched as needed.
+
+        `since` and `until` are a datetime (local time if naive), a date (in UTC), a timedelta back
+        from now, or a string such as "2d".
+        """
         query = _present({
-            "state": state, "name": name, "key": key, "since": since, "until": until,
+            "state": state, "name": name, "key": key,
+            "since": _time_text(since), "until": _time_text(until),
             "error": error, "workflow": workflow, "step": step, "limit": 200,
             "tag": [f"{tag}={value}" for tag, value in (tags or {}).items()],
             "attention": None if attention is None else str(attention).lower(),
