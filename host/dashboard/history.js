@@ -27,7 +27,11 @@ const STACKED = ["failed", "succeeded", "cancelled", "unsettled"];
 
 /** A latency is that of the successful jobs. @param {string} figure @param {Period} period */
 function listOf(figure, { since, until }) {
-  if (figure === "backlog") return address("/jobs", { unsettled_at: until });
+  if (figure === "backlog") {
+    // The states select the current backlog through an index, however old its jobs are.
+    const state = Date.parse(until) > Date.now() ? OPEN_STATES : [];
+    return address("/jobs", { state, unsettled_at: until });
+  }
   return address("/jobs", { state: FIGURES[figure] ?? FIGURES.succeeded, since, until });
 }
 

@@ -32,6 +32,7 @@ struct Ends {
   std::string_view action = "prepared";
   std::optional<engine::TimePoint> acted_at{};
   std::optional<engine::TimePoint> compensated_at{};
+  bool is_stopping = false;
 };
 
 void note_ends(std::vector<Ends>& ends, const Scope& scope, engine::JobId job) {
@@ -43,8 +44,11 @@ void note_ends(std::vector<Ends>& ends, const Scope& scope, engine::JobId job) {
       if (moved == nullptr) continue;
       Ends& step = ends.at(moved->step);
       const auto* abandoned = std::get_if<engine::Abandoned>(&moved->to);
-      const bool has_failed = abandoned != nullptr && abandoned->error.code == "failure" &&
-                              abandoned->reason != engine::AbandonReason::turned_back;
+      // A step that is turned back between two calls carries the error of the step that failed.
+      const bool has_failed =
+          abandoned != nullptr && abandoned->error.code == "failure" &&
+          (step.is_stopping || abandoned->reason != engine::AbandonReason::turned_back);
+      step.is_stopping = std::holds_alternative<engine::Stopping>(moved->to);
       if (!step.acted_at && (has_failed || std::holds_alternative<engine::Succeeded>(moved->to))) {
         step.action = has_failed ? "failed" : "succeed";
         step.acted_at = row.at;

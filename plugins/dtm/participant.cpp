@@ -266,7 +266,8 @@ Heard send(const stepd::Context& context, const Sent& sent) {
     auto [head, body, is_cut] = follow_redirects(context, sent);
     // The part that was not read may say FAILURE.
     if (head.status == 200 && (is_cut || head.cut)) {
-      return silent("the response is too large to be read: answer with at most 16 MiB");
+      return silent(head.cut ? "the response's headers are too large: send at most 256 KiB"
+                             : "the response is too large to be read: answer with at most 16 MiB");
     }
     std::string words = subject_of(sent.url) + " answered " + std::to_string(head.status) + " " +
                         showable(body, shown_bytes_max, sent.headers);

@@ -274,7 +274,7 @@ int main() try {
     json::object reply;
     try {
       json::value result =
-          application.perform(json::parse(line, {}, {.max_depth = 200}).as_object());
+          application.perform(json::parse(line, {}, {.max_depth = 2000}).as_object());
       reply["result"] = std::move(result);
     } catch (const client::Error& error) {
       reply = reply_to(error);

@@ -33,6 +33,8 @@ def jobs_and_errors(daemon, app):
     require((done["state"], done["output"]) == ("succeeded", EXACT), done)
     require(shown(daemon, done["id"])["args"] == EXACT, "stepd got other values")
     require(app.ask("wait", id=done["id"], timeout_ms=0)["state"] == "succeeded", "not settled")
+    deep = {"list": json.loads("[" * 80 + "]" * 80)}
+    require(app.ask("run", job={**ECHO, "args": deep})["output"] == deep, "a deep output differs")
     require(app.ask("run", job={"steps": [step("it", "demo.refuse")]})["state"] == "failed", "ran")
     daemon.stepctl("apply", "-", given=json.dumps({"kind": "workflow", "name": "greet", "steps": [
         step("it", "demo.greet", {"name": {"$ref": "/args/who"}})]}))

@@ -171,8 +171,10 @@ def bad_input(shop, seller):
     app = seller.app
     app.fails("Refused", "output_too_large", **shop.order(output="x" * 65536))
     # JSON that stepd would refuse after the commit
-    app.fails("Refused", "not_json", **shop.order(output=json.loads("[" * 100 + "]" * 100)))
-    if seller.language != "c++":
+    if seller.language == "c++":
+        sys.setrecursionlimit(5000)
+        app.fails("Refused", "not_json", **shop.order(output=json.loads("[" * 1000 + "]" * 1000)))
+    else:
         for output in (2**64, "\ud800", json.loads("[" * 91 + "]" * 91)):
             app.fails("Refused", "not_json", **shop.order(output=output))
     app.fails("Refused", "unknown_database", **shop.order(name="unknown"))

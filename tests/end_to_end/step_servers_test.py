@@ -163,7 +163,7 @@ Server.prototype.listen = function (...address) {
 (async () => {
   for (const address of [[1, "::1"], [2, { host: "::1" }], [{ port: 3, host: "::1" }],
     [{ port: 4 }], [], [0, { host: "127.1" }], [{ host: "127.1" }], [0, { hots: "" }],
-    [0, () => {}]]) {
+    [0, () => {}], [() => {}]]) {
     await new Steps().listen(...address).catch((error) => console.log(error.message));
   }
   process.exit();
@@ -176,7 +176,7 @@ def _(daemon):
     ran = subprocess.run(["node", "-e", LISTENING], cwd=TREE / "sdk/node/lib", capture_output=True,
                          text=True, timeout=120, check=False)
     expected = ['[1,"::1"]', '[2,"::1"]', '[3,"::1"]', '[4,"127.0.0.1"]', '[7070,"127.0.0.1"]',
-                "pass a token", "pass a token", "no option hots", "no callback"]
+                "pass a token", "pass a token", "no option hots", "no callback", "no callback"]
     require(len(ran.stdout.splitlines()) == len(expected), ran.stdout + ran.stderr)
     for words, line in zip(expected, ran.stdout.splitlines()):
         require_in(words, line)

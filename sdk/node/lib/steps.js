@@ -314,7 +314,7 @@ class Steps {
     checkOptions("listen", options, ["port", "host"]);
     const { port = 7070, host = "127.0.0.1" } = options;
     // node:http would ignore such a host, and listen on every interface.
-    if (typeof host !== "string" || typeof port === "object") {
+    if (typeof host !== "string" || ["object", "function"].includes(typeof port)) {
       throw new TypeError("listen takes a port and a host, as in "
         + 'listen(7070, { host: "127.0.0.1" }), and no callback: await its result');
     }

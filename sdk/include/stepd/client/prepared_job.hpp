@@ -118,14 +118,14 @@ inline constexpr std::size_t transaction_output_max = std::size_t{64} << 10U;
 
 [[nodiscard]] inline std::string output_text(const boost::json::value& output) {
   std::string text = text_of(output);
-  // stepd would refuse these only after the commit. Its request adds the hundredth level.
+  // stepd would refuse these only after the commit. The request adds one level.
   boost::json::parse_options options;
-  options.max_depth = 99;
+  options.max_depth = configurable_depth_max - 1;
   boost::system::error_code error;
   static_cast<void>(boost::json::parse(text, error, {}, options));
   if (error) {
     throw Refused(Refusal::own("not_json",
-                               "the output of a transaction nests deeper than 99 levels, or has a "
+                               "the output of a transaction nests deeper than 999 levels, or has a "
                                "string that is not UTF-8"));
   }
   if (text.size() <= transaction_output_max) return text;

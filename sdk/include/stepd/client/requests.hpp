@@ -123,9 +123,14 @@ class Pause {
   return refusal;
 }
 
+/// The highest value of the daemon's `[limits] json_depth_max`.
+inline constexpr std::size_t configurable_depth_max = 1000;
+
 [[nodiscard]] inline boost::json::object object_in(const std::string& body) {
+  boost::json::parse_options options;
+  options.max_depth = configurable_depth_max + 32;  // a response wraps the values that it shows
   boost::system::error_code trouble;
-  boost::json::value value = boost::json::parse(body, trouble);
+  boost::json::value value = boost::json::parse(body, trouble, {}, options);
   return !trouble && value.is_object() ? std::move(value.get_object()) : boost::json::object();
 }
 
