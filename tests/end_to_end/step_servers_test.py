@@ -16,6 +16,7 @@ import socket
 import sqlite3
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Annotated, Literal, NotRequired, TypedDict
 
@@ -180,6 +181,12 @@ def _(daemon):
     require(len(ran.stdout.splitlines()) == len(expected), ran.stdout + ran.stderr)
     for words, line in zip(expected, ran.stdout.splitlines()):
         require_in(words, line)
+
+
+@case("the Python step server names the way to serve from another thread")
+def _(daemon):
+    with ThreadPoolExecutor() as threads:
+        require_in("use start", str(threads.submit(Steps().serve, 0).exception(timeout=60)))
 
 
 @case("J11: jobs wait for a step server that is down and use no attempt", plugins=PLUGINS)

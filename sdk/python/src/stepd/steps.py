@@ -349,6 +349,8 @@ class Steps:
 
     def serve(self, port: int = 7070, host: str = "127.0.0.1") -> None:
         """Serves until SIGINT or SIGTERM, then finishes the running calls. Main thread only."""
+        if threading.current_thread() is not threading.main_thread():
+            raise RuntimeError("serve handles signals, so it needs the main thread: use start")
         before = signal.signal(signal.SIGTERM, signal.default_int_handler)
         try:
             with self.start(port, host) as server, contextlib.suppress(KeyboardInterrupt):
