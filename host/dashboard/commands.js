@@ -41,8 +41,8 @@ function bodyOf(values, id) {
   return body;
 }
 
-function flagsOf({ reason, output, truth }) {
-  return { "--reason": reason, "--output": output, "--none": truth === "none",
+function flagsOf({ reason, output, truth, latest }) {
+  return { "--latest": latest, "--reason": reason, "--output": output, "--none": truth === "none",
     "--undone": truth === "undone" };
 }
 
@@ -153,10 +153,10 @@ export function replayAllCommand({ subscriber, type, correlation, early }) {
   const post = (body) => change("POST", "/v1/dead-letters:replay", { ...filter, ...body });
   return {
     count: (id) => post(bodyOf({}, id)),
-    line: ({ reason }, expect) => line(["message", "replay-all"], { "--subscriber": subscriber,
+    line: (values, expect) => line(["message", "replay-all"], { "--subscriber": subscriber,
       "--type": type, "--correlation": correlation, "--early": isEarly, "--no-early": !isEarly,
-      "--expect": expect, "--reason": reason }),
-    send: ({ reason }, id, expect) => post(bodyOf({ reason, expect }, id)),
+      "--expect": expect, ...flagsOf(values) }),
+    send: (values, id, expect) => post(bodyOf({ ...values, expect }, id)),
   };
 }
 

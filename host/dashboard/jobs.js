@@ -5,7 +5,9 @@ import { make } from "./dom.js";
 import { countText, jobFilterForm, jobFilterIn, matchesOf, stateChips } from "./job_filter.js";
 import { knows, say } from "./language.js";
 import { stateMark } from "./marks.js";
-import { dataTable, emptyNote, PAGE_ROWS, pageLinks, tenantColumn, Ticks } from "./tables.js";
+import {
+  allTenantsLink, dataTable, emptyNote, PAGE_ROWS, pageLinks, tenantColumn, Ticks,
+} from "./tables.js";
 import { clamped, errorLine } from "./texts.js";
 import { distance, moment, span } from "./times.js";
 import { askAboutMany, verbButton } from "./verb_dialog.js";
@@ -75,6 +77,7 @@ export function jobs(page) {
       jobFilterForm(filter, page.go), stateChips(filter, given.count),
       given.jobs.length === 0 ? emptyNote(say(given.next ? "list.nothing_yet" : "list.nothing"))
         : [toolbar(given, filter, ticks), jobsTable(given.jobs, filter, ticks)],
-      pageLinks("/jobs", filter, query, further(given))),
+      pageLinks("/jobs", filter, query, further(given)),
+      query.has("tag") && allTenantsLink("/jobs", filter)),
   };
 }

@@ -11,7 +11,7 @@ import { historySection, RANGES } from "./history.js";
 import { hostLink } from "./hosts.js";
 import { stateChips } from "./job_filter.js";
 import { number, say } from "./language.js";
-import { shape } from "./marks.js";
+import { OPEN_STATES, shape } from "./marks.js";
 import { isHourOld, note, noteHour, rates } from "./rates.js";
 import { folded } from "./texts.js";
 import { bytes, distance, moment, span } from "./times.js";
@@ -100,7 +100,8 @@ function failingSchedules(status) {
 
 /** Calls are counted for all tenants together. */
 function jobsWithStep(type, tenants) {
-  return ofTenant(tenants.length > 1 ? ALL_TENANTS : tenant(), "/jobs", { step: type });
+  return ofTenant(tenants.length > 1 ? ALL_TENANTS : tenant(), "/jobs",
+    { step: type, state: [...OPEN_STATES, "failed", "compensated"] });
 }
 
 /**

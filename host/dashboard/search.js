@@ -1,15 +1,13 @@
 // Everything that a text names: jobs by the start of their name or key, the rest by correlation id.
 
-import {
-  address, ALL_TENANTS, hasAllTenants, ofTenant, readChosen, session, showsAllTenants,
-} from "./access.js";
+import { address, readChosen } from "./access.js";
 import { lettersTable } from "./dead_letters.js";
 import { make } from "./dom.js";
 import { jobsTable } from "./jobs.js";
 import { say } from "./language.js";
 import { messagesTable } from "./messages.js";
 import { sagasTable } from "./sagas.js";
-import { emptyNote } from "./tables.js";
+import { allTenantsLink, emptyNote } from "./tables.js";
 
 /**
  * @typedef {{id: string, path: string, filter: object, rows: any[], hasMore: boolean,
@@ -53,7 +51,6 @@ function foundSection({ id, path, filter, rows, hasMore, table }) {
 /** @param {import("./tables.js").Page} page */
 export function search({ query }) {
   const text = query.get("q") ?? "";
-  const mayWiden = !showsAllTenants() && (hasAllTenants() || session().tenants.length > 1);
   return {
     title: () => `${say("nav.search")}: ${text}`,
     every: () => 0,
@@ -61,8 +58,6 @@ export function search({ query }) {
     /** @param {Found[]} found */
     draw: (found) => [make("h1", {}, `${say("nav.search")}: ${text}`),
       found.every(({ rows }) => rows.length === 0) && emptyNote(say("search.nothing")),
-      found.map(foundSection), mayWiden && make("p", {}, make("a",
-        { id: "widen", href: ofTenant(ALL_TENANTS, "/search", { q: text }) },
-        say("search.widen")))],
+      found.map(foundSection), allTenantsLink("/search", { q: text })],
   };
 }

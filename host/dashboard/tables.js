@@ -1,6 +1,8 @@
 // What all lists share: the table, its tick boxes, the filter form and the links to further pages.
 
-import { address, ofTenant, showsAllTenants } from "./access.js";
+import {
+  address, ALL_TENANTS, hasAllTenants, ofTenant, session, showsAllTenants,
+} from "./access.js";
 import { make } from "./dom.js";
 import { say } from "./language.js";
 
@@ -157,4 +159,14 @@ export function emptyNote(text) {
 export function factList(facts) {
   return make("dl", { class: "facts" }, facts.filter(Array.isArray).map(([key, ...content]) =>
     [make("dt", {}, say(key)), make("dd", {}, content)]));
+}
+
+/**
+ * The same search in all tenants, if that may find more.
+ * @param {string} path @param {object} query
+ */
+export function allTenantsLink(path, query) {
+  const mayWiden = !showsAllTenants() && (hasAllTenants() || session().tenants.length > 1);
+  return mayWiden && make("p", {},
+    make("a", { id: "widen", href: ofTenant(ALL_TENANTS, path, query) }, say("search.widen")));
 }

@@ -29,7 +29,7 @@ function control(name, choices) {
   if (name === "output" || name === "event") {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
   }
-  if (name === "force") return make("input", { ...own, type: "checkbox" });
+  if (name === "force" || name === "latest") return make("input", { ...own, type: "checkbox" });
   if (name === "from" || name === "to") {
     return make("input", { ...own, type: "datetime-local", step: 1 });
   }
@@ -134,7 +134,8 @@ function after({ go, look }) {
 }
 
 export function askAboutJob(verb, job, page) {
-  const { fields } = JOB_VERBS[verb] ?? PREPARED_VERBS[verb];
+  const fields = [...(verb === "rerun" && job.workflow ? ["latest"] : []),
+    ...(JOB_VERBS[verb] ?? PREPARED_VERBS[verb]).fields];
   const outcome = verb !== "delete" ? after(page) : () => {
     page.go("/jobs");
     return "";
@@ -152,7 +153,7 @@ export function askAboutStep(verb, job, step, page) {
 
 export function askAboutLetter(verb, letter, page) {
   ask({ title: say(`letter_verb.${verb}`), does: say(`letter_does.${verb}`),
-    fields: verb === "replay" ? ["reason"] : [], outcome: after(page),
+    fields: verb === "replay" ? ["latest", "reason"] : [], outcome: after(page),
     command: letterCommand(verb, letter) });
 }
 
@@ -190,7 +191,7 @@ function bulkWords(kind, verb, n) {
   const prefix = kind === "letters" ? "letter_" : "";
   return { title: `${say(`${prefix}verb.${verb}`)}: ${say(`${kind}.n`, { n })}`,
     does: `${say("many.each")} ${say(`${prefix}does.${verb}`)}`,
-    fields: verb === "delete" || verb === "discard" ? [] : ["reason"] };
+    fields: { delete: [], discard: [], replay: ["latest", "reason"] }[verb] ?? ["reason"] };
 }
 
 /**

@@ -23,8 +23,8 @@ export default {
   "need.jobs": ["{n} job needs attention", "{n} jobs need attention"],
   "need.storage": "The store has a problem", "need.plugin": "A plugin was refused: {file}",
   "need.dead_letters": ["{n} dead letter", "{n} dead letters"],
-  "need.early_letters": ["{n} dead letter waits for its saga instance to start",
-    "{n} dead letters wait for their saga instances to start"],
+  "need.early_letters": ["{n} message waits for its saga instance to start",
+    "{n} messages wait for their saga instances to start"],
   "need.failing": "Calls of {type} fail:",
   "need.failing_calls": ["{failed} of {n} call in {span}", "{failed} of {n} calls in {span}"],
 
@@ -91,7 +91,8 @@ export default {
   "does.cancel": "The job rolls back: its steps are compensated in reverse order.",
   "does.priority": "-100 to 100. A point counts as 10 s of waiting; no call is interrupted.",
   "does.rerun": "A new job does the same again, and the old one stays as it is. It gets new " +
-    "idempotency keys, except that a replayed message usually keeps its keys.",
+    "idempotency keys, so effects repeat. Only a failed job of a message passes its keys on, " +
+    "unless it compensated a step, started child jobs or was run again before.",
   "does.undo": "A new job compensates what this one did, in reverse order.",
   "does.delete": "The job and its journal are removed permanently.",
   "does.check": "The database is asked now whether the job's transaction is committed.",
@@ -203,6 +204,7 @@ export default {
   "schedule_does.backfill": "A job is submitted for each instant in the period that has no " +
     "successful or unsettled job.",
   "field.from": "From, in your time zone", "field.to": "To, in your time zone",
+  "field.latest": "Use the workflow as it is now, not the version that the job ran",
   "field.force": "Also instants so old that stepd cannot tell whether they ran",
 
   "plugin.none": "No plugin was found.", "plugin.build": "build",

@@ -100,6 +100,44 @@ def _(daemon):
         require_calm(page)
 
 
+@case("X16: a failed order runs again with the corrected workflow")
+def _(daemon):
+    def apply(step_type):
+        daemon.stepctl("--tenant", "acme", "apply", "-", given=json.dumps(
+            {"kind": "workflow", "name": "order", "tags": {"customer": "C-17"},
+             "steps": [step("charge", step_type)]}))
+
+    listen_on_port(daemon)
+    apply("demo.refuse")
+    daemon.stepctl("--tenant", "acme", "apply", "-", given=json.dumps(
+        {"kind": "subscription", "name": "orders", "type": "shop.ordered",
+         "job": {"workflow": "order"}}))
+    for _ in range(3):
+        daemon.stepctl("--tenant", "acme", "message", "publish", "shop.ordered", "{}")
+    wait_until_settled(daemon, 3)
+    apply("demo.noop")
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, "/jobs?tenant=default&tag=customer=C-17"))
+        page.click("#widen")
+        page.wait_for_rows("#jobs", 3)
+        page.click("#jobs .row a", "orders")
+        page.click("#verbs button", "Run again")
+        page.click("#field-latest")
+        page.wait_for_text("dialog .typed", "--latest")
+        confirm(page)
+        page.wait_for_text(".facts", "order@2")
+
+        page.open(at(daemon, "/dead-letters?tenant=acme"))
+        page.wait_for_rows("#dead", 2)
+        page.click(".toolbar button", "Replay")
+        page.click("#field-latest")
+        page.wait_for_text("dialog .typed", "--latest")
+        page.click("dialog .confirm")
+        wait_for("all three succeed", lambda: len(jobs_of(daemon, "state=succeeded")) == 3)
+        require_calm(page)
+
+
 @case("X6: each figure of the overview leads to as many jobs and ticked rows keep their tenants",
       config="[limits]\noutput_bytes_max = 150\n")
 def _(daemon):
@@ -200,7 +238,7 @@ def _(daemon):
             "subscriptions": ("/subscriptions", ".row")})
 
         page.click("nav a", "Overview")
-        page.click("#needs a", "1 dead letter waits for its saga instance to start")
+        page.click("#needs a", "1 message waits for its saga instance to start")
         page.wait_for_text("#dead .row", "order-24")
         page.click(".toolbar input")
         page.click(".toolbar button", "Replay")
