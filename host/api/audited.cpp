@@ -88,7 +88,7 @@ void demand(const Scope& scope, access::Role role, const access::Deed& deed) {
   if (deed.tenant.empty() || scope.caller.has_tenant(deed.tenant)) return;
   deny(scope, deed,
        {404, "no_such_tenant",
-        "for this token there is no tenant " + deed.tenant + "; name one of its own, as " +
+        "this token has no tenant " + deed.tenant + "; choose one of its tenants, such as " +
             scope.caller.tenants.front()});
 }
 

@@ -122,7 +122,7 @@ void Engine::State::on(LetterAsked& event) {
     const auto meant = subscribers.of(event.message.type, event.tenant, event.subscriber);
     if (meant.empty()) {
       std::string refusal = event.subscriber + " does not subscribe to " + event.message.type +
-                            " any more: load its plugin or make the subscription, and replay then";
+                            ": load its plugin or make the subscription, then replay";
       effects.push_back({.action = AnswerEvent{event.reply, {}, std::move(refusal)}});
       return;
     }

@@ -39,6 +39,9 @@ struct Derivation {
   /// Of a replay that keeps its origin's keys: the encoded definition without them, which is stored
   /// instead if the origin has been rerun before. That rerun may have spent the keys (A11).
   std::string later_definition{};
+  /// Of a rerun of a subscriber's job: the delivery, which another job may have had since (M16).
+  std::string message_id{};
+  std::string subscriber{};
   friend bool operator==(const Derivation&, const Derivation&) = default;
 };
 

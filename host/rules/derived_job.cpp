@@ -92,7 +92,11 @@ class Deriving {
           "cannot be rerun from its transaction, which is committed once; rerun the whole job");
     }
     if (!can_reuse_keys(job_)) made_.definition.key_root.clear();
-    if (made_.definition.message) made_.definition.message->replayed = true;
+    if (auto& message = made_.definition.message) {
+      message->replayed = true;
+      made_.derivation.message_id = message->id;
+      made_.derivation.subscriber = message->subscriber;
+    }
     begin(from);
     if (from) {
       keep_all_but(running_again(*from));

@@ -228,7 +228,7 @@ SubmitResult MemoryEdit::insert(const NewJob& submit) {
     const engine::Derivation& from = *submit.derivation;
     record_.derived[{from.origin, from.request_id}] = {from.kind, submit.id, from.content};
     if (from.kind == engine::Origin::Kind::rerun) {
-      revive_letter(record_, from.origin, submit.id);
+      revive_letter(record_, submit);
       auto origin = std::make_shared<Job>(*record_.jobs.at(from.origin));
       origin->kept.head.attention = false;
       record_.jobs.at(from.origin) = std::move(origin);

@@ -17,7 +17,7 @@ class MemoryEdit;
 /// As LetterRows has them, by number.
 [[nodiscard]] std::vector<engine::GivenEvent> letters_given(const MemoryRecord& record, JobId job);
 /// A rerun of the job that a message made stands for that: the letter is dead no more (M16).
-void revive_letter(MemoryRecord& record, JobId origin, JobId rerun);
+void revive_letter(MemoryRecord& record, const NewJob& rerun);
 /// Messages, dead letters and names of instances that have outlived their retention, up to so many.
 [[nodiscard]] std::size_t expire_messages(MemoryRecord& record, const Expiry& expiry,
                                           std::size_t limit);

@@ -295,11 +295,17 @@ std::vector<GivenEvent> letters_given(const MemoryRecord& record, JobId job) {
   return given;
 }
 
-void revive_letter(MemoryRecord& record, JobId origin, JobId rerun) {
+void revive_letter(MemoryRecord& record, const NewJob& rerun) {
+  const engine::Derivation& from = *rerun.derivation;
+  const MessageRow* message = find_message(record, rerun.tenant, from.message_id);
   for (auto& [number, letter] : record.letters) {
-    if (letter.job != origin || letter.state != LetterState::dead) continue;
+    const bool is_same_delivery = message != nullptr && letter.message == message->line.number &&
+                                  letter.subscriber == from.subscriber &&
+                                  letter.reason == DeadReason::gave_up;
+    if (letter.state != LetterState::dead) continue;
+    if (letter.job != from.origin && !is_same_delivery) continue;
     letter.state = LetterState::taken;
-    letter.job = rerun;
+    letter.job = rerun.id;
     letter.reason = DeadReason::none;
     letter.error = {};
     letter.died_at.reset();

@@ -58,7 +58,7 @@ SubmitResult BatchWriter::submit(const NewJob& job) {
   if (is_rerun && !job.key) jobs_.share_key(from.origin, job.id);
   derivations_.insert(job.id, from);
   if (is_rerun) {
-    letters_.revive(from.origin, job.id);
+    letters_.revive(job);
     jobs_.clear_attention(from.origin);
   }
   return Committed{};
@@ -128,9 +128,7 @@ void BatchWriter::want(const NewJob& job) {
   if (job.permits) permits_.want(job.id, *job.permits);
   if (!job.derivation) return;
   derivations_.want(*job.derivation);
-  if (job.derivation->kind == engine::Origin::Kind::rerun) {
-    letters_.want_dead_letters(job.derivation->origin);
-  }
+  if (job.derivation->kind == engine::Origin::Kind::rerun) letters_.want_dead_letters(job);
 }
 
 void BatchWriter::want(const Change& change) {

@@ -200,11 +200,23 @@ void CachedLetters::remove_letter(Number number) {
   letter.reset();
 }
 
-void CachedLetters::revive(JobId origin, JobId rerun) {
-  for (LetterRow& letter :
-       letters_that(dead_.get(origin), letter_of_job(origin, LetterState::dead))) {
+void CachedLetters::want_dead_letters(const NewJob& rerun) {
+  const engine::Derivation& from = *rerun.derivation;
+  dead_.want(from.origin);
+  if (!from.message_id.empty()) delivered_.want({rerun.tenant, from.message_id, from.subscriber});
+}
+
+void CachedLetters::revive(const NewJob& rerun) {
+  const engine::Derivation& from = *rerun.derivation;
+  std::vector<LetterRow> dead =
+      letters_that(dead_.get(from.origin), letter_of_job(from.origin, LetterState::dead));
+  if (dead.empty() && !from.message_id.empty()) {
+    const auto same = letter(rerun.tenant, from.message_id, from.subscriber);
+    if (same && same->reason == DeadReason::gave_up) dead.push_back(*same);
+  }
+  for (LetterRow& letter : dead) {
     letter.state = LetterState::taken;
-    letter.job = rerun;
+    letter.job = rerun.id;
     letter.reason = DeadReason::none;
     letter.error = {};
     letter.died_at.reset();

@@ -23,7 +23,7 @@ class CachedLetters final : public LetterRows {
     numbers_.want({tenant, id});
   }
   void want_letter(engine::EventNumber letter) { letters_.want(letter); }
-  void want_dead_letters(JobId job) { dead_.want(job); }
+  void want_dead_letters(const NewJob& rerun);
   /// For the instances that it may reach or begin.
   void want(const std::string& tenant, const engine::Delivery& to);
   /// For its job's letters, but not for the messages that it publishes.
@@ -33,7 +33,7 @@ class CachedLetters final : public LetterRows {
 
   /// A rerun of the job that a message made stands for that job: the letter is no longer dead
   /// (M16).
-  void revive(JobId origin, JobId rerun);
+  void revive(const NewJob& rerun);
 
   std::optional<MessageLine> message(const std::string& tenant, const std::string& id) override;
   std::optional<engine::EventNumber> insert(const SentMessage& message) override;

@@ -289,7 +289,7 @@ SubmitResult JobWriter::insert(const NewJob& job) {
   if (!job.head.also_needs.empty()) types_.write(job.id, job.head.also_needs);
   for (const std::string& tag : job.tags) insert_tag_.run(job.id.value, tag);
   if (job.outermost) kept_.add_body(job);
-  if (job.derivation) insert_derivation(job.id, *job.derivation);
+  if (job.derivation) insert_derivation(job);
   if (job.key) {
     insert_key_.run(job.key->key, job.tenant, job.id.value, Bytes{job.key->content.bytes});
   }
@@ -318,7 +318,9 @@ void JobWriter::insert(const engine::ImportedJob& job, TimePoint now) {
   kept_.add_imported(job, now);
 }
 
-void JobWriter::insert_derivation(JobId made, const engine::Derivation& from) {
+void JobWriter::insert_derivation(const NewJob& job) {
+  const JobId made = job.id;
+  const engine::Derivation& from = *job.derivation;
   insert_derived_.run(from.origin.value, from.request_id, static_cast<std::int64_t>(from.kind),
                       made.value, Bytes{from.content.bytes});
   for (const JobId kept : from.relies_on) insert_kept_from_.run(kept.value, made.value);
@@ -326,7 +328,7 @@ void JobWriter::insert_derivation(JobId made, const engine::Derivation& from) {
   if (from.kind != engine::Origin::Kind::rerun) return;
   share_key_.run(from.origin.value, made.value);
   copy_key_.run(from.origin.value, made.value);
-  letters_.revive(from.origin, made);
+  letters_.revive(job);
   clear_attention_.run(from.origin.value);
 }
 

@@ -45,7 +45,7 @@ class JobWriter {
   [[nodiscard]] std::optional<Underivable> objection(const engine::Derivation& derivation);
   [[nodiscard]] std::optional<Underivable> undone(JobId origin);
   [[nodiscard]] const std::string& definition_of(const NewJob& job);
-  void insert_derivation(JobId made, const engine::Derivation& from);
+  void insert_derivation(const NewJob& job);
   [[nodiscard]] bool is_there(JobId id);
   [[nodiscard]] std::optional<JobId> referring(JobId job);
   void write_record(const Change& change, const Standing& before);

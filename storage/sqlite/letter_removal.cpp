@@ -37,10 +37,16 @@ constexpr std::string_view delete_instances = R"sql(
 DELETE FROM instance WHERE (tenant, saga, correlation) IN (
   SELECT tenant, saga, correlation FROM instance WHERE ended_at < ? LIMIT ?))sql";
 
+// Reason 5: its handler gave up.
 constexpr std::string_view revive_letter = R"sql(
 UPDATE letter SET state = 2, job = ?2, reason = 0, error_code = NULL, error_message = NULL,
   died_at = NULL
-WHERE job = ?1 AND state = 3)sql";
+WHERE +state = 3 AND number IN (
+  SELECT number FROM letter WHERE job = ?1 AND state = 3
+  UNION ALL
+  SELECT letter.number FROM message CROSS JOIN letter ON letter.message = message.number
+  WHERE message.tenant = ?3 AND message.id = ?4 AND letter.subscriber = ?5
+    AND letter.reason = 5))sql";
 
 }  // namespace
 
@@ -80,6 +86,9 @@ void LetterRemoval::drop_bodies(TimePoint before, std::size_t limit) {
   for (const std::int64_t message : dropped) letters_of_.run(message);
 }
 
-void LetterRemoval::revive(JobId origin, JobId rerun) { revive_.run(origin.value, rerun.value); }
+void LetterRemoval::revive(const NewJob& rerun) {
+  const engine::Derivation& from = *rerun.derivation;
+  revive_.run(from.origin.value, rerun.id.value, rerun.tenant, from.message_id, from.subscriber);
+}
 
 }  // namespace stepd::storage::sqlite

@@ -15,7 +15,7 @@ class LetterRemoval {
   /// Up to so many that have outlived their retention; how many rows it has removed.
   std::size_t expire(const Expiry& expiry, std::size_t limit);
   /// A rerun of the job that a message made stands for that: the letter is dead no more (M16).
-  void revive(JobId origin, JobId rerun);
+  void revive(const NewJob& rerun);
 
  private:
   void drop_bodies(TimePoint before, std::size_t limit);

@@ -69,6 +69,24 @@ def _(daemon):
     require(daemon.get("/v1/status")["dead_letters"] == 0, "it is still dead")
 
 
+@case("M16: what an address refuses twice is no longer dead when its first job is rerun",
+      ("http",), SIGNS)
+def _(daemon):
+    partner = subscribed_partner(daemon, 403)
+    publish_order(daemon)
+    dead_letter(daemon)
+    first = daemon.get("/v1/dead-letters")["letters"][0]["job"]
+    daemon.stepctl("job", "rerun", first, "--wait", check=False)
+    second = daemon.get("/v1/dead-letters")["letters"][0]["job"]
+    require(second != first, "the rerun has not taken the delivery over")
+    partner.status = 200
+
+    daemon.stepctl("job", "rerun", first, "--wait")
+
+    require(daemon.get("/v1/dead-letters")["letters"] == [], "a replay would post it again")
+    require(daemon.get("/v1/status")["dead_letters"] == 0, "it still counts as dead")
+
+
 @case("M16: a letter whose subscriber is gone stays dead and its replay says what to do")
 def _(daemon):
     daemon.start()

@@ -215,6 +215,34 @@ STORE_TEST_CASE("M11 M16: a letter that was given up is dead until it is deliver
   CHECK(post(store, epoch, again) == EventResult{NothingThere{}});
 }
 
+STORE_TEST_CASE("M16: a rerun of an earlier job of a delivery takes over its dead letter") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  const auto fail = [&](std::int64_t number) {
+    Change failed = row(number, 2, settled(JobWord::failed));
+    failed.given_up = {{.tenant = "default", .subscriber = "shop.mailer", .letter = {.id = "m1"}}};
+    change(store, epoch, {failed});
+  };
+  const auto rerun_first = [&](std::int64_t number, const std::string& subscriber) {
+    NewJob rerun = job(number);
+    rerun.derivation = {.origin = id_of(1),
+                        .request_id = std::to_string(number),
+                        .message_id = "m1",
+                        .subscriber = subscriber};
+    submit(store, epoch, {rerun});
+  };
+  post(store, epoch, message("m1", {to_consumer(1)}));
+  fail(1);
+  rerun_first(2, "shop.mailer");
+  fail(2);
+
+  rerun_first(3, "shop.other");
+  CHECK(dead(backend.reader()).size() == 1);
+  rerun_first(4, "shop.mailer");
+  CHECK(dead(backend.reader()).empty());
+}
+
 STORE_TEST_CASE("M7: instances are found by what they observe") {
   TestType backend;
   Store& store = backend.store();
