@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -26,6 +27,12 @@ struct LetterRow {
   bool replayed = false;
   bool keys_spent = false;  // see engine::GivenUp
 };
+
+/// The latest time at which the message of this job can have been published. A job's id has whole
+/// milliseconds only.
+[[nodiscard]] inline TimePoint published_by(JobId job) {
+  return engine::created_at(job) + std::chrono::milliseconds(1);
+}
 
 /// An instance of a saga by its name.
 struct InstanceName {

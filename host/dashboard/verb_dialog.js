@@ -134,7 +134,9 @@ function after({ go, look }) {
 }
 
 export function askAboutJob(verb, job, page) {
-  const fields = [...(verb === "rerun" && job.workflow ? ["latest"] : []),
+  const mayUseLatest = verb === "rerun" && job.workflow && job.origin?.kind !== "undo" &&
+    job.steps.at(-1)?.id !== "transaction";
+  const fields = [...(mayUseLatest ? ["latest"] : []),
     ...(JOB_VERBS[verb] ?? PREPARED_VERBS[verb]).fields];
   const outcome = verb !== "delete" ? after(page) : () => {
     page.go("/jobs");

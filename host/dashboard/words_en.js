@@ -90,9 +90,9 @@ export default {
   "does.resume": "The job continues where it was paused.",
   "does.cancel": "The job rolls back: its steps are compensated in reverse order.",
   "does.priority": "-100 to 100. A point counts as 10 s of waiting; no call is interrupted.",
-  "does.rerun": "A new job does the same again, and the old one stays as it is. It gets new " +
-    "idempotency keys, so effects repeat. Only a failed job of a message passes its keys on, " +
-    "unless it compensated a step, started child jobs or was run again before.",
+  "does.rerun": "A new job does the same again, and the old one stays as it is. The new job gets " +
+    "new idempotency keys, so effects repeat. An unsuccessful job that a message started passes " +
+    "its keys on, unless it compensated a step, started child jobs or was run again before.",
   "does.undo": "A new job compensates what this one did, in reverse order.",
   "does.delete": "The job and its journal are removed permanently.",
   "does.check": "The database is asked now whether the job's transaction is committed.",
@@ -204,7 +204,8 @@ export default {
   "schedule_does.backfill": "A job is submitted for each instant in the period that has no " +
     "successful or unsettled job.",
   "field.from": "From, in your time zone", "field.to": "To, in your time zone",
-  "field.latest": "Use the workflow as it is now, not the version that the job ran",
+  "field.latest": "Use the current definition: for a job its workflow's newest version, for a " +
+    "dead letter its subscription as it is now",
   "field.force": "Also instants so old that stepd cannot tell whether they ran",
 
   "plugin.none": "No plugin was found.", "plugin.build": "build",

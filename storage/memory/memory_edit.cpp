@@ -45,7 +45,9 @@ const std::string& definition_of(const MemoryRecord& record, const NewJob& job) 
     return row.first.first == job.derivation->origin &&
            row.second.kind == engine::Origin::Kind::rerun;
   });
-  return was_rerun ? job.derivation->later_definition : job.definition;
+  const LetterRow* delivery = dead_delivery(record, job);
+  const bool is_spent = was_rerun || (delivery != nullptr && delivery->keys_spent);
+  return is_spent ? job.derivation->later_definition : job.definition;
 }
 
 /// Its due time may be the moment when it was accepted or woken, and no instant that it waits for.

@@ -16,6 +16,9 @@ class MemoryEdit;
 [[nodiscard]] std::unique_ptr<LetterRows> letter_rows(MemoryEdit& edit);
 /// As LetterRows has them, by number.
 [[nodiscard]] std::vector<engine::GivenEvent> letters_given(const MemoryRecord& record, JobId job);
+/// The dead letter of the delivery that a rerun stands for, whichever job has had it last. A later
+/// message under the same id is another delivery (M16).
+[[nodiscard]] const LetterRow* dead_delivery(const MemoryRecord& record, const NewJob& rerun);
 /// A rerun of the job that a message made stands for that: the letter is dead no more (M16).
 void revive_letter(MemoryRecord& record, const NewJob& rerun);
 /// Messages, dead letters and names of instances that have outlived their retention, up to so many.

@@ -295,15 +295,22 @@ std::vector<GivenEvent> letters_given(const MemoryRecord& record, JobId job) {
   return given;
 }
 
-void revive_letter(MemoryRecord& record, const NewJob& rerun) {
+const LetterRow* dead_delivery(const MemoryRecord& record, const NewJob& rerun) {
   const engine::Derivation& from = *rerun.derivation;
   const MessageRow* message = find_message(record, rerun.tenant, from.message_id);
+  if (message == nullptr || message->line.at > published_by(from.origin)) return nullptr;
+  for (const auto& [number, letter] : record.letters) {
+    if (letter.message != message->line.number || letter.subscriber != from.subscriber) continue;
+    if (letter.reason == DeadReason::gave_up) return &letter;
+  }
+  return nullptr;
+}
+
+void revive_letter(MemoryRecord& record, const NewJob& rerun) {
+  const LetterRow* delivery = dead_delivery(record, rerun);
   for (auto& [number, letter] : record.letters) {
-    const bool is_same_delivery = message != nullptr && letter.message == message->line.number &&
-                                  letter.subscriber == from.subscriber &&
-                                  letter.reason == DeadReason::gave_up;
     if (letter.state != LetterState::dead) continue;
-    if (letter.job != from.origin && !is_same_delivery) continue;
+    if (letter.job != rerun.derivation->origin && &letter != delivery) continue;
     letter.state = LetterState::taken;
     letter.job = rerun.id;
     letter.reason = DeadReason::none;

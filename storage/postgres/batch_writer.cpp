@@ -49,7 +49,10 @@ SubmitResult BatchWriter::submit(const NewJob& job) {
   }
   if (auto duplicate = jobs_.duplicate_of(job)) return *std::move(duplicate);
   require_storable(job);
-  jobs_.insert(job, derivations_.definition_of(job));
+  const bool keeps_keys = job.derivation && !job.derivation->later_definition.empty();
+  const auto delivery = keeps_keys ? letters_.dead_delivery(job) : std::nullopt;
+  jobs_.insert(job, delivery && delivery->keys_spent ? job.derivation->later_definition
+                                                     : derivations_.definition_of(job));
   if (job.derivation || job.outermost) removal_.refresh();
   if (!job.derivation) return Committed{};
 

@@ -203,16 +203,27 @@ void CachedLetters::remove_letter(Number number) {
 void CachedLetters::want_dead_letters(const NewJob& rerun) {
   const engine::Derivation& from = *rerun.derivation;
   dead_.want(from.origin);
-  if (!from.message_id.empty()) delivered_.want({rerun.tenant, from.message_id, from.subscriber});
+  if (from.message_id.empty()) return;
+  delivered_.want({rerun.tenant, from.message_id, from.subscriber});
+  numbers_.want({rerun.tenant, from.message_id});
+}
+
+std::optional<LetterRow> CachedLetters::dead_delivery(const NewJob& rerun) {
+  const engine::Derivation& from = *rerun.derivation;
+  if (from.message_id.empty()) return std::nullopt;
+  auto found = letter(rerun.tenant, from.message_id, from.subscriber);
+  if (!found || found->reason != DeadReason::gave_up) return std::nullopt;
+  const std::optional<MessageLine> sent = message(rerun.tenant, from.message_id);
+  if (!sent || sent->at > published_by(from.origin)) return std::nullopt;
+  return found;
 }
 
 void CachedLetters::revive(const NewJob& rerun) {
   const engine::Derivation& from = *rerun.derivation;
   std::vector<LetterRow> dead =
       letters_that(dead_.get(from.origin), letter_of_job(from.origin, LetterState::dead));
-  if (dead.empty() && !from.message_id.empty()) {
-    const auto same = letter(rerun.tenant, from.message_id, from.subscriber);
-    if (same && same->reason == DeadReason::gave_up) dead.push_back(*same);
+  if (dead.empty()) {
+    if (auto delivery = dead_delivery(rerun)) dead.push_back(*std::move(delivery));
   }
   for (LetterRow& letter : dead) {
     letter.state = LetterState::taken;

@@ -31,6 +31,9 @@ class CachedLetters final : public LetterRows {
   /// Once that has been fetched: for the letters that its job may be given next.
   void want_next_letters(const Change& change);
 
+  /// The dead letter of the delivery that a rerun stands for, whichever job has had it last. A
+  /// later message under the same id is another delivery (M16).
+  [[nodiscard]] std::optional<LetterRow> dead_delivery(const NewJob& rerun);
   /// A rerun of the job that a message made stands for that job: the letter is no longer dead
   /// (M16).
   void revive(const NewJob& rerun);

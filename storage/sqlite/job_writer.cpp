@@ -265,6 +265,7 @@ std::optional<JobId> JobWriter::referring(JobId job) {
 
 const std::string& JobWriter::definition_of(const NewJob& job) {
   if (!job.derivation || job.derivation->later_definition.empty()) return job.definition;
+  if (letters_.dead_delivery(job).keys_spent) return job.derivation->later_definition;
   Rows earlier = rerun_of_.query(job.derivation->origin.value);
   return earlier.next() ? job.derivation->later_definition : job.definition;
 }

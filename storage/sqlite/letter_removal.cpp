@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "storage/letter_rows.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -38,15 +39,16 @@ DELETE FROM instance WHERE (tenant, saga, correlation) IN (
   SELECT tenant, saga, correlation FROM instance WHERE ended_at < ? LIMIT ?))sql";
 
 // Reason 5: its handler gave up.
+constexpr std::string_view select_dead_delivery = R"sql(
+SELECT letter.number, letter.keys_spent
+FROM message CROSS JOIN letter ON letter.message = message.number
+WHERE message.tenant = ? AND message.id = ? AND message.at <= ? AND letter.subscriber = ?
+  AND letter.reason = 5)sql";
+
 constexpr std::string_view revive_letter = R"sql(
 UPDATE letter SET state = 2, job = ?2, reason = 0, error_code = NULL, error_message = NULL,
   died_at = NULL
-WHERE +state = 3 AND number IN (
-  SELECT number FROM letter WHERE job = ?1 AND state = 3
-  UNION ALL
-  SELECT letter.number FROM message CROSS JOIN letter ON letter.message = message.number
-  WHERE message.tenant = ?3 AND message.id = ?4 AND letter.subscriber = ?5
-    AND letter.reason = 5))sql";
+WHERE number IN (SELECT number FROM letter WHERE job = ?1 AND state = 3 UNION ALL SELECT ?3))sql";
 
 }  // namespace
 
@@ -57,6 +59,7 @@ LetterRemoval::LetterRemoval(Database& database)
       letters_of_(database, delete_letters_of),
       messages_(database, delete_messages),
       instances_(database, delete_instances),
+      dead_delivery_(database, select_dead_delivery),
       revive_(database, revive_letter) {}
 
 std::size_t LetterRemoval::expire(const Expiry& expiry, std::size_t limit) {
@@ -86,9 +89,16 @@ void LetterRemoval::drop_bodies(TimePoint before, std::size_t limit) {
   for (const std::int64_t message : dropped) letters_of_.run(message);
 }
 
-void LetterRemoval::revive(const NewJob& rerun) {
+LetterRemoval::DeadDelivery LetterRemoval::dead_delivery(const NewJob& rerun) {
   const engine::Derivation& from = *rerun.derivation;
-  revive_.run(from.origin.value, rerun.id.value, rerun.tenant, from.message_id, from.subscriber);
+  Rows found = dead_delivery_.query(rerun.tenant, from.message_id,
+                                    column(published_by(from.origin)), from.subscriber);
+  if (!found.next()) return {};
+  return {.number = found.integer(0), .keys_spent = found.integer(1) != 0};
+}
+
+void LetterRemoval::revive(const NewJob& rerun) {
+  revive_.run(rerun.derivation->origin.value, rerun.id.value, dead_delivery(rerun).number);
 }
 
 }  // namespace stepd::storage::sqlite

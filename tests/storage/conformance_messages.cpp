@@ -215,32 +215,45 @@ STORE_TEST_CASE("M11 M16: a letter that was given up is dead until it is deliver
   CHECK(post(store, epoch, again) == EventResult{NothingThere{}});
 }
 
-STORE_TEST_CASE("M16: a rerun of an earlier job of a delivery takes over its dead letter") {
+STORE_TEST_CASE("A11 M16: a rerun of an earlier job of a delivery takes over its dead letter") {
   TestType backend;
   Store& store = backend.store();
   const auto epoch = store.acquire();
-  const auto fail = [&](std::int64_t number) {
+  const auto fail = [&](std::int64_t number, const std::string& id, bool keys_spent) {
     Change failed = row(number, 2, settled(JobWord::failed));
-    failed.given_up = {{.tenant = "default", .subscriber = "shop.mailer", .letter = {.id = "m1"}}};
+    failed.given_up = {{.tenant = "default",
+                        .subscriber = "shop.mailer",
+                        .letter = {.id = id},
+                        .keys_spent = keys_spent}};
     change(store, epoch, {failed});
   };
-  const auto rerun_first = [&](std::int64_t number, const std::string& subscriber) {
+  const auto rerun_first = [&](std::int64_t number, const std::string& id, const std::string& to) {
     NewJob rerun = job(number);
     rerun.derivation = {.origin = id_of(1),
                         .request_id = std::to_string(number),
-                        .message_id = "m1",
-                        .subscriber = subscriber};
+                        .later_definition = "new keys",
+                        .message_id = id,
+                        .subscriber = to};
     submit(store, epoch, {rerun});
   };
-  post(store, epoch, message("m1", {to_consumer(1)}));
-  fail(1);
-  rerun_first(2, "shop.mailer");
-  fail(2);
+  Reader& reader = backend.reader();
+  const TimePoint published = engine::created_at(id_of(1));
+  post(store, epoch, message("m1", {to_consumer(1)}, published));
+  fail(1, "m1", false);
+  const auto number = reader.dead_letters({.tenant = "default"}, {}, 1).at(0).number;
+  post(store, epoch, Redelivery{"default", number, to_consumer(2), noon});
+  fail(2, "m1", true);
 
-  rerun_first(3, "shop.other");
-  CHECK(dead(backend.reader()).size() == 1);
-  rerun_first(4, "shop.mailer");
-  CHECK(dead(backend.reader()).empty());
+  rerun_first(3, "m1", "shop.mailer");
+  CHECK(dead(reader).empty());
+  CHECK(reader.find(id_of(3)).value().definition == "new keys");
+
+  fail(3, "m1", true);
+  post(store, epoch, message("later", {to_consumer(4)}, published + std::chrono::hours(1)));
+  fail(4, "later", false);
+  rerun_first(5, "m1", "shop.other");
+  rerun_first(6, "later", "shop.mailer");
+  CHECK(dead(reader).size() == 2);
 }
 
 STORE_TEST_CASE("M7: instances are found by what they observe") {
