@@ -296,6 +296,7 @@ std::vector<GivenEvent> letters_given(const MemoryRecord& record, JobId job) {
 }
 
 const LetterRow* dead_delivery(const MemoryRecord& record, const NewJob& rerun) {
+  if (!rerun.derivation) return nullptr;
   const engine::Derivation& from = *rerun.derivation;
   const MessageRow* message = find_message(record, rerun.tenant, from.message_id);
   if (message == nullptr || message->line.at > published_by(from.origin)) return nullptr;
@@ -307,6 +308,7 @@ const LetterRow* dead_delivery(const MemoryRecord& record, const NewJob& rerun) 
 }
 
 void revive_letter(MemoryRecord& record, const NewJob& rerun) {
+  if (!rerun.derivation) return;
   const LetterRow* delivery = dead_delivery(record, rerun);
   for (auto& [number, letter] : record.letters) {
     if (letter.state != LetterState::dead) continue;

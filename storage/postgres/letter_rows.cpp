@@ -201,6 +201,7 @@ void CachedLetters::remove_letter(Number number) {
 }
 
 void CachedLetters::want_dead_letters(const NewJob& rerun) {
+  if (!rerun.derivation) return;
   const engine::Derivation& from = *rerun.derivation;
   dead_.want(from.origin);
   if (from.message_id.empty()) return;
@@ -209,6 +210,7 @@ void CachedLetters::want_dead_letters(const NewJob& rerun) {
 }
 
 std::optional<LetterRow> CachedLetters::dead_delivery(const NewJob& rerun) {
+  if (!rerun.derivation) return std::nullopt;
   const engine::Derivation& from = *rerun.derivation;
   if (from.message_id.empty()) return std::nullopt;
   auto found = letter(rerun.tenant, from.message_id, from.subscriber);
@@ -219,6 +221,7 @@ std::optional<LetterRow> CachedLetters::dead_delivery(const NewJob& rerun) {
 }
 
 void CachedLetters::revive(const NewJob& rerun) {
+  if (!rerun.derivation) return;
   const engine::Derivation& from = *rerun.derivation;
   std::vector<LetterRow> dead =
       letters_that(dead_.get(from.origin), letter_of_job(from.origin, LetterState::dead));

@@ -290,7 +290,7 @@ SubmitResult JobWriter::insert(const NewJob& job) {
   if (!job.head.also_needs.empty()) types_.write(job.id, job.head.also_needs);
   for (const std::string& tag : job.tags) insert_tag_.run(job.id.value, tag);
   if (job.outermost) kept_.add_body(job);
-  if (job.derivation) insert_derivation(job);
+  insert_derivation(job);
   if (job.key) {
     insert_key_.run(job.key->key, job.tenant, job.id.value, Bytes{job.key->content.bytes});
   }
@@ -320,6 +320,7 @@ void JobWriter::insert(const engine::ImportedJob& job, TimePoint now) {
 }
 
 void JobWriter::insert_derivation(const NewJob& job) {
+  if (!job.derivation) return;
   const JobId made = job.id;
   const engine::Derivation& from = *job.derivation;
   insert_derived_.run(from.origin.value, from.request_id, static_cast<std::int64_t>(from.kind),

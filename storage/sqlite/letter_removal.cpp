@@ -90,6 +90,7 @@ void LetterRemoval::drop_bodies(TimePoint before, std::size_t limit) {
 }
 
 LetterRemoval::DeadDelivery LetterRemoval::dead_delivery(const NewJob& rerun) {
+  if (!rerun.derivation) return {};
   const engine::Derivation& from = *rerun.derivation;
   Rows found = dead_delivery_.query(rerun.tenant, from.message_id,
                                     column(published_by(from.origin)), from.subscriber);
@@ -98,6 +99,7 @@ LetterRemoval::DeadDelivery LetterRemoval::dead_delivery(const NewJob& rerun) {
 }
 
 void LetterRemoval::revive(const NewJob& rerun) {
+  if (!rerun.derivation) return;
   revive_.run(rerun.derivation->origin.value, rerun.id.value, dead_delivery(rerun).number);
 }
 

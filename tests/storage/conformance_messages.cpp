@@ -237,7 +237,7 @@ STORE_TEST_CASE("A11 M16: a rerun of an earlier job of a delivery takes over its
     submit(store, epoch, {rerun});
   };
   Reader& reader = backend.reader();
-  const TimePoint published = engine::created_at(id_of(1));
+  const TimePoint published = created_at(id_of(1));
   post(store, epoch, message("m1", {to_consumer(1)}, published));
   fail(1, "m1", false);
   const auto number = reader.dead_letters({.tenant = "default"}, {}, 1).at(0).number;
@@ -246,7 +246,7 @@ STORE_TEST_CASE("A11 M16: a rerun of an earlier job of a delivery takes over its
 
   rerun_first(3, "m1", "shop.mailer");
   CHECK(dead(reader).empty());
-  CHECK(reader.find(id_of(3)).value().definition == "new keys");
+  CHECK(reader.find(id_of(3)).value_or(LoadedJob{}).definition == "new keys");
 
   fail(3, "m1", true);
   post(store, epoch, message("later", {to_consumer(4)}, published + std::chrono::hours(1)));
