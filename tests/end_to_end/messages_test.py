@@ -6,7 +6,7 @@ import hmac
 import json
 import sys
 
-from case import case, main, require, require_in, wait_for, wait_for_state
+from case import case, main, require, require_in, step, wait_for, wait_for_state
 from recorder import Recorder
 
 SECRET = "a long random text"
@@ -85,6 +85,34 @@ def _(daemon):
 
     require(daemon.get("/v1/dead-letters")["letters"] == [], "a replay would post it again")
     require(daemon.get("/v1/status")["dead_letters"] == 0, "it still counts as dead")
+
+
+@case("A11 M16: the first job's rerun gets new keys after a later job has compensated",
+      ("http", "demo"))
+def _(daemon):
+    def apply(*between):
+        steps = [step("post", "http.request", {"method": "POST", "url": partner.url}), *between,
+                 step("refuse", "demo.refuse")]
+        daemon.stepctl("apply", "-", given=json.dumps(
+            {"kind": "workflow", "name": "order", "steps": steps}))
+
+    partner = Recorder()
+    partner.status = 200
+    daemon.start()
+    apply()
+    daemon.stepctl("apply", "-", given=json.dumps(
+        {"kind": "subscription", "name": "orders", "type": "shop.ordered",
+         "job": {"workflow": "order"}}))
+    first = publish_order(daemon)
+    letter = dead_letter(daemon)
+    apply(step("reserve", "demo.undoable", {"note": "stock"}))
+    daemon.stepctl("message", "replay", letter, "--latest")
+    wait_for("it is compensated", lambda: daemon.get("/v1/jobs?state=compensated")["jobs"])
+
+    daemon.stepctl("job", "rerun", first, "--wait", check=False)
+
+    original, replayed, rerun = (fields["Idempotency-Key"] for _, fields, _ in partner.taken)
+    require(original == replayed != rerun, [original, replayed, rerun])
 
 
 @case("M16: a letter whose subscriber is gone stays dead and its replay says what to do")
