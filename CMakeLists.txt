@@ -6,7 +6,6 @@ project(stepd
   LANGUAGES C CXX)
 
 option(STEPD_BUILD_TESTS "Build the tests" ${PROJECT_IS_TOP_LEVEL})
-option(STEPD_BUILD_SIMULATION "Without the other tests, build the long simulation" OFF)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -63,8 +62,6 @@ add_subdirectory(tools)
 enable_testing()
 if(STEPD_BUILD_TESTS)
   add_subdirectory(tests)
-elseif(STEPD_BUILD_SIMULATION)
-  add_subdirectory(tests/simulation/many EXCLUDE_FROM_ALL)
 endif()
 
 include(tools/cmake/packages.cmake)

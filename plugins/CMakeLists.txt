@@ -6,9 +6,11 @@ set(CMAKE_INTERPROCEDURAL_OPTIMIZATION OFF)
 # project's warnings, installed into the folder the daemon looks into.
 function(stepd_add_bundled_plugin name)
   stepd_add_plugin(${name} ${ARGN})
-  target_compile_options(${name} PRIVATE
-    -Wall -Wextra -Wpedantic -Wconversion -Wshadow
-    $<$<COMPILE_LANGUAGE:CXX>:-Wnon-virtual-dtor -Woverloaded-virtual>)
+  if(ARGN MATCHES "\\.c$")
+    target_compile_options(${name} PRIVATE -Wall -Wextra -Wpedantic -Wconversion -Wshadow)
+  else()
+    stepd_use_pch(${name} plugin)
+  endif()
   install(TARGETS ${name} LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/stepd/plugins)
 endfunction()
 
@@ -16,7 +18,11 @@ endfunction()
 # and other plugins to link.
 function(stepd_add_plugin_library name)
   add_library(${name} STATIC ${ARGN})
-  stepd_compile_quickly(${name})
+  target_link_libraries(${name} PRIVATE stepd::sdk)
+  set_target_properties(${name} PROPERTIES
+    CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
+  stepd_use_pch(${name} plugin)
+  stepd_group_sources(${name} 12)
 endfunction()
 
 add_subdirectory(bank)

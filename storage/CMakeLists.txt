@@ -1,4 +1,4 @@
-stepd_add_room(stepd_exchange LIBRARIES stepd_model)
+stepd_add_room(stepd_exchange PCH store LIBRARIES stepd_model)
 add_subdirectory(memory)
 add_subdirectory(postgres)
 add_subdirectory(sqlite)

@@ -2,26 +2,21 @@ find_package(Catch2 2.13 REQUIRED)
 pkg_check_modules(libmosquitto REQUIRED IMPORTED_TARGET libmosquitto)
 include(Catch)
 
-# Objects and executables get different flags otherwise (-fPIC, -fPIE) and cannot share the
-# precompiled header.
-set(CMAKE_POSITION_INDEPENDENT_CODE OFF)
-
-# Test code compiles in half the time without optimisation and the undefined-behaviour sanitizer.
-# The libraries that it links keep both.
+# Test code compiles faster without optimisation and the undefined-behaviour sanitizer. The
+# libraries that it links keep both.
 add_library(stepd_test_options_light INTERFACE)
-target_compile_options(stepd_test_options_light INTERFACE -O0 -fno-sanitize=undefined)
-add_library(stepd_test_options_full INTERFACE)
+target_compile_options(stepd_test_options_light INTERFACE -O0 -fno-sanitize=undefined,vptr)
 
-file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/test_pch.cpp "")
-foreach(kind light full)
-  add_library(stepd_test_pch_${kind} OBJECT ${CMAKE_CURRENT_BINARY_DIR}/test_pch.cpp)
-  target_link_libraries(stepd_test_pch_${kind} PRIVATE stepd_build_options
-    stepd_test_options_${kind} Boost::json Catch2::Catch2)
-  target_precompile_headers(stepd_test_pch_${kind} PRIVATE
-    <algorithm> <chrono> <filesystem> <fstream> <functional> <map> <memory> <optional> <set> <span>
-    <sstream> <string> <string_view> <thread> <variant> <vector> <boost/json.hpp>
-    <catch2/catch.hpp>)
-endforeach()
+stepd_add_pch(plain_test <catch2/catch.hpp> LIBRARIES Catch2::Catch2)
+stepd_add_pch(engine_test <catch2/catch.hpp> ${stepd_engine_headers} LIBRARIES Catch2::Catch2)
+stepd_add_pch(plugin_test <catch2/catch.hpp> <stepd/plugin.hpp> LIBRARIES Catch2::Catch2 stepd_sdk)
+
+# stepd_add_test_plugin(<name> <source>...): a plugin in C++ that only tests load.
+function(stepd_add_test_plugin name)
+  stepd_add_plugin(${name} ${ARGN})
+  stepd_use_pch(${name} plugin)
+  stepd_optimise_lightly(${name})
+endfunction()
 
 # What the thread sanitizer looks at: the tests labelled `threads` in every run, and those labelled
 # `more_threads` in a long one. Building both would take CI beyond its time limit.
@@ -35,20 +30,22 @@ add_custom_target(more_threaded_tests)
 # they share servers that take seconds to start. FULL: compiled as the product is, because the code
 # under test is in headers or the tests compute for long.
 function(stepd_add_test folder)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS;MORE_THREADS;TOGETHER;FULL" "" "EXCEPT;LIBRARIES")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS;MORE_THREADS;TOGETHER;FULL" "PCH"
+    "EXCEPT;LIBRARIES")
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cpp)
   if(NOT sources)
     return()
   endif()
-  set(kind light)
-  if(arg_FULL)
-    set(kind full)
+  if(NOT arg_PCH)
+    set(arg_PCH engine)
+  endif()
+  if(NOT arg_FULL)
+    list(APPEND arg_LIBRARIES stepd_test_options_light)
   endif()
   add_executable(${folder}_test ${sources})
-  target_link_libraries(${folder}_test PRIVATE ${arg_LIBRARIES} stepd_build_options Boost::json
-    stepd_test_options_${kind} Catch2::Catch2WithMain)
-  target_precompile_headers(${folder}_test REUSE_FROM stepd_test_pch_${kind})
-  stepd_group_sources(${folder}_test 10)
+  target_link_libraries(${folder}_test PRIVATE ${arg_LIBRARIES} Boost::json Catch2::Catch2WithMain)
+  stepd_use_pch(${folder}_test ${arg_PCH}_test)
+  stepd_group_sources(${folder}_test 12)
   set(properties)
   if(arg_THREADS)
     add_dependencies(threaded_tests ${folder}_test)
@@ -71,19 +68,19 @@ function(stepd_add_test folder)
     EXTRA_ARGS -w NoTests ${properties})
 endfunction()
 
-stepd_add_test(sdk MORE_THREADS FULL
+stepd_add_test(sdk MORE_THREADS FULL PCH plugin
   LIBRARIES stepd_sdk SQLite::SQLite3 Threads::Threads ${CMAKE_DL_LIBS})
 include(sdk/sdk_checks.cmake)
-stepd_add_test(text LIBRARIES stepd_text stepd_sdk)
-stepd_add_test(expression LIBRARIES stepd_expression)
+stepd_add_test(text PCH plain LIBRARIES stepd_text stepd_sdk)
+stepd_add_test(expression PCH plain LIBRARIES stepd_expression)
 set_source_files_properties(expression/conformance_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
 add_test(NAME "expression/F1: the conformance vectors of CEL pass or are refused"
   COMMAND expression_test -w NoTests "F1: the conformance vectors*")
 set_tests_properties("expression/F1: the conformance vectors of CEL pass or are refused"
   PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: ")
-stepd_add_test(model LIBRARIES stepd_model)
-stepd_add_test(definition LIBRARIES stepd_definition)
+stepd_add_test(model PCH plain LIBRARIES stepd_model)
+stepd_add_test(definition PCH plain LIBRARIES stepd_definition)
 stepd_add_test(rules LIBRARIES stepd_rules)
 stepd_add_test(engine LIBRARIES stepd_engine)
 set_source_files_properties(definition/job_schema_test.cpp rules/step_matrix_test.cpp
@@ -110,38 +107,38 @@ add_subdirectory(workshop)
 add_subdirectory(abi)
 stepd_add_test(runtime THREADS LIBRARIES stepd_cluster stepd_runtime stepd_storage)
 add_subdirectory(runtime/modules)
-stepd_add_test(http THREADS LIBRARIES stepd_http)
+stepd_add_test(http THREADS PCH plain LIBRARIES stepd_http)
 stepd_add_test(api MORE_THREADS LIBRARIES stepd_api stepd_storage_sqlite)
 set_source_files_properties(api/released_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
 stepd_add_test(daemon MORE_THREADS LIBRARIES stepd_daemon)
-stepd_add_test(plugins MORE_THREADS LIBRARIES stepd_bank stepd_http_request stepd_long_request
+stepd_add_test(plugins MORE_THREADS PCH plugin LIBRARIES stepd_bank stepd_http_request stepd_long_request
   OpenSSL::Crypto ${CMAKE_DL_LIBS})
 add_dependencies(plugins_test message orders)
 set_source_files_properties(plugins/orders_test.cpp PROPERTIES COMPILE_DEFINITIONS
   "STEPD_MESSAGE_PLUGIN=\"$<TARGET_FILE:message>\";STEPD_ORDERS_PLUGIN=\"$<TARGET_FILE:orders>\"")
-stepd_add_test(program MORE_THREADS LIBRARIES stepd_program)
+stepd_add_test(program MORE_THREADS PCH plugin LIBRARIES stepd_program)
 stepd_add_job_test("program/the example job bears every path" REAL PLUGINS program
   JOB ${PROJECT_SOURCE_DIR}/plugins/program/pack.json
   CONFIG ${PROJECT_SOURCE_DIR}/plugins/program/pack.toml)
-stepd_add_test(grpc LIBRARIES stepd_grpc_steps)
+stepd_add_test(grpc PCH plugin LIBRARIES stepd_grpc_steps)
 stepd_add_job_test("grpc/the example job has no path that breaks a promise" PLUGINS grpc
   JOB ${PROJECT_SOURCE_DIR}/plugins/grpc/order.json)
 add_subdirectory(grpc)
-stepd_add_test(remote LIBRARIES stepd_remote SQLite::SQLite3)
+stepd_add_test(remote PCH plugin LIBRARIES stepd_remote SQLite::SQLite3)
 target_sources(remote_test PRIVATE plugins/servers.cpp)
 add_subdirectory(remote)
-stepd_add_test(databases MORE_THREADS TOGETHER LIBRARIES stepd_databases)
-stepd_add_test(brokers MORE_THREADS TOGETHER
+stepd_add_test(databases MORE_THREADS TOGETHER PCH plugin LIBRARIES stepd_databases)
+stepd_add_test(brokers MORE_THREADS TOGETHER PCH plugin
   LIBRARIES stepd_brokers PkgConfig::libmosquitto)
-stepd_add_test(client MORE_THREADS TOGETHER FULL LIBRARIES stepd_client stepd_databases)
+stepd_add_test(client MORE_THREADS TOGETHER FULL PCH plugin LIBRARIES stepd_client stepd_databases)
 foreach(folder databases client)
   add_test(NAME "${folder}/on MySQL 8" COMMAND ${Python3_EXECUTABLE}
     ${CMAKE_CURRENT_SOURCE_DIR}/databases/on_mysql.py ${CMAKE_BINARY_DIR} ${folder}_test)
   set_tests_properties("${folder}/on MySQL 8" PROPERTIES COST 500 TIMEOUT 900 SKIP_RETURN_CODE 77)
 endforeach()
-stepd_add_test(mail TOGETHER LIBRARIES stepd_mail)
-stepd_add_test(sms TOGETHER LIBRARIES stepd_sms)
+stepd_add_test(mail TOGETHER PCH plugin LIBRARIES stepd_mail)
+stepd_add_test(sms TOGETHER PCH plugin LIBRARIES stepd_sms)
 target_sources(sms_test PRIVATE plugins/servers.cpp)
 # The bank as a plugin in a daemon: in C++ its steps are called without one.
 stepd_add_job_test("plugins/C7: the real bank bears every path of a transfer" REAL
@@ -153,12 +150,13 @@ set_tests_properties("plugins/a transfer where there is no bank is told to be at
 stepd_add_job_test("plugins/a transfer has no path that breaks a promise"
   JOB plugins/transfer.json PLUGINS bank)
 add_subdirectory(stepctl/canned)
-stepd_add_test(stepctl MORE_THREADS LIBRARIES stepd_stepctl stepctl_canned)
+stepd_add_test(stepctl MORE_THREADS PCH plain LIBRARIES stepd_stepctl stepctl_canned)
 add_dependencies(stepctl_test stepctl)
 target_compile_definitions(stepctl_test PRIVATE STEPCTL_PATH="$<TARGET_FILE:stepctl>")
 
 # What plays jobs by itself can switch bugs on.
 add_subdirectory(planted)
+add_subdirectory(simulation/many EXCLUDE_FROM_ALL)
 foreach(folder simulation enumeration flow limits sagas transactions)
   stepd_add_test(${folder} FULL LIBRARIES stepd_planted)
 endforeach()
@@ -266,10 +264,10 @@ add_test(NAME "crash/the oracle of the storm finds every planted lie"
 add_test(NAME "crash/the audit of the order storm finds every planted lie"
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/crash/order_audit.py --self-test)
 
-stepd_add_plugin(carts end_to_end/modules/carts.cpp)
-stepd_add_plugin(features end_to_end/modules/features.cpp)
-stepd_add_plugin(notes end_to_end/modules/notes.cpp)
-stepd_add_plugin(witness end_to_end/modules/witness.cpp)
+stepd_add_test_plugin(carts end_to_end/modules/carts.cpp)
+stepd_add_test_plugin(features end_to_end/modules/features.cpp)
+stepd_add_test_plugin(notes end_to_end/modules/notes.cpp)
+stepd_add_test_plugin(witness end_to_end/modules/witness.cpp)
 include(end_to_end/postgres.cmake)
 include(crash/cluster_storm.cmake)
 

@@ -8,6 +8,7 @@ set(program_folder ${CMAKE_INSTALL_LIBEXECDIR}/stepd)
 set_source_files_properties(plugin_program.cpp PROPERTIES COMPILE_DEFINITIONS
   STEPD_PLUGIN_PROGRAM_FROM_DAEMON="../${program_folder}/stepd-plugin")
 add_executable(stepd-plugin main.cpp)
+stepd_use_pch(stepd-plugin engine)
 # Each library that it names costs every start of a plugin, used or not. The C++ library comes
 # first: else copies of its functions are taken out of archives, each with its whole object file and
 # all that this needs.

@@ -17,6 +17,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release")
   target_link_libraries(stepd PRIVATE PkgConfig::jemalloc)
 endif()
 target_link_libraries(stepd PRIVATE stepd_daemon)
+stepd_use_pch(stepd engine)
 stepd_optimise_lightly(stepd)
 add_dependencies(stepd stepd-plugin)  # what it runs plugins in
 install(TARGETS stepd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -1,4 +1,4 @@
-stepd_add_room(stepd_dashboard LIBRARIES stepd_http)
+stepd_add_room(stepd_dashboard PCH plain LIBRARIES stepd_http)
 
 # The files of the dashboard become part of the executable; page.js with all that it imports.
 file(GLOB page_files CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*)

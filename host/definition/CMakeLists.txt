@@ -1,1 +1,1 @@
-stepd_add_room(stepd_definition LIBRARIES stepd_model stepd_expression)
+stepd_add_room(stepd_definition PCH plain LIBRARIES stepd_model stepd_expression)

@@ -1,1 +1,1 @@
-stepd_add_room(stepd_expression LIBRARIES stepd_text PkgConfig::re2)
+stepd_add_room(stepd_expression PCH plain LIBRARIES stepd_text PkgConfig::re2)

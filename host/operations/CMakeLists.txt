@@ -1,4 +1,4 @@
-stepd_add_room(stepd_operations)
+stepd_add_room(stepd_operations PCH plain)
 
 # The table and the document's frame are part of both programs.
 foreach(name operations openapi)

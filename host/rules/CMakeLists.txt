@@ -1,1 +1,1 @@
-stepd_add_room(stepd_rules LIBRARIES stepd_definition)
+stepd_add_room(stepd_rules PCH store LIBRARIES stepd_definition)

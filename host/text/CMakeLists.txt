@@ -1,1 +1,1 @@
-stepd_add_room(stepd_text LIBRARIES PkgConfig::re2)
+stepd_add_room(stepd_text PCH plain LIBRARIES PkgConfig::re2)

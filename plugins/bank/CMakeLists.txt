@@ -4,5 +4,4 @@ target_link_libraries(stepd_bank PUBLIC stepd_build_options stepd::sdk Boost::he
   SQLite::SQLite3)
 
 stepd_add_bundled_plugin(bank plugin.cpp)
-target_include_directories(bank PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(bank PRIVATE stepd_bank)

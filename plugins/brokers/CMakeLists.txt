@@ -12,7 +12,6 @@ function(stepd_add_broker name)
   stepd_add_plugin_library(stepd_${name} ${arg_UNPARSED_ARGUMENTS})
   target_link_libraries(stepd_${name} PUBLIC stepd_broker_steps PRIVATE ${arg_LIBRARY} OpenSSL::SSL)
   stepd_add_bundled_plugin(${name} ${name}_plugin.cpp)
-  target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PRIVATE stepd_${name})
 endfunction()
 

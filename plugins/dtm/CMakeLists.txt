@@ -6,5 +6,4 @@ target_link_libraries(stepd_dtm PUBLIC stepd_http_exchange stepd::sdk Boost::hea
   PRIVATE PkgConfig::nghttp2)
 
 stepd_add_bundled_plugin(dtm plugin.cpp)
-target_include_directories(dtm PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(dtm PRIVATE stepd_dtm)

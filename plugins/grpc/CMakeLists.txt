@@ -13,5 +13,4 @@ stepd_add_plugin_library(stepd_grpc_steps servers.cpp steps.cpp)
 target_link_libraries(stepd_grpc_steps PUBLIC stepd_grpc_call stepd::sdk)
 
 stepd_add_bundled_plugin(grpc plugin.cpp)
-target_include_directories(grpc PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(grpc PRIVATE stepd_grpc_steps)

@@ -12,5 +12,4 @@ target_link_libraries(stepd_http_request PUBLIC stepd_http_exchange stepd::sdk B
   PRIVATE OpenSSL::Crypto)
 
 stepd_add_bundled_plugin(http plugin.cpp)
-target_include_directories(http PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(http PRIVATE stepd_http_request)

@@ -4,5 +4,4 @@ target_link_libraries(stepd_long_request PUBLIC stepd_http_exchange stepd::sdk B
   SQLite::SQLite3)
 
 stepd_add_bundled_plugin(long_request plugin.cpp)
-target_include_directories(long_request PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(long_request PRIVATE stepd_long_request)

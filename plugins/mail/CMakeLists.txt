@@ -9,5 +9,4 @@ stepd_add_plugin_library(stepd_mail
 target_link_libraries(stepd_mail PUBLIC stepd_mail_text PRIVATE CURL::libcurl OpenSSL::Crypto)
 
 stepd_add_bundled_plugin(mail plugin.cpp)
-target_include_directories(mail PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(mail PRIVATE stepd_mail)

@@ -3,5 +3,4 @@ stepd_add_plugin_library(stepd_program commands.cpp keeper.cpp output.cpp run.cp
 target_link_libraries(stepd_program PUBLIC stepd_build_options stepd::sdk Boost::headers)
 
 stepd_add_bundled_plugin(program plugin.cpp)
-target_include_directories(program PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(program PRIVATE stepd_program)

@@ -15,5 +15,4 @@ target_link_libraries(stepd_remote PUBLIC stepd_http_request stepd::sdk Boost::h
   PRIVATE stepd_grpc_call PkgConfig::grpcpp)
 
 stepd_add_bundled_plugin(remote plugin.cpp)
-target_include_directories(remote PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(remote PRIVATE stepd_remote)

@@ -3,5 +3,4 @@ stepd_add_plugin_library(stepd_sms gateway.cpp send.cpp)
 target_link_libraries(stepd_sms PUBLIC stepd_http_request stepd_mail_text)
 
 stepd_add_bundled_plugin(sms plugin.cpp)
-target_include_directories(sms PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(sms PRIVATE stepd_sms)

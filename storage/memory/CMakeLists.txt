@@ -1,1 +1,1 @@
-stepd_add_room(stepd_storage_memory LIBRARIES stepd_exchange)
+stepd_add_room(stepd_storage_memory PCH store LIBRARIES stepd_exchange)

@@ -1,1 +1,1 @@
-stepd_add_room(stepd_storage_move LIBRARIES stepd_storage_postgres stepd_storage_sqlite)
+stepd_add_room(stepd_storage_move PCH store LIBRARIES stepd_storage_postgres stepd_storage_sqlite)

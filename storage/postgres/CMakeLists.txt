@@ -1,1 +1,1 @@
-stepd_add_room(stepd_storage_postgres LIBRARIES stepd_exchange PkgConfig::libpq)
+stepd_add_room(stepd_storage_postgres PCH store LIBRARIES stepd_exchange PkgConfig::libpq)

@@ -59,6 +59,7 @@ stepd_add_test_module(by_configuration by_configuration.c)
 
 add_executable(probe_for_tests probe/probe.cpp)
 target_link_libraries(probe_for_tests PRIVATE stepd_plugin_host)
+stepd_use_pch(probe_for_tests engine)
 add_dependencies(plugin_test probe_for_tests)
 
 target_compile_definitions(plugin_test PRIVATE

@@ -1,7 +1,7 @@
 # Plugins that are tried by the program itself (tests/end_to_end/workshop_test.py).
 set(CMAKE_LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/modules)
-stepd_add_plugin(patient modules/patient.cpp)
-stepd_add_plugin(careless modules/careless.cpp)
+stepd_add_test_plugin(patient modules/patient.cpp)
+stepd_add_test_plugin(careless modules/careless.cpp)
 stepd_add_plugin(bad_conduct modules/bad_conduct.c)
 target_compile_definitions(bad_conduct PRIVATE _GNU_SOURCE)
 target_include_directories(bad_conduct PRIVATE ${PROJECT_SOURCE_DIR})

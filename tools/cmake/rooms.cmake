@@ -2,33 +2,30 @@
 
 add_library(stepd_build_options INTERFACE)
 target_compile_options(stepd_build_options INTERFACE
-  $<$<COMPILE_LANGUAGE:CXX>:-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Wnon-virtual-dtor
-                            -Woverloaded-virtual
+  $<$<COMPILE_LANGUAGE:CXX>:-Wall -Wextra -Wpedantic -Wconversion -Wnon-virtual-dtor -Woverloaded-virtual
                             # Designated initialisers leave the rest at its declared default.
-                            -Wno-missing-field-initializers
-                            # g++ 12 sees uninitialised alternatives in moved variants where
-                            # sanitizers instrument them; the sanitizers themselves look better.
-                            -Wno-maybe-uninitialized>
+                            -Wno-missing-field-initializers>
+  # A file sees the private names of the files that are grouped before it, and may hide them. g++ 12
+  # sees uninitialised alternatives in moved variants.
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wshadow=local -Wno-subobject-linkage -Wno-maybe-uninitialized>
+  # Only clang includes these in the options above. Catch2 uses __COUNTER__, libseccomp compound
+  # literals, and libstdc++ 12 a function that it has deprecated.
+  $<$<COMPILE_LANG_AND_ID:CXX,Clang>:-Wno-sign-conversion -Wno-overlength-strings
+                                     -Wno-unused-lambda-capture -Wno-c2y-extensions
+                                     -Wno-c99-extensions -Wno-deprecated-declarations>
   # Optimised, g++ 12 sees copies of 2^63 bytes in the standard library's own strings.
-  $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<CONFIG:Release>>:-Wno-stringop-overflow -Wno-array-bounds
-                                                     -Wno-restrict>)
+  $<$<AND:$<COMPILE_LANG_AND_ID:CXX,GNU>,$<CONFIG:Release>>:-Wno-stringop-overflow
+                                                            -Wno-array-bounds -Wno-restrict>)
 target_link_options(stepd_build_options INTERFACE $<$<CONFIG:Release>:-Wno-stringop-overflow>)
 target_compile_definitions(stepd_build_options INTERFACE BOOST_DLL_USE_STD_FS)
 target_include_directories(stepd_build_options INTERFACE ${PROJECT_SOURCE_DIR})
 
-# One precompiled header for all rooms: the standard library and Boost.JSON's values, nothing else.
-file(WRITE ${CMAKE_BINARY_DIR}/stepd_pch.cpp "")
-add_library(stepd_pch OBJECT ${CMAKE_BINARY_DIR}/stepd_pch.cpp)
-target_link_libraries(stepd_pch PRIVATE stepd_build_options Boost::json)
-target_precompile_headers(stepd_pch PRIVATE
-  <algorithm> <atomic> <chrono> <condition_variable> <cstdint> <deque> <filesystem> <functional>
-  <map> <memory> <mutex> <optional> <set> <span> <sstream> <string> <string_view> <thread>
-  <unordered_map> <utility> <variant> <vector> <boost/json.hpp>)
+include(${CMAKE_CURRENT_LIST_DIR}/precompiled_headers.cmake)
 
 # Some tests link copies of these in their place. A caller that was compiled together with one
 # would go on calling the original. Every build groups them apart, so that the tested groups are
 # those of a release.
-set(stepd_replaced_sources
+set(stepd_replaced_sources host/model/assertion.cpp
   host/runtime/batch.cpp host/engine/engine_events.cpp host/rules/job_machine.cpp
   host/rules/verb_rules.cpp host/engine/engine_children.cpp host/rules/job_state.cpp
   host/rules/call_rules.cpp host/rules/follow_rules.cpp host/rules/derived_job.cpp
@@ -72,41 +69,37 @@ function(stepd_write_groups target files_max)
   get_target_property(compiled ${target} SOURCES)
   list(TRANSFORM compiled PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/ REGEX "^[^/$]")
   list(REMOVE_ITEM compiled ${sources})
+  set_target_properties(${target} PROPERTIES SOURCES "${compiled}")
+  stepd_add_groups(${target} ${files_max} "" ${sources})
+endfunction()
+
+# Adds the sources to the target in groups, each of which includes its files by `prefix` and their
+# path in the tree.
+function(stepd_add_groups target files_max prefix)
   execute_process(
     COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/cmake/source_groups.py ${files_max}
-            ${sources} --apart ${stepd_replaced_paths}
+            ${ARGN} --apart ${stepd_replaced_paths}
     OUTPUT_VARIABLE groups OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
   string(REPLACE ";" "|" groups "${groups}")
   string(REPLACE "\n" ";" groups "${groups}")
   set(number 0)
   foreach(group IN LISTS groups)
     math(EXPR number "${number} + 1")
-    string(REPLACE "${PROJECT_SOURCE_DIR}/" "" group "${group}")
+    string(REPLACE "${PROJECT_SOURCE_DIR}/" "${prefix}" group "${group}")
     string(REPLACE "|" "\"\n#include \"" includes "#include \"${group}\"")
     set(unit ${CMAKE_CURRENT_BINARY_DIR}/Unity/${target}_${number}.cxx)
     file(CONFIGURE OUTPUT ${unit} CONTENT "${includes}\n" @ONLY)
-    list(APPEND compiled ${unit})
+    target_sources(${target} PRIVATE ${unit})
   endforeach()
-  set_target_properties(${target} PROPERTIES SOURCES "${compiled}")
-  # What one file says for itself the next one can see: it may name a local variable so, and have
-  # types of unnamed parts.
-  target_compile_options(${target} PRIVATE
-    $<$<COMPILE_LANGUAGE:CXX>:-Wno-subobject-linkage -Wno-shadow -Wshadow=local>)
 endfunction()
 
-# Gives a target that does not link Boost::json the precompiled header, and groups its sources.
-function(stepd_compile_quickly target)
-  target_link_libraries(${target} PRIVATE stepd_build_options)
-  target_compile_definitions(${target} PRIVATE BOOST_CONTAINER_NO_LIB BOOST_JSON_NO_LIB)
-  target_precompile_headers(${target} REUSE_FROM stepd_pch)
-  set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE ON)
-  stepd_group_sources(${target} 12)
-endfunction()
-
-# stepd_add_room(<target> LIBRARIES <library>...): every .cpp in the calling folder is of the room,
-# but for main.cpp, which tests cannot link.
+# stepd_add_room(<target> [PCH <name>] LIBRARIES <library>...): every .cpp in the calling folder is
+# of the room, but for main.cpp, which tests cannot link. PCH defaults to `engine`.
 function(stepd_add_room name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "LIBRARIES")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "PCH" "LIBRARIES")
+  if(NOT arg_PCH)
+    set(arg_PCH engine)
+  endif()
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cpp)
   list(FILTER sources EXCLUDE REGEX "/main\\.cpp$")
   if(NOT sources)
@@ -116,7 +109,7 @@ function(stepd_add_room name)
   endif()
   add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC stepd_build_options Boost::json ${arg_LIBRARIES})
-  target_precompile_headers(${name} REUSE_FROM stepd_pch)
+  stepd_use_pch(${name} ${arg_PCH})
   stepd_group_sources(${name} 30)
 endfunction()
 

@@ -5,11 +5,10 @@ usage: source_groups.py MOST FILE... [--apart FILE...]
 
 Prints a group a line, its files divided by semicolons; at most MOST of them, in the order given.
 What a file says in an unnamed namespace or defines for the preprocessor would be seen by the files
-after it. Those that take in whole namespaces stand with others that take in the same ones, and
-those that need OpenSSL, themselves or by what they include, with their like: a program that needs
-one file of a group gets all of it, and each start of a plugin's process would pay for the library.
-Those that include CLI11 stand together, too, so that it is compiled once. Those behind --apart
-stand only with each other.
+after it. Files that need OpenSSL, themselves or by what they include, are grouped separately: a
+program that needs one file of a group gets all of it, and each start of a plugin's process would
+pay for the library. Those that include CLI11 stand together, too, so that it is compiled once.
+Those behind --apart stand only with each other.
 """
 
 import functools
@@ -26,7 +25,8 @@ _NAMES = (
 _RAW_TEXT = re.compile(r'R"(\w*)\(.*?\)\1"', re.DOTALL)
 _USING = re.compile(r"^using ([\w:]+)::(\w+);")
 _MACROS = re.compile(r"^#define (\w+)", re.MULTILINE)
-_TAKES_IN = re.compile(r"^using namespace .*", re.MULTILINE)
+_ALIAS = re.compile(r"^namespace (\w+) = ([\w:]+);")
+_NAMELESS = re.compile(r"[A-Z_]+\(|static_assert\(|using namespace ")
 _OPENSSL = re.compile(r"^#include <openssl/", re.MULTILINE)
 _OWN = re.compile(r'^#include "([^"]+)\.hpp"', re.MULTILINE)
 _ROOT = Path(__file__).resolve().parents[2]
@@ -39,9 +39,12 @@ def names_in(text):
         taken = _USING.match(line)
         if taken:
             names[taken[2]] = taken[1]
+        if alias := _ALIAS.match(line):
+            names[alias[1]] = alias[2]
     for block in _UNNAMED.findall(_RAW_TEXT.sub('""', text)):
         for line in block.splitlines():
-            if not re.match(r"[\w[]", line) or _USING.match(line):
+            if not re.match(r"[\w[]", line) or any(
+                    other.match(line) for other in (_USING, _ALIAS, _NAMELESS)):
                 continue
             found = next(filter(None, (name.search(line) for name in _NAMES)), None)
             if found:
@@ -83,8 +86,7 @@ def groups_of(files, most, apart):
     for file in files:
         text = Path(file).read_text(encoding="utf-8")
         names = names_in(text)
-        kind = (set(_TAKES_IN.findall(text)), needs_openssl(file), "#include <CLI/" in text,
-                file in apart)
+        kind = (needs_openssl(file), "#include <CLI/" in text, file in apart)
         for group in groups:
             if (len(group["files"]) < most and group["kind"] == kind
                     and get_on(names, group["names"])):

@@ -8,7 +8,7 @@ list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.cpp)
 add_library(stepd_stepctl STATIC ${sources})
 target_link_libraries(stepd_stepctl PUBLIC stepd_operations stepd_text Threads::Threads
   PRIVATE Poco::NetSSL CLI11::CLI11 OpenSSL::Crypto PkgConfig::yaml)
-target_precompile_headers(stepd_stepctl REUSE_FROM stepd_pch)
+stepd_use_pch(stepd_stepctl plain)
 stepd_group_sources(stepd_stepctl 30)
 stepd_optimise_lightly(stepd_stepctl)
 

@@ -1,10 +1,10 @@
 # The simulation without sanitizers, optimised, so that twenty thousand seeds fit into the suite;
 # simulation_test looks at fewer of them with the sanitizers' eyes.
-add_subdirectory(${PROJECT_SOURCE_DIR}/tests/planted ${PROJECT_BINARY_DIR}/tests/planted)
 file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tests/simulation/*.cpp)
 list(FILTER sources EXCLUDE REGEX "_test\\.cpp$")
 add_executable(simulate simulate.cpp ${sources})
 target_link_libraries(simulate PRIVATE stepd_planted)
+stepd_use_pch(simulate engine)
 stepd_group_sources(simulate 10)
 
 add_test(NAME "simulation/D2: no story of the seeds 1 to 10000 breaks a promise"
