@@ -4,10 +4,12 @@
 #include <chrono>
 #include <tuple>
 
+#include "host/model/assertion.hpp"
 #include "storage/semaphore_rules.hpp"
 
 namespace stepd::storage {
 
+using engine::assert_that;
 using engine::Overlap;
 using engine::Permit;
 using engine::PermitState;
@@ -33,6 +35,13 @@ Permit in_state(Permit permit, PermitState state) {
 }
 
 bool ignores_overlap(const Permit& permit) { return permit.first || permit.patient; }
+
+void assert_may_use(const PermitCounts& counts, const SemaphoreLevel& level, const Permit& permit) {
+  assert_that(permit.state == PermitState::granted && counts.granted > 0, permit.job,
+              "a permit is used only after its semaphore has granted it");
+  assert_that(level.concurrency == 0 || counts.used < level.concurrency, permit.job,
+              "no more permits are in use than the concurrency allows");
+}
 
 }  // namespace
 
@@ -90,8 +99,12 @@ void Permits::update(const Permit& permit, const PermitUpdate& update, engine::T
   }
   const bool is_use = update.kind == PermitUpdate::Kind::use;
   for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel& numbers) {
+    if (is_use) assert_may_use(semaphore.counts, numbers, permit);
     if (is_use && !permit.first) charge_rate(semaphore, numbers, now);
     if (is_use || permit.state != PermitState::used) return;
+    if (update.is_forced) semaphore.counts.used = std::max<std::int64_t>(semaphore.counts.used, 1);
+    assert_that(semaphore.counts.used > 0, permit.job,
+                "a semaphore counts each permit that is in use");
     note_call_end(semaphore, numbers, update, now);
     const bool is_refunded = update.health == engine::CallHealth::not_made && !permit.first;
     if (is_refunded) semaphore.full_at -= numbers.interval;

@@ -322,7 +322,9 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
   json.member_or_null("submitted_by", definition.submitter);
   json.member("state", engine::name_of(state));
   json.member_or_null("reason", reason_of(job));
-  const bool is_flagged = kin.flagged || std::ranges::any_of(job.steps, engine::wants_attention);
+  if (job.quarantine) json.member("quarantine", *job.quarantine);
+  const bool is_flagged =
+      kin.flagged || job.quarantine || std::ranges::any_of(job.steps, engine::wants_attention);
   json.member("attention", is_flagged && !kin.imported_at);
   write_tags(json, definition);
   write_time(json, "imported_at", kin.imported_at);

@@ -25,6 +25,7 @@
 #include "host/daemon/settings.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/step_server_watch.hpp"
+#include "host/daemon/suspect_file.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/trouble_log.hpp"
 #include "host/dtm_grpc/dtm_grpc_service.hpp"
@@ -365,7 +366,8 @@ bool Daemon::start_host() {
            [this](const engine::StepTrouble& trouble) { troubles_.tell(trouble, clock_.steady()); },
        .on_spans = [this](auto spans) { spans_.add(std::move(spans)); },
        .on_definitions = [this] { scheduler_.wake(); },
-       .on_away = [this](const std::string& reason) { on_away(reason); }});
+       .on_away = [this](const std::string& reason) { on_away(reason); },
+       .on_assertion = std::bind_front(&SuspectFile::add, SuspectFile(config_.state_dir))});
   if (member_) member_->start();
   return true;
 }
@@ -435,6 +437,7 @@ Ended Daemon::end(const End& end) {
   scheduler_.stop();
   const bool all_over =
       calls_over && tests_over && connections_.wait_until_idle(config_.stop_grace);
+  if (end.why == End::Why::assertion_failed) return Ended::assertion_failed;
   if (!asked) return end.why == End::Why::storage_broken ? Ended::storage_broken : Ended::failed;
   if (!all_over) {
     log::warn(
@@ -452,6 +455,7 @@ Ended Daemon::end(const End& end) {
   for (const auto& plugin : registry_.quiesce(plugins_end_within)) {
     log::warn("plugin did not end in time plugin=" + plugin);
   }
+  SuspectFile(config_.state_dir).remove();
   log::info("ended");
   return Ended::in_order;
 }

@@ -9,7 +9,8 @@ namespace stepd::daemon {
 enum class Ended : std::uint8_t {
   in_order,
   failed,
-  storage_broken,  // the process may begin anew: what is on disk is whole
+  storage_broken,    // the process may begin anew: what is on disk is whole
+  assertion_failed,  // likewise
 };
 
 /// Constructs everything in dependency order, runs until it is told to end, and takes everything

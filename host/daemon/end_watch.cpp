@@ -49,6 +49,8 @@ End::Why why_of(runtime::HostLoss loss) {
       return End::Why::storage_broken;
     case runtime::HostLoss::fenced:
       return End::Why::fenced;
+    case runtime::HostLoss::assertion_failed:
+      return End::Why::assertion_failed;
     case runtime::HostLoss::engine_failed:
       break;
   }

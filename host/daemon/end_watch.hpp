@@ -14,7 +14,7 @@ namespace stepd::daemon {
 
 /// Why the daemon is to end.
 struct End {
-  enum class Why : std::uint8_t { signal, storage_broken, fenced, engine_failed };
+  enum class Why : std::uint8_t { signal, storage_broken, fenced, engine_failed, assertion_failed };
   Why why = Why::signal;
   std::string message;
 };

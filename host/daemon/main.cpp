@@ -111,6 +111,8 @@ int run(const Run& command, int argc, char** argv) {
   if (command.check_config) return print(loaded);
 
   const auto began = std::chrono::steady_clock::now();
+  std::string last_trouble = "the storage broke";
+  std::string remedy = "look at " + place_of_store(loaded.config);
   try {
     if (command.moved) {
       take_over_moved(loaded.config);
@@ -120,6 +122,10 @@ int run(const Run& command, int argc, char** argv) {
     switch (run_daemon(loaded.config, open_files)) {
       case Ended::in_order:
         return exit_ok;
+      case Ended::assertion_failed:
+        last_trouble = "an assertion failed";
+        remedy = "report the bug. The next start quarantines the job that the log names";
+        break;
       case Ended::storage_broken:
         break;
       case Ended::failed:
@@ -134,8 +140,8 @@ int run(const Run& command, int argc, char** argv) {
   const bool was_well = std::chrono::steady_clock::now() - began > counts_as_well_after;
   const auto restarts = was_well ? 1 : command.restarts + 1;
   if (restarts > restarts_max) {
-    log::error("gave up: the storage broke " + std::to_string(restarts_max + 1) +
-               " times in a row; look at " + place_of_store(loaded.config));
+    log::error("gave up: " + last_trouble + " " + std::to_string(restarts_max + 1) +
+               " times in a row; " + remedy);
     log::flush();
     runtime::exit_blaming_nobody(exit_failed);
   }

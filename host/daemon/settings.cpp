@@ -3,6 +3,7 @@
 #include "host/contained/plugin_program.hpp"
 #include "host/daemon/database_config.hpp"
 #include "host/daemon/log.hpp"
+#include "host/daemon/suspect_file.hpp"
 #include "host/dtm/dtm_mount.hpp"
 
 namespace stepd::daemon {
@@ -63,6 +64,7 @@ runtime::HostSettings host_settings(const Config& config,
   settings.engine.defaults = config.retry;
   settings.committer.retention = config.retention;
   if (!config.traces.endpoint.empty()) settings.engine.trace_ratio = config.traces.ratio;
+  settings.engine.suspects = SuspectFile(config.state_dir).read();
   if (crashed) {
     settings.engine.crashed.insert(*crashed);
     log::warn("call crashed the host before this one job=" + engine::to_text(crashed->job) +

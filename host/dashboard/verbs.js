@@ -34,7 +34,7 @@ export const JOB_VERBS = {
   retry: {
     fields: ["reason"],
     obstacle: (job) => against([isSettled(job), "no.settled"],
-      [!isDelayed(job) && !job.steps.some((step) => WAITS.includes(step.state)),
+      [!isDelayed(job) && !job.quarantine && !job.steps.some((step) => WAITS.includes(step.state)),
         "no.nothing_waits"]),
   },
   pause: {

@@ -14,6 +14,7 @@
 #include "host/engine/job_timers.hpp"
 #include "host/model/origin.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/entry_assertions.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/row_trim.hpp"
 
@@ -67,11 +68,13 @@ class ActiveJob {
   /// Records entries: memory runs ahead of the disk from here on.
   void write(Entries entries, TimePoint now) {
     if (entries.empty()) return;
+    assert_that(!leaving, state_.id, "a host writes no entry for a job that it has released");
     if (draft_.entries.empty()) {
       draft_.entries.reserve(entries_usual);
       begin_row(state_, state_.rows + 1, std::max(now, state_.last_at));
     }
     for (Entry& entry : entries) {
+      assert_may_apply(state_, entry);
       const auto* moved = std::get_if<StepMoved>(&entry);
       const bool waited = moved && waits_for_others(moved->step);
       engine::apply(state_, entry);

@@ -11,6 +11,7 @@ void Engine::State::batch_settled(const BatchOutcome& outcome) {
   if (outcome.admit_at) note_admission(*outcome.admit_at);
   const auto open = std::ranges::find(batches, outcome.batch, &OpenBatch::id);
   if (open == batches.end()) return;
+  assert_that(open == batches.begin(), {}, "batches are committed in the order of their turns");
   OpenBatch closed = std::move(*open);
   batches.erase(open);
   const std::set<JobId> failed(outcome.not_committed.begin(), outcome.not_committed.end());

@@ -11,6 +11,7 @@
 #include <variant>
 #include <vector>
 
+#include "host/model/assertion.hpp"
 #include "host/model/call_request.hpp"
 #include "host/model/catalogue.hpp"
 #include "host/model/claim_jobs.hpp"
@@ -288,6 +289,7 @@ struct EngineSettings {
   bool has_due_semaphores = false;                    // now or later
   // Calls that are proven to have crashed the host before this one (A7).
   std::set<CallId> crashed{};
+  std::vector<Suspect> suspects{};      // see D8
   std::optional<double> trace_ratio{};  // see JobTrace; none: traces are off
 };
 

@@ -10,8 +10,9 @@ namespace stepd::engine {
 ActiveJob& Engine::State::add_job(JobState job) {
   const JobId id = job.id;
   ids.pass(id);  // another host may have made it: its children and reruns get higher ids
-  ActiveJob& active =
-      *jobs.emplace(id.value, std::make_unique<ActiveJob>(std::move(job))).first->second;
+  const auto [place, is_new] = jobs.emplace(id.value, std::make_unique<ActiveJob>(std::move(job)));
+  assert_that(is_new, id, "a job is in a host's memory once");
+  ActiveJob& active = *place->second;
   active.tenant = &tenants.add_job(active.state().definition->tenant);
   return active;
 }
@@ -85,12 +86,20 @@ void Engine::State::claim_beyond_window() {
   claim({.limit = beyond_limit, .held_max = is_reserve ? 1 : share_beyond_window()});
 }
 
+void Engine::State::raise_fencing_token(Epoch token) {
+  if (token == Epoch{}) return;
+  assert_that(token >= fencing_token, {}, "the fencing token of a host never falls");
+  fencing_token = token;
+}
+
 /// Claims are answered in order, and none goes beyond the window while an ordinary one is pending.
 void Engine::State::on(JobsClaimed& event) {
-  fencing_token = std::max(fencing_token, event.fencing_token);
+  raise_fencing_token(event.fencing_token);
   const bool was_beyond = beyond_limit != 0;
-  const bool is_full =
-      event.jobs.size() >= (was_beyond ? std::exchange(beyond_limit, 0) : claim_limit);
+  const std::size_t limit = was_beyond ? std::exchange(beyond_limit, 0) : claim_limit;
+  assert_that((was_beyond || claim_pending) && event.jobs.size() <= limit, {},
+              "a host is given only the jobs that it has claimed");
+  const bool is_full = event.jobs.size() == limit;
   if (!was_beyond) {
     claim_pending = false;
     is_behind = is_full;

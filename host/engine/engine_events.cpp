@@ -98,12 +98,12 @@ void Engine::State::on(BlobOffered& event) {
 }
 
 void Engine::State::on(JobLoaded& event) {
-  fencing_token = std::max(fencing_token, event.fencing_token);
+  raise_fencing_token(event.fencing_token);
   loading.erase(event.id);
   if (outdated.erase(event.id) != 0) return load(event.id);
-  auto waiting = deferred.extract(event.id);
   const bool exists = event.job.has_value();
   if (event.job) take_in(std::move(*event.job));
+  auto waiting = deferred.extract(event.id);
   ActiveJob* active = find(event.id);
   if (!active) settle_doubts(event.id, 0);
   if (active && active->leaving) {
@@ -220,8 +220,11 @@ void Engine::State::accept(Acceptance accepted) {
   const bool is_to_wait = accepted.first_check && !is_nearly_empty();
   const bool has_gate = definition.admission && !accepted.first_check;
   const bool is_for_others = draining || (settings.shares_work && room_beside_others() == 0);
+  // The store may refuse a rerun or an undo, for example of an imported job. After a failed
+  // assertion, a job that a client submits again must be on disk to be quarantined (D8).
+  const bool is_stored_first = accepted.derivation || !settings.suspects.empty();
   if (!has_room(1) || is_behind || ending || is_for_others || is_of_message || is_to_wait ||
-      has_gate) {
+      has_gate || is_stored_first) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
@@ -338,7 +341,7 @@ void Engine::State::keep_checkpoint(ActiveJob& active, const Entry& entry,
 
 void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
   touch(active);
-  if (!event.tenant.empty() && event.tenant != active.state().definition->tenant) {
+  if (!is_of_tenant(event, active.state())) {
     effects.push_back({.action = AnswerVerb{event.reply, not_found(event.job)}});
     return;
   }
@@ -429,6 +432,7 @@ void Engine::State::take_in(LoadedJob loaded) {
     set_unreadable_aside(loaded);
     return;
   }
+  if (keep_in_quarantine(loaded, *folded)) return;
   static_cast<void>(trim.take_droppable());
   ActiveJob& active = add_job(*std::move(folded));
   active.trim() = std::move(trim);
@@ -454,29 +458,6 @@ void Engine::State::take_in(LoadedJob loaded) {
   while (std::holds_alternative<Entries>(take(active, gone))) {
   }
   read(active, loaded.mail);
-}
-
-/// Damage, or a newer stepd's record: the job keeps still and is flagged; the others go on.
-void Engine::State::set_unreadable_aside(const LoadedJob& loaded) {
-  if (is_settled(loaded.head.word)) return;
-  JobPermits permits;
-  permits.load(loaded.mail.permits);
-  for (const Permit& permit : loaded.mail.permits) {
-    // Like any parked job, one that has started keeps its place in its queue (Q1).
-    const bool stays = permit.slot >= schedule_slot && permit.state == PermitState::used;
-    if (!stays) permits.release(permit.slot, CallHealth::unknown);
-  }
-  changes.push_back(
-      {.job = loaded.id,
-       .head =
-           JobHead{.word = JobWord::parked, .attention = true, .priority = loaded.head.priority},
-       .release = true,
-       .permits = permits.take_changes(now.wall, true)});
-  StepTrouble trouble{.kind = StepTrouble::Kind::attention, .job = loaded.id};
-  trouble.reason = "record_unreadable";
-  trouble.tenant = loaded.tenant;
-  effects.push_back({CommitEffect::On::change, changes.size() - 1,
-                     TellTrouble{std::make_unique<StepTrouble>(std::move(trouble))}});
 }
 
 void Engine::State::defer(JobId id, Event event) {

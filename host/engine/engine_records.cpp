@@ -133,6 +133,11 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
     follow_up(active);
     return;
   }
+  const auto is_beside = [step](const CallTable::Call& call) {
+    return call.track.step == step && !call.track.over;
+  };
+  assert_that(std::ranges::none_of(calls.of(active.state().id), is_beside), active.state().id,
+              "a step has one call at a time");
   if (active.permits.find(step) != nullptr) active.permits.use(step);
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, fencing_token));
   if (request->deadline) request->deadline = end_of_deadline(active.state());

@@ -51,6 +51,7 @@ struct Engine::State {
     for (const Subscription& each : settings.subscriptions) subscribers.put(each);
     subscribe_plugins();
     for (const StoredDefinition& each : settings.queues_and_limits) semaphores.put(each, {});
+    for (const Suspect& each : settings.suspects) load(each.job);
   }
 
   // Events ----------------------------------------------------------------------------------------
@@ -159,6 +160,8 @@ struct Engine::State {
   void ask_store();
   void claim_beyond_window();
   void claim(ClaimJobs ask);
+  /// Zero: the store is not shared, and the token stays the epoch.
+  void raise_fencing_token(Epoch token);
 
   // Several hosts (engine_hosts.cpp)
   [[nodiscard]] bool is_shared() const { return settings.host_number.has_value(); }
@@ -201,9 +204,17 @@ struct Engine::State {
   /// A job from the store: what it was in the middle of with another host, or before a restart, is
   /// over.
   void take_in(LoadedJob loaded);
-  void set_unreadable_aside(const LoadedJob& loaded);
   void defer(JobId id, Event event);
   void load(JobId id);
+
+  // Jobs that stay out of memory (engine_quarantine.cpp)
+  void set_unreadable_aside(const LoadedJob& loaded);
+  /// False: the job is not quarantined, or a verb that waits for it ends the quarantine.
+  [[nodiscard]] bool keep_in_quarantine(const LoadedJob& loaded, JobState& job);
+  [[nodiscard]] bool is_released_by_verb(const JobState& job) const;
+  void refuse_deferred_verbs(const JobState& job);
+  /// Logs the job once the last of `changes` is on disk.
+  void report_parking(const LoadedJob& loaded, std::string_view reason, Error error);
 
   /// The wall clock has leapt: waits in the store are moved along.
   bool heed_clock();
@@ -294,6 +305,9 @@ struct Engine::State {
   void touch(ActiveJob& active) {
     if (std::exchange(active.touched, true)) return;
     touched.push_back(active.state().id);
+  }
+  static bool is_of_tenant(const VerbRequested& asked, const JobState& job) {
+    return asked.tenant.empty() || asked.tenant == job.definition->tenant;
   }
   static Verdict unreadable(JobId id) {
     return Refused{Refused::Why::unreadable,

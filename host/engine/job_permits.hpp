@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/model/assertion.hpp"
 #include "host/model/permit.hpp"
 #include "host/model/rare.hpp"
 
@@ -56,6 +57,8 @@ class JobPermits {
   }
   void use(PermitSlot slot) {
     Permit& permit = known_.at(slot).permit;
+    assert_that(permit.state == PermitState::granted, permit.job,
+                "a job uses only a permit that it was granted");
     permit.state = PermitState::used;
     changes_.ensure().updates.push_back({PermitUpdate::Kind::use, slot, permit.ticket});
   }

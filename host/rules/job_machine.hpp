@@ -86,6 +86,9 @@ using Decision = std::variant<Entries, Ignored, Refused>;
 [[nodiscard]] Decision end_call(const JobState& job, std::uint64_t call, const Outcome& outcome,
                                 const Rulebook& rules);
 
+/// The answer to a verb that does not end the job's quarantine (D8).
+[[nodiscard]] Refused refusal_in_quarantine(const JobState& job);
+
 /// What the state itself demands next; apply it and ask again until it is empty. Settling comes
 /// last of all.
 [[nodiscard]] Entries follow(const JobState& job, const Rulebook& rules);

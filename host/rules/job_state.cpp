@@ -126,6 +126,8 @@ class Fold {
   void operator()(const OperatorActed& entry) const {
     if ((job_.definition->message || job_.definition->enclosure) && entry.verb == "retry")
       job_.chain_restarted = true;
+    job_.quarantine = {};
+    if (entry.verb == quarantine_verb) job_.quarantine = entry.reason;
     if (entry.request_id.empty()) return;
     job_.request_ids.try_emplace(entry.request_id,
                                  AskedVerb{entry.verb, entry.step, entry.reason, entry.content});

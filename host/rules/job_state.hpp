@@ -47,6 +47,9 @@ struct AskedVerb {
   friend bool operator==(const AskedVerb&, const AskedVerb&) = default;
 };
 
+/// The verb with which stepd records a quarantine; the next verb of an operator ends it (D8).
+inline constexpr std::string_view quarantine_verb = "quarantine";
+
 /// One job as the fold over its journal leaves it. Changes by `apply` only.
 struct JobState {
   JobId id{};
@@ -57,9 +60,10 @@ struct JobState {
   bool past_pivot = false;
   bool paused = false;
   bool deadline_passed = false;
-  bool chain_restarted = false;   // an operator has retried the message in hand (M18)
-  std::optional<Gate> gate{};     // the next one that it has to pass before any step runs
-  Rare<std::string> queue_key{};  // of the queue's permit that it holds
+  bool chain_restarted = false;    // an operator has retried the message in hand (M18)
+  std::optional<Gate> gate{};      // the next one that it has to pass before any step runs
+  Rare<std::string> queue_key{};   // of the queue's permit that it holds
+  Rare<std::string> quarantine{};  // the failed assertion for which the job is quarantined
   std::optional<Cause> cancel_wanted{};
   std::optional<Cause> cause{};  // why it turned back; the first one
   std::optional<SettledState> settled{};

@@ -58,6 +58,11 @@ class VerbRules {
       if (is_repeat(job_, used->second, verb_)) return Ignored{Ignored::Why::repeated_request};
       return request_taken(job_, used->second, verb_);
     }
+    if (job_.quarantine && !job_.settled && verb_.kind != Verb::Kind::cancel) {
+      if (verb_.kind != Verb::Kind::retry) return refusal_in_quarantine(job_);
+      act(std::nullopt);
+      return std::move(entries_);
+    }
     if (const std::string_view why = dtm_objection(job_, verb_); !why.empty()) {
       return refuse("job " + to_text(job_.id) + " " + std::string(why));
     }
@@ -354,6 +359,13 @@ class VerbRules {
 };
 
 }  // namespace
+
+Refused refusal_in_quarantine(const JobState& job) {
+  const std::string id = to_text(job.id);
+  return {Refused::Why::wrong_state,
+          "job " + id + " is quarantined after a failed assertion; retry it or cancel it",
+          {{"show_why", id}}};
+}
 
 Decision verb_asked(const JobState& job, const Verb& verb) {
   return VerbRules{job, verb}.decision();

@@ -407,6 +407,13 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
     }
     return reasons;
   }
+  if (job.quarantine) {
+    const std::string id = to_text(job.id);
+    return {{.code = "quarantined",
+             .message = "quarantined because of a bug in stepd (" + *job.quarantine +
+                        "); report it, then retry the job with a fixed stepd, or cancel it",
+             .hints = {{"retry_job", id}, {"cancel_job", id}}}};
+  }
   add_job_reasons(reasons, job);
   for (const StepIndex step : job.progress.active) {
     const StepReason reason_of{job, step, catalogue, children, awaited_permit(job, step, permits)};
@@ -447,6 +454,7 @@ JobWord word_of(const JobState& job) {
         return JobWord::discarded;
     }
   }
+  if (job.quarantine) return JobWord::parked;
   if (is_prepared(job)) return JobWord::prepared;
   if (job.paused) return JobWord::paused;
   bool parked = false;

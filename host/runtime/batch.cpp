@@ -233,6 +233,9 @@ void Batch::commit_range(storage::Store& store, engine::Epoch epoch, std::size_t
 }
 
 void Batch::take_over(const storage::BatchResult& result, std::size_t end) {
+  engine::assert_that(
+      result.submits.size() + result.changes.size() + result.postings.size() == end - next_, {},
+      "the store gives one result for each item of a commit");
   std::size_t submit = 0;
   std::size_t change = 0;
   std::size_t posting = 0;
@@ -305,6 +308,7 @@ std::vector<ReplyDesk::Delivery> Batch::submit_answers() const {
 }
 
 Consequences Batch::conclude(bool with_rows) {
+  engine::assert_that(open() == 0, {}, "nothing is answered or started before its commit");
   Consequences to;
   if (bundled_) to.unbundling = {.up_to = *bundled_};
   std::size_t effects = 0;
@@ -354,6 +358,15 @@ bool Batch::allows(const Part& part, const engine::CommitEffect& effect) const {
   return false;
 }
 
+bool Batch::is_recorded_by(const Part& part, const engine::CommitEffect& effect,
+                           engine::JobId job) const {
+  if (effect.on == engine::CommitEffect::On::submit) {
+    return submits_.at(part.first_submit + effect.item).id == job;
+  }
+  return effect.on == engine::CommitEffect::On::change &&
+         changes_.at(part.first_change + effect.item).job == job;
+}
+
 void Batch::carry_out(Part& part, engine::CommitEffect& effect, Consequences& to) {
   if (auto* answer = std::get_if<engine::AnswerSubmit>(&effect.action)) {
     auto& said = answers_.at(part.first_submit + answer->submit);
@@ -379,6 +392,8 @@ void Batch::carry_out(Part& part, engine::CommitEffect& effect, Consequences& to
   }
   const bool allowed = allows(part, effect);
   if (auto* start = std::get_if<engine::StartCall>(&effect.action)) {
+    engine::assert_that(is_recorded_by(part, effect, start->request->id.job),
+                        start->request->id.job, "a call starts only after its own record");
     if (allowed) to.starts.push_back(std::move(start->request));
   } else if (auto* stop = std::get_if<engine::StopCall>(&effect.action)) {
     if (allowed) to.stops.push_back(*stop);

@@ -84,6 +84,9 @@ class Batch {
   void refuse_next(const std::string& message);
   [[nodiscard]] engine::BatchOutcome outcome_of(const Part& part) const;
   [[nodiscard]] bool allows(const Part& part, const engine::CommitEffect& effect) const;
+  /// The effect waits for a record of this job.
+  [[nodiscard]] bool is_recorded_by(const Part& part, const engine::CommitEffect& effect,
+                                    engine::JobId job) const;
   void carry_out(Part& part, engine::CommitEffect& effect, Consequences& to);
   [[nodiscard]] engine::Verdict verdict_on(std::size_t submit) const;
   [[nodiscard]] engine::Refused refusal_of(const Part& part,

@@ -176,6 +176,9 @@ void Committer::work(bool last) {
   } catch (const storage::StoreError& error) {
     on_error(error);
     at_.inbox.wake();
+  } catch (const engine::FailedAssertion& failure) {
+    if (listeners_.on_assertion) listeners_.on_assertion(failure);
+    lose(StoreLoss::broken, failure.what());
   } catch (const std::exception& error) {
     lose(StoreLoss::broken, error.what());
   }

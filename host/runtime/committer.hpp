@@ -82,6 +82,8 @@ class Committer {
     std::function<void(std::vector<engine::TraceSpan>)> on_spans{};  // needed where traces are on
     // The database cannot be reached, and why; or empty: it is back. May be absent.
     std::function<void(const std::string&)> on_away{};
+    // Called before `on_loss`, if it was an assertion. May be absent.
+    std::function<void(const engine::FailedAssertion&)> on_assertion{};
   };
   Committer(Surroundings surroundings, CommitterSettings settings, Listeners listeners);
   ~Committer();

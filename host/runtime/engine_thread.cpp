@@ -73,6 +73,9 @@ void EngineThread::run() {
       turn(mail);
       if (last) return;
     }
+  } catch (const engine::FailedAssertion& failure) {
+    if (at_.on_assertion) at_.on_assertion(failure);
+    at_.on_failure(failure.what());
   } catch (const std::exception& error) {
     at_.on_failure(error.what());
   }

@@ -24,6 +24,8 @@ class EngineThread {
     const Clock& clock;
     std::function<void(engine::Turn)> hand_on;           // to the committer; never blocks
     std::function<void(const std::string&)> on_failure;  // the engine threw: it is over
+    // Called before `on_failure`, if it was an assertion. May be absent.
+    std::function<void(const engine::FailedAssertion&)> on_assertion{};
   };
 
   EngineThread(std::unique_ptr<engine::Engine> engine, Surroundings surroundings);

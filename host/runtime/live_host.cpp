@@ -59,6 +59,10 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
                                   listeners_.on_definitions},
         epoch, settings_.engine.definitions_revision);
   }
+  const auto on_assertion = [this](const engine::FailedAssertion& failure) {
+    if (listeners_.on_assertion) listeners_.on_assertion(failure);
+    lose(HostLoss::assertion_failed, failure.what());
+  };
   committer_ = std::make_unique<Committer>(
       Committer::Surroundings{.store = at_.store,
                               .runner = runner,
@@ -77,14 +81,16 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
                            .on_trouble = listeners_.on_trouble,
                            .on_step_trouble = listeners_.on_step_trouble,
                            .on_spans = listeners_.on_spans,
-                           .on_away = listeners_.on_away});
+                           .on_away = listeners_.on_away,
+                           .on_assertion = on_assertion});
   engine_ = std::make_unique<EngineThread>(
       std::move(engine),
       EngineThread::Surroundings{
           .inbox = inbox_,
           .clock = at_.clock,
           .hand_on = [this](engine::Turn turn) { committer_->post(std::move(turn)); },
-          .on_failure = [this](const std::string& why) { lose(HostLoss::engine_failed, why); }});
+          .on_failure = [this](const std::string& why) { lose(HostLoss::engine_failed, why); },
+          .on_assertion = on_assertion});
   waiting_.store(false);
 }
 

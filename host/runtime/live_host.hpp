@@ -31,9 +31,10 @@ struct HostSettings {
 
 /// Why the host cannot go on.
 enum class HostLoss : std::uint8_t {
-  storage_broken,  // another process may fare better
-  fenced,          // another host has taken over
-  engine_failed    // a bug
+  storage_broken,   // another process may fare better
+  fenced,           // another host has taken over
+  engine_failed,    // a bug
+  assertion_failed  // a bug that another process avoids by quarantining the job (D8)
 };
 
 /// What a host on a shared store needs from its membership (host/cluster). Any thread.
@@ -88,6 +89,8 @@ class LiveHost final : public Host, public AttemptSink {
     std::function<void()> on_definitions{};  // they may have changed. May be absent
     // The database cannot be reached, and why; or empty: it is back. May be absent.
     std::function<void(const std::string&)> on_away{};
+    // Called before `on_loss`, if it was an assertion. May be absent.
+    std::function<void(const engine::FailedAssertion&)> on_assertion{};
   };
   /// Takes over the jobs of the store and begins. Throws StoreError. The runner is borrowed and
   /// outlives `stop`.

@@ -5,6 +5,7 @@
 #include <thread>
 #include <utility>
 
+#include "host/model/assertion.hpp"
 #include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage::postgres {
@@ -111,6 +112,8 @@ bool CommitLog::commit(Transaction& transaction) {
 }
 
 void CommitLog::append(LogRow row) {
+  engine::assert_that(row.place.epoch == Epoch{} || row.place.number > last_.place.number, {},
+                      "a write follows the last row of the commit log that its host has read");
   insert_log_row(connection_, row);
   const std::int64_t pruned_at_once = std::max<std::int64_t>(1, rows_kept_ / 100);
   if (row.ordinal > rows_kept_ && row.ordinal % pruned_at_once == 0) {

@@ -8,7 +8,7 @@ if(NOT planted STREQUAL stepd_replaced_sources)
 endif()
 set(copies)
 foreach(file IN LISTS stepd_replaced_sources)
-  set(copy ${CMAKE_CURRENT_BINARY_DIR}/${file})
+  set(copy ${CMAKE_CURRENT_BINARY_DIR}/copies/${file})
   add_custom_command(OUTPUT ${copy} DEPENDS ${PROJECT_SOURCE_DIR}/${file} plant.py
     COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/plant.py ${PROJECT_SOURCE_DIR} ${file}
             ${copy} VERBATIM)
@@ -16,9 +16,15 @@ foreach(file IN LISTS stepd_replaced_sources)
 endforeach()
 add_library(stepd_planted_objects OBJECT ${copies})
 target_link_libraries(stepd_planted_objects PRIVATE stepd_runtime stepd_rehearsal)
-target_precompile_headers(stepd_planted_objects REUSE_FROM stepd_pch)
-set_target_properties(stepd_planted_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)  # as that is
+stepd_use_pch(stepd_planted_objects engine)
+set_source_files_properties(${copies} PROPERTIES HEADER_FILE_ONLY ON)
+stepd_add_groups(stepd_planted_objects 12 ../copies/ ${stepd_replaced_paths})
 
 add_library(stepd_planted INTERFACE)
 target_link_libraries(stepd_planted INTERFACE $<TARGET_OBJECTS:stepd_planted_objects>
   stepd_rehearsal stepd_runtime stepd_storage)
+
+# The daemon with one of these bugs, for the tests of its assertions.
+add_executable(stepd-planted bug_from_environment.cpp $<TARGET_OBJECTS:stepd>)
+target_link_libraries(stepd-planted PRIVATE stepd_planted $<TARGET_PROPERTY:stepd,LINK_LIBRARIES>)
+add_dependencies(stepd-planted stepd)

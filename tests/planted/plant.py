@@ -12,6 +12,12 @@ import sys
 from pathlib import Path
 
 PLANTS = {
+    "host/model/assertion.cpp": (
+        ("  std::string_view file = where.file_name();\n", """\
+  if (!planted(PlantedBug::none) && !asserts_beside_planted_bug) return;
+  std::string_view file = where.file_name();
+"""),
+    ),
     "host/runtime/batch.cpp": (
         ("""\
     answers_[next_] = NotStored{message};
@@ -182,6 +188,9 @@ void undo_all(Entries& entries, const JobState& job) {
         ("job.progress.open == 0 && job.progress.broods_open == 0",
          "job.progress.open == 0 &&\n      (job.progress.broods_open == 0 || "
          "planted(PlantedBug::settles_before_children))"),
+        (".call = job.calls + 1,",
+         ".call = job.calls + (planted(PlantedBug::misnumbers_poison) &&\n"
+         '                     job.definition->name == "poison" ? 2 : 1),'),
         ("  if (job.paused) return Obstacle::paused;\n",
          "  if (job.paused && !planted(PlantedBug::starts_while_paused)) "
          "return Obstacle::paused;\n"),
@@ -318,6 +327,11 @@ std::optional(as_heard(
         ("!policy(permit->owner).paused;",
          "!policy(permit->owner).paused ||\n"
          "                      planted(engine::PlantedBug::uses_permit_while_paused);"),
+        ("std::min(budget, grantable(state, numbers, now_));",
+         "planted(engine::PlantedBug::ignores_concurrency) ? state.counts.waiting\n"
+         "      : std::min(budget, grantable(state, numbers, now_));"),
+        ("    if (is_allowed) continue;",
+         "    if (is_allowed || planted(engine::PlantedBug::ignores_concurrency)) continue;"),
         ("  return policies_.emplace(owner, numbers).first->second;\n", """\
   engine::SemaphorePolicy& kept = policies_.emplace(owner, numbers).first->second;
   if (planted(engine::PlantedBug::exceeds_concurrency) && kept.per_key.concurrency != 0) {

@@ -78,10 +78,15 @@ enum class PlantedBug : std::uint8_t {
   uses_permit_while_paused,    // that was granted before the pause
   ignores_start_time,          // of a delayed job
   keeps_due_time,              // a schedule that has fired
-  advances_without_submit      // a schedule's due time
+  advances_without_submit,     // a schedule's due time
+  ignores_concurrency,         // every waiter is granted a permit, and may use it
+  misnumbers_poison            // the calls of a job that is named poison
 };
 
 inline PlantedBug planted_bug = PlantedBug::none;
+/// By default a planted bug switches the assertions off, so that the tests' own checks must find
+/// it.
+inline bool asserts_beside_planted_bug = false;
 [[nodiscard]] inline bool planted(PlantedBug bug) { return planted_bug == bug; }
 
 }  // namespace stepd::engine

@@ -3,6 +3,7 @@
 #include <optional>
 #include <string>
 
+#include "tests/planted/planted_bug.hpp"
 #include "tests/simulation/story.hpp"
 
 using stepd::simulation::missing_from;
@@ -33,4 +34,28 @@ TEST_CASE("D2: no story of chance breaks a promise under the sanitizers") {
   if (count >= 2000) {
     CHECK(missing_from(sum).empty());
   }
+}
+
+TEST_CASE("D8: an assertion stops a planted bug before it breaks a promise") {
+  using stepd::engine::PlantedBug;
+  const auto [bug, belief] = GENERATE(table<PlantedBug, std::string>({
+      {PlantedBug::compensates_in_any_order, "compensated only after all steps that follow it"},
+      {PlantedBug::compensates_beside_call, "a step has one call at a time"},
+      {PlantedBug::runs_settled_again, "a settled job does not change"},
+      {PlantedBug::repeats_after_success, "a step that has taken effect is not executed again"},
+      {PlantedBug::settles_before_children, "a job settles after its child jobs"},
+      {PlantedBug::turns_back_past_pivot, "a job does not roll back past its pivot"},
+      {PlantedBug::starts_while_paused, "no call starts while a job is paused"},
+      {PlantedBug::starts_after_any, "executed only after all steps that it follows"},
+  }));
+  stepd::engine::planted_bug = bug;
+  stepd::engine::asserts_beside_planted_bug = true;
+
+  Sum sum;
+  std::optional<std::string> finding;
+  for (std::uint64_t seed = 1; seed <= 2000 && !finding; ++seed) finding = play_story(seed, sum);
+  stepd::engine::planted_bug = PlantedBug::none;
+  stepd::engine::asserts_beside_planted_bug = false;
+
+  CHECK_THAT(finding.value_or("nothing is found"), Catch::Contains(belief));
 }

@@ -1,10 +1,12 @@
 #include "tests/simulation/story.hpp"
 
+#include "host/model/assertion.hpp"
 #include "tests/simulation/simulated_host.hpp"
 
 namespace stepd::simulation {
 
 std::optional<std::string> play_story(std::uint64_t seed, Sum& sum) {
+  std::string finding;
   try {
     SimulatedHost host(seed);
     host.run();
@@ -12,10 +14,13 @@ std::optional<std::string> play_story(std::uint64_t seed, Sum& sum) {
     sum.crashes += host.crashes();
     return std::nullopt;
   } catch (const Broken& broken) {
-    const std::string number = std::to_string(seed);
-    return "seed " + number + ": " + broken.what() + "\nreplay: simulate --from " + number +
-           " --seeds 1, or with sanitizers: STEPD_SEED=" + number + " simulation_test";
+    finding = broken.what();
+  } catch (const engine::FailedAssertion& failure) {
+    finding = failure.what();
   }
+  const std::string number = std::to_string(seed);
+  return "seed " + number + ": " + finding + "\nreplay: simulate --from " + number +
+         " --seeds 1, or with sanitizers: STEPD_SEED=" + number + " simulation_test";
 }
 
 std::string missing_from(const Sum& sum) {

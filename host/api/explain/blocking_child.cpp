@@ -26,7 +26,7 @@ constexpr std::size_t semaphores_read_max = 20;
 enum class Urgency : std::uint8_t { normal, failing, parked };
 
 Urgency urgency_of(const Reason& reason) {
-  if (reason.code == "parked") return Urgency::parked;
+  if (reason.code == "parked" || reason.code == "quarantined") return Urgency::parked;
   for (const std::string_view code :
        {"retrying", "paused", "waiting_for_secret", "waiting_for_type", "waiting_for_version",
         "waiting_for_build"}) {

@@ -291,6 +291,9 @@ void Timeline::operator_acted(Row& row, const json::object& entry) {
   if (text_at(entry, "verb") == "submit") {
     return row.say("transaction", "reported as committed", Tone::strong);
   }
+  if (text_at(entry, "verb") == "quarantine") {
+    return row.say("", "stepd quarantined the job: " + text_at(entry, "reason"), Tone::bad);
+  }
   std::string text = (actor.empty() ? "an operator" : actor) + " asked for ";
   text = joined(text + text_at(entry, "verb"), ": ", text_at(entry, "reason"));
   row.say(text_at(entry, "step"), std::move(text), Tone::strong);

@@ -1,0 +1,103 @@
+#include <algorithm>
+
+#include "host/engine/engine_state.hpp"
+#include "host/model/codec.hpp"
+
+/// Jobs that stay out of memory, so that they cannot stop the others: those whose record cannot be
+/// read, and those that a failed assertion has named (D8).
+namespace stepd::engine {
+namespace {
+
+/// The change that parks a job without consulting its rules.
+Change parking_of(const LoadedJob& loaded, TimePoint now) {
+  JobPermits permits;
+  permits.load(loaded.mail.permits);
+  for (const Permit& permit : loaded.mail.permits) {
+    // Like any parked job, one that has started keeps its place in its queue (Q1).
+    const bool stays = permit.slot >= schedule_slot && permit.state == PermitState::used;
+    if (!stays) permits.release(permit.slot, CallHealth::unknown);
+  }
+  Change change{
+      .job = loaded.id,
+      .head = JobHead{.word = JobWord::parked, .attention = true, .priority = loaded.head.priority},
+      .release = true,
+      .permits = permits.take_changes(now, true)};
+  if (!change.permits) return change;
+  for (PermitUpdate& release : change.permits->updates) release.is_forced = true;
+  return change;
+}
+
+}  // namespace
+
+void Engine::State::report_parking(const LoadedJob& loaded, std::string_view reason, Error error) {
+  StepTrouble trouble{.kind = StepTrouble::Kind::attention,
+                      .job = loaded.id,
+                      .reason = reason,
+                      .error = std::move(error),
+                      .tenant = loaded.tenant};
+  effects.push_back({CommitEffect::On::change, changes.size() - 1,
+                     TellTrouble{std::make_unique<StepTrouble>(std::move(trouble))}});
+}
+
+/// Damage, or a newer stepd's record: the job keeps still and is flagged; the others go on.
+void Engine::State::set_unreadable_aside(const LoadedJob& loaded) {
+  if (is_settled(loaded.head.word)) return;
+  changes.push_back(parking_of(loaded, now.wall));
+  report_parking(loaded, "record_unreadable", {});
+}
+
+bool Engine::State::keep_in_quarantine(const LoadedJob& loaded, JobState& job) {
+  if (job.settled) return false;
+  const auto suspect = std::ranges::find_if(settings.suspects, [&job](const Suspect& each) {
+    return each.job == job.id && !job.request_ids.contains(each.failure_id);
+  });
+  const bool is_new = suspect != settings.suspects.end();
+  if (!is_new && (!job.quarantine || is_released_by_verb(job))) return false;
+
+  changes.push_back(parking_of(loaded, now.wall));
+  if (is_new) {
+    const JournalRow row{job.rows + 1,
+                         std::max(now.wall, job.last_at),
+                         {OperatorActed{.verb = std::string(quarantine_verb),
+                                        .request_id = suspect->failure_id,
+                                        .actor = "stepd",
+                                        .reason = suspect->message}}};
+    apply(job, row);
+    Change& change = changes.back();
+    change.row = row.number;
+    change.at = row.at;
+    change.entries = encode(row.entries);
+    report_parking(loaded, "quarantined", {.message = suspect->message});
+  }
+  refuse_deferred_verbs(job);
+  return true;
+}
+
+bool Engine::State::is_released_by_verb(const JobState& job) const {
+  const auto waiting = deferred.find(job.id);
+  if (waiting == deferred.end()) return false;
+  return std::ranges::any_of(waiting->second, [&](const Event& event) {
+    const auto* asked = std::get_if<VerbRequested>(&event);
+    return asked != nullptr && is_of_tenant(*asked, job) &&
+           std::holds_alternative<Entries>(decide(job, asked->verb, rulebook()));
+  });
+}
+
+void Engine::State::refuse_deferred_verbs(const JobState& job) {
+  const auto waiting = deferred.find(job.id);
+  if (waiting == deferred.end()) return;
+  std::erase_if(waiting->second, [&](const Event& event) {
+    const auto* asked = std::get_if<VerbRequested>(&event);
+    if (asked == nullptr) return false;
+    Verdict verdict = not_found(job.id);
+    if (is_of_tenant(*asked, job)) {
+      const Decision decision = decide(job, asked->verb, rulebook());
+      const auto* refused = std::get_if<Refused>(&decision);
+      verdict = refused != nullptr ? *refused : refusal_in_quarantine(job);
+    }
+    effects.push_back({.action = AnswerVerb{asked->reply, std::move(verdict)}});
+    return true;
+  });
+}
+
+}  // namespace stepd::engine
