@@ -1,7 +1,8 @@
 cmake_minimum_required(VERSION 3.25)
 
+include(sdk/cmake/version.cmake)
 project(stepd
-  VERSION 0.1.0
+  VERSION ${STEPD_VERSION_NUMBER}
   DESCRIPTION "A durable job host whose steps are plugins"
   LANGUAGES C CXX)
 

@@ -1,3 +1,4 @@
+add_subdirectory(version)
 add_subdirectory(text)
 add_subdirectory(expression)
 add_subdirectory(operations)

@@ -1,7 +1,8 @@
 # A project of its own: FetchContent with SOURCE_SUBDIR sdk needs none of the daemon's libraries.
 cmake_minimum_required(VERSION 3.25)
+include(cmake/version.cmake)
 project(stepd_sdk
-  VERSION 0.1.0
+  VERSION ${STEPD_VERSION_NUMBER}
   DESCRIPTION "Headers and CMake functions for plugins and clients of stepd"
   LANGUAGES NONE)
 if(PROJECT_IS_TOP_LEVEL)
@@ -17,7 +18,7 @@ set_target_properties(stepd_sdk PROPERTIES EXPORT_NAME sdk)
 target_include_directories(stepd_sdk INTERFACE
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
-target_compile_definitions(stepd_sdk INTERFACE STEPD_SDK_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(stepd_sdk INTERFACE STEPD_SDK_VERSION="${STEPD_VERSION}")
 
 include(cmake/stepdPlugin.cmake)
 # Functions are known everywhere, variables are not.
@@ -39,8 +40,7 @@ endif()
 set(package_dir ${CMAKE_INSTALL_DATADIR}/cmake/stepd)
 configure_package_config_file(cmake/stepdConfig.cmake.in stepdConfig.cmake
   INSTALL_DESTINATION ${package_dir})
-write_basic_package_version_file(stepdConfigVersion.cmake
-  VERSION ${PROJECT_VERSION} COMPATIBILITY SameMinorVersion ARCH_INDEPENDENT)
+configure_file(cmake/stepdConfigVersion.cmake.in stepdConfigVersion.cmake @ONLY)
 install(DIRECTORY include/stepd DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} COMPONENT sdk)
 install(TARGETS stepd_sdk EXPORT stepdTargets COMPONENT sdk)
 install(EXPORT stepdTargets NAMESPACE stepd:: DESTINATION ${package_dir} COMPONENT sdk)

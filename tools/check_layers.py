@@ -28,6 +28,7 @@ MAY_INCLUDE = {
     "sdk": (),
     "host/text": (),
     "host/operations": (),
+    "host/version": (),
     "host/system": ("sdk", "host/text"),
     "host/http": ("host/text",),
     "host/dashboard": ("host/http",),
@@ -54,7 +55,7 @@ MAY_INCLUDE = {
     "host/dtm": ("host/api", *API),
     "host/dtm_grpc": ("host/dtm", "host/api", *API),
     "host/daemon": (
-        "host/dtm_grpc",
+        "host/dtm_grpc", "host/version",
         "host/dtm", "host/api", "host/http", "host/access", "host/workshop", "host/rehearsal",
         "host/contained", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
         "host/cluster", *RUNTIME,
@@ -65,7 +66,7 @@ MAY_INCLUDE = {
     "plugins/mongodb": ("sdk", "plugins/databases"),
     "plugins/sms": ("sdk", "plugins/http", "plugins/mail"),
     "plugins/remote": ("sdk", "plugins/http", "plugins/grpc"),
-    "tools/stepctl": ("host/operations", "host/text"),
+    "tools/stepctl": ("host/operations", "host/text", "host/version"),
     "tools/bench": (
         "host/http", "host/contained", "storage/memory", "storage/postgres", "storage/sqlite",
         "host/cluster", "sdk", *RUNTIME,

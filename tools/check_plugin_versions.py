@@ -25,7 +25,8 @@ SOURCES = (".c", ".cpp", ".h", ".hpp", ".proto", ".txt", ".cmake")
 # Inputs of every plugin. Plugins do not use the SDK's subfolders, client/ and testing/.
 SHARED = ("CMakeLists.txt", "CMakePresets.json", "plugins/CMakeLists.txt", "sdk/CMakeLists.txt",
           "sdk/cmake/json.cpp", "sdk/cmake/plugin.map", "sdk/cmake/stepdPlugin.cmake",
-          "sdk/include/stepd/*.h*", "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py")
+          "sdk/cmake/version.cmake", "sdk/include/stepd/*.h*",
+          "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py")
 DECLARATION = re.compile(r'^STEPD_(?:PLUGIN|NOTE)\(\s*"([^"]+)",\s*"(\d+(?:\.\d+)*)"', re.MULTILINE)
 INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+)/', re.MULTILINE)
 

@@ -2,11 +2,10 @@ include(GNUInstallDirs)
 
 # All but main: the tests link it too.
 stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contained stepd_cluster
-  stepd_storage_move stepd_storage_postgres stepd_storage_sqlite
+  stepd_storage_move stepd_storage_postgres stepd_storage_sqlite stepd_version
   spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 stepd_optimise_lightly(stepd_daemon)
 target_compile_definitions(stepd_daemon PRIVATE
-  STEPD_VERSION="${PROJECT_VERSION}"
   STEPD_PLUGINS_FROM_PROGRAM="../${CMAKE_INSTALL_LIBDIR}/stepd/plugins")
 
 add_executable(stepd main.cpp)
@@ -16,7 +15,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release")
   pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc>=5.3)  # for its options in main.cpp
   target_link_libraries(stepd PRIVATE PkgConfig::jemalloc)
 endif()
-target_link_libraries(stepd PRIVATE stepd_daemon)
+target_link_libraries(stepd PRIVATE stepd_commit_version stepd_daemon)
 stepd_optimise_lightly(stepd)
 add_dependencies(stepd stepd-plugin)  # what it runs plugins in
 install(TARGETS stepd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

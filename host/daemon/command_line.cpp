@@ -10,6 +10,7 @@
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/store_config.hpp"
 #include "host/text/spelling.hpp"
+#include "host/version/version.hpp"
 
 namespace stepd::daemon {
 
@@ -123,7 +124,7 @@ void add_errands(CLI::App& app, Run& run) {
 Command parse_command_line(int argc, const char* const* argv) {
   CLI::App app(description, "stepd");
   app.footer(footer);
-  app.set_version_flag("--version", "stepd " STEPD_VERSION);
+  app.set_version_flag("--version", "stepd " + program_version());
   Run run;
   auto& to = run.overrides;
   std::string probed;

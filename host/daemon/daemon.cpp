@@ -40,6 +40,7 @@
 #include "host/runtime/scheduler.hpp"
 #include "host/runtime/secret_caller.hpp"
 #include "host/runtime/store_name.hpp"
+#include "host/version/version.hpp"
 
 namespace stepd::daemon {
 
@@ -338,7 +339,7 @@ void Daemon::log_listening() {
   const std::string grpc = dtm_grpc_ ? field("dtm_grpc", dtm_grpc_->address()) : "";
   log::info("listening" + field("on", addresses) + grpc +
             field("state_dir", config_.state_dir.string()) + " step_types=" +
-            std::to_string(registry_.catalogue()->types.size()) + " version=" STEPD_VERSION);
+            std::to_string(registry_.catalogue()->types.size()) + " version=" + program_version());
 }
 
 /// Throws ListenError.
@@ -394,11 +395,11 @@ Ended Daemon::serve() {
   if (!asked && member_) asked = repeat_until_done(ends_, [this] { return member_->is_ready(); });
   if (asked) return end(*asked);
   const bool has_waited = is_listening_;
-  access_.audit.note(
-      {.actor = "stepd",
-       .verb = "start",
-       .details = "version=" STEPD_VERSION " configuration=" + access::hash_of(to_toml(config_)),
-       .outcome = access::outcome_done});
+  access_.audit.note({.actor = "stepd",
+                      .verb = "start",
+                      .details = "version=" + program_version() +
+                                 " configuration=" + access::hash_of(to_toml(config_)),
+                      .outcome = access::outcome_done});
   keep_audit();
   folders_.start([this](const plugin::FolderWatch::News& news) { on_plugin_files(news); });
   step_servers_.start(std::bind_front(&Daemon::on_description, this));

@@ -8,6 +8,7 @@
 
 #include "host/daemon/log.hpp"
 #include "host/daemon/store_config.hpp"
+#include "host/version/version.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/postgres/postgres_access.hpp"
 #include "storage/postgres/postgres_hosts.hpp"
@@ -70,7 +71,7 @@ void OpenStore::open_postgres(const Config& config) {
   }
   identity_ = {.name = config.store.host_name,
                .place = cluster::place_of(config.state_dir),
-               .version = STEPD_VERSION,
+               .version = program_version(),
                .configuration = shared_settings_hash(config),
                .lease = config.store.lease,
                .workers = static_cast<std::uint32_t>(config.workers)};

@@ -5,6 +5,7 @@
 #include "host/http/json_writer.hpp"
 #include "host/model/names.hpp"
 #include "host/text/json_value.hpp"
+#include "host/version/version.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -71,7 +72,7 @@ std::string otlp_of(std::span<const engine::TraceSpan> spans, std::string_view s
   std::string body = R"({"resourceSpans":[{"resource":{"attributes":[)";
   http::JsonWriter resource(body);
   write_attribute(resource, {"service.name", service});
-  write_attribute(resource, {"service.version", STEPD_VERSION});
+  write_attribute(resource, {"service.version", program_version()});
   body += R"(]},"scopeSpans":[{"scope":{"name":"stepd"},"spans":[)";
   http::JsonWriter out(body);
   for (const engine::TraceSpan& span : spans) write_span(out, span);

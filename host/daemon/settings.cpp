@@ -4,6 +4,7 @@
 #include "host/daemon/database_config.hpp"
 #include "host/daemon/log.hpp"
 #include "host/dtm/dtm_mount.hpp"
+#include "host/version/version.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -31,7 +32,7 @@ contained::ProcessSettings process_settings(const Config& config, std::uint64_t 
   settings.process = config.process;
   settings.process_of = config.process_of;
   settings.stop_grace = std::chrono::ceil<std::chrono::milliseconds>(config.kill_after);
-  settings.host_version = STEPD_VERSION;
+  settings.host_version = program_version();
   settings.limits = config.limits;
   settings.log = log_of_plugins(secrets);
   return settings;
@@ -49,7 +50,7 @@ plugin::RegistrySettings registry_settings(const Config& config, plugin::Contain
   settings.configuration = plugin_tables(config);
   settings.secrets = secrets->places();
   settings.databases = known_databases(config);
-  settings.host_version = STEPD_VERSION;
+  settings.host_version = program_version();
   settings.trust = config.trust;
   settings.log = log_of_plugins(secrets);
   return settings;
@@ -87,7 +88,7 @@ http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& co
   settings.listen_dtm = config.listen_dtm;
   settings.certificate = certificate;
   settings.api = http::settings_within(config.limits);
-  settings.api.version = STEPD_VERSION;
+  settings.api.version = program_version();
   settings.api.defaults = config.retry;
   settings.api.dtm = http::dtm_mount();
   settings.api.dtm_steps = config.dtm_steps;

@@ -11,6 +11,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/shared_catalogue.hpp"
 #include "host/runtime/clock.hpp"
+#include "host/version/version.hpp"
 #include "storage/postgres/opening.hpp"
 #include "storage/postgres/postgres_hosts.hpp"
 #include "storage/postgres/server_condition.hpp"
@@ -108,9 +109,9 @@ class SharedStoreDoctor {
 
   void settings(const storage::HostLine& host, const std::string& own_settings) {
     const storage::HostIdentity& identity = host.identity;
-    if (identity.version != STEPD_VERSION) {
+    if (identity.version != program_version()) {
       note("hosts", found::host_version_differs,
-           {{"host", identity.name}, {"version", identity.version}, {"own", STEPD_VERSION}});
+           {{"host", identity.name}, {"version", identity.version}, {"own", program_version()}});
     } else if (identity.configuration != own_settings) {
       note("hosts", found::host_settings_differ, {{"host", identity.name}});
     }

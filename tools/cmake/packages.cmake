@@ -4,6 +4,8 @@ set(CPACK_GENERATOR DEB)
 set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_COMPONENTS_ALL stepd sdk examples)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
+# Every build writes the version to this file, with the dependency of stepd-examples on stepd.
+set(CPACK_PROJECT_CONFIG_FILE ${PROJECT_BINARY_DIR}/host/version/package_version.cmake)
 # With DESTDIR the files know where they will lie: the systemd unit names the program.
 set(CPACK_SET_DESTDIR ON)
 set(CPACK_INSTALL_PREFIX /usr)
@@ -40,7 +42,6 @@ host. With what it takes to rehearse them in tests.")
 
 set(CPACK_DEBIAN_EXAMPLES_PACKAGE_NAME stepd-examples)
 set(CPACK_DEBIAN_EXAMPLES_PACKAGE_SECTION devel)
-set(CPACK_DEBIAN_EXAMPLES_PACKAGE_DEPENDS "stepd (= ${PROJECT_VERSION})")
 set(CPACK_DEBIAN_EXAMPLES_PACKAGE_REPLACES stepd)  # which contained orders.so
 set(CPACK_DEBIAN_EXAMPLES_DESCRIPTION "example plugins for stepd
 The plugins demo and orders, which the manual uses. Not for production: demo

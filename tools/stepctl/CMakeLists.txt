@@ -7,7 +7,7 @@ list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.cpp)
 # All of stepctl but main(), so that the tests reach its parts.
 add_library(stepd_stepctl STATIC ${sources})
 target_link_libraries(stepd_stepctl PUBLIC stepd_operations stepd_text Threads::Threads
-  PRIVATE Poco::NetSSL CLI11::CLI11 OpenSSL::Crypto PkgConfig::yaml)
+  PRIVATE stepd_version Poco::NetSSL CLI11::CLI11 OpenSSL::Crypto PkgConfig::yaml)
 target_precompile_headers(stepd_stepctl REUSE_FROM stepd_pch)
 stepd_group_sources(stepd_stepctl 30)
 stepd_optimise_lightly(stepd_stepctl)
@@ -26,10 +26,9 @@ foreach(kind plain saga)
 endforeach()
 configure_file(commands/plugin_template.cpp.in plugin_template.cpp @ONLY)
 target_sources(stepd_stepctl PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/plugin_template.cpp)
-target_compile_definitions(stepd_stepctl PRIVATE STEPD_VERSION="${PROJECT_VERSION}")
 
 add_executable(stepctl main.cpp)
-target_link_libraries(stepctl PRIVATE stepd_stepctl)
+target_link_libraries(stepctl PRIVATE stepd_commit_version stepd_stepctl)
 stepd_optimise_lightly(stepctl)
 install(TARGETS stepctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 

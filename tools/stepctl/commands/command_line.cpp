@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "host/text/spelling.hpp"
+#include "host/version/version.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/operation_options.hpp"
 #include "tools/stepctl/commands/plugin_options.hpp"
@@ -79,8 +80,7 @@ Parser::Parser() {
   root.name("stepctl");
   root.fallthrough();
   root.require_subcommand(1);
-  root.set_version_flag("--version", std::string("stepctl ") + STEPD_VERSION,
-                        "Print the version and exit");
+  root.set_version_flag("--version", "stepctl " + program_version(), "Print the version and exit");
   root.footer(
       "Examples:\n"
       "  stepctl job submit transfer.json --wait\n"
