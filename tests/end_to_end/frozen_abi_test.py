@@ -4,6 +4,7 @@
 What their steps do is told in tests/abi/README.md.
 """
 
+import json
 import platform
 import shutil
 import sys
@@ -12,6 +13,8 @@ from pathlib import Path
 from case import (
     Skip, case, main, require, require_in, shown, step, submit, wait_for_state, wait_for_step,
 )
+from daemon import UnixConnection
+from recorder import collector_of
 
 KEPT = Path(__file__).resolve().parents[1] / "abi"
 # id -> file; the last is the newest source, built with today's SDK.
@@ -72,6 +75,22 @@ def _(daemon):
       config='in_process = ["*"]\n' + GREETINGS)
 def _(daemon):
     run_all(daemon)
+
+
+@case("plugins of ABI 1.2 read the tracestate and publish headers", plugins=())
+def _(daemon):
+    collector_of(daemon)
+    start_with_all(daemon)
+    for name in (name for name in PLUGINS if not name.startswith(("v1_0.", "v1_1."))):
+        connection = UnixConnection(daemon.socket, 30)
+        job = {"steps": [step("it", f"{name}.tell", {"word": "x"})]}
+        connection.request("POST", "/v1/jobs", json.dumps(job), {
+            "traceparent": f"00-{'1' * 32}-{'2' * 16}-01", "tracestate": "shop=1"})
+        wait_for_state(daemon, json.load(connection.getresponse())["id"], "succeeded")
+
+        told = daemon.get(f"/v1/messages?type={name}.told")["messages"][0]
+        message = daemon.get(f"/v1/messages/{told['id']}")
+        require(message["headers"] == {"trace": "shop=1"}, message)
 
 
 if __name__ == "__main__":

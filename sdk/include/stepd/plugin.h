@@ -1,7 +1,7 @@
 /* The stepd plugin ABI, major 1: plain C, so that any compiler, C++ library or Boost version may
  * build a plugin that loads into any later stepd of the same major.
  *
- * 1.1 is frozen: whatever it declares keeps its place, its type and its meaning. A later minor
+ * 1.2 is frozen: whatever it declares keeps its place, its type and its meaning. A later minor
  * version only appends: behind the last field of a struct, and new names.
  *
  * Rules of the boundary
@@ -121,6 +121,7 @@ typedef struct stepd_call {
   /* end of 1.1 */
 
   stepd_str tracestate; /* the one that came with the job's traceparent; empty: none */
+  /* end of 1.2 */
 } stepd_call;
 
 /* Why a step did not succeed; built by the plugin, copied by the host. */
@@ -148,6 +149,7 @@ typedef struct stepd_message {
   /* end of 1.1 */
 
   stepd_str headers_json; /* an object of at most 64 KiB; a host before 1.2 ignores it */
+  /* end of 1.2 */
 } stepd_message;
 
 /* What the host offers to a call. All functions [any thread]. What is written through a pointer is
