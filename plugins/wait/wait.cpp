@@ -68,7 +68,7 @@ void send(stepd::Context& context, const Message& message) {
 
 }  // namespace wait
 
-STEPD_PLUGIN("wait", "1.0.1", plugin) {
+STEPD_PLUGIN("wait", "1.0.2", plugin) {
   using namespace wait;
   plugin.step<wait::sleep>("wait.sleep")
       .title("Wait for a while")
