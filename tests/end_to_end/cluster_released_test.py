@@ -4,6 +4,7 @@
 import shutil
 import sys
 
+import released_flows as flows
 from case import CASES, case, main, require, require_in, run_stepd
 from postgres import Cluster
 from released_test import WITH, kept, open_whole
@@ -45,6 +46,13 @@ def _(daemon):
         fresh.start()
         now, then = (set(schema_of(server, name).splitlines()) for name in ("fresh", "stepd"))
         require(now == then, f"a new store differs from the restored one: {now ^ then}")
+
+
+@case("A11: loops and catches and rollbacks that 16cae557 began on PostgreSQL end with their keys",
+      flows.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        flows.require_same_end(daemon, "16cae557", cluster.server)
 
 
 if __name__ == "__main__":

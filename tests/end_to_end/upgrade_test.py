@@ -3,21 +3,18 @@
 
 import hashlib
 import json
-import platform
 import re
 import shutil
 import sqlite3
 import subprocess
 import sys
-import tarfile
 import uuid
-from pathlib import Path
 
+import released_flows as flows
 from case import (
-    Skip, case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state,
+    case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state,
 )
 
-RELEASED = Path(__file__).resolve().parents[1] / "released/upgrade"
 BUNDLED = ("demo", "plain_c", "sqlite")
 CONFIG = """[database.shop]
 driver = "sqlite"
@@ -43,15 +40,6 @@ def count_through_outbox(daemon, total):
     return wait_for(f"the counter is at {total}", counted)
 
 
-def seen_keys(daemon, count):
-    """The idempotency keys of the witness saga's deliveries, once there are `count`."""
-    def messages():
-        return daemon.get("/v1/messages?type=witness.seen")["messages"]
-
-    wait_for(f"{count} deliveries to the witness", lambda: len(messages()) == count)
-    return sorted(message["correlation"] for message in messages())
-
-
 def builds(daemon, state):
     lines = daemon.get("/v1/plugins")["plugins"]
     return {line["id"]: line for line in lines if line["state"] == state}
@@ -69,17 +57,9 @@ def last_call_is_on_loaded_build(daemon, job, plugin):
     return calls and calls[-1]["module"] == builds(daemon, "loaded")[plugin]["module"]
 
 
-@case("A11: an upgrade from a7f0a74 runs the new bundled plugins and sagas and outbox go on",
-      BUNDLED, CONFIG)
-def _(daemon):
+def upgrade_from(daemon, commit):
     require_sqlite("a released SQLite file")
-    if platform.machine() != "x86_64":
-        raise Skip("the released plugins are built for x86_64")
-    with tarfile.open(RELEASED / "a7f0a74.tar.xz") as archive:
-        for member in filter(tarfile.TarInfo.isfile, archive):
-            file = daemon.place / member.name
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_bytes(archive.extractfile(member).read())
+    flows.unpack(flows.ARCHIVES / f"{commit}.tar.xz", daemon.place)
     told = json.loads((daemon.place / "told.json").read_text(encoding="utf-8"))
     subprocess.run([*daemon.command, "--moved"], check=True, capture_output=True)
 
@@ -94,8 +74,27 @@ def _(daemon):
         wait_for("the outbox is read by the new build",
                  lambda job=job: last_call_is_on_loaded_build(daemon, job["id"], "sqlite"))
     daemon.stepctl("job", "resume", told["witness"])
-    keys = seen_keys(daemon, 3)
+    keys = flows.seen_keys(daemon, 3)
     require(keys == told["keys"], f"the keys were {told['keys']} and are {keys}")
+
+
+@case("A11: an upgrade from a7f0a74 runs the new bundled plugins and sagas and outbox go on",
+      BUNDLED, CONFIG)
+def _(daemon):
+    upgrade_from(daemon, "a7f0a74")
+
+
+@case("A11: an upgrade from 16cae557 runs the new bundled plugins and sagas and outbox go on",
+      BUNDLED, CONFIG)
+def _(daemon):
+    upgrade_from(daemon, "16cae557")
+
+
+@case("A11: loops and catches and rollbacks that 16cae557 began end with their keys",
+      flows.PLUGINS, flows.CONFIG)
+def _(daemon):
+    require_sqlite("a released SQLite file")
+    flows.require_same_end(daemon, "16cae557")
 
 
 def rebuild_under_a_waiting_job(daemon, file):

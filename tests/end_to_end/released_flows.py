@@ -1,0 +1,95 @@
+"""Finishes the jobs that tests/released/upgrade/make_flows has left under way.
+
+make_flows runs the same functions with the release itself, and records their results for the tests.
+"""
+
+import json
+import platform
+import tarfile
+from pathlib import Path
+
+from case import SETTLED, Skip, require, run_stepd, wait_for, wait_for_state
+
+ARCHIVES = Path(__file__).resolve().parents[1] / "released/upgrade"
+PLUGINS = ("wait",)
+CONFIG = """workers = 32
+[retention]
+succeeded = "36500d"
+events = "36500d"
+keys = "36500d"
+messages = "36500d"
+[plugin.ledger]
+file = "PLACE/ledger"
+"""
+
+
+def unpack(archive, place, folder="."):
+    """Writes the files below a folder of the archive to `place`."""
+    if platform.machine() != "x86_64":
+        raise Skip("the released plugins are built for x86_64")
+    with tarfile.open(archive) as opened:
+        for member in filter(tarfile.TarInfo.isfile, opened):
+            if Path(member.name).is_relative_to(folder):
+                file = place / Path(member.name).relative_to(folder)
+                file.parent.mkdir(parents=True, exist_ok=True)
+                file.write_bytes(opened.extractfile(member).read())
+
+
+def calls_in(daemon):
+    """The ledger's calls as [phase, key, arguments], in order, by the first word of their notes."""
+    calls = {}
+    file = daemon.place / "ledger"
+    for line in file.read_text("utf-8").splitlines() if file.exists() else ():
+        phase, key, text = line.split(" ", 2)
+        args = json.loads(text)
+        calls.setdefault(args["note"].split()[0], []).append([phase, key, args])
+    return calls
+
+
+def seen_keys(daemon, count):
+    """The idempotency keys of the witness saga's deliveries, once there are `count`."""
+    def keys():
+        messages = daemon.get("/v1/messages?type=witness.seen")["messages"]
+        return len(messages) == count and sorted(each["correlation"] for each in messages)
+
+    return wait_for(f"{count} deliveries to the witness", keys)
+
+
+def outcome_of(daemon, job):
+    done = wait_for_state(daemon, job, *SETTLED)
+    return {"state": done["state"], "output": done["output"],
+            "steps": {each["id"]: each["state"] for each in done["steps"]}}
+
+
+def finish(daemon, server=None):
+    """Starts the daemon on the unpacked store, and returns what each job does from then on."""
+    if server:
+        server.sql((daemon.place / "dump.sql").read_text("utf-8"), role="stepd")
+        daemon.command += ["--store", server.url, "--host-name", "restored"]
+    moved = run_stepd(daemon, "--moved")
+    require(moved.returncode == 0, moved.stderr)
+    daemon.start()
+
+    jobs = json.loads((daemon.place / "jobs.json").read_text("utf-8"))
+    daemon.stepctl("job", "resume", jobs.pop("witness"))
+    daemon.stepctl("job", "resume", jobs["paused"])
+    daemon.stepctl("job", "cancel", jobs["cancelled"])
+    jobs["undo"] = daemon.stepctl("-q", "job", "undo", jobs.pop("settled")).stdout.strip()
+    for key in ("until 1", "until 2", "catch", "fails", "paused 1", "paused 2"):
+        daemon.stepctl("event", "send", key, "--data", '"late"')
+    outcomes = {name: outcome_of(daemon, job) for name, job in jobs.items()}
+    return {"outcomes": outcomes, "calls": calls_in(daemon), "saga": seen_keys(daemon, 3)}
+
+
+def require_same_end(daemon, commit, server=None):
+    """The jobs end as with the release, after the same calls with the same idempotency keys."""
+    unpack(ARCHIVES / f"{commit}-flows.tar.xz", daemon.place, "postgres" if server else "sqlite")
+    told = json.loads((daemon.place / "told.json").read_text("utf-8"))
+
+    now = finish(daemon, server)
+
+    require(now["saga"] == told["saga"], f"the saga's keys are {now['saga']}, not {told['saga']}")
+    for part in ("outcomes", "calls"):
+        for name in sorted(told[part].keys() | now[part].keys()):
+            was, found = told[part].get(name), now[part].get(name)
+            require(found == was, f"the {part} of {name} are\n{found}, not\n{was}")

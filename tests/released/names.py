@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+"""Lists the names that programs rely on: routes, fields, commands, options and metrics.
+
+    tests/released/names.py BUILD | xz > tests/released/names/COMMIT.txt.xz
+"""
+
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
+from daemon import Daemon  # noqa: E402
+
+
+def api_names(value, at):
+    """Yields the operations, parameters, fields and enumerators of an OpenAPI document."""
+    if isinstance(value, list):
+        for element in value:
+            yield from api_names(element, at)
+    elif isinstance(value, dict):
+        if "operationId" in value:
+            yield at
+        if "in" in value and "name" in value:
+            yield f"{at} {value['name']}"
+        for kind in ("properties", "enum"):
+            yield from (f"{at} {kind} {name}" for name in value.get(kind, ()))
+        for name, member in value.items():
+            # A schema may gain alternatives without a change of its names.
+            yield from api_names(member, at if name.endswith("Of") else f"{at} {name}")
+
+
+def command_names(build, *words):
+    """Yields a command, its options, and the same for its subcommands."""
+    text = subprocess.run([build / "bin" / words[0], *words[1:], "--help"], capture_output=True,
+                          text=True, check=True).stdout
+    command = " ".join(words)
+    yield command
+    for options in re.findall(r"^  (-[-\w,]+)", text, re.M):
+        yield from (f"{command} {option}" for option in options.split(","))
+    for section in re.findall(r"^(?!Examples|Positionals|Options).*:\n((?:  .*\n)+)", text, re.M):
+        for name in re.findall(r"^  ([a-z][-a-z]*)  ", section, re.M):
+            yield from command_names(build, *words, name)
+
+
+def names_of(daemon):
+    metrics = re.findall(r"^# TYPE (.*)", daemon.ask("GET", "/metrics")[1], re.M)
+    return {*api_names(daemon.get("/v1/openapi.json"), "api"),
+            *command_names(daemon.build, "stepd"), *command_names(daemon.build, "stepctl"),
+            *(f"metric {metric}" for metric in metrics)}
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as place:
+        released = Daemon(Path(sys.argv[1]).resolve(), place)
+        try:
+            released.start()
+            print(*sorted(names_of(released)), sep="\n")
+        finally:
+            released.kill()
