@@ -20,7 +20,8 @@ RULES = "host/engine/RULES.md"
 _RULE = re.compile(r"^- \*\*([A-Z]\d{1,2})\*\*( \*\(later\)\*)?", re.MULTILINE)
 # The name of a Catch2 case, of a case in end_to_end, and of a test that CMake names itself.
 _NAMES = re.compile(
-    r'(?:\b\w*TEST_CASE\w*\s*\(|^@case\(|\badd_test\(NAME)\s*"((?:[^"\\]|\\.)*)"', re.MULTILINE)
+    r'(?:\b\w*TEST_CASE\w*\s*\(|^@case\(|\badd_test\(NAME|_add_storm\()\s*"((?:[^"\\]|\\.)*)"',
+    re.MULTILINE)
 # Rules come first, before a colon: "A2 A3: a step ends …", "crash/D2: …".
 _NAMED = re.compile(r"(?:[a-z_]+/)?((?:[A-Z]\d{1,2} )*[A-Z]\d{1,2}):")
 

@@ -2,12 +2,17 @@
 
 import http.client
 import json
+import re
 import shlex
 import signal
 import socket
 import subprocess
 import time
 from pathlib import Path
+
+# A daemon goes on after a data race or a failed assertion, so only its log shows them.
+DEFECT = re.compile(rb"WARNING: ThreadSanitizer|assertion failed|: runtime error: "
+                    rb"|ERROR: AddressSanitizer: [a-z]+-(?:use|buffer)")
 
 
 class Trouble(Exception):
@@ -44,6 +49,8 @@ class Daemon:
         self.command = [str(self.build / "bin/stepd"), "--state-dir", str(self.state), "--plugins",
                         str(plugins or self.build / "plugins"), *self.store_flags,
                         *map(str, options)]
+        self.may_log_defects = False  # Tests set this if they plant one.
+        self._checked_bytes = 0
         self._process = None
 
     def launch(self, prepare=lambda: None):
@@ -101,6 +108,20 @@ class Daemon:
         if self._process:
             self._process.send_signal(signal.SIGKILL)
             self._process.wait()
+            self.check_log()
+
+    def check_log(self):
+        """Raises Trouble if the log has gained a failed assertion or a sanitizer's report."""
+        if self.may_log_defects or not self.log.is_file():
+            return
+        with self.log.open("rb") as log:
+            log.seek(self._checked_bytes)
+            text = log.read()
+        self._checked_bytes += len(text)
+        if defect := DEFECT.search(text):
+            start = text.rfind(b"\n", 0, defect.start()) + 1
+            report = text[start:start + 20000].decode(errors="replace")
+            raise Trouble(f"stepd has logged a defect:\n{report}")
 
     def stop(self):
         """Has it end in good order, and answers its exit code; None when it never started."""
@@ -110,6 +131,7 @@ class Daemon:
             self._process.terminate()
             if not self.ended(within=60):
                 self.kill()
+        self.check_log()
         return self._process.returncode
 
     def ask(self, method, path, body=None, kind="application/json", timeout=30, tenant=None):

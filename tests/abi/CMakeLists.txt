@@ -3,6 +3,7 @@ foreach(language cpp c)
   stepd_add_plugin(abi_today_${language} 1.2/everything.${language})
   set_target_properties(abi_today_${language} PROPERTIES
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+  target_compile_options(abi_today_${language} PRIVATE -O0)
 endforeach()
 target_compile_definitions(abi_today_cpp PRIVATE PLUGIN_ID="today")
 set_target_properties(abi_today_cpp PROPERTIES OUTPUT_NAME today)

@@ -144,8 +144,7 @@ class Storm:
                 "processes": len(self.children())}
 
     def is_sanitized(self):
-        maps = Path(f"/proc/{self.daemon.process_id()}/maps").read_text(encoding="utf-8")
-        return "libasan" in maps
+        return "-fsanitize=" in (self.daemon.build / "CMakeCache.txt").read_text(encoding="utf-8")
 
     def children(self):
         """The processes that the daemon has started and that have not ended."""

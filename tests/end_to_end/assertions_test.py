@@ -6,7 +6,7 @@ import json
 import sys
 
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
-from daemon import Unreachable
+from daemon import Trouble, Unreachable
 from held_calls import PLUGINS, apply, call, reason, start_with_service, wait_for_counts
 from stores import edit_store
 
@@ -15,6 +15,7 @@ POISON = {"name": "poison", "key": "order-1", "steps": [step("it", "demo.noop")]
 
 def plant(daemon, bug):
     """The daemon has this bug from its next start; returns the command without it."""
+    daemon.may_log_defects = True
     sound = daemon.command
     daemon.command = ["env", f"STEPD_PLANTED_BUG={bug}", daemon.build / "bin/stepd-planted",
                       *sound[1:]]
@@ -119,6 +120,21 @@ def _(daemon):
     require(len(failures(daemon)) == 3, failures(daemon))
 
 
+@case("a case fails if its daemon has logged a failed assertion")
+def _(daemon):
+    plant(daemon, "misnumbers_poison")
+    daemon.may_log_defects = False
+    daemon.start()
+    post_job(daemon, POISON)
+    wait_for_restart(daemon, 1)
+    try:
+        daemon.kill()
+    except Trouble as trouble:
+        require_in("the calls of a job are numbered in order", str(trouble))
+    else:
+        require(False, "the assertion went unnoticed")
+
+
 @case("D8: a permit beyond the concurrency is not used", PLUGINS)
 def _(daemon):
     plant(daemon, "ignores_concurrency")
@@ -149,6 +165,7 @@ def _(daemon):
     job = submit(daemon, {"steps": [call("first")]})
     service.wait_for_active("first")
     service.kill(daemon)
+    daemon.may_log_defects = True
     edit_store(daemon, "UPDATE semaphore SET used = 0")
     service.release("first")
 

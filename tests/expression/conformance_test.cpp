@@ -17,7 +17,7 @@ bool is_outside_subset(const std::string& source) {
 
 }  // namespace
 
-// Hidden from test discovery: tests/CMakeLists.txt registers it, so that ctest can skip it.
+// Hidden from test discovery: unit_tests.cmake registers it, so that ctest can skip it.
 TEST_CASE("F1: the conformance vectors of CEL pass or are refused", "[.conformance]") {
   const std::filesystem::path folder = STEPD_SOURCE_FOLDER "/../shared/data/cel";
   if (!std::filesystem::exists(folder)) {

@@ -86,7 +86,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_
 file(READ ${PROJECT_SOURCE_DIR}/README.md readme)
 string(REGEX MATCH "```cpp\n([^`]+)```" shown "${readme}")
 file(CONFIGURE OUTPUT readme_hello.cpp CONTENT "${CMAKE_MATCH_1}" @ONLY)
-stepd_add_plugin(readme_hello ${CMAKE_CURRENT_BINARY_DIR}/readme_hello.cpp)
+stepd_add_test_plugin(readme_hello ${CMAKE_CURRENT_BINARY_DIR}/readme_hello.cpp)
 add_test(NAME "sdk/the plugin of the README greets" COMMAND stepctl step run
   $<TARGET_FILE:readme_hello> hello.greet --args "{\"name\": \"Ada\"}")
 set_tests_properties("sdk/the plugin of the README greets"

@@ -13,3 +13,5 @@ add_test(NAME "simulation/D2: no story of the seeds 10001 to 20000 breaks a prom
   COMMAND simulate --from 10001 --seeds 10000)
 add_test(NAME "simulation/D2: every planted bug is found by a story of chance"
   COMMAND simulate --planted --seeds 30000)
+get_directory_property(tests TESTS)
+set_tests_properties(${tests} PROPERTIES LABELS release PROCESSORS 2 TIMEOUT 600)

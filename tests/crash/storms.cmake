@@ -1,0 +1,54 @@
+# The storms: the real programs are killed or cut off again and again, and judged from outside.
+
+# stepd_add_storm(<name> <script> <argument>...): a name that begins with `long/` is for long runs.
+function(stepd_add_storm name script)
+  set(options LABELS storm PROPERTIES TIMEOUT 1200 COST 1000 PROCESSORS 2)
+  if(name MATCHES "^long/")
+    set(options LABELS long PROPERTIES TIMEOUT 7200 PROCESSORS 2)
+  endif()
+  stepd_add_system_test("${name}" ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${script} ${ARGN} ${options})
+endfunction()
+
+stepd_add_storm("crash/D2: what was acknowledged outlives sixty kills" kill_storm.py --kills 60)
+stepd_add_storm("long/D2: what was acknowledged outlives a thousand kills"
+  kill_storm.py --kills 1000)
+
+stepd_add_storm("crash/J2: no job is lost over forty replacements of its plugin"
+  replacement_storm.py --replacements 40)
+stepd_add_storm("long/J2: no job is lost over a thousand replacements of its plugin"
+  replacement_storm.py --replacements 1000)
+
+stepd_add_storm("crash/M9: every message is counted once over kill after kill"
+  message_storm.py --messages 1500)
+stepd_add_storm("long/M9: a hundred thousand messages are counted once over kills"
+  message_storm.py --messages 100000)
+
+# Orders with their mails, while the application, stepd and the database are killed in turn.
+add_executable(order_placer ${CMAKE_CURRENT_LIST_DIR}/order_placer.cpp)
+target_link_libraries(order_placer PRIVATE stepd_client stepd_build_options SQLite::SQLite3
+  PkgConfig::libpq PkgConfig::mariadb PkgConfig::mongoc)
+target_compile_options(order_placer PRIVATE -O0)
+stepd_add_storm("crash/P2: no kill leaves an order without its job or a job without its order"
+  order_storm.py --orders 300)
+stepd_add_storm("crash/P2: no kill separates an order from its job on MongoDB"
+  order_storm.py --orders 120 --databases mongodb)
+stepd_add_storm("long/P2: ten thousand orders on each database have their jobs over kills"
+  order_storm.py --orders 10000)
+foreach(database mongodb mysql)
+  stepd_add_storm("long/P2: three thousand orders on ${database} have their jobs over kills"
+    order_storm.py --orders 3000 --databases ${database})
+endforeach()
+
+# Four hosts on one PostgreSQL. A round deals each kind of failure once.
+stepd_add_storm("crash/N1 N4 N5 N6: four hosts move money through every kind of failure"
+  cluster_storm.py --rounds 1)
+stepd_add_storm("long/N1 N4 N5 N6: four hosts move money through twenty rounds of failures"
+  cluster_storm.py --rounds 20)
+
+add_test(NAME "crash/the oracle of the storm finds every planted lie"
+  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_LIST_DIR}/oracle.py --self-test)
+add_test(NAME "crash/the audit of the order storm finds every planted lie"
+  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_LIST_DIR}/order_audit.py --self-test)
+add_test(NAME "crash/the judge of the cluster storm finds every planted fault"
+  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/end_to_end/witness_plugin.py
+          --self-test)

@@ -1,0 +1,109 @@
+# Each `@case` of the Python tests is a test of its own. Each list names cases by their beginning.
+
+# These run on PostgreSQL too (see stores.py). The other cases of this folder do so in a long run.
+set(quick_on_postgres
+  "submit prints the id alone"
+  "list and show and why and watch"
+  "J3: a key sent again"
+  "O1: cancel turns a waiting job back"
+  "J5: a rerun from a step keeps"
+  "W3: a list of numbers is factored"
+  "W3 J5: undoing a job undoes"
+  "W2: an event that comes first"
+  "M6: an order is paid and packed"
+  "M13: a saga waits for a workflow"
+  "M16: what an address refuses"
+  "A11: children and consumers have the same keys after a restore"
+  "P2: a job starts with the transaction"
+  "M2 P15: an outbox row under a used id"
+  "Redis: every field of an entry arrives"
+  "V3: a workflow runs by name"
+  "F7: a loop goes on after a kill"
+  "Q1 Q2 Q3: jobs of an account"
+  "L1 Q2 Q3: concurrency holds"
+  "K2 K4: run and backfill"
+  "R1 R2: jobs are found"
+  "R3: an export is imported"
+  "R4 R6: figures of yesterday"
+  "R7 M21: an operator follows messages"
+  "X6 X7 X12: tokens and what they did"
+  "X6: an administrator finds every tenant's jobs"
+  "Y3: DTM's clients and participants"
+  "Y4: what DTM's clients were told"
+  "D8: a wrong call is not made"
+  "D8: a wrong permit count")
+
+# These run under the thread sanitizer too. They may load only the plugins of `threaded_tests`.
+set(with_thread_sanitizer
+  "submit prints the id alone"
+  "list and show and why and watch"
+  "O1: cancel turns a waiting job back"
+  "watch tells every entry of the journal"
+  "W2: an event that comes first"
+  "J12"
+  "X2: over TLS large jobs"
+  "X11: a certificate is taken up"
+  "X45: slow uploads"
+  "X6 X7 X12: tokens and what they did"
+  "R4 R6: figures of yesterday"
+  "Y3: DTM's clients and participants see over gRPC"
+  "calls that wait at DTM's gRPC port"
+  "N1 W3: the subtasks of a distributed task"
+  "N3 N6: the jobs of a killed host"
+  "N7: verbs and events reach a job on another host"
+  "N7 Y3: the calls of one DTM transaction"
+  "N9: an orderly end frees the jobs")
+
+# Sets `result` if an entry of the list matches, and removes that entry from `unmatched_<list>`.
+macro(stepd_find_case result list name)
+  set(${result} FALSE)
+  foreach(start IN LISTS ${list})
+    string(FIND "${${name}}" "${start}" position)
+    if(position EQUAL 0)
+      set(${result} TRUE)
+      list(REMOVE_ITEM unmatched_${list} "${start}")
+    endif()
+  endforeach()
+endmacro()
+
+set(unmatched_quick_on_postgres ${quick_on_postgres})
+set(unmatched_with_thread_sanitizer ${with_thread_sanitizer})
+file(GLOB scripts CONFIGURE_DEPENDS
+  end_to_end/*_test.py dashboard/*_test.py manual/*_test.py clients/*_test.py)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${scripts})
+foreach(script IN LISTS scripts)
+  file(STRINGS ${script} cases REGEX "^@case")
+  string(REGEX REPLACE ".*/(.*)/.*" "\\1" folder ${script})
+  foreach(case IN LISTS cases)
+    if(NOT case MATCHES "^@case\\(\"([^\"]+)\"")
+      message(FATAL_ERROR "${script}: `${case}` does not name its case on the same line")
+    endif()
+    set(name "${CMAKE_MATCH_1}")
+    set(labels)
+    if(script MATCHES "bench_test\\.py$")
+      set(labels release)
+    endif()
+    stepd_find_case(is_threaded with_thread_sanitizer name)
+    if(is_threaded)
+      list(APPEND labels threads)
+    endif()
+    stepd_add_system_test("${folder}/${name}" ${script} "${name}" LABELS ${labels})
+
+    if(NOT folder STREQUAL "end_to_end" OR script MATCHES "/cluster_[^/]*$")
+      continue()
+    endif()
+    stepd_find_case(is_quick quick_on_postgres name)
+    set(test "long/postgres/${name}")
+    set(labels long)
+    if(is_quick)
+      set(test "end_to_end/postgres/${name}")
+      set(labels postgres)
+    endif()
+    stepd_add_system_test("${test}" ${script} "${name}" LABELS ${labels}
+      PROPERTIES ENVIRONMENT STEPD_TEST_STORE=postgres)
+  endforeach()
+endforeach()
+if(unmatched_quick_on_postgres OR unmatched_with_thread_sanitizer)
+  message(FATAL_ERROR "${CMAKE_CURRENT_LIST_FILE}: no case begins with: "
+    "${unmatched_quick_on_postgres} ${unmatched_with_thread_sanitizer}")
+endif()

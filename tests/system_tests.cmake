@@ -1,0 +1,39 @@
+# The tests that drive the real programs from Python.
+
+# stepd_add_system_test(<name> <script> <argument>... [LABELS <label>...] [PROPERTIES ...]): the
+# script gets the build folder as its first argument.
+function(stepd_add_system_test name script)
+  cmake_parse_arguments(PARSE_ARGV 2 arg "" "" "LABELS;PROPERTIES")
+  add_test(NAME "${name}"
+    COMMAND ${Python3_EXECUTABLE} ${script} ${CMAKE_BINARY_DIR} ${arg_UNPARSED_ARGUMENTS})
+  set(labels system ${arg_LABELS})
+  set_tests_properties("${name}" PROPERTIES
+    TIMEOUT 240 SKIP_RETURN_CODE 77 LABELS "${labels}" ${arg_PROPERTIES})
+endfunction()
+
+foreach(module carts features notes witness)
+  stepd_add_test_plugin(${module} end_to_end/modules/${module}.cpp)
+endforeach()
+add_subdirectory(manual)
+add_subdirectory(clients)
+include(crash/storms.cmake)
+include(end_to_end/cases.cmake)
+
+# The release is built whole, with every module and helper program, but without the unit tests.
+function(stepd_add_to_release_tests folder)
+  get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
+  foreach(target IN LISTS targets)
+    get_target_property(type ${target} TYPE)
+    get_target_property(is_excluded ${target} EXCLUDE_FROM_ALL)
+    if(type MATCHES "EXECUTABLE|MODULE" AND NOT is_excluded AND NOT target MATCHES "_tests?$")
+      add_dependencies(release_tests ${target})
+    endif()
+  endforeach()
+  get_directory_property(subfolders DIRECTORY ${folder} SUBDIRECTORIES)
+  foreach(subfolder IN LISTS subfolders)
+    stepd_add_to_release_tests(${subfolder})
+  endforeach()
+endfunction()
+stepd_add_to_release_tests(${PROJECT_SOURCE_DIR})
+add_dependencies(release_tests simulate stepctl_completions)
+add_dependencies(threaded_tests stepd stepctl demo dtm wait witness)
