@@ -9,6 +9,7 @@ import platform
 import shutil
 import sys
 from pathlib import Path
+from urllib.parse import quote
 
 from case import (
     Skip, case, main, require, require_in, shown, step, submit, wait_for_state, wait_for_step,
@@ -89,7 +90,7 @@ def _(daemon):
         wait_for_state(daemon, json.load(connection.getresponse())["id"], "succeeded")
 
         told = daemon.get(f"/v1/messages?type={name}.told")["messages"][0]
-        message = daemon.get(f"/v1/messages/{told['id']}")
+        message = daemon.get(f"/v1/messages/{quote(told['id'], safe='')}")
         require(message["headers"] == {"trace": "shop=1"}, message)
 
 
