@@ -185,7 +185,7 @@ void Permits::record(const engine::AdmissionsDue& due) {
   write_new_permits();
   rows_.hurry_semaphores(now_);
   for (auto& [name, semaphore] : semaphores_) {
-    if (semaphore.stored && semaphore.stored->due > now_) semaphore.stored->due = now_;
+    if (semaphore.stored && is_ahead_of(*semaphore.stored, now_)) semaphore.stored->due = now_;
   }
 }
 

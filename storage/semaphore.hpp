@@ -42,6 +42,13 @@ struct Semaphore {
   friend bool operator==(const Semaphore&, const Semaphore&) = default;
 };
 
+/// Whether the semaphore may hold times from before the clock was set back to `now`. A semaphore
+/// that is full or has no waiter is never due, but the times of its rate and breaker still run.
+[[nodiscard]] inline bool is_ahead_of(const Semaphore& semaphore, engine::TimePoint now) {
+  if (semaphore.due) return *semaphore.due > now;
+  return semaphore.full_at > now || semaphore.failed_at > now;
+}
+
 /// When the rate allows the next grant. Absent: only after a granted permit is used or returned.
 [[nodiscard]] std::optional<engine::TimePoint> next_by_rate(const Semaphore& semaphore,
                                                             const engine::SemaphoreLevel& level);
@@ -91,8 +98,8 @@ class PermitRows : public PermitReader {
   /// Stores or deletes the policy, and makes its owner's overall semaphore due at `edit.at`; those
   /// of its keys too if their numbers change.
   virtual void write(const engine::PolicyEdit& edit) = 0;
-  /// The clock may have been set back: semaphores that are due later become due now, and waiters
-  /// from a later time count as waiting since now, so that newer ones do not pass them.
+  /// The clock may have been set back: semaphores that are ahead (`is_ahead_of`) become due now,
+  /// and waiters from a later time count as waiting since now, so that newer ones do not pass them.
   virtual void hurry_semaphores(engine::TimePoint now) = 0;
 };
 

@@ -129,7 +129,7 @@ void MemoryPermits::write(const engine::PolicyEdit& edit) {
 
 void MemoryPermits::hurry_semaphores(TimePoint now) {
   for (auto& [name, semaphore] : record_.semaphores) {
-    if (semaphore.due > now) semaphore.due = now;
+    if (is_ahead_of(semaphore, now)) semaphore.due = now;
   }
   for (auto& [id, permit] : record_.permits) {
     if (permit.since <= now) continue;

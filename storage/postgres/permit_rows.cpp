@@ -253,7 +253,10 @@ void CachedPermits::write(const engine::PolicyEdit& edit) {
 
 void CachedPermits::hurry_semaphores(TimePoint now) {
   Connection& connection = buffer_.flush();
-  connection.send("UPDATE semaphore SET due = $1 WHERE due > $1", now);
+  connection.send(
+      "UPDATE semaphore SET due = $1 "
+      "WHERE due > $1 OR (due IS NULL AND (full_at > $1 OR failed_at > $1))",
+      now);
   connection.send("UPDATE permit SET turn = turn - (since - $1), since = $1 WHERE since > $1", now);
   semaphores_.refresh();
   permits_.refresh();

@@ -138,7 +138,9 @@ SqlitePermits::SqlitePermits(Database& database)
       insert_policy_(database,
                      "INSERT INTO semaphore_policy VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
       make_owner_due_(database, "UPDATE semaphore SET due = ? " + of_owner("AND key <= ?")),
-      hurry_(database, "UPDATE semaphore SET due = ?1 WHERE due > ?1"),
+      hurry_(database,
+             "UPDATE semaphore SET due = ?1 "
+             "WHERE due > ?1 OR (due IS NULL AND (full_at > ?1 OR failed_at > ?1))"),
       hurry_permits_(database,
                      "UPDATE permit SET turn = turn - (since - ?1), since = ?1 WHERE since > ?1") {}
 

@@ -49,9 +49,7 @@ void Judge::check_counts(storage::Reader& reader) {
   if (stored != counts_) throw Breach("Q2: the counts of the semaphores differ from the permits");
   for (const auto& [name, counts] : before) {
     Gauge& gauge = gauge_of(name);
-    // A semaphore that was full when the clock was set back is corrected when a holder leaves.
-    const bool is_corrected = clock_.was_set_back && counts.used != 0;
-    if (counts.granted != 0 || is_corrected) gauge.granted_at = clock_.now.steady;
+    if (counts.granted != 0) gauge.granted_at = clock_.now.steady;
     if (counts.granted + counts.used != 0) gauge.held_at = clock_.now.steady;
   }
   if (!clock_.was_set_back) return;

@@ -151,6 +151,12 @@ void add_limit_scenarios(std::vector<Scenario>& all) {
                           {0, caller("b", 10)},
                           {500, ClockLeap{-1h}}},
                  .timeline = "a@0 b@1500"});
+  all.push_back({.name = "Q4: the rate of a full limit recovers after the clock is set back",
+                 .acts = {{0, net_limit({.concurrency = 1, .interval = 1s, .burst = 1})},
+                          {0, caller("a", 5000)},
+                          {0, caller("b", 10)},
+                          {500, ClockLeap{-1h}}},
+                 .timeline = "a@0 b@5000"});
   all.push_back({.name = "Q5: an open breaker admits one call after each pause, and closes",
                  .acts = {{0, net_limit({.breaker_failures = 2, .breaker_pause = 5s})},
                           {0, caller("a", 50)},

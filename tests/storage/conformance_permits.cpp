@@ -233,6 +233,18 @@ STORE_TEST_CASE("Q4: a semaphore is deleted once its burst is full and follows a
   CHECK_FALSE(queue.semaphore());
 }
 
+STORE_TEST_CASE("Q4: the rate of a full semaphore recovers after the clock is set back") {
+  QueueInStore<TestType> queue({.overall = {.concurrency = 1, .interval = 10s, .burst = 1}});
+  queue.ask_many(2);
+  queue.apply({permit_use(1)});
+  const TimePoint back = noon - 24h;
+
+  CHECK_FALSE(queue.admit(back, true).admit_at);
+  queue.apply({permit_release(1, back + 10s)});
+
+  CHECK(queue.states() == "-G");
+}
+
 STORE_TEST_CASE("Q5: an open breaker takes back its grants and admits one call for each pause") {
   QueueInStore<TestType> queue({.overall = {.breaker_failures = 2, .breaker_pause = 30s}});
   queue.ask_many(5);
