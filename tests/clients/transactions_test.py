@@ -8,7 +8,6 @@ import contextlib
 import json
 import sqlite3
 import sys
-import time
 
 sys.dont_write_bytecode = True
 from applications import EXACT, Application  # noqa: E402
@@ -129,19 +128,10 @@ class Seller:
         self.app.ask("open", driver=self.driver, url=self.shop.urls[database], **more)
 
     def place(self, order, repeated=False):
-        began = time.monotonic()
-        self.app.send(**order)
-        reply = self.app.reply()
-        # A client waits 5 s for a check-back. If a loaded machine needs longer, run it again.
-        if "error" in reply and time.monotonic() - began >= 5:
-            self.shop.check_back(order)
-            self.open()
-            reply = {"result": self.app.ask(**order) | {"repeated": repeated}}
-        require("result" in reply and (order["do"] == "outbox"
-                                       or reply["result"]["repeated"] == repeated),
-                f"{self.app}: {reply}")
+        result = self.app.ask(**order)
+        require(order["do"] == "outbox" or result["repeated"] == repeated, f"{self.app}: {result}")
         self.shop.expect(order)
-        return reply["result"]
+        return result
 
 
 def commits_and_rollbacks(shop, seller):
