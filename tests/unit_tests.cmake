@@ -141,6 +141,8 @@ stepd_add_job_test("plugins/a transfer has no path that breaks a promise"
   JOB plugins/transfer.json PLUGINS bank)
 add_subdirectory(stepctl/canned)
 stepd_add_test(stepctl MORE_THREADS PCH plain LIBRARIES stepd_stepctl stepctl_canned)
+# Its `using namespace stepd` would make the name `stepctl` ambiguous in the files after it.
+set_source_files_properties(stepctl/operations_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 add_dependencies(stepctl_test stepctl)
 target_compile_definitions(stepctl_test PRIVATE STEPCTL_PATH="$<TARGET_FILE:stepctl>")
 

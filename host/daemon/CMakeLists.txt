@@ -12,7 +12,7 @@ add_executable(stepd main.cpp)
 # Values are made on one thread and dropped on another, job by job: glibc's own allocator spends a
 # third of the processor's time on that. The sanitizers bring an allocator of their own.
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc>=5.3)  # for its options in main.cpp
+  pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET GLOBAL jemalloc>=5.3)  # for main.cpp
   target_link_libraries(stepd PRIVATE PkgConfig::jemalloc)
 endif()
 target_link_libraries(stepd PRIVATE stepd_commit_version stepd_daemon)

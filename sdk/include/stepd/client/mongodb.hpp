@@ -251,8 +251,9 @@ inline void MongoDb::execute(const std::string& command, detail::MongoReply& rep
                          static_cast<ssize_t>(command.size()), &reply.error),
       &bson_destroy);
   const detail::OwnedBson options(bson_new(), &bson_destroy);
+  bson_t* const aligned_options = options.get();  // clang warns about the type without alignment.
   const bool is_done =
-      parsed && mongoc_client_session_append(session_, options.get(), &reply.error) &&
+      parsed && mongoc_client_session_append(session_, aligned_options, &reply.error) &&
       mongoc_client_command_with_opts(mongoc_client_session_get_client(session_), database_.c_str(),
                                       parsed.get(), nullptr, options.get(), &reply.document,
                                       &reply.error);
