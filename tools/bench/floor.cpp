@@ -6,14 +6,13 @@
 #include <string>
 #include <vector>
 
+#include "host/runtime/committer.hpp"
 #include "tools/bench/bare_sqlite.hpp"
+#include "tools/bench/trial.hpp"
 
 namespace stepd::bench {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
-constexpr std::size_t jobs_together = 46;  // in one transaction; near the best batch
 const std::string job_payload(300, 'j');
 const std::string step_payload(100, 's');
 
@@ -26,101 +25,108 @@ double cpu_seconds() {
   return seconds(used.ru_utime) + seconds(used.ru_stime);
 }
 
-/// The floor's own file: one row a job, one a recorded step.
+/// The floor's own tables: one row a job, one a recorded step.
 class BareFile {
  public:
-  /// `rows`: how many are recorded of a job.
-  BareFile(const std::filesystem::path& path, int rows) : path_(path), rows_(rows), file_(path) {
+  BareFile(const std::filesystem::path& folder, const FloorWork& work)
+      : work_(work), file_(folder) {
     file_.run(
-        "CREATE TABLE job (id INTEGER PRIMARY KEY, state INTEGER, created INTEGER,"
+        "CREATE TABLE bare_job (id INTEGER PRIMARY KEY, state INTEGER, created INTEGER,"
         " due INTEGER, body TEXT)");
     file_.run(
-        "CREATE TABLE step (job INTEGER, row INTEGER, at INTEGER, body TEXT,"
+        "CREATE TABLE bare_step (job INTEGER, row INTEGER, at INTEGER, body TEXT,"
         " PRIMARY KEY (job, row)) WITHOUT ROWID");
-    file_.run("CREATE INDEX job_due ON job (due) WHERE due IS NOT NULL");
-    accept_ = file_.prepare("INSERT INTO job VALUES (?1, 0, ?2, ?2, ?3)");
-    record_ = file_.prepare("INSERT INTO step VALUES (?1, ?2, ?3, ?4)");
-    end_ = file_.prepare("UPDATE job SET state = 1, due = NULL WHERE id = ?1");
-    begin_ = file_.prepare("BEGIN");
-    commit_ = file_.prepare("COMMIT");
+    file_.run("CREATE INDEX bare_job_due ON bare_job (due) WHERE due IS NOT NULL");
+    accept_ = file_.prepare("INSERT INTO bare_job VALUES (?1, 0, ?1, ?1, ?2)");
+    read_ = file_.prepare("SELECT id, body FROM bare_job WHERE due BETWEEN ?1 AND ?2");
+    record_ = file_.prepare("INSERT INTO bare_step VALUES (?1, ?2, ?1, ?3)");
+    end_ = file_.prepare(work.sets_timer
+                             ? "UPDATE bare_job SET state = 2, due = due + (1 << 40) WHERE id = ?1"
+                             : "UPDATE bare_job SET state = 1, due = NULL WHERE id = ?1");
+    begin();
+    record(1, static_cast<std::int64_t>(work.queued), 0);
+    commit();
+    file_.checkpoint();
   }
 
-  void begin() { file_.step(begin_); }
-  void commit() { file_.step(commit_); }
+  void begin() { file_.begin(); }
+  void commit() { file_.commit(); }
 
-  /// One phase of one job: 0 accepts it, each later one records a row, the last also ends it.
-  void record(std::int64_t job, int phase) {
-    if (phase == 0) return file_.step(accept_, job, job, job_payload);
-    file_.step(record_, job, std::int64_t{phase}, job, step_payload);
-    if (phase == rows_) file_.step(end_, job);
+  /// Records one phase of the jobs `first` to `last`: 0 accepts them, each later phase records a
+  /// row, and the last one also ends them. Queued jobs are read before their first row.
+  void record(std::int64_t first, std::int64_t last, std::int64_t phase) {
+    if (phase == 1 && work_.queued != 0) file_.step(read_, first, last);
+    for (std::int64_t job = first; job <= last; ++job) {
+      if (phase == 0) {
+        file_.step(accept_, job, job_payload);
+      } else {
+        file_.step(record_, job, phase, step_payload);
+      }
+      if (phase == work_.rows) file_.step(end_, job);
+    }
   }
 
-  [[nodiscard]] double bytes() {
-    file_.run("PRAGMA wal_checkpoint(TRUNCATE)");
-    return static_cast<double>(std::filesystem::file_size(path_));
-  }
+  [[nodiscard]] double bytes() { return static_cast<double>(file_.checkpoint()); }
 
  private:
-  std::filesystem::path path_;
-  int rows_ = 0;
+  FloorWork work_;
   BareSqlite file_;
   sqlite3_stmt* accept_ = nullptr;
+  sqlite3_stmt* read_ = nullptr;
   sqlite3_stmt* record_ = nullptr;
   sqlite3_stmt* end_ = nullptr;
-  sqlite3_stmt* begin_ = nullptr;
-  sqlite3_stmt* commit_ = nullptr;
 };
 
 }  // namespace
 
 Floor measure_floor(const std::filesystem::path& folder, const FloorWork& work) {
-  BareFile file(folder / "floor.sqlite", work.rows);
-  const std::size_t groups = (work.jobs + jobs_together - 1) / jobs_together;
+  BareFile file(folder, work);
+  const int first_phase = work.queued == 0 ? 0 : 1;
+  const auto phases = static_cast<std::size_t>(work.rows + 1 - first_phase);
+  const auto together = static_cast<std::int64_t>(
+      std::min(runtime::CommitterSettings{}.items_max / phases, work.accepted_together_max));
+  const auto jobs = static_cast<std::int64_t>(work.jobs);
   const double cpu_before = cpu_seconds();
   const auto begin = Clock::now();
-  // Each transaction holds every phase of as many jobs: accepting some, recording others.
-  for (std::size_t turn = 0; turn < groups + static_cast<std::size_t>(work.rows); ++turn) {
+  // Each transaction holds every phase, each for another group of jobs.
+  for (std::int64_t newest = 1; newest - (work.rows - first_phase) * together <= jobs;
+       newest += together) {
     file.begin();
-    for (int phase = work.rows; phase >= 0; --phase) {
-      const auto group = static_cast<std::int64_t>(turn) - phase;
-      if (group < 0 || group >= static_cast<std::int64_t>(groups)) continue;
-      for (std::size_t job = 0; job < jobs_together; ++job) {
-        file.record(
-            group * static_cast<std::int64_t>(jobs_together) + static_cast<std::int64_t>(job) + 1,
-            phase);
-      }
+    for (int phase = work.rows; phase >= first_phase; --phase) {
+      const std::int64_t first = newest - (phase - first_phase) * together;
+      if (first >= 1) file.record(first, std::min(first + together - 1, jobs), phase);
     }
     file.commit();
   }
-  const double seconds = std::chrono::duration<double>(Clock::now() - begin).count();
-  const auto done = static_cast<double>(groups * jobs_together);
-  return {done / seconds, (cpu_seconds() - cpu_before) / done * 1e6, file.bytes() / done};
+  const double seconds = seconds_since(begin);
+  const auto done = static_cast<double>(jobs);
+  return {done / seconds, (cpu_seconds() - cpu_before) / done * 1e6,
+          file.bytes() / static_cast<double>(std::max(work.jobs, work.queued))};
 }
 
 double measure_accepting(const std::filesystem::path& folder, const Senders& senders) {
-  BareFile file(folder / "accepted.sqlite", 1);
+  BareFile file(folder, {});
+  const auto together = static_cast<std::int64_t>(senders.connections);
   const auto begin = Clock::now();
-  std::size_t job = 0;
-  while (job < senders.jobs) {
+  std::int64_t accepted = 0;
+  for (; accepted < static_cast<std::int64_t>(senders.jobs); accepted += together) {
     file.begin();
-    for (std::size_t each = 0; each < senders.connections; ++each) {
-      file.record(static_cast<std::int64_t>(++job), 0);
-    }
+    file.record(accepted + 1, accepted + together, 0);
     file.commit();
   }
-  return static_cast<double>(job) / std::chrono::duration<double>(Clock::now() - begin).count();
+  return static_cast<double>(accepted) / seconds_since(begin);
 }
 
 std::chrono::microseconds measure_four_commits(const std::filesystem::path& folder,
                                                std::size_t jobs) {
   constexpr int steps = 3;
-  BareFile file(folder / "alone.sqlite", steps);
+  BareFile file(folder, {.rows = steps});
   std::vector<std::chrono::microseconds> times;
-  for (std::size_t job = 1; job <= jobs; ++job) {
+  for (std::int64_t job = 1; job <= static_cast<std::int64_t>(jobs); ++job) {
     const auto begin = Clock::now();
     for (int phase = 0; phase <= steps; ++phase) {
       file.begin();
-      file.record(static_cast<std::int64_t>(job), phase);
+      file.record(job, job, phase);
       file.commit();
     }
     times.push_back(std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - begin));

@@ -4,7 +4,6 @@
 #include <functional>
 #include <string>
 
-#include "storage/sqlite/sqlite_store.hpp"
 #include "tools/bench/bare_sqlite.hpp"
 #include "tools/bench/trial.hpp"
 
@@ -19,44 +18,38 @@ struct Letter {
   bool is_first = false;  // of its saga
 };
 struct Writes {
-  std::int64_t together = 0;  // letters in one transaction
   std::function<void(const Letter&)> publish;
   std::function<void(const Letter&)> answer;
 };
 
-/// Each saga gets two letters, and the second ones are timed. A transaction publishes some and
-/// records the answers to others.
-double rate_of(BareSqlite& file, std::size_t letters, const Writes& writes) {
+/// A transaction publishes some letters and records the answers to others.
+MessageRates rates_of(BareSqlite& file, std::size_t letters, const Writes& writes) {
+  constexpr auto together = static_cast<std::int64_t>(published_together);
   const auto sagas = static_cast<std::int64_t>(letters);
-  double seconds = 0;
-  for (const std::int64_t before : {std::int64_t{0}, sagas}) {
+  const auto pass = [&](std::int64_t before) {
     const auto each_from = [&](std::int64_t first, const auto& write) {
-      const std::int64_t last = std::min(first + writes.together - 1, sagas);
+      const std::int64_t last = std::min(first + together - 1, sagas);
       for (std::int64_t saga = std::max<std::int64_t>(first, 1); saga <= last; ++saga) {
         write({.number = before + saga, .saga = saga, .is_first = before == 0});
       }
     };
     const auto begin = Clock::now();
-    for (std::int64_t first = 1; first <= sagas + writes.together; first += writes.together) {
-      file.run("BEGIN");
+    for (std::int64_t first = 1; first <= sagas + together; first += together) {
+      file.begin();
       each_from(first, writes.publish);
-      each_from(first - writes.together, writes.answer);
-      file.run("COMMIT");
+      each_from(first - together, writes.answer);
+      file.commit();
     }
-    seconds = seconds_since(begin);
-  }
-  return static_cast<double>(letters) / seconds;
+    return static_cast<double>(letters) / seconds_since(begin);
+  };
+  return {.to_new_sagas = pass(0), .to_waiting_sagas = pass(sagas)};
 }
 
 }  // namespace
 
-// Values are as long as those of `demo.counter`, and a transaction has all that one call publishes.
-double measure_same_writes(const std::filesystem::path& folder, std::size_t letters) {
-  const storage::SqliteOptions options;
-  static_cast<void>(storage::SqliteStore(folder, options));  // makes the tables
-  BareSqlite file(storage::sqlite_file(folder));
-  file.run("PRAGMA secure_delete = FAST; PRAGMA cache_size = -" +
-           std::to_string(options.cache_bytes / 1024));
+// Values are as long as those of `demo.counter`.
+MessageRates measure_same_writes(const std::filesystem::path& folder, std::size_t letters) {
+  BareSqlite file(folder);
   auto* const job = file.prepare(R"sql(
     INSERT INTO job (id, word, wait, needs, attention, tenant, name, accepted_at, first_row,
       definition)
@@ -96,22 +89,23 @@ double measure_same_writes(const std::filesystem::path& folder, std::size_t lett
     file.step(state, id, std::string(one.is_first ? R"({"total":1})" : R"({"total":2})"));
     file.step(wait, id);
   };
-  return rate_of(file, letters, {.together = 1000, .publish = publish, .answer = answer});
+  return rates_of(file, letters, {.publish = publish, .answer = answer});
 }
 
-double measure_least_writes(const std::filesystem::path& folder, std::size_t letters) {
-  BareSqlite file(folder / "letters.sqlite");
+MessageRates measure_least_writes(const std::filesystem::path& folder, std::size_t letters) {
+  BareSqlite file(folder);
   file.run(
-      "CREATE TABLE message (number INTEGER PRIMARY KEY, id TEXT UNIQUE, type TEXT, body TEXT)");
-  file.run("CREATE TABLE letter (number INTEGER PRIMARY KEY, message INTEGER, taken INTEGER)");
-  file.run("CREATE INDEX letter_message ON letter (message)");
-  file.run("CREATE TABLE saga (name TEXT PRIMARY KEY, state TEXT) WITHOUT ROWID");
-  file.run("CREATE TABLE journal (number INTEGER PRIMARY KEY, entries TEXT)");
-  sqlite3_stmt* const message = file.prepare("INSERT INTO message VALUES (?, ?, 'type', ?)");
-  sqlite3_stmt* const letter = file.prepare("INSERT INTO letter VALUES (?, ?, 0)");
-  sqlite3_stmt* const take = file.prepare("UPDATE letter SET taken = 1 WHERE number = ?");
-  sqlite3_stmt* const journal = file.prepare("INSERT INTO journal VALUES (?, ?)");
-  sqlite3_stmt* const state = file.prepare("REPLACE INTO saga VALUES (?, ?)");
+      "CREATE TABLE bare_message (number INTEGER PRIMARY KEY, id TEXT UNIQUE, type TEXT,"
+      " body TEXT)");
+  file.run("CREATE TABLE bare_letter (number INTEGER PRIMARY KEY, message INTEGER, taken INTEGER)");
+  file.run("CREATE INDEX bare_letter_message ON bare_letter (message)");
+  file.run("CREATE TABLE bare_saga (name TEXT PRIMARY KEY, state TEXT) WITHOUT ROWID");
+  file.run("CREATE TABLE bare_journal (number INTEGER PRIMARY KEY, entries TEXT)");
+  sqlite3_stmt* const message = file.prepare("INSERT INTO bare_message VALUES (?, ?, 'type', ?)");
+  sqlite3_stmt* const letter = file.prepare("INSERT INTO bare_letter VALUES (?, ?, 0)");
+  sqlite3_stmt* const take = file.prepare("UPDATE bare_letter SET taken = 1 WHERE number = ?");
+  sqlite3_stmt* const journal = file.prepare("INSERT INTO bare_journal VALUES (?, ?)");
+  sqlite3_stmt* const state = file.prepare("REPLACE INTO bare_saga VALUES (?, ?)");
   const std::string payload(payload_bytes, 's');
   const auto publish = [&](const Letter& one) {
     file.step(message, one.number, "message " + std::to_string(one.number), payload);
@@ -122,7 +116,7 @@ double measure_least_writes(const std::filesystem::path& folder, std::size_t let
     file.step(journal, one.number, payload);
     file.step(state, std::to_string(one.saga), payload);
   };
-  return rate_of(file, letters, {.together = 46, .publish = publish, .answer = answer});
+  return rates_of(file, letters, {.publish = publish, .answer = answer});
 }
 
 }  // namespace stepd::bench

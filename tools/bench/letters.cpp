@@ -14,8 +14,6 @@
 namespace stepd::bench {
 namespace {
 
-constexpr std::size_t published_together = 1000;  // by one call
-
 /// Calls of the saga that have ended since the daemon began.
 std::size_t letters_handled(SocketClient& client) {
   const std::string body = client.ask("GET", "/v1/step-types:usage").body;
@@ -59,9 +57,9 @@ double letters_per_second(SocketClient& client, const Counters& to) {
   return static_cast<double>(messages) / seconds_since(begin);
 }
 
-std::vector<Figure> letters(const Plan& plan, bool in_process, double least) {
+std::vector<Figure> letters(const Plan& plan, bool in_process, const MessageRates& least) {
   const std::string where = in_process ? ", in process" : ", contained";
-  const double same = measure_same_writes(fresh_state(plan.folder, "same" + where), plan.letters);
+  const MessageRates same = measure_same_writes(plan.folder / "floor", plan.letters);
   const std::filesystem::path state = fresh_state(plan.folder, "letters" + where);
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, in_process});
   SocketClient client(daemon.socket());
@@ -71,9 +69,9 @@ std::vector<Figure> letters(const Plan& plan, bool in_process, double least) {
   };
   const double first = letters_per_second(client, {.count = plan.letters});
   const double second = letters_per_second(client, {.count = plan.letters});
-  return {figure("messages that begin a saga", first, least),
-          figure("messages to sagas", second, least),
-          figure("beside the same writes", second, same)};
+  return {figure("messages that begin a saga", first, least.to_new_sagas),
+          figure("messages to sagas", second, least.to_waiting_sagas),
+          figure("beside the same writes", second, same.to_waiting_sagas)};
 }
 
 /// Letters to a thousand sagas that are all there is, and to a thousand that lie scattered among
@@ -124,9 +122,9 @@ engine::SentMessage to_a_thousand(engine::NewJob job, engine::JobIdSource& ids) 
   return message;
 }
 
-/// The longest of the transactions that it takes, beside a full batch of jobs that are accepted.
+/// The longest of the transactions that it takes; then all of them, compared with accepting as many
+/// jobs in full batches.
 std::vector<Figure> to_many_subscribers(const Plan& plan) {
-  std::vector<double> totals;
   storage::SqliteStore store(fresh_state(plan.folder, "subscribers"));
   const engine::Epoch epoch = store.acquire();
   const auto now = std::chrono::time_point_cast<engine::Duration>(std::chrono::system_clock::now());
@@ -137,24 +135,34 @@ std::vector<Figure> to_many_subscribers(const Plan& plan) {
                            .at = now,
                            .definition = engine::encode(chain_of_noops()),
                            .first_row = "r"};
-  const auto commit = [&](std::size_t, bool is_floor) {
-    std::vector<engine::NewJob> jobs(is_floor ? 256 : 0, job);
-    for (engine::NewJob& each : jobs) each.id = ids.next(now);
-    std::vector<engine::Posting> postings;
-    if (!is_floor) postings.emplace_back(to_a_thousand(job, ids));
+  const auto accept = [&] {
+    std::vector<std::vector<engine::NewJob>> batches(4, std::vector(250, job));
+    for (auto& batch : batches) {
+      for (engine::NewJob& each : batch) each.id = ids.next(now);
+    }
     const auto first = Clock::now();
-    const auto bundled = store.commit(epoch, jobs, {}, postings).bundled;
+    for (const auto& batch : batches) static_cast<void>(store.commit(epoch, batch, {}));
+    return seconds_since(first) * 1e6;
+  };
+  std::vector<double> held;
+  const auto deliver = [&] {
+    std::vector<engine::Posting> postings;
+    postings.emplace_back(to_a_thousand(job, ids));
+    const auto first = Clock::now();
+    const auto bundled = store.commit(epoch, {}, {}, postings).bundled;
     double longest = seconds_since(first);
     for (auto begin = Clock::now(); bundled && store.open_bundle(epoch, *bundled);
          begin = Clock::now()) {
       longest = std::max(longest, seconds_since(begin));
     }
-    if (!is_floor) totals.push_back(seconds_since(first) * 1e6);
-    return longest * 1e6;
+    held.push_back(longest * 1e6);
+    return seconds_since(first) * 1e6;
   };
-  const Figure held =
-      in_turns({.name = "a message to 1,000 subscribers", .unit = "us"}, 15, commit);
-  return {held, {.name = "all its transactions", .value = at_percent(totals, 50), .unit = "us"}};
+  const Figure all =
+      in_turns({.name = "all its transactions", .unit = "us"}, 15,
+               [&](std::size_t, bool is_floor) { return is_floor ? accept() : deliver(); });
+  return {{.name = "a message to 1,000 subscribers", .value = at_percent(held, 50), .unit = "us"},
+          all};
 }
 
 }  // namespace
@@ -166,7 +174,7 @@ std::vector<Figure> measure_letters(const Plan& plan, void (*say)(const std::str
   };
   if (plan.wants("messages")) {
     say("messages: " + std::to_string(plan.letters) + " to sagas, twice");
-    const double floor = measure_least_writes(plan.folder / "floor", plan.letters);
+    const MessageRates floor = measure_least_writes(plan.folder / "floor", plan.letters);
     if (!plan.in_process) add(letters(plan, false, floor));
     add(letters(plan, true, floor));
     add(to_many_subscribers(plan));

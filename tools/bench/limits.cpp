@@ -47,14 +47,9 @@ struct DrainedState {
     preload(state, chain_of_noops(), plan.jobs);
     succeeded += plan.jobs;
     const MeasuredDaemon daemon = daemon_in(plan, state);
-    SocketClient client(daemon.socket());
-    const std::size_t left = succeeded - count_of(client, "succeeded");
-    if (left == 0) throw std::runtime_error("all was drained at once: give more");
-    const auto begin = Clock::now();
-    wait_until_succeeded(client, succeeded);
-    const double seconds = seconds_since(begin);
+    const double rate = rate_until(daemon.socket(), "succeeded", succeeded);
     resident_bytes_max = std::max(resident_bytes_max, daemon.resident_bytes_max());
-    return static_cast<double>(left) / seconds;
+    return rate;
   }
 };
 
@@ -157,12 +152,13 @@ double seconds_to_fire(const Plan& plan) {
   return std::chrono::duration<double>(system_clock::now() - instant).count();
 }
 
-/// The floor is the time to submit twice as many jobs in batches.
+/// The floor is the time to submit as many jobs in batches.
 Figure schedules_due_together(const Plan& plan) {
   const double firing = seconds_to_fire(plan);
   const MeasuredDaemon daemon = daemon_in(plan, fresh_state(plan.folder, "schedules-floor"));
+  const std::size_t requests = (plan.schedules + 99) / 100;
   const double submitting =
-      submit_all(daemon.socket(), {.requests = 2 * plan.schedules / 100, .together = 100});
+      submit_all(daemon.socket(), {.requests = requests, .together = plan.schedules / requests});
   return {.name = "schedules due in one second",
           .value = firing * 1e3,
           .unit = "ms",
@@ -170,9 +166,8 @@ Figure schedules_due_together(const Plan& plan) {
           .ratio = firing / submitting};
 }
 
-/// From the submit until it has succeeded; the floor is the duration of one call of the backlog.
+/// From the submit until it has succeeded. Each call of the backlog takes 500 ms.
 Figure wait_of_another_tenant(const Plan& plan) {
-  constexpr double call_ms = 500;
   constexpr std::string_view slow_job =
       R"({"name":"slow","steps":[{"id":"a","step":"demo.sleep","args":{"milliseconds":500}}]})";
   constexpr std::string_view own_job = R"({"name":"own","steps":[{"id":"a","step":"demo.noop"}]})";
@@ -187,11 +182,7 @@ Figure wait_of_another_tenant(const Plan& plan) {
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
   const double waited = seconds_since(begin) * 1e3;
-  return {.name = "job behind another tenant's backlog",
-          .value = waited,
-          .unit = "ms",
-          .floor = call_ms,
-          .ratio = waited / call_ms};
+  return {.name = "job behind another tenant's backlog", .value = waited, .unit = "ms"};
 }
 
 }  // namespace

@@ -35,10 +35,10 @@ class Workplace {
 void say(const std::string& text) { std::cerr << "  " << text << '\n'; }
 
 void print_table(const std::vector<Figure>& figures) {
-  std::printf("%-36s %12s %-7s %12s %7s %10s %10s\n", "", "value", "", "floor", "ratio",
+  std::printf("%-40s %12s %-7s %12s %7s %10s %10s\n", "", "value", "", "floor", "ratio",
               "CPU us/job", "bytes/job");
   for (const Figure& figure : figures) {
-    std::printf("%-36s %12.1f %-7s", figure.name.c_str(), figure.value, figure.unit.c_str());
+    std::printf("%-40s %12.1f %-7s", figure.name.c_str(), figure.value, figure.unit.c_str());
     const auto cell = [](int width, int digits, double value) {
       if (value == 0) {
         std::printf(" %*s", width, "");

@@ -22,8 +22,6 @@
 namespace stepd::bench {
 namespace {
 
-constexpr std::size_t lines_together = 100;
-
 double bytes_in(const std::filesystem::path& state) {
   double bytes = 0;
   for (const char* file : {"", "-wal"}) {
@@ -48,46 +46,57 @@ Figure drain(const Plan& plan, bool in_process) {
   Figure figure{.name = name, .unit = "jobs/s"};
   {
     const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, in_process});
-    SocketClient client(daemon.socket());
-    // Starting is not draining; it is measured apart.
-    const std::size_t done_before = count_of(client, "succeeded");
-    if (done_before == plan.jobs) throw std::runtime_error("all was drained at once: give more");
-    const auto begin = Clock::now();
-    wait_until_succeeded(client, plan.jobs);
-    figure.value = static_cast<double>(plan.jobs - done_before) / seconds_since(begin);
+    figure.value = rate_until(daemon.socket(), "succeeded", plan.jobs);
     figure.cpu_microseconds_per_job = daemon.cpu_seconds() / static_cast<double>(plan.jobs) * 1e6;
   }
   figure.bytes_per_job = bytes_in(state) / static_cast<double>(plan.jobs);
   return figure;
 }
 
-/// Sends from several connections at once; jobs a second until the last one is acknowledged.
-Figure submit(const Plan& plan, std::size_t together,
-              std::size_t connections = submit_connections) {
-  const std::filesystem::path state = fresh_state(
-      plan.folder, "submit-" + std::to_string(together) + "-" + std::to_string(connections));
-  const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
-  const std::size_t jobs = together == 1 ? plan.jobs / 2 : plan.jobs;
-  const std::size_t requests = jobs / together;
-  const double seconds = submit_all(
-      daemon.socket(), {.requests = requests, .together = together, .connections = connections});
-  Figure figure{.name = together == 1 ? "submit" : "submit in batches of 100",
-                .value = static_cast<double>(requests * together) / seconds,
-                .unit = "jobs/s"};
+/// Sends from several connections at once. The first figure ends with the last acknowledgement and
+/// has no floor, because an unknown part of the jobs has run by then. The second ends when the last
+/// job has succeeded.
+std::vector<Figure> submit(const Plan& plan, const std::string& name, Submits submits) {
+  submits.requests = submits.together == 1 ? plan.jobs / 2 : plan.jobs / submits.together;
+  const std::size_t jobs = submits.requests * submits.together;
+  if (jobs == 0) throw std::runtime_error("too few jobs for " + name + ": raise --jobs");
+  const Floor floor = measure_floor(
+      plan.folder / "floor",
+      {.jobs = jobs, .accepted_together_max = submits.connections * submits.together});
+  std::filesystem::remove_all(plan.folder / "submit");
+  const MeasuredDaemon daemon(
+      {plan.stepd, fresh_state(plan.folder, "submit"), plan.plugins, plan.in_process});
+  const auto count = static_cast<double>(jobs);
+  const auto begin = Clock::now();
+  Figure acknowledged{
+      .name = name, .value = count / submit_all(daemon.socket(), submits), .unit = "jobs/s"};
   SocketClient client(daemon.socket());
-  wait_until_succeeded(client, requests * together);
-  figure.cpu_microseconds_per_job =
-      daemon.cpu_seconds() / static_cast<double>(requests * together) * 1e6;
-  return figure;
+  wait_until_succeeded(client, jobs);
+  Figure whole{
+      .name = name + ", until done", .value = count / seconds_since(begin), .unit = "jobs/s"};
+  whole.cpu_microseconds_per_job = daemon.cpu_seconds() / count * 1e6;
+  acknowledged.cpu_microseconds_per_job = whole.cpu_microseconds_per_job;
+  return {acknowledged, beside(floor, whole)};
 }
 
-std::vector<Figure> submit_on_many_connections(const Plan& plan, const Floor& floor) {
-  const auto on = [&](std::size_t connections) {
-    Figure figure = beside(floor, submit(plan, 1, connections));
-    figure.name = "submit on " + std::to_string(connections) + " connections";
-    return figure;
+std::vector<Figure> measure_submits(const Plan& plan, void (*say)(const std::string&)) {
+  std::vector<Figure> figures;
+  const auto add = [&](const std::string& name, const Submits& submits) {
+    std::ranges::move(submit(plan, name, submits), std::back_inserter(figures));
   };
-  return {on(256), on(1000)};
+  if (plan.wants("submit")) {
+    say("submit: one job a request, then a hundred");
+    add("submit", {.together = 1});
+    add("submit in batches of 100", {.together = 100});
+    const double allowed = measure_accepting(
+        plan.folder / "floor", {.jobs = plan.jobs, .connections = submit_connections});
+    figures.push_back({.name = "submit, what the disk allows", .value = allowed, .unit = "jobs/s"});
+  }
+  if (plan.wants("connections")) {
+    add("submit on 256 connections", {.together = 1, .connections = 256});
+    add("submit on 1000 connections", {.together = 1, .connections = 1000});
+  }
+  return figures;
 }
 
 /// One job at a time: from the submit until the stream says that it has settled.
@@ -111,7 +120,7 @@ std::vector<Figure> alone(const Plan& plan, std::chrono::microseconds four_commi
   const double half = at_percent(times, 50);
   return {
       {.name = "alone, p50", .value = half, .unit = "us", .floor = floor, .ratio = half / floor},
-      {.name = "alone, p99", .value = at_percent(times, 99), .unit = "us", .floor = floor}};
+      {.name = "alone, p99", .value = at_percent(times, 99), .unit = "us"}};
 }
 
 std::vector<Figure> at_rest(const Plan& plan) {
@@ -130,23 +139,17 @@ std::vector<Figure> at_rest(const Plan& plan) {
 
 /// Queued jobs must cost neither memory nor time: the first of them run as fast as if they were
 /// few.
-std::vector<Figure> behind_a_backlog(const Plan& plan, const Floor& floor) {
+std::vector<Figure> behind_a_backlog(const Plan& plan) {
+  const std::size_t first_jobs = std::min((plan.jobs + 1) / 2, plan.backlog);
+  const Floor floor =
+      measure_floor(plan.folder / "floor", {.jobs = first_jobs, .queued = plan.backlog});
   const std::filesystem::path state = fresh_state(plan.folder, "backlog");
   preload(state, chain_of_noops(), plan.backlog);
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
   SocketClient client(daemon.socket());
-  const std::size_t done_before = count_of(client, "succeeded");
-  const std::size_t enough = std::min(done_before + plan.jobs / 2, plan.backlog);
-  if (done_before >= enough) throw std::runtime_error("the backlog is done at once: give more");
-  const auto begin = Clock::now();
-  wait_until_succeeded(client, enough);
-  const auto done = static_cast<double>(count_of(client, "succeeded") - done_before);
-  const double rate = done / seconds_since(begin);
-  return {{.name = "first jobs of a large backlog",
-           .value = rate,
-           .unit = "jobs/s",
-           .floor = floor.jobs_per_second,
-           .ratio = rate / floor.jobs_per_second},
+  const std::size_t enough = std::min(count_of(client, "succeeded") + first_jobs, plan.backlog);
+  const double rate = rate_until(daemon.socket(), "succeeded", enough);
+  return {beside(floor, {.name = "first jobs of a large backlog", .value = rate, .unit = "jobs/s"}),
           {.name = "resident with it, at most",
            .value = daemon.resident_bytes_max() / 1e6,
            .unit = "MB"}};
@@ -186,13 +189,14 @@ std::vector<Figure> measure(const Plan& plan, void (*say)(const std::string&)) {
   };
   say("floor: a bare SQLite doing the same job");
   const std::filesystem::path floors = plan.folder / "floor";
-  Floor floor = measure_floor(floors, {.jobs = plan.jobs});
+  const FloorWork queued{.jobs = plan.jobs, .queued = plan.jobs};
+  Floor floor = measure_floor(floors, queued);
   if (plan.wants("drain")) {
     say("drain: " + std::to_string(plan.jobs) + " accepted jobs of three steps");
     std::vector<Figure> drained;
     if (!plan.in_process) drained.push_back(drain(plan, false));
     drained.push_back(drain(plan, true));
-    const Floor after = measure_floor(floors / "after", {.jobs = plan.jobs});
+    const Floor after = measure_floor(floors, queued);
     floor.jobs_per_second = (floor.jobs_per_second + after.jobs_per_second) / 2;
     for (const Figure& figure : drained) add({beside(floor, figure)});
   }
@@ -209,14 +213,7 @@ std::vector<Figure> measure(const Plan& plan, void (*say)(const std::string&)) {
     say("plugins: starts with " + std::to_string(plan.copies) + " of them");
     add(measure_starts(plan));
   }
-  if (plan.wants("submit")) {
-    say("submit: one job a request, then a hundred");
-    add({beside(floor, submit(plan, 1)), beside(floor, submit(plan, lines_together))});
-    const double allowed =
-        measure_accepting(floors, {.jobs = plan.jobs, .connections = submit_connections});
-    add({{.name = "submit, what the disk allows", .value = allowed, .unit = "jobs/s"}});
-  }
-  if (plan.wants("connections")) add(submit_on_many_connections(plan, floor));
+  add(measure_submits(plan, say));
   if (plan.wants("alone")) {
     say("alone: one job at a time");
     add(alone(plan, measure_four_commits(floors, plan.alone)));
@@ -227,7 +224,7 @@ std::vector<Figure> measure(const Plan& plan, void (*say)(const std::string&)) {
   }
   if (plan.wants("backlog")) {
     say("backlog: " + std::to_string(plan.backlog) + " queued jobs");
-    add(behind_a_backlog(plan, floor));
+    add(behind_a_backlog(plan));
   }
   if (plan.wants("restart")) {
     say("start after a kill amid " + std::to_string(plan.unsettled) + " unsettled jobs");

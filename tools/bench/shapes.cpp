@@ -22,10 +22,6 @@ StepDefinition step_of(std::string id, std::string type, const std::string& args
           .snapshot = engine::StepTypeSnapshot{}};
 }
 
-std::filesystem::path floor_of(const Plan& plan, const std::string& shape) {
-  return plan.folder / ("floor-" + shape);
-}
-
 Figure beside(Figure figure, const Floor& floor) {
   figure.floor = floor.jobs_per_second;
   figure.ratio = figure.value / figure.floor;
@@ -40,11 +36,7 @@ Figure drained(const Plan& plan, const std::string& name, const JobDefinition& j
   preload(state, job, jobs);
   Figure figure{.name = name, .unit = "jobs/s"};
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
-  SocketClient client(daemon.socket());
-  const std::size_t done_before = count_of(client, "succeeded");
-  const auto begin = Clock::now();
-  wait_until_succeeded(client, jobs);
-  figure.value = static_cast<double>(jobs - done_before) / seconds_since(begin);
+  figure.value = rate_until(daemon.socket(), "succeeded", jobs);
   figure.cpu_microseconds_per_job = daemon.cpu_seconds() / static_cast<double>(jobs) * 1e6;
   return figure;
 }
@@ -57,8 +49,9 @@ Figure side_by_side(const Plan& plan) {
   for (int step = 0; step < steps; ++step) {
     job.steps.push_back(step_of("s" + std::to_string(step), "demo.noop", "{}"));
   }
-  return beside(drained(plan, "ten steps side by side", job, jobs),
-                measure_floor(floor_of(plan, "side-by-side"), {.jobs = jobs, .rows = steps}));
+  return beside(
+      drained(plan, "ten steps side by side", job, jobs),
+      measure_floor(plan.folder / "floor", {.jobs = jobs, .rows = steps, .queued = jobs}));
 }
 
 /// The plain chain with a true condition on each step, beside the same without.
@@ -78,29 +71,27 @@ std::vector<Figure> timers(const Plan& plan) {
                               "{\"milliseconds\":" + std::to_string(wait.count() * 1000) + "}"));
   const std::filesystem::path state = fresh_state(plan.folder, "timers");
   preload(state, job, plan.timers);
-  const Floor floor = measure_floor(floor_of(plan, "timers"), {.jobs = plan.timers, .rows = 2});
+  const auto floor = [&](bool sets_timer) {
+    return measure_floor(
+        plan.folder / "floor",
+        {.jobs = plan.timers, .rows = 1, .queued = plan.timers, .sets_timer = sets_timer});
+  };
+  const Floor setting = floor(true);
+  const Floor firing = floor(false);
   Figure set{.name = "timers set", .unit = "jobs/s"};
   Figure resident{.name = "resident with the timers", .unit = "MB"};
   {
     const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
-    SocketClient client(daemon.socket());
-    const std::size_t set_before = count_of(client, "waiting");
-    const auto begin = Clock::now();
-    wait_until(client, "waiting", plan.timers);
-    set.value = static_cast<double>(plan.timers - set_before) / seconds_since(begin);
+    set.value = rate_until(daemon.socket(), "waiting", plan.timers);
     set.cpu_microseconds_per_job = daemon.cpu_seconds() / static_cast<double>(plan.timers) * 1e6;
     resident.value = daemon.resident_bytes() / 1e6;
   }
   std::this_thread::sleep_for(wait);  // until the last of them is due
   Figure fired{.name = "timers fired, all at once", .unit = "jobs/s"};
   const MeasuredDaemon daemon({plan.stepd, state, plan.plugins, plan.in_process});
-  SocketClient client(daemon.socket());
-  const std::size_t fired_before = count_of(client, "succeeded");
-  const auto begin = Clock::now();
-  wait_until_succeeded(client, plan.timers);
-  fired.value = static_cast<double>(plan.timers - fired_before) / seconds_since(begin);
+  fired.value = rate_until(daemon.socket(), "succeeded", plan.timers);
   fired.cpu_microseconds_per_job = daemon.cpu_seconds() / static_cast<double>(plan.timers) * 1e6;
-  return {beside(set, floor), resident, beside(fired, floor)};
+  return {beside(set, setting), resident, beside(fired, firing)};
 }
 
 /// The rate of the children of one job, which has `plan.subtasks` of them, and the daemon's memory.
@@ -125,7 +116,7 @@ std::vector<Figure> children_of(const Plan& plan, const std::string& name, const
 /// One distributed task whose subtasks do nothing; a subtask is a job of one step. Then a loop of
 /// that size, with as many in flight.
 std::vector<Figure> subtasks(const Plan& plan) {
-  const Floor floor = measure_floor(floor_of(plan, "subtasks"), {.jobs = plan.subtasks, .rows = 1});
+  const Floor floor = measure_floor(plan.folder / "floor", {.jobs = plan.subtasks, .rows = 1});
   std::vector<Figure> figures = children_of(
       plan, "subtasks of one task",
       R"({"name":"task","steps":[{"id":"split","step":"demo.split","args":{"subtasks":)" +

@@ -1,7 +1,9 @@
 #include "tools/bench/starts.hpp"
 
+#include <fcntl.h>
 #include <spawn.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <array>
 #include <cstdio>
@@ -50,14 +52,18 @@ std::vector<fs::path> copy_plugins(const Plan& plan, const fs::path& folder) {
   return copies;
 }
 
-pid_t load(const Plan& plan, const fs::path& file) {
+pid_t load(const Plan& plan, const fs::path& file, int output) {
   std::string program = plan.loader.string();
   std::string path = file.string();
   const std::array<char*, 3> words{program.data(), path.data(), nullptr};
   pid_t process = 0;
-  if (::posix_spawn(&process, program.c_str(), nullptr, nullptr, words.data(), environ) != 0) {
-    throw std::runtime_error("cannot start " + program);
-  }
+  posix_spawn_file_actions_t actions;
+  ::posix_spawn_file_actions_init(&actions);
+  ::posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
+  const int code =
+      ::posix_spawn(&process, program.c_str(), &actions, nullptr, words.data(), environ);
+  ::posix_spawn_file_actions_destroy(&actions);
+  if (code != 0) throw std::runtime_error("cannot start " + program);
   return process;
 }
 
@@ -77,16 +83,22 @@ double seconds_to_start(const Plan& plan, const MeasuredDaemon::Place& place) {
 }  // namespace
 
 double seconds_to_load(const Plan& plan, const std::vector<fs::path>& files) {
+  std::array<int, 2> ends{};
+  if (::pipe2(ends.data(), O_CLOEXEC) != 0) throw std::runtime_error("cannot create a pipe");
   const auto begin = Clock::now();
   std::vector<pid_t> processes;
-  for (const fs::path& file : files) processes.push_back(load(plan, file));
-  bool all_well = true;
+  for (const fs::path& file : files) processes.push_back(load(plan, file, ends[1]));
+  ::close(ends[1]);
+  char unused = 0;
+  bool all_well = ::read(ends[0], &unused, 1) == 0;
+  const double seconds = seconds_since(begin);
+  ::close(ends[0]);
   for (const pid_t process : processes) {
     int status = 0;
     all_well = ::waitpid(process, &status, 0) == process && status == 0 && all_well;
   }
   if (!all_well) throw std::runtime_error("cannot load a plugin with " + plan.loader.string());
-  return seconds_since(begin);
+  return seconds;
 }
 
 std::vector<Figure> measure_starts(const Plan& plan) {

@@ -8,7 +8,7 @@
 namespace stepd::bench {
 
 /// How long bare processes take that load one of these files each, all at once, from the start of
-/// the first to the end of the last: the floor of starting plugins.
+/// the first until the last has loaded its file: the floor of starting plugins.
 [[nodiscard]] double seconds_to_load(const Plan& plan,
                                      const std::vector<std::filesystem::path>& files);
 

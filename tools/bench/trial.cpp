@@ -14,7 +14,7 @@
 namespace stepd::bench {
 namespace {
 
-constexpr std::chrono::milliseconds between_looks(20);
+constexpr std::chrono::milliseconds between_looks(10);
 
 }  // namespace
 
@@ -118,6 +118,15 @@ void wait_until(SocketClient& client, std::string_view state, std::size_t jobs) 
     }
     std::this_thread::sleep_for(between_looks);
   }
+}
+
+double rate_until(const std::filesystem::path& socket, std::string_view state, std::size_t jobs) {
+  SocketClient client(socket);
+  const std::size_t before = count_of(client, state);
+  if (before >= jobs) throw std::runtime_error("the jobs were done during startup: use more jobs");
+  const auto begin = Clock::now();
+  wait_until(client, state, jobs);
+  return static_cast<double>(jobs - before) / seconds_since(begin);
 }
 
 }  // namespace stepd::bench

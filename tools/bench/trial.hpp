@@ -55,4 +55,9 @@ inline void wait_until_succeeded(SocketClient& client, std::size_t jobs) {
   wait_until(client, "succeeded", jobs);
 }
 
+/// Returns the jobs a second that reach the state from now until `jobs` are in it, which excludes
+/// the daemon's startup. Throws if that many are in it already.
+[[nodiscard]] double rate_until(const std::filesystem::path& socket, std::string_view state,
+                                std::size_t jobs);
+
 }  // namespace stepd::bench
