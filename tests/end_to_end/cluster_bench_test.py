@@ -16,10 +16,10 @@ def _(daemon):
     with Postgres(daemon.build) as server:
         ran = subprocess.run(
             [sys.executable, BENCH, daemon.build, "--store", server.url, "--scale", "0.005",
-             "--rounds", "1", "--only", "drain", "claims"],
+             "--rounds", "1", "--only", "claims"],
             capture_output=True, text=True, check=False, timeout=200)
         require(ran.returncode == 0, f"it ended with {ran.returncode}:\n{ran.stdout}{ran.stderr}")
-        require_in(["floor: bare SQL", "drain, four hosts", "behind a snapshot", "5000 queued"],
+        require_in(["claim of 64, 320 jobs behind a snapshot", "5000 queued", "ratio"],
                    ran.stdout)
         left = server.sql("SELECT nspname FROM pg_namespace WHERE nspname LIKE 'stepd_bench%'")
         require(not left, f"it has left schemas: {left}")

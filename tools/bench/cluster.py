@@ -19,16 +19,26 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from daemon import Daemon, Trouble, wait_for  # noqa: E402
+from figures import Figure, print_figures  # noqa: E402
 from private_postgres import PrivatePostgres, postgres_program  # noqa: E402
 
 LEASE = 6
 BATCH = 256
+DRAIN_JOBS = 20_000
+CLAIM_ROUNDS = 1000
+CLAIM_BACKLOG = 1_000_000
 NOOP = {"name": "bench", "args": {"note": "n" * 100},
         "steps": [{"id": name, "step": "demo.noop"} for name in "abc"]}
 LOG_ROW = """INSERT INTO commit_log (number, ordinal, epoch, server, job_counts, last_number,
     highest_id, definitions_revision, settings_revision, news)
   SELECT number + 1, ordinal + 1, epoch, server, job_counts, last_number, highest_id,
     definitions_revision, settings_revision, '' FROM commit_log ORDER BY number DESC LIMIT 1"""
+# The lock and the planner's settings are those of the daemon's transactions (storage/postgres).
+LOCK_KEY = "(1937007984, oid::integer) FROM pg_namespace WHERE nspname = current_schema()"
+SETTINGS = """SET jit = off; SET enable_seqscan = off; SET enable_bitmapscan = off;
+  SET enable_hashjoin = off; SET enable_mergejoin = off; SET max_parallel_workers_per_gather = 0;
+"""
+NOW = "SELECT extract(epoch FROM clock_timestamp());\n"
 
 
 @dataclass(frozen=True)
@@ -41,14 +51,6 @@ class Bench:
 
     def scaled(self, count: int) -> int:
         return max(1, round(count * self.scale))
-
-
-def tell(name: str, values: Sequence[float], unit: str, baseline: float | None = None) -> float:
-    value = statistics.median(values)
-    ratio = "" if baseline is None else f"  ratio {value / baseline:.2f}"
-    print(f"{name:46} {value:10.2f} {unit:6} ({min(values):.2f} to {max(values):.2f}){ratio}",
-          flush=True)
-    return value
 
 
 def psql(url: str) -> list[str]:
@@ -64,6 +66,18 @@ def run(command: Sequence[object], given: str = "") -> str:
 
 
 @contextlib.contextmanager
+def session(url: str, statements: str) -> Iterator[None]:
+    """Runs the statements, and keeps their session open within the block."""
+    with subprocess.Popen(psql(url), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          text=True) as process:
+        assert process.stdin and process.stdout
+        print(f"{statements}; SELECT 'done';", file=process.stdin, flush=True)
+        if "done\n" not in process.stdout:
+            raise Trouble(f"psql could not run: {statements}")
+        yield
+
+
+@contextlib.contextmanager
 def empty_store(bench: Bench) -> Iterator[str]:
     """The URL of a new schema, which is dropped afterwards."""
     schema = f"stepd_bench_{secrets.token_hex(4)}"
@@ -72,6 +86,10 @@ def empty_store(bench: Bench) -> Iterator[str]:
         yield f"{bench.url}{'&' if '?' in bench.url else '?'}options=-csearch_path%3D{schema}"
     finally:
         run(psql(bench.url), f"DROP SCHEMA {schema} CASCADE")
+
+
+def heartbeats(url: str) -> list[int]:
+    return [int(beat) for beat in run(psql(url), "SELECT beat FROM host ORDER BY epoch").split()]
 
 
 @contextlib.contextmanager
@@ -87,8 +105,11 @@ def draining_hosts(bench: Bench, url: str, count: int, workers: int = 64) -> Ite
             hosts.append(Daemon(bench.build, place, ["--config", place / "stepd.toml"],
                                 bench.folder / "plugins"))
             hosts[-1].start()
-            hosts[-1].stepctl("host", "drain", f"host{number}")
-        time.sleep(1)  # a host learns of it from its next heartbeat
+        run(psql(url), "UPDATE host SET draining = true")
+        # A host learns of it from its next heartbeat, and has acted on it by the one after.
+        before = heartbeats(url)
+        wait_for("the hosts drain", interval=0.1,
+                 fact=lambda: all(now >= then + 2 for now, then in zip(heartbeats(url), before)))
         yield hosts
     finally:
         for host in hosts:
@@ -97,11 +118,22 @@ def draining_hosts(bench: Bench, url: str, count: int, workers: int = 64) -> Ite
 
 def submit(host: Daemon, job: object, count: int) -> None:
     line = json.dumps(job) + "\n"
-    for done in range(0, count, 5000):
-        status, text = host.ask("POST", "/v1/jobs:batch", line * min(5000, count - done),
-                                "application/x-ndjson")
-        if status != 200:
-            raise Trouble(f"a submit was answered with {status}: {text[:300]}")
+    for left in range(count, 0, -1000):
+        batch = min(left, 1000)
+        status, text = host.ask("POST", "/v1/jobs:batch", line * batch, "application/x-ndjson")
+        if text.count('"status":201') != batch:
+            raise Trouble(f"a submit was answered with {status}: {text[:500]}")
+
+
+def wait_until_done(host: Daemon, succeeded: int) -> None:
+    """Waits until no job is open, since the count of successes may include child jobs."""
+    def is_done() -> bool:
+        jobs = host.get("/v1/status")["jobs"]
+        if jobs.keys() - {"queued", "running", "waiting", "succeeded"}:
+            raise Trouble(f"some jobs do not succeed: {jobs}\n{host.last_words()}")
+        return bool(sum(jobs.values()) == jobs.get("succeeded", 0) >= succeeded)
+
+    wait_for("all jobs succeed", is_done, patience=300)
 
 
 def resume(host: Daemon, number: int) -> None:
@@ -113,20 +145,16 @@ def sleeper(milliseconds: int) -> object:
 
 
 def drain_rate(bench: Bench, count: int, job: object, jobs: int, workers: int = 64) -> float:
-    """Jobs a second. The clock starts with the first finished job after all hosts have resumed."""
+    """Jobs a second, from the moment when the hosts may claim until the last job has succeeded."""
     with empty_store(bench) as url, draining_hosts(bench, url, count, workers) as hosts:
         submit(hosts[0], job, jobs)
-        run(psql(url), "UPDATE host SET draining = false")  # all at once
-        resumed = time.monotonic()
-        start = (resumed, 0)
-        while (done := hosts[0].get("/v1/status")["jobs"].get("succeeded", 0)) < jobs:
-            # Each host learns of it within half a second.
-            if start[1] == 0 or (time.monotonic() < resumed + 0.6 and done < jobs // 2):
-                start = (time.monotonic(), done)
-            if time.monotonic() > resumed + 300:
-                raise Trouble(f"{done} of {jobs} jobs succeeded:\n{hosts[0].last_words()}")
-            time.sleep(0.02)
-        return float((jobs - start[1]) / (time.monotonic() - start[0]))
+        # Each host notices within half a second that it may run jobs. The store's lock holds back
+        # their claims until then, so that all start together.
+        with session(url, f"SELECT pg_advisory_lock{LOCK_KEY}; UPDATE host SET draining = false"):
+            time.sleep(0.6)
+            began = time.monotonic()
+        wait_until_done(hosts[0], jobs)
+        return jobs / (time.monotonic() - began)
 
 
 def bare_batch(ids: Sequence[str]) -> str:
@@ -138,7 +166,7 @@ def bare_batch(ids: Sequence[str]) -> str:
                     f" WHERE id = ANY({array})")
     claim = [f"UPDATE job SET holder = 1 WHERE id = ANY({array}) RETURNING id, name",
              f"SELECT * FROM journal WHERE job = ANY({array})"]
-    lock = "SELECT pg_advisory_xact_lock('commit_log'::regclass::oid::bigint)"
+    lock = f"SELECT pg_advisory_xact_lock{LOCK_KEY}"
     return "".join("\\; ".join(["BEGIN", lock, *statements, LOG_ROW, "COMMIT;\n"])
                    for statements in [claim, *rows])
 
@@ -150,27 +178,26 @@ def bare_rate(bench: Bench, jobs: int) -> float:
             submit(hosts[0], NOOP, jobs)
         ids = run(psql(url), "SELECT id FROM job ORDER BY id").split()
         script = "".join(bare_batch(ids[at:at + BATCH]) for at in range(0, jobs, BATCH))
-        began = time.monotonic()
-        run([*psql(url), "-o", os.devnull], "SET enable_seqscan = off;\n" + script)
-        return jobs / (time.monotonic() - began)
+        times = run(psql(url), f"{SETTINGS}{NOW}\\o {os.devnull}\n{script}\\o\n{NOW}")
+        began, ended = map(float, times.split())
+        return jobs / (ended - began)
 
 
-def drain(bench: Bench) -> None:
-    jobs = bench.scaled(20_000)
-    rounds = [(bare_rate(bench, jobs), drain_rate(bench, 1, NOOP, jobs),
-               drain_rate(bench, 4, NOOP, jobs)) for _ in range(bench.rounds)]
-    floor = tell("floor: bare SQL", [each[0] for each in rounds], "jobs/s")
-    one = tell("drain, one host, of the floor", [each[1] for each in rounds], "jobs/s", floor)
-    tell("drain, four hosts, of one", [each[2] for each in rounds], "jobs/s", one)
+def drain(bench: Bench) -> Iterator[Figure]:
+    jobs = bench.scaled(DRAIN_JOBS)
+    for _ in range(bench.rounds):
+        floor, one = bare_rate(bench, jobs), drain_rate(bench, 1, NOOP, jobs)
+        yield Figure("drain, one host", one, "jobs/s", floor)
+        yield Figure("drain, four hosts", drain_rate(bench, 4, NOOP, jobs), "jobs/s", one)
 
 
-def waits(bench: Bench) -> None:
+def waits(bench: Bench) -> Iterator[Figure]:
     for workers in (16, 64):
-        jobs = bench.scaled(40 * workers)
-        one = tell(f"100 ms steps, {workers} workers, one host",
-                   [drain_rate(bench, 1, sleeper(100), jobs, workers)], "jobs/s")
-        tell(f"100 ms steps, {workers} workers, four hosts, of one",
-             [drain_rate(bench, 4, sleeper(100), 4 * jobs, workers)], "jobs/s", one)
+        # Each worker makes the same number of calls, so both runs last equally long at best.
+        jobs = workers * bench.scaled(40)
+        one, four = (drain_rate(bench, hosts, sleeper(100), hosts * jobs, workers)
+                     for hosts in (1, 4))
+        yield Figure(f"100 ms steps, {workers} workers, four hosts", four, "jobs/s", one)
 
 
 def failover_time(bench: Bench) -> float:
@@ -189,37 +216,26 @@ def failover_time(bench: Bench) -> float:
         return time.monotonic() - killed
 
 
-def failover(bench: Bench) -> None:
-    tell(f"a killed host's jobs continue, lease {LEASE} s",
-         [failover_time(bench) for _ in range(bench.rounds)], "s")
+def failover(bench: Bench) -> Iterator[Figure]:
+    for _ in range(bench.rounds):
+        yield Figure("a killed host's jobs continue", failover_time(bench), "s")
 
 
-@contextlib.contextmanager
-def long_transaction(url: str) -> Iterator[None]:
-    """Its snapshot keeps vacuum from removing any row, as that of pg_dump does."""
-    with subprocess.Popen(psql(url), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                          text=True) as session:
-        assert session.stdin and session.stdout
-        print("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1;", file=session.stdin, flush=True)
-        if not session.stdout.readline():
-            raise Trouble("psql has not begun the long transaction")
-        yield
-
-
-def claim_times(bench: Bench, queued: int, rounds: int) -> list[float]:
-    """Of the last 200 rounds."""
+def claim_time(bench: Bench, queued: int, rounds: int) -> float:
+    """The median of the last 200 rounds, in milliseconds."""
     with empty_store(bench) as url:
         lines = run([bench.build / "bin/stepd-bench-claims", url, queued, rounds]).split()
-        return [float(line) for line in lines[-200:]]
+        return statistics.median(float(line) for line in lines[-200:])
 
 
-def claims(bench: Bench) -> None:
-    rounds, queued = bench.scaled(1000), bench.scaled(1_000_000)
-    few = tell("claim of 64, no others queued", claim_times(bench, 0, rounds), "ms")
-    with long_transaction(bench.url):
-        tell(f"claim of 64, {64 * rounds} jobs behind a snapshot", claim_times(bench, 0, rounds),
-             "ms", few)
-    tell(f"claim of 64, {queued} queued", claim_times(bench, queued, rounds), "ms", few)
+def claims(bench: Bench) -> Iterator[Figure]:
+    rounds, queued = bench.scaled(CLAIM_ROUNDS), bench.scaled(CLAIM_BACKLOG)
+    few = claim_time(bench, 0, rounds)
+    # The snapshot keeps vacuum from removing any row, as that of pg_dump does.
+    with session(bench.url, "BEGIN ISOLATION LEVEL REPEATABLE READ"):
+        behind = claim_time(bench, 0, rounds)
+    yield Figure(f"claim of 64, {64 * rounds} jobs behind a snapshot", behind, "ms", few)
+    yield Figure(f"claim of 64, {queued} queued", claim_time(bench, queued, rounds), "ms", few)
 
 
 SCENARIOS = {"drain": drain, "waits": waits, "failover": failover, "claims": claims}
@@ -237,6 +253,22 @@ def private_server() -> Iterator[str]:
             server.stop(crash=True)
 
 
+@contextlib.contextmanager
+def folder_with_plugins(build: Path, *plugins: str) -> Iterator[Path]:
+    """A temporary folder with copies of these plugins in its subfolder `plugins`."""
+    with tempfile.TemporaryDirectory(prefix="stepd-bench-") as folder:
+        (Path(folder) / "plugins").mkdir()
+        for plugin in plugins:
+            shutil.copy(build / f"plugins/{plugin}.so", Path(folder) / "plugins")
+        yield Path(folder)
+
+
+def require_built(build: Path, *files: str) -> None:
+    for file in ("bin/stepd", "plugins/demo.so", *files):
+        if not (build / file).exists():
+            raise Trouble(f"{build / file} does not exist; build it first")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=Path, help="a build folder, such as build/release")
@@ -248,16 +280,13 @@ def main() -> None:
     asked = parser.parse_args()
     if asked.scale <= 0 or asked.rounds < 1:
         parser.error("--scale and --rounds must be above 0")
-    for file in ("bin/stepd", "bin/stepd-bench-claims", "plugins/demo.so"):
-        if not (asked.build / file).exists():
-            parser.error(f"{asked.build / file} does not exist; build it first")
+    require_built(asked.build, "bin/stepctl", "bin/stepd-bench-claims")
     with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="stepd-bench-")))
-        (folder / "plugins").mkdir()
-        shutil.copy(asked.build / "plugins/demo.so", folder / "plugins")
+        folder = stack.enter_context(folder_with_plugins(asked.build, "demo"))
         url = asked.store or stack.enter_context(private_server())
+        bench = Bench(asked.build.resolve(), folder, url, asked.scale, asked.rounds)
         for name in asked.only:
-            SCENARIOS[name](Bench(asked.build.resolve(), folder, url, asked.scale, asked.rounds))
+            print_figures(SCENARIOS[name](bench))
 
 
 if __name__ == "__main__":
