@@ -35,9 +35,9 @@ PLACES = {PAGE: {"run", "workload-sizes", *TABLES},
           **{readme: {"cores", "processor", *HEADLINES} for readme in READMES}}
 
 # Each option of stepd-bench has its default here, and the least size at which it still measures.
-SIZES = {"jobs": (30_000, 5000), "alone": (200, 3), "calls": (10_000, 200),
-         "subtasks": (20_000, 500), "letters": (20_000, 500), "backlog": (200_000, 2000),
-         "sagas": (200_000, 2000), "orders": (2000, 80), "prepared": (20_000, 800),
+SIZES = {"jobs": (24_000, 5000), "alone": (200, 3), "calls": (10_000, 200),
+         "subtasks": (20_000, 500), "letters": (20_000, 500), "backlog": (100_000, 2000),
+         "sagas": (100_000, 2000), "orders": (2000, 80), "prepared": (20_000, 800),
          "schedules": (5000, 50)}
 REPEATED = ("drain", "submit", "connections", "alone", "calls", "conditions", "subtasks",
             "messages")
