@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <limits>
 #include <tuple>
 
 #include "host/model/assertion.hpp"
@@ -99,10 +100,10 @@ void Permits::update(const Permit& permit, const PermitUpdate& update, engine::T
   }
   const bool is_use = update.kind == PermitUpdate::Kind::use;
   for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel& numbers) {
+    if (update.is_forced) recount_holders(semaphore);
     if (is_use) assert_may_use(semaphore.counts, numbers, permit);
     if (is_use && !permit.first) charge_rate(semaphore, numbers, now);
     if (is_use || permit.state != PermitState::used) return;
-    if (update.is_forced) semaphore.counts.used = std::max<std::int64_t>(semaphore.counts.used, 1);
     assert_that(semaphore.counts.used > 0, permit.job,
                 "a semaphore counts each permit that is in use");
     note_call_end(semaphore, numbers, update, now);
@@ -110,6 +111,14 @@ void Permits::update(const Permit& permit, const PermitUpdate& update, engine::T
     if (is_refunded) semaphore.full_at -= numbers.interval;
   });
   is_use ? change(permit, in_state(permit, PermitState::used)) : remove(permit);
+}
+
+void Permits::recount_holders(Semaphore& semaphore) {
+  write_new_permits();
+  const std::vector<Permit> holders =
+      rows_.holders(semaphore.name, std::numeric_limits<std::int32_t>::max());
+  semaphore.counts.used = std::ranges::count(holders, PermitState::used, &Permit::state);
+  semaphore.counts.granted = std::ssize(holders) - semaphore.counts.used;
 }
 
 void Permits::remove(const Permit& permit) {

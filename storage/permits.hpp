@@ -57,6 +57,8 @@ class Permits {
   [[nodiscard]] bool drops(const engine::PermitRequest& asked);
   void cancel_older(const Permit& newer, std::int64_t count);
   void update(const Permit& permit, const engine::PermitUpdate& update, engine::TimePoint now);
+  /// Repairs the counts of granted and used permits from their rows (D8).
+  void recount_holders(Semaphore& semaphore);
   void remove(const Permit& permit);
   /// Grants up to `budget` permits; how many.
   std::int64_t admit(OpenSemaphore& semaphore, std::int64_t budget);

@@ -1,7 +1,7 @@
 # Every preset declares all tests. CMakePresets.json chooses among them by these labels:
 #
 #   system        drives the real programs; most of its time is spent waiting
-#   release       runs only on the release build
+#   dev, release  runs only on that build
 #   threads       also runs under the thread sanitizer
 #   more_threads  likewise, in a long run
 #   long          runs only in a long run
@@ -13,6 +13,7 @@ add_custom_target(more_threaded_tests)
 
 # stepd_add_test_plugin(<name> <source>...): a plugin in C++ that only tests load.
 function(stepd_add_test_plugin name)
+  set(CMAKE_INTERPROCEDURAL_OPTIMIZATION OFF)
   stepd_add_plugin(${name} ${ARGN})
   stepd_use_pch(${name} plugin)
   stepd_optimise_lightly(${name})

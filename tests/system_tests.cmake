@@ -19,13 +19,15 @@ add_subdirectory(clients)
 include(crash/storms.cmake)
 include(end_to_end/cases.cmake)
 
-# The release is built whole, with every module and helper program, but without the unit tests.
+# The release is built whole, with every module and helper program, but without the unit tests
+# and the daemon with planted bugs, whose link would take minutes.
 function(stepd_add_to_release_tests folder)
   get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
   foreach(target IN LISTS targets)
     get_target_property(type ${target} TYPE)
     get_target_property(is_excluded ${target} EXCLUDE_FROM_ALL)
-    if(type MATCHES "EXECUTABLE|MODULE" AND NOT is_excluded AND NOT target MATCHES "_tests?$")
+    if(type MATCHES "EXECUTABLE|MODULE" AND NOT is_excluded
+        AND NOT target MATCHES "_tests?$|^stepd-planted$")
       add_dependencies(release_tests ${target})
     endif()
   endforeach()

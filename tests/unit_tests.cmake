@@ -150,7 +150,7 @@ target_compile_definitions(stepctl_test PRIVATE STEPCTL_PATH="$<TARGET_FILE:step
 add_subdirectory(planted)
 add_subdirectory(simulation/many EXCLUDE_FROM_ALL)
 foreach(folder simulation enumeration flow limits sagas transactions)
-  stepd_add_test(${folder} LIBRARIES stepd_planted)
+  stepd_add_test(${folder} FULL LIBRARIES stepd_planted)
 endforeach()
 add_test(NAME "long/Q2: ten thousand random stories keep every limit"
   COMMAND limits_test -w NoTests "*random stories keep*")

@@ -10,7 +10,7 @@ enum class Ended : std::uint8_t {
   in_order,
   failed,
   storage_broken,    // the process may begin anew: what is on disk is whole
-  assertion_failed,  // likewise
+  assertion_failed,  // the process may restart too (D8)
 };
 
 /// Constructs everything in dependency order, runs until it is told to end, and takes everything

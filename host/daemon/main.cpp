@@ -19,6 +19,7 @@
 #include "host/daemon/log.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/start_check.hpp"
+#include "host/daemon/suspect_file.hpp"
 #include "host/plugin/probe.hpp"
 #include "host/runtime/crash_mark.hpp"
 #include "host/workshop/workshop_main.hpp"
@@ -111,6 +112,8 @@ int run(const Run& command, int argc, char** argv) {
   if (command.check_config) return print(loaded);
 
   const auto began = std::chrono::steady_clock::now();
+  const SuspectFile suspects(loaded.config.state_dir);
+  const std::size_t suspects_before = suspects.count_jobs();
   std::string last_trouble = "the storage broke";
   std::string remedy = "look at " + place_of_store(loaded.config);
   try {
@@ -124,7 +127,7 @@ int run(const Run& command, int argc, char** argv) {
         return exit_ok;
       case Ended::assertion_failed:
         last_trouble = "an assertion failed";
-        remedy = "report the bug. The next start quarantines the job that the log names";
+        remedy = "report the bug with the lines of this log";
         break;
       case Ended::storage_broken:
         break;
@@ -138,7 +141,9 @@ int run(const Run& command, int argc, char** argv) {
     return exit_failed;
   }
   const bool was_well = std::chrono::steady_clock::now() - began > counts_as_well_after;
-  const auto restarts = was_well ? 1 : command.restarts + 1;
+  // A restart that quarantines one more job makes progress, however many jobs a bug affects.
+  const bool has_new_suspect = suspects.count_jobs() > suspects_before;
+  const auto restarts = was_well || has_new_suspect ? 1 : command.restarts + 1;
   if (restarts > restarts_max) {
     log::error("gave up: " + last_trouble + " " + std::to_string(restarts_max + 1) +
                " times in a row; " + remedy);

@@ -4,6 +4,7 @@
 #include <fstream>
 #include <optional>
 #include <random>
+#include <set>
 #include <string>
 #include <system_error>
 
@@ -18,7 +19,7 @@ std::optional<engine::Suspect> suspect_in(const std::string& line) try {
                          .failure_id = std::string(fields.at("id").as_string()),
                          .message = std::string(fields.at("message").as_string())};
 } catch (const std::exception&) {
-  return std::nullopt;  // A full disk or a power cut has left a part of the line.
+  return std::nullopt;  // A full disk or a power cut has left an incomplete line.
 }
 
 }  // namespace
@@ -30,6 +31,12 @@ std::vector<engine::Suspect> SuspectFile::read() const {
     if (auto suspect = suspect_in(line)) suspects.push_back(*std::move(suspect));
   }
   return suspects;
+}
+
+std::size_t SuspectFile::count_jobs() const {
+  std::set<engine::JobId> jobs;
+  for (const engine::Suspect& suspect : read()) jobs.insert(suspect.job);
+  return jobs.size();
 }
 
 void SuspectFile::add(const engine::FailedAssertion& failure) const {

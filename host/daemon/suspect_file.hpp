@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <filesystem>
 #include <vector>
 
@@ -15,8 +16,10 @@ class SuspectFile {
   explicit SuspectFile(const std::filesystem::path& state_dir)
       : file_(state_dir / "failed_assertions") {}
 
-  /// Lines that cannot be read are left out.
+  /// Lines that cannot be read are skipped.
   [[nodiscard]] std::vector<engine::Suspect> read() const;
+  /// The number of different jobs in the file.
+  [[nodiscard]] std::size_t count_jobs() const;
   /// Any thread. A failure to write is logged.
   void add(const engine::FailedAssertion& failure) const;
   /// At an orderly end, when the store has recorded the quarantines.

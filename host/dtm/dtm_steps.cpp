@@ -57,7 +57,7 @@ class BranchJob {
     const AfterWait cancel_and_undo = [*this, id = offered.id](
                                           const Scope& later, std::optional<engine::JobState> job) {
       if (job && job->settled) return undo(later, *job);
-      ask(later, id, engine::Verb::Kind::cancel);
+      if (!job || !job->quarantine) ask(later, id, engine::Verb::Kind::cancel);  // See D8.
       return once_settled(later, id, std::bind_front(&BranchJob::undo, *this));
     };
     return after_job(scope, wait_for(scope, offered.id), cancel_and_undo);

@@ -54,7 +54,12 @@ bool act_on_dtm_job(const Scope& scope, engine::JobId job, engine::Verb verb) {
   if (refused != nullptr && std::ranges::count(passing, refused->why) > 0) {
     refuse_for_now(scope.host, "the request is not on disk: send it again");
   }
-  return refused == nullptr;
+  if (refused == nullptr) return true;
+  const auto now = after_row(scope, job, 0);
+  if (now && now->quarantine) {
+    refuse_for_now(scope.host, "the transaction is quarantined: send the request again later");
+  }
+  return false;
 }
 
 bool discard_dtm_job(const Scope& scope, engine::JobId job) {

@@ -97,8 +97,7 @@ void Engine::State::on(JobsClaimed& event) {
   raise_fencing_token(event.fencing_token);
   const bool was_beyond = beyond_limit != 0;
   const std::size_t limit = was_beyond ? std::exchange(beyond_limit, 0) : claim_limit;
-  assert_that((was_beyond || claim_pending) && event.jobs.size() <= limit, {},
-              "a host is given only the jobs that it has claimed");
+  assert_that(event.jobs.size() <= limit, {}, "a claim returns at most the jobs that it asks for");
   const bool is_full = event.jobs.size() == limit;
   if (!was_beyond) {
     claim_pending = false;

@@ -220,8 +220,9 @@ void Engine::State::accept(Acceptance accepted) {
   const bool is_to_wait = accepted.first_check && !is_nearly_empty();
   const bool has_gate = definition.admission && !accepted.first_check;
   const bool is_for_others = draining || (settings.shares_work && room_beside_others() == 0);
-  // The store may refuse a rerun or an undo, for example of an imported job. After a failed
-  // assertion, a job that a client submits again must be on disk to be quarantined (D8).
+  // The first row of a rerun or an undo sets states that the assertions allow no decision to set,
+  // and the store may refuse the job. After a failed assertion, a job that a client submits again
+  // must be on disk to be quarantined (D8).
   const bool is_stored_first = accepted.derivation || !settings.suspects.empty();
   if (!has_room(1) || is_behind || ending || is_for_others || is_of_message || is_to_wait ||
       has_gate || is_stored_first) {
@@ -361,6 +362,7 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
     return;
   }
   const std::size_t before = active.draft().entries.size();
+  const bool was_quarantined = static_cast<bool>(active.state().quarantine);
   const bool was_prepared = is_prepared(active.state());
   const Decision decision = take(active, event.verb);
   if (was_prepared && !is_prepared(active.state())) checks.spare_one();
@@ -372,7 +374,7 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
     effects.push_back({.action = AnswerVerb{event.reply, *refused}});
   } else if (std::holds_alternative<Entries>(decision)) {
     // That it was asked is recorded in any case.
-    const bool changed = active.draft().entries.size() > before + 1;
+    const bool changed = was_quarantined || active.draft().entries.size() > before + 1;
     active.draft().effects.push_back(AnswerVerb{event.reply, Accepted{.changed = changed}});
   } else if (!active.draft().entries.empty()) {
     active.draft().effects.push_back(AnswerVerb{event.reply, Accepted{}});

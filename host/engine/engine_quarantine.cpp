@@ -39,7 +39,7 @@ void Engine::State::report_parking(const LoadedJob& loaded, std::string_view rea
                      TellTrouble{std::make_unique<StepTrouble>(std::move(trouble))}});
 }
 
-/// Damage, or a newer stepd's record: the job keeps still and is flagged; the others go on.
+/// A damaged or newer record parks its job; other jobs continue.
 void Engine::State::set_unreadable_aside(const LoadedJob& loaded) {
   if (is_settled(loaded.head.word)) return;
   changes.push_back(parking_of(loaded, now.wall));
@@ -52,7 +52,10 @@ bool Engine::State::keep_in_quarantine(const LoadedJob& loaded, JobState& job) {
     return each.job == job.id && !job.request_ids.contains(each.failure_id);
   });
   const bool is_new = suspect != settings.suspects.end();
-  if (!is_new && (!job.quarantine || is_released_by_verb(job))) return false;
+  if (!is_new && !job.quarantine) return false;
+  // A claim leaves the job to a load that follows it, which decides together with the verbs.
+  if (loading.contains(job.id)) return true;
+  if (!is_new && is_released_by_verb(job)) return false;
 
   changes.push_back(parking_of(loaded, now.wall));
   if (is_new) {

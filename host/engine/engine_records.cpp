@@ -137,7 +137,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
     return call.track.step == step && !call.track.over;
   };
   assert_that(std::ranges::none_of(calls.of(active.state().id), is_beside), active.state().id,
-              "a step has one call at a time");
+              "a step is not called while one of its calls runs");
   if (active.permits.find(step) != nullptr) active.permits.use(step);
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, fencing_token));
   if (request->deadline) request->deadline = end_of_deadline(active.state());
@@ -173,6 +173,8 @@ void Engine::State::record(ActiveJob& active) {
   const bool removed = active.draft().remove;
   JobHead head = head_of(active);
   const bool settled = active.state().settled.has_value();
+  assert_that(!settled || !has_call_alive(active.state().id), active.state().id,
+              "a job does not settle while one of its calls runs");
   const bool rests = !settled && can_be_set_aside(active);
   const bool has_row = !active.draft().entries.empty();
   const bool says_more = (has_row && settled) || rests || needs_to_be_seen(active, head);

@@ -94,7 +94,7 @@ struct PermitUpdate {
   std::int64_t ticket = 0;
   CallHealth health = CallHealth::unknown;  // of a release
   TimePoint turn{};                         // of a reorder
-  bool is_forced = false;  // a release that also succeeds if the counts have missed the use (D8)
+  bool is_forced = false;  // a release that first repairs the semaphore's counts (D8)
 };
 
 /// What one turn does to the permits of one job. The updates come before the requests.

@@ -27,7 +27,7 @@ void assert_may_execute(const JobState& job, StepIndex step) {
 void assert_may_compensate(const JobState& job, StepIndex step) {
   assert_that(job.backward, job.id, "a step is compensated only while its job rolls back");
   assert_that(job.progress.successors_open[step] == 0, job.id,
-              "a step is compensated only after all steps that follow it");
+              "a compensation begins only after those of all later steps");
   assert_that(!job.steps[step].children.open || job.steps[step].calls != 0, job.id,
               "a compensation begins only after the step's child jobs have settled");
 }

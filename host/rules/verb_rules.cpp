@@ -59,7 +59,8 @@ class VerbRules {
       return request_taken(job_, used->second, verb_);
     }
     if (job_.quarantine && !job_.settled && verb_.kind != Verb::Kind::cancel) {
-      if (verb_.kind != Verb::Kind::retry) return refusal_in_quarantine(job_);
+      if (verb_.kind != Verb::Kind::retry || !verb_.step.empty())
+        return refusal_in_quarantine(job_);
       act(std::nullopt);
       return std::move(entries_);
     }
@@ -362,9 +363,10 @@ class VerbRules {
 
 Refused refusal_in_quarantine(const JobState& job) {
   const std::string id = to_text(job.id);
-  return {Refused::Why::wrong_state,
-          "job " + id + " is quarantined after a failed assertion; retry it or cancel it",
-          {{"show_why", id}}};
+  return {
+      Refused::Why::wrong_state,
+      "job " + id + " is quarantined after a failed assertion; retry the whole job, or cancel it",
+      {{"show_why", id}}};
 }
 
 Decision verb_asked(const JobState& job, const Verb& verb) {

@@ -409,10 +409,12 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
   }
   if (job.quarantine) {
     const std::string id = to_text(job.id);
+    Hints hints{{"retry_job", id}};
+    if (!job.past_pivot) hints.push_back({"cancel_job", id});
     return {{.code = "quarantined",
              .message = "quarantined because of a bug in stepd (" + *job.quarantine +
-                        "); report it, then retry the job with a fixed stepd, or cancel it",
-             .hints = {{"retry_job", id}, {"cancel_job", id}}}};
+                        "); report it, then retry the job with a fixed stepd",
+             .hints = std::move(hints)}};
   }
   add_job_reasons(reasons, job);
   for (const StepIndex step : job.progress.active) {

@@ -308,7 +308,6 @@ std::vector<ReplyDesk::Delivery> Batch::submit_answers() const {
 }
 
 Consequences Batch::conclude(bool with_rows) {
-  engine::assert_that(open() == 0, {}, "nothing is answered or started before its commit");
   Consequences to;
   if (bundled_) to.unbundling = {.up_to = *bundled_};
   std::size_t effects = 0;

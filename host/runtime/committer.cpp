@@ -198,6 +198,7 @@ void Committer::commit_next() {
   if (batch_.empty()) return;
   const std::size_t recorded = batch_.open();
   batch_.commit(at_.store, settings_.epoch);
+  engine::assert_that(batch_.open() == 0, {}, "nothing is answered or started before its commit");
   if (recorded != 0) {
     expiry_.recorded(recorded);
     recovered();

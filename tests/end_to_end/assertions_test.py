@@ -3,11 +3,14 @@
 
 import contextlib
 import json
+import shutil
 import sys
 
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
 from daemon import Trouble, Unreachable
-from held_calls import PLUGINS, apply, call, reason, start_with_service, wait_for_counts
+from held_calls import (
+    PLUGINS, apply, call, reason, start_with_service, wait_for_all, wait_for_counts,
+)
 from stores import edit_store
 
 POISON = {"name": "poison", "key": "order-1", "steps": [step("it", "demo.noop")]}
@@ -88,7 +91,9 @@ def _(daemon):
     daemon.kill()
     daemon.command = sound
     daemon.start()
-    daemon.stepctl("job", "retry", job)
+    require_in("the whole job", daemon.stepctl("job", "retry", job, "charge", check=False).stderr)
+    retried = daemon.stepctl("job", "retry", job)
+    require("nothing changed" not in retried.stdout + retried.stderr, retried)
     require("quarantine" not in wait_for_state(daemon, job, "paused"), "it is still quarantined")
     daemon.stepctl("job", "resume", job)
     wait_for_state(daemon, job, "succeeded")
@@ -160,23 +165,40 @@ def _(daemon):
 @case("D8: a wrong permit count stops one commit and is repaired by the quarantine", PLUGINS)
 def _(daemon):
     service = start_with_service(daemon)
-    apply(daemon, {"kind": "limit", "name": "partner", "step": "api.*", "concurrency": 1})
-    service.hold("first")
-    job = submit(daemon, {"steps": [call("first")]})
-    service.wait_for_active("first")
+    apply(daemon, {"kind": "limit", "name": "partner", "step": "api.*", "concurrency": 3})
+    service.hold("a", "b", "c")
+    jobs = [submit(daemon, {"steps": [call(name)]}) for name in "abc"]
+    service.wait_for_active(*"abc")
     service.kill(daemon)
     daemon.may_log_defects = True
-    edit_store(daemon, "UPDATE semaphore SET used = 0")
-    service.release("first")
+    edit_store(daemon, "UPDATE semaphore SET used = 0, granted = -2")
+    service.release()
 
     daemon.launch()
     wait_for_restart(daemon, 1)
+    job, = (each for each in jobs if each in failures(daemon)[0])
     require_quarantine(daemon, job, "a semaphore counts each permit that is in use")
-    wait_for_counts(daemon, "limits/partner", running=0, waiting=0)
     daemon.stepctl("job", "retry", job)
-    wait_for_state(daemon, job, "succeeded")
+    wait_for_all(daemon, jobs)
     wait_for_counts(daemon, "limits/partner", running=0, waiting=0)
     require(len(failures(daemon)) == 1, failures(daemon))
+
+
+@case("D8: a bug that affects many jobs quarantines each and does not end the daemon", ())
+def _(daemon):
+    daemon.start()
+    jobs = [submit(daemon, {**POISON, "key": f"order-{number}"}) for number in range(7)]
+    sound = submit(daemon, ("demo.noop", {}))
+    daemon.stop()
+
+    shutil.copy(daemon.build / "plugins/demo.so", daemon.place / "plugins")
+    plant(daemon, "misnumbers_poison")
+    daemon.launch()
+    wait_for_restart(daemon, 7)
+
+    wait_for_all(daemon, jobs, "parked")
+    wait_for_state(daemon, sound, "succeeded")
+    require(len(failures(daemon)) == 7, failures(daemon))
 
 
 if __name__ == "__main__":

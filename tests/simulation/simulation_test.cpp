@@ -39,8 +39,8 @@ TEST_CASE("D2: no story of chance breaks a promise under the sanitizers") {
 TEST_CASE("D8: an assertion stops a planted bug before it breaks a promise") {
   using stepd::engine::PlantedBug;
   const auto [bug, belief] = GENERATE(table<PlantedBug, std::string>({
-      {PlantedBug::compensates_in_any_order, "compensated only after all steps that follow it"},
-      {PlantedBug::compensates_beside_call, "a step has one call at a time"},
+      {PlantedBug::compensates_in_any_order, "a compensation begins only after"},
+      {PlantedBug::compensates_beside_call, "while one of its calls runs"},
       {PlantedBug::runs_settled_again, "a settled job does not change"},
       {PlantedBug::repeats_after_success, "a step that has taken effect is not executed again"},
       {PlantedBug::settles_before_children, "a job settles after its child jobs"},

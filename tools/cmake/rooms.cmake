@@ -16,7 +16,8 @@ target_compile_options(stepd_build_options INTERFACE
   # Optimised, g++ 12 sees copies of 2^63 bytes in the standard library's own strings.
   $<$<AND:$<COMPILE_LANG_AND_ID:CXX,GNU>,$<CONFIG:Release>>:-Wno-stringop-overflow
                                                             -Wno-array-bounds -Wno-restrict>)
-target_link_options(stepd_build_options INTERFACE $<$<CONFIG:Release>:-Wno-stringop-overflow>)
+target_link_options(stepd_build_options INTERFACE
+  $<$<CONFIG:Release>:-Wno-stringop-overflow -Wno-stringop-overread>)
 target_compile_definitions(stepd_build_options INTERFACE BOOST_DLL_USE_STD_FS)
 target_include_directories(stepd_build_options INTERFACE ${PROJECT_SOURCE_DIR})
 

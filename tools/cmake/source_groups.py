@@ -8,7 +8,7 @@ What a file says in an unnamed namespace or defines for the preprocessor would b
 after it. Files that need OpenSSL, themselves or by what they include, are grouped separately: a
 program that needs one file of a group gets all of it, and each start of a plugin's process would
 pay for the library. Those that include CLI11 stand together, too, so that it is compiled once.
-Those behind --apart stand only with each other.
+Those behind --apart are grouped only with each other.
 """
 
 import functools

@@ -50,7 +50,8 @@ class Orders final : public shop::Orders::Service {
   grpc::Status Place(grpc::ServerContext* context, const shop::Order* order,
                      shop::Receipt* receipt) override {
     const std::string_view article = order->article();
-    const auto number = std::strtol(order->article().c_str() + article.find(':') + 1, nullptr, 10);
+    const auto number =
+        std::strtol(order->article().c_str() + (article.find(':') + 1), nullptr, 10);
     if (article == "crash") std::_Exit(3);
     if (article == "later") return {grpc::RESOURCE_EXHAUSTED, "sold out", retry_later()};
     if (article.starts_with("status:")) {
