@@ -102,7 +102,8 @@ stepd_add_test(api MORE_THREADS LIBRARIES stepd_api stepd_storage_sqlite)
 set_source_files_properties(api/released_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
 stepd_add_test(daemon MORE_THREADS LIBRARIES stepd_daemon)
-stepd_add_test(plugins MORE_THREADS PCH plugin LIBRARIES stepd_bank stepd_http_request stepd_long_request
+stepd_add_test(plugins MORE_THREADS PCH plugin
+  LIBRARIES stepd_bank stepd_http_request stepd_long_request
   OpenSSL::Crypto ${CMAKE_DL_LIBS})
 add_dependencies(plugins_test message orders)
 set_source_files_properties(plugins/orders_test.cpp PROPERTIES COMPILE_DEFINITIONS

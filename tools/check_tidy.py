@@ -40,7 +40,7 @@ def units_in(build: Path) -> list[Unit]:
     for entry in json.loads((build / "compile_commands.json").read_text(encoding="utf-8")):
         words = shlex.split(entry["command"].replace("-isystem ", "-isystem"))
         own = [word for word in words if word.startswith(("-D", "-I", "-isystem", "-std"))]
-        if "stepd_test_pch" in entry["command"]:
+        if "stepd_pch_" in entry["command"] and "/tests/" in entry["file"]:
             own += ["-include", "boost/json.hpp"]  # tests rely on their precompiled header for it
         sources = [entry["file"]]
         if "/Unity/" in entry["file"]:

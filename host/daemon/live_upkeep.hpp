@@ -6,7 +6,7 @@
 #include "host/api/upkeep.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/connection_check.hpp"
-#include "host/daemon/span_export.hpp"
+#include "host/daemon/monitoring/span_export.hpp"
 #include "host/runtime/host.hpp"
 #include "storage/access_store.hpp"
 

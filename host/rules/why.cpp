@@ -409,12 +409,10 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
   }
   if (job.quarantine) {
     const std::string id = to_text(job.id);
-    Hints hints{{"retry_job", id}};
-    if (!job.past_pivot) hints.push_back({"cancel_job", id});
     return {{.code = "quarantined",
              .message = "quarantined because of a bug in stepd (" + *job.quarantine +
-                        "); report it, then retry the job with a fixed stepd",
-             .hints = std::move(hints)}};
+                        "); report it, and continue the job with a fixed stepd",
+             .hints = {{"retry_job", id}}}};
   }
   add_job_reasons(reasons, job);
   for (const StepIndex step : job.progress.active) {

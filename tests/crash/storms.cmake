@@ -3,7 +3,9 @@
 # stepd_add_storm(<name> <script> <argument>...): a name that begins with `long/` is for long runs.
 function(stepd_add_storm name script)
   set(options LABELS storm PROPERTIES TIMEOUT 1200 COST 1000 PROCESSORS 2)
-  if(name MATCHES "^long/")
+  if(name MATCHES "^crash/P2")  # Their time goes into the databases, which are not sanitized.
+    list(INSERT options 1 long_in_dev)
+  elseif(name MATCHES "^long/")
     set(options LABELS long PROPERTIES TIMEOUT 7200 PROCESSORS 2)
   endif()
   stepd_add_system_test("${name}" ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${script} ${ARGN} ${options})

@@ -104,10 +104,12 @@ def _(daemon):
 def _(daemon):
     plant(daemon, "misnumbers_poison")
     daemon.start()
+    # A daemon that knows of no backlog decides about a new job before it stores it.
+    wait_for_state(daemon, submit(daemon, ("demo.noop", {})), "succeeded")
     status, _ = post_job(daemon, POISON)
     require(status is None or status >= 500, status)
     wait_for_restart(daemon, 1)
-    require(daemon.get("/v1/jobs")["jobs"] == [], "the job was recorded")
+    require(daemon.get("/v1/jobs?name=poison")["jobs"] == [], "the job was recorded")
 
     post_job(daemon, POISON)
     wait_for_restart(daemon, 2)
@@ -171,7 +173,7 @@ def _(daemon):
     service.wait_for_active(*"abc")
     service.kill(daemon)
     daemon.may_log_defects = True
-    edit_store(daemon, "UPDATE semaphore SET used = 0, granted = -2")
+    edit_store(daemon, "UPDATE semaphore SET used = 0, granted = 2")
     service.release()
 
     daemon.launch()

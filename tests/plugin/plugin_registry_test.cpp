@@ -72,8 +72,10 @@ TEST_CASE("what harms its process harms only the one that tries it") {
              Contains("crashing.so crashes the process that loads it: signal 6") &&
                  Contains("it printed: the table of rates is empty") &&
                  Contains("tell its author"));
+#ifndef __SANITIZE_THREAD__  // The thread sanitizer replaces the status of an exit inside dlopen.
   CHECK_THAT(refusal_when_loading("exiting"),
              Contains("ends the process that loads it: exit status 0"));
+#endif
   CHECK_THAT(refusal_when_loading("unresolved"),
              Contains("cannot be loaded: undefined symbol: a_function_that_nobody_offers; "));
 }

@@ -6,18 +6,22 @@ target_compile_definitions(sdk_test PRIVATE
   STEPD_PLAIN_C_PLUGIN="$<TARGET_FILE:plain_c>")
 add_dependencies(sdk_test demo plain_c)
 
+# Users build their plugins with g++, whatever compiles this build.
+find_program(STEPD_GCC gcc REQUIRED)
+find_program(STEPD_GXX g++ REQUIRED)
+
 # Each of these would read the headers for two seconds.
 set(headers ${PROJECT_SOURCE_DIR}/sdk/include)
 set(precompiled ${CMAKE_CURRENT_BINARY_DIR}/precompiled)
 file(MAKE_DIRECTORY ${precompiled}/stepd)
-add_test(NAME sdk/compiler_reads COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -w -I${headers}
+add_test(NAME sdk/compiler_reads COMMAND ${STEPD_GXX} -std=c++20 -w -I${headers}
   -x c++-header ${headers}/stepd/plugin.hpp -o ${precompiled}/stepd/plugin.hpp.gch)
 set_tests_properties(sdk/compiler_reads PROPERTIES FIXTURES_SETUP sdk_headers)
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/refused/*.cpp)
 foreach(source IN LISTS sources)
   cmake_path(GET source STEM name)
   add_test(NAME sdk/compiler_says/${name} COMMAND ${CMAKE_COMMAND}
-    -D COMPILER=${CMAKE_CXX_COMPILER} -D INCLUDE=${headers} -D PRECOMPILED=${precompiled}
+    -D COMPILER=${STEPD_GXX} -D INCLUDE=${headers} -D PRECOMPILED=${precompiled}
     -D SOURCE=${source} -P ${CMAKE_CURRENT_LIST_DIR}/refused/expect.cmake)
   set_tests_properties(sdk/compiler_says/${name} PROPERTIES FIXTURES_REQUIRED sdk_headers)
 endforeach()
@@ -40,9 +44,9 @@ function(add_outside_test name c_compiler cxx_compiler)
     -P ${CMAKE_CURRENT_LIST_DIR}/outside/check.cmake)
   set_tests_properties(sdk/outside_the_tree/${name} PROPERTIES FIXTURES_REQUIRED sdk_package)
 endfunction()
-add_outside_test(same_compiler ${CMAKE_C_COMPILER} ${CMAKE_CXX_COMPILER})
-find_program(STEPD_CLANG clang)
-find_program(STEPD_CLANGXX clang++)
+add_outside_test(gcc ${STEPD_GCC} ${STEPD_GXX})
+find_program(STEPD_CLANG NAMES clang clang-22)
+find_program(STEPD_CLANGXX NAMES clang++ clang++-22)
 if(STEPD_CLANG AND STEPD_CLANGXX)
   add_outside_test(clang ${STEPD_CLANG} ${STEPD_CLANGXX})
 endif()
@@ -59,7 +63,7 @@ add_test(NAME "sdk/the tutorial can be followed to its end" COMMAND ${Python3_EX
   ${CMAKE_CURRENT_LIST_DIR}/tutorial/follow.py ${PROJECT_SOURCE_DIR}/docs/guides/plugins.md
   ${CMAKE_CURRENT_BINARY_DIR}/tutorial)
 set(reader CMAKE_PREFIX_PATH=${installed} CMAKE_GENERATOR=${CMAKE_GENERATOR}
-  CC=${CMAKE_C_COMPILER} CXX=${CMAKE_CXX_COMPILER}
+  CC=${STEPD_GCC} CXX=${STEPD_GXX}
   CMAKE_CXX_COMPILER_LAUNCHER=${CMAKE_CXX_COMPILER_LAUNCHER})
 set_tests_properties("sdk/the tutorial can be followed to its end" PROPERTIES
   FIXTURES_REQUIRED sdk_package
@@ -76,7 +80,7 @@ foreach(kind plain saga)
   add_test(NAME sdk/new_project/${kind} COMMAND ${CMAKE_COMMAND}
     -D STEPCTL=$<TARGET_FILE:stepctl> -D SDK=${installed}
     -D WORK=${CMAKE_CURRENT_BINARY_DIR}/new_${kind}
-    -D FLAG=${flag} -D GENERATOR=${CMAKE_GENERATOR} -D CXX_COMPILER=${CMAKE_CXX_COMPILER}
+    -D FLAG=${flag} -D GENERATOR=${CMAKE_GENERATOR} -D CXX_COMPILER=${STEPD_GXX}
     -D LAUNCHER=${CMAKE_CXX_COMPILER_LAUNCHER} -P ${CMAKE_CURRENT_LIST_DIR}/template/check.cmake)
   set_tests_properties(sdk/new_project/${kind} PROPERTIES FIXTURES_REQUIRED sdk_package)
 endforeach()

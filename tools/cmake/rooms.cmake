@@ -2,7 +2,8 @@
 
 add_library(stepd_build_options INTERFACE)
 target_compile_options(stepd_build_options INTERFACE
-  $<$<COMPILE_LANGUAGE:CXX>:-Wall -Wextra -Wpedantic -Wconversion -Wnon-virtual-dtor -Woverloaded-virtual
+  $<$<COMPILE_LANGUAGE:CXX>:-Wall -Wextra -Wpedantic -Wconversion -Wnon-virtual-dtor
+                            -Woverloaded-virtual
                             # Designated initialisers leave the rest at its declared default.
                             -Wno-missing-field-initializers>
   # A file sees the private names of the files that are grouped before it, and may hide them. g++ 12

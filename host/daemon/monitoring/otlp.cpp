@@ -1,4 +1,4 @@
-#include "host/daemon/otlp.hpp"
+#include "host/daemon/monitoring/otlp.hpp"
 
 #include <charconv>
 

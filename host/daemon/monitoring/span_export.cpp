@@ -1,4 +1,4 @@
-#include "host/daemon/span_export.hpp"
+#include "host/daemon/monitoring/span_export.hpp"
 
 #include <Poco/DateTimeFormat.h>
 #include <Poco/DateTimeParser.h>
@@ -11,7 +11,7 @@
 #include <algorithm>
 
 #include "host/daemon/log.hpp"
-#include "host/daemon/otlp.hpp"
+#include "host/daemon/monitoring/otlp.hpp"
 
 namespace stepd::daemon {
 namespace {
