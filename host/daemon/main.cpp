@@ -113,7 +113,7 @@ int run(const Run& command, int argc, char** argv) {
 
   const auto began = std::chrono::steady_clock::now();
   const SuspectFile suspects(loaded.config.state_dir);
-  const std::size_t suspects_before = suspects.count_jobs();
+  const std::size_t suspects_before = suspects.read().size();
   std::string last_trouble = "the storage broke";
   std::string remedy = "look at " + place_of_store(loaded.config);
   try {
@@ -141,8 +141,8 @@ int run(const Run& command, int argc, char** argv) {
     return exit_failed;
   }
   const bool was_well = std::chrono::steady_clock::now() - began > counts_as_well_after;
-  // A restart that quarantines one more job makes progress, however many jobs a bug affects.
-  const bool has_new_suspect = suspects.count_jobs() > suspects_before;
+  // A failure that names a job is no loop: the job fails again only if an operator releases it.
+  const bool has_new_suspect = suspects.read().size() > suspects_before;
   const auto restarts = was_well || has_new_suspect ? 1 : command.restarts + 1;
   if (restarts > restarts_max) {
     log::error("gave up: " + last_trouble + " " + std::to_string(restarts_max + 1) +

@@ -4,7 +4,6 @@
 #include <fstream>
 #include <optional>
 #include <random>
-#include <set>
 #include <string>
 #include <system_error>
 
@@ -31,12 +30,6 @@ std::vector<engine::Suspect> SuspectFile::read() const {
     if (auto suspect = suspect_in(line)) suspects.push_back(*std::move(suspect));
   }
   return suspects;
-}
-
-std::size_t SuspectFile::count_jobs() const {
-  std::set<engine::JobId> jobs;
-  for (const engine::Suspect& suspect : read()) jobs.insert(suspect.job);
-  return jobs.size();
 }
 
 void SuspectFile::add(const engine::FailedAssertion& failure) const {

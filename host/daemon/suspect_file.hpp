@@ -1,6 +1,5 @@
 #pragma once
 
-#include <cstddef>
 #include <filesystem>
 #include <vector>
 
@@ -18,8 +17,6 @@ class SuspectFile {
 
   /// Lines that cannot be read are skipped.
   [[nodiscard]] std::vector<engine::Suspect> read() const;
-  /// The number of different jobs in the file.
-  [[nodiscard]] std::size_t count_jobs() const;
   /// Any thread. A failure to write is logged.
   void add(const engine::FailedAssertion& failure) const;
   /// At an orderly end, when the store has recorded the quarantines.

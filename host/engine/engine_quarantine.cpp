@@ -9,7 +9,7 @@ namespace stepd::engine {
 namespace {
 
 /// The change that parks a job without consulting its rules.
-Change parking_of(const LoadedJob& loaded, TimePoint now) {
+Change parking_of(const LoadedJob& loaded, JobWord word, TimePoint now) {
   JobPermits permits;
   permits.load(loaded.mail.permits);
   for (const Permit& permit : loaded.mail.permits) {
@@ -17,11 +17,10 @@ Change parking_of(const LoadedJob& loaded, TimePoint now) {
     const bool stays = permit.slot >= schedule_slot && permit.state == PermitState::used;
     if (!stays) permits.release(permit.slot, CallHealth::unknown);
   }
-  Change change{
-      .job = loaded.id,
-      .head = JobHead{.word = JobWord::parked, .attention = true, .priority = loaded.head.priority},
-      .release = true,
-      .permits = permits.take_changes(now, true)};
+  Change change{.job = loaded.id,
+                .head = JobHead{.word = word, .attention = true, .priority = loaded.head.priority},
+                .release = true,
+                .permits = permits.take_changes(now, true)};
   if (!change.permits) return change;
   for (PermitUpdate& release : change.permits->updates) release.is_forced = true;
   return change;
@@ -42,7 +41,7 @@ void Engine::State::report_parking(const LoadedJob& loaded, std::string_view rea
 /// A damaged or newer record parks its job; other jobs continue.
 void Engine::State::set_unreadable_aside(const LoadedJob& loaded) {
   if (is_settled(loaded.head.word)) return;
-  changes.push_back(parking_of(loaded, now.wall));
+  changes.push_back(parking_of(loaded, JobWord::parked, now.wall));
   report_parking(loaded, "record_unreadable", {});
 }
 
@@ -57,7 +56,8 @@ bool Engine::State::keep_in_quarantine(const LoadedJob& loaded, JobState& job) {
   if (loading.contains(job.id)) return true;
   if (!is_new && is_released_by_verb(job)) return false;
 
-  changes.push_back(parking_of(loaded, now.wall));
+  const JobWord word = is_prepared(job) ? JobWord::prepared : JobWord::parked;
+  changes.push_back(parking_of(loaded, word, now.wall));
   if (is_new) {
     const JournalRow row{job.rows + 1,
                          std::max(now.wall, job.last_at),

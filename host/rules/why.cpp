@@ -454,8 +454,9 @@ JobWord word_of(const JobState& job) {
         return JobWord::discarded;
     }
   }
-  if (job.quarantine) return JobWord::parked;
+  // Clients take any other word as proof that the transaction is decided, so this comes first.
   if (is_prepared(job)) return JobWord::prepared;
+  if (job.quarantine) return JobWord::parked;
   if (job.paused) return JobWord::paused;
   bool parked = false;
   bool waiting = false;

@@ -202,6 +202,45 @@ def _(daemon):
     wait_for_state(daemon, sound, "succeeded")
     require(len(failures(daemon)) == 7, failures(daemon))
 
+    # Nor does an operator who retries them too early.
+    for count, job in enumerate(jobs, start=8):
+        daemon.stepctl("job", "retry", job, check=False)
+        wait_for_restart(daemon, count)
+    wait_for_state(daemon, submit(daemon, ("demo.noop", {})), "succeeded")
+
+
+@case("D8 P11: a quarantined job stays prepared while its transaction is undecided",
+      ("demo", "sqlite"), '[database.till]\ndriver = "sqlite"\nfile = "PLACE/till.db"\n')
+def _(daemon):
+    plant(daemon, "misnumbers_poison")
+    daemon.start()
+    order = {**POISON, "transaction": {"database": "till", "check_after": "1s"}}
+    _, job = post_job(daemon, order)
+    wait_for_restart(daemon, 1)
+    reason(daemon, job, "quarantined")
+
+    repeated = json.loads(daemon.ask("POST", "/v1/jobs", json.dumps(order))[1])
+    require((repeated["id"], repeated["state"]) == (job, "prepared"), repeated)
+    listed = daemon.get("/v1/jobs?attention=true")["jobs"]
+    require([(each["id"], each["state"]) for each in listed] == [(job, "prepared")], listed)
+
+
+@case("D8 F7: why names the quarantined body that a job waits for", PLUGINS)
+def _(daemon):
+    plant(daemon, "starts_while_paused")
+    service = start_with_service(daemon)
+    service.hold("first")
+    body = [call("first"), call("second", step_id="second")]
+    job = submit(daemon, {"expressions": True, "steps": [{"id": "block", "steps": body}]})
+    service.wait_for_active("first")
+    child = daemon.get("/v1/jobs?child=true")["jobs"][0]["id"]
+    daemon.stepctl("job", "pause", child)
+    service.release("first")
+    wait_for_restart(daemon, 1)
+    reason(daemon, child, "quarantined")
+
+    require_in(["quarantined", child], daemon.stepctl("job", "why", job).stdout)
+
 
 if __name__ == "__main__":
     sys.exit(main())

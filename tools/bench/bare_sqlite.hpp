@@ -60,7 +60,7 @@ class BareSqlite {
   }
 
  private:
-  static const std::filesystem::path& emptied(const std::filesystem::path& folder) {
+  static std::filesystem::path emptied(const std::filesystem::path& folder) {
     std::filesystem::remove_all(folder);
     std::filesystem::create_directories(folder);
     return folder;

@@ -87,6 +87,7 @@ double seconds_to_load(const Plan& plan, const std::vector<fs::path>& files) {
   if (::pipe2(ends.data(), O_CLOEXEC) != 0) throw std::runtime_error("cannot create a pipe");
   const auto begin = Clock::now();
   std::vector<pid_t> processes;
+  processes.reserve(files.size());
   for (const fs::path& file : files) processes.push_back(load(plan, file, ends[1]));
   ::close(ends[1]);
   char unused = 0;

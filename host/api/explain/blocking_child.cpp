@@ -97,7 +97,9 @@ class BlockerSearch {
       if (child.outcome) continue;
       ++read;
       std::optional<Blocker> found = inside(child.job);
-      if (!found || (!found->permit && found->reason.code != "delayed")) continue;
+      if (!found) continue;
+      const std::string& code = found->reason.code;
+      if (!found->permit && code != "delayed" && code != "quarantined") continue;
       found->place.insert(0, text::in_quotes(child.key)).insert(0, "child ");
       return found;
     }
@@ -146,7 +148,7 @@ class BlockerSearch {
     std::optional<Blocker> best;
     for (Reason& reason : why_on_any_host(job, catalogue_, mail)) {
       if (reason.code == "condition_false") continue;
-      if (reason.step.empty() && reason.code != "paused") continue;
+      if (reason.step.empty() && reason.code != "paused" && reason.code != "quarantined") continue;
       if (best && !waits_for_jobs(reason) && urgency_of(reason) == Urgency::normal) continue;
       std::string place = reason.step.empty() ? "" : ", step " + reason.step;
       std::optional<Blocker> found = below(job, reason);
