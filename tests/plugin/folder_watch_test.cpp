@@ -50,8 +50,8 @@ TEST_CASE("a file that is written or moved in or linked or removed is noticed") 
   const TemporaryFolder root;
   const auto folder = root.path() / "plugins";
   std::filesystem::create_directory(folder);
-  FolderWatch watch({folder}, at_once);
   Listener listener;
+  FolderWatch watch({folder}, at_once);
   watch.start([&listener](const auto& news) { listener.hear(news); });
 
   write_file(folder / "written.so", "x");
@@ -75,8 +75,8 @@ TEST_CASE("a file that is written or moved in or linked or removed is noticed") 
 
 TEST_CASE("a file that is still being written is not news") {
   const TemporaryFolder root;
-  FolderWatch watch({root.path()}, at_once);
   Listener listener;
+  FolderWatch watch({root.path()}, at_once);
   watch.start([&listener](const auto& news) { listener.hear(news); });
 
   std::ofstream slow(root.path() / "slow.so");
@@ -111,8 +111,8 @@ TEST_CASE("a folder that cannot be watched is named and the others are watched")
   write_file(root.path() / "file", "in the way");
   const auto good = root.path() / "good";
   std::filesystem::create_directory(good);
-  FolderWatch watch({root.path() / "missing", root.path() / "file", good}, at_once);
   Listener listener;
+  FolderWatch watch({root.path() / "missing", root.path() / "file", good}, at_once);
   watch.start([&listener](const auto& news) { listener.hear(news); });
 
   const auto listing = watch.list();
@@ -128,8 +128,8 @@ TEST_CASE("a folder that goes away is reported") {
   const TemporaryFolder root;
   const auto folder = root.path() / "plugins";
   std::filesystem::create_directory(folder);
-  FolderWatch watch({folder}, at_once);
   Listener listener;
+  FolderWatch watch({folder}, at_once);
   watch.start([&listener](const auto& news) { listener.hear(news); });
 
   std::filesystem::remove_all(folder);
@@ -150,8 +150,8 @@ TEST_CASE("what has the name of the folder is watched whatever stood there befor
     std::filesystem::create_directory(root.path() / "old");
     std::filesystem::create_directory_symlink("old", folder);
   }
-  FolderWatch watch({folder}, at_once);
   Listener listener;
+  FolderWatch watch({folder}, at_once);
   watch.start([&listener](const auto& news) { listener.hear(news); });
 
   if (before == "a link") {
@@ -169,8 +169,8 @@ TEST_CASE("what has the name of the folder is watched whatever stood there befor
 
 TEST_CASE("a file that gets its name when it is whole is noticed") {
   const TemporaryFolder root;
-  FolderWatch watch({root.path()}, at_once);
   Listener listener;
+  FolderWatch watch({root.path()}, at_once);
   watch.start([&listener](const auto& news) { listener.hear(news); });
 
   const int file = ::open(root.path().c_str(), O_TMPFILE | O_WRONLY, 0600);
@@ -185,10 +185,10 @@ TEST_CASE("a file that gets its name when it is whole is noticed") {
 
 TEST_CASE("what is thrown over a file is reported and the watch goes on") {
   const TemporaryFolder root;
-  FolderWatch watch({root.path()}, at_once);
   Listener listener;
+  FolderWatch watch({root.path()}, at_once);
   const bool std_exception = GENERATE(false, true);
-  watch.start([&](const FolderWatch::News& news) {
+  watch.start([&listener, std_exception](const FolderWatch::News& news) {
     listener.hear(news);
     if (std_exception) throw std::runtime_error("no memory");
     throw 42;
@@ -214,9 +214,9 @@ TEST_CASE("a watch may be stopped twice and before it starts") {
 TEST_CASE("a plugin that appears while the host runs becomes available") {
   const PluginsAtHand at_hand;
   PluginRegistry registry(at_hand.settings);
+  Listener listener;
   FolderWatch watch({at_hand.folder}, at_once);
   REQUIRE(registry.load(watch.list().files).lines.empty());
-  Listener listener;
   watch.start([&](const auto& news) {
     static_cast<void>(registry.load(news.files));
     listener.hear(news);
@@ -233,8 +233,8 @@ TEST_CASE("a plugin that appears while the host runs becomes available") {
 
 TEST_CASE("a signature that comes or goes is news of its plugin") {
   const TemporaryFolder root;
-  FolderWatch watch({root.path()}, at_once);
   Listener listener;
+  FolderWatch watch({root.path()}, at_once);
   watch.start([&listener](const auto& news) { listener.hear(news); });
 
   write_file(root.path() / "a.so.sig", "x");
@@ -251,9 +251,9 @@ TEST_CASE("a lock that appears or changes or goes is news of every plugin") {
   std::filesystem::create_directory(folder);
   for (const char* name : {"a.so", "b.so"}) write_file(folder / name, "x");
   const auto lock = root.path() / GENERATE("plugins.lock", "plugins/plugins.lock");
+  Listener listener;
   FolderWatch watch({folder}, at_once);
   watch.watch_lock(lock);
-  Listener listener;
   watch.start([&listener](const auto& news) { listener.hear(news); });
   const std::set<std::string> all{"a.so", "b.so"};
 
