@@ -12,6 +12,7 @@ foreach(fault exports_more is_shared takes_boost)
   add_library(${fault} MODULE modules/bad_file.cpp)
   target_link_libraries(${fault} PRIVATE stepd_sdk)
   target_compile_definitions(${fault} PRIVATE ${definition})
-  set_target_properties(${fault} PROPERTIES PREFIX ""
+  target_compile_options(${fault} PRIVATE -O0)  # An optimiser would remove their faults.
+  set_target_properties(${fault} PROPERTIES PREFIX "" INTERPROCEDURAL_OPTIMIZATION OFF
     CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON POSITION_INDEPENDENT_CODE ON)
 endforeach()
