@@ -84,6 +84,17 @@ function hostDetails(host, all, page) {
       host.step_types ?? [], ({ type }) => type))];
 }
 
+/**
+ * A host may end between the request for the list and this one; the answer is then false.
+ * @param {?string} epoch @returns {Promise<Host | false>}
+ */
+function readHost(epoch) {
+  return read(`/v1/hosts/${epoch}`).catch((/** @type {{status?: number}} */ fault) => {
+    if (fault.status !== 404) throw fault;
+    return false;
+  });
+}
+
 /** The list, or with `?epoch=` one host while it is on record. @param {PageContext} page */
 export function hosts(page) {
   const epoch = page.query.get("epoch");
@@ -93,7 +104,7 @@ export function hosts(page) {
     load: async () => {
       const given = await read("/v1/hosts");
       const isListed = given.hosts.some((/** @type {Host} */ host) => String(host.epoch) === epoch);
-      return { ...given, one: isListed && await read(`/v1/hosts/${epoch}`) };
+      return { ...given, one: isListed && await readHost(epoch) };
     },
     /** @param {{shared: boolean, hosts: Host[], one: Host | false}} given */
     draw: ({ shared, hosts: all, one }) => (one ? hostDetails(one, all, page)

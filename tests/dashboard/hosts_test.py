@@ -11,6 +11,19 @@ from postgres import Cluster, host_states  # noqa: E402
 from browser import Browser, Page, at, confirm, require_calm  # noqa: E402
 
 
+# The request for one host waits until that host has ended, although the list still had it.
+DELAY_HOST_DETAILS = """{
+  const send = fetch;
+  window.fetch = async (address, options) => {
+    while (/^.v1.hosts.[0-9]+$/.test(address) && (await send(address, options)).ok) {
+      window.isDelayed = true;
+      await new Promise((wake) => setTimeout(wake, 50));
+    }
+    return send(address, options);
+  };
+}"""
+
+
 @case("N9 N15: hosts are shown and drained and buried in both languages")
 def _(daemon):
     results = daemon.build / "results" / "dashboard"
@@ -50,6 +63,9 @@ def _(daemon):
             require_calm(other)
         require_in(["宿主已失联", "持有宿主"], other.text("#why"))
 
+        require_calm(page)
+        page.value(DELAY_HOST_DETAILS)
+        page.wait("window.isDelayed")
         page.click("#verbs button", "Bury")
         confirm(page)
         page.click("#hosts button", "Resume")
@@ -59,7 +75,8 @@ def _(daemon):
         page.write("#token input", one.stepctl("token", "add", "ann", "--role", "operate").stdout)
         page.click("#token button")
         page.wait("document.querySelectorAll('#hosts button:disabled').length === 1")
-        require_calm(page)
+        troubles = [each for each in page.troubles() if f"/v1/hosts/{epoch}" not in str(each)]
+        require(troubles == [], f"the console shows {troubles}")
 
 
 if __name__ == "__main__":
