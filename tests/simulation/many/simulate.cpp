@@ -9,6 +9,7 @@
 
 #include "tests/planted/planted_bug.hpp"
 #include "tests/simulation/story.hpp"
+#include "tests/transactions/transaction_story.hpp"
 
 using stepd::engine::PlantedBug;
 using stepd::simulation::missing_from;
@@ -18,17 +19,19 @@ using stepd::simulation::Sum;
 namespace {
 
 constexpr const char* usage =
-    "usage: simulate [--from SEED] [--seeds COUNT] [--planted]\n"
+    "usage: simulate [--from SEED] [--seeds COUNT] [--planted | --orders]\n"
     "\n"
     "Plays stories of chance, a seed each, and ends with 1 at the first that breaks a promise.\n"
     "  --from SEED    the first seed (1)\n"
     "  --seeds COUNT  how many (1000)\n"
-    "  --planted      plants one bug after the other; ends with 1 if the stories miss one\n";
+    "  --planted      plants one bug after the other; ends with 1 if the stories miss one\n"
+    "  --orders       plays orders whose jobs start with the application's transaction\n";
 
 struct Wanted {
   std::uint64_t from = 1;
   std::uint64_t seeds = 1000;
   bool planted = false;
+  bool orders = false;
 };
 
 const std::vector<std::pair<PlantedBug, const char*>> bugs{
@@ -73,8 +76,8 @@ bool read_number(std::string_view text, std::uint64_t& number) {
 std::optional<Wanted> read_arguments(const std::vector<std::string_view>& arguments) {
   Wanted wanted;
   for (std::size_t at = 0; at < arguments.size(); ++at) {
-    if (arguments[at] == "--planted") {
-      wanted.planted = true;
+    if (arguments[at] == "--planted" || arguments[at] == "--orders") {
+      (arguments[at] == "--planted" ? wanted.planted : wanted.orders) = true;
       continue;
     }
     const bool known = arguments[at] == "--from" || arguments[at] == "--seeds";
@@ -106,6 +109,17 @@ int play_all(const Wanted& wanted) {
   return missing.empty() ? 0 : 1;
 }
 
+int play_all_orders(const Wanted& wanted) {
+  for (std::uint64_t seed = wanted.from; seed - wanted.from < wanted.seeds; ++seed) {
+    const std::string complaint = stepd::testing::play_orders(seed, stepd::testing::Breach::none);
+    if (complaint.empty()) continue;
+    std::printf("%s\n", complaint.c_str());
+    return 1;
+  }
+  std::printf("%s stories of orders break no promise\n", number(wanted.seeds).c_str());
+  return 0;
+}
+
 int find_planted(const Wanted& wanted) {
   int missed = 0;
   for (const auto& [bug, name] : bugs) {
@@ -130,5 +144,6 @@ int main(int count, char** words) {
     std::fputs(usage, stderr);
     return 2;
   }
+  if (wanted->orders) return play_all_orders(*wanted);
   return wanted->planted ? find_planted(*wanted) : play_all(*wanted);
 }
