@@ -150,17 +150,19 @@ void Exchange::listen_for_children(const Change& change, const StepWait& said) {
   const auto kept = find_brood(change.job, said.step);
   Brood brood = kept.value_or(Brood{.counts = {.step = said.step}});
   brood.beyond = beyond;
+  if (brood.marks != said.marks) mark(change.job, brood, said.marks, change.now());
   // Also of a step without any: that there are none comes with the job (E6).
-  if (!kept || kept->beyond != beyond) keep_brood(change.job, brood);
+  if (!kept || kept->beyond != beyond || kept->marks != brood.marks) keep_brood(change.job, brood);
   tell_parent(change.job, brood, change.now());
 }
 
 void Exchange::hear(JobId child, const engine::ForParent& said, TimePoint now) {
-  const auto& [parent, outcome] = said;
+  const auto& [parent, outcome, follows_turn, ancestors] = said;
   auto brood = find_brood(parent.job, parent.step);
   if (!brood) return;  // the parent is gone
   if (!outcome) {
-    if (brood->turned_back) send({.job = child, .parent_turned_back = true}, now);
+    if (brood->turned_back && follows_turn) send({.job = child, .parent_turned_back = true}, now);
+    if (!ancestors.empty()) check_marks(child, ancestors, now);
   } else if (settle(*brood, parent, *outcome)) {
     keep_brood(parent.job, *brood);
     tell_parent(parent.job, *brood, now);
@@ -233,6 +235,7 @@ void Exchange::tell(BatchResult& result) {
       result.woke = true;
     }
   }
+  tell_of_marks(result);
 }
 
 }  // namespace stepd::storage

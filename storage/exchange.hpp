@@ -26,6 +26,7 @@ struct Brood {
   std::optional<std::uint32_t> beyond;  // the parent hears once more than so many have settled;
                                         // absent: once all have
   bool turned_back = false;             // the parent has, and so are they to do
+  engine::BodyMarks marks{};
 };
 
 /// A backend's part: single finds and writes, within the transaction of one commit.
@@ -158,6 +159,11 @@ class Exchange {
   void give_up(JobId job, const engine::GivenUp& given_up, TimePoint now);
   void end_instance(JobId job, const engine::InstanceEnd& end, TimePoint now);
 
+  // The marks of steps with bodies (body_marks.cpp)
+  void mark(JobId parent, Brood& brood, const engine::BodyMarks& marks, TimePoint now);
+  void check_marks(JobId body, std::vector<engine::Ancestor> known, TimePoint now);
+  void tell_of_marks(BatchResult& result);
+
   void start(const NewJob& child);
   void turn_back(JobId parent, engine::StepIndex step, TimePoint now);
   void hear(JobId child, const engine::ForParent& said, TimePoint now);
@@ -184,7 +190,8 @@ class Exchange {
   std::vector<engine::GivenEvent> given_;  // of the change: those whose wait it says again
   std::vector<Mail> mail_;
   std::optional<UnwrittenBrood> unwritten_brood_;
-  bool made_jobs_ = false;  // that nobody has in memory
+  std::vector<engine::Ancestor> marked_;  // the steps whose new marks every host must learn
+  bool made_jobs_ = false;                // that nobody has in memory
   std::optional<engine::EventNumber> bundled_;
 };
 

@@ -431,6 +431,10 @@ class Reader : public PermitReader {
                                                                 engine::StepIndex step,
                                                                 std::uint32_t after,
                                                                 std::size_t limit) = 0;
+  /// A step's children that have not settled, by key. Use it for bodies, of which a step has at
+  /// most `parallel` under way.
+  [[nodiscard]] virtual std::vector<JobId> unsettled_children(JobId parent,
+                                                              engine::StepIndex step) = 0;
   /// Newest first; those with a number below `before` when given.
   [[nodiscard]] virtual std::vector<EventLine> events(const EventFilter& filter,
                                                       std::optional<engine::EventNumber> before,

@@ -153,6 +153,10 @@ add_subdirectory(simulation/many EXCLUDE_FROM_ALL)
 foreach(folder simulation enumeration flow limits sagas transactions)
   stepd_add_test(${folder} FULL LIBRARIES stepd_planted)
 endforeach()
+add_test(NAME "long/B1: five hundred random trees obey their verbs on every store"
+  COMMAND flow_test -w NoTests "B1: random verbs*")
+set_tests_properties("long/B1: five hundred random trees obey their verbs on every store"
+  PROPERTIES ENVIRONMENT STEPD_SEEDS=500 TIMEOUT 7200 LABELS long)
 add_test(NAME "long/Q2: ten thousand random stories keep every limit"
   COMMAND limits_test -w NoTests "*random stories keep*")
 set_tests_properties("long/Q2: ten thousand random stories keep every limit"

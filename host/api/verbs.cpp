@@ -14,6 +14,7 @@
 #include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/dtm_verbs.hpp"
+#include "host/runtime/step_path.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"
@@ -35,6 +36,20 @@ bool has_unseen_dtm_submit(const Scope& scope, const engine::LoadedJob& job) {
   return std::ranges::any_of(kept, [&decision](const storage::EventLine& event) {
     return event.id == decision && text::child(event.data.view(), "forward") == "true";
   });
+}
+
+/// The step that the verb names, in the job or in one of its bodies (B1).
+std::optional<engine::StepDefinition> step_named(storage::Reader& reader,
+                                                 const engine::LoadedJob& loaded,
+                                                 const Verb& verb) {
+  const auto found = runtime::find_step_by_path(reader, engine::fold(loaded), verb);
+  const auto* place = std::get_if<runtime::StepPlace>(&found);
+  if (place == nullptr) return std::nullopt;
+  const auto owner = place->job == loaded.id ? std::optional(loaded) : reader.find(place->job);
+  if (!owner) return std::nullopt;
+  engine::JobDefinition job = engine::decode_definition(owner->definition);
+  const auto step = engine::find_step(job, place->step);
+  return step ? std::optional(std::move(job.steps[*step])) : std::nullopt;
 }
 
 engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb& verb) {
@@ -88,9 +103,8 @@ Problem problem_of(const runtime::Host& host, const engine::Refused& refused) {
 std::optional<Problem> output_problem(const Scope& scope, const engine::LoadedJob& loaded,
                                       const Verb& verb) {
   if (verb.output.empty()) return std::nullopt;
-  const auto job = engine::decode_definition(loaded.definition);
-  const auto step = std::ranges::find(job.steps, verb.step, &engine::StepDefinition::id);
-  if (step == job.steps.end()) return std::nullopt;  // the host says so
+  const auto step = step_named(scope.host.reader(), loaded, verb);
+  if (!step) return std::nullopt;  // the host says so
   const auto catalogue = scope.host.catalogue();
   const engine::StepType* type = catalogue->find(step->type);
   if (type == nullptr || type->output_schema.empty()) return std::nullopt;

@@ -20,7 +20,7 @@ void plain_fields(Archive& archive, Asked& asked) {
   auto& verb = asked.verb;
   archive(asked.job, asked.tenant, verb.kind, verb.step, verb.reason, verb.request_id, verb.actor,
           verb.output, verb.truth, verb.priority, verb.content.bytes);
-  archive.flags(verb.latest);
+  archive.flags(verb.latest, verb.reaches_bodies, verb.from_ancestor);
 }
 
 void write_item(Writer& writer, const engine::VerbRequested& asked) {

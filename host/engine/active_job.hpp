@@ -14,6 +14,7 @@
 #include "host/engine/job_timers.hpp"
 #include "host/model/origin.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/body_rules.hpp"
 #include "host/rules/entry_assertions.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/row_trim.hpp"
@@ -103,6 +104,14 @@ class ActiveJob {
       waits.back().is_new = draft_.waits.contains(step) && !waits.back().key.empty();
     }
     return waits;
+  }
+
+  /// The next record states the marks of all steps with unsettled bodies (B1).
+  void restate_marks() {
+    for (StepIndex step = 0; state_.progress.broods_open != 0 && step < state_.steps.size();
+         ++step) {
+      if (has_open_bodies(step)) draft_.waits.insert(step);
+    }
   }
 
   /// Ends the turn for this job.
@@ -220,6 +229,9 @@ class ActiveJob {
   std::optional<Acceptance> acceptance{};  // of this turn
   // Asked before with the same request id; answered once that one's record is on disk.
   std::vector<VerbRequested> repeated{};
+  // These name a step whose call of stepd.flow runs, and are decided when it has returned.
+  std::vector<VerbRequested> after_flow_call{};
+  std::vector<Ancestor> ancestors{};  // of a body, its parent's step first
 
  private:
   void note_children(const Entry& entry) {
@@ -230,6 +242,18 @@ class ActiveJob {
         if (state_.steps[step].children.open) draft_.cancelled_children.push_back(step);
       }
     }
+    if (state_.progress.broods_open == 0) return;
+    if (const auto* moved = std::get_if<StepMoved>(&entry)) {
+      const bool has_ended = !state_.progress.active.contains(moved->step);
+      if (has_ended && has_open_bodies(moved->step)) draft_.waits.insert(moved->step);
+    } else if (std::holds_alternative<TurnedBack>(entry) || std::holds_alternative<Paused>(entry) ||
+               std::holds_alternative<Resumed>(entry)) {
+      restate_marks();
+    }
+  }
+
+  [[nodiscard]] bool has_open_bodies(StepIndex step) const {
+    return state_.steps[step].children.open && state_.definition->steps[step].flow;
   }
 
   /// A paused instance takes neither letters nor time-outs, so that they keep their order (M8).
@@ -244,6 +268,7 @@ class ActiveJob {
     const StepState& state = state_.steps[step];
     StepWait said{.step = step, .call = state.last_call, .since = events_since};
     if (state.children.open) said.children = ChildWait{};
+    said.marks = marks_of(state_, step);
     const auto* suspended = std::get_if<Suspended>(&state.condition);
     said.paused = suspended && takes_nothing();
     if (!suspended || said.paused) return said;

@@ -1,6 +1,7 @@
 #include "host/engine/engine.hpp"
 
 #include <algorithm>
+#include <iterator>
 
 #include "host/engine/engine_state.hpp"
 
@@ -56,6 +57,7 @@ void Engine::State::lose(JobId id, BatchId failed_batch) {
   if (!active) return;
   const bool never_existed = active->first_batch == failed_batch && active->first_batch != 0;
   std::vector<VerbRequested> repeated = std::move(active->repeated);
+  std::ranges::move(active->after_flow_call, std::back_inserter(repeated));
   remove_job(*active);
   if (never_existed) drop(id, [](const CallTable::Call&) { return true; });
   for (auto& [number, track] : calls.of(id)) {

@@ -71,6 +71,7 @@ NewJob Engine::State::undo_of_child(const JobState& job, StepIndex step, const S
   definition->parent = ParentLink{job.id, step, spawn.key};
   if (const auto trace = trace_of(job)) definition->trace = trace->call(job.steps[step].last_call);
   inherit_queue(*definition, job);
+  if (definition->enclosure) definition->priority = job.priority;
   JobState state = fresh(id, definition);
   apply(state, JournalRow{1, now.wall, spawn.undo->first_row});
   NewJob undo{.id = id,
@@ -88,11 +89,14 @@ NewJob Engine::State::undo_of_child(const JobState& job, StepIndex step, const S
   return undo;
 }
 
-std::optional<ForParent> Engine::State::for_parent(const JobState& job, bool says_head) const {
+std::optional<ForParent> Engine::State::for_parent(const ActiveJob& active, bool says_head) const {
+  const JobState& job = active.state();
   const auto& parent = job.definition->parent;
-  if (parent && job.settled) return ForParent{*parent, outcome_for_parent(job)};
-  if (parent && says_head && may_follow_parent_back(job)) return ForParent{*parent, {}};
-  return std::nullopt;
+  if (!parent) return std::nullopt;
+  if (job.settled) return ForParent{*parent, outcome_for_parent(job)};
+  const bool follows_turn = may_follow_parent_back(job);
+  if (!says_head || (!follows_turn && active.ancestors.empty())) return std::nullopt;
+  return ForParent{*parent, {}, follows_turn, active.ancestors};
 }
 
 ChildOutcome Engine::State::outcome_for_parent(const JobState& job) const {

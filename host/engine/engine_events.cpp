@@ -188,6 +188,7 @@ void Engine::State::on(ImportAsked& event) {
 
 /// A job that is not here, or is leaving, finds it with its record (E6).
 void Engine::State::on(Mail& mail) {
+  if (!mail.ancestors.empty()) tell_bodies(mail);
   ActiveJob* active = find(mail.job);
   if (active && !active->leaving) read(*active, mail);
 }
@@ -297,8 +298,8 @@ void Engine::State::report(ActiveJob& active, CallReported&& reported) {
   take_report(active, reported);
   reported_now.push_back(reported.call);
   CallTrack* track = calls.find(reported.call);
-  if (!track) return;
-  track->reported = std::make_unique<CallReported>(std::move(reported));
+  if (track) track->reported = std::make_unique<CallReported>(std::move(reported));
+  for (const VerbRequested& verb : std::exchange(active.after_flow_call, {})) answer(active, verb);
 }
 
 /// With what the call wants started and kept together with its outcome (W3).
@@ -357,8 +358,11 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
     answer_by_new_job(active, event);
     return;
   }
-  if (const auto refused = refused_beside_call(calls.of(event.job), active.state(), event.verb)) {
-    effects.push_back({.action = AnswerVerb{event.reply, *refused}});
+  if (waits_for_flow_call(active, event)) return;
+  auto objection = refused_beside_call(calls.of(event.job), active.state(), event.verb);
+  if (!objection) objection = refusal_by_ancestors(active.state(), active.ancestors, event.verb);
+  if (objection) {
+    effects.push_back({.action = AnswerVerb{event.reply, *std::move(objection)}});
     return;
   }
   const std::size_t before = active.draft().entries.size();
@@ -374,7 +378,8 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
     effects.push_back({.action = AnswerVerb{event.reply, *refused}});
   } else if (std::holds_alternative<Entries>(decision)) {
     // That it was asked is recorded in any case.
-    const bool changed = was_quarantined || active.draft().entries.size() > before + 1;
+    const bool changed =
+        was_quarantined || event.verb.reaches_bodies || active.draft().entries.size() > before + 1;
     active.draft().effects.push_back(AnswerVerb{event.reply, Accepted{.changed = changed}});
   } else if (!active.draft().entries.empty()) {
     active.draft().effects.push_back(AnswerVerb{event.reply, Accepted{}});
@@ -450,6 +455,7 @@ void Engine::State::take_in(LoadedJob loaded) {
   touch(active);
   settle_doubts(id, active.state().calls);
   if (active.state().settled) return;
+  set_ancestors(active, std::move(loaded.mail.ancestors));
   // First of all: the store gave them before anything else could end those waits (E5).
   for (GivenEvent& post : std::exchange(loaded.mail.posts, {})) give(active, std::move(post));
   HostGone gone;

@@ -75,8 +75,10 @@ void Engine::State::postpone_check(ActiveJob& active, Duration wait) {
 }
 
 void Engine::State::write_what_follows(ActiveJob& active) {
-  for (Entries next = follow(active.state(), rulebook()); !next.empty();
-       next = follow(active.state(), rulebook())) {
+  while (true) {
+    if (!active.ancestors.empty()) obey_ancestors(active);
+    Entries next = follow(active.state(), rulebook());
+    if (next.empty()) return;
     active.write(std::move(next), now.wall);
   }
 }
@@ -242,7 +244,7 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
                 .taken = std::move(draft.taken),
                 .children = std::move(draft.children),
                 .cancelled_children = std::move(draft.cancelled_children),
-                .for_parent = for_parent(active.state(), goes_on),
+                .for_parent = for_parent(active, goes_on),
                 .hears_letters = is_instance(active.state()),
                 .given_up = std::move(draft.given_up),
                 .messages = std::move(draft.messages),
@@ -299,8 +301,8 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     const auto* parked = std::get_if<Parked>(&state.condition);
     const Obstacle hindered = ready ? obstacle(job, step, *catalogue) : Obstacle::none;
     const bool has_build = hindered == Obstacle::none || hindered == Obstacle::elsewhere;
-    const bool lacks_build =
-        !has_build && hindered != Obstacle::paused && hindered != Obstacle::gate;
+    const bool lacks_build = !has_build && hindered != Obstacle::paused &&
+                             hindered != Obstacle::gate && hindered != Obstacle::bodies;
     const bool is_undecidable = lacks_build && is_prepared(job);   // (P7)
     const bool is_outdated = hindered == Obstacle::version_unfit;  // (M20)
     head.attention = head.attention || is_undecidable || is_outdated || wants_attention(state);

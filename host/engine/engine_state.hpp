@@ -92,8 +92,15 @@ struct Engine::State {
   [[nodiscard]] NewJob child_of(const JobState& job, StepIndex step, const Spawn& spawn);
   [[nodiscard]] NewJob undo_of_child(const JobState& job, StepIndex step, const Spawn& spawn);
   /// `says_head`: it goes on, and its head is written.
-  [[nodiscard]] std::optional<ForParent> for_parent(const JobState& job, bool says_head) const;
+  [[nodiscard]] std::optional<ForParent> for_parent(const ActiveJob& active, bool says_head) const;
   [[nodiscard]] ChildOutcome outcome_for_parent(const JobState& job) const;
+
+  // The marks above a body (engine_bodies.cpp).
+  static void set_ancestors(ActiveJob& active, std::vector<Ancestor> ancestors);
+  void tell_bodies(const Mail& mail);
+  void obey_ancestors(ActiveJob& active);
+  /// True: the verb is kept until the call of its step has returned.
+  [[nodiscard]] static bool waits_for_flow_call(ActiveJob& active, const VerbRequested& event);
 
   // Idempotency keys (engine_keys.cpp)
   /// Completes the parts of a request that its idempotency key is made of.

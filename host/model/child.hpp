@@ -29,6 +29,25 @@ struct ParentLink {
 /// outbox (P16).
 inline constexpr std::string_view outbox_child_key = "from the outbox";
 
+/// What a step with bodies tells every body below it (B1). The store keeps one set for each step.
+struct BodyMarks {
+  bool is_nested = false;  // the step's job is a body, so the marks above that job count too
+  bool passes_on = false;  // it has no pivot either, so a rollback or skip from above passes it
+  bool paused = false;
+  bool turned_back = false;
+  bool skipped = false;  // the bodies skip their remaining steps
+  bool left = false;     // the undos of the bodies skip their remaining compensations
+  friend bool operator==(const BodyMarks&, const BodyMarks&) = default;
+};
+
+/// A step above a job, with its marks.
+struct Ancestor {
+  JobId job{};
+  StepIndex step = 0;
+  BodyMarks marks{};
+  friend bool operator==(const Ancestor&, const Ancestor&) = default;
+};
+
 /// What a wait for children is for. `seen`: how many settled ones the call knew of.
 struct ChildWait {
   enum class Until : std::uint8_t { all_settled, another_settled };

@@ -136,6 +136,7 @@ struct StepWait {
   TimePoint since{};    // an event that arrived before has outlived its retention (E11)
   bool is_new = false;  // the step has just begun to wait: nothing was given to it yet
   bool paused = false;  // an instance gets no more letters, but keeps one that it was given
+  BodyMarks marks{};    // for the children, if they are bodies
   friend bool operator==(const StepWait&, const StepWait&) = default;
 };
 
@@ -176,6 +177,9 @@ struct Mail {
   std::vector<ChildCounts> children{};  // of the steps that have some
   bool parent_turned_back = false;
   std::vector<Permit> permits{};  // by slot. A request of a job in memory is always answered
+  /// With a loaded job, these are the steps above it, its parent's first. In news they are steps
+  /// whose marks have changed; mail without a `job` is then for every body in memory (B1).
+  std::vector<Ancestor> ancestors{};
   friend bool operator==(const Mail&, const Mail&) = default;
 };
 
@@ -190,7 +194,9 @@ struct ChildOutcome {
 /// What a job says to the one that started it.
 struct ForParent {
   ParentLink parent{};
-  std::optional<ChildOutcome> outcome{};  // absent: it would turn back if its parent had
+  std::optional<ChildOutcome> outcome{};  // absent: it has written its head, and goes on
+  bool follows_turn = true;               // it would turn back if its parent had
+  std::vector<Ancestor> ancestors{};      // of a body, with the marks that it has obeyed
   friend bool operator==(const ForParent&, const ForParent&) = default;
 };
 

@@ -44,6 +44,8 @@ struct Verb {
   ContentHash content{};      // under one request id nothing else is asked
   bool latest = false;        // rerun: with the latest version of the job's workflow (V4)
   std::shared_ptr<const JobDefinition> replacement{};  // that version, validated; owned by copies
+  bool reaches_bodies = false;  // retry: a body below has a step to retry, so it is accepted (B1)
+  bool from_ancestor = false;   // retry: only parked steps and those in a backoff are meant
 };
 
 struct Accepted {

@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "host/model/assertion.hpp"
+#include "host/rules/body_rules.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -20,6 +21,8 @@ void assert_may_execute(const JobState& job, StepIndex step) {
   };
   assert_that(std::ranges::all_of(job.definition->steps[step].after, is_done), job.id,
               "a step is executed only after all steps that it follows");
+  assert_that(!awaits_skipped_bodies(job, step), job.id,
+              "a step is executed only after the bodies of the steps that it follows");
   assert_that(job.steps[step].effect != Effect::done, job.id,
               "a step that has taken effect is not executed again");
 }

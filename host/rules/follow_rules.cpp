@@ -4,6 +4,7 @@
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
 #include "host/model/dtm_key.hpp"
+#include "host/rules/body_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
 
@@ -215,6 +216,7 @@ const StepType* build_for(const JobState& job, StepIndex step, const Catalogue& 
 Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   if (job.paused) return Obstacle::paused;
   if (job.gate && transaction_of(*job.definition) != step) return Obstacle::gate;
+  if (awaits_skipped_bodies(job, step)) return Obstacle::bodies;
   if (const StepType* build = build_for(job, step, catalogue)) {
     return build->elsewhere ? Obstacle::elsewhere : Obstacle::none;
   }

@@ -106,7 +106,8 @@ enum class Obstacle : std::uint8_t {
   version_unfit,
   build_missing,
   gate,
-  elsewhere  // another host has its build (N8)
+  elsewhere,  // another host has its build (N8)
+  bodies      // those of a skipped step before it have not settled (B1)
 };
 [[nodiscard]] Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogue);
 

@@ -121,11 +121,15 @@ class Fold {
 
   void operator()(const DeadlinePassed&) const { job_.deadline_passed = true; }
   void operator()(const Paused&) const { job_.paused = true; }
-  void operator()(const Resumed&) const { job_.paused = false; }
+  void operator()(const Resumed&) const {
+    job_.paused = false;
+    job_.has_own_pause = false;
+  }
 
   void operator()(const OperatorActed& entry) const {
     if ((job_.definition->message || job_.definition->enclosure) && entry.verb == "retry")
       job_.chain_restarted = true;
+    if (entry.verb == "pause") job_.has_own_pause = true;
     job_.quarantine = {};
     if (entry.verb == quarantine_verb) job_.quarantine = entry.reason;
     if (entry.request_id.empty()) return;

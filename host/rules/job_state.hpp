@@ -59,6 +59,7 @@ struct JobState {
   bool backward = false;
   bool past_pivot = false;
   bool paused = false;
+  bool has_own_pause = false;  // an operator has paused this job, and not only one above it (B1)
   bool deadline_passed = false;
   bool chain_restarted = false;    // an operator has retried the message in hand (M18)
   std::optional<Gate> gate{};      // the next one that it has to pass before any step runs

@@ -3,6 +3,7 @@
 #include "host/definition/reference.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/request_id.hpp"
 #include "host/rules/resolution.hpp"
@@ -146,16 +147,24 @@ class VerbRules {
   Decision retry() {
     if (!verb_.step.empty()) return on_step(&VerbRules::retry_step);
     act(std::nullopt);
-    bool found = start_of(job_).has_value();
-    if (found) entries_.emplace_back(Admitted{Gate::start_time});
+    const bool is_delayed = !verb_.from_ancestor && start_of(job_);
+    if (is_delayed) entries_.emplace_back(Admitted{Gate::start_time});
+    bool found = is_delayed || verb_.reaches_bodies;
     for (const StepIndex step : job_.progress.active) {
       const bool parked = std::holds_alternative<Parked>(job_.steps[step].condition);
       if (!waits(job_.steps[step]) || (waits_for_letter(job_, step) && !parked)) continue;
+      if (waits_for_bodies(job_, step) || (verb_.from_ancestor && !is_stuck(job_.steps[step]))) {
+        continue;
+      }
       found = true;
       begin_again(step);
     }
     if (found) return std::move(entries_);
-    return refuse("job " + to_text(job_.id) + " has no waiting or parked step");
+    const bool has_bodies = std::ranges::any_of(
+        job_.progress.active, [this](StepIndex step) { return waits_for_bodies(job_, step); });
+    return refuse("job " + to_text(job_.id) +
+                  (has_bodies ? " and its bodies have no step that is parked or in a backoff"
+                              : " has no waiting or parked step"));
   }
 
   Decision on_step(Decision (VerbRules::*rule)(StepIndex)) {
@@ -172,6 +181,10 @@ class VerbRules {
   }
 
   Decision retry_step(StepIndex step) {
+    if (verb_.reaches_bodies && !is_stuck(job_.steps[step])) return std::move(entries_);
+    if (waits_for_bodies(job_, step)) {
+      return refuse_step(step, "has no body with a step that is parked or in a backoff");
+    }
     if (!waits(job_.steps[step])) return refuse_step(step, "is neither waiting nor parked");
     const bool parked = std::holds_alternative<Parked>(job_.steps[step].condition);
     if (waits_for_letter(job_, step) && !parked) {

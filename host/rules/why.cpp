@@ -6,6 +6,7 @@
 #include "host/model/names.hpp"
 #include "host/model/shared_catalogue.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/rules.hpp"
@@ -44,6 +45,11 @@ std::string waiting_for_host(const JobState& job, StepIndex step, const StepType
          (is_bound ? ", the build that executed the step" : "");
 }
 
+std::string pause_in_words(const JobState& job) {
+  return is_paused_from_above(job) ? "the job is paused with a job above it; resume that job"
+                                   : "the job is paused; resume it";
+}
+
 /// The builds of one step type alone.
 Catalogue builds_of(const std::string& type, const Catalogue& catalogue) {
   Catalogue builds;
@@ -69,7 +75,10 @@ class StepReason {
     const std::string& type = job_.definition->steps[index_].type;
     switch (obstacle(job_, index_, catalogue_)) {
       case Obstacle::paused:
-        return reason("paused", "the job is paused; resume it");
+        return reason("paused", pause_in_words(job_));
+      case Obstacle::bodies:
+        return reason("waiting_for_skipped_bodies",
+                      "waiting until the bodies of a skipped step have finished their calls");
       case Obstacle::type_missing:
         if (!catalogue_.find(type)) {
           return reason("waiting_for_type", "waiting for step type " + type + version() +
@@ -273,8 +282,10 @@ class StepReason {
 
 void add_job_reasons(std::vector<Reason>& reasons, const JobState& job) {
   if (job.paused) {
-    reasons.push_back(
-        {"", "paused", "the job is paused; resume it", {}, {{"resume_job", to_text(job.id)}}});
+    const Hint hint = is_paused_from_above(job)
+                          ? Hint{"show_why", to_text(job.definition->enclosure->outermost)}
+                          : Hint{"resume_job", to_text(job.id)};
+    reasons.push_back({"", "paused", pause_in_words(job), {}, {hint}});
   }
   if (job.backward && job.cause) {
     reasons.push_back(

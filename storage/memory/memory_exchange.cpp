@@ -28,6 +28,15 @@ std::vector<GivenEvent> given_to(const MemoryRecord& record, JobId job) {
   return given;
 }
 
+std::vector<JobId> unsettled_in(const MemoryRecord& record, JobId parent, StepIndex step) {
+  std::vector<JobId> jobs;
+  for (const auto& [name, child] : record.children) {
+    const bool is_of_step = std::get<0>(name) == parent && child.step == step;
+    if (is_of_step && !child.outcome) jobs.push_back(child.job);
+  }
+  return jobs;
+}
+
 std::uint64_t last_row_of(const MemoryRecord& record, JobId job) {
   const auto found = record.jobs.find(job);
   return found == record.jobs.end() ? 0 : found->second->kept.rows.back().number;
@@ -43,10 +52,15 @@ Mail mail_of(const MemoryRecord& record, JobId job) {
     mail.children.push_back(brood->second.counts);
     mail.children.back().as_of_row = last_row_of(record, job);
   }
-  const auto& parent = record.jobs.at(job)->parent;
-  if (!parent) return mail;
-  const auto brood = record.broods.find({parent->job, parent->step});
-  mail.parent_turned_back = brood != record.broods.end() && brood->second.turned_back;
+  for (auto below = record.jobs.find(job); below != record.jobs.end() && below->second->parent;) {
+    const engine::ParentLink& parent = *below->second->parent;
+    const auto brood = record.broods.find({parent.job, parent.step});
+    if (brood == record.broods.end()) break;
+    if (mail.ancestors.empty()) mail.parent_turned_back = brood->second.turned_back;
+    mail.ancestors.push_back({parent.job, parent.step, brood->second.marks});
+    if (!brood->second.marks.is_nested) break;
+    below = record.jobs.find(parent.job);
+  }
   return mail;
 }
 
@@ -189,12 +203,7 @@ class Edited final : public ExchangeRows {
   }
 
   std::vector<JobId> unsettled(JobId parent, StepIndex step) override {
-    std::vector<JobId> jobs;
-    for (const auto& [name, child] : record_.children) {
-      const bool is_of_step = std::get<0>(name) == parent && child.step == step;
-      if (is_of_step && !child.outcome) jobs.push_back(child.job);
-    }
-    return jobs;
+    return unsettled_in(record_, parent, step);
   }
 
   std::optional<LoadedJob> load(JobId job) override {
@@ -297,6 +306,11 @@ std::vector<ChildLine> MemoryStore::settled_children(JobId parent, StepIndex ste
   std::ranges::sort(lines, {}, &ChildLine::number);
   if (lines.size() > limit) lines.resize(limit);
   return lines;
+}
+
+std::vector<JobId> MemoryStore::unsettled_children(JobId parent, StepIndex step) {
+  const std::lock_guard lock{mutex_};
+  return unsettled_in(record_, parent, step);
 }
 
 }  // namespace stepd::storage

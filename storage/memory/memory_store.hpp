@@ -55,6 +55,8 @@ class MemoryStore final : public Store, public Reader {
   [[nodiscard]] std::vector<ChildLine> settled_children(JobId parent, engine::StepIndex step,
                                                         std::uint32_t after,
                                                         std::size_t limit) override;
+  [[nodiscard]] std::vector<JobId> unsettled_children(JobId parent,
+                                                      engine::StepIndex step) override;
   [[nodiscard]] std::vector<EventLine> events(const EventFilter& filter,
                                               std::optional<engine::EventNumber> before,
                                               std::size_t limit) override;

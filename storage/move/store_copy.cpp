@@ -43,10 +43,11 @@ constexpr std::array<TableSource, 21> table_sources{{
     {"reliance", "origin job", "SELECT job, rerun FROM kept_from"},
     {"removed_parent", "job",
      "SELECT job FROM removed_parent UNION SELECT job FROM removed_body_parent"},
-    {"brood", "parent step spawned settled unsuccessful beyond turned_back?",
-     "SELECT parent, step, spawned, settled, unsuccessful, beyond, cancelled FROM brood"},
-    {"child", "parent step key$ job number word output$ error_code$ error_message$",
-     R"(SELECT parent, step, key, job, coalesce(number, 0), word, output, error_code, error_message
+    {"brood", "parent step spawned settled unsuccessful beyond turned_back? marks",
+     "SELECT parent, step, spawned, settled, unsuccessful, beyond, cancelled, marks FROM brood"},
+    {"child", "parent step key$ job number word output$ error_code$ error_message$ error_details$",
+     R"(SELECT parent, step, key, job, coalesce(number, 0), word, output, error_code, error_message,
+          error_details
         FROM child)"},
     {"event", "number tenant$ id$ key$ data$ at addressee sender given_to step call recorded?",
      R"(SELECT number, tenant, id, key, data, at, job, by_job, given_to, coalesce(given_step, 0),

@@ -33,6 +33,10 @@ BatchResult BatchWriter::write(std::span<const NewJob> submits, std::span<const 
     result.postings.push_back(exchange.post(posting));
   }
   exchange.tell(result);
+  for (const Mail& mail : result.mail) {
+    if (mail.job != JobId{}) continue;
+    for (const engine::Ancestor& step : mail.ancestors) buffer_.news().marked.push_back(step.job);
+  }
   buffer_.flush();
   return result;
 }

@@ -2,17 +2,18 @@
 
 #include <utility>
 
+#include "storage/body_marks.hpp"
 #include "storage/postgres/columns.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
 
 constexpr std::string_view write_brood_sql = R"(
-  INSERT INTO brood (parent, step, spawned, settled, unsuccessful, beyond, turned_back)
+  INSERT INTO brood (parent, step, spawned, settled, unsuccessful, beyond, turned_back, marks)
   SELECT * FROM unnest($*)
   ON CONFLICT (parent, step) DO UPDATE SET spawned = excluded.spawned, settled = excluded.settled,
     unsuccessful = excluded.unsuccessful, beyond = excluded.beyond,
-    turned_back = excluded.turned_back)";
+    turned_back = excluded.turned_back, marks = excluded.marks)";
 
 constexpr std::string_view write_child_sql = R"(
   INSERT INTO child (parent, step, key, job, number, word, output, error_code, error_message,
@@ -21,9 +22,6 @@ constexpr std::string_view write_child_sql = R"(
   ON CONFLICT (parent, step, short(key)) DO UPDATE SET number = excluded.number,
     word = excluded.word, output = excluded.output, error_code = excluded.error_code,
     error_message = excluded.error_message, error_details = excluded.error_details)";
-
-constexpr std::string_view unsettled_children_sql =
-    "SELECT job FROM child WHERE parent = $1 AND step = $2 AND word IS NULL ORDER BY key";
 
 constexpr Lookup brood_by_step{"parent, step", brood_columns,
                                "FROM brood WHERE parent = wanted.parent AND step = wanted.step"};
@@ -105,7 +103,7 @@ void ChildRows::write_brood(const Step& step, const std::optional<Brood>& brood)
   if (!brood) return;
   const engine::ChildCounts& counts = brood->counts;
   write_brood_.add(step, counts.spawned, counts.settled, counts.unsuccessful, brood->beyond,
-                   brood->turned_back);
+                   brood->turned_back, bits_of(brood->marks));
 }
 
 void ChildRows::write_child(const Name& name, const std::optional<ChildLine>& child) {

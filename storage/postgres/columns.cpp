@@ -3,6 +3,8 @@
 #include <iterator>
 #include <utility>
 
+#include "storage/body_marks.hpp"
+
 namespace stepd::storage::postgres {
 namespace {
 
@@ -79,8 +81,10 @@ InstanceLine read_instance(const Row& row, int first) {
 Brood read_brood(const Row& row, int first) {
   Brood brood;
   engine::ChildCounts& counts = brood.counts;
+  std::int64_t marks = 0;
   row.read(first, counts.step, counts.spawned, counts.settled, counts.unsuccessful, brood.beyond,
-           brood.turned_back);
+           brood.turned_back, marks);
+  brood.marks = marks_in(marks);
   return brood;
 }
 

@@ -83,13 +83,17 @@ inline constexpr std::string_view instance_columns =
 [[nodiscard]] InstanceLine read_instance(const Row& row, int first = 0);
 
 inline constexpr std::string_view brood_columns =
-    "brood.step, brood.spawned, brood.settled, brood.unsuccessful, brood.beyond, brood.turned_back";
+    "brood.step, brood.spawned, brood.settled, brood.unsuccessful, brood.beyond, "
+    "brood.turned_back, "
+    "brood.marks";
 [[nodiscard]] Brood read_brood(const Row& row, int first = 0);
 
 inline constexpr std::string_view child_columns = R"(
   child.step, child.key, child.job, child.number, child.word, child.output, child.error_code,
   child.error_message, child.error_details)";
 [[nodiscard]] ChildLine read_child(const Row& row, int first = 0);
+inline constexpr std::string_view unsettled_children_sql =
+    "SELECT job FROM child WHERE parent = $1 AND step = $2 AND word IS NULL ORDER BY key";
 
 inline constexpr std::string_view permit_columns = R"(
   permit.job, permit.slot, permit.ticket, permit.tenant, permit.kind, permit.name, permit.has_key,

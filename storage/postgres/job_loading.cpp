@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "storage/body_marks.hpp"
 #include "storage/postgres/columns.hpp"
 
 namespace stepd::storage::postgres {
@@ -22,6 +23,20 @@ Rows send_for_each_job(Connection& connection, std::span<const JobId> ids,
       ids);
 }
 
+/// The steps above a job. The first row stands for the job itself, and is left out.
+const std::string select_ancestors = R"(
+  WITH RECURSIVE above (depth, parent, step, turned_back, marks) AS (
+    SELECT 0::bigint, asked.id, 0::bigint, false, -1::bigint
+    UNION ALL
+    SELECT depth + 1, brood.* FROM above, LATERAL (
+      SELECT parent, parent_step FROM job WHERE id = above.parent AND parent IS NOT NULL OFFSET 0
+    ) AS below, LATERAL (
+      SELECT parent, step, turned_back, marks FROM brood
+      WHERE parent = below.parent AND step = below.parent_step OFFSET 0) AS brood
+    WHERE above.marks & )" + std::to_string(nested_bit) +
+                                     " <> 0 AND depth < " + std::to_string(ancestors_max) +
+                                     ") SELECT * FROM above WHERE depth > 0";
+
 std::size_t asked_position(const Row& row) { return row.get<std::size_t>(0); }
 
 }  // namespace
@@ -38,8 +53,7 @@ MailLoading::MailLoading(Connection& connection, std::span<const JobId> ids)
   broods_ = send(brood_columns, R"(,
     (SELECT number FROM journal WHERE job = brood.parent ORDER BY number DESC LIMIT 1)
     FROM brood WHERE parent = asked.id)");
-  turned_back_ = send("", R"(FROM job WHERE id = asked.id AND parent IS NOT NULL AND
-    (SELECT turned_back FROM brood WHERE brood.parent = job.parent AND step = job.parent_step))");
+  ancestors_ = send_for_each_job(connection, ids, select_ancestors);
   permits_ = send(permit_columns, "FROM permit WHERE job = asked.id");
 }
 
@@ -54,7 +68,17 @@ std::vector<Mail> MailLoading::mail() const {
     engine::ChildCounts& counts = mail_in(row).children.emplace_back(read_brood(row, 1).counts);
     row.read(1 + count_columns(brood_columns), counts.as_of_row);
   }
-  for (const Row& row : turned_back_) mail_in(row).parent_turned_back = true;
+  for (const Row& row : ancestors_) {
+    std::size_t depth = 0;
+    engine::Ancestor above;
+    bool turned_back = false;
+    above.marks =
+        marks_in(row.get<std::int64_t>(row.read(1, depth, above.job, above.step, turned_back)));
+    Mail& one = mail_in(row);
+    one.ancestors.resize(std::max(one.ancestors.size(), depth));
+    one.ancestors.at(depth - 1) = above;
+    if (depth == 1) one.parent_turned_back = turned_back;
+  }
   for (const Row& row : permits_) mail_in(row).permits.push_back(read_permit(row, 1));
   for (Mail& one : all) {
     std::ranges::sort(one.posts, {}, [](const auto& post) { return post.event.number; });
@@ -97,6 +121,18 @@ std::vector<LoadedJob> JobLoading::jobs() const {
   std::erase_if(jobs, [](const LoadedJob& job) { return job.id == JobId{}; });
   for (LoadedJob& job : jobs) std::ranges::sort(job.rows, {}, &engine::StoredRow::number);
   return jobs;
+}
+
+std::vector<engine::Ancestor> load_marks(Connection& connection, std::span<const JobId> ids) {
+  const Rows rows = send_for_each_job(
+      connection, ids, "SELECT parent, step, marks FROM brood WHERE parent = asked.id");
+  connection.sync();
+  std::vector<engine::Ancestor> steps;
+  for (const Row& row : rows) {
+    engine::Ancestor& step = steps.emplace_back();
+    step.marks = marks_in(row.get<std::int64_t>(row.read(1, step.job, step.step)));
+  }
+  return steps;
 }
 
 std::vector<LoadedJob> load_jobs(Connection& connection, std::span<const JobId> ids) {

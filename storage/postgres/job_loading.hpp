@@ -21,7 +21,7 @@ class MailLoading {
   Rows events_;
   Rows letters_;
   Rows broods_;
-  Rows turned_back_;
+  Rows ancestors_;
   Rows permits_;
 };
 
@@ -37,6 +37,10 @@ class JobLoading {
   Rows journals_;
   MailLoading mail_;
 };
+
+/// The steps of these jobs that have children, with their marks. One round trip.
+[[nodiscard]] std::vector<engine::Ancestor> load_marks(Connection& connection,
+                                                       std::span<const JobId> ids);
 
 /// One round trip, which also sends what is queued. See `JobLoading::jobs`.
 [[nodiscard]] std::vector<LoadedJob> load_jobs(Connection& connection, std::span<const JobId> ids);

@@ -4,8 +4,9 @@
 #include <string>
 #include <string_view>
 
-/// News is three lists, each after its length: due times, mail and journal rows. A later version
-/// may append more. Numbers are zig-zag varints, and a job is the difference to the one before it.
+/// News is lists, each after its length: due times, mail, journal rows and, if there are any,
+/// marked jobs. A later version may append more. Numbers are zig-zag varints, and a job is the
+/// difference to the one before it.
 namespace stepd::storage::postgres {
 namespace {
 
@@ -45,6 +46,7 @@ class NewsReader {
     return from_integer<T>(static_cast<std::int64_t>((bits >> 1U) ^ (0 - (bits & 1U))));
   }
   [[nodiscard]] std::string text() { return std::string(take(number<std::size_t>())); }
+  [[nodiscard]] bool is_at_end() const { return rest_.empty(); }
   [[nodiscard]] JobId job() {
     last_ += number<std::uint64_t>();
     return from_integer<JobId>(static_cast<std::int64_t>(last_));
@@ -80,6 +82,9 @@ std::string encode_news(const LogNews& news) {
     out.job(job);
     out.number(row);
   }
+  if (news.marked.empty()) return out.take();
+  out.number(news.marked.size());
+  for (const JobId job : news.marked) out.job(job);
   return out.take();
 }
 
@@ -95,6 +100,8 @@ LogNews decode_news(std::string_view bytes) {
     const JobId job = in.job();
     news.rows.emplace_back(job, in.number<std::uint64_t>());
   }
+  if (in.is_at_end()) return news;
+  for (auto left = in.number<std::size_t>(); left != 0; --left) news.marked.push_back(in.job());
   return news;
 }
 

@@ -44,6 +44,35 @@ void create_store(Connection& connection) try {
                        "it, or end it if it hangs");
 }
 
+void end_all_hosts(CommitLog::Transaction& transaction) {
+  std::vector<Epoch> ended;
+  for (const Row& row : transaction.connection().query("DELETE FROM host RETURNING epoch")) {
+    ended.push_back(row.get<Epoch>(0));
+  }
+  clear_up_after(transaction, ended);
+}
+
+/// An older host would resume a job and leave its bodies paused, so none may run (N10). One whose
+/// lease is over has ended its calls (N4).
+void migrate_store(Connection& connection) {
+  CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
+    const auto store = find_store(connection);
+    if (!store || store->version == schema_version) return transaction.discard();
+    const Rows running = connection.query(
+        std::string("SELECT name FROM host WHERE beat_at + lease > ") + database_now);
+    if (!running.empty()) {
+      throw StoreError(StoreError::Kind::away,
+                       "PostgreSQL at " + describe(connection.url()) +
+                           ": the store must be migrated from schema version " +
+                           std::to_string(store->version) + ", and host " +
+                           running.front().get<std::string>(0) +
+                           " still runs an older stepd. Stop all hosts of the older version");
+    }
+    end_all_hosts(transaction);
+    migrate_schema(connection, store->version);
+  });
+}
+
 /// The hosts on record are the original's. It may have used higher numbers since the copy was made.
 void take_over_copy(Connection& connection, bool is_moved) {
   CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
@@ -52,11 +81,7 @@ void take_over_copy(Connection& connection, bool is_moved) {
     if (!is_moved) require_all_settled(connection);
     transaction.raise_numbers();
     renew_mark(connection);
-    std::vector<Epoch> ended;
-    for (const Row& row : connection.query("DELETE FROM host RETURNING epoch")) {
-      ended.push_back(row.get<Epoch>(0));
-    }
-    clear_up_after(transaction, ended);
+    end_all_hosts(transaction);
   });
 }
 
@@ -73,9 +98,10 @@ bool open_store(Connection& connection, const PostgresOptions& options) {
   require_fit_server(connection, options.needs_fsync);
   const auto store = find_store(connection);
   if (!store) create_store(connection);
-  if (!store || !store->is_copy) return false;
-  take_over_copy(connection, options.is_moved);
-  return true;
+  const bool is_copy = store && store->is_copy;
+  if (is_copy) take_over_copy(connection, options.is_moved);
+  if (store && store->version < schema_version) migrate_store(connection);
+  return is_copy;
 }
 
 }  // namespace stepd::storage::postgres

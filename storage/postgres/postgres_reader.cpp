@@ -141,6 +141,15 @@ std::optional<ChildLine> PostgresReader::child(JobId parent, const ChildPlace& p
       postgres::read_child);
 }
 
+std::vector<JobId> PostgresReader::unsettled_children(JobId parent, engine::StepIndex step) {
+  std::vector<JobId> jobs;
+  for (const postgres::Row& row :
+       source_.query(std::string(postgres::unsettled_children_sql), parent, step)) {
+    jobs.push_back(row.get<JobId>(0));
+  }
+  return jobs;
+}
+
 std::vector<ChildLine> PostgresReader::settled_children(JobId parent, engine::StepIndex step,
                                                         std::uint32_t after, std::size_t limit) {
   constexpr std::string_view settled = R"(

@@ -212,6 +212,7 @@ void PostgresStore::take_news(Epoch writer, const postgres::LogNews& news) {
   if (writer == epoch_) return;
   unreported_.has_due_jobs = unreported_.has_due_jobs || !news.due.empty();
   unreported_.mail.insert(news.mail.begin(), news.mail.end());
+  unreported_.marked.insert(news.marked.begin(), news.marked.end());
   unreported_.rows.insert(unreported_.rows.end(), news.rows.begin(), news.rows.end());
 }
 
@@ -219,6 +220,8 @@ News PostgresStore::news(Epoch epoch, NewsWanted wanted) {
   require_own(epoch);
   if (wanted.read_log) log_.read(epoch);
   News news{.mail = read_mail(), .has_due_jobs = unreported_.has_due_jobs};
+  if (auto marks = read_marks(); !marks.empty())
+    news.mail.push_back({.ancestors = std::move(marks)});
   if (wanted.rows) news.rows = read_rows();
   const std::uint64_t revision = log_.totals().settings_revision;
   if (std::exchange(settings_reported_, revision) != revision) news.settings_revision = revision;
@@ -243,6 +246,16 @@ std::vector<Mail> PostgresStore::read_mail() {
   }
   std::erase_if(mail, [](const Mail& each) { return each == Mail{.job = each.job}; });
   return mail;
+}
+
+/// The marks are read from their rows, because this host may have changed them since the news.
+std::vector<engine::Ancestor> PostgresStore::read_marks() {
+  if (unreported_.marked.empty() || held_.empty()) return {};
+  const std::vector<JobId> jobs(unreported_.marked.begin(), unreported_.marked.end());
+  postgres::begin_transaction(connection_, postgres::Snapshot::one);
+  std::vector<engine::Ancestor> marks = postgres::load_marks(connection_, jobs);
+  connection_.query("COMMIT");
+  return marks;
 }
 
 /// Those of a job that has been removed meanwhile are left out.

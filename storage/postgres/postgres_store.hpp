@@ -60,6 +60,7 @@ class PostgresStore final : public SharedStore {
   /// What the log has told since the last call of `news`.
   struct Unreported {
     std::set<JobId> mail{};
+    std::set<JobId> marked{};
     std::vector<std::pair<JobId, std::uint64_t>> rows{};
     bool has_due_jobs = false;
   };
@@ -71,6 +72,7 @@ class PostgresStore final : public SharedStore {
   void note_holders(std::span<const NewJob> submits, std::span<const Change> changes,
                     const BatchResult& result);
   [[nodiscard]] std::vector<Mail> read_mail();
+  [[nodiscard]] std::vector<engine::Ancestor> read_marks();
   [[nodiscard]] std::vector<JournalNews> read_rows();
 
   std::atomic<bool> interrupted_ = false;

@@ -6,6 +6,7 @@
 #include "storage/postgres/access_schema.hpp"
 #include "storage/postgres/log_row.hpp"
 #include "storage/postgres/schema_1.hpp"
+#include "storage/postgres/schema_2.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
@@ -120,12 +121,12 @@ std::optional<StoreRow> find_store(Connection& connection) {
                      "PostgreSQL at " + describe(connection.url()) +
                          ": the table store does not have exactly one row. Restore a whole dump");
   }
-  if (const auto found = version.front().get<std::uint32_t>(0); found > schema_version) {
-    refuse_schema(connection, "the store has schema version " + std::to_string(found) +
+  StoreRow store{.version = version.front().get<std::uint32_t>(0)};
+  if (store.version > schema_version) {
+    refuse_schema(connection, "the store has schema version " + std::to_string(store.version) +
                                   ", from a newer stepd; this one knows version " +
                                   std::to_string(schema_version) + ". Install the newer stepd");
   }
-  StoreRow store;
   connection
       .query(std::string("SELECT mark <> ") + current_mark + ", moved_from, was_joined FROM store")
       .front()
@@ -146,7 +147,15 @@ void create_schema(Connection& connection, engine::StoreName lineage,
     connection.send(std::string(statement));
   }
   connection.send(std::string("INSERT INTO store VALUES ($1, $2, ") + current_mark + ", $3, false)",
-                  schema_version, lineage, moved_from);
+                  std::uint32_t{1}, lineage, moved_from);
+  migrate_schema(connection, 1);
+}
+
+void migrate_schema(Connection& connection, std::uint32_t from) {
+  if (from < 2) {
+    for (const char* statement : schema_2) connection.send(statement);
+  }
+  connection.send("UPDATE store SET schema_version = $1", schema_version);
 }
 
 void write_first_log_row(Connection& connection, std::int64_t number, const Totals& totals) {

@@ -11,10 +11,11 @@
 /// The functions that return nothing only queue statements, for the caller's open transaction.
 namespace stepd::storage::postgres {
 
-inline constexpr std::uint32_t schema_version = 1;
+inline constexpr std::uint32_t schema_version = 2;
 
 /// The row of the table `store`.
 struct StoreRow {
+  std::uint32_t version = 0;
   bool is_copy = false;  // it was restored from a dump, or its database was cloned (D7)
   std::optional<std::string> moved_from{};
   bool was_joined = false;
@@ -30,6 +31,8 @@ void lock_store(Connection& connection);
 /// All tables and functions, and the row of `store`. `write_first_log_row` must follow.
 void create_schema(Connection& connection, engine::StoreName lineage = {},
                    const std::optional<std::string>& moved_from = {});
+/// Brings a store of an earlier version to `schema_version`.
+void migrate_schema(Connection& connection, std::uint32_t from);
 /// `number` is above 0; epochs and fencing tokens will be higher.
 void write_first_log_row(Connection& connection, std::int64_t number, const Totals& totals);
 /// Drops all that `create_schema` has made.

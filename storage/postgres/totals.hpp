@@ -37,6 +37,7 @@ struct LogNews {
   std::map<ClaimGroup, TimePoint> due{};
   std::vector<JobId> mail{};  // these jobs have new mail, and another host holds them
   std::vector<std::pair<JobId, std::uint64_t>> rows{};  // the journal rows that it has added
+  std::vector<JobId> marked{};  // steps of these jobs have new marks for their bodies (B1)
 
   void note_due(ClaimGroup group, TimePoint at) {
     TimePoint& earliest = due.try_emplace(std::move(group), at).first->second;

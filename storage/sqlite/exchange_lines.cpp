@@ -2,6 +2,7 @@
 
 #include <limits>
 
+#include "storage/body_marks.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -55,27 +56,34 @@ SELECT number, id, key, data, at, given_step, given_call FROM event
 WHERE given_to = ? AND given_to IS NOT NULL AND recorded = 0 ORDER BY number)sql";
 
 constexpr std::string_view select_brood = R"sql(
-SELECT step, spawned, settled, unsuccessful, beyond, cancelled FROM brood
+SELECT step, spawned, settled, unsuccessful, beyond, cancelled, marks FROM brood
 WHERE parent = ? AND step = ?)sql";
 
 constexpr std::string_view select_broods =
     "SELECT step, spawned, settled, unsuccessful FROM brood WHERE parent = ? ORDER BY step";
 
 constexpr std::string_view select_child = R"sql(
-SELECT step, key, job, number, word, output, error_code, error_message FROM child
+SELECT step, key, job, number, word, output, error_code, error_message, error_details FROM child
 WHERE parent = ? AND step = ? AND key = ?)sql";
 
 const std::string select_children = R"sql(
 SELECT child.step, child.key, child.job, child.number, child.word, child.output, child.error_code,
-  child.error_message,)sql" + shown_word_column +
+  child.error_message, child.error_details,)sql" +
+                                    shown_word_column +
                                     R"sql(
 FROM child LEFT JOIN job ON job.id = child.job AND child.number IS NULL
 WHERE child.parent = ? AND (child.step, child.key) > (?, ?)
 ORDER BY child.step, child.key LIMIT ?)sql";
 
 constexpr std::string_view select_settled = R"sql(
-SELECT step, key, job, number, word, output, error_code, error_message FROM child
+SELECT step, key, job, number, word, output, error_code, error_message, error_details FROM child
 WHERE parent = ? AND step = ? AND number > ? ORDER BY number LIMIT ?)sql";
+
+constexpr std::string_view select_unsettled =
+    "SELECT job FROM child WHERE parent = ? AND step = ? AND number IS NULL ORDER BY key";
+
+constexpr std::string_view select_parent =
+    "SELECT parent, parent_step FROM job WHERE id = ? AND parent IS NOT NULL";
 
 std::optional<JobId> job_in(const Rows& found, int place) {
   const auto id = found.maybe_integer(place);
@@ -115,9 +123,10 @@ ChildLine child_in(const Rows& found) {
   const auto number = found.maybe_integer(3);
   if (!number) return line;
   line.number = static_cast<std::uint32_t>(*number);
-  line.outcome = engine::ChildOutcome{.word = word_of(found.integer(4)),
-                                      .output = text::JsonText(found.bytes(5)),
-                                      .error = {found.bytes(6), found.bytes(7), {}}};
+  line.outcome = engine::ChildOutcome{
+      .word = word_of(found.integer(4)),
+      .output = text::JsonText(found.bytes(5)),
+      .error = {found.bytes(6), found.bytes(7), text::JsonText(found.bytes(8))}};
   return line;
 }
 
@@ -176,16 +185,43 @@ ChildLines::ChildLines(Database& database)
       broods_(database, select_broods),
       find_(database, select_child),
       page_(database, select_children),
-      settled_(database, select_settled) {}
+      settled_(database, select_settled),
+      unsettled_(database, select_unsettled),
+      parent_(database, select_parent) {}
 
 std::optional<Brood> ChildLines::brood(JobId parent, StepIndex step) {
   Rows found = brood_.query(parent.value, std::int64_t{step});
   if (!found.next()) return std::nullopt;
-  Brood brood{.counts = counts_in(found), .turned_back = found.integer(5) != 0};
+  Brood brood{.counts = counts_in(found),
+              .turned_back = found.integer(5) != 0,
+              .marks = marks_in(found.integer(6))};
   if (const auto beyond = found.maybe_integer(4)) {
     brood.beyond = static_cast<std::uint32_t>(*beyond);
   }
   return brood;
+}
+
+Mail ChildLines::from_above(JobId parent, StepIndex step) {
+  Mail mail;
+  while (mail.ancestors.size() < ancestors_max) {
+    const std::optional<Brood> found = brood(parent, step);
+    if (!found) break;
+    if (mail.ancestors.empty()) mail.parent_turned_back = found->turned_back;
+    mail.ancestors.push_back({parent, step, found->marks});
+    if (!found->marks.is_nested) break;
+    Rows above = parent_.query(parent.value);
+    if (!above.next()) break;
+    parent = {above.integer(0)};
+    step = static_cast<StepIndex>(above.integer(1));
+  }
+  return mail;
+}
+
+std::vector<JobId> ChildLines::unsettled(JobId parent, StepIndex step) {
+  std::vector<JobId> jobs;
+  Rows found = unsettled_.query(parent.value, std::int64_t{step});
+  while (found.next()) jobs.push_back({found.integer(0)});
+  return jobs;
 }
 
 std::vector<ChildCounts> ChildLines::counts(JobId parent) {
@@ -208,7 +244,7 @@ std::vector<ChildLine> ChildLines::page(JobId parent, const std::optional<ChildP
   Rows found = page_.query(parent.value, step, key, row_limit(limit));
   while (found.next()) {
     ChildLine& line = lines.emplace_back(child_in(found));
-    const auto word = found.maybe_integer(8);
+    const auto word = found.maybe_integer(9);
     if (word) line.word = word_of(*word);
     if (line.outcome) line.word = line.outcome->word;
   }

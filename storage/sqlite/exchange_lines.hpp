@@ -36,6 +36,9 @@ class ChildLines {
   explicit ChildLines(Database& database);
 
   [[nodiscard]] std::optional<Brood> brood(JobId parent, engine::StepIndex step);
+  /// The part of a child's mail that comes from this step and from those above it.
+  [[nodiscard]] Mail from_above(JobId parent, engine::StepIndex step);
+  [[nodiscard]] std::vector<JobId> unsettled(JobId parent, engine::StepIndex step);
   /// Of the steps that have some; `as_of_row` is not filled in.
   [[nodiscard]] std::vector<engine::ChildCounts> counts(JobId parent);
   [[nodiscard]] std::optional<ChildLine> find(JobId parent, const ChildPlace& place);
@@ -51,6 +54,8 @@ class ChildLines {
   Statement find_;
   Statement page_;
   Statement settled_;
+  Statement unsettled_;
+  Statement parent_;
 };
 
 }  // namespace stepd::storage::sqlite

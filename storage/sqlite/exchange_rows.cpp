@@ -1,5 +1,6 @@
 #include "storage/sqlite/exchange_rows.hpp"
 
+#include "storage/body_marks.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -63,18 +64,16 @@ INSERT INTO wait (job, step, call) VALUES (?1, ?2, ?3) ON CONFLICT DO UPDATE SET
 constexpr std::string_view delete_wait = "DELETE FROM wait WHERE job = ? AND step = ?";
 
 constexpr std::string_view write_brood = R"sql(
-REPLACE INTO brood (parent, step, spawned, settled, unsuccessful, beyond, cancelled)
-VALUES (?, ?, ?, ?, ?, ?, ?))sql";
+REPLACE INTO brood (parent, step, spawned, settled, unsuccessful, beyond, cancelled, marks)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?))sql";
 
 constexpr std::string_view insert_child = R"sql(
 INSERT INTO child (parent, step, key, job) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING)sql";
 
 constexpr std::string_view settle_child = R"sql(
-UPDATE child SET number = ?4, word = ?5, output = ?6, error_code = ?7, error_message = ?8
+UPDATE child SET number = ?4, word = ?5, output = ?6, error_code = ?7, error_message = ?8,
+  error_details = ?9
 WHERE parent = ?1 AND step = ?2 AND key = ?3 AND number IS NULL)sql";
-
-constexpr std::string_view select_unsettled =
-    "SELECT job FROM child WHERE parent = ? AND step = ? AND number IS NULL";
 
 constexpr std::string_view select_tenant_of_job = "SELECT tenant FROM job WHERE id = ?";
 
@@ -84,8 +83,9 @@ SELECT 1 WHERE EXISTS (SELECT 1 FROM bundle WHERE ?1 BETWEEN first_job AND last_
   OR EXISTS (SELECT 1 FROM removed_body_parent WHERE job = ?1))sql";
 
 constexpr std::string_view insert_settled_child = R"sql(
-INSERT INTO child (parent, step, key, job, number, word, output, error_code, error_message)
-VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING)sql";
+INSERT INTO child (parent, step, key, job, number, word, output, error_code, error_message,
+  error_details)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING)sql";
 
 std::int64_t column(EventNumber number) { return static_cast<std::int64_t>(number.value); }
 
@@ -187,7 +187,7 @@ class Written final : public ExchangeRows {
     const auto beyond = brood.beyond ? std::optional<std::int64_t>(*brood.beyond) : std::nullopt;
     write_brood_.run(parent.value, std::int64_t{counts.step}, std::int64_t{counts.spawned},
                      std::int64_t{counts.settled}, std::int64_t{counts.unsuccessful}, beyond,
-                     std::int64_t{brood.turned_back});
+                     std::int64_t{brood.turned_back}, bits_of(brood.marks));
   }
 
   bool add(const ParentLink& parent, JobId child) override {
@@ -198,14 +198,12 @@ class Written final : public ExchangeRows {
               const engine::ChildOutcome& outcome) override {
     return settle_child_.run(parent.job.value, std::int64_t{parent.step}, parent.key,
                              std::int64_t{number}, code_of(outcome.word), outcome.output.view(),
-                             outcome.error.code, outcome.error.message);
+                             outcome.error.code, outcome.error.message,
+                             outcome.error.details.view());
   }
 
   std::vector<JobId> unsettled(JobId parent, StepIndex step) override {
-    std::vector<JobId> jobs;
-    Rows found = unsettled_.query(parent.value, std::int64_t{step});
-    while (found.next()) jobs.push_back({found.integer(0)});
-    return jobs;
+    return rows_.children().unsettled(parent, step);
   }
 
   std::optional<LoadedJob> load(JobId job) override { return rows_.load(job); }
@@ -226,7 +224,8 @@ class Written final : public ExchangeRows {
     const engine::ChildOutcome& outcome = *child.outcome;
     insert_settled_child_.run(parent.value, std::int64_t{child.step}, child.key, child.job.value,
                               std::int64_t{child.number}, code_of(outcome.word),
-                              outcome.output.view(), outcome.error.code, outcome.error.message);
+                              outcome.output.view(), outcome.error.code, outcome.error.message,
+                              outcome.error.details.view());
   }
 
  private:
@@ -249,7 +248,6 @@ class Written final : public ExchangeRows {
   Statement write_brood_{database_, write_brood};
   Statement insert_child_{database_, insert_child};
   Statement settle_child_{database_, settle_child};
-  Statement unsettled_{database_, select_unsettled};
   Statement tenant_{database_, select_tenant_of_job};
   Statement busy_{database_, select_busy};
   Statement insert_settled_child_{database_, insert_settled_child};

@@ -86,10 +86,9 @@ LoadedJob JobRows::complete(Found found) {
   if (found.parent) {
     const std::pair step(*found.parent, found.parent_step);
     if (!last_brood_ || last_brood_->step != step) {
-      const auto brood = children_.brood(step.first, step.second);
-      last_brood_ = LastBrood{step, brood && brood->turned_back};
+      last_brood_ = LastBrood{step, children_.from_above(step.first, step.second)};
     }
-    job.mail.parent_turned_back = last_brood_->turned_back;
+    job.mail = last_brood_->from_above;
   }
   // What has not run has neither waited nor started anything, but for the instance of a saga, which
   // begins by waiting.

@@ -52,7 +52,7 @@ class JobRows {
   /// Siblings are claimed together. It is valid within one load.
   struct LastBrood {
     std::pair<JobId, engine::StepIndex> step;
-    bool turned_back = false;
+    Mail from_above;
   };
   std::optional<LastBrood> last_brood_;
   JournalEnds& ends_;

@@ -6,6 +6,7 @@
 #include "storage/sqlite/move_mark.hpp"
 #include "storage/sqlite/schema_14.hpp"
 #include "storage/sqlite/schema_15.hpp"
+#include "storage/sqlite/schema_16.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::storage::sqlite {
@@ -432,7 +433,8 @@ constexpr std::array all{
     Migration{4, version_4},   Migration{5, version_5},   Migration{6, version_6},
     Migration{7, version_7},   Migration{8, version_8},   Migration{9, version_9},
     Migration{10, version_10}, Migration{11, version_11}, Migration{12, version_12},
-    Migration{13, version_13}, Migration{14, version_14}, Migration{15, version_15}};
+    Migration{13, version_13}, Migration{14, version_14}, Migration{15, version_15},
+    Migration{16, version_16}};
 
 [[noreturn]] void refuse(const Database& database, const std::string& fact) {
   throw StoreError{StoreError::Kind::broken, database.file().string() + " " + fact};

@@ -179,6 +179,10 @@ std::optional<ChildLine> SqliteReader::child(JobId parent, const ChildPlace& pla
   return Borrowed { *this } -> rows.children().find(parent, place);
 }
 
+std::vector<JobId> SqliteReader::unsettled_children(JobId parent, engine::StepIndex step) {
+  return Borrowed { *this } -> rows.children().unsettled(parent, step);
+}
+
 std::vector<ChildLine> SqliteReader::settled_children(JobId parent, engine::StepIndex step,
                                                       std::uint32_t after, std::size_t limit) {
   return Borrowed { *this } -> rows.children().settled(parent, step, after, limit);

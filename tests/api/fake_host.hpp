@@ -397,6 +397,9 @@ class FakeHost final : public runtime::Host, private ReaderWithoutDefinitions {
   std::optional<storage::ChildLine> child(engine::JobId, const storage::ChildPlace&) override {
     return std::nullopt;
   }
+  std::vector<engine::JobId> unsettled_children(engine::JobId, engine::StepIndex) override {
+    return {};
+  }
   std::vector<storage::ChildLine> settled_children(engine::JobId, engine::StepIndex, std::uint32_t,
                                                    std::size_t) override {
     return {};

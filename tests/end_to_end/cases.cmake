@@ -19,6 +19,8 @@ set(quick_on_postgres
   "Redis: every field of an entry arrives"
   "V3: a workflow runs by name"
   "F7: a loop goes on after a kill"
+  "B1: a skipped step finishes"
+  "B1: retry and priority reach"
   "Q1 Q2 Q3: jobs of an account"
   "L1 Q2 Q3: concurrency holds"
   "K2 K4: run and backfill"

@@ -278,6 +278,11 @@ def _(daemon):
     open_whole(daemon, 15)
 
 
+@case("a state folder of schema version 16 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 16)
+
+
 @case("a program written for the routes of the released stepd works", plugins=("demo", "wait"))
 def _(daemon):
     daemon.start()

@@ -11,8 +11,10 @@
 #include "host/rules/resolution.hpp"
 #include "host/rules/why.hpp"
 #include "host/runtime/flow_step.hpp"
+#include "host/runtime/tree_verbs.hpp"
 #include "host/text/json_cursor.hpp"
 #include "storage/memory/memory_store.hpp"
+#include "tests/flow/tree_judge.hpp"
 #include "tests/support/chance.hpp"
 
 namespace stepd::flow_tests {
@@ -43,10 +45,13 @@ Outcome unsuccessful(OutcomeKind kind, const std::string& code) {
 
 class Run {
  public:
-  Run(const FlowJob& job, const Conditions& conditions)
+  Run(const FlowJob& job, const Conditions& conditions, storage::Store& store,
+      storage::Reader& reader)
       : job_(job),
         conditions_(conditions),
         chance_(conditions.seed.value_or(0)),
+        store_(store),
+        reader_(reader),
         stage_(store_, std::make_shared<const Catalogue>(scripted_types()),
                {.crashes = conditions.crashes}, rehearsal::curtain_up) {}
 
@@ -79,20 +84,117 @@ class Run {
                            SubmitKey{"key", {std::string(32, 'c')}}});
   }
 
+  /// The answer comes later, while other things go on.
   bool ask(JobId job, Verb verb) {
-    verb.request_id = "request " + std::to_string(++token_);
-    asked_ = VerbRequested{token_, job, std::move(verb)};
+    if (verb.request_id.empty()) verb.request_id = "request " + std::to_string(token_);
+    judge_.asked(job, verb);
+    asked_ = VerbRequested{++token_, job, std::move(verb)};
     stage_.post(*asked_);
     return true;
+  }
+
+  /// Asks as the daemon does, and returns when the job and its bodies have answered.
+  bool ask_tree(JobId job, const Verb& verb) {
+    const auto ask_each = [this](const std::vector<JobId>& jobs, const Verb& what) {
+      std::vector<Verdict> verdicts;
+      for (const JobId each : jobs) {
+        ask(each, what);
+        for (settle(); asked_; settle()) {
+          if (!end_call()) throw Breach("O1: a verb is never answered");
+        }
+        verdicts.push_back(verdict_);
+      }
+      return verdicts;
+    };
+    return std::holds_alternative<Accepted>(
+        runtime::act_on_trees(reader_, ask_each, {job}, verb).front());
+  }
+
+  Verb new_verb(Verb::Kind kind) {
+    return {.kind = kind, .request_id = "visit " + std::to_string(++token_)};
+  }
+
+  /// The verb must arrive at this job, although it is given to the outermost one.
+  bool ask_by_path(JobId job, Verb verb) {
+    auto [top, path] = judge_.path_to(job, verb.step);
+    verb.step = std::move(path);
+    verb.request_id = new_verb(verb.kind).request_id;
+    if (!ask_tree(top, verb)) return false;
+    if (!state_of(job).request_ids.contains(verb.request_id)) {
+      throw Breach("B1: the path " + verb.step + " has led to another job");
+    }
+    if (top != job) result_.reached_bodies.insert("path");
+    return true;
+  }
+
+  void retry_tree(JobId job) {
+    const auto has_stuck_step = [](const JobState& body) {
+      return std::ranges::any_of(body.steps, [](const StepState& step) {
+        return std::holds_alternative<Parked>(step.condition) ||
+               std::holds_alternative<Retrying>(step.condition);
+      });
+    };
+    const std::vector<JobState> before = judge_.bodies_below(job);
+    const Verb verb = new_verb(Verb::Kind::retry);
+    ask_tree(job, verb);
+    for (const JobState& body : before) {
+      if (!has_stuck_step(body)) continue;
+      const JobState now = state_of(body.id);
+      if (has_stuck_step(now) && !now.request_ids.contains(verb.request_id)) {
+        throw Breach("B1: a retry has missed a body");
+      }
+    }
+  }
+
+  void change_priority(JobId job) {
+    Verb verb = new_verb(Verb::Kind::priority);
+    verb.priority = 1 + static_cast<std::int32_t>(chance_.below(9));
+    if (!ask_tree(job, verb)) return;
+    for (const JobState& body : judge_.bodies_below(job)) {
+      if (body.priority != verb.priority) throw Breach("B1: a priority has missed a body");
+    }
+  }
+
+  /// The ledger cannot tell which effects a skipped compensation leaves, so the job goes forward.
+  void give_up_step(const JobState& job, Verb::Kind kind) {
+    if (job.backward || job.progress.active.empty()) return;
+    const StepDefinition& step = job.definition->steps[*job.progress.active.begin()];
+    // A verb for a step with bodies waits for its call, and the job may turn back meanwhile.
+    const auto is_of_job = [&](const Call& call) { return call.request.id.job == job.id; };
+    if (step.flow && std::ranges::any_of(calls_, is_of_job)) return;
+    Verb verb{.kind = kind, .step = step.id};
+    if (kind == Verb::Kind::skip) verb.output = text::JsonText(R"("given")");
+    if (ask_by_path(job.id, std::move(verb))) result_.was_disturbed = true;
+  }
+
+  void use_any_verb(JobId job) {
+    const std::uint64_t choice = chance_.below(6);
+    if (choice == 0) return retry_tree(job);
+    if (choice == 1) return change_priority(job);
+    if (choice == 2) return give_up_step(state_of(job), Verb::Kind::abandon);
+    if (choice == 3) return give_up_step(state_of(job), Verb::Kind::skip);
+    ask(job, {.kind = choice == 4 ? Verb::Kind::pause : Verb::Kind::resume});
+  }
+
+  /// The calls of a commit were decided before its own rows were on disk.
+  void note_rollbacks() {
+    for (const runtime::NewsFeed::Row& row : stage_.take_rows()) {
+      for (const Entry& entry : decode_entries(row.entries)) {
+        if (std::holds_alternative<TurnedBack>(entry)) judge_.turned_back(row.job);
+      }
+    }
   }
 
   void settle() {
     for (Stage::Advance advance{}; advance != Stage::Advance::quiet;) {
       if (++turns_ > turns_max) throw Breach("O2: the jobs never come to rest");
       advance = stage_.advance();
-      static_cast<void>(stage_.take_rows());
       deliver();
+      note_rollbacks();
       if (advance != Stage::Advance::died) continue;
+      for (const storage::JobLine& line : reader_.page({}, {}, jobs_max)) {
+        if (state_of(line.id).backward) judge_.turned_back(line.id);
+      }
       calls_.clear();
       stage_.restart(store_, {});
       if (is_submitting_) submit();
@@ -108,7 +210,12 @@ class Run {
     for (const auto& [token, reply] : stage_.take_replies()) {
       if (token == 1) is_submitting_ = false;
       if (!asked_ || token != asked_->reply) continue;
-      const bool is_refused = std::holds_alternative<Refused>(std::get<Verdict>(reply));
+      verdict_ = std::get<Verdict>(reply);
+      const bool is_refused = std::holds_alternative<Refused>(verdict_);
+      if (!is_refused) judge_.accepted(asked_->job, asked_->verb);
+      if (!is_refused && !judge_.bodies_below(asked_->job).empty()) {
+        result_.reached_bodies.emplace(name_of(asked_->verb.kind));
+      }
       if (is_refused && !conditions_.seed) result_.ledger.note("refused");
       if (!is_refused && asked_->verb.kind == Verb::Kind::cancel) result_.was_disturbed = true;
       asked_.reset();
@@ -127,6 +234,7 @@ class Run {
       for (const Call& other : calls_) {
         if (other.step) running.push_back(*other.step);
       }
+      judge_.check_start(call.request, call.step->name);
       result_.ledger.begin(*call.step, running);
     }
     calls_.push_back(std::move(call));
@@ -149,7 +257,7 @@ class Run {
 
   Outcome outcome_of(const Call& call) {
     if (call.is_stopped && sometimes(2)) return {.kind = OutcomeKind::cancelled};
-    if (!call.step) return runtime::run_flow({call.request, store_, limits_, stage_.now().wall});
+    if (!call.step) return runtime::run_flow({call.request, reader_, limits_, stage_.now().wall});
     using Kind = Behaviour::Kind;
     const StepCall& step = *call.step;
     const auto [kind, code] = repaired_.contains(step.name) ? Behaviour{} : job_.script(step);
@@ -186,9 +294,13 @@ class Run {
     if (sometimes(10)) {
       stage_.pass_to(stage_.now().steady + std::chrono::milliseconds(chance_.below(8000)));
     }
-    if (asked_ || !sometimes(25)) return false;
+    if (asked_ || !sometimes(conditions_.uses_all_verbs ? 6 : 25)) return false;
     const std::vector<storage::JobLine> jobs = unsettled();
     if (jobs.empty()) return false;
+    if (conditions_.uses_all_verbs && !sometimes(8)) {
+      use_any_verb(jobs[chance_.coin() ? jobs.size() - 1 : chance_.below(jobs.size())].id);
+      return true;
+    }
     constexpr std::array verbs{Verb::Kind::pause, Verb::Kind::retry, Verb::Kind::cancel};
     const Verb::Kind kind = verbs.at(chance_.below(conditions_.cancels ? 3 : 2));
     return ask(jobs[chance_.below(jobs.size())].id, {.kind = kind});
@@ -204,7 +316,7 @@ class Run {
   bool operate() {
     const std::vector<storage::JobLine> jobs = unsettled();
     for (const storage::JobLine& line : jobs) {
-      if (state_of(line.id).paused) return ask(line.id, {.kind = Verb::Kind::resume});
+      if (state_of(line.id).has_own_pause) return ask(line.id, {.kind = Verb::Kind::resume});
     }
     for (const storage::JobLine& line : jobs) {
       const JobState job = state_of(line.id);
@@ -217,7 +329,9 @@ class Run {
         verb.step = definition.id;
         const bool is_none = verb.truth == Verb::Truth::none;
         result_.was_disturbed = result_.was_disturbed || is_none;
-        return ask(line.id, std::move(verb));
+        if (!conditions_.uses_all_verbs) return ask(line.id, std::move(verb));
+        if (!ask_by_path(line.id, verb)) throw Breach("B1: the path of a parked step is refused");
+        return true;
       }
     }
     if (!jobs.empty()) throw Breach("O2: job " + jobs.front().name + " waits forever");
@@ -272,7 +386,7 @@ class Run {
       }
     }
     result_.commits = stage_.commits();
-    result_.jobs = store_.page({}, {}, jobs_max).size();
+    result_.jobs = reader_.page({}, {}, jobs_max).size();
   }
 
   std::string ending_of(JobId id) {
@@ -288,11 +402,11 @@ class Run {
     return ending;
   }
 
-  JobState state_of(JobId id) { return fold(store_.find(id).value_or(LoadedJob{})); }
+  JobState state_of(JobId id) { return fold(reader_.find(id).value_or(LoadedJob{})); }
   /// Newest first; likewise the next.
-  std::vector<storage::JobLine> outermost() { return store_.page({.child = false}, {}, jobs_max); }
+  std::vector<storage::JobLine> outermost() { return reader_.page({.child = false}, {}, jobs_max); }
   std::vector<storage::JobLine> unsettled() {
-    std::vector<storage::JobLine> jobs = store_.page({}, {}, jobs_max);
+    std::vector<storage::JobLine> jobs = reader_.page({}, {}, jobs_max);
     std::erase_if(jobs, [](const storage::JobLine& line) { return is_settled(line.head.word); });
     return jobs;
   }
@@ -301,13 +415,16 @@ class Run {
   const Conditions& conditions_;
   const Limits limits_{};
   tests::Chance chance_;
-  storage::MemoryStore store_;
+  storage::Store& store_;
+  storage::Reader& reader_;
+  TreeJudge judge_{reader_};
   Stage stage_;
   FlowResult result_;
   std::vector<Call> calls_;
   std::set<std::string> repaired_;
   std::optional<VerbRequested> asked_;  // not answered yet, so it is repeated after a crash
   bool is_submitting_ = false;          // likewise
+  Verdict verdict_{};                   // of the last verb
   ReplyToken token_ = 1;
   std::size_t moment_ = 0;
   int turns_ = 0;
@@ -331,7 +448,13 @@ std::shared_ptr<const JobDefinition> accepted(const std::string& job,
 }
 
 FlowResult run_job(const FlowJob& job, const Conditions& conditions) {
-  return Run(job, conditions).result();
+  storage::MemoryStore store;
+  return run_job(job, conditions, store, store);
+}
+
+FlowResult run_job(const FlowJob& job, const Conditions& conditions, storage::Store& store,
+                   storage::Reader& reader) {
+  return Run(job, conditions, store, reader).result();
 }
 
 }  // namespace stepd::flow_tests

@@ -51,6 +51,8 @@ struct Conditions {
   /// it the oldest call ends first.
   std::optional<std::uint64_t> seed{};
   bool cancels = false;  // with a seed: any job may be cancelled, too
+  /// With a seed: steps are skipped and abandoned and priorities change, also by path (B1).
+  bool uses_all_verbs = false;
 };
 
 struct FlowResult {
@@ -60,11 +62,15 @@ struct FlowResult {
   bool was_disturbed = false;  // by a cancel, or by an operator who resolved a step as none
   std::uint64_t commits = 0;
   std::size_t jobs = 0;
+  std::set<std::string> reached_bodies{};  // the verbs that were accepted for a job with bodies
 };
 
 /// Runs until all jobs have settled. An operator resumes paused jobs and deals with parked steps,
 /// which shows in the trace: `retry:NAME` after repairing the step, `left:NAME`, `resolve:NAME`
 /// truthfully, and for a step with a body `skip:ID`, `retry:ID` or `resolve:ID`. Throws Breach.
 [[nodiscard]] FlowResult run_job(const FlowJob& job, const Conditions& conditions);
+/// The same on an empty store of any kind.
+[[nodiscard]] FlowResult run_job(const FlowJob& job, const Conditions& conditions,
+                                 storage::Store& store, storage::Reader& reader);
 
 }  // namespace stepd::flow_tests

@@ -5,12 +5,16 @@
 #include "tests/flow/flow_cases.hpp"
 #include "tests/flow/random_flow.hpp"
 #include "tests/planted/planted_bug.hpp"
+#include "tests/storage/backends.hpp"
 #include "tests/support/chance.hpp"
 
 namespace stepd::flow_tests {
 namespace {
 
 using engine::PlantedBug;
+
+constexpr std::uint64_t verb_seeds = 200;
+constexpr std::uint64_t store_seeds = 20;  // a long run has 500
 
 void require_same(const std::string& found, const std::string& expected) {
   if (found != expected) throw Breach("expected " + expected + "\nbut got  " + found);
@@ -75,17 +79,27 @@ void compare(const RandomFlow& flow, const FlowResult& result, Tally& seen) {
 }
 
 /// What goes wrong in the run of this seed; empty: nothing.
-std::string breach_with(std::uint64_t seed, Tally& seen) {
+template <class Backend = storage::testing::InMemory>
+std::string breach_with(std::uint64_t seed, Tally& seen, bool uses_all_verbs = false) {
   const RandomFlow flow = random_flow(seed);
   tests::Chance chance(~seed);
   Conditions conditions{.seed = chance.bits(), .cancels = chance.below(3) == 0};
+  // The ledger judges a pivot by its place, which a skip would leave behind.
+  const auto has_pivot = [](const std::string& json) { return json.find("pivot") != json.npos; };
+  conditions.uses_all_verbs = uses_all_verbs && !has_pivot(flow.json);
+  for (const auto& [name, json] : flow.workflows) {
+    conditions.uses_all_verbs = conditions.uses_all_verbs && !has_pivot(json);
+  }
   for (std::uint64_t count = chance.below(6); count != 0; --count) {
     conditions.crashes.insert({1 + chance.below(chance.coin() ? 20 : 80), chance.coin()});
   }
   std::string trace;
   try {
-    const FlowResult result = run_job(flow.job, conditions);
+    Backend backend;
+    const FlowResult result = run_job(flow.job, conditions, backend.store(), backend.reader());
     trace = result.ledger.trace();
+    for (const std::string& verb : result.reached_bodies)
+      seen["B1 " + verb] += uses_all_verbs ? 1 : 0;
     compare(flow, result, seen);
     const std::string story = result.ending + " " + trace;
     for (const char* word : {"succeeded", "compensated", "cancelled", "deadline", "undo",
@@ -140,8 +154,54 @@ TEST_CASE("F7 F8: random nested flows keep the rules and end as the reference in
   CHECK(seen["compared"] > count / 2);
   for (const auto& [what, times] : seen) {
     INFO(what);
-    CHECK(times > count / 200);
+    if (!what.starts_with("B1")) CHECK(times > count / 200);
   }
+}
+
+/// Runs the seeds with all verbs, and returns what has happened in them.
+template <class Backend>
+Tally play_with_all_verbs(std::uint64_t usual_count) {
+  const std::uint64_t first = setting("STEPD_SEED", 1);
+  const std::uint64_t count = setting("STEPD_SEEDS", first == 1 ? usual_count : 1);
+  Tally seen;
+  for (std::uint64_t seed = first; seed < first + count; ++seed) {
+    const std::string breach = breach_with<Backend>(seed, seen, true);
+    if (!breach.empty()) FAIL(breach);
+  }
+  return seen;
+}
+
+TEST_CASE("B1: random verbs on jobs and paths and bodies act on the whole tree") {
+  Tally seen = play_with_all_verbs<storage::testing::InMemory>(verb_seeds);
+
+  if (setting("STEPD_SEED", 1) != 1) return;
+  for (const std::string verb :
+       {"cancel", "pause", "resume", "retry", "priority", "skip", "abandon", "path"}) {
+    INFO(verb);
+    CHECK(seen["B1 " + verb] >= 3);
+  }
+}
+
+TEST_CASE("B1: random verbs act on the whole tree on SQLite") {
+  CHECK(play_with_all_verbs<storage::testing::InSqlite>(store_seeds)["B1 pause"] != 0);
+}
+
+TEST_CASE("B1: random verbs act on the whole tree on PostgreSQL") {
+  CHECK(play_with_all_verbs<storage::testing::InPostgres>(store_seeds)["B1 pause"] != 0);
+}
+
+TEST_CASE("B1: planted bugs in the marks of bodies are caught") {
+  const PlantedBug bug =
+      GENERATE(PlantedBug::ignores_new_marks, PlantedBug::reads_only_parent,
+               PlantedBug::overtakes_skipped_bodies, PlantedBug::sleeps_through_resume);
+  const Planting planting(bug);
+  Tally seen;
+  std::uint64_t seed = 1;
+
+  while (seed <= verb_seeds && breach_with(seed, seen, true).empty()) ++seed;
+
+  INFO("planted bug " << static_cast<int>(bug));
+  CHECK(seed <= verb_seeds);
 }
 
 TEST_CASE("F7 F8: planted bugs in the rules of control flow are caught") {

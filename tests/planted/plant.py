@@ -38,6 +38,14 @@ PLANTS = {
 """),
     ),
     "host/engine/engine_events.cpp": (
+        ("if (!mail.ancestors.empty()) tell_bodies(mail);",
+         "if (!planted(PlantedBug::ignores_new_marks)) tell_bodies(mail);"),
+        ("  set_ancestors(active, std::move(loaded.mail.ancestors));\n", """\
+  if (planted(PlantedBug::reads_only_parent) && !loaded.mail.ancestors.empty()) {
+    loaded.mail.ancestors.resize(1);
+  }
+  set_ancestors(active, std::move(loaded.mail.ancestors));
+"""),
         ("void Engine::State::on(CallReported& event) {\n", """\
 void Engine::State::on(CallReported& event) {
   if (planted(PlantedBug::takes_late_reports)) {
@@ -112,6 +120,10 @@ planted(PlantedBug::never_checks_back)
 """),
     ),
     "host/engine/engine_children.cpp": (
+        ("  return ForParent{*parent, {}, follows_turn, active.ancestors};\n", """\
+  if (planted(PlantedBug::sleeps_through_resume)) return ForParent{*parent, {}, follows_turn};
+  return ForParent{*parent, {}, follows_turn, active.ancestors};
+"""),
         ("  for (const Spawn& spawn : spawns) {\n    active.draft().children", """\
   for (const Spawn& spawn : spawns) {
     if (spawn.undo && planted(PlantedBug::forgets_undos)) continue;
@@ -164,6 +176,8 @@ next_gate(*job.definition, planted(PlantedBug::ignores_start_time)
          "  }\n\n  void surrender("),
     ),
     "host/rules/follow_rules.cpp": (
+        ("if (awaits_skipped_bodies(job, step))",
+         "if (awaits_skipped_bodies(job, step) && !planted(PlantedBug::overtakes_skipped_bodies))"),
         ("  if (!would_repeat || !known_snapshot(job, step).offers_probe) return std::nullopt;\n",
          """\
   if (!would_repeat || !known_snapshot(job, step).offers_probe) return std::nullopt;

@@ -59,6 +59,10 @@ enum class PlantedBug : std::uint8_t {
   hides_left_effect,           // the parent does not list it
   body_forgets_pivot,          // a child started past the pivot may roll back
   gives_up_pivot_body,         // a noted cancel wins when a call of stepd.flow is lost
+  ignores_new_marks,           // a body in memory
+  reads_only_parent,           // a body that is loaded misses the marks further up
+  overtakes_skipped_bodies,    // the step after a skipped one does not wait for them
+  sleeps_through_resume,       // a paused body does not tell the store what pauses it
   cancel_discards,             // a prepared job, whatever its database says
   takes_silence_for_no,        // of a database that has not answered
   forgets_what_was_made,       // by a transaction

@@ -32,7 +32,7 @@ Change settles(std::int64_t number, std::int64_t parent, std::string key, JobWor
                std::string output = {}) {
   Change change = row(number, 2, settled(word));
   ChildOutcome outcome{.word = word, .output = JsonText(std::move(output))};
-  if (word != JobWord::succeeded) outcome.error = {"code", "message", {}};
+  if (word != JobWord::succeeded) outcome.error = {"code", "message", JsonText("[1]")};
   change.for_parent =
       stepd::engine::ForParent{{id_of(parent), 0, std::move(key)}, std::move(outcome)};
   return change;
@@ -249,6 +249,50 @@ STORE_TEST_CASE("W3: jobs whose parent turned back find it with their record and
   const auto claim = store.claim(epoch, noon + 1min, 10);
   CHECK(numbers_of(claim.jobs) == std::vector<std::int64_t>{2, 3});
   for (const auto& loaded : claim.jobs) CHECK(loaded.mail.parent_turned_back);
+}
+
+STORE_TEST_CASE("B5: a child's row has the details of its error") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1)});
+  change(store, epoch, {spawns(1, 2, {child(2, 1, "a"), child(3, 1, "b")})});
+
+  change(store, epoch, {settles(2, 1, "a", JobWord::failed)});
+
+  const auto settled_ones = backend.reader().settled_children(id_of(1), 0, 0, 10);
+  REQUIRE(settled_ones.size() == 1);
+  CHECK(settled_ones[0].outcome.value_or(ChildOutcome{}).error.details.view() == "[1]");
+  CHECK(backend.reader().unsettled_children(id_of(1), 0) == std::vector{id_of(3)});
+}
+
+STORE_TEST_CASE("B1: a body that falls asleep as paused is due if the pause is over") {
+  using stepd::engine::Ancestor;
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1)});
+  change(store, epoch, {spawns(1, 2, {child(2, 1, "a")})});
+  static_cast<void>(store.claim(epoch, noon, 10));
+  Change nests = released(spawns(2, 2, {child(3, 2, "b")}));
+  nests.head = waiting(std::nullopt);
+  nests.waits[0].marks.is_nested = true;
+  change(store, epoch, {nests});
+  Change pauses = spawns(1, 3, {});
+  pauses.waits[0].marks.paused = true;
+  const std::vector<Ancestor> above{{id_of(2), 0, {.is_nested = true}},
+                                    {id_of(1), 0, {.paused = true}}};
+  const BatchResult paused = change(store, epoch, {pauses});
+  REQUIRE(paused.mail.size() == 1);
+  CHECK(paused.mail[0] == Mail{.ancestors = {above[1]}});
+  REQUIRE(store.claim(epoch, noon, 10).jobs.at(0).mail.ancestors == above);
+  change(store, epoch, {spawns(1, 4, {})});
+  Change sleeps = released(row(3, 2, waiting(std::nullopt)));
+  sleeps.for_parent = stepd::engine::ForParent{{id_of(2), 0, "b"}, {}, true, above};
+
+  change(store, epoch, {sleeps});
+
+  CHECK(numbers_of(store.claim(epoch, noon + 1min, 10).jobs) == std::vector<std::int64_t>{2, 3});
 }
 
 STORE_TEST_CASE("W3 D5: how a job ended outlives its own record and not its parent's") {

@@ -113,10 +113,29 @@ TEST_CASE("N10: a store of a newer stepd is refused", "[postgres]") {
   const std::string url = new_schema_url();
   PostgresStore opened_before(url, without_fsync);
 
-  run_at(url, "UPDATE store SET schema_version = 2");
+  run_at(url, "UPDATE store SET schema_version = 1000");
 
-  CHECK_THAT(refusal_at(url), Contains("schema version 2") && Contains("Install the newer stepd"));
-  CHECK_THAT(message_of([&] { return opened_before.join({}, {}); }), Contains("schema version 2"));
+  CHECK_THAT(refusal_at(url),
+             Contains("schema version 1000") && Contains("Install the newer stepd"));
+  CHECK_THAT(message_of([&] { return opened_before.join({}, {}); }),
+             Contains("schema version 1000"));
+}
+
+TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]") {
+  const std::string url = new_schema_url();
+  PostgresStore older(url, without_fsync);
+  const Epoch epoch = older.join({.name = "old", .lease = 1h}, {}).epoch;
+  run_at(url, "ALTER TABLE brood DROP COLUMN marks");
+  run_at(url, "UPDATE store SET schema_version = 1");
+
+  const std::string refusal =
+      message_of([&] { return PostgresStore(url, without_fsync).lineage(); });
+  run_at(url, "UPDATE host SET beat_at = 0");
+  const PostgresStore newer(url, without_fsync);
+
+  CHECK_THAT(refusal, Contains("host old still runs") && Contains("Stop all hosts"));
+  CHECK_NOTHROW(run_at(url, "SELECT marks FROM brood"));
+  CHECK_THAT(message_of([&] { return older.commit(epoch, {}, {}, {}); }), Contains("buried"));
 }
 
 TEST_CASE("D7: a copy of the database with unsettled jobs is refused until it is declared moved",

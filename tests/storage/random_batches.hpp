@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/body_marks.hpp"
 #include "tests/storage/record_builders.hpp"
 #include "tests/support/chance.hpp"
 
@@ -161,6 +162,8 @@ class RandomBatches {
       change.waits = {{.step = below(2), .call = below(2), .key = one_in(6) ? "" : name(3)}};
       change.waits[0].since = now_ - 20s;
       if (one_in(3)) change.waits[0].children = {engine::ChildWait::Until::another_settled, 0};
+      if (change.row % 2 == 0)
+        change.waits[0].marks = marks_in(static_cast<std::int64_t>(change.job.value % 32 + 1));
     }
     for (auto left = one_in(5) ? 2 : 0; left != 0; --left) {
       NewJob& child = change.children.emplace_back(new_job());

@@ -1,0 +1,199 @@
+#include "host/runtime/tree_verbs.hpp"
+
+#include <algorithm>
+#include <deque>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "host/model/codec.hpp"
+#include "host/rules/body_rules.hpp"
+#include "host/runtime/step_path.hpp"
+
+namespace stepd::runtime {
+namespace {
+
+using engine::JobId;
+using engine::JobState;
+using engine::Refused;
+using engine::Verb;
+using engine::Verdict;
+
+constexpr std::size_t bodies_per_batch = 256;
+
+bool may_involve_bodies(const Verb& verb) {
+  using Kind = Verb::Kind;
+  return verb.kind == Kind::undo || verb.kind == Kind::priority || verb.kind == Kind::retry ||
+         verb.kind == Kind::skip || verb.kind == Kind::resolve || verb.kind == Kind::abandon;
+}
+
+bool has_control_flow(const JobState& job) {
+  return std::ranges::any_of(job.definition->steps, [](const engine::StepDefinition& step) {
+    return static_cast<bool>(step.flow);
+  });
+}
+
+bool has_stuck_step(const JobState& job) {
+  return job.quarantine || std::ranges::any_of(job.progress.active, [&](engine::StepIndex step) {
+           return engine::is_stuck(job.steps[step]);
+         });
+}
+
+/// The host could not record the verb, whatever the job's state.
+bool is_host_trouble(const Verdict& verdict) {
+  using Why = Refused::Why;
+  const auto* refused = std::get_if<Refused>(&verdict);
+  return refused != nullptr && (refused->why == Why::not_stored || refused->why == Why::ending ||
+                                refused->why == Why::unsure || refused->why == Why::held_elsewhere);
+}
+
+Refused unfinished(JobId job, const std::string& cause) {
+  return {Refused::Why::unsure, "the request may not have reached job " + engine::to_text(job) +
+                                    " and all its bodies (" + cause +
+                                    "); repeat it with the same request id"};
+}
+
+class TreeVerb {
+ public:
+  TreeVerb(storage::Reader& reader, const AskJobs& ask) : reader_(reader), ask_(ask) {}
+
+  /// Absent: the verb is for this job alone.
+  std::optional<Verdict> act(JobId id, Verb verb) {
+    std::optional<JobState> job = state_of(id);
+    if (!job) return std::nullopt;
+    if (verb.kind == Verb::Kind::undo) return refusal_of_undo(*job);
+    if (!has_control_flow(*job)) return std::nullopt;
+    if (verb.kind == Verb::Kind::priority) return change_priority(id, verb);
+    if (!verb.step.empty()) {
+      auto found = find_step_by_path(reader_, *job, verb);
+      if (auto* refused = std::get_if<Refused>(&found)) return std::move(*refused);
+      auto& place = std::get<StepPlace>(found);
+      verb.step = std::move(place.step);
+      if (std::exchange(id, place.job) != place.job) job = state_of(id);
+    }
+    return job && verb.kind == Verb::Kind::retry ? retry(*job, verb) : ask_({id}, verb).front();
+  }
+
+ private:
+  /// The host answers for a job that is missing or unreadable.
+  std::optional<JobState> state_of(JobId id) try {
+    const auto loaded = reader_.find(id);
+    return loaded ? std::optional(engine::fold(*loaded)) : std::nullopt;
+  } catch (const engine::UnreadableRecord&) {
+    return std::nullopt;
+  }
+
+  std::optional<Verdict> refusal_of_undo(const JobState& body) {
+    const std::optional<engine::Enclosure>& enclosure = body.definition->enclosure;
+    const auto job = enclosure ? reader_.find(enclosure->outermost) : std::nullopt;
+    if (!job || engine::is_settled(job->head.word)) return std::nullopt;
+    const std::string id = engine::to_text(job->id);
+    return Refused{Refused::Why::wrong_state,
+                   "job " + engine::to_text(body.id) + " runs a part of job " + id +
+                       ", which has not settled, and cannot be undone alone; cancel that job",
+                   {{"cancel_job", id}}};
+  }
+
+  /// A body that starts later inherits its parent's priority, so parents are changed first.
+  Verdict change_priority(JobId id, const Verb& verb) {
+    Verdict verdict = ask_({id}, verb).front();
+    const std::optional<JobState> job = state_of(id);
+    // A repeat must not bring back a priority that a later request has replaced.
+    const bool stands = job && job->priority == verb.priority;
+    if (std::holds_alternative<Refused>(verdict) || !stands) return verdict;
+    for (add_bodies_of(*job); !unvisited_.empty();) {
+      const std::vector<JobId> batch = take_batch(unvisited_);
+      if (auto trouble = ask_bodies(batch, verb)) return unfinished(id, *trouble);
+      for (const JobId each : batch) {
+        if (const auto body = state_of(each)) add_bodies_of(*body);
+      }
+    }
+    return verdict;
+  }
+
+  /// The bodies are read first, because the job refuses a retry that changes no step.
+  Verdict retry(const JobState& job, Verb verb) {
+    std::deque<JobId> stuck;
+    for (add_bodies_of(job, verb.step); !unvisited_.empty(); unvisited_.pop_front()) {
+      const std::optional<JobState> body = state_of(unvisited_.front());
+      if (!body) continue;
+      if (has_stuck_step(*body)) stuck.push_back(body->id);
+      add_bodies_of(*body);
+    }
+    verb.reaches_bodies = !stuck.empty();
+    Verdict verdict = ask_({job.id}, verb).front();
+    if (std::holds_alternative<Refused>(verdict)) return verdict;
+    verb.step.clear();
+    verb.reaches_bodies = false;
+    verb.from_ancestor = true;
+    while (!stuck.empty()) {
+      if (auto trouble = ask_bodies(take_batch(stuck), verb)) return unfinished(job.id, *trouble);
+    }
+    return verdict;
+  }
+
+  /// Of all steps, unless one is named.
+  void add_bodies_of(const JobState& job, const std::string& only = {}) {
+    for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+      const engine::StepDefinition& definition = job.definition->steps[step];
+      if (!definition.flow || !job.steps[step].children.open) continue;
+      if (!only.empty() && only != definition.id) continue;
+      const std::vector<JobId> bodies = reader_.unsettled_children(job.id, step);
+      unvisited_.insert(unvisited_.end(), bodies.begin(), bodies.end());
+    }
+  }
+
+  static std::vector<JobId> take_batch(std::deque<JobId>& jobs) {
+    const auto end =
+        jobs.begin() + static_cast<std::ptrdiff_t>(std::min(jobs.size(), bodies_per_batch));
+    std::vector<JobId> batch(jobs.begin(), end);
+    jobs.erase(jobs.begin(), end);
+    return batch;
+  }
+
+  /// Returns the host's trouble, if any. A body that has moved on meanwhile may refuse.
+  std::optional<std::string> ask_bodies(std::vector<JobId> bodies, const Verb& verb) {
+    const std::vector<Verdict> verdicts = ask_(std::move(bodies), verb);
+    const auto trouble = std::ranges::find_if(verdicts, is_host_trouble);
+    if (trouble == verdicts.end()) return std::nullopt;
+    return std::get<Refused>(*trouble).message;
+  }
+
+  storage::Reader& reader_;
+  const AskJobs& ask_;
+  std::deque<JobId> unvisited_;
+};
+
+std::optional<Verdict> act_on_tree(storage::Reader& reader, const AskJobs& ask, JobId job,
+                                   const Verb& verb) try {
+  return TreeVerb(reader, ask).act(job, verb);
+} catch (const engine::UnreadableRecord& error) {
+  return Refused{Refused::Why::unreadable,
+                 "a body of job " + engine::to_text(job) + " cannot be read: " + error.what()};
+} catch (const storage::StoreError& error) {
+  return unfinished(job, error.what());
+}
+
+}  // namespace
+
+std::vector<Verdict> act_on_trees(storage::Reader& reader, const AskJobs& ask,
+                                  std::vector<JobId> jobs, const Verb& verb) {
+  if (!may_involve_bodies(verb)) return ask(std::move(jobs), verb);
+  std::vector<Verdict> verdicts(jobs.size());
+  std::vector<JobId> alone;  // these share their commits
+  std::vector<std::size_t> places;
+  for (std::size_t at = 0; at < jobs.size(); ++at) {
+    if (auto verdict = act_on_tree(reader, ask, jobs[at], verb)) {
+      verdicts[at] = *std::move(verdict);
+    } else {
+      alone.push_back(jobs[at]);
+      places.push_back(at);
+    }
+  }
+  if (alone.empty()) return verdicts;
+  std::vector<Verdict> answers = ask(std::move(alone), verb);
+  for (std::size_t at = 0; at < places.size(); ++at) verdicts[places[at]] = std::move(answers[at]);
+  return verdicts;
+}
+
+}  // namespace stepd::runtime

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "host/model/call_request.hpp"
+#include "host/model/verb.hpp"
+#include "host/rules/job_state.hpp"
+#include "storage/store.hpp"
+
+namespace stepd::flow_tests {
+
+/// Judges the calls that start in a tree by the verbs that were accepted before (B1). It knows
+/// nothing of marks: it follows the parent links of the definitions. Every check throws Breach.
+class TreeJudge {
+ public:
+  explicit TreeJudge(storage::Reader& reader) : reader_(reader) {}
+
+  /// A resume or a cancel may end a pause before it is answered.
+  void asked(engine::JobId job, const engine::Verb& verb);
+  void accepted(engine::JobId job, const engine::Verb& verb);
+  /// The job's rollback is on disk, whatever its cause.
+  void turned_back(engine::JobId job) { turned_back_.insert(job); }
+  void check_start(const engine::CallRequest& call, const std::string& name) const;
+
+  /// The unsettled bodies below a job, at any depth.
+  [[nodiscard]] std::vector<engine::JobState> bodies_below(engine::JobId job) const;
+  /// The outermost job above this one, and the path from there to a step of this one.
+  [[nodiscard]] std::pair<engine::JobId, std::string> path_to(engine::JobId job,
+                                                              std::string step) const;
+
+ private:
+  [[nodiscard]] engine::JobState state_of(engine::JobId job) const;
+  [[nodiscard]] bool is_below_rollback(const engine::JobState& job) const;
+
+  storage::Reader& reader_;
+  std::set<engine::JobId> paused_;
+  std::set<engine::JobId> turned_back_;
+  std::set<std::pair<engine::JobId, std::string>> skipped_;  // with the step's id
+};
+
+}  // namespace stepd::flow_tests
