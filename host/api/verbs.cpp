@@ -14,7 +14,7 @@
 #include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/dtm_verbs.hpp"
-#include "host/runtime/step_path.hpp"
+#include "host/runtime/verbs/step_path.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"

@@ -6,7 +6,7 @@
 
 #include "host/runtime/recorded_settings.hpp"
 #include "host/runtime/store_name.hpp"
-#include "host/runtime/tree_verbs.hpp"
+#include "host/runtime/verbs/tree_verbs.hpp"
 
 namespace stepd::runtime {
 

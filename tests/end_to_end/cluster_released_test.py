@@ -22,8 +22,7 @@ def schema_of(server, database):
         ORDER BY proname""", database=database)
 
 
-@case("D7: a dump of PostgreSQL schema 1 opens whole after --moved and goes on", **WITH)
-def _(daemon):
+def open_dump(daemon, version):
     with Cluster(daemon) as cluster:
         server = cluster.server
         start = daemon.start
@@ -31,7 +30,7 @@ def _(daemon):
         def restore_and_start():
             """The dump was made from the state folder that open_whole has laid out."""
             shutil.rmtree(daemon.state)
-            server.sql(kept("postgres/1.sql.xz").decode(), role="stepd")
+            server.sql(kept(f"postgres/{version}.sql.xz").decode(), role="stepd")
             daemon.command += ["--store", server.url]
             refused = run_stepd(daemon)
             require_in(["is a copy", "--moved"], refused.stdout + refused.stderr)
@@ -41,11 +40,21 @@ def _(daemon):
         daemon.start = restore_and_start
         open_whole(daemon, 15)
 
-        # A change of schema 1 needs a new version, with a migration.
+        # A change of a schema needs a new version, with a migration.
         fresh = cluster.add(server.new_database("fresh"))
         fresh.start()
         now, then = (set(schema_of(server, name).splitlines()) for name in ("fresh", "stepd"))
         require(now == then, f"a new store differs from the restored one: {now ^ then}")
+
+
+@case("D7: a dump of PostgreSQL schema 1 opens whole after --moved and goes on", **WITH)
+def _(daemon):
+    open_dump(daemon, 1)
+
+
+@case("D7: a dump of PostgreSQL schema 2 opens whole after --moved and goes on", **WITH)
+def _(daemon):
+    open_dump(daemon, 2)
 
 
 @case("A11: loops and catches and rollbacks that 16cae557 began on PostgreSQL end with their keys",

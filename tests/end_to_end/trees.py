@@ -1,7 +1,5 @@
 """Nested jobs for the cases of rule B1, on one host and on several."""
 
-import time
-
 from case import require, require_in, step, submit, wait_for, wait_for_state
 
 WITH = {"plugins": ("demo", "wait"),
@@ -23,6 +21,10 @@ def why_has(daemon, job, words):
     wait_for(f"why says {words}", lambda: words in daemon.stepctl("job", "why", job).stdout)
 
 
+def run_other_job(daemon):
+    submit(daemon, ("demo.sleep", {"milliseconds": 1000}), "--wait")
+
+
 def require_paused_tree_stands_still(hosts, meanwhile=lambda: None, case=None):
     """Pauses a loop in a loop on the first host, and resumes it on the last."""
     first, last, case = hosts[0], hosts[-1], case or hosts[0]
@@ -35,13 +37,13 @@ def require_paused_tree_stands_still(hosts, meanwhile=lambda: None, case=None):
 
     first.stepctl("job", "pause", job)
 
-    time.sleep(1)  # Another host may take this long to learn of it.
+    run_other_job(first)  # Another host may take this long to learn of the pause.
     before = len(effects(case, "did"))
     meanwhile()
     body = wait_for("a body is paused",
                     lambda: last.get("/v1/jobs?state=paused&child=true")["jobs"])[0]["id"]
     require_in([job, "resume"], last.stepctl("job", "resume", body, check=False).stderr)
-    time.sleep(1)
+    run_other_job(last)
     require(len(effects(case, "did")) == before < 72, "calls go on during the pause")
     last.stepctl("job", "resume", job)
     wait_for_state(last, job, "succeeded")

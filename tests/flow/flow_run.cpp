@@ -11,7 +11,7 @@
 #include "host/rules/resolution.hpp"
 #include "host/rules/why.hpp"
 #include "host/runtime/flow_step.hpp"
-#include "host/runtime/tree_verbs.hpp"
+#include "host/runtime/verbs/tree_verbs.hpp"
 #include "host/text/json_cursor.hpp"
 #include "storage/memory/memory_store.hpp"
 #include "tests/flow/tree_judge.hpp"

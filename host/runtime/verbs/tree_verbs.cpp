@@ -1,4 +1,4 @@
-#include "host/runtime/tree_verbs.hpp"
+#include "host/runtime/verbs/tree_verbs.hpp"
 
 #include <algorithm>
 #include <deque>
@@ -8,7 +8,7 @@
 
 #include "host/model/codec.hpp"
 #include "host/rules/body_rules.hpp"
-#include "host/runtime/step_path.hpp"
+#include "host/runtime/verbs/step_path.hpp"
 
 namespace stepd::runtime {
 namespace {

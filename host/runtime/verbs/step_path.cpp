@@ -1,4 +1,4 @@
-#include "host/runtime/step_path.hpp"
+#include "host/runtime/verbs/step_path.hpp"
 
 #include <charconv>
 #include <optional>
