@@ -12,6 +12,7 @@
 
 #include "host/model/claim_jobs.hpp"
 #include "host/model/record.hpp"
+#include "storage/job_search.hpp"
 #include "storage/semaphore.hpp"
 
 /// The port to what is kept. A store keeps and finds; it decides nothing.
@@ -300,42 +301,6 @@ class Store {
 
   /// Of all jobs ever recorded, removed ones and those in bundles included.
   [[nodiscard]] virtual JobId highest_id() = 0;
-};
-
-struct JobFilter {
-  std::string tenant;                  // empty: all
-  std::vector<engine::JobWord> words;  // empty: all
-  std::string name;                    // empty: all
-  std::string key;                     // empty: all
-  std::optional<bool> attention;
-  std::optional<bool> child;  // whether a step has started it
-  std::string not_made_by;    // a request id: leave out the reruns and undos it has made
-};
-
-/// A line of a list. A head that says `queued` while the journal goes on past its first row reads
-/// as `running`: the head is not rewritten for every step.
-struct JobLine {
-  JobId id;
-  std::string tenant;
-  std::string name;
-  std::string key;
-  engine::JobHead head;
-  friend bool operator==(const JobLine&, const JobLine&) = default;
-};
-
-/// A list by tags or by a range of ids, with a bound on the work for one page (R2).
-struct JobSearch {
-  JobFilter filter{};
-  std::vector<std::string> tags{};  // "name=value"; a job has all of them
-  JobId from{};                     // the lowest id
-  std::optional<JobId> before{};
-  std::size_t limit = 0;
-  std::size_t examined_max = 0;  // above 0
-};
-struct FoundJobs {
-  std::vector<JobLine> lines{};  // newest first
-  std::size_t examined = 0;
-  std::optional<JobId> looked_to{};  // it has stopped at `examined_max`: go on before this id
 };
 
 /// A job that a step has started. Its own record may be gone; this stays as long as the parent's.

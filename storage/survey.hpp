@@ -18,6 +18,8 @@ struct JobFacts {
   bool is_child = false;
   std::optional<TimePoint> settled_at{};
   std::vector<std::string> failure_tags{};  // in any order
+  bool is_body = false;                     // this and the next as in JobFilter
+  bool is_successful_undo = false;
   friend bool operator==(const JobFacts&, const JobFacts&) = default;
 };
 
@@ -32,6 +34,15 @@ struct JobRange {
   JobId from{};
   JobId before{};
   bool with_failure_tags = false;
+};
+
+/// A job that runs `origin` again.
+struct RerunLine {
+  JobId origin{};
+  JobId job{};
+  std::string request_id{};
+  std::optional<engine::JobWord> word{};  // as in a JobLine; absent if the job has been removed
+  friend bool operator==(const RerunLine&, const RerunLine&) = default;
 };
 
 struct ChildFilter {
@@ -56,6 +67,8 @@ class Survey {
   /// Newest first. The work is proportional to the number of jobs returned.
   [[nodiscard]] virtual std::vector<JobFacts> job_facts(const JobRange& range,
                                                         std::size_t limit) = 0;
+  /// The direct reruns of these distinct jobs, in any order. A removed job has none.
+  [[nodiscard]] virtual std::vector<RerunLine> reruns(const std::vector<JobId>& origins) = 0;
   /// By step, length of the key and key, which puts 2 before 10. It sorts all of the children.
   [[nodiscard]] virtual std::vector<ChildLine> numbered_children(
       JobId parent, const ChildFilter& filter, const std::optional<ChildPlace>& after,

@@ -105,6 +105,9 @@ struct MemoryRecord {
                                                   const std::string& tenant,
                                                   const engine::SubmitKey& key, TimePoint now);
 
+/// See JobFilter.
+[[nodiscard]] bool is_successful_undo(const MemoryRecord& record, const MemoryRecord::Job& job);
+
 /// See JobLine.
 [[nodiscard]] engine::JobWord shown_word(const MemoryRecord::Job& job);
 

@@ -13,13 +13,17 @@ namespace {
 using engine::JobWord;
 using Job = MemoryRecord::Job;
 
-bool passes(const JobFilter& filter, const Job& job) {
+bool passes(const MemoryRecord& record, const JobFilter& filter, const Job& job) {
   const LoadedJob& kept = job.kept;
   if (!filter.tenant.empty() && kept.tenant != filter.tenant) return false;
   if (!filter.name.empty() && kept.name != filter.name) return false;
   if (!filter.key.empty() && kept.key != filter.key) return false;
   if (filter.attention && kept.head.attention != *filter.attention) return false;
   if (filter.child && job.parent.has_value() != *filter.child) return false;
+  if (filter.body && job.outermost.has_value() != *filter.body) return false;
+  if (filter.successful_undo && is_successful_undo(record, job) != *filter.successful_undo) {
+    return false;
+  }
   if (!filter.not_made_by.empty() && filter.not_made_by == job.made_by) return false;
   return filter.words.empty() ||
          std::find(filter.words.begin(), filter.words.end(), shown_word(job)) != filter.words.end();
@@ -27,6 +31,7 @@ bool passes(const JobFilter& filter, const Job& job) {
 
 JobLine line_of(const Job& job) {
   JobLine line{job.kept.id, job.kept.tenant, job.kept.name, job.kept.key, job.kept.head};
+  line.is_body = job.outermost.has_value();
   line.head.also_needs.clear();
   line.head.word = shown_word(job);
   return line;
@@ -63,6 +68,13 @@ std::map<std::string, TenantLine> tenants_of(const MemoryRecord& record) {
 JobWord shown_word(const MemoryRecord::Job& job) {
   const JobWord word = job.kept.head.word;
   return word == JobWord::queued && job.kept.rows.back().number > 1 ? JobWord::running : word;
+}
+
+bool is_successful_undo(const MemoryRecord& record, const MemoryRecord::Job& job) {
+  const auto made_it = [&job](const auto& row) {
+    return row.second.job == job.kept.id && row.second.kind == engine::Origin::Kind::undo;
+  };
+  return job.kept.head.word == JobWord::compensated && std::ranges::any_of(record.derived, made_it);
 }
 
 void MemoryStore::require_current(Epoch epoch) const {
@@ -215,7 +227,7 @@ std::vector<JobLine> MemoryStore::page(const JobFilter& filter, std::optional<Jo
   auto position = before ? record_.jobs.lower_bound(*before) : record_.jobs.end();
   while (position != record_.jobs.begin() && lines.size() < limit) {
     const Job& job = *(--position)->second;
-    if (passes(filter, job)) lines.push_back(line_of(job));
+    if (passes(record_, filter, job)) lines.push_back(line_of(job));
   }
   return lines;
 }
@@ -229,7 +241,7 @@ FoundJobs MemoryStore::search(const JobSearch& search) {
     if (job.kept.id < search.from) break;
     const auto has = [&job](const std::string& tag) { return job.tags.contains(tag); };
     if (!std::ranges::all_of(search.tags, has)) continue;
-    if (passes(search.filter, job)) found.lines.push_back(line_of(job));
+    if (passes(record_, search.filter, job)) found.lines.push_back(line_of(job));
     if (++found.examined < search.examined_max) continue;
     found.looked_to = job.kept.id;
     break;

@@ -31,11 +31,26 @@ std::vector<JobFacts> MemorySurvey::job_facts(const JobRange& range, std::size_t
                     .word = job.kept.head.word,
                     .attention = job.kept.head.attention,
                     .is_child = job.parent.has_value(),
-                    .settled_at = job.kept.head.settled_at});
+                    .settled_at = job.kept.head.settled_at,
+                    .is_body = job.outermost.has_value(),
+                    .is_successful_undo = is_successful_undo(record, job)});
     if (!range.with_failure_tags) continue;
     std::ranges::copy_if(job.tags, std::back_inserter(jobs.back().failure_tags), is_failure_tag);
   }
   return jobs;
+}
+
+std::vector<RerunLine> MemorySurvey::reruns(const std::vector<JobId>& origins) {
+  const MemoryRecord record = store_.snapshot();
+  std::vector<RerunLine> lines;
+  for (const auto& [name, row] : record.derived) {
+    const bool is_asked = std::ranges::count(origins, name.first) > 0;
+    if (!is_asked || row.kind != engine::Origin::Kind::rerun) continue;
+    lines.push_back({.origin = name.first, .job = row.job, .request_id = name.second});
+    const auto job = record.jobs.find(row.job);
+    if (job != record.jobs.end()) lines.back().word = shown_word(*job->second);
+  }
+  return lines;
 }
 
 std::vector<ChildLine> MemorySurvey::numbered_children(JobId parent, const ChildFilter& filter,

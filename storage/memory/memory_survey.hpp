@@ -11,6 +11,7 @@ class MemorySurvey final : public Survey {
   explicit MemorySurvey(MemoryStore& store) : store_(store) {}
 
   [[nodiscard]] std::vector<JobFacts> job_facts(const JobRange& range, std::size_t limit) override;
+  [[nodiscard]] std::vector<RerunLine> reruns(const std::vector<JobId>& origins) override;
   [[nodiscard]] std::vector<ChildLine> numbered_children(JobId parent, const ChildFilter& filter,
                                                          const std::optional<ChildPlace>& after,
                                                          std::size_t limit) override;

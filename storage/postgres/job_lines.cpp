@@ -13,13 +13,16 @@ namespace postgres {
 namespace {
 
 /// Parameters of every statement here: $1 before, $2 from, $3 limit, $4 tenant, $5 name, $6 key,
-/// $7 words, $8 attention, $9 child, $10 not_made_by, $11 tags, $12 examined_max, and $13 the
-/// walk's own value.
+/// $7 words, $8 attention, $9 child, $10 not_made_by, $11 tags, $12 examined_max, $13 the
+/// walk's own value, $14 body and $15 successful_undo. Word 8 is `compensated`, kind 1 an undo.
 constexpr std::string_view job_matches = R"((
   ($4 = '' OR job.tenant BETWEEN $4 AND $4) AND ($5 = '' OR job.name = $5)
   AND ($6 = '' OR job.key = $6)
   AND (cardinality($7) = 0 OR job.shown = ANY($7)) AND ($8 IS NULL OR job.attention = $8)
   AND ($9 IS NULL OR (job.parent IS NOT NULL) = $9)
+  AND ($14 IS NULL OR (job.outermost IS NOT NULL) = $14)
+  AND ($15 IS NULL OR $15 = (job.word = 8 AND EXISTS (
+    SELECT FROM derived WHERE derived.job = job.id AND kind = 1 OFFSET 0)))
   AND ($10 = '' OR job.made_by IS DISTINCT FROM $10)
   AND (cardinality($11) = 0 OR NOT EXISTS (
     SELECT FROM unnest($11) AS wanted (tag) WHERE NOT EXISTS (
@@ -28,7 +31,7 @@ constexpr std::string_view job_matches = R"((
 
 constexpr std::string_view job_line_columns =
     "job.shown, job.due, job.wait, job.attention, job.settled_at, job.priority, job.target, "
-    "job.needs[1:1], job.id, job.tenant, job.name, job.key";
+    "job.needs[1:1], job.id, job.tenant, job.name, job.key, job.outermost IS NOT NULL";
 
 constexpr std::string_view walk_all = "FROM job WHERE id < $1 AND id >= $2";
 
@@ -161,7 +164,8 @@ std::vector<Rows> run_walks(ReadTransaction reading, const JobSearch& search,
     found.push_back(reading.connection().send(
         sql_of(walk), upper_bound_of(search), search.from, clamped(search.limit), filter.tenant,
         filter.name, filter.key, filter.words, filter.attention, filter.child, filter.not_made_by,
-        search.tags, clamped(search.examined_max / walks.size()), walk.value));
+        search.tags, clamped(search.examined_max / walks.size()), walk.value, filter.body,
+        filter.successful_undo));
   }
   reading.finish();
   return found;
@@ -169,7 +173,7 @@ std::vector<Rows> run_walks(ReadTransaction reading, const JobSearch& search,
 
 JobLine read_job_line(const Row& row) {
   JobLine line{.head = read_head(row)};
-  row.read(count_columns(head_columns), line.id, line.tenant, line.name, line.key);
+  row.read(count_columns(head_columns), line.id, line.tenant, line.name, line.key, line.is_body);
   return line;
 }
 

@@ -5,11 +5,14 @@
 namespace stepd::storage {
 
 std::vector<JobFacts> PostgresReader::job_facts(const JobRange& range, std::size_t limit) {
+  // Word 8 is `compensated`, and kind 1 is an undo.
   constexpr std::string_view columns = R"(
     id, tenant, word, attention, parent IS NOT NULL, settled_at,
     CASE WHEN $5 THEN ARRAY(
       SELECT tag FROM job_tag WHERE job_tag.job = job.id
-        AND (tag LIKE 'error=%' OR tag LIKE 'failed_step=%')) END)";
+        AND (tag LIKE 'error=%' OR tag LIKE 'failed_step=%')) END,
+    outermost IS NOT NULL,
+    word = 8 AND EXISTS (SELECT FROM derived WHERE derived.job = job.id AND kind = 1 OFFSET 0))";
   constexpr std::string_view of_all =
       "FROM job WHERE id >= $1 AND id < $2 ORDER BY id DESC LIMIT $3";
   constexpr std::string_view of_tenant = R"(
@@ -23,9 +26,23 @@ std::vector<JobFacts> PostgresReader::job_facts(const JobRange& range, std::size
   for (const postgres::Row& row : rows) {
     JobFacts& job = jobs.emplace_back();
     row.read(0, job.id, job.tenant, job.word, job.attention, job.is_child, job.settled_at,
-             job.failure_tags);
+             job.failure_tags, job.is_body, job.is_successful_undo);
   }
   return jobs;
+}
+
+std::vector<RerunLine> PostgresReader::reruns(const std::vector<JobId>& origins) {
+  // Kind 0 is a rerun.
+  constexpr const char* select = R"(
+    SELECT wanted.id, made.job, made.request, (SELECT shown FROM job WHERE job.id = made.job)
+    FROM unnest($1) AS wanted (id), LATERAL (
+      SELECT job, request FROM derived WHERE origin = wanted.id AND kind = 0 OFFSET 0) AS made)";
+  std::vector<RerunLine> lines;
+  for (const postgres::Row& row : source_.query(select, origins)) {
+    RerunLine& line = lines.emplace_back();
+    row.read(0, line.origin, line.job, line.request_id, line.word);
+  }
+  return lines;
 }
 
 std::vector<ChildLine> PostgresReader::numbered_children(JobId parent, const ChildFilter& filter,

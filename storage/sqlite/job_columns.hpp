@@ -67,6 +67,16 @@ WITH RECURSIVE undo (job, depth) AS (
 SELECT undo.job, job.word FROM undo LEFT JOIN job ON job.id = undo.job
 ORDER BY undo.depth DESC LIMIT 1)sql";
 
+/// JobFilter's `body` and `successful_undo` as SQL, of `job`. Only a child or a compensated job
+/// (word 8) costs a lookup. Kind 1 is an undo.
+inline constexpr const char* is_body_column = R"sql(
+  CASE WHEN job.parent IS NULL THEN 0
+    ELSE EXISTS (SELECT 1 FROM body_job WHERE body_job.job = job.id) END)sql";
+inline constexpr const char* is_successful_undo_column = R"sql(
+  CASE WHEN job.word <> 8 THEN 0
+    ELSE EXISTS (SELECT 1 FROM derived_job INDEXED BY derived_job_undoes
+                 WHERE derived_job.kind = 1 AND derived_job.job = job.id) END)sql";
+
 /// A limit as SQL's LIMIT, where a negative number would mean none.
 [[nodiscard]] constexpr std::int64_t row_limit(std::uint64_t limit) {
   constexpr std::uint64_t most = std::numeric_limits<std::int64_t>::max();

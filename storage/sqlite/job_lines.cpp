@@ -17,13 +17,22 @@ using engine::JobWord;
 const std::string line_columns =
     "SELECT job.id, job.tenant, job.name, job.key, job.due, job.needs, job.attention, "
     "job.settled_at, " +
-    shown_word_column + " AS shown, job.priority\nFROM ";
+    shown_word_column + " AS shown, job.priority," + is_body_column + "\nFROM ";
 
-const std::string line_filter = R"sql(
+std::string filter_clauses() {
+  return std::string(R"sql(
   job.id < ?1 AND (?2 = '' OR job.tenant = ?2) AND (?3 = '' OR job.name = ?3)
   AND (?4 IS NULL OR job.attention = ?4) AND (?5 >> shown) & 1
-  AND (?7 = '' OR job.made_by IS NOT ?7) AND (?8 IS NULL OR (job.parent IS NOT NULL) = ?8)
-ORDER BY job.id DESC LIMIT ?6)sql";
+  AND (?7 = '' OR job.made_by IS NOT ?7) AND (?8 IS NULL OR (job.parent IS NOT NULL) = ?8))sql")
+      .append(" AND (?9 IS NULL OR ?9 =")
+      .append(is_body_column)
+      .append(") AND (?10 IS NULL OR ?10 =")
+      .append(is_successful_undo_column)
+      .append(") ORDER BY job.id DESC LIMIT ?6");
+}
+
+// NOLINTNEXTLINE(bugprone-throwing-static-initialization): only without memory
+const std::string line_filter = filter_clauses();
 
 const std::string newest = line_columns + "job WHERE" + line_filter;
 
@@ -34,7 +43,7 @@ const std::string by_tenant =
 
 const std::string by_key = line_columns +
                            "job_key CROSS JOIN job ON job.id = job_key.job "
-                           "WHERE job_key.key = ?9 AND job.key IS NOT NULL AND" +
+                           "WHERE job_key.key = ?11 AND job.key IS NOT NULL AND" +
                            line_filter;
 
 const std::string by_attention =
@@ -45,10 +54,10 @@ const std::string by_attention =
 
 const std::string by_word = line_columns +
                             "job INDEXED BY job_word WHERE job.word <> 1 AND job.word <> 2 "
-                            "AND job.word = ?9 AND" +
+                            "AND job.word = ?11 AND" +
                             line_filter;
 
-std::string select_one_line() { return line_columns + "job WHERE job.id = ?9 AND" + line_filter; }
+std::string select_one_line() { return line_columns + "job WHERE job.id = ?11 AND" + line_filter; }
 
 constexpr std::string_view select_next_job =
     "SELECT id, word FROM job WHERE id < ? ORDER BY id DESC";
@@ -107,7 +116,8 @@ void append_lines(Rows& found, std::vector<JobLine>& lines) {
                  .tenant = found.bytes(1),
                  .name = found.bytes(2),
                  .key = found.bytes(3),
-                 .head = {}};
+                 .head = {},
+                 .is_body = found.integer(10) != 0};
     line.head = {.word = word_of(found.integer(8)),
                  .due = time_of(found.maybe_integer(4)),
                  .needs = found.bytes(5),
@@ -128,7 +138,8 @@ void collect_lines(Statement& statement, const JobFilter& filter, std::int64_t m
   };
   const std::int64_t below = before ? before->value : std::numeric_limits<std::int64_t>::max();
   Rows found = statement.query(below, filter.tenant, filter.name, truth(filter.attention), mask,
-                               row_limit(limit), filter.not_made_by, truth(filter.child), more...);
+                               row_limit(limit), filter.not_made_by, truth(filter.child),
+                               truth(filter.body), truth(filter.successful_undo), more...);
   append_lines(found, lines);
 }
 

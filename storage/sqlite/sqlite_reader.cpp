@@ -339,6 +339,11 @@ std::vector<JobFacts> SqliteReader::job_facts(const JobRange& range, std::size_t
   return Borrowed { *this } -> survey.job_facts(range, limit);
 }
 
+std::vector<RerunLine> SqliteReader::reruns(const std::vector<JobId>& origins) {
+  const Borrowed connection{*this};
+  return connection->survey.reruns(origins);
+}
+
 std::vector<ChildLine> SqliteReader::numbered_children(JobId parent, const ChildFilter& filter,
                                                        const std::optional<ChildPlace>& after,
                                                        std::size_t limit) {

@@ -93,6 +93,7 @@ class SqliteReader final : public Reader, public Survey {
       engine::DefinitionKind kind) override;
 
   [[nodiscard]] std::vector<JobFacts> job_facts(const JobRange& range, std::size_t limit) override;
+  [[nodiscard]] std::vector<RerunLine> reruns(const std::vector<JobId>& origins) override;
   [[nodiscard]] std::vector<ChildLine> numbered_children(JobId parent, const ChildFilter& filter,
                                                          const std::optional<ChildPlace>& after,
                                                          std::size_t limit) override;

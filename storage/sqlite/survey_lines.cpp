@@ -9,7 +9,11 @@ namespace stepd::storage::sqlite {
 namespace {
 
 std::string select_job_facts(std::string_view source) {
-  return std::string("SELECT id, tenant, word, attention, parent IS NOT NULL, settled_at FROM ")
+  return std::string("SELECT id, tenant, word, attention, parent IS NOT NULL, settled_at,")
+      .append(is_body_column)
+      .append(",")
+      .append(is_successful_undo_column)
+      .append(" FROM ")
       .append(source)
       .append(" id >= ?1 AND id < ?2 ORDER BY id DESC LIMIT ?3");
 }
@@ -21,6 +25,12 @@ constexpr std::string_view select_failure_tags = R"sql(
 SELECT job, tag FROM job_tag INDEXED BY job_tag_job
 WHERE job BETWEEN ? AND ? AND (tag GLOB 'error=*' OR tag GLOB 'failed_step=*')
 ORDER BY job DESC)sql";
+
+// Kind 0 is a rerun.
+std::string select_reruns() {
+  return "SELECT derived_job.job, request_id, " + shown_word_column + R"sql(
+FROM derived_job LEFT JOIN job ON job.id = derived_job.job WHERE origin = ? AND kind = 0)sql";
+}
 
 // Word 7 is `succeeded`.
 std::string select_child_places() {
@@ -62,6 +72,7 @@ SurveyLines::SurveyLines(Database& database)
     : jobs_(database, select_job_facts("job WHERE")),
       jobs_of_tenant_(database, select_job_facts(jobs_of_one_tenant)),
       failure_tags_(database, select_failure_tags),
+      reruns_(database, select_reruns()),
       children_(database, select_child_places()),
       dead_letters_(database, select_dead_numbers) {}
 
@@ -78,7 +89,9 @@ std::vector<JobFacts> SurveyLines::job_facts(const JobRange& range, std::size_t 
                     .word = word_of(found.integer(2)),
                     .attention = found.integer(3) != 0,
                     .is_child = found.integer(4) != 0,
-                    .settled_at = settled_time(found.maybe_integer(5))});
+                    .settled_at = settled_time(found.maybe_integer(5)),
+                    .is_body = found.integer(6) != 0,
+                    .is_successful_undo = found.integer(7) != 0});
   }
   if (!range.with_failure_tags) return jobs;
   if (!is_indexed) {
@@ -88,6 +101,17 @@ std::vector<JobFacts> SurveyLines::job_facts(const JobRange& range, std::size_t 
   // Any number of other tenants' jobs may lie between two of these.
   for (JobFacts& job : jobs) add_failure_tags(failure_tags_, {&job, 1});
   return jobs;
+}
+
+std::vector<RerunLine> SurveyLines::reruns(const std::vector<JobId>& origins) {
+  std::vector<RerunLine> lines;
+  for (const JobId origin : origins) {
+    for (Rows found = reruns_.query(origin.value); found.next();) {
+      lines.push_back({.origin = origin, .job = {found.integer(0)}, .request_id = found.bytes(1)});
+      if (const auto word = found.maybe_integer(2)) lines.back().word = word_of(*word);
+    }
+  }
+  return lines;
 }
 
 std::vector<ChildLine> SurveyLines::child_places(JobId parent, const ChildFilter& filter,

@@ -14,6 +14,7 @@ class SurveyLines {
   explicit SurveyLines(Database& database);
 
   [[nodiscard]] std::vector<JobFacts> job_facts(const JobRange& range, std::size_t limit);
+  [[nodiscard]] std::vector<RerunLine> reruns(const std::vector<JobId>& origins);
   /// As `numbered_children`, but a line has only its step, its key and an unsettled child's word.
   [[nodiscard]] std::vector<ChildLine> child_places(JobId parent, const ChildFilter& filter,
                                                     const std::optional<ChildPlace>& after,
@@ -25,6 +26,7 @@ class SurveyLines {
   Statement jobs_;
   Statement jobs_of_tenant_;
   Statement failure_tags_;
+  Statement reruns_;
   Statement children_;
   Statement dead_letters_;
 };

@@ -150,6 +150,7 @@ class FakeSurvey final : public storage::Survey {
   std::vector<storage::JobFacts> job_facts(const storage::JobRange&, std::size_t) override {
     return {};
   }
+  std::vector<storage::RerunLine> reruns(const std::vector<engine::JobId>&) override { return {}; }
   std::vector<storage::ChildLine> numbered_children(engine::JobId, const storage::ChildFilter&,
                                                     const std::optional<storage::ChildPlace>&,
                                                     std::size_t) override {
