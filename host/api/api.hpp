@@ -66,7 +66,7 @@ struct ApiSettings {
   bool traces = false;          // a submit's traceparent is recorded
   bool audits_submits = false;  // what programs do with the role `submit` is in the audit, too
   std::optional<engine::Duration> events_kept{};
-  storage::Survey* survey = nullptr;  // borrowed; needed for dead letters and children
+  storage::Survey* survey = nullptr;  // borrowed; needed for lists and bulk reruns
   JobFigures* figures = nullptr;      // borrowed; needed for counts, history and failures
   std::vector<BrokerLine> brokers{};
   /// Where a browser finds the dashboard, without a path; empty: the daemon has no TCP address.

@@ -6,7 +6,7 @@
 
 #include "host/api/api.hpp"
 #include "host/api/search/job_query.hpp"
-#include "storage/store.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::http {
 
@@ -25,6 +25,7 @@ struct ListedJob {
   std::string waits_code{};
   std::string_view park_reason{};  // a literal
   std::optional<ListedError> error{};
+  std::optional<storage::RerunLine> rerun{};  // see Reruns::replacing
 };
 struct JobPage {
   std::vector<ListedJob> jobs;

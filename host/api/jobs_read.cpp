@@ -3,6 +3,7 @@
 #include "host/api/job_page.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/reruns.hpp"
 #include "host/api/search/tenants.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
@@ -49,6 +50,15 @@ void write_child_counts(JsonWriter& json, const std::vector<engine::ChildCounts>
     json.end_object();
   }
   json.end_array();
+}
+
+void add_reruns(std::vector<ListedJob>& jobs, storage::Survey& survey) {
+  std::vector<engine::JobId> settled;
+  for (const ListedJob& job : jobs) {
+    if (job.line.head.settled_at && !job.line.is_body) settled.push_back(job.line.id);
+  }
+  const Reruns reruns(survey, settled);
+  for (ListedJob& job : jobs) job.rerun = reruns.replacing(job.line.id);
 }
 
 /// Absent while the instance has taken none.
@@ -126,6 +136,7 @@ Answer list_jobs(const Scope& scope, Request& request) {
   auto [jobs, next] = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
                                                     : page_of(scope.host, query, asked);
   if (cut_to(limit, jobs)) next = jobs.back().line.id;
+  add_reruns(jobs, *scope.settings.survey);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();

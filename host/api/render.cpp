@@ -373,6 +373,17 @@ void write_line(JsonWriter& json, const ListedJob& job) {
   json.member_or_null("park_reason", job.park_reason);
   write_listed_error(json, job.error);
   write_time(json, "settled_at", line.head.settled_at);
+  json.member("body", line.is_body);
+  json.key("rerun");
+  if (job.rerun) {
+    json.begin_object();
+    json.member("job", engine::to_text(job.rerun->job));
+    json.member_or_null("state",
+                        job.rerun->word ? engine::name_of(*job.rerun->word) : std::string_view{});
+    json.end_object();
+  } else {
+    json.null();
+  }
   json.end_object();
 }
 

@@ -6,6 +6,7 @@
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_page.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/reruns.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
 #include "host/http/json_writer.hpp"
@@ -33,23 +34,36 @@ const boost::json::value& body_schema_of(std::string_view verb) {
 
 Verb verb_of(const Scope& scope, const JsonBody& body) {
   const std::string name = body.name("verb");
-  body.check(body_schema_of(name), {"verb", "filter", "expect"});
+  std::vector<std::string_view> of_bulk{"verb", "filter", "expect"};
+  if (name == "rerun") of_bulk.emplace_back("even_if_rerun");
+  body.check(body_schema_of(name), of_bulk);
   return verb_in(scope, body, engine::parse_verb(name).value());
 }
 
 struct Matches {
   std::vector<JobId> jobs;
   std::set<JobId> two_phase;  // DTM's TCC and XA transactions among them
+  std::size_t bodies = 0;     // this and the next count jobs that match but are left out (R2)
+  std::size_t already_rerun = 0;
 };
+
+/// These verbs reach a body through its job.
+bool leaves_bodies_out(Verb::Kind kind) {
+  return kind == Verb::Kind::undo || kind == Verb::Kind::rerun || kind == Verb::Kind::remove;
+}
 
 /// All jobs that match, at one moment or in a few: what changes meanwhile is found out when each is
 /// asked.
-Matches matching(const Scope& scope, const JobQuery& query) {
+Matches matching(const Scope& scope, const JobQuery& query, Verb::Kind kind) {
   Matches matches;
   std::optional<JobId> before;
   while (true) {
     const auto page = page_of(scope.host, query, {.before = before, .limit = matches_per_page});
     for (const ListedJob& job : page.jobs) {
+      if (job.line.is_body && leaves_bodies_out(kind)) {
+        ++matches.bodies;
+        continue;
+      }
       matches.jobs.push_back(job.line.id);
       if (engine::is_dtm_two_phase(job.line.name)) matches.two_phase.insert(job.line.id);
     }
@@ -61,6 +75,21 @@ Matches matching(const Scope& scope, const JobQuery& query) {
     if (page.jobs.size() < matches_per_page && !page.looked_to) return matches;
     before = page.looked_to ? page.looked_to : page.jobs.back().line.id;
   }
+}
+
+void leave_out_already_rerun(Matches& matches, storage::Survey& survey, const Verb& verb) {
+  const std::size_t matched = matches.jobs.size();
+  const Reruns reruns(survey, matches.jobs, verb.request_id);
+  matches.jobs = reruns.without_replaced(std::move(matches.jobs));
+  matches.already_rerun = matched - matches.jobs.size();
+}
+
+void write_left_out(JsonWriter& json, const Matches& matches) {
+  json.key("left_out");
+  json.begin_object();
+  json.member("bodies", matches.bodies);
+  json.member("already_rerun", matches.already_rerun);
+  json.end_object();
 }
 
 /// Of several runs of one key the latest alone is run again, or the work would be done for each.
@@ -188,7 +217,11 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
                                 request.tenant, scope.host.now().wall);
   storage::JobFilter& filter = query.filter;
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made
-  auto [jobs, two_phase] = matching(scope, query);
+  Matches matches = matching(scope, query, verb.kind);
+  if (verb.kind == Verb::Kind::rerun && body.member("even_if_rerun") != "true") {
+    leave_out_already_rerun(matches, *scope.settings.survey, verb);
+  }
+  std::vector<JobId>& jobs = matches.jobs;
   if (verb.kind == Verb::Kind::rerun && !filter.key.empty()) {
     keep_latest_run(jobs, scope.host.reader(), filter);
   }
@@ -200,10 +233,11 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   json.member("verb", engine::name_of(verb.kind));
   json.member("request_id", verb.request_id);
   json.member("matched", jobs.size());
+  write_left_out(json, matches);
   json.member("carried_out", expected.has_value());
   json.key("jobs");
   json.begin_array();
-  Asking asking(scope, verb, two_phase, json);
+  Asking asking(scope, verb, matches.two_phase, json);
   if (expected) asking.ask(jobs);
   json.end_array();
   json.member("accepted", asking.accepted());

@@ -250,7 +250,8 @@ def _(daemon):
     require(len(daemon.get("/v1/jobs")["jobs"]) == 6, "there are more jobs than six")
     said = refused(daemon, "job", "rerun", first[0], "--request-id", "r-1")
     require_in([f"has made job {first[0]} itself"], said)
-    other = daemon.stepctl("-q", "job", "rerun", "--name", "trip", "--request-id", "r-2", "--yes")
+    other = daemon.stepctl("-q", "job", "rerun", "--name", "trip", "--request-id", "r-2", "--yes",
+                           "--even-if-rerun")
     require(len(other.stdout.split()) == 6, "another request does not find all of them")
 
 

@@ -105,6 +105,7 @@ struct ActOnJob {
   Asked selection{operations::operation("list_jobs")};
   Waiting wait{};  // rerun, undo
   bool yes = false;
+  bool even_if_rerun = false;
   [[nodiscard]] std::string verb() const;  // "cancel"
   [[nodiscard]] bool is_on_many() const { return selection.says_something(); }
 };

@@ -40,6 +40,13 @@ std::string error_text_of(const json::object& job) {
   return text;
 }
 
+/// The state of the rerun that replaces the job; empty if there is none.
+std::string rerun_of(const json::object& job) {
+  const json::object& rerun = object_at(job, "rerun");
+  const std::string state = text_at(rerun, "state");
+  return state.empty() && !rerun.empty() ? "removed" : state;
+}
+
 void print_table(const Session& session, const json::array& jobs, std::optional<Instant> now,
                  bool with_tenants) {
   const bool ranked = std::ranges::any_of(jobs, [](const json::value& job) {
@@ -48,9 +55,13 @@ void print_table(const Session& session, const json::array& jobs, std::optional<
   const bool has_errors = std::ranges::any_of(jobs, [](const json::value& job) {
     return job.is_object() && !error_text_of(job.get_object()).empty();
   });
+  const bool has_reruns = std::ranges::any_of(jobs, [](const json::value& job) {
+    return job.is_object() && !rerun_of(job.get_object()).empty();
+  });
   std::vector<std::string> headings{"ID",        "STATE", "NAME", "KEY",
                                     "SUBMITTED", "TOOK",  "DUE",  "WAITS FOR"};
   if (has_errors) headings.emplace_back("ERROR");
+  if (has_reruns) headings.insert(headings.begin() + 4, "RERUN");
   if (ranked) headings.insert(headings.begin() + 2, "PRIORITY");
   if (with_tenants) headings.insert(headings.begin() + 1, "TENANT");
   Table table(headings);
@@ -69,6 +80,7 @@ void print_table(const Session& session, const json::array& jobs, std::optional<
         {next_of(job, now)},
         {cut(text_at(job, "waits_for"), reason_shown_max, true)}};
     if (has_errors) cells.push_back({cut(error_text_of(job), reason_shown_max, true)});
+    if (has_reruns) cells.insert(cells.begin() + 4, Cell{rerun_of(job)});
     if (ranked) cells.insert(cells.begin() + 2, {std::to_string(number_at(job, "priority"))});
     if (with_tenants) cells.insert(cells.begin() + 1, {text_at(job, "tenant")});
     table.add(std::move(cells));

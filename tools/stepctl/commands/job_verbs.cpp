@@ -63,6 +63,18 @@ bool is_confirmed(const Session& session, const ActOnJob& command, std::int64_t 
        .yes = command.yes});
 }
 
+void tell_left_out(const Session& session, const json::object& left_out) {
+  if (const std::int64_t bodies = number_at(left_out, "bodies"); bodies > 0) {
+    session.output.note("left out: " + std::to_string(bodies) +
+                        (bodies == 1 ? " body" : " bodies") +
+                        "; an action on a job includes its bodies\n");
+  }
+  if (const std::int64_t jobs = number_at(left_out, "already_rerun"); jobs > 0) {
+    session.output.note("left out: " + counted(jobs, "job") +
+                        " already rerun (to include such jobs, add --even-if-rerun)\n");
+  }
+}
+
 ExitCode tell_many(const Session& session, const std::string& verb, const Answer& answer) {
   const std::optional<json::object> told = parse_object(answer.body);
   if (!told) return refuse(session, answer);
@@ -117,11 +129,13 @@ ExitCode act_on_many(const Session& session, const ActOnJob& command) {
   Asked selection = command.selection;
   if (auto& states = selection.given["state"]; states.empty()) states = states_for(command.verb());
   many.set("filter", filter_of(selection));
+  if (command.even_if_rerun) many.set("even_if_rerun", "true");
   sign(many);
   const Answer count = send(session.client, many, command.asked);
   const std::optional<json::object> counted_jobs = parse_object(count.body);
   if (!count.is_good() || !counted_jobs) return refuse(session, count);
   const std::int64_t matched = number_at(*counted_jobs, "matched");
+  if (!session.json) tell_left_out(session, object_at(*counted_jobs, "left_out"));
   if (matched == 0 && !session.json) {
     session.output.note("no such jobs\n");
     return ExitCode::done;

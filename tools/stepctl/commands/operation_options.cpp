@@ -134,6 +134,10 @@ void add_options(CLI::App* app, ActOnJob& act) {
   }
   app->add_flag("-y,--yes", act.yes, "With a filter: do not ask for confirmation");
   const std::string& id = act.asked.operation->id;
+  if (id == "rerun_job") {
+    app->add_flag("--even-if-rerun", act.even_if_rerun,
+                  "With a filter: include jobs that were already rerun");
+  }
   if (id != "rerun_job" && id != "undo_job") return;
   add_options(app, act.wait, "Wait until the new job has settled");
 }
@@ -238,6 +242,9 @@ std::string complete(ActOnJob& act) {
   }
   if (place != nullptr && place->required && second.empty()) return "STEP is required";
   if (act.wait.wanted && act.is_on_many()) return "--wait is for one job, given by its ID";
+  if (act.even_if_rerun && !act.is_on_many()) {
+    return "--even-if-rerun is for a filter; a job given by its ID is always rerun";
+  }
   act.asked.given["id"].clear();
   if (!id.empty()) act.asked.set("id", id);
   if (place != nullptr) act.asked.given[place->name].clear();

@@ -1,0 +1,120 @@
+#!/usr/bin/env python3
+"""What a bulk undo, rerun or delete leaves out: bodies, and jobs that were already rerun."""
+
+import json
+import sys
+
+from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
+
+
+def act(daemon, *words):
+    return json.loads(daemon.stepctl("--output", "json", "job", *words, "--yes").stdout)
+
+
+def require_counts(answer, matched, bodies=0, already_rerun=0):
+    wanted = (matched, matched, {"bodies": bodies, "already_rerun": already_rerun})
+    require((answer["matched"], answer["accepted"], answer["left_out"]) == wanted, answer)
+
+
+def rerun(daemon, job, state):
+    made = daemon.stepctl("-q", "job", "rerun", job).stdout.strip()
+    wait_for_state(daemon, made, state)
+    return made
+
+
+def mark_of(daemon, job):
+    return next(line for line in daemon.get("/v1/jobs")["jobs"] if line["id"] == job)["rerun"]
+
+
+def failed_order(daemon):
+    """Returns a job that has failed, and the file whose existence lets a rerun succeed."""
+    paper = daemon.place / "paper"
+    job = submit(daemon, {"name": "order", "steps": [
+        step("read", "hash.file", {"path": str(paper)}, retry={"attempts_max": 1})]})
+    wait_for_state(daemon, job, "failed")
+    return job, paper
+
+
+@case("R2: bulk undo and rerun and delete leave out bodies and their undos",
+      plugins=("demo", "wait"))
+def _(daemon):
+    daemon.start()
+    job = submit(daemon, {"name": "order", "steps": [
+        step("reserve", "demo.undoable", {"note": "stock"}, for_each="[1, 2]"),
+        step("approve", "wait.event", {"key": "go"})]})
+    wait_for("both bodies succeed",
+             lambda: len(daemon.get("/v1/jobs?state=succeeded")["jobs"]) == 2)
+
+    said = daemon.stepctl("job", "undo", "--state", "succeeded", "--yes").stderr
+    require_in(["left out: 2 bodies", "no such jobs"], said)
+    require(len(daemon.get("/v1/jobs")["jobs"]) == 3, "a body of a running job was undone")
+
+    daemon.stepctl("event", "send", "go")
+    wait_for_state(daemon, job, "succeeded")
+    undone = act(daemon, "undo", "--state", "succeeded")
+    require_counts(undone, 1, bodies=2)
+    wait_for_state(daemon, undone["jobs"][0]["job"], "compensated")
+    require_counts(act(daemon, "rerun", "--prefix", "reserve"), 0, bodies=4)
+    require_counts(act(daemon, "delete", "--since", "1h"), 2, bodies=4)
+    wait_for("the bodies go with their jobs", lambda: not daemon.get("/v1/jobs")["jobs"])
+
+
+@case("R2: a bulk rerun leaves out jobs that were already rerun", plugins=("hash",))
+def _(daemon):
+    daemon.start()
+    first, paper = failed_order(daemon)
+    second = rerun(daemon, first, "failed")
+    require(mark_of(daemon, first) is None, "a failed rerun marks its job")
+    paper.write_text("a hat", encoding="utf-8")
+
+    failed = ("rerun", "--state", "failed")
+    answer = act(daemon, *failed, "--request-id", "r-1")
+    require_counts(answer, 1, already_rerun=1)
+    require(answer["jobs"][0]["id"] == second, answer)
+    third = answer["jobs"][0]["job"]
+    wait_for_state(daemon, third, "succeeded")
+    require(act(daemon, *failed, "--request-id", "r-1")["jobs"][0]["job"] == third, "no repeat")
+
+    require_counts(act(daemon, *failed), 0, already_rerun=2)
+    require_in(["left out: 2 jobs already rerun", "--even-if-rerun"],
+               daemon.stepctl("job", *failed, "--yes").stderr)
+    require(mark_of(daemon, first) == {"job": third, "state": "succeeded"}, "it has no mark")
+    require_in("RERUN", daemon.stepctl("job", "list").stdout)
+
+    daemon.stepctl("job", "delete", third)
+    require(mark_of(daemon, first) == {"job": third, "state": None}, "the removal lost the mark")
+    require_counts(act(daemon, *failed), 0, already_rerun=2)
+    require_counts(act(daemon, *failed, "--even-if-rerun"), 2)
+
+
+@case("R2: a failed rerun is left out once its origin was rerun with success", plugins=("hash",))
+def _(daemon):
+    daemon.start()
+    first, paper = failed_order(daemon)
+    rerun(daemon, first, "failed")
+    paper.write_text("a hat", encoding="utf-8")
+    rerun(daemon, first, "succeeded")
+
+    require_counts(act(daemon, "rerun", "--state", "failed"), 0, already_rerun=2)
+
+
+@case("R2: an unsettled rerun counts and only a bulk rerun takes even_if_rerun", plugins=("wait",))
+def _(daemon):
+    daemon.start()
+    job = submit(daemon, ("wait.event", {"key": "go"}))
+    daemon.stepctl("job", "cancel", job)
+    wait_for_state(daemon, job, "cancelled")
+    rerun(daemon, job, "waiting")
+
+    require_counts(act(daemon, "rerun", "--state", "cancelled"), 0, already_rerun=1)
+    single = daemon.stepctl("job", "rerun", job, "--even-if-rerun", check=False)
+    require(single.returncode == 2 and "is for a filter" in single.stderr, single.stderr)
+    for verb, value in (("undo", True), ("rerun", "yes")):
+        status, text = daemon.ask("POST", "/v1/jobs:act", json.dumps(
+            {"verb": verb, "filter": {}, "even_if_rerun": value}))
+        require(status == 422 and "even_if_rerun" in text, text)
+    require(len(shown(daemon, job)["derived"]) == 1, "it was rerun again")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
