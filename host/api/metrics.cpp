@@ -15,6 +15,7 @@
 #include <string_view>
 
 #include "host/api/definitions/admission_figures.hpp"
+#include "host/api/figures/figure_routes.hpp"
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/upkeep.hpp"
@@ -125,6 +126,14 @@ void write_jobs(Page& page, runtime::Host& host) {
   page.gauge("store_size_bytes", "Size of the job store.", facts.bytes);
 }
 
+void write_jobs_without_bodies(Page& page, JobFigures& figures) {
+  page.family("jobs_without_bodies", "gauge",
+              "Jobs on record, by state, without bodies and successful undos.");
+  for (const auto& [state, jobs] : count_without_bodies(figures)) {
+    page.sample(jobs, {{"state", state}});
+  }
+}
+
 void write_queues(Page& page, storage::Reader& reader) {
   const auto queues = semaphore_figures(reader, engine::DefinitionKind::queue);
   page.family("queue_waiting", "gauge", "Jobs that wait for a permit of a queue.");
@@ -164,9 +173,11 @@ void write_hosts(Page& page, runtime::Host& host) {
 }
 
 /// The figures that are read from the store. Absent: the database is away.
-std::optional<Page> recorded_figures(runtime::Host& host) try {
+std::optional<Page> recorded_figures(const Scope& scope) try {
+  runtime::Host& host = scope.host;
   Page page;
   write_jobs(page, host);
+  if (JobFigures* figures = scope.settings.figures) write_jobs_without_bodies(page, *figures);
   write_queues(page, host.reader());
   write_limits(page, host.reader());
   write_schedules(page, schedule_figures(host.reader()));
@@ -301,7 +312,7 @@ void write_process(Page& page, const runtime::HostHealth& health, engine::TimePo
 
 Answer show_metrics(const Scope& scope, Request&) {
   runtime::HostHealth health = scope.host.health();
-  std::optional<Page> recorded = health.store_away ? std::nullopt : recorded_figures(scope.host);
+  std::optional<Page> recorded = health.store_away ? std::nullopt : recorded_figures(scope);
   health.store_away = !recorded;
   Page page = std::move(recorded).value_or(Page());
   page.family("build_info", "gauge", "1; its label tells the version.");

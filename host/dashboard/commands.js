@@ -114,7 +114,8 @@ export function stepCommand(verb, job, step) {
 export function manyCommand(verb, filter) {
   const flag = (text) => (isGiven(text) ? text === "true" : undefined);
   const body = { verb, filter: {} };
-  const own = { ...filter, attention: flag(filter.attention), child: flag(filter.child) };
+  const own = { ...filter, attention: flag(filter.attention), child: flag(filter.child),
+    body: flag(filter.body), successful_undo: flag(filter.successful_undo) };
   for (const [name, value] of Object.entries(own)) {
     if (value !== undefined && value !== null && value.length !== 0) body.filter[name] = value;
   }
@@ -122,15 +123,17 @@ export function manyCommand(verb, filter) {
   const shownStates = Object.keys(body.filter).length > 0 ? filter.state : statesFor(verb);
   body.filter.state ??= statesFor(verb);
   return {
-    count: (id) => change("POST", "/v1/jobs:act", { ...body, request_id: id, actor: ACTOR }),
-    line: ({ reason }) => line(["job", verb], { "--state": shownStates, "--name": filter.name,
+    count: (id, values = {}) => change("POST", "/v1/jobs:act", { ...body, ...bodyOf(values, id) }),
+    line: (values) => line(["job", verb], { "--state": shownStates, "--name": filter.name,
       "--prefix": filter.prefix, "--key": filter.key, "--attention": own.attention,
       "--no-children": own.child === false,
       "--tag": filter.tag, "--workflow": filter.workflow, "--step": filter.step,
       "--error": filter.error, "--since": filter.since, "--until": filter.until,
-      "--unsettled-at": filter.unsettled_at, "--reason": reason }),
-    send: ({ reason }, id, expect) =>
-      change("POST", "/v1/jobs:act", { ...body, ...bodyOf({ reason }, id), expect }),
+      "--unsettled-at": filter.unsettled_at, "--no-bodies": own.body === false,
+      "--no-successful-undos": own.successful_undo === false,
+      "--even-if-rerun": values.even_if_rerun, "--reason": values.reason }),
+    send: (values, id, expect) =>
+      change("POST", "/v1/jobs:act", { ...body, ...bodyOf(values, id), expect }),
   };
 }
 

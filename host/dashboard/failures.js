@@ -21,12 +21,13 @@ const UNGROUPED_MAX = 5;
 
 /** @param {Period} period */
 function failedIn({ since, until }) {
-  return { state: FAILED_STATES, since, until };
+  return { state: FAILED_STATES, since, until, successful_undo: false };
 }
 
 /** @param {Period} period */
 export function readFailures(period) {
-  return readChosen("/v1/jobs:failures", { ...failedIn(period), quick: true, limit: 20 });
+  return readChosen("/v1/jobs:failures",
+    { ...failedIn(period), body: false, quick: true, limit: 20 });
 }
 
 /** @param {Group} group @param {object} filter @param {any} content */

@@ -30,9 +30,10 @@ function listOf(figure, { since, until }) {
   if (figure === "backlog") {
     // The states select the current backlog through an index, however old its jobs are.
     const state = Date.parse(until) > Date.now() ? OPEN_STATES : [];
-    return address("/jobs", { state, unsettled_at: until });
+    return address("/jobs", { state, unsettled_at: until, successful_undo: false });
   }
-  return address("/jobs", { state: FIGURES[figure] ?? FIGURES.succeeded, since, until });
+  return address("/jobs",
+    { state: FIGURES[figure] ?? FIGURES.succeeded, since, until, successful_undo: false });
 }
 
 /** @param {Period} period */

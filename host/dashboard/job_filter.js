@@ -24,7 +24,18 @@ const COUNTED = ["prepared", "active", "paused", "parked", "compensating", "succ
 export function jobFilterIn(query) {
   return { ...filterIn(query, [...USUAL, ...RARE, ...TIMES]), state: query.getAll("state"),
     tag: [...new Set(query.getAll("tag").filter(Boolean))], attention: query.get("attention"),
-    child: query.get("child") };
+    child: query.get("child"), body: query.get("body"),
+    successful_undo: query.get("successful_undo") };
+}
+
+/**
+ * The filter as the API takes it. Bodies are left out unless the address asks for them, or for the
+ * jobs that need attention: a parked body does not flag its job (B3).
+ * @param {Filter} filter @returns {Filter}
+ */
+export function apiFilter(filter) {
+  const body = filter.body || (filter.attention === "true" ? "any" : "false");
+  return { ...filter, body: body === "any" ? null : body };
 }
 
 /** A lower bound has a plus sign. @param {number} n @param {{complete: boolean}} answer */
@@ -109,30 +120,38 @@ function tagChips(filter) {
   tag, make("span", { "aria-hidden": "true" }, "×")));
 }
 
+/** @returns {import("./tables.js").Field[]} */
+function kindFields() {
+  /** @type {[string, string][]} */
+  const choices = [["", say("filter.with_children")], ["false", say("filter.no_children")]];
+  return [{ name: "child", choices }, { name: "body", choices: [["", say("filter.usual_bodies")],
+    ["any", say("filter.with_children")], ["true", say("filter.only_bodies")]] },
+  { name: "successful_undo", choices }];
+}
+
 /** @param {Filter} filter @param {(path: string) => void} go */
 export function jobFilterForm(filter, go) {
   /** @param {Event} event */
   const onsubmit = (event) => {
-    const { tag, child, ...typed } = submitted(event);
+    const { tag, ...typed } = submitted(event);
     for (const { name } of TIMES) {
       const isUntouched = instantOf(typed[name]) === instantOf(localTime(filter[name]));
       typed[name] = isUntouched ? filter[name] : instantOf(typed[name]);
     }
-    go(address("/jobs", { ...filter, ...typed, child, tag: [...filter.tag, tag] }));
+    go(address("/jobs", { ...filter, ...typed, tag: [...filter.tag, tag] }));
   };
-  const hasRare = Boolean(filter.child || filter.unsettled_at) ||
-    RARE.some(({ name }) => filter[name]);
+  const hasRare = Boolean(filter.child || filter.body || filter.unsettled_at) ||
+    Boolean(filter.successful_undo) || RARE.some(({ name }) => filter[name]);
   /** @param {import("./tables.js").Field} field */
   const input = (field) => filterField(field, filter[field.name]);
-  const children = filterField({ name: "child", choices: [["", say("filter.with_children")],
-    ["false", say("filter.no_children")]] }, filter.child);
   return make("form", { class: "job-filter", onsubmit },
     make("div", { class: "filter" }, input(USUAL[0]),
       filterField({ name: "tag", example: "customer=C-17" }, ""), USUAL.slice(1).map(input),
       filterButtons("/jobs", filter)),
     make("details", { open: hasRare },
       make("summary", {}, say("filter.more")), make("div", { class: "filter" }, RARE.map(input),
-        children, TIMES.map(({ name }) => make("label", {}, say(`filter.time_${name}`),
+        kindFields().map(input),
+        TIMES.map(({ name }) => make("label", {}, say(`filter.time_${name}`),
           make("input", { name, type: "datetime-local", step: 1,
             value: localTime(filter[name]) }))))),
     make("div", { class: "chips" }, rangeLinks(filter), tagChips(filter)));

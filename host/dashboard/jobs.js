@@ -2,8 +2,10 @@
 
 import { ofTenant, readChosen, showsAllTenants } from "./access.js";
 import { make } from "./dom.js";
-import { countText, jobFilterForm, jobFilterIn, matchesOf, stateChips } from "./job_filter.js";
-import { knows, say } from "./language.js";
+import {
+  apiFilter, countText, jobFilterForm, jobFilterIn, matchesOf, stateChips,
+} from "./job_filter.js";
+import { knows, say, word } from "./language.js";
 import { stateMark } from "./marks.js";
 import {
   allTenantsLink, dataTable, emptyNote, PAGE_ROWS, pageLinks, tenantColumn, Ticks,
@@ -37,11 +39,21 @@ export function jobReason({ error, waits_for: sentence, waits_code: code, needs 
     ? make("span", { title: sentence }, say(`waits.${code}`, { type: needs })) : sentence);
 }
 
+/** @param {{tenant: string, rerun: ?{job: string, state: ?string}}} job */
+function rerunMark({ tenant, rerun }) {
+  if (!rerun) return null;
+  return make("div", { class: "rerun quiet" }, rerun.state === null ? say("list.rerun_removed")
+    : make("a", { href: ofTenant(tenant, `/jobs/${rerun.job}`) },
+      say("list.rerun", { state: word("state", rerun.state) })));
+}
+
 export function jobsTable(rows, filter, ticks) {
   return dataTable({ rows, ticks, idOf: (job) => job.id, columns: [
     ["state", "nowrap", (job) => [stateMark(job.state), job.attention &&
-      make("span", { class: "flag", title: say("filter.attention") }, "!")]],
-    ["name", "name", (job) => clamped(jobNameLink(job))], tenantColumn("/jobs", filter),
+      make("span", { class: "flag", title: say("filter.attention") }, "!"), rerunMark(job)]],
+    ["name", "name", (job) => clamped(jobNameLink(job),
+      job.body && make("small", { class: "quiet" }, ` ${say("list.body")}`))],
+    tenantColumn("/jobs", filter),
     ["key", "key", (job) => job.key && clamped(job.key)], ["why", "wide", jobReason],
     ["took", "when", duration], ["submitted", "when", submitTime]] });
 }
@@ -53,7 +65,21 @@ function toolbar({ jobs: rows, count }, filter, ticks) {
   const scope = n === null ? say("many.title")
     : say("many.jobs", { n, count: countText(n, count) });
   return ticks.toolbar(rows, scope, verbsForMany(states).map((verb) =>
-    verbButton("verb", verb, obstacle, () => askAboutMany("jobs", verb, filter, ticks))));
+    verbButton("verb", verb, obstacle,
+      () => askAboutMany("jobs", verb, apiFilter(filter), ticks))));
+}
+
+/**
+ * The counts of the chips. That of attention has its own request, since it includes bodies.
+ * @param {import("./tables.js").Filter} filter
+ */
+async function readCount(filter) {
+  /** @param {?string} attention */
+  const count = (attention) => readChosen("/v1/jobs:count",
+    { ...apiFilter({ ...filter, attention }), state: [], quick: true });
+  const [all, flagged] = await Promise.all([count(null), !filter.body && count("true")]);
+  return flagged
+    ? { ...all, attention: flagged.attention, complete: all.complete && flagged.complete } : all;
 }
 
 export function jobs(page) {
@@ -62,8 +88,9 @@ export function jobs(page) {
   const ticks = new Ticks(page, (job) => job.id);
   const load = async () => {
     const [found, count] = await Promise.all([
-      readChosen("/v1/jobs", { ...filter, before: query.get("before"), limit: PAGE_ROWS }),
-      readChosen("/v1/jobs:count", { ...filter, state: [], attention: null, quick: true })]);
+      readChosen("/v1/jobs",
+        { ...apiFilter(filter), before: query.get("before"), limit: PAGE_ROWS }),
+      readCount(filter)]);
     return { ...found, count };
   };
   // A short page with a `next`: the daemon has examined as many jobs as it does at once.

@@ -45,12 +45,14 @@ async function readNeeds() {
 }
 
 async function readHistory(range) {
-  const history = await readChosen("/v1/jobs:history", { since: range, quick: true });
+  const history = await readChosen("/v1/jobs:history",
+    { since: range, body: false, successful_undo: false, quick: true });
   return { history, failures: await readFailures(history) };
 }
 
 async function load(range) {
-  const [count, ...parts] = await Promise.all([readChosen("/v1/jobs:count", { quick: true }),
+  const [count, ...parts] = await Promise.all([
+    readChosen("/v1/jobs:count", { body: false, quick: true }),
     readNeeds(), readDaemon(), readHistory(range)]);
   return Object.assign({ count }, ...parts);
 }

@@ -25,8 +25,9 @@ async function findAll(text) {
   const ask = (path, filter) => readChosen(`/v1${path}`, { ...filter, limit: LISTED });
   const filter = { correlation: text };
   const [keyed, jobs, named, messages, sagas, letters] = await Promise.all([
-    ask("/jobs", { key: text }), ask("/jobs", { prefix: text }), ask("/messages", { id: text }),
-    ask("/messages", filter), ask("/sagas", filter), ask("/dead-letters", filter)]);
+    ask("/jobs", { key: text }), ask("/jobs", { prefix: text, body: false }),
+    ask("/messages", { id: text }), ask("/messages", filter), ask("/sagas", filter),
+    ask("/dead-letters", filter)]);
   /** @param {any[]} rows */
   const distinct = (rows) =>
     [...new Map(rows.map((row) => [`${row.tenant} ${row.id}`, row])).values()];

@@ -29,7 +29,9 @@ function control(name, choices) {
   if (name === "output" || name === "event") {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
   }
-  if (name === "force" || name === "latest") return make("input", { ...own, type: "checkbox" });
+  if (["force", "latest", "even_if_rerun"].includes(name)) {
+    return make("input", { ...own, type: "checkbox" });
+  }
   if (name === "from" || name === "to") {
     return make("input", { ...own, type: "datetime-local", step: 1 });
   }
@@ -68,13 +70,15 @@ function faultText(fault) {
 /**
  * `asked`: {title, does, fields, choices, command, outcome, unsure}. `outcome(answer)` tells what
  * is to be read, or nothing where the page itself shows it. `unsure` is for a request that is not
- * safe to repeat.
+ * safe to repeat. `reword(values)` gives `title` and `does` where they depend on the fields.
  */
 export function ask(asked) {
   const id = asked.id ?? freshId();
   const typed = make("code", { class: "typed" });
   const told = make("p", { role: "alert" });
   const confirm = make("button", { class: "confirm", type: "submit" }, asked.title);
+  const heading = make("h2", {}, asked.title);
+  const does = make("p", {}, asked.does);
   const fields = make("fieldset", {}, asked.fields.map((each) => field(each, asked.choices)));
   const dialog = make("dialog", {});
   const values = () => Object.fromEntries(
@@ -83,6 +87,11 @@ export function ask(asked) {
   const retype = () => {
     judge(fields);
     typed.textContent = asked.command.line(values());
+    if (!asked.reword) return;
+    const words = asked.reword(values());
+    heading.textContent = words.title;
+    confirm.textContent = words.title;
+    does.textContent = words.does;
   };
   const end = (text) => {
     fields.remove();
@@ -110,9 +119,8 @@ export function ask(asked) {
   };
   const close = make("button", { type: "button", onclick: () => dialog.close() },
     say("dialog.close"));
-  dialog.append(make("form", { onsubmit: submit, oninput: retype }, make("h2", {}, asked.title),
-    make("p", {}, asked.does), fields, make("p", { class: "same" }, say("dialog.same")), typed,
-    told,
+  dialog.append(make("form", { onsubmit: submit, oninput: retype }, heading, does, fields,
+    make("p", { class: "same" }, say("dialog.same")), typed, told,
     make("div", { class: "verbs" }, confirm, close)));
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
@@ -197,6 +205,18 @@ function bulkWords(kind, verb, n) {
 }
 
 /**
+ * The words for the jobs or letters that a request without `expect` has counted.
+ * @param {string} kind @param {string} verb
+ * @param {{matched: number, left_out?: Object<string, number>}} count
+ */
+function countedWords(kind, verb, { matched, left_out: leftOut = {} }) {
+  const words = bulkWords(kind, verb, matched);
+  const notes = ["bodies", "already_rerun"].filter((why) => leftOut[why] > 0)
+    .map((why) => say(`many.${why}`, { n: leftOut[why] }));
+  return { ...words, does: [...notes, say("many.expected", { n: matched }), words.does].join(" ") };
+}
+
+/**
  * Acts on the ticked rows of a list of "jobs" or "letters". If there are none, it counts what
  * matches the filter, and acts only while as many match as the person was told.
  */
@@ -211,11 +231,15 @@ export async function askAboutMany(kind, verb, filter, ticks) {
   const id = freshId();
   const command = kind === "letters" ? replayAllCommand(filter) : manyCommand(verb, filter);
   const page = location.href;
-  const { matched } = await command.count(id);
+  const usual = await command.count(id);
+  const wider = usual.left_out?.already_rerun > 0 &&
+    await command.count(id, { even_if_rerun: true });
   if (location.href !== page) return; // the count is of another tenant or filter
-  const words = bulkWords(kind, verb, matched);
-  ask({ ...words, id, outcome, does: `${say("many.expected", { n: matched })} ${words.does}`,
+  const countOf = (values) => (values.even_if_rerun ? wider : usual);
+  const words = countedWords(kind, verb, usual);
+  ask({ ...words, id, outcome, fields: [...(wider ? ["even_if_rerun"] : []), ...words.fields],
+    reword: (values) => countedWords(kind, verb, countOf(values)),
     unsure: kind === "letters" ? say("letters.unsure") : undefined,
-    command: { line: (values) => command.line(values, matched),
-      send: (values) => command.send(values, id, matched) } });
+    command: { line: (values) => command.line(values, countOf(values).matched),
+      send: (values) => command.send(values, id, countOf(values).matched) } });
 }

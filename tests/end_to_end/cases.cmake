@@ -25,6 +25,8 @@ set(quick_on_postgres
   "L1 Q2 Q3: concurrency holds"
   "K2 K4: run and backfill"
   "R1 R2: jobs are found"
+  "R2: a bulk rerun leaves out"
+  "B3: figures leave out"
   "R3: an export is imported"
   "R4 R6: figures of yesterday"
   "R7 M21: an operator follows messages"

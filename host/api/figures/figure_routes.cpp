@@ -43,6 +43,8 @@ bool kind_matches(const JobKind& kind, const JobQuery& query) {
   return (filter.words.empty() || std::ranges::count(filter.words, kind.word) > 0) &&
          filter.attention.value_or(kind.attention) == kind.attention &&
          filter.child.value_or(kind.is_child) == kind.is_child &&
+         filter.body.value_or(kind.is_body) == kind.is_body &&
+         filter.successful_undo.value_or(kind.is_successful_undo) == kind.is_successful_undo &&
          std::ranges::all_of(query.tags, has);
 }
 
@@ -59,12 +61,19 @@ class StateCounts {
     json.member("attention", attention_);
     json.key("states");
     json.begin_object();
+    for (const auto& [state, jobs] : by_state()) json.member(state, jobs);
+    json.end_object();
+  }
+
+  [[nodiscard]] std::vector<StateCount> by_state() const {
+    std::vector<StateCount> counts;
     for (std::size_t code = 0; code < jobs_.size(); ++code) {
       const auto word = static_cast<JobWord>(code);
       if (word == JobWord::running || word == JobWord::waiting) continue;
-      json.member(word == JobWord::queued ? "active" : engine::name_of(word), jobs_.at(code));
+      counts.push_back(
+          {word == JobWord::queued ? "active" : engine::name_of(word), jobs_.at(code)});
     }
-    json.end_object();
+    return counts;
   }
 
  private:
@@ -148,6 +157,19 @@ Coverage visit_selected(const Scope& scope, const Request& request, const JobQue
   if (is_quick(request)) return scope.settings.figures->visit_quickly(range, visitor);
   scope.settings.figures->visit_all(range, visitor);
   return {};
+}
+
+std::vector<StateCount> count_without_bodies(JobFigures& figures) {
+  StateCounts counts;
+  const auto selects = [](const JobKind& kind) {
+    return !kind.is_body && !kind.is_successful_undo;
+  };
+  const auto add = [&counts](const JobKind& kind, const JobGroup& group) {
+    counts.add(kind.word, kind.attention, group.jobs);
+  };
+  const storage::JobRange all{.before = {std::numeric_limits<std::int64_t>::max()}};
+  if (!figures.visit_quickly(all, {selects, add}).complete) return {};
+  return counts.by_state();
 }
 
 void write_coverage(JsonWriter& json, const Coverage& coverage) {

@@ -19,4 +19,13 @@ namespace stepd::http {
 /// The fields `complete` and `counted_at`.
 void write_coverage(JsonWriter& json, const Coverage& coverage);
 
+struct StateCount {
+  std::string_view state;  // a literal; `active` stands for queued, running and waiting
+  std::uint64_t jobs = 0;
+};
+
+/// A quick count of all tenants' jobs, without bodies and successful undos (B3). It is empty while
+/// the count would be incomplete (R5).
+[[nodiscard]] std::vector<StateCount> count_without_bodies(JobFigures& figures);
+
 }  // namespace stepd::http

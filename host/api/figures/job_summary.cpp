@@ -14,7 +14,8 @@ std::uint32_t minute_of(engine::TimePoint time) {
 
 bool are_of_one_kind(const storage::JobFacts& one, const storage::JobFacts& other) {
   return one.word == other.word && one.attention == other.attention &&
-         one.is_child == other.is_child && one.tenant == other.tenant &&
+         one.is_child == other.is_child && one.is_body == other.is_body &&
+         one.is_successful_undo == other.is_successful_undo && one.tenant == other.tenant &&
          one.failure_tags == other.failure_tags;
 }
 
@@ -44,7 +45,9 @@ std::uint64_t milliseconds_of(std::size_t latency_class) {
 }
 
 std::uint32_t JobSummary::index_of_kind(const storage::JobFacts& job) {
-  JobKind kind{job.tenant, job.word, job.attention, job.is_child, job.failure_tags};
+  JobKind kind{job.tenant,      job.word,    job.attention,
+               job.is_child,    job.is_body, job.is_successful_undo,
+               job.failure_tags};
   std::ranges::sort(kind.failure_tags);
   const auto next = static_cast<std::uint32_t>(kinds_.size());
   return kinds_.try_emplace(std::move(kind), next).first->second;

@@ -17,6 +17,8 @@ struct JobKind {
   engine::JobWord word = engine::JobWord::queued;
   bool attention = false;
   bool is_child = false;
+  bool is_body = false;
+  bool is_successful_undo = false;
   std::vector<std::string> failure_tags{};  // sorted
   friend auto operator<=>(const JobKind&, const JobKind&) = default;
 };

@@ -144,7 +144,9 @@ JobQuery job_query_in(const Request& request, engine::TimePoint now) {
                             .name = given.one("name").value_or(""),
                             .key = given.one("key").value_or(""),
                             .attention = given.truth("attention"),
-                            .child = given.truth("child")}};
+                            .child = given.truth("child"),
+                            .body = given.truth("body"),
+                            .successful_undo = given.truth("successful_undo")}};
   const auto reject = [](std::string_view name, const std::string& sentence) {
     refuse(400, "bad_parameter", "the parameter " + std::string(name) + " " + sentence);
   };
@@ -158,7 +160,9 @@ JobQuery job_query_in(const JsonBody& filter, const std::string& tenant, engine:
                             .name = filter.name("name"),
                             .key = filter.name("key"),
                             .attention = truth_in(filter, "attention"),
-                            .child = truth_in(filter, "child")}};
+                            .child = truth_in(filter, "child"),
+                            .body = truth_in(filter, "body"),
+                            .successful_undo = truth_in(filter, "successful_undo")}};
   const auto reject = [](std::string_view name, const std::string& sentence) {
     invalid("wrong_value", "/filter/" + std::string(name), sentence);
   };

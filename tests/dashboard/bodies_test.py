@@ -1,0 +1,76 @@
+#!/usr/bin/env python3
+"""The dashboard counts jobs, not bodies, and marks reruns. Pictures: BUILD/results/dashboard."""
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+from case import (  # noqa: E402
+    case, listen_on_port, main, require, require_in, shown, submit, wait_for_state,
+)
+from orders_with_bodies import SMALL_OUTPUT, place_orders  # noqa: E402
+
+from browser import Browser, Page, at, look_at_all, require_calm  # noqa: E402
+
+
+@case("B3: the dashboard counts jobs and still shows a parked body", config=SMALL_OUTPUT)
+def _(daemon):
+    listen_on_port(daemon)
+    place_orders(daemon)
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, "/"))
+        page.wait_for_rows("#failures", 1)
+        require_in("no_stock", page.text("#failures"))
+        for link, count in (("#needs li a", 1), ("#needs .count a", 1), ("#counts .chip", 5),
+                            (".totals [data-id=submitted]", 4), (".totals [data-id=failed]", 1),
+                            ("#failures .count a", 1)):
+            page.wait_for_text(link, str(count))
+            page.click(link)
+            page.wait_for_rows("#jobs", count)
+            require_in(f" {count} matching job", page.text(".toolbar"))
+            page.press("1")
+
+        page.click("nav a", "Jobs")
+        page.wait_for_text("#states [data-id=attention]", "1")
+        page.click("#states [data-id=attention]")
+        page.wait_for_text("#jobs .row", "print body")
+        page.click("#states [data-id=all]")
+        page.wait_for_rows("#jobs", 5)
+        page.write("#jobs select[name=body]", "any")
+        page.click("#jobs .filter button")
+        page.wait_for_rows("#jobs", 14)
+        page.click(".toolbar button", "Delete")
+        page.wait_for_text("dialog", "8 bodies are left out")
+        require_calm(page)
+        look_at_all(browser, daemon, {"overview-bodies": ("/", "#failures .row"),
+                                      "jobs-bodies": ("/jobs?body=any", "#jobs .row")})
+
+
+@case("R2: the list marks a job with a rerun and a bulk rerun asks before it includes it",
+      plugins=("wait",))
+def _(daemon):
+    listen_on_port(daemon)
+    job = submit(daemon, ("wait.event", {"key": "go"}))
+    daemon.stepctl("job", "cancel", job)
+    wait_for_state(daemon, job, "cancelled")
+    wait_for_state(daemon, daemon.stepctl("-q", "job", "rerun", job).stdout.strip(), "waiting")
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, "/jobs?state=cancelled"))
+        page.wait_for_text("#jobs .rerun", "rerun: ")
+        page.click(".toolbar button", "Run again")
+        page.wait_for_text("dialog", "1 job is left out because it was already rerun")
+        require_in("0 jobs", page.text("dialog .confirm"))
+        page.picture(daemon.build / "results" / "dashboard" / "bulk-rerun.png")
+        page.click("#field-even_if_rerun")
+        page.wait_for_text("dialog .typed", "--no-bodies --even-if-rerun")
+        page.click("dialog .confirm", "Run again: 1 job")
+        page.wait_for_text("dialog", "1 accepted, 0 refused")
+        require(len(shown(daemon, job)["derived"]) == 2, "it was not rerun")
+        require_calm(page)
+        look_at_all(browser, daemon, {"jobs-rerun": ("/jobs", "#jobs .rerun")})
+
+
+if __name__ == "__main__":
+    sys.exit(main())
