@@ -7,6 +7,7 @@ export default {
   "workflow.name": "name", "workflow.latest": "latest", "workflow.description": "description",
   "workflow.applied": "applied", "workflow.versions": "Versions:", "workflow.start": "Start",
   "workflow.args": "Arguments (JSON)", "workflow.definition": "Definition",
+  "workflow.source": "Source (JSON)", "workflow.pivot": "point of no return",
   "find.hint": "Job id, name, key, tag=value or correlation id", "live.on": "live",
   "live.as_of": "as of {time}",
   "live.lost": "not live since {time}",

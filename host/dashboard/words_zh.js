@@ -6,6 +6,7 @@ export default {
   "workflow.name": "名称", "workflow.latest": "最新版本", "workflow.description": "说明",
   "workflow.applied": "应用时间", "workflow.versions": "版本：", "workflow.start": "启动",
   "workflow.args": "参数（JSON）", "workflow.definition": "定义",
+  "workflow.source": "源文件（JSON）", "workflow.pivot": "不可撤回点",
   "find.hint": "任务 ID、名称、键、标签=值或关联 ID", "live.on": "实时", "live.as_of": "截至 {time}",
   "live.lost": "自 {time} 起未更新", "live.unreachable": "守护进程没有响应，本页会继续重试。", "tenant.title": "租户",
   "token.title": "令牌",

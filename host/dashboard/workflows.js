@@ -6,12 +6,14 @@ import { jsonText, verbatim } from "./exact_json.js";
 import { say } from "./language.js";
 import { emptyNote } from "./tables.js";
 import { distance } from "./times.js";
+import { workflowGraph } from "./workflow_graph.js";
 
 /**
  * @typedef {{name: string, version: number, description: ?string, applied_at: string}} WorkflowLine
  * @typedef {{required?: string[]}} ArgumentsSchema
  * @typedef {WorkflowLine & {versions: {version: number}[],
- *   definition: {args_schema?: ArgumentsSchema}}} Workflow
+ *   definition: {args_schema?: ArgumentsSchema,
+ *   steps: import("./workflow_graph.js").SourceStep[]}}} Workflow
  * @typedef {{key: string, error: string}} StartForm The key makes a second click start no new job.
  * @typedef {{query: URLSearchParams, go: (path: string) => void, redraw: () => void}} ViewContext
  */
@@ -75,12 +77,17 @@ function workflowPage(workflow, form, context) {
   const version = (each) => [" ", each.version === workflow.version
     ? make("b", {}, String(each.version))
     : workflowLink(`${workflow.name}@${each.version}`, String(each.version))];
+  const { steps } = workflow.definition;
+  // A workflow that another one calls runs as a body.
+  const jobs = address("/jobs", { workflow: workflow.name, body: "any" });
   return [make("h1", {}, `${workflow.name}@${workflow.version}`),
     workflow.description && make("p", {}, workflow.description),
     make("p", { id: "versions" }, say("workflow.versions"), workflow.versions.map(version), " · ",
-      make("a", { href: address("/jobs", { workflow: workflow.name }) }, say("nav.jobs"))),
+      make("a", { href: jobs }, say("nav.jobs"))),
+    make("section", { id: "graph" }, make("h2", {}, say("job.steps", { n: steps.length })),
+      workflowGraph(steps)),
     startForm(workflow, form, context),
-    make("section", { id: "definition" }, make("h2", {}, say("workflow.definition")),
+    make("details", { id: "definition" }, make("summary", {}, say("workflow.source")),
       make("pre", {}, jsonText(workflow.definition, 2)))];
 }
 
