@@ -1,6 +1,5 @@
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -28,12 +27,6 @@ struct LetterRow {
   bool keys_spent = false;  // see engine::GivenUp
 };
 
-/// The latest time at which the message of this job can have been published. A job's id has whole
-/// milliseconds only.
-[[nodiscard]] inline TimePoint published_by(JobId job) {
-  return engine::created_at(job) + std::chrono::milliseconds(1);
-}
-
 /// An instance of a saga by its name.
 struct InstanceName {
   std::string tenant;
@@ -49,6 +42,7 @@ class LetterRows {
 
   [[nodiscard]] virtual std::optional<MessageLine> message(const std::string& tenant,
                                                            const std::string& id) = 0;
+  [[nodiscard]] virtual TimePoint published_at(engine::EventNumber message) = 0;
   /// Nothing: its id names one already.
   [[nodiscard]] virtual std::optional<engine::EventNumber> insert(const SentMessage& message) = 0;
   /// What a letter that is given up says, after its retention: the message is there again.
@@ -63,6 +57,8 @@ class LetterRows {
                                                         const std::string& subscriber) = 0;
   /// Those of an instance that its journal does not have, by number.
   [[nodiscard]] virtual std::vector<LetterRow> open_letters(JobId instance) = 0;
+  /// Those that the job has given up.
+  [[nodiscard]] virtual std::vector<LetterRow> dead_letters(JobId job) = 0;
   /// Dead for want of this instance, by number.
   [[nodiscard]] virtual std::vector<LetterRow> early_letters(const InstanceName& name) = 0;
   /// The first that waits for the instance, and the one that it has been given, as it hears them.

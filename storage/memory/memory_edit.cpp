@@ -28,28 +28,6 @@ void keep(std::vector<StepBlob>& blobs, const StepBlob& blob) {
   }
 }
 
-std::optional<JobId> parent_of(const MemoryRecord::Job& job) {
-  return job.parent ? std::optional(job.parent->job) : std::nullopt;
-}
-
-bool expired(const MemoryRecord::Job& job, const Expiry& expiry) {
-  const engine::JobHead& head = job.kept.head;
-  if (!head.settled_at || job.outermost) return false;
-  return job.kept.imported_at.value_or(*head.settled_at) <
-         (head.word == JobWord::succeeded ? expiry.succeeded_before : expiry.unsuccessful_before);
-}
-
-const std::string& definition_of(const MemoryRecord& record, const NewJob& job) {
-  if (!job.derivation || job.derivation->later_definition.empty()) return job.definition;
-  const bool was_rerun = std::ranges::any_of(record.derived, [&job](const auto& row) {
-    return row.first.first == job.derivation->origin &&
-           row.second.kind == engine::Origin::Kind::rerun;
-  });
-  const LetterRow* delivery = dead_delivery(record, job);
-  const bool is_spent = was_rerun || (delivery != nullptr && delivery->keys_spent);
-  return is_spent ? job.derivation->later_definition : job.definition;
-}
-
 /// Its due time may be the moment when it was accepted or woken, and no instant that it waits for.
 bool may_be_due_at_once(const MemoryRecord& record, JobId id) {
   const JobWord word = record.jobs.at(id)->kept.head.word;
@@ -82,163 +60,87 @@ std::optional<Duplicate> job_of_key(const MemoryRecord& record, const std::strin
   return holder.job;
 }
 
-std::optional<Duplicate> MemoryEdit::holder(const NewJob& submit) const {
+std::optional<Duplicate> MemoryEdit::duplicate_of(const NewJob& submit) {
   return submit.key ? job_of_key(record_, submit.tenant, *submit.key, submit.at) : std::nullopt;
 }
 
-std::optional<JobId> last_undo(const MemoryRecord& record, JobId origin) {
-  std::optional<JobId> last;
-  for (auto row = record.derived.lower_bound({origin, {}});
-       row != record.derived.end() && row->first.first == origin; ++row) {
-    if (row->second.kind == engine::Origin::Kind::undo) last = row->second.job;
-  }
-  if (!last) return std::nullopt;
-  const auto later = last_undo(record, *last);
-  return later ? later : last;
+MemoryRecord::Job& MemoryEdit::edit(JobId id) {
+  const auto copy = std::make_shared<Job>(*record_.jobs.at(id));
+  record_.jobs.at(id) = copy;
+  return *copy;
 }
 
-std::optional<Underivable> MemoryEdit::undone(JobId origin) const {
-  const auto by = last_undo(record_, origin);
-  if (!by) return std::nullopt;
-  const auto undo = record_.jobs.find(*by);
-  const bool failed = undo != record_.jobs.end() && undo->second->kept.head.word == JobWord::failed;
-  return Underivable{.why = Underivable::Why::undone, .job = *by, .failed = failed};
+std::optional<JobOutline> MemoryEdit::outline(JobId id) {
+  const auto found = record_.jobs.find(id);
+  if (found == record_.jobs.end()) return std::nullopt;
+  const Job& job = *found->second;
+  return JobOutline{job.kept.head.word, job.kept.head.settled_at, job.kept.imported_at,
+                    job.parent ? std::optional(job.parent->job) : std::nullopt,
+                    job.outermost.has_value()};
 }
 
-std::optional<Underivable> MemoryEdit::objection(const engine::Derivation& derivation) const {
-  using Why = Underivable::Why;
-  const auto known = record_.derived.find({derivation.origin, derivation.request_id});
-  if (known != record_.derived.end()) {
-    return Underivable{.why = Why::asked_before,
-                       .job = known->second.job,
-                       .kind = known->second.kind,
-                       .content = known->second.content};
-  }
-  if (!record_.jobs.contains(derivation.origin)) return Underivable{Why::gone, derivation.origin};
-  const auto is_imported = [this](JobId id) { return record_.jobs.at(id)->kept.imported_at; };
-  if (is_imported(derivation.origin)) return Underivable{Why::imported, derivation.origin};
-  if (derivation.kind == engine::Origin::Kind::undo) {
-    if (auto by = undone(derivation.origin)) return by;
-  }
-  const auto relying = relying_on(derivation.origin);
-  if (relying && derivation.kind == engine::Origin::Kind::undo) {
-    return Underivable{Why::relied_on, *relying};
-  }
-  for (const JobId id : derivation.relies_on) {
-    if (!record_.jobs.contains(id) || is_imported(id)) return Underivable{Why::gone, id};
-    if (derivation.goes_on) continue;
-    if (auto by = undone(id)) return by;
+std::vector<DerivedRow> MemoryEdit::derived(JobId origin) {
+  const auto found = record_.derived.find(origin);
+  return found == record_.derived.end() ? std::vector<DerivedRow>{} : found->second;
+}
+
+std::optional<JobId> MemoryEdit::undone_by(JobId undo) {
+  for (const auto& [origin, rows] : record_.derived) {
+    const auto made = std::ranges::find(rows, undo, &DerivedRow::job);
+    if (made != rows.end() && made->kind == engine::Origin::Kind::undo) return origin;
   }
   return std::nullopt;
 }
 
-std::optional<JobId> MemoryEdit::relying_on(JobId origin) const {
+std::vector<JobId> MemoryEdit::relying_on(JobId origin) {
+  std::vector<JobId> relying;
   for (const auto& [id, job] : record_.jobs) {
-    const JobWord word = job->kept.head.word;
-    const bool counts = !engine::is_settled(word) || word == JobWord::succeeded;
-    const auto& kept = job->relies_on;
-    const bool relies = std::find(kept.begin(), kept.end(), origin) != kept.end();
-    if (counts && relies && !last_undo(record_, id)) return id;
+    if (std::ranges::find(job->relies_on, origin) != job->relies_on.end()) relying.push_back(id);
   }
-  return std::nullopt;
+  return relying;
 }
 
-std::optional<JobId> MemoryEdit::unsettled_from(JobId origin) const {
-  for (auto row = record_.derived.lower_bound({origin, {}});
-       row != record_.derived.end() && row->first.first == origin; ++row) {
-    const auto job = record_.jobs.find(row->second.job);
-    if (job != record_.jobs.end() && !job->second->kept.head.settled_at) return job->first;
-  }
-  for (const auto& [id, job] : record_.jobs) {
-    const auto& kept = job->relies_on;
-    const bool relies = std::find(kept.begin(), kept.end(), origin) != kept.end();
-    if (relies && !job->kept.head.settled_at) return id;
-  }
-  return std::nullopt;
-}
-
-/// The job that this one undoes or whose undo it goes on with.
-std::optional<JobId> MemoryEdit::undone_by(JobId undo) const {
-  for (const auto& [name, row] : record_.derived) {
-    if (row.job == undo && row.kind == engine::Origin::Kind::undo) return name.first;
-  }
-  return std::nullopt;
-}
-
-/// The job that this one undoes and the one whose step has started it, and likewise upwards: each
-/// may still want to know how it ended, to undo it, or what its undo came to.
-std::optional<JobId> MemoryEdit::referring(JobId id) const {
-  if (const auto by = unsettled_from(id)) return by;
-  const auto job = record_.jobs.find(id);
-  const bool is_there = job != record_.jobs.end();  // an undo in the middle may be gone
-  for (const auto& above : {is_there ? parent_of(*job->second) : std::nullopt, undone_by(id)}) {
-    if (!above) continue;
-    const auto there = record_.jobs.find(*above);
-    if (there != record_.jobs.end() && !there->second->kept.head.settled_at) return above;
-    if (const auto by = referring(*above)) return by;
-  }
-  return std::nullopt;
-}
-
-void MemoryEdit::copy_compensation_blobs(JobId from, Job& to) const {
-  for (const StepBlob& blob : record_.jobs.at(from)->blobs) {
+void MemoryEdit::copy_compensation_blobs(JobId origin, JobId undo) {
+  Job& to = edit(undo);
+  for (const StepBlob& blob : record_.jobs.at(origin)->blobs) {
     if (blob.phase == engine::Phase::compensate) to.blobs.push_back(blob);
   }
 }
 
-/// A rerun stands for what its origin stands for.
-void MemoryEdit::share_key(JobId origin, LoadedJob& rerun) {
-  rerun.key = record_.jobs.at(origin)->kept.key;
-  if (rerun.key.empty()) return;
-  const engine::ContentHash content = record_.keys.at({rerun.key, rerun.tenant, origin}).content;
-  record_.keys[{rerun.key, rerun.tenant, rerun.id}].content = content;
+void MemoryEdit::share_key(JobId origin, JobId rerun) {
+  const LoadedJob& from = record_.jobs.at(origin)->kept;
+  if (from.key.empty()) return;
+  edit(rerun).kept.key = from.key;
+  const engine::ContentHash content = record_.keys.at({from.key, from.tenant, origin}).content;
+  record_.keys[{from.key, from.tenant, rerun}].content = content;
 }
 
-SubmitResult MemoryEdit::insert(const NewJob& submit) {
-  if (submit.derivation) {
-    if (const auto why = objection(*submit.derivation)) return *why;
-  }
-  if (submit.key) {
-    if (const auto duplicate = holder(submit)) return *duplicate;
-  }
-  require_storable(submit);
+void MemoryEdit::insert(const NewJob& submit) {
   auto job = std::make_shared<Job>();
   job->parent = submit.parent;
   if (submit.parent) job->outermost = submit.outermost;
   job->tags.insert(submit.tags.begin(), submit.tags.end());
   if (submit.derivation) {
-    job->relies_on = submit.derivation->relies_on;
-    job->made_by = submit.derivation->request_id;
-    if (submit.derivation->goes_on) copy_compensation_blobs(submit.derivation->origin, *job);
+    const engine::Derivation& from = *submit.derivation;
+    job->relies_on = from.relies_on;
+    job->made_by = from.request_id;
+    record_.derived[from.origin].push_back({from.request_id, from.kind, submit.id, from.content});
   }
   job->kept = {.id = submit.id,
                .tenant = submit.tenant,
                .name = submit.name,
                .key = submit.key ? submit.key->key : std::string{},
                .head = submit.head,
-               .definition = definition_of(record_, submit),
+               .definition = submit.definition,
                .rows = {{.number = 1, .at = submit.at, .entries = submit.first_row}}};
   if (submit.key) {
     record_.keys[{submit.key->key, submit.tenant, submit.id}].content = submit.key->content;
-  } else if (submit.derivation && submit.derivation->kind == engine::Origin::Kind::rerun) {
-    share_key(submit.derivation->origin, job->kept);
   }
   if (!record_.jobs.emplace(submit.id, std::move(job)).second) {
     refuse(submit.id, "there is a job of this id already");
   }
-  if (submit.derivation) {
-    const engine::Derivation& from = *submit.derivation;
-    record_.derived[{from.origin, from.request_id}] = {from.kind, submit.id, from.content};
-    if (from.kind == engine::Origin::Kind::rerun) {
-      revive_letter(record_, submit);
-      auto origin = std::make_shared<Job>(*record_.jobs.at(from.origin));
-      origin->kept.head.attention = false;
-      record_.jobs.at(from.origin) = std::move(origin);
-    }
-  }
   record_.highest_id = std::max(record_.highest_id, submit.id);
   if (submit.claimed && !engine::is_settled(submit.head.word)) claimed_.insert(submit.id);
-  return Committed{};
 }
 
 ChangeResult MemoryEdit::apply(const Change& change, Exchange& exchange) {
@@ -249,10 +151,9 @@ ChangeResult MemoryEdit::apply(const Change& change, Exchange& exchange) {
   if (!exchange.allows(change)) return Conflict{};
   require_storable(change, std::max(last, change.row));
   if (change.remove) {
-    if (const auto parent = keeper_of(*found->second)) return Referred{*parent, true};
-    if (const auto by = referring(change.job)) return Referred{*by};
-    remove(change.job, change.at);
-    remove_bodies(bodies_at_once);
+    JobRetention retention(*this, *this);
+    if (const auto referred = retention.remove(change.job, change.at)) return *referred;
+    retention.remove_bodies(bodies_at_once);
     return Committed{};
   }
 
@@ -285,42 +186,16 @@ void MemoryEdit::remove(JobId id, TimePoint at) {
   std::erase_if(record_.broods, is_of_job);
   std::erase_if(record_.children, is_of_job);
   claimed_.erase(id);
-  forget_derived(id);
 }
 
-std::optional<JobId> MemoryEdit::keeper_of(const Job& job) const {
-  const auto parent = job.outermost ? parent_of(job) : std::nullopt;
-  return parent && record_.jobs.contains(*parent) ? parent : std::nullopt;
-}
-
-/// One that another job still needs becomes an ordinary job, and expires as such.
-std::size_t MemoryEdit::remove_bodies(std::size_t limit) {
-  std::size_t count = 0;
-  for (auto next = record_.jobs.begin(); next != record_.jobs.end() && count < limit;) {
-    auto& [id, job] = *next++;
-    if (!job->outermost || keeper_of(*job)) continue;
-    ++count;
-    if (job->kept.head.settled_at && !referring(id)) {
-      remove(id, {});
-      continue;
-    }
-    auto ordinary = std::make_shared<Job>(*job);
-    ordinary->outermost.reset();
-    job = std::move(ordinary);
+std::vector<JobId> MemoryEdit::orphans(std::size_t limit) {
+  std::vector<JobId> found;
+  for (const auto& [id, job] : record_.jobs) {
+    const bool is_orphan =
+        job->outermost && job->parent && !record_.jobs.contains(job->parent->job);
+    if (is_orphan && found.size() < limit) found.push_back(id);
   }
-  return count;
-}
-
-/// What has gone on with an undo is told of for as long as the job is there that is undone, so the
-/// rows of undos that are gone go with that one.
-void MemoryEdit::forget_derived(JobId gone) {
-  if (undone_by(gone)) return;
-  std::optional<JobId> next;
-  for (const auto& [name, row] : record_.derived) {
-    if (name.first == gone && row.kind == engine::Origin::Kind::undo) next = row.job;
-  }
-  std::erase_if(record_.derived, [gone](const auto& row) { return row.first.first == gone; });
-  if (next && !record_.jobs.contains(*next)) forget_derived(*next);
+  return found;
 }
 
 void MemoryEdit::move_waits(TimePoint now, engine::Duration leap) {
@@ -356,15 +231,12 @@ std::size_t MemoryEdit::offer(const std::set<std::string>& types, TimePoint now,
 }
 
 std::size_t MemoryEdit::expire(const Expiry& expiry, std::size_t limit) {
-  std::vector<JobId> gone;
-  for (const auto& [id, job] : record_.jobs) {
-    if (gone.size() == limit) break;
-    if (!expired(*job, expiry)) continue;
-    if (!referring(id)) gone.push_back(id);
-  }
-  for (const JobId id : gone) remove(id, {});
-
-  std::size_t count = gone.size() + remove_bodies(limit - gone.size());
+  std::vector<JobId> all;
+  all.reserve(record_.jobs.size());
+  for (const auto& [id, job] : record_.jobs) all.push_back(id);
+  JobRetention retention(*this, *this);
+  std::size_t count = retention.expire(expiry, all, limit);
+  count += retention.remove_bodies(limit - count);
   for (auto event = record_.events.begin(); event != record_.events.end() && count < limit;) {
     const MemoryRecord::EventRow& row = event->second;
     const bool outlived = row.line.at < expiry.events_before &&

@@ -7,7 +7,7 @@
 
 #include "storage/exchange.hpp"
 #include "storage/memory/memory_record.hpp"
-#include "storage/store.hpp"
+#include "storage/retention.hpp"
 
 namespace stepd::storage {
 
@@ -16,28 +16,19 @@ class MemoryEdit;
 [[nodiscard]] std::unique_ptr<LetterRows> letter_rows(MemoryEdit& edit);
 /// As LetterRows has them, by number.
 [[nodiscard]] std::vector<engine::GivenEvent> letters_given(const MemoryRecord& record, JobId job);
-/// The dead letter of the delivery that a rerun stands for, whichever job has had it last. A later
-/// message under the same id is another delivery (M16).
-[[nodiscard]] const LetterRow* dead_delivery(const MemoryRecord& record, const NewJob& rerun);
-/// A rerun of the job that a message made stands for that: the letter is dead no more (M16).
-void revive_letter(MemoryRecord& record, const NewJob& rerun);
 /// Messages, dead letters and names of instances that have outlived their retention, up to so many.
 [[nodiscard]] std::size_t expire_messages(MemoryRecord& record, const Expiry& expiry,
                                           std::size_t limit);
 
 [[nodiscard]] Mail mail_of(const MemoryRecord& record, JobId job);
 
-/// The last undo of the job, where failed ones were gone on with.
-[[nodiscard]] std::optional<JobId> last_undo(const MemoryRecord& record, JobId origin);
-
 /// A batch at work on copies of the record and of what is claimed: all of it is taken over at the
 /// end, or nothing.
-class MemoryEdit {
+class MemoryEdit final : public DerivationRows, public RemovalRows {
  public:
   MemoryEdit(MemoryRecord record, std::set<JobId> claimed)
       : record_(std::move(record)), claimed_(std::move(claimed)) {}
 
-  [[nodiscard]] SubmitResult insert(const NewJob& submit);
   [[nodiscard]] ChangeResult apply(const Change& change, Exchange& exchange);
   void move_waits(TimePoint now, engine::Duration leap);
   std::size_t offer(const std::set<std::string>& types, TimePoint now, std::size_t limit);
@@ -48,22 +39,25 @@ class MemoryEdit {
 
  private:
   using Job = MemoryRecord::Job;
-  void remove(JobId id, TimePoint at);
-  /// The parent of a job that runs a body, while that exists (F7).
-  [[nodiscard]] std::optional<JobId> keeper_of(const Job& job) const;
-  /// Up to `limit` such jobs whose parents are gone; how many it has dealt with.
-  std::size_t remove_bodies(std::size_t limit);
-  void forget_derived(JobId gone);
-  [[nodiscard]] std::optional<Underivable> undone(JobId origin) const;
-  void copy_compensation_blobs(JobId from, Job& to) const;
-  [[nodiscard]] std::optional<Underivable> objection(const engine::Derivation& derivation) const;
-  [[nodiscard]] std::optional<JobId> unsettled_from(JobId origin) const;
-  /// An unsettled job for whose sake this one stays.
-  [[nodiscard]] std::optional<JobId> referring(JobId id) const;
-  [[nodiscard]] std::optional<JobId> undone_by(JobId undo) const;
-  [[nodiscard]] std::optional<JobId> relying_on(JobId origin) const;
-  [[nodiscard]] std::optional<Duplicate> holder(const NewJob& submit) const;
-  void share_key(JobId origin, LoadedJob& rerun);
+
+  std::optional<JobOutline> outline(JobId id) override;
+  std::vector<DerivedRow> derived(JobId origin) override;
+  std::optional<JobId> undone_by(JobId undo) override;
+  std::vector<JobId> relying_on(JobId origin) override;
+  std::optional<Duplicate> duplicate_of(const NewJob& submit) override;
+  void insert(const NewJob& submit) override;
+  void copy_compensation_blobs(JobId origin, JobId undo) override;
+  void share_key(JobId origin, JobId rerun) override;
+  void clear_attention(JobId id) override { edit(id).kept.head.attention = false; }
+  void remove_derived(JobId origin) override { record_.derived.erase(origin); }
+
+  void remove(JobId id, TimePoint at) override;
+  std::vector<JobId> orphans(std::size_t limit) override;
+  void make_ordinary(JobId id) override { edit(id).outermost.reset(); }
+  [[nodiscard]] bool has_room() const override { return true; }
+
+  /// Replaces the job by a copy that this record alone holds.
+  Job& edit(JobId id);
 
   MemoryRecord record_;
   std::set<JobId> claimed_;

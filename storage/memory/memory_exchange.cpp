@@ -88,7 +88,7 @@ class Edited final : public ExchangeRows {
   }
 
   bool make(const NewJob& child) override {
-    return std::holds_alternative<Committed>(edit_.insert(child));
+    return std::holds_alternative<Committed>(accept_job(edit_, *letter_rows(edit_), child));
   }
 
   std::optional<EventLine> event(const std::string& tenant, const std::string& id) override {

@@ -99,6 +99,10 @@ class EditedLetters final : public LetterRows {
     return row ? std::optional(line_of(record_, *row)) : std::nullopt;
   }
 
+  TimePoint published_at(EventNumber message) override {
+    return record_.messages.at(message).line.at;
+  }
+
   std::optional<EventNumber> insert(const SentMessage& message) override {
     if (find_message(record_, message.tenant, message.id)) return std::nullopt;
     const EventNumber number{++record_.last_number};
@@ -161,6 +165,12 @@ class EditedLetters final : public LetterRows {
     return letters_that(record_, [&](const LetterRow& letter) {
       return letter.job == instance &&
              (letter.state == LetterState::waiting || letter.state == LetterState::given);
+    });
+  }
+
+  std::vector<LetterRow> dead_letters(JobId job) override {
+    return letters_that(record_, [&](const LetterRow& letter) {
+      return letter.job == job && letter.state == LetterState::dead;
     });
   }
 
@@ -293,32 +303,6 @@ std::vector<GivenEvent> letters_given(const MemoryRecord& record, JobId job) {
     }
   }
   return given;
-}
-
-const LetterRow* dead_delivery(const MemoryRecord& record, const NewJob& rerun) {
-  if (!rerun.derivation) return nullptr;
-  const engine::Derivation& from = *rerun.derivation;
-  const MessageRow* message = find_message(record, rerun.tenant, from.message_id);
-  if (message == nullptr || message->line.at > published_by(from.origin)) return nullptr;
-  for (const auto& [number, letter] : record.letters) {
-    if (letter.message != message->line.number || letter.subscriber != from.subscriber) continue;
-    if (letter.reason == DeadReason::gave_up) return &letter;
-  }
-  return nullptr;
-}
-
-void revive_letter(MemoryRecord& record, const NewJob& rerun) {
-  if (!rerun.derivation) return;
-  const LetterRow* delivery = dead_delivery(record, rerun);
-  for (auto& [number, letter] : record.letters) {
-    if (letter.state != LetterState::dead) continue;
-    if (letter.job != rerun.derivation->origin && &letter != delivery) continue;
-    letter.state = LetterState::taken;
-    letter.job = rerun.id;
-    letter.reason = DeadReason::none;
-    letter.error = {};
-    letter.died_at.reset();
-  }
 }
 
 std::size_t expire_messages(MemoryRecord& record, const Expiry& expiry, std::size_t limit) {

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/derivations.hpp"
 #include "storage/exchange.hpp"
 #include "storage/letter_rows.hpp"
 #include "storage/store.hpp"
@@ -55,14 +56,6 @@ struct MemoryRecord {
   using KeyName = std::tuple<std::string, std::string, JobId>;  // key, tenant, job
 
   std::map<JobId, std::shared_ptr<const Job>> jobs;  // owned by every copy of the record
-  /// By origin and request; kept for as long as the origin is.
-  struct DerivedRow {
-    engine::Origin::Kind kind = engine::Origin::Kind::rerun;
-    JobId job;
-    engine::ContentHash content;
-  };
-  using DerivedName = std::pair<JobId, std::string>;
-
   std::map<KeyName, KeyRow> keys;
   std::map<engine::EventNumber, EventRow> events;
   std::map<StepName, WaitRow> waits;
@@ -88,7 +81,7 @@ struct MemoryRecord {
   std::map<engine::SemaphoreOwner, engine::SemaphorePolicy> policies;
   std::map<SemaphoreName, Semaphore> semaphores;
   std::map<std::pair<JobId, engine::PermitSlot>, engine::Permit> permits;
-  std::map<DerivedName, DerivedRow> derived;
+  std::map<JobId, std::vector<DerivedRow>> derived;  // by origin
   Epoch epoch;
   JobId highest_id;
   std::vector<engine::Era> eras;

@@ -122,7 +122,7 @@ BatchResult MemoryStore::commit(Epoch epoch, std::span<const NewJob> submits,
   Exchange exchange{*rows, *letters};
   BatchResult result;
   for (const NewJob& submit : submits) {
-    result.submits.push_back(edit.insert(submit));
+    result.submits.push_back(accept_job(edit, *letters, submit));
     if (std::holds_alternative<Committed>(result.submits.back())) exchange.accepted(submit);
   }
   for (const Change& change : changes) result.changes.push_back(edit.apply(change, exchange));
@@ -304,20 +304,16 @@ std::vector<EventLine> MemoryStore::events(const EventFilter& filter,
 std::vector<DerivedLine> MemoryStore::derived(JobId origin, std::size_t limit) {
   const std::lock_guard lock{mutex_};
   std::vector<DerivedLine> lines;
-  for (auto row = record_.derived.lower_bound({origin, {}});
-       row != record_.derived.end() && row->first.first == origin; ++row) {
-    lines.push_back({row->second.kind, row->second.job});
-  }
+  const auto found = record_.derived.find(origin);
+  if (found == record_.derived.end()) return lines;
+  for (const DerivedRow& made : found->second) lines.push_back({made.kind, made.job});
   std::sort(lines.begin(), lines.end(),
             [](const DerivedLine& a, const DerivedLine& b) { return a.job < b.job; });
   lines.resize(std::min(lines.size(), limit));
   return lines;
 }
 
-std::optional<JobId> MemoryStore::undo_of(JobId origin) {
-  const std::lock_guard lock{mutex_};
-  return last_undo(record_, origin);
-}
+std::optional<JobId> MemoryStore::undo_of(JobId origin) { return last_undo(*this, origin); }
 
 std::vector<Count> MemoryStore::counts() {
   const std::lock_guard lock{mutex_};
@@ -358,8 +354,9 @@ std::optional<JobId> MemoryStore::oldest_unsettled() {
   for (const Bundle& bundle : record_.bundles) live.insert(bundle.first_job);
   for (std::size_t known = 0; known != live.size();) {
     known = live.size();
-    for (const auto& [name, row] : record_.derived) {
-      if (live.contains(row.job)) live.insert(name.first);
+    for (const auto& [origin, rows] : record_.derived) {
+      const auto is_live = [&live](const DerivedRow& made) { return live.contains(made.job); };
+      if (std::ranges::any_of(rows, is_live)) live.insert(origin);
     }
   }
   return live.empty() ? std::nullopt : std::optional(*live.begin());

@@ -48,27 +48,9 @@ bool BatchWriter::open_bundle(engine::EventNumber up_to) {
 }
 
 SubmitResult BatchWriter::submit(const NewJob& job) {
-  if (job.derivation) {
-    if (auto objection = derivations_.objection(*job.derivation)) return *std::move(objection);
-  }
-  if (auto duplicate = jobs_.duplicate_of(job)) return *std::move(duplicate);
-  require_storable(job);
-  const bool keeps_keys = job.derivation && !job.derivation->later_definition.empty();
-  const auto delivery = keeps_keys ? letters_.dead_delivery(job) : std::nullopt;
-  jobs_.insert(job, delivery && delivery->keys_spent ? job.derivation->later_definition
-                                                     : derivations_.definition_of(job));
-  if (job.derivation || job.outermost) removal_.refresh();
-  if (!job.derivation) return Committed{};
-
-  const engine::Derivation& from = *job.derivation;
-  const bool is_rerun = from.kind == engine::Origin::Kind::rerun;
-  if (is_rerun && !job.key) jobs_.share_key(from.origin, job.id);
-  derivations_.insert(job.id, from);
-  if (is_rerun) {
-    letters_.revive(job);
-    jobs_.clear_attention(from.origin);
-  }
-  return Committed{};
+  SubmitResult result = accept_job(derivations_, letters_, job);
+  if (job.outermost) removal_.refresh();
+  return result;
 }
 
 ChangeResult BatchWriter::apply(const Change& change, Exchange& exchange) {
@@ -78,7 +60,6 @@ ChangeResult BatchWriter::apply(const Change& change, Exchange& exchange) {
   if (!exchange.allows(change)) return Conflict{};
   require_storable(change, std::max(job->last_row, change.row));
   if (change.remove) return removal_.remove_unless_referred(change.job, change.at);
-  if (job->head.settled_at && change.head && !change.head->settled_at) removal_.refresh();
   jobs_.apply(change);
   exchange.apply(change);
   return Committed{};

@@ -1,6 +1,6 @@
 #include "storage/postgres/derivations.hpp"
 
-#include <algorithm>
+#include <string>
 
 namespace stepd::storage::postgres {
 namespace {
@@ -20,6 +20,10 @@ constexpr Lookup derived_by_origin{"origin", "request, kind, job, content",
 
 constexpr Lookup relying_by_origin{"origin", "job", "FROM reliance WHERE origin = wanted.origin"};
 
+constexpr Lookup jobs_above{
+    "id", "(SELECT parent FROM job WHERE id = wanted.id),",
+    "(SELECT origin FROM derived WHERE job = wanted.id AND kind = 1 LIMIT 1)"};
+
 }  // namespace
 
 Derivations::Derivations(RowBuffer& buffer, JobRows& jobs)
@@ -27,14 +31,23 @@ Derivations::Derivations(RowBuffer& buffer, JobRows& jobs)
       jobs_(jobs),
       insert_derived_(buffer, insert_derived_sql),
       insert_reliance_(buffer, insert_reliance_sql),
+      delete_derived_(buffer, "DELETE FROM derived WHERE origin = ANY($1)"),
       derived_(buffer, derived_by_origin,
-               [this](JobId, std::vector<Derived>& all, const Row& row) {
-                 Derived& made = all.emplace_back();
+               [this](JobId, std::vector<DerivedRow>& all, const Row& row) {
+                 DerivedRow& made = all.emplace_back();
                  row.read(1, made.request, made.kind, made.job, made.content.bytes);
-                 if (made.kind == engine::Origin::Kind::undo) want_job(made.job);
+                 jobs_.want(made.job);
+                 if (made.kind == engine::Origin::Kind::undo) derived_.want(made.job);
                }),
-      relying_(buffer, relying_by_origin, [this](JobId, std::set<JobId>& all, const Row& row) {
-        want_job(*all.insert(row.get<JobId>(1)).first);
+      relying_(buffer, relying_by_origin,
+               [this](JobId, std::set<JobId>& all, const Row& row) {
+                 want_job(*all.insert(row.get<JobId>(1)).first);
+               }),
+      undone_(buffer, jobs_above, [this](JobId, std::optional<JobId>& origin, const Row& row) {
+        std::optional<JobId> parent;
+        row.read(1, parent, origin);
+        if (parent) want_with_links(*parent);
+        if (origin) want_with_links(*origin);
       }) {}
 
 void Derivations::want_job(JobId id) {
@@ -48,71 +61,49 @@ void Derivations::want(const engine::Derivation& from) {
   if (from.kind == engine::Origin::Kind::undo) relying_.want(from.origin);
 }
 
-std::optional<Underivable> Derivations::objection(const engine::Derivation& from) {
-  using Why = Underivable::Why;
-  for (const Derived& made : derived_.get(from.origin)) {
-    if (made.request != from.request_id) continue;
-    return Underivable{Why::asked_before, made.job, made.kind, made.content};
-  }
-  const JobRow* origin = jobs_.find(from.origin);
-  if (origin == nullptr) return Underivable{Why::gone, from.origin};
-  if (origin->imported_at) return Underivable{Why::imported, from.origin};
-  if (from.kind == engine::Origin::Kind::undo) {
-    if (auto by = undone(from.origin)) return by;
-    if (const auto relying = relying_on(from.origin)) return Underivable{Why::relied_on, *relying};
-  }
-  for (const JobId id : from.relies_on) {
-    const JobRow* job = jobs_.find(id);
-    if (job == nullptr || job->imported_at) return Underivable{Why::gone, id};
-    if (from.goes_on) continue;
-    if (auto by = undone(id)) return by;
-  }
-  return std::nullopt;
+void Derivations::want_with_links(JobId id) {
+  want_job(id);
+  relying_.want(id);
+  undone_.want(id);
 }
 
-const Derivations::Derived* Derivations::first_of_kind(JobId origin, engine::Origin::Kind kind) {
-  const std::vector<Derived>& all = derived_.get(origin);
-  const auto found = std::ranges::find(all, kind, &Derived::kind);
-  return found == all.end() ? nullptr : &*found;
+std::optional<JobOutline> Derivations::outline(JobId id) {
+  const JobRow* job = jobs_.find(id);
+  if (job == nullptr) return std::nullopt;
+  return JobOutline{job->head.word, job->head.settled_at, job->imported_at, job->parent,
+                    job->outermost.has_value()};
 }
 
-/// It names the last undo, where failed ones were resumed.
-std::optional<Underivable> Derivations::undone(JobId origin) {
-  JobId last = origin;
-  while (const Derived* undo = first_of_kind(last, engine::Origin::Kind::undo)) last = undo->job;
-  if (last == origin) return std::nullopt;
-  const JobRow* undo = jobs_.find(last);
-  return Underivable{.why = Underivable::Why::undone,
-                     .job = last,
-                     .failed = undo != nullptr && undo->head.word == engine::JobWord::failed};
+std::vector<JobId> Derivations::relying_on(JobId origin) {
+  const std::set<JobId>& relying = relying_.get(origin);
+  return {relying.begin(), relying.end()};
 }
 
-std::optional<JobId> Derivations::relying_on(JobId origin) {
-  for (const JobId id : relying_.get(origin)) {
-    const JobRow* job = jobs_.find(id);
-    if (job == nullptr) continue;
-    const bool counts = !job->head.settled_at || job->head.word == engine::JobWord::succeeded;
-    if (counts && first_of_kind(id, engine::Origin::Kind::undo) == nullptr) return id;
-  }
-  return std::nullopt;
-}
-
-const std::string& Derivations::definition_of(const NewJob& job) {
-  if (!job.derivation || job.derivation->later_definition.empty()) return job.definition;
-  const Derived* earlier = first_of_kind(job.derivation->origin, engine::Origin::Kind::rerun);
-  return earlier != nullptr ? job.derivation->later_definition : job.definition;
-}
-
-void Derivations::insert(JobId made, const engine::Derivation& from) {
-  derived_.get(from.origin).push_back({from.request_id, from.kind, made, from.content});
-  insert_derived_.add(from.origin, from.request_id, from.kind, made, from.content.bytes);
+void Derivations::insert(const NewJob& job) {
+  jobs_.insert(job);
+  if (!job.derivation) return;
+  const engine::Derivation& from = *job.derivation;
+  derived_.get(from.origin).push_back({from.request_id, from.kind, job.id, from.content});
+  if (from.kind == engine::Origin::Kind::undo) undone_.forget(job.id);
+  insert_derived_.add(from.origin, from.request_id, from.kind, job.id, from.content.bytes);
   for (const JobId origin : from.relies_on) {
-    insert_reliance_.add(origin, made);
-    if (std::set<JobId>* relying = relying_.peek(origin)) relying->insert(made);
+    insert_reliance_.add(origin, job.id);
+    if (std::set<JobId>* relying = relying_.peek(origin)) relying->insert(job.id);
   }
-  if (!from.goes_on) return;
-  buffer_.flush().send(std::string(copy_compensation_blobs_sql), from.origin, made,
+}
+
+void Derivations::copy_compensation_blobs(JobId origin, JobId undo) {
+  buffer_.flush().send(std::string(copy_compensation_blobs_sql), origin, undo,
                        engine::Phase::compensate);
+}
+
+void Derivations::remove_derived(JobId origin) {
+  std::vector<DerivedRow>& all = derived_.get(origin);
+  if (!all.empty()) delete_derived_.add(origin);
+  for (const DerivedRow& made : all) {
+    if (made.kind == engine::Origin::Kind::undo) undone_.put(made.job, std::nullopt);
+  }
+  all.clear();
 }
 
 }  // namespace stepd::storage::postgres

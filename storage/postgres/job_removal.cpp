@@ -14,18 +14,9 @@ constexpr std::string_view settle_key_sql = R"(
   WHERE short(job_key.key) = ANY(ARRAY[short(gone.key)]) AND job_key.job = ANY(ARRAY[gone.job])
     AND job_key.tenant = ANY(ARRAY[gone.tenant]))";
 
-// Up to 500 children go at once. The rows of `derived` that lead from an undo to the next stay for
-// as long as the job exists that is undone, and go with that.
+// Up to 500 children go at once.
 constexpr std::string_view delete_rest_sql = R"(
-  WITH RECURSIVE
-    forgotten (id) AS (
-      SELECT id FROM unnest($1) AS gone (id)
-      WHERE NOT EXISTS (SELECT FROM derived WHERE job = gone.id AND kind = 1 OFFSET 0)
-      UNION
-      SELECT undo.job FROM forgotten, LATERAL (
-        SELECT job FROM derived WHERE origin = forgotten.id AND kind = 1
-          AND NOT EXISTS (SELECT FROM job WHERE id = derived.job OFFSET 0) OFFSET 0) AS undo),
-    derivations AS (DELETE FROM derived WHERE origin = ANY(ARRAY(SELECT id FROM forgotten))),
+  WITH
     reliances AS (DELETE FROM reliance WHERE job = ANY($1)),
     journals AS (DELETE FROM journal WHERE job = ANY($1)),
     blobs AS (DELETE FROM step_blob WHERE job = ANY($1)),
@@ -42,9 +33,7 @@ constexpr std::string_view note_parent_sql = R"(
     OR EXISTS (SELECT FROM job WHERE parent = gone.id AND outermost IS NOT NULL OFFSET 0)
   ON CONFLICT DO NOTHING)";
 
-// An unsettled job for whose sake `wanted.id` stays. Above a job are its parent and the job that it
-// undoes, and so on upwards. It stays for those, and for jobs that come from it or from them, or
-// that keep what they did.
+// Lets the search for expired jobs skip those for which `JobRetention` would find a referrer.
 constexpr std::string_view referrer_sql = R"((
   WITH RECURSIVE above (id) AS (
     SELECT wanted.id
@@ -61,12 +50,10 @@ constexpr std::string_view referrer_sql = R"((
     SELECT job FROM reliance WHERE origin = above.id OFFSET 0) AS other (id)
   WHERE (SELECT settled_at IS NULL FROM job WHERE id = other.id) LIMIT 1))";
 
-// A lookup is its columns followed by its source, so the referrer is the last column.
 constexpr Lookup ties_of_job{"id", R"(
   EXISTS (SELECT FROM job WHERE parent = wanted.id AND outermost IS NOT NULL OFFSET 0),
   (SELECT count(*) FROM step_blob WHERE job = wanted.id) +
-    (SELECT least(coalesce(sum(spawned), 0), 500)::bigint FROM brood WHERE parent = wanted.id),)",
-                             referrer_sql};
+    (SELECT least(coalesce(sum(spawned), 0), 500)::bigint FROM brood WHERE parent = wanted.id))"};
 
 // The parent is asked first, for speed: it may have a great many children.
 std::string expired_jobs_sql(std::string_view has_succeeded) {
@@ -100,13 +87,6 @@ constexpr std::string_view unnote_parents_sql = R"(
       AND NOT EXISTS (SELECT FROM job WHERE parent = noted.job AND outermost IS NOT NULL OFFSET 0)
     LIMIT $1)))";
 
-bool has_expired(const JobRow& job, const Expiry& expiry) {
-  if (!job.head.settled_at || job.outermost) return false;
-  const bool has_succeeded = job.head.word == engine::JobWord::succeeded;
-  return job.imported_at.value_or(*job.head.settled_at) <
-         (has_succeeded ? expiry.succeeded_before : expiry.unsuccessful_before);
-}
-
 }  // namespace
 
 std::array<Rows, 2> JobRemoval::send_search(Connection& connection, const Expiry& expiry,
@@ -125,35 +105,20 @@ JobRemoval::JobRemoval(RowBuffer& buffer, JobRows& jobs, Derivations& derivation
       settle_key_(buffer, settle_key_sql),
       delete_rest_(buffer, delete_rest_sql),
       note_parent_(buffer, note_parent_sql),
-      ties_(buffer, ties_of_job, [](JobId, Ties& ties, const Row& row) {
-        row.read(1, ties.has_bodies, ties.rows, ties.referrer);
-      }) {}
+      ties_(buffer, ties_of_job,
+            [](JobId, Ties& ties, const Row& row) { row.read(1, ties.has_bodies, ties.rows); }) {}
 
 void JobRemoval::want(JobId id) {
-  const JobRow* job = jobs_.peek(id);
-  if (job == nullptr) return;
   ties_.want(id);
-  if (job->outermost && job->parent) jobs_.want(*job->parent);
-}
-
-/// That nobody refers to it stays true until `refresh`, but a referrer may have settled or gone.
-std::optional<JobId> JobRemoval::referrer(JobId id) {
-  const Ties* known = ties_.peek(id);
-  if (known != nullptr && known->referrer) ties_.forget(id);
-  return ties_.get(id).referrer;
+  derivations_.want_with_links(id);
 }
 
 ChangeResult JobRemoval::remove_unless_referred(JobId id, TimePoint at) {
-  const JobRow* job = jobs_.find(id);
-  if (job == nullptr) return Conflict{};
-  if (job->outermost && job->parent && jobs_.find(*job->parent) != nullptr) {
-    return Referred{*job->parent, true};
-  }
-  if (const auto by = referrer(id)) return Referred{*by};
   const bool has_bodies = ties_.get(id).has_bodies;
-  remove(id, at);
+  JobRetention retention(derivations_, *this);
+  if (const auto referred = retention.remove(id, at)) return *referred;
   if (!has_bodies) return Committed{};
-  bodies_removed_ += remove_bodies(bodies_at_once - bodies_removed_);
+  bodies_removed_ += retention.remove_bodies(bodies_at_once - bodies_removed_);
   buffer_.flush().send(std::string(unnote_parents_sql), rows_max);
   return Committed{};
 }
@@ -168,45 +133,16 @@ void JobRemoval::remove(JobId id, TimePoint at) {
   delete_rest_.add(id);
   note_parent_.add(id);
   jobs_.remove(id);
-  derivations_.refresh();
   waits_.note_removed(id);
   children_.note_removed(id);
 }
 
-std::size_t JobRemoval::expire_jobs(const Expiry& expiry, std::span<const JobId> candidates) {
-  for (const JobId id : candidates) {
-    jobs_.want(id);
-    ties_.want(id);
+std::vector<JobId> JobRemoval::orphans(std::size_t limit) {
+  std::vector<JobId> found;
+  for (const Row& row : buffer_.query(std::string(orphans_sql), limit)) {
+    want(found.emplace_back(row.get<JobId>(0)));
   }
-  std::size_t removed = 0;
-  for (const JobId id : candidates) {
-    const JobRow* job = jobs_.find(id);
-    if (!has_room() || job == nullptr || !has_expired(*job, expiry) || referrer(id)) continue;
-    remove(id, {});
-    ++removed;
-  }
-  return removed;
-}
-
-std::size_t JobRemoval::remove_bodies(std::size_t limit) {
-  std::size_t done = 0;
-  while (done < limit && has_room()) {
-    const Rows orphans = buffer_.query(std::string(orphans_sql), limit - done);
-    if (orphans.empty()) break;
-    for (const Row& row : orphans) {
-      jobs_.want(row.get<JobId>(0));
-      ties_.want(row.get<JobId>(0));
-    }
-    for (auto row = orphans.begin(); row != orphans.end() && has_room(); ++row, ++done) {
-      const auto id = row->get<JobId>(0);
-      if (jobs_.is_unsettled(id) || referrer(id)) {
-        jobs_.make_ordinary(id);
-      } else {
-        remove(id, {});
-      }
-    }
-  }
-  return done;
+  return found;
 }
 
 std::size_t JobRemoval::sweep(std::size_t limit) {

@@ -3,13 +3,13 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <optional>
-#include <span>
+#include <vector>
 
 #include "storage/postgres/child_rows.hpp"
 #include "storage/postgres/derivations.hpp"
 #include "storage/postgres/event_rows.hpp"
 #include "storage/postgres/job_rows.hpp"
+#include "storage/retention.hpp"
 
 namespace stepd::storage::postgres {
 
@@ -17,7 +17,7 @@ namespace stepd::storage::postgres {
 /// the rows that it deletes, so that its statements follow theirs.
 ///
 /// A removed job that leaves bodies or many children behind is noted in `removed_parent`.
-class JobRemoval {
+class JobRemoval final : public RemovalRows {
  public:
   /// About so many rows go in one transaction, but always one job.
   static constexpr std::int64_t rows_max = 4000;
@@ -29,34 +29,27 @@ class JobRemoval {
   [[nodiscard]] static std::array<Rows, 2> send_search(Connection& connection, const Expiry& expiry,
                                                        std::size_t limit);
 
-  /// Ignored unless the job has been fetched.
   void want(JobId id);
-  /// Some job may have come to refer to another, or has got a body.
+  /// Some job may have got a body.
   void refresh() { ties_.refresh(); }
 
   [[nodiscard]] ChangeResult remove_unless_referred(JobId id, TimePoint at);
 
-  // Each of these says how many jobs or rows it has dealt with.
-  /// Those of the candidates that may go.
-  std::size_t expire_jobs(const Expiry& expiry, std::span<const JobId> candidates);
-  /// Those whose parents are gone. One that another job still needs becomes an ordinary job.
-  std::size_t remove_bodies(std::size_t limit);
-  /// The rest of what `removed_parent` names, and then its own rows.
-  std::size_t sweep(std::size_t limit);
+  void remove(JobId id, TimePoint at) override;
+  std::vector<JobId> orphans(std::size_t limit) override;
+  void make_ordinary(JobId id) override { jobs_.make_ordinary(id); }
+  [[nodiscard]] bool has_room() const override { return rows_removed_ < rows_max; }
 
-  [[nodiscard]] bool has_room() const { return rows_removed_ < rows_max; }
+  /// Removes the child rows that `removed_parent` names, and then its own. It counts the former.
+  std::size_t sweep(std::size_t limit);
   /// `sweep` has deleted rows of `removed_parent`, which it does not count.
   [[nodiscard]] bool has_swept() const { return has_swept_; }
 
  private:
   struct Ties {
-    std::optional<JobId> referrer{};  // an unsettled job for whose sake it stays
     bool has_bodies = false;
     std::int64_t rows = 0;  // that go with it
   };
-
-  [[nodiscard]] std::optional<JobId> referrer(JobId id);
-  void remove(JobId id, TimePoint at);
 
   RowBuffer& buffer_;
   JobRows& jobs_;

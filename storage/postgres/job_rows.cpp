@@ -185,8 +185,8 @@ JobRow JobRows::row_of(const NewJob& job) const {
   return row;
 }
 
-void JobRows::insert(const NewJob& job, const std::string& definition) {
-  insert(job, row_of(job), definition);
+void JobRows::insert(const NewJob& job) {
+  insert(job, row_of(job), job.definition);
   buffer_.news().rows.emplace_back(job.id, 1);
   if (!job.key) return;
   insert_key_.add(job.tenant, job.key->key, job.id, job.key->content.bytes);

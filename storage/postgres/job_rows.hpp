@@ -56,7 +56,7 @@ class JobRows {
   /// Empty if it is too long to travel with a letter.
   [[nodiscard]] std::string saga_state(JobId instance);
 
-  void insert(const NewJob& job, const std::string& definition);
+  void insert(const NewJob& job);
   void insert(const engine::ImportedJob& job, TimePoint now);
   /// Gives a rerun that has just been inserted the key of its origin.
   void share_key(JobId origin, JobId rerun);

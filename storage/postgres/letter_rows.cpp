@@ -209,33 +209,9 @@ void CachedLetters::want_dead_letters(const NewJob& rerun) {
   numbers_.want({rerun.tenant, from.message_id});
 }
 
-std::optional<LetterRow> CachedLetters::dead_delivery(const NewJob& rerun) {
-  if (!rerun.derivation) return std::nullopt;
-  const engine::Derivation& from = *rerun.derivation;
-  if (from.message_id.empty()) return std::nullopt;
-  auto found = letter(rerun.tenant, from.message_id, from.subscriber);
-  if (!found || found->reason != DeadReason::gave_up) return std::nullopt;
-  const std::optional<MessageLine> sent = message(rerun.tenant, from.message_id);
-  if (!sent || sent->at > published_by(from.origin)) return std::nullopt;
-  return found;
-}
-
-void CachedLetters::revive(const NewJob& rerun) {
-  if (!rerun.derivation) return;
-  const engine::Derivation& from = *rerun.derivation;
-  std::vector<LetterRow> dead =
-      letters_that(dead_.get(from.origin), letter_of_job(from.origin, LetterState::dead));
-  if (dead.empty()) {
-    if (auto delivery = dead_delivery(rerun)) dead.push_back(*std::move(delivery));
-  }
-  for (LetterRow& letter : dead) {
-    letter.state = LetterState::taken;
-    letter.job = rerun.id;
-    letter.reason = DeadReason::none;
-    letter.error = {};
-    letter.died_at.reset();
-    write(letter);
-  }
+TimePoint CachedLetters::published_at(Number message) {
+  const std::optional<MessageLine>& line = lines_.get(message);
+  return line ? line->at : TimePoint{};
 }
 
 std::optional<LetterRow> CachedLetters::letter(Number number) { return letters_.get(number); }
@@ -276,6 +252,10 @@ std::vector<LetterRow> CachedLetters::open_letters(JobId instance) {
   return letters_that(inbox.letters, [instance](const LetterRow& letter) {
     return letter.job == instance && is_open_letter(letter);
   });
+}
+
+std::vector<LetterRow> CachedLetters::dead_letters(JobId job) {
+  return letters_that(dead_.get(job), letter_of_job(job, LetterState::dead));
 }
 
 std::vector<LetterRow> CachedLetters::early_letters(const InstanceName& name) {

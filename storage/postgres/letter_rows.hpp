@@ -31,14 +31,8 @@ class CachedLetters final : public LetterRows {
   /// Once that has been fetched: for the letters that its job may be given next.
   void want_next_letters(const Change& change);
 
-  /// The dead letter of the delivery that a rerun stands for, whichever job has had it last. A
-  /// later message under the same id is another delivery (M16).
-  [[nodiscard]] std::optional<LetterRow> dead_delivery(const NewJob& rerun);
-  /// A rerun of the job that a message made stands for that job: the letter is no longer dead
-  /// (M16).
-  void revive(const NewJob& rerun);
-
   std::optional<MessageLine> message(const std::string& tenant, const std::string& id) override;
+  TimePoint published_at(engine::EventNumber message) override;
   std::optional<engine::EventNumber> insert(const SentMessage& message) override;
   engine::EventNumber restore(const engine::GivenUp& given_up) override;
   void write(const LetterRow& letter) override;
@@ -47,6 +41,7 @@ class CachedLetters final : public LetterRows {
   std::optional<LetterRow> letter(const std::string& tenant, const std::string& message,
                                   const std::string& subscriber) override;
   std::vector<LetterRow> open_letters(JobId instance) override;
+  std::vector<LetterRow> dead_letters(JobId job) override;
   std::vector<LetterRow> early_letters(const InstanceName& name) override;
   std::optional<engine::GivenEvent> first_letter(JobId instance) override;
   std::vector<engine::GivenEvent> given_letters(JobId instance) override;

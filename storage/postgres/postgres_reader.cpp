@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "storage/derivations.hpp"
 #include "storage/key_holder.hpp"
 #include "storage/postgres/columns.hpp"
 #include "storage/postgres/job_loading.hpp"
@@ -16,14 +17,6 @@ SELECT held.job, held.content, coalesce(held.word, job.word),
 FROM (SELECT * FROM job_key WHERE short(key) = short($2) AND tenant = $1 AND NOT superseded
       ORDER BY job DESC LIMIT 1) AS held
   LEFT JOIN job ON job.id = held.job)";
-
-constexpr const char* select_last_undo_line = R"(
-WITH RECURSIVE undo (job, depth) AS (
-  SELECT job, 1 FROM derived WHERE origin = $1 AND kind = 1
-  UNION ALL
-  SELECT next.job, depth + 1 FROM undo,
-    LATERAL (SELECT job FROM derived WHERE origin = undo.job AND kind = 1 OFFSET 0) AS next)
-SELECT job FROM undo ORDER BY depth DESC LIMIT 1)";
 
 /// Of the tables in the store's schema.
 constexpr const char* select_store_facts = R"(
@@ -182,11 +175,7 @@ std::vector<DerivedLine> PostgresReader::derived(JobId origin, std::size_t limit
   return lines;
 }
 
-std::optional<JobId> PostgresReader::undo_of(JobId origin) {
-  const postgres::Rows found = source_.query(postgres::select_last_undo_line, origin);
-  if (found.empty()) return std::nullopt;
-  return found.front().get<JobId>(0);
-}
+std::optional<JobId> PostgresReader::undo_of(JobId origin) { return last_undo(*this, origin); }
 
 Facts PostgresReader::facts() {
   postgres::ReadTransaction reading = source_.begin();

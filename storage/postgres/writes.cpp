@@ -108,9 +108,11 @@ class ExpiryPass {
 
   /// How many jobs and other rows it has removed.
   std::size_t run(const Expiry& expiry, const ExpiryCandidates& candidates) {
-    const std::span<const JobId> jobs = candidates.jobs;
-    removed_ += removal_.expire_jobs(expiry, jobs.first(std::min(jobs.size(), left())));
-    removed_ += removal_.remove_bodies(left());
+    const auto jobs = std::span(candidates.jobs).first(std::min(candidates.jobs.size(), left()));
+    for (const JobId id : jobs) removal_.want(id);
+    JobRetention retention(derivations_, removal_);
+    removed_ += retention.expire(expiry, jobs, left());
+    removed_ += retention.remove_bodies(left());
     if (left() != 0) removed_ += removal_.sweep(left());
     remove(expire_events_sql, expiry.events_before);
     remove(expire_keys_sql, expiry.keys_before);

@@ -91,8 +91,8 @@ std::int64_t column(EventNumber number) { return static_cast<std::int64_t>(numbe
 
 class Written final : public ExchangeRows {
  public:
-  Written(Database& database, JobWriter& jobs, JobRows& rows)
-      : database_(database), jobs_(jobs), rows_(rows) {}
+  Written(Database& database, JobWriter& jobs, JobRows& rows, LetterRows& letters)
+      : database_(database), jobs_(jobs), rows_(rows), letters_(letters) {}
 
   PermitRows& permits() override { return rows_.permits(); }
 
@@ -108,7 +108,7 @@ class Written final : public ExchangeRows {
   }
 
   bool make(const NewJob& child) override {
-    return std::holds_alternative<Committed>(jobs_.insert(child));
+    return std::holds_alternative<Committed>(accept_job(jobs_, letters_, child));
   }
 
   std::optional<EventLine> event(const std::string& tenant, const std::string& id) override {
@@ -232,6 +232,7 @@ class Written final : public ExchangeRows {
   Database& database_;
   JobWriter& jobs_;
   JobRows& rows_;
+  LetterRows& letters_;
   Statement wake_{database_, wake_job};
   Statement addressee_{database_, select_addressee};
   Statement insert_event_{database_, insert_event};
@@ -255,8 +256,9 @@ class Written final : public ExchangeRows {
 
 }  // namespace
 
-std::unique_ptr<ExchangeRows> exchange_rows(Database& database, JobWriter& jobs, JobRows& rows) {
-  return std::make_unique<Written>(database, jobs, rows);
+std::unique_ptr<ExchangeRows> exchange_rows(Database& database, JobWriter& jobs, JobRows& rows,
+                                            LetterRows& letters) {
+  return std::make_unique<Written>(database, jobs, rows, letters);
 }
 
 }  // namespace stepd::storage::sqlite

@@ -11,6 +11,6 @@ namespace stepd::storage::sqlite {
 
 /// The exchange's rows, within transactions of the caller's. All are borrowed and outlive it.
 [[nodiscard]] std::unique_ptr<ExchangeRows> exchange_rows(Database& database, JobWriter& jobs,
-                                                          JobRows& rows);
+                                                          JobRows& rows, LetterRows& letters);
 
 }  // namespace stepd::storage::sqlite

@@ -5,8 +5,9 @@
 #include <limits>
 #include <optional>
 #include <string>
-#include <string_view>
+#include <vector>
 
+#include "storage/sqlite/database.hpp"
 #include "storage/store.hpp"
 
 /// Values of the engine as columns, and back.
@@ -56,16 +57,15 @@ inline constexpr std::int64_t kept_offset = std::int64_t{1} << 62;
   return time_of(has_kept_offset(value) ? *value - kept_offset : *value);
 }
 
-/// The job that undoes ?1 and its word, if it is still there; where failed undos were gone on with,
-/// the last of them.
-inline constexpr std::string_view last_undo = R"sql(
-WITH RECURSIVE undo (job, depth) AS (
-  SELECT job, 1 FROM derived_job WHERE origin = ?1 AND kind = 1
-  UNION ALL
-  SELECT derived_job.job, undo.depth + 1
-  FROM undo CROSS JOIN derived_job ON derived_job.origin = undo.job AND derived_job.kind = 1)
-SELECT undo.job, job.word FROM undo LEFT JOIN job ON job.id = undo.job
-ORDER BY undo.depth DESC LIMIT 1)sql";
+/// These two read job ids from the first column.
+[[nodiscard]] inline std::optional<JobId> first_job_in(Rows&& found) {
+  return found.next() ? std::optional(JobId{found.integer(0)}) : std::nullopt;
+}
+[[nodiscard]] inline std::vector<JobId> jobs_in(Rows&& found) {
+  std::vector<JobId> jobs;
+  while (found.next()) jobs.push_back({found.integer(0)});
+  return jobs;
+}
 
 /// JobFilter's `body` and `successful_undo` as SQL, of `job`. Only a child or a compensated job
 /// (word 8) costs a lookup. Kind 1 is an undo.

@@ -92,20 +92,20 @@ constexpr std::string_view clear_attention =
 // That of the starter is asked first, for speed: it may have a great many.
 std::string select_expired(const std::string& words) {
   return R"sql(
-SELECT id, word FROM job AS settled INDEXED BY job_word
+SELECT id FROM job AS settled INDEXED BY job_word
 WHERE word <> 1 AND word <> 2 AND word IN )sql" +
          words + R"sql( AND settled_at < ? AND NOT EXISTS (
     SELECT 1 FROM job AS starter WHERE starter.id = settled.parent AND starter.settled_at IS NULL)
   AND NOT EXISTS (SELECT 1 FROM body_job WHERE body_job.job = settled.id)
   AND NOT EXISTS ()sql" +
-         select_needing("settled.id") + ")\nLIMIT ?";
+         std::string(select_needing) + ")\nLIMIT ?";
 }
 
 std::string select_expired_imports(const std::string& succeeded) {
   return R"sql(
-SELECT id, word FROM imported_job CROSS JOIN job AS settled ON settled.id = imported_job.job
+SELECT id FROM imported_job CROSS JOIN job AS settled ON settled.id = imported_job.job
 WHERE succeeded = )sql" +
-         succeeded + " AND at < ? AND NOT EXISTS (" + select_needing("settled.id") + ")\nLIMIT ?";
+         succeeded + " AND at < ? AND NOT EXISTS (" + std::string(select_needing) + ")\nLIMIT ?";
 }
 
 constexpr std::string_view expire_keys = R"sql(
@@ -114,23 +114,25 @@ DELETE FROM job_key WHERE (key, tenant, job) IN (
 
 constexpr std::string_view add_count = "UPDATE word SET jobs = jobs + ? WHERE code = ?";
 
-constexpr std::string_view select_derived_by_request =
-    "SELECT kind, job, content FROM derived_job WHERE origin = ? AND request_id = ?";
+constexpr std::string_view select_outline = R"sql(
+SELECT word, settled_at, (SELECT at FROM imported_job WHERE imported_job.job = ?1), parent,
+  EXISTS (SELECT 1 FROM body_job WHERE body_job.job = ?1)
+FROM job WHERE id = ?1)sql";
 
-constexpr std::string_view select_rerun = "SELECT 1 FROM derived_job WHERE origin = ? AND kind = 0";
+constexpr std::string_view select_derived_rows =
+    "SELECT request_id, kind, job, content FROM derived_job WHERE origin = ?";
 
-constexpr std::string_view select_there = "SELECT 1 FROM job WHERE id = ?";
+constexpr std::string_view select_undone_by =
+    "SELECT origin FROM derived_job INDEXED BY derived_job_undoes WHERE job = ? AND kind = 1";
 
 constexpr std::string_view insert_derived =
     "INSERT INTO derived_job (origin, request_id, kind, job, content) "
     "VALUES (?, ?, ?, ?, nullif(?, x''))";
 
-// Of the compensations alone: what execute has kept stays with the job that ran it.
 constexpr std::string_view copy_compensation_blobs = R"sql(
 INSERT INTO step_blob (job, step, phase, kind, key, bytes)
 SELECT ?2, step, phase, kind, key, bytes FROM step_blob WHERE job = ?1 AND phase = 2)sql";
 
-// A rerun stands for what its origin stands for.
 constexpr std::string_view share_key = R"sql(
 INSERT INTO job_key (key, tenant, job, content)
 SELECT job_key.key, job_key.tenant, ?2, job_key.content
@@ -144,26 +146,12 @@ constexpr std::string_view copy_key =
 constexpr std::string_view insert_kept_from =
     "INSERT INTO kept_from (job, rerun) VALUES (?, ?) ON CONFLICT DO NOTHING";
 
-// One that did not succeed has nothing left that would be built on it, nor has one that is undone.
-constexpr std::string_view select_relying_on = R"sql(
-SELECT made.id FROM kept_from CROSS JOIN job AS made ON made.id = kept_from.rerun
-WHERE kept_from.job = ? AND (made.settled_at IS NULL OR made.word = 7)
-  AND NOT EXISTS (SELECT 1 FROM derived_job WHERE origin = made.id AND kind = 1)
-LIMIT 1)sql";
+constexpr std::string_view select_relying_on =
+    "SELECT rerun FROM kept_from WHERE job = ? ORDER BY rerun";
 
 constexpr std::string_view delete_kept_from = "DELETE FROM kept_from WHERE job = ?";
 
-// What has gone on with an undo is told of for as long as the job is there that is undone, so the
-// rows of undos that are gone go with that one.
-constexpr std::string_view delete_derived = R"sql(
-DELETE FROM derived_job WHERE origin IN (
-  WITH RECURSIVE gone (id) AS (
-    SELECT ?1 WHERE NOT EXISTS (SELECT 1 FROM derived_job WHERE job = ?1 AND kind = 1)
-    UNION
-    SELECT made.job FROM gone CROSS JOIN derived_job AS made
-      ON made.origin = gone.id AND made.kind = 1
-    WHERE NOT EXISTS (SELECT 1 FROM job WHERE job.id = made.job))
-  SELECT id FROM gone))sql";
+constexpr std::string_view delete_derived = "DELETE FROM derived_job WHERE origin = ?";
 
 }  // namespace
 
@@ -191,7 +179,7 @@ JobWriter::JobWriter(Database& database)
       raise_highest_removed_(database, raise_highest_removed),
       move_waits_(database, sqlite::move_waits),
       hurry_due_(database, hurry_due),
-      clear_attention_(database, clear_attention),
+      clear_attention_(database, sqlite::clear_attention),
       due_(database, claimed_),
       types_(database),
       expired_succeeded_(database, select_expired("(7)")),
@@ -200,89 +188,54 @@ JobWriter::JobWriter(Database& database)
       expired_unsuccessful_imports_(database, select_expired_imports("0")),
       expire_keys_(database, expire_keys),
       add_count_(database, add_count),
-      derived_by_request_(database, select_derived_by_request),
-      undo_of_(database, last_undo),
-      rerun_of_(database, select_rerun),
-      job_there_(database, select_there),
+      outline_(database, select_outline),
+      derived_(database, select_derived_rows),
+      undone_by_(database, select_undone_by),
       insert_derived_(database, insert_derived),
-      copy_compensation_blobs_(database, copy_compensation_blobs),
-      referring_(database, select_needing("?1") + " LIMIT 1"),
-      share_key_(database, share_key),
+      copy_compensation_blobs_(database, sqlite::copy_compensation_blobs),
+      share_key_(database, sqlite::share_key),
       copy_key_(database, copy_key),
       insert_kept_from_(database, insert_kept_from),
       relying_on_(database, select_relying_on),
       delete_kept_from_(database, delete_kept_from),
       delete_derived_(database, delete_derived) {}
 
-std::optional<Duplicate> JobWriter::holder(const NewJob& job) {
+std::optional<Duplicate> JobWriter::duplicate_of(const NewJob& job) {
   return job.key ? job_of_key(key_holder_, job.tenant, *job.key, job.at) : std::nullopt;
 }
 
-std::optional<Underivable> JobWriter::undone(JobId origin) {
-  Rows found = undo_of_.query(origin.value);
+std::optional<JobOutline> JobWriter::outline(JobId id) {
+  Rows found = outline_.query(id.value);
   if (!found.next()) return std::nullopt;
-  const auto word = found.maybe_integer(1);
-  return Underivable{.why = Underivable::Why::undone,
-                     .job = {found.integer(0)},
-                     .failed = word && word_of(*word) == JobWord::failed};
+  const auto parent = found.maybe_integer(3);
+  return JobOutline{word_of(found.integer(0)), settled_time(found.maybe_integer(1)),
+                    time_of(found.maybe_integer(2)),
+                    parent ? std::optional(JobId{*parent}) : std::nullopt, found.integer(4) != 0};
 }
 
-bool JobWriter::is_there(JobId id) {
-  Rows found = job_there_.query(id.value);
-  return found.next();
+std::vector<DerivedRow> JobWriter::derived(JobId origin) {
+  std::vector<DerivedRow> rows;
+  for (Rows found = derived_.query(origin.value); found.next();) {
+    const auto kind = static_cast<engine::Origin::Kind>(found.integer(1));
+    rows.push_back({found.bytes(0), kind, {found.integer(2)}, {found.bytes(3)}});
+  }
+  return rows;
 }
 
-std::optional<Underivable> JobWriter::objection(const engine::Derivation& derivation) {
-  using Why = Underivable::Why;
-  {
-    Rows known = derived_by_request_.query(derivation.origin.value, derivation.request_id);
-    if (known.next()) {
-      return Underivable{.why = Why::asked_before,
-                         .job = {known.integer(1)},
-                         .kind = static_cast<engine::Origin::Kind>(known.integer(0)),
-                         .content = {known.bytes(2)}};
-    }
-  }
-  if (!is_there(derivation.origin)) return Underivable{Why::gone, derivation.origin};
-  if (kept_.is_imported(derivation.origin)) return Underivable{Why::imported, derivation.origin};
-  if (derivation.kind == engine::Origin::Kind::undo) {
-    if (auto by = undone(derivation.origin)) return by;
-    Rows relying = relying_on_.query(derivation.origin.value);
-    if (relying.next()) return Underivable{Why::relied_on, {relying.integer(0)}};
-  }
-  for (const JobId id : derivation.relies_on) {
-    if (!is_there(id) || kept_.is_imported(id)) return Underivable{Why::gone, id};
-    if (derivation.goes_on) continue;
-    if (auto by = undone(id)) return by;
-  }
-  return std::nullopt;
+std::optional<JobId> JobWriter::undone_by(JobId undo) {
+  return first_job_in(undone_by_.query(undo.value));
 }
 
-std::optional<JobId> JobWriter::referring(JobId job) {
-  Rows found = referring_.query(job.value);
-  return found.next() ? std::optional(JobId{found.integer(0)}) : std::nullopt;
+std::vector<JobId> JobWriter::relying_on(JobId origin) {
+  return jobs_in(relying_on_.query(origin.value));
 }
 
-const std::string& JobWriter::definition_of(const NewJob& job) {
-  if (!job.derivation || job.derivation->later_definition.empty()) return job.definition;
-  if (letters_.dead_delivery(job).keys_spent) return job.derivation->later_definition;
-  Rows earlier = rerun_of_.query(job.derivation->origin.value);
-  return earlier.next() ? job.derivation->later_definition : job.definition;
-}
-
-SubmitResult JobWriter::insert(const NewJob& job) {
-  if (job.derivation) {
-    if (auto why = objection(*job.derivation)) return *why;
-  }
-  if (job.key) {
-    if (auto duplicate = holder(job)) return *std::move(duplicate);
-  }
-  require_storable(job);
+void JobWriter::insert(const NewJob& job) {
   const auto key = job.key ? std::optional<std::string_view>{job.key->key} : std::nullopt;
   insert_job_.run(
       job.id.value, code_of(job.head.word), column(job.head.due), job.head.wait.count(),
       job.head.needs, std::int64_t{job.head.attention}, column(job.head.settled_at), job.tenant,
-      job.name, key, column(job.at), Bytes{job.first_row}, Bytes{definition_of(job)},
+      job.name, key, column(job.at), Bytes{job.first_row}, Bytes{job.definition},
       job.parent ? std::optional(job.parent->job.value) : std::nullopt,
       job.parent ? std::optional<std::int64_t>(job.parent->step) : std::nullopt,
       std::int64_t{job.head.priority},
@@ -290,7 +243,12 @@ SubmitResult JobWriter::insert(const NewJob& job) {
   if (!job.head.also_needs.empty()) types_.write(job.id, job.head.also_needs);
   for (const std::string& tag : job.tags) insert_tag_.run(job.id.value, tag);
   if (job.outermost) kept_.add_body(job);
-  insert_derivation(job);
+  if (job.derivation) {
+    const engine::Derivation& from = *job.derivation;
+    insert_derived_.run(from.origin.value, from.request_id, static_cast<std::int64_t>(from.kind),
+                        job.id.value, Bytes{from.content.bytes});
+    for (const JobId kept : from.relies_on) insert_kept_from_.run(kept.value, job.id.value);
+  }
   if (job.key) {
     insert_key_.run(job.key->key, job.tenant, job.id.value, Bytes{job.key->content.bytes});
   }
@@ -300,38 +258,31 @@ SubmitResult JobWriter::insert(const NewJob& job) {
   } else if (job.head.due) {
     due_.note(job.id);
   }
-  return Committed{};
 }
 
 void JobWriter::insert(const engine::ImportedJob& job, TimePoint now) {
-  static_cast<void>(insert(NewJob{.id = job.id,
-                                  .tenant = job.tenant,
-                                  .name = job.name,
-                                  .head = job.head,
-                                  .at = job.rows.front().at,
-                                  .definition = job.definition,
-                                  .first_row = job.rows.front().entries,
-                                  .parent = job.parent,
-                                  .tags = job.tags}));
+  insert(NewJob{.id = job.id,
+                .tenant = job.tenant,
+                .name = job.name,
+                .head = job.head,
+                .at = job.rows.front().at,
+                .definition = job.definition,
+                .first_row = job.rows.front().entries,
+                .parent = job.parent,
+                .tags = job.tags});
   for (const engine::StoredRow& row : std::span(job.rows).subspan(1)) {
     journal_.add({.job = job.id, .row = row.number, .at = row.at, .entries = row.entries}, false);
   }
   kept_.add_imported(job, now);
 }
 
-void JobWriter::insert_derivation(const NewJob& job) {
-  if (!job.derivation) return;
-  const JobId made = job.id;
-  const engine::Derivation& from = *job.derivation;
-  insert_derived_.run(from.origin.value, from.request_id, static_cast<std::int64_t>(from.kind),
-                      made.value, Bytes{from.content.bytes});
-  for (const JobId kept : from.relies_on) insert_kept_from_.run(kept.value, made.value);
-  if (from.goes_on) copy_compensation_blobs_.run(from.origin.value, made.value);
-  if (from.kind != engine::Origin::Kind::rerun) return;
-  share_key_.run(from.origin.value, made.value);
-  copy_key_.run(from.origin.value, made.value);
-  letters_.revive(job);
-  clear_attention_.run(from.origin.value);
+void JobWriter::copy_compensation_blobs(JobId origin, JobId undo) {
+  copy_compensation_blobs_.run(origin.value, undo.value);
+}
+
+void JobWriter::share_key(JobId origin, JobId rerun) {
+  share_key_.run(origin.value, rerun.value);
+  copy_key_.run(origin.value, rerun.value);
 }
 
 std::optional<Standing> JobWriter::standing(JobId id) {

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "storage/exchange.hpp"
+#include "storage/retention.hpp"
 #include "storage/sqlite/claimed_jobs.hpp"
 #include "storage/sqlite/database.hpp"
 #include "storage/sqlite/due_jobs.hpp"
@@ -18,11 +19,11 @@
 namespace stepd::storage::sqlite {
 
 /// Writes jobs within a transaction of the caller's, who ends it with `keep` or `undo`.
-class JobWriter {
+class JobWriter final : public DerivationRows, public RemovalRows {
  public:
   explicit JobWriter(Database& database);
 
-  [[nodiscard]] SubmitResult insert(const NewJob& job);
+  void insert(const NewJob& job) override;
   void insert(const engine::ImportedJob& job, TimePoint now);
   [[nodiscard]] ChangeResult apply(const Change& change, Exchange& exchange);
   [[nodiscard]] std::optional<Standing> standing(JobId id);
@@ -41,23 +42,26 @@ class JobWriter {
   [[nodiscard]] JournalWriter& journal() { return journal_; }
 
  private:
-  [[nodiscard]] std::optional<Duplicate> holder(const NewJob& job);
-  [[nodiscard]] std::optional<Underivable> objection(const engine::Derivation& derivation);
-  [[nodiscard]] std::optional<Underivable> undone(JobId origin);
-  [[nodiscard]] const std::string& definition_of(const NewJob& job);
-  void insert_derivation(const NewJob& job);
-  [[nodiscard]] bool is_there(JobId id);
-  [[nodiscard]] std::optional<JobId> referring(JobId job);
+  std::optional<JobOutline> outline(JobId id) override;
+  std::vector<DerivedRow> derived(JobId origin) override;
+  std::optional<JobId> undone_by(JobId undo) override;
+  std::vector<JobId> relying_on(JobId origin) override;
+  std::optional<Duplicate> duplicate_of(const NewJob& job) override;
+  void copy_compensation_blobs(JobId origin, JobId undo) override;
+  void share_key(JobId origin, JobId rerun) override;
+  void clear_attention(JobId id) override { clear_attention_.run(id.value); }
+  void remove_derived(JobId origin) override { delete_derived_.run(origin.value); }
+
+  void remove(JobId id, TimePoint at) override;
+  std::vector<JobId> orphans(std::size_t limit) override { return kept_.orphans(limit); }
+  void make_ordinary(JobId id) override { kept_.release(id); }
+  [[nodiscard]] bool has_room() const override { return database_.rows_changed() < rows_max_; }
+
   void write_record(const Change& change, const Standing& before);
   void write_head(JobId id, const engine::JobHead& head, const Standing& before);
   void write_settled_head(JobId id, const engine::JobHead& head, const std::string& last_rows);
   void write_blob(JobId id, const engine::StepBlob& blob);
   [[nodiscard]] ChangeResult remove_unless_needed(const Change& change, const Standing& before);
-  void remove(JobId id, engine::JobWord shown, TimePoint at);
-  /// Up to `limit` jobs that ran bodies of removed jobs; how many it has dealt with.
-  std::size_t remove_bodies(std::size_t limit, std::uint64_t rows_max);
-  std::size_t expire_jobs(Statement& query, TimePoint before, std::size_t limit,
-                          std::uint64_t rows_max);
   void count(engine::JobWord word, int jobs) {
     counts_[static_cast<std::size_t>(code_of(word))] += jobs;
   }
@@ -68,6 +72,7 @@ class JobWriter {
   ExchangeRemoval exchange_;
   LetterRemoval letters_;
   KeptJobs kept_;
+  std::uint64_t rows_max_ = 0;                     // the `rows_changed` at which removing stops
   std::size_t bodies_deleted_ = 0;                 // since the transaction began
   std::array<std::int64_t, word_count> counts_{};  // since the transaction began
 
@@ -98,13 +103,11 @@ class JobWriter {
   Statement expired_unsuccessful_imports_;
   Statement expire_keys_;
   Statement add_count_;
-  Statement derived_by_request_;
-  Statement undo_of_;
-  Statement rerun_of_;
-  Statement job_there_;
+  Statement outline_;
+  Statement derived_;
+  Statement undone_by_;
   Statement insert_derived_;
   Statement copy_compensation_blobs_;
-  Statement referring_;
   Statement share_key_;
   Statement copy_key_;
   Statement insert_kept_from_;

@@ -20,9 +20,6 @@ WHERE id = ?1 AND settled_at < ?2 / 2)sql";
 constexpr std::string_view drop_offset =
     "UPDATE job SET settled_at = settled_at - ?2 WHERE id = ?1 AND settled_at >= ?2 / 2";
 
-constexpr std::string_view select_keeper = R"sql(
-SELECT job.id FROM body_job CROSS JOIN job ON job.id = body_job.parent WHERE body_job.job = ?)sql";
-
 constexpr std::string_view select_is_imported = "SELECT 1 FROM imported_job WHERE job = ?";
 
 constexpr std::string_view delete_body = "DELETE FROM body_job WHERE job = ?";
@@ -39,10 +36,6 @@ constexpr std::string_view unnote_body_parent = "DELETE FROM removed_body_parent
 
 constexpr std::string_view select_bodies = "SELECT job FROM body_job WHERE parent = ? LIMIT ?";
 
-std::optional<JobId> first_job_in(Rows&& found) {
-  return found.next() ? std::optional(JobId{found.integer(0)}) : std::nullopt;
-}
-
 }  // namespace
 
 KeptJobs::KeptJobs(Database& database)
@@ -51,7 +44,6 @@ KeptJobs::KeptJobs(Database& database)
       is_kept_(database, select_is_kept),
       add_offset_(database, add_offset),
       drop_offset_(database, drop_offset),
-      keeper_(database, select_keeper),
       imported_(database, select_is_imported),
       delete_body_(database, delete_body),
       delete_imported_(database, delete_imported),
@@ -77,10 +69,6 @@ void KeptJobs::keep(JobId job) {
   if (is_kept) add_offset_.run(job.value, kept_offset);
 }
 
-std::optional<JobId> KeptJobs::keeper_of(JobId job) {
-  return first_job_in(keeper_.query(job.value));
-}
-
 bool KeptJobs::is_imported(JobId job) { return imported_.query(job.value).next(); }
 
 void KeptJobs::release(JobId job) {
@@ -95,9 +83,7 @@ std::vector<JobId> KeptJobs::orphans(std::size_t limit) {
   while (jobs.empty() && limit > 0) {
     const auto parent = first_job_in(noted_parent_.query());
     if (!parent) break;
-    for (Rows found = bodies_.query(parent->value, row_limit(limit)); found.next();) {
-      jobs.push_back({found.integer(0)});
-    }
+    jobs = jobs_in(bodies_.query(parent->value, row_limit(limit)));
     if (jobs.empty()) unnote_parent_.run(parent->value);
   }
   return jobs;

@@ -22,8 +22,6 @@ class KeptJobs {
   /// Its settled head has just been written. Does nothing for an ordinary job.
   void keep(JobId job);
 
-  /// The parent of a job that runs a body, while that exists.
-  [[nodiscard]] std::optional<JobId> keeper_of(JobId job);
   [[nodiscard]] bool is_imported(JobId job);
 
   /// From here on it is an ordinary job, if it is there at all.
@@ -39,7 +37,6 @@ class KeptJobs {
   Statement is_kept_;
   Statement add_offset_;
   Statement drop_offset_;
-  Statement keeper_;
   Statement imported_;
   Statement delete_body_;
   Statement delete_imported_;

@@ -2,7 +2,6 @@
 
 #include <vector>
 
-#include "storage/letter_rows.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -38,18 +37,6 @@ constexpr std::string_view delete_instances = R"sql(
 DELETE FROM instance WHERE (tenant, saga, correlation) IN (
   SELECT tenant, saga, correlation FROM instance WHERE ended_at < ? LIMIT ?))sql";
 
-// Reason 5: its handler gave up.
-constexpr std::string_view select_dead_delivery = R"sql(
-SELECT letter.number, letter.keys_spent
-FROM message CROSS JOIN letter ON letter.message = message.number
-WHERE message.tenant = ? AND message.id = ? AND message.at <= ? AND letter.subscriber = ?
-  AND letter.reason = 5)sql";
-
-constexpr std::string_view revive_letter = R"sql(
-UPDATE letter SET state = 2, job = ?2, reason = 0, error_code = NULL, error_message = NULL,
-  died_at = NULL
-WHERE number IN (SELECT number FROM letter WHERE job = ?1 AND state = 3 UNION ALL SELECT ?3))sql";
-
 }  // namespace
 
 LetterRemoval::LetterRemoval(Database& database)
@@ -58,9 +45,7 @@ LetterRemoval::LetterRemoval(Database& database)
       bodies_(database, drop_bodies_of_ended),
       letters_of_(database, delete_letters_of),
       messages_(database, delete_messages),
-      instances_(database, delete_instances),
-      dead_delivery_(database, select_dead_delivery),
-      revive_(database, revive_letter) {}
+      instances_(database, delete_instances) {}
 
 std::size_t LetterRemoval::expire(const Expiry& expiry, std::size_t limit) {
   std::size_t dead = 0;  // counted here, because rows_changed() includes the work of triggers
@@ -87,20 +72,6 @@ void LetterRemoval::drop_bodies(TimePoint before, std::size_t limit) {
     while (found.next()) dropped.push_back(found.integer(0));
   }
   for (const std::int64_t message : dropped) letters_of_.run(message);
-}
-
-LetterRemoval::DeadDelivery LetterRemoval::dead_delivery(const NewJob& rerun) {
-  if (!rerun.derivation) return {};
-  const engine::Derivation& from = *rerun.derivation;
-  Rows found = dead_delivery_.query(rerun.tenant, from.message_id,
-                                    column(published_by(from.origin)), from.subscriber);
-  if (!found.next()) return {};
-  return {.number = found.integer(0), .keys_spent = found.integer(1) != 0};
-}
-
-void LetterRemoval::revive(const NewJob& rerun) {
-  if (!rerun.derivation) return;
-  revive_.run(rerun.derivation->origin.value, rerun.id.value, dead_delivery(rerun).number);
 }
 
 }  // namespace stepd::storage::sqlite

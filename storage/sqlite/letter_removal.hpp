@@ -15,16 +15,6 @@ class LetterRemoval {
   /// Up to so many that have outlived their retention; how many rows it has removed.
   std::size_t expire(const Expiry& expiry, std::size_t limit);
 
-  struct DeadDelivery {
-    std::int64_t number = 0;  // 0: there is none
-    bool keys_spent = false;
-  };
-  /// The dead letter of the delivery that a rerun stands for, whichever job has had it last. A
-  /// later message under the same id is another delivery (M16).
-  [[nodiscard]] DeadDelivery dead_delivery(const NewJob& rerun);
-  /// A rerun of the job that a message made stands for that: the letter is dead no more (M16).
-  void revive(const NewJob& rerun);
-
  private:
   void drop_bodies(TimePoint before, std::size_t limit);
 
@@ -34,8 +24,6 @@ class LetterRemoval {
   Statement letters_of_;
   Statement messages_;
   Statement instances_;
-  Statement dead_delivery_;
-  Statement revive_;
 };
 
 }  // namespace stepd::storage::sqlite

@@ -20,6 +20,8 @@ VALUES (?, ?, ?, ?, ?, ?, ?, nullif(?, ''), ?)
 ON CONFLICT (tenant, id) DO UPDATE
 SET body = excluded.body, headers = excluded.headers, letters = NULL RETURNING number)sql";
 
+constexpr std::string_view select_published_at = "SELECT at FROM message WHERE number = ?";
+
 constexpr std::string_view insert_letter = R"sql(
 INSERT INTO letter (message, subscriber, starts, state, job, given_call)
 VALUES (?, ?, ?, ?, ?, ?))sql";
@@ -46,6 +48,8 @@ WHERE message.tenant = ? AND message.id = ? AND letter.subscriber = ?)sql";
 
 const std::string select_open =
     letter_columns + "letter WHERE job = ? AND state < 2 ORDER BY number";
+
+const std::string select_given_up = letter_columns + "letter WHERE job = ? AND state = 3";
 
 const std::string select_early = letter_columns + R"sql(
 letter CROSS JOIN message ON message.number = letter.message
@@ -135,6 +139,11 @@ class Written final : public LetterRows {
     return lines_.message(tenant, id);
   }
 
+  TimePoint published_at(EventNumber message) override {
+    Rows found = published_at_.query(column(message));
+    return time_of(found.next() ? found.integer(0) : 0);
+  }
+
   std::optional<EventNumber> insert(const SentMessage& message) override {
     const bool is_new = insert_message_.run(
         message.tenant, message.id, message.type, message.correlation, message.to,
@@ -184,6 +193,10 @@ class Written final : public LetterRows {
 
   std::vector<LetterRow> open_letters(JobId instance) override {
     return all_of(open_.query(instance.value));
+  }
+
+  std::vector<LetterRow> dead_letters(JobId job) override {
+    return all_of(given_up_.query(job.value));
   }
 
   std::vector<LetterRow> early_letters(const InstanceName& name) override {
@@ -282,12 +295,14 @@ class Written final : public LetterRows {
   LetterLines& lines_;
   Statement insert_message_{database_, insert_message};
   Statement restore_message_{database_, restore_message};
+  Statement published_at_{database_, select_published_at};
   Statement insert_letter_{database_, insert_letter};
   Statement update_letter_{database_, update_letter};
   Statement delete_letter_{database_, delete_letter};
   Statement letter_{database_, select_letter};
   Statement letter_of_{database_, select_letter_of};
   Statement open_{database_, select_open};
+  Statement given_up_{database_, select_given_up};
   Statement early_{database_, select_early};
   Statement give_{database_, sqlite::give_letter};
   Statement take_{database_, sqlite::take_letter};

@@ -6,6 +6,7 @@
 #include <system_error>
 #include <utility>
 
+#include "storage/derivations.hpp"
 #include "storage/sqlite/definition_rows.hpp"
 #include "storage/sqlite/job_columns.hpp"
 #include "storage/sqlite/job_lines.hpp"
@@ -53,8 +54,7 @@ class SqliteReader::Connection {
         definitions(database_),
         key_holder(database_, sqlite::select_key_holder),
         blobs(database_, select_blobs),
-        derived(database_, select_derived),
-        undo(database_, sqlite::last_undo) {}
+        derived(database_, select_derived) {}
 
  private:
   Database database_;
@@ -70,7 +70,6 @@ class SqliteReader::Connection {
   Statement key_holder;
   Statement blobs;
   Statement derived;
-  Statement undo;
 };
 
 /// A connection and one moment's view of the record; both are given back at the end.
@@ -306,11 +305,7 @@ std::vector<DerivedLine> SqliteReader::derived(JobId origin, std::size_t limit) 
   return lines;
 }
 
-std::optional<JobId> SqliteReader::undo_of(JobId origin) {
-  const Borrowed connection{*this};
-  Rows found = connection->undo.query(origin.value);
-  return found.next() ? std::optional(JobId{found.integer(0)}) : std::nullopt;
-}
+std::optional<JobId> SqliteReader::undo_of(JobId origin) { return last_undo(*this, origin); }
 
 std::vector<Count> SqliteReader::counts() {
   return Borrowed { *this } -> lines.counts();

@@ -77,8 +77,8 @@ SqliteStore::SqliteStore(const std::filesystem::path& folder, const SqliteOption
       transactions_(file_.database()),
       jobs_(file_.database()),
       rows_(file_.database(), jobs_.journal().unfiled()),
-      exchange_(sqlite::exchange_rows(file_.database(), jobs_, rows_)),
       letters_(sqlite::letter_rows(file_.database(), rows_.letters())),
+      exchange_(sqlite::exchange_rows(file_.database(), jobs_, rows_, *letters_)),
       epoch_(file_.database(), select_epoch),
       raise_epoch_(file_.database(), raise_epoch),
       highest_id_(file_.database(), select_highest_id) {}
@@ -190,7 +190,7 @@ BatchResult SqliteStore::commit(Epoch epoch, std::span<const NewJob> submits,
     result.submits.reserve(submits.size());
     result.changes.reserve(changes.size());
     for (const NewJob& submit : submits) {
-      result.submits.push_back(jobs_.insert(submit));
+      result.submits.push_back(accept_job(jobs_, *letters_, submit));
       if (std::holds_alternative<Committed>(result.submits.back())) exchange.accepted(submit);
     }
     for (const Change& change : changes) {

@@ -68,8 +68,8 @@ class SqliteStore final : public Store {
   sqlite::TransactionWords transactions_;
   sqlite::JobWriter jobs_;
   sqlite::JobRows rows_;
-  const std::unique_ptr<ExchangeRows> exchange_;
   const std::unique_ptr<LetterRows> letters_;
+  const std::unique_ptr<ExchangeRows> exchange_;
   sqlite::Statement epoch_;
   sqlite::Statement raise_epoch_;
   sqlite::Statement highest_id_;

@@ -281,14 +281,14 @@ std::optional(as_heard(
                      holder.word == JobWord::discarded;
   if (!stays && gives_way(holder, key, now)) return std::nullopt;
 """),
-        ("    if (const auto by = referring(change.job)) return Referred{*by};\n", """\
-    const auto by = referring(change.job);
-    if (by && !engine::planted(engine::PlantedBug::deletes_what_is_needed)) return Referred{*by};
+    ),
+    "storage/retention.cpp": (
+        ("  if (const auto by = referrer(id)) return Referred{*by};\n", """\
+  const auto by = referrer(id);
+  if (by && !engine::planted(engine::PlantedBug::deletes_what_is_needed)) return Referred{*by};
 """),
-        ("    if (!referring(id)) gone.push_back(id);\n", """\
-    const bool takes_all = engine::planted(engine::PlantedBug::expires_what_is_needed);
-    if (takes_all || !referring(id)) gone.push_back(id);
-"""),
+        ("|| referrer(id)) continue;", """||
+        (referrer(id) && !engine::planted(engine::PlantedBug::expires_what_is_needed))) continue;"""),
     ),
     "host/rules/flow_rules.cpp": (
         ("is_skipped = !choice.branch;",

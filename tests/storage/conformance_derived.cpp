@@ -384,3 +384,35 @@ STORE_TEST_CASE("J5: a rerun that did not succeed keeps nothing from being undon
 
   CHECK(only(submit(store, epoch, {undo(3, 1, "u")})) == SubmitResult{Committed{}});
 }
+
+STORE_TEST_CASE("J5 R3: a deleted rerun that is imported again does not prevent an undo") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {job(1, done), derived_job(2, 1, "r", Origin::Kind::rerun, {1})});
+  change(store, epoch, {row(2, 2, done), removal(2)});
+  const stepd::engine::ImportedJob rerun{.id = id_of(2),
+                                         .tenant = "default",
+                                         .name = "transfer",
+                                         .head = done,
+                                         .definition = "definition",
+                                         .rows = {{1, noon, "accepted"}}};
+  const std::vector<Posting> postings{stepd::engine::JobImport{{rerun}, noon}};
+  static_cast<void>(store.commit(epoch, {}, {}, postings));
+  REQUIRE(backend.reader().find(id_of(2)));
+
+  CHECK(only(submit(store, epoch, {undo(3, 1, "u")})) == SubmitResult{Committed{}});
+}
+
+STORE_TEST_CASE("J3: a rerun that brings a key does not take that of its origin") {
+  TestType backend;
+  const auto epoch = backend.store().acquire();
+  NewJob origin = keyed_job(1, {"first", content('a')});
+  origin.head = done;
+  NewJob rerun = derived_job(2, 1, "r");
+  rerun.key = SubmitKey{"second", content('b')};
+
+  submit(backend.store(), epoch, {origin, rerun});
+
+  CHECK(backend.reader().find(id_of(2)).value_or(LoadedJob{}).key == "second");
+}

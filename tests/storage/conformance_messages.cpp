@@ -256,6 +256,26 @@ STORE_TEST_CASE("A11 M16: a rerun of an earlier job of a delivery takes over its
   CHECK(dead(reader).size() == 2);
 }
 
+STORE_TEST_CASE("M16: a rerun replays the dead letters of both its origin and its delivery") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  for (const std::int64_t number : {1, 2}) {
+    const std::string id = "m" + std::to_string(number);
+    post(store, epoch, message(id, {to_consumer(number)}, created_at(id_of(1))));
+    Change failed = row(number, 2, settled(JobWord::failed));
+    failed.given_up = {{.tenant = "default", .subscriber = "shop.mailer", .letter = {.id = id}}};
+    change(store, epoch, {failed});
+  }
+  NewJob rerun = job(3);
+  rerun.derivation = {
+      .origin = id_of(1), .request_id = "r", .message_id = "m2", .subscriber = "shop.mailer"};
+
+  submit(store, epoch, {rerun});
+
+  CHECK(dead(backend.reader()).empty());
+}
+
 STORE_TEST_CASE("M7: instances are found by what they observe") {
   TestType backend;
   Store& store = backend.store();

@@ -55,13 +55,13 @@ TEST_CASE("F7 R2: neither expiry nor a search by tags reads the jobs that it lea
   sqlite::JobWriter jobs(database);
   database.define("has_unfiled_rows", [](std::int64_t) { return false; });
   sqlite::JobLines lines(database);
-  static_cast<void>(jobs.insert(testing::job(1, testing::queued())));
+  jobs.insert(testing::job(1, testing::queued()));
   for (std::int64_t number = 2; number < 1000; ++number) {
     NewJob body = testing::job(number, testing::settled(testing::JobWord::succeeded));
     body.parent = {testing::id_of(1), 0, std::to_string(number)};
     body.outermost = testing::id_of(1);
     body.tags = {"all=1", "number=" + std::to_string(number)};
-    static_cast<void>(jobs.insert(body));
+    jobs.insert(body);
   }
   constexpr int instructions_max = 3000;
   int interruptions = 0;
@@ -91,7 +91,7 @@ TEST_CASE("Q8: a claim reads neither all tenants nor the jobs that have no due t
   sqlite::JobWriter jobs(database);
   const TimePoint now{stepd::engine::Duration(999)};
   REQUIRE(jobs.due().choose(now, {.limit = 1}).size() == 1);  // fills the cache
-  static_cast<void>(jobs.insert(testing::job(1, testing::queued(now))));
+  jobs.insert(testing::job(1, testing::queued(now)));
   int instructions = 0;
   const auto count = [](void* counted) {
     ++*static_cast<int*>(counted);
