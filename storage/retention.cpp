@@ -31,7 +31,7 @@ std::size_t JobRetention::expire(const Expiry& expiry, std::span<const JobId> ca
   for (const JobId id : candidates) {
     if (removed == limit || !removal_.has_room()) break;
     const auto job = rows_.outline(id);
-    if (!job || !has_expired(*job, expiry) || referrer(id)) continue;
+    if (!job || !has_expired(*job, expiry) || is_needed(id)) continue;
     erase(id, {});
     ++removed;
   }
@@ -45,7 +45,7 @@ std::size_t JobRetention::remove_bodies(std::size_t limit) {
     if (orphans.empty()) break;
     for (auto id = orphans.begin(); id != orphans.end() && removal_.has_room(); ++id, ++done) {
       const auto job = rows_.outline(*id);
-      if (job && job->settled_at && !referrer(*id)) {
+      if (job && job->settled_at && !is_needed(*id)) {
         erase(*id, {});
       } else {
         removal_.make_ordinary(*id);
@@ -80,6 +80,18 @@ std::optional<JobId> JobRetention::referrer(JobId id) {
     }
   }
   return std::nullopt;
+}
+
+/// An undo of the body's parent may come at any time, and has to know how this undo ended (F7).
+/// That no longer holds for a body that is about to follow a removed job above it.
+bool JobRetention::undoes_kept_body(JobId id) {
+  for (auto origin = rows_.undone_by(id); origin; origin = rows_.undone_by(*origin)) {
+    auto job = rows_.outline(*origin);
+    if (!job || !job->is_body) continue;
+    while (job && job->is_body && job->parent) job = rows_.outline(*job->parent);
+    if (job) return true;
+  }
+  return false;
 }
 
 /// The last undo of a job must be found for as long as that job exists. So the rows that lead on

@@ -42,6 +42,8 @@ class JobRetention {
  private:
   [[nodiscard]] bool is_unsettled(JobId id);
   [[nodiscard]] std::optional<JobId> referrer(JobId id);
+  [[nodiscard]] bool undoes_kept_body(JobId id);
+  [[nodiscard]] bool is_needed(JobId id) { return referrer(id) || undoes_kept_body(id); }
   void erase(JobId id, TimePoint at);
 
   DerivationRows& rows_;

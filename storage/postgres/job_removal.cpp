@@ -33,22 +33,27 @@ constexpr std::string_view note_parent_sql = R"(
     OR EXISTS (SELECT FROM job WHERE parent = gone.id AND outermost IS NOT NULL OFFSET 0)
   ON CONFLICT DO NOTHING)";
 
-// Lets the search for expired jobs skip those for which `JobRetention` would find a referrer.
-constexpr std::string_view referrer_sql = R"((
-  WITH RECURSIVE above (id) AS (
-    SELECT wanted.id
+// Lets the search for expired jobs skip those that `JobRetention` would keep. It is NULL unless the
+// job has a referrer or undoes a body.
+constexpr std::string_view needing_sql = R"((
+  WITH RECURSIVE above (id, by_undos) AS (
+    SELECT wanted.id, true
     UNION
-    SELECT next.id FROM above, LATERAL (
-      SELECT parent FROM job WHERE id = above.id AND parent IS NOT NULL
+    SELECT next.id, by_undos AND next.is_undone FROM above, LATERAL (
+      SELECT parent, false FROM job WHERE id = above.id AND parent IS NOT NULL
       UNION ALL
-      SELECT origin FROM derived WHERE job = above.id AND kind = 1 OFFSET 0) AS next (id))
+      SELECT origin, true FROM derived WHERE job = above.id AND kind = 1 OFFSET 0)
+      AS next (id, is_undone))
   SELECT other.id FROM above, LATERAL (
     SELECT above.id WHERE above.id <> wanted.id
     UNION ALL
     SELECT job FROM derived WHERE origin = above.id
     UNION ALL
     SELECT job FROM reliance WHERE origin = above.id OFFSET 0) AS other (id)
-  WHERE (SELECT settled_at IS NULL FROM job WHERE id = other.id) LIMIT 1))";
+  WHERE (SELECT settled_at IS NULL FROM job WHERE id = other.id)
+    OR (by_undos AND other.id = above.id
+      AND (SELECT outermost IS NOT NULL FROM job WHERE id = other.id))
+  LIMIT 1))";
 
 constexpr Lookup ties_of_job{"id", R"(
   EXISTS (SELECT FROM job WHERE parent = wanted.id AND outermost IS NOT NULL OFFSET 0),
@@ -63,7 +68,7 @@ std::string expired_jobs_sql(std::string_view has_succeeded) {
         AND settled_at IS NOT NULL AND outermost IS NULL AND coalesce(imported_at, settled_at) < $1
         AND CASE WHEN (SELECT settled_at IS NULL FROM job WHERE id = wanted.parent) THEN false
           ELSE )")
-      .append(referrer_sql)
+      .append(needing_sql)
       .append(" IS NULL END ORDER BY coalesce(imported_at, settled_at) LIMIT $2");
 }
 static_assert(static_cast<int>(engine::JobWord::succeeded) == 7 &&

@@ -12,7 +12,6 @@
 namespace stepd::storage::sqlite {
 namespace {
 
-using engine::JobWord;
 using engine::StepBlob;
 
 constexpr std::string_view insert_key =

@@ -287,8 +287,8 @@ std::optional(as_heard(
   const auto by = referrer(id);
   if (by && !engine::planted(engine::PlantedBug::deletes_what_is_needed)) return Referred{*by};
 """),
-        ("|| referrer(id)) continue;", """||
-        (referrer(id) && !engine::planted(engine::PlantedBug::expires_what_is_needed))) continue;"""),
+        ("|| is_needed(id)) continue;", """||
+    (is_needed(id) && !engine::planted(engine::PlantedBug::expires_what_is_needed))) continue;"""),
     ),
     "host/rules/flow_rules.cpp": (
         ("is_skipped = !choice.branch;",

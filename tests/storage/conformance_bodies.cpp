@@ -142,3 +142,61 @@ STORE_TEST_CASE("F7: the bodies of a deleted job go with it but one that a rerun
   expire_all(store, epoch, noon + 1h);
   CHECK(numbers_of(backend.reader().page({}, {}, 9)) == std::vector<std::int64_t>{4});
 }
+
+namespace {
+
+/// A settled undo of the origin. With a parent, a compensation in that job has started it.
+NewJob settled_undo(std::int64_t number, std::int64_t origin, JobWord word,
+                    std::optional<std::int64_t> parent = std::nullopt) {
+  NewJob undo = job(number, settled(word));
+  undo.derivation = {
+      .origin = id_of(origin), .kind = stepd::engine::Origin::Kind::undo, .request_id = "u"};
+  if (!parent) return undo;
+  undo.parent = link_of(number, *parent);
+  undo.outermost = id_of(1);
+  return undo;
+}
+
+}  // namespace
+
+STORE_TEST_CASE(
+    "F7 D5: the undos of a body are kept as long as the body and hold up no other job") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {job(1)});
+  change(store, epoch,
+         {starts_bodies(1, 2, 3), body_settles(2, 1), body_settles(3, 1),
+          row(1, 3, settled(JobWord::succeeded, noon + 5h))});
+  // Job 5 resumes the undo of body 2. The undo of the parent, job 6, has undone body 3.
+  submit(store, epoch,
+         {settled_undo(4, 2, JobWord::failed), settled_undo(5, 4, JobWord::compensated),
+          settled_undo(6, 1, JobWord::failed), settled_undo(7, 3, JobWord::compensated, 6),
+          job(8, settled(JobWord::failed, noon + 1h))});
+
+  while (store.expire(epoch, {noon + 2h, noon + 2h}, 1) != 0) {
+  }
+
+  CHECK(numbers_of(backend.reader().page({}, {}, 9)) ==
+        std::vector<std::int64_t>{7, 5, 4, 3, 2, 1});
+  expire_all(store, epoch, noon + 6h);
+  CHECK(jobs_in(backend.reader()) == 0);
+}
+
+STORE_TEST_CASE("F7: a job that has rolled back is deleted with its bodies and their undos") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {job(1)});
+  change(store, epoch,
+         {starts_bodies(1, 4, 4), starts_bodies(4, 5, 5), body_settles(5, 4), body_settles(4, 1, 3),
+          row(1, 3, settled(JobWord::compensated))});
+  // The undos have the lower ids, so that they are looked at before the bodies.
+  submit(
+      store, epoch,
+      {settled_undo(2, 4, JobWord::compensated, 1), settled_undo(3, 5, JobWord::compensated, 2)});
+
+  CHECK(change(store, epoch, {removal(1)}).changes.at(0) == committed);
+
+  CHECK(jobs_in(backend.reader()) == 0);
+}
