@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -17,8 +18,8 @@ namespace {
 using engine::Outcome;
 using engine::OutcomeKind;
 
-/// Undoes the children that have succeeded, the last iteration first, some at a time (F7). All
-/// children have settled before it begins (W3).
+/// Undoes the children that have succeeded, the last iteration first, `parallel` at a time (F7,
+/// B6). All children have settled before it begins (W3).
 class Rollback {
  public:
   explicit Rollback(const FlowCall& call)
@@ -31,8 +32,9 @@ class Rollback {
       progress_ = *std::move(saved);
     } else {
       progress_.saved_by = own_id;
-      progress_.index =
-          load_progress(call_, engine::Phase::execute).value_or(FlowProgress{}).index + 1;
+      const auto executed = load_progress(call_, engine::Phase::execute).value_or(FlowProgress{});
+      progress_.index = executed.index + 1;
+      if (!call_.request.executed_in) progress_.seen = executed.seen;
     }
     if (auto unfinished = sweep()) return *std::move(unfinished);
     // What earlier calls found left, an operator may have undone since.
@@ -48,33 +50,86 @@ class Rollback {
   }
 
  private:
-  enum class Undo : std::uint8_t { done, under_way, impossible };
+  /// An undo that an operator has started is `foreign`: it is no child of this step, and so does
+  /// not wake it.
+  enum class Undo : std::uint8_t { done, under_way, foreign, impossible };
 
   /// Absent once every iteration is undone or has left its effect.
   std::optional<Outcome> sweep() {
-    const engine::Branch& branch = call_.branch();
-    std::uint32_t busy = 0;
-    for (std::uint32_t index = progress_.index; index != 0 && busy < parallel_;) {
-      if (call_.stop.stop_requested()) return Outcome{.kind = OutcomeKind::cancelled};
-      --index;
-      const std::size_t left_before = left_.size();
-      Undo undo = branch.handler ? undo_of(handler_key(branch, index)) : Undo::done;
-      if (undo == Undo::done) undo = undo_of(body_key(branch, index));
-      if (undo == Undo::impossible) {
-        return Outcome{.kind = OutcomeKind::failed, .error = {"undo_refused", obstacle_}};
+    std::uint32_t next =
+        progress_.open.empty() ? progress_.index : static_cast<std::uint32_t>(progress_.offset);
+    for (const std::uint32_t index : open_with_news()) {
+      if (auto outcome = advance(index)) return outcome;
+    }
+    while (next != 0 && progress_.open.size() < parallel_) {
+      if (auto outcome = advance(--next)) return outcome;
+    }
+    if (progress_.open.empty()) return std::nullopt;
+    progress_.index = progress_.open.rbegin()->first + 1;
+    progress_.offset = next;
+    const engine::Wait wait = next_wait();
+    return suspend_flow(progress_, wait, std::move(spawns_));
+  }
+
+  /// The open iterations whose undo may have settled, the last one first. The settled children are
+  /// counted before any undo is read, so one that settles in between still ends the next wait.
+  std::vector<std::uint32_t> open_with_news() {
+    constexpr std::size_t page = 256;
+    std::set<std::string> settled;
+    for (std::size_t count = page; count == page;) {
+      const auto children = call_.reader.settled_children(
+          call_.request.id.job, call_.request.step_index, progress_.seen, page);
+      count = children.size();
+      for (const storage::ChildLine& child : children) {
+        progress_.seen = child.number;
+        if (engine::is_name_of_undo(child.key)) settled.insert(child.key);
       }
-      if (left_.size() != left_before)
-        progress_.left_below = std::max(progress_.left_below, index + 1);
-      if (undo == Undo::under_way) ++busy;
-      if (busy == 0) progress_.index = index;
     }
-    if (busy == 0) return std::nullopt;
-    if (!spawns_.empty() || call_.request.children_open) {
-      return suspend_flow(progress_, {.children = engine::ChildWait{}}, std::move(spawns_));
+    std::vector<std::uint32_t> indexes;
+    for (const auto& [index, is_foreign] : progress_.open) {
+      if (is_foreign != 0 || !call_.request.children_open ||
+          settled.contains(engine::name_of_undo(body_key(call_.branch(), index))) ||
+          settled.contains(engine::name_of_undo(handler_key(call_.branch(), index)))) {
+        indexes.push_back(index);
+      }
     }
-    // An undo that an operator has started is no child of this step and does not wake it.
+    std::ranges::reverse(indexes);
+    return indexes;
+  }
+
+  /// Undoes the iteration's handler and then its body. Returns an outcome if the call must end.
+  std::optional<Outcome> advance(std::uint32_t index) {
+    if (call_.stop.stop_requested()) return Outcome{.kind = OutcomeKind::cancelled};
+    const engine::Branch& branch = call_.branch();
+    const std::size_t left_before = left_.size();
+    Undo undo = branch.handler ? undo_of(handler_key(branch, index)) : Undo::done;
+    if (undo == Undo::done) undo = undo_of(body_key(branch, index));
+    if (undo == Undo::impossible) {
+      return Outcome{.kind = OutcomeKind::failed, .error = {"undo_refused", obstacle_}};
+    }
+    if (left_.size() != left_before) {
+      progress_.left_below = std::max(progress_.left_below, index + 1);
+    }
+    if (undo == Undo::done) {
+      progress_.open.erase(index);
+    } else {
+      progress_.open[index] = undo == Undo::foreign ? 1 : 0;
+    }
+    return std::nullopt;
+  }
+
+  /// The step waits for the next of its own undos to settle (B6), and polls the foreign ones.
+  [[nodiscard]] engine::Wait next_wait() const {
     constexpr engine::Duration poll = std::chrono::seconds(1);
-    return suspend_flow(progress_, {.due = engine::Due{call_.now + poll, poll}});
+    engine::Wait wait;
+    if (!spawns_.empty() || call_.request.children_open) {
+      wait.children = engine::ChildWait{engine::ChildWait::Until::another_settled, progress_.seen};
+    }
+    const auto is_foreign = [](const auto& open) { return open.second != 0; };
+    if (!wait.children || std::ranges::any_of(progress_.open, is_foreign)) {
+      wait.due = engine::Due{call_.now + poll, poll};
+    }
+    return wait;
   }
 
   Undo undo_of(const std::string& key) {
@@ -96,7 +151,11 @@ class Rollback {
       return Undo::under_way;
     }
     const auto undo = child_undo(call_.reader, call_.parent(), place);
-    if (!undo || !undo->outcome) return Undo::under_way;
+    if (!undo || !undo->outcome) {
+      const auto own = call_.reader.child(call_.request.id.job,
+                                          {call_.request.step_index, engine::name_of_undo(key)});
+      return own && !own->outcome ? Undo::under_way : Undo::foreign;
+    }
     if (undo->outcome->word == engine::JobWord::compensated) return Undo::done;
     if (continue_undo(undo->job, key)) return Undo::under_way;
     left_.push_back(undo->job);

@@ -15,10 +15,14 @@ struct FlowProgress {
   /// Execute: the next iteration of a `for_each`, or the present one of an `until`; no later one
   /// has a child. Compensate: the iterations below it are still to be undone.
   std::uint32_t index = 0;
-  std::uint64_t offset = 1;                       // of that item in the text of the list
-  std::uint32_t seen = 0;                         // settled children that have been looked at
-  std::map<std::uint32_t, std::uint64_t> open{};  // unfinished iterations, with their offsets
-  text::JsonText previous{};                      // of an `until`
+  /// Execute: the offset of that item in the text of the list. Compensate, while any are open: the
+  /// iterations below it have not been looked at.
+  std::uint64_t offset = 1;
+  std::uint32_t seen = 0;  // settled children that have been looked at
+  /// The unfinished iterations. Execute: with their offsets. Compensate: with 1 if the undo is not
+  /// a child of this step, else 0.
+  std::map<std::uint32_t, std::uint64_t> open{};
+  text::JsonText previous{};     // of an `until`
   std::uint32_t left_below = 0;  // compensate: no iteration from here on has left an effect
   std::uint64_t saved_by = 0;  // compensate: the job's id; the rerun of an undo inherits its blobs
 };

@@ -170,6 +170,21 @@ Cases children() {
            .ending = R"(succeeded ["a.0","a.1","a.2"]; failed undo left:a; compensated undo)"}};
 }
 
+Cases parallel_undos() {
+  const std::string fail = R"(, {"id":"b","fail":{"code":"late"}})";
+  return {{.name = "B6: a parked undo keeps one place and the others use the rest",
+           .steps = R"({"id":"a","for_each":"[0,1,2,3]","parallel":2,<saga a.${item}/2>})" + fail,
+           .script = {{"a.3/2", {Does::stuck}}},
+           .trace = "+a.0/2 +a.1/2 +a.2/2 +a.3/2 -a.2/2 -a.1/2 -a.0/2 left:a.3/2",
+           .ending = "failed late left:a",
+           .trace_varies = true},
+          {.name = "B6: a parked undo holds up a serial loop",
+           .steps = R"({"id":"a","for_each":"args.three",<saga a.${item}>})" + fail,
+           .script = {{"a.1", {Does::stuck}}},
+           .trace = "+a.0 +a.1 +a.2 -a.2 left:a.1 -a.0",
+           .ending = "failed late left:a"}};
+}
+
 Cases pivot_bodies() {
   const std::string with_pivot = R"({"id":"a",<saga a>}, {"id":"b","pivot":true,"steps":[
       {"id":"a",<saga b.a>},{"id":"b","pivot":true,<pivot b.b>},{"id":"c",<saga b.c>}]})";
@@ -237,7 +252,7 @@ Cases past_pivot() {
 std::vector<FlowCase> flow_cases() {
   Cases all;
   for (const Cases& group : {conditions(), item_loops(), repetitions(), handlers(), children(),
-                             pivot_bodies(), past_pivot()}) {
+                             parallel_undos(), pivot_bodies(), past_pivot()}) {
     all.insert(all.end(), group.begin(), group.end());
   }
   return all;

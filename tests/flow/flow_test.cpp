@@ -137,6 +137,7 @@ TEST_CASE("F6: handlers survive a crash at every commit") { check_cases_of("F6")
 TEST_CASE("F7: child jobs and their undos survive a crash at every commit") {
   check_cases_of("F7");
 }
+TEST_CASE("B6: parallel undos survive a crash at every commit") { check_cases_of("B6"); }
 TEST_CASE("F8: pivots in and around bodies survive a crash at every commit") {
   check_cases_of("F8");
 }

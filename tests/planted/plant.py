@@ -311,9 +311,9 @@ std::optional(as_heard(
          "},\n          !residue.has_left || planted(engine::PlantedBug::catches_left_effect),"),
     ),
     "host/runtime/flow_compensate.cpp": (
-        ("index != 0 && busy < parallel_;",
-         "index != 0 &&\n"
-         "         (busy < parallel_ || planted(engine::PlantedBug::undoes_iterations_at_once));"),
+        ("progress_.open.size() < parallel_) {",
+         "(progress_.open.size() < parallel_ ||\n"
+         "            planted(engine::PlantedBug::undoes_iterations_at_once))) {"),
         ("undo = branch.handler ?",
          "undo = branch.handler && !planted(engine::PlantedBug::forgets_handler_undo) ?"),
         ("if (left_.empty()) return {};",
