@@ -68,8 +68,8 @@ Error failure(std::string_view source, const std::string& why) {
           .message = "the expression " + text::in_quotes(source) + " failed: " + why};
 }
 
-Resolution run(std::string_view source, const Expression& expression, Bindings& bindings) {
-  auto result = expression.evaluate(std::ref(bindings));
+Resolution resolution_of(std::string_view source,
+                         std::variant<text::JsonText, expression::EvaluationError> result) {
   if (auto* value = std::get_if<text::JsonText>(&result)) return std::move(*value);
   return failure(source, std::get<expression::EvaluationError>(result).message);
 }
@@ -78,7 +78,7 @@ Resolution run(std::string_view source, const ParsedExpression& parsed, const Do
   const auto* expression = std::get_if<Expression>(&parsed);
   if (!expression) return failure(source, std::get<expression::SyntaxError>(parsed).message);
   Bindings bindings(document, *expression);
-  return run(source, *expression, bindings);
+  return resolution_of(source, expression->evaluate(std::ref(bindings)));
 }
 
 std::variant<bool, Error> truth_of(std::string_view source, Resolution result) {
@@ -188,9 +188,10 @@ std::variant<bool, Error> evaluate_condition(std::string_view source, const Docu
   return truth_of(source, evaluate(source, document));
 }
 
-std::variant<Choice, Error> choose(std::span<const std::string_view> conditions,
-                                   const Document& document) {
+Chosen choose(std::span<const std::string_view> conditions, const Document& document) {
+  constexpr std::size_t parse_cost_per_byte = 16;
   Choice choice;
+  std::size_t cost = 0;
   std::string values = "{";
   for (std::uint32_t branch = 0; branch < conditions.size() && !choice.branch; ++branch) {
     const std::string_view source = conditions[branch];
@@ -199,16 +200,24 @@ std::variant<Choice, Error> choose(std::span<const std::string_view> conditions,
       break;
     }
     const ParsedExpression parsed = Expression::parse(source);
+    cost += parse_cost_per_byte * source.size();
     const auto* expression = std::get_if<Expression>(&parsed);
-    if (!expression) return failure(source, std::get<expression::SyntaxError>(parsed).message);
+    if (!expression) {
+      return {failure(source, std::get<expression::SyntaxError>(parsed).message), cost};
+    }
     Bindings bindings(document, *expression);
-    auto holds = truth_of(source, run(source, *expression, bindings));
-    if (auto* error = std::get_if<Error>(&holds)) return std::move(*error);
-    for (const Read& read : expression->reads()) record_value(values, read, bindings);
+    expression::Metered metered = expression->evaluate_metered(std::ref(bindings));
+    cost += metered.cost;
+    auto holds = truth_of(source, resolution_of(source, std::move(metered.result)));
+    if (auto* error = std::get_if<Error>(&holds)) return {std::move(*error), cost};
+    for (const Read& read : expression->reads()) {
+      record_value(values, read, bindings);
+      cost += bindings(read.path.front()).size();  // recording may scan the whole variable
+    }
     if (std::get<bool>(holds)) choice.branch = branch;
   }
   choice.values = text::JsonText(values + '}');
-  return choice;
+  return {std::move(choice), cost};
 }
 
 std::string project(const Document& document, std::span<const ValuePath> paths) {

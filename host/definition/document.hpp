@@ -50,10 +50,15 @@ struct Document {
 [[nodiscard]] std::variant<bool, Error> evaluate_condition(std::string_view source,
                                                            const Document& document);
 
+/// What a step's conditions have decided, and what that has cost in the units of F1.
+struct Chosen {
+  std::variant<Choice, Error> result{};
+  std::size_t cost = 0;
+};
+
 /// Evaluates the conditions until one holds; an empty one always does. The choice lists the values
 /// that they read, up to 1 KiB (F2).
-[[nodiscard]] std::variant<Choice, Error> choose(std::span<const std::string_view> conditions,
-                                                 const Document& document);
+[[nodiscard]] Chosen choose(std::span<const std::string_view> conditions, const Document& document);
 
 /// An object of variables that holds only the values on these paths (F7).
 [[nodiscard]] std::string project(const Document& document, std::span<const ValuePath> paths);

@@ -224,6 +224,7 @@ class ActiveJob {
   bool is_surplus = false;               // it waited for a worker when another host joined
   JobHead head_on_record{};
   JobPermits permits{};
+  ConditionBudget condition_budget{};  // of this turn
   Rare<HandOver> hand_over{};
   std::string state_on_record{};  // of an instance, as it came with its letter: for the next call
   std::optional<Acceptance> acceptance{};  // of this turn

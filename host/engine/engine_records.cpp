@@ -77,10 +77,16 @@ void Engine::State::postpone_check(ActiveJob& active, Duration wait) {
 void Engine::State::write_what_follows(ActiveJob& active) {
   while (true) {
     if (!active.ancestors.empty()) obey_ancestors(active);
-    Entries next = follow(active.state(), rulebook());
+    Entries next = follow(active.state(), rulebook(), active.condition_budget);
     if (next.empty()) return;
     active.write(std::move(next), now.wall);
   }
+}
+
+/// A job that has spent its budget continues in the next turn, which follows at once (B8).
+void Engine::State::renew_condition_budget(ActiveJob& active) {
+  const bool was_spent = std::exchange(active.condition_budget, {}).left == 0;
+  if (was_spent && !ending && has_conditions_left(active.state())) touch(active);
 }
 
 void Engine::State::follow_up(ActiveJob& active) {
@@ -99,6 +105,7 @@ void Engine::State::follow_up(ActiveJob& active) {
   for (const StepIndex step : active.state().progress.active) {
     const StepState& state = active.state().steps[step];
     if (!std::holds_alternative<Ready>(state.condition) || active.is_queued(step)) continue;
+    if (awaits_condition(active.state(), step)) continue;
     if (obstacle(active.state(), step, *catalogue) != Obstacle::none) continue;
     if (!is_called_here(active, step) || !may_call(active, step)) continue;
     active.queue(step);
@@ -167,6 +174,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
 
 void Engine::State::record(ActiveJob& active) {
   active.touched = false;
+  renew_condition_budget(active);
   const bool is_decided = active.state().definition->transaction && !is_prepared(active.state());
   if (is_decided) checks.forget(active.state().id);
   if (!active.permits.empty() && !active.leaving) return_permits(active);
@@ -293,6 +301,7 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     return head;
   }
   bool can_go_on = held.contains(job.id) || active.permits.awaits_answer();  // in a moment
+  can_go_on = can_go_on || has_conditions_left(job);
   bool lacks_permit = false;
   std::set<std::string> also_needs;
   for (const StepIndex step : job.progress.active) {
@@ -346,6 +355,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   const JobState& job = active.state();
   if (active.has_queued() || !moves.empty() || held.contains(job.id)) return false;
   if (active.permits.awaits_answer()) return false;
+  if (!is_handed_over(active) && has_conditions_left(job)) return false;
   for (const StepIndex step : job.progress.active) {
     if (is_in_call(job.steps[step])) return false;
     if (std::holds_alternative<Ready>(job.steps[step].condition) && is_called_here(active, step) &&

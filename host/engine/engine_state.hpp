@@ -229,6 +229,7 @@ struct Engine::State {
   // The end of a turn -----------------------------------------------------------------------------
   void fire_timers(bool clock_leapt);
   void write_what_follows(ActiveJob& active);
+  void renew_condition_budget(ActiveJob& active);
   void follow_up(ActiveJob& active);
   void start_calls();
   void start_call(ActiveJob& active, StepIndex step);

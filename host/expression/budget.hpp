@@ -20,6 +20,7 @@ class Budget {
     if (cost > left_) throw CostExceeded{};
     left_ -= cost;
   }
+  [[nodiscard]] std::size_t spent() const { return cost_max - left_; }
 
  private:
   std::size_t left_ = cost_max;

@@ -23,6 +23,7 @@ class Evaluation {
 
   /// Throws CostExceeded, as does every function that is given an Evaluation.
   void charge(std::size_t cost) { budget_.charge(cost); }
+  [[nodiscard]] std::size_t spent() const { return budget_.spent(); }
 
   /// The value of a variable. Only a scalar is read at once.
   [[nodiscard]] Value variable(std::string_view name, std::string_view json);

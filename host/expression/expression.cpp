@@ -37,15 +37,23 @@ const std::vector<Read>& Expression::reads() const { return parsed_->reads; }
 
 std::variant<text::JsonText, EvaluationError> Expression::evaluate(
     const Variables& variables) const {
+  return evaluate_metered(variables).result;
+}
+
+Metered Expression::evaluate_metered(const Variables& variables) const {
   try {
     Evaluation evaluation;
     auto json = json_of(evaluation, evaluate_tree(parsed_->tree, variables, evaluation));
-    if (auto* written = std::get_if<std::string>(&json)) return text::JsonText(std::move(*written));
-    return EvaluationError{message_of(*std::get<const Failure*>(json), parsed_->tree.source)};
+    if (auto* written = std::get_if<std::string>(&json)) {
+      return {text::JsonText(std::move(*written)), evaluation.spent()};
+    }
+    return {EvaluationError{message_of(*std::get<const Failure*>(json), parsed_->tree.source)},
+            evaluation.spent()};
   } catch (const CostExceeded&) {
-    return EvaluationError{excerpt(parsed_->tree.source) + ": the cost is over the limit of " +
-                           std::to_string(cost_max >> 20U) +
-                           " MiB; use less data, or do the work in a step"};
+    return {EvaluationError{excerpt(parsed_->tree.source) + ": the cost is over the limit of " +
+                            std::to_string(cost_max >> 20U) +
+                            " MiB; use less data, or do the work in a step"},
+            cost_max};
   }
 }
 

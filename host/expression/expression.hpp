@@ -41,6 +41,12 @@ struct Read {
 /// is no such variable.
 using Variables = std::function<std::string_view(std::string_view name)>;
 
+/// The result of an evaluation, and what it has cost in the units of `cost_max`.
+struct Metered {
+  std::variant<text::JsonText, EvaluationError> result{};
+  std::size_t cost = 0;
+};
+
 /// A parsed expression. It is immutable and cheap to copy; any thread may evaluate it.
 class Expression {
  public:
@@ -54,6 +60,8 @@ class Expression {
   /// The result as JSON without blanks. Parts of variables that pass through keep every digit.
   [[nodiscard]] std::variant<text::JsonText, EvaluationError> evaluate(
       const Variables& variables) const;
+  /// The same with its cost.
+  [[nodiscard]] Metered evaluate_metered(const Variables& variables) const;
 
  private:
   struct Parsed;

@@ -25,6 +25,8 @@ void assert_may_execute(const JobState& job, StepIndex step) {
               "a step is executed only after the bodies of the steps that it follows");
   assert_that(job.steps[step].effect != Effect::done, job.id,
               "a step that has taken effect is not executed again");
+  assert_that(job.definition->steps[step].condition.empty() || job.steps[step].choice.has_value(),
+              job.id, "a step is executed only after its condition was evaluated");
 }
 
 void assert_may_compensate(const JobState& job, StepIndex step) {

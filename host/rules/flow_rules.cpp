@@ -19,15 +19,25 @@ bool always_passes_plain_pivot(const Branch& branch) {
 
 }  // namespace
 
-Entries evaluate_conditions(const JobState& job) {
+bool awaits_condition(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  return !job.definition->steps[step].condition.empty() && !state.choice && !job.backward &&
+         std::holds_alternative<Ready>(state.condition);
+}
+
+bool has_conditions_left(const JobState& job) {
+  const auto awaits = [&job](StepIndex step) { return awaits_condition(job, step); };
+  return !job.gate && std::ranges::any_of(job.progress.active, awaits);
+}
+
+Entries evaluate_conditions(const JobState& job, ConditionBudget& budget) {
   Entries entries;
-  if (job.backward) return entries;
+  if (job.gate) return entries;
   for (const StepIndex step : job.progress.active) {
-    const StepDefinition& definition = job.definition->steps[step];
-    const StepState& state = job.steps[step];
-    if (definition.condition.empty() || state.choice) continue;
-    if (!std::holds_alternative<Ready>(state.condition)) continue;
-    auto chosen = choose(conditions_of(definition), document_of(job));
+    if (budget.left == 0) break;
+    if (!awaits_condition(job, step)) continue;
+    auto [chosen, cost] = choose(conditions_of(job.definition->steps[step]), document_of(job));
+    budget.left -= std::min(budget.left, cost);
     if (auto* error = std::get_if<Error>(&chosen)) {
       // Giving up moves the other steps too, so the entries so far are applied first.
       if (!entries.empty()) break;

@@ -187,9 +187,9 @@ Resolution resolved_for(const JobState& job, StepIndex step, const StepType& typ
 
 }  // namespace
 
-Entries follow(const JobState& job, const Rulebook& rules) {
+Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budget) {
   if (job.settled) return {};
-  Entries entries = job.gate ? Entries() : evaluate_conditions(job);
+  Entries entries = evaluate_conditions(job, budget);
   if (!entries.empty()) return entries;
   complete_snapshots(entries, job, rules);
   for (const StepIndex step : job.progress.active) {

@@ -89,9 +89,20 @@ using Decision = std::variant<Entries, Ignored, Refused>;
 /// The answer to a verb that does not end the job's quarantine (D8).
 [[nodiscard]] Refused refusal_in_quarantine(const JobState& job);
 
+/// What one job may still spend on conditions in one turn, in the cost units of F1 (B8). The step
+/// whose conditions exceed it is finished, so every turn makes progress.
+struct ConditionBudget {
+  std::size_t left = std::size_t{1} << 20U;
+};
+
 /// What the state itself demands next; apply it and ask again until it is empty. Settling comes
-/// last of all.
-[[nodiscard]] Entries follow(const JobState& job, const Rulebook& rules);
+/// last of all. Conditions are charged to the budget, and stay unevaluated once that is spent.
+[[nodiscard]] Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budget);
+
+/// The step is ready, but must not start before `follow` has evaluated its condition (F2).
+[[nodiscard]] bool awaits_condition(const JobState& job, StepIndex step);
+/// `follow` would evaluate a condition if it had a budget.
+[[nodiscard]] bool has_conditions_left(const JobState& job);
 
 /// The build that would run the step's next call; null: none is there. Points into the catalogue,
 /// and may be another host's.

@@ -175,7 +175,8 @@ class Exploration {
   void advance(JobState& job, Entries entries) const {
     while (!entries.empty()) {
       apply(job, JournalRow{job.rows + 1, noon, std::move(entries)});
-      entries = follow(job, rules());
+      ConditionBudget budget;
+      entries = follow(job, rules(), budget);
     }
   }
 

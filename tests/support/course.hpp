@@ -211,7 +211,8 @@ class Course {
       JournalRow row{job.rows + 1, now, std::move(entries)};
       apply(job, row);
       rows.push_back(std::move(row));
-      entries = follow(job, rules());
+      ConditionBudget budget;
+      entries = follow(job, rules(), budget);
     }
   }
 

@@ -241,6 +241,7 @@ class TurnByTurn {
 
   [[nodiscard]] storage::Reader& reader() { return memory_; }
   [[nodiscard]] Engine::Load load() const { return engine_->load(); }
+  [[nodiscard]] std::optional<SteadyPoint> wake_at() const { return engine_->wake_at(); }
   /// The job as its journal on disk says.
   [[nodiscard]] JobState on_disk(JobId job) { return fold(memory_.find(job).value()); }
   [[nodiscard]] std::vector<StoredRow> rows_on_disk(JobId job) { return memory_.find(job)->rows; }
