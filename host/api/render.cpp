@@ -252,6 +252,17 @@ void write_listed_error(JsonWriter& json, const std::optional<ListedError>& erro
   json.end_object();
 }
 
+void write_read_only(JsonWriter& json, const std::optional<engine::ReadOnly>& read_only) {
+  json.key("read_only");
+  if (!read_only || read_only->argument.empty()) return json.boolean(read_only.has_value());
+  json.begin_object();
+  json.key(read_only->argument);
+  json.begin_array();
+  for (const std::string& value : read_only->values) json.text(value);
+  json.end_array();
+  json.end_object();
+}
+
 }  // namespace
 
 void write_span(JsonWriter& json, std::string_view name, engine::Duration span) {
@@ -465,6 +476,7 @@ void write_step_type(JsonWriter& json, const engine::StepType& type, Detail deta
     write_span(json, "compensate_timeout", type.compensate_timeout);
     json.member("probe", type.offers_probe);
     json.member("not_repeatable", type.not_repeatable);
+    write_read_only(json, type.read_only);
     json.member("message_saga", type.message_saga);
   }
   json.end_object();

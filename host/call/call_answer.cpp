@@ -80,6 +80,7 @@ stepd_status CallAnswer::set_output(stepd_str json) {
 }
 
 stepd_status CallAnswer::set_error(const stepd_error* error) {
+  no_effect_ = false;  // an error that is rejected must not inherit it from an earlier one
   if (error == nullptr || !STEPD_HAS(error, message)) return STEPD_INVALID;
   const stepd_str details = STEPD_HAS(error, details_json) ? error->details_json : stepd_str{};
   if (!is_sound(error->code) || !is_sound(error->message) || !is_sound(details)) {
@@ -97,6 +98,7 @@ stepd_status CallAnswer::set_error(const stepd_error* error) {
   const std::string code = text::readable(view(error->code), code_bytes_max);
   error_ = {code.empty() ? "error" : code, text::readable(view(error->message), message_bytes_max),
             text::JsonText(std::string(view(details)))};
+  no_effect_ = STEPD_HAS(error, no_effect) && error->no_effect == 1;
   retry_after_.reset();
   if (STEPD_HAS(error, retry_after_ms) && error->retry_after_ms >= 0) {
     retry_after_ = std::chrono::milliseconds(std::min(error->retry_after_ms, retry_after_ms_max));
@@ -259,6 +261,7 @@ engine::Outcome CallAnswer::unsuccessful(OutcomeKind kind) && {
     return outcome;
   }
   outcome.error = std::move(error_);
+  outcome.no_effect = kind == OutcomeKind::retry && no_effect_;
   if (kind == OutcomeKind::retry || kind == OutcomeKind::effect_unknown) {
     outcome.retry_after = retry_after_;
   }

@@ -66,6 +66,7 @@ class CallAnswer final {
   engine::Error output_problem_;  // of the last output that was offered
   engine::Error error_;
   std::optional<engine::Duration> retry_after_;
+  bool no_effect_ = false;
   std::optional<engine::Wait> wait_;
   std::vector<engine::Spawn> spawns_;
   std::optional<std::string> checkpoint_;

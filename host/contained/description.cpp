@@ -19,11 +19,12 @@ using std::chrono::milliseconds;
 // Image copies these structs field by field. When one grows, copy the new field, use it in
 // tests/end_to_end/modules/features.cpp, and only then update its number here.
 static_assert(boost::pfr::tuple_size_v<Described> == 4);
-static_assert(boost::pfr::tuple_size_v<engine::StepType> == 20);
+static_assert(boost::pfr::tuple_size_v<engine::StepType> == 21);
+static_assert(boost::pfr::tuple_size_v<engine::ReadOnly> == 2);
 static_assert(boost::pfr::tuple_size_v<engine::Hears> == 8);
 static_assert(boost::pfr::tuple_size_v<engine::RetryOverrides> == 5);
 static_assert(boost::pfr::tuple_size_v<stepd_plugin> == 11);
-static_assert(boost::pfr::tuple_size_v<stepd_step> == 23);
+static_assert(boost::pfr::tuple_size_v<stepd_step> == 27);
 static_assert(boost::pfr::tuple_size_v<stepd_hears> == 6);
 static_assert(boost::pfr::tuple_size_v<stepd_retry_policy> == 6);
 
@@ -97,7 +98,17 @@ class Image final {
     step.is_message_saga = type.message_saga ? 1 : 0;
     step.hears_count = static_cast<std::uint32_t>(type.hears.size());
     step.hears = pointers_to(type.hears);
+    if (type.read_only) declare(*type.read_only, step);
     pointers_.push_back(&step);
+  }
+
+  void declare(const engine::ReadOnly& read_only, stepd_step& step) {
+    std::vector<stepd_str>& values = read_only_values_.emplace_back();
+    for (const std::string& value : read_only.values) values.push_back(plugin::lend(value));
+    step.read_only = 1;
+    step.read_only_argument = plugin::lend(read_only.argument);
+    step.read_only_value_count = static_cast<std::uint32_t>(values.size());
+    step.read_only_values = values.data();
   }
 
   [[nodiscard]] const stepd_hears* const* pointers_to(const std::vector<engine::Hears>& all) {
@@ -115,6 +126,7 @@ class Image final {
   std::vector<const stepd_step*> pointers_;
   std::deque<stepd_hears> hears_;
   std::deque<std::vector<const stepd_hears*>> heard_;  // by step type
+  std::deque<std::vector<stepd_str>> read_only_values_;
   stepd_plugin plugin_{};
 };
 

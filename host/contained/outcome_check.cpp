@@ -183,6 +183,7 @@ void require_possible(const engine::Outcome& outcome, const engine::CallRequest&
               (is_json(error.details.view(), limits) &&
                plugin::is_json_object(error.details.view(), limits.json_depth_max)),
           "details of an error that cannot be kept");
+  require(!outcome.no_effect || kind == OutcomeKind::retry, "no_effect with no retry");
   if (outcome.retry_after) {
     require(*outcome.retry_after >= engine::Duration::zero() &&
                 *outcome.retry_after <= milliseconds(limit::retry_after_ms_max),

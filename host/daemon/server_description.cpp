@@ -81,6 +81,24 @@ class DescribedFields {
     }
     return std::round(number * 1000) / 1000;
   }
+  /// A boolean, or one argument with its values: {"method": ["GET"]}.
+  [[nodiscard]] std::optional<engine::ReadOnly> read_only(std::string_view name) const {
+    const auto* value = find(name);
+    if (value == nullptr || *value == false) return std::nullopt;
+    engine::ReadOnly declared;
+    if (*value == true) return declared;
+    const std::string expected = "true, false or one argument with a list of strings";
+    const auto* object = value->if_object();
+    if (object == nullptr || object->size() != 1) reject(name, expected);
+    declared.argument = std::string_view(object->begin()->key());
+    const auto* values = object->begin()->value().if_array();
+    if (values == nullptr || declared.argument.empty()) reject(name, expected);
+    for (const boost::json::value& each : *values) {
+      if (!each.is_string()) reject(name, expected);
+      declared.values.emplace_back(std::string_view(each.get_string()));
+    }
+    return declared;
+  }
 
  private:
   [[noreturn]] void reject(std::string_view name, const std::string& expected) const {
@@ -118,6 +136,7 @@ engine::StepType described_type(const std::string& server, std::string_view name
   type.kind = fields.flag("compensate") ? engine::StepKind::saga : engine::StepKind::plain;
   type.offers_probe = fields.flag("probe");
   type.not_repeatable = fields.flag("not_repeatable");
+  type.read_only = fields.read_only("read_only");
   type.timeout = fields.duration("timeout_ms", 1).value_or(described_timeout_default);
   if (type.kind == engine::StepKind::saga) type.compensate_timeout = type.timeout;
   type.title = fields.string("title");

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "host/text/json_cursor.hpp"
+
 namespace stepd::engine {
 
 StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
@@ -17,7 +19,8 @@ StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
       .compensate_retry = merged(defaults.compensate, type.compensate_retry, step.compensate_retry),
       .timeout = step.timeout.value_or(type.timeout),
       .heartbeat = step.heartbeat.value_or(type.heartbeat),
-      .compensate_timeout = step.compensate_timeout.value_or(type.compensate_timeout)};
+      .compensate_timeout = step.compensate_timeout.value_or(type.compensate_timeout),
+      .read_only = type.read_only};
   if (is_saga && !snapshot.retry.ends()) {
     // Asked for while the type was not known to be a saga's; at submit it would have been refused,
     // and the policy of a saga step always ends (A3).
@@ -37,6 +40,17 @@ StepTypeSnapshot snapshot_of(const Flow& flow) {
   });
   // Its own calls are retried only when the store cannot be read.
   return {.kind = is_saga ? StepKind::saga : StepKind::plain, .retry = {.attempts_max = 100}};
+}
+
+bool only_reads(const StepDefinition& step, const StepTypeSnapshot& type,
+                const text::JsonText& args) {
+  if (!type.read_only || step.pivot) return false;
+  if (type.read_only->argument.empty()) return true;
+  const std::string_view given = text::child(args.view(), type.read_only->argument);
+  return given.starts_with('"') &&
+         std::ranges::any_of(type.read_only->values, [given](const std::string& value) {
+           return text::stands_for(given, value);
+         });
 }
 
 void renew_snapshots(JobDefinition& job, const Catalogue& catalogue,

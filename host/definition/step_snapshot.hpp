@@ -15,6 +15,10 @@ namespace stepd::engine {
 /// something to compensate.
 [[nodiscard]] StepTypeSnapshot snapshot_of(const Flow& flow);
 
+/// The step's execute phase only reads, given these resolved arguments. A pivot never does (B7).
+[[nodiscard]] bool only_reads(const StepDefinition& step, const StepTypeSnapshot& type,
+                              const text::JsonText& args);
+
 /// Renews the snapshots of a stored job, and of its bodies, from today's step types (J2). Arguments
 /// that were written for another version stay recorded with that one, so that they are migrated
 /// (M20).

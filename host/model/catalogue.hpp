@@ -22,6 +22,13 @@ namespace stepd::engine {
 
 enum class StepKind : std::uint8_t { plain, saga };
 
+/// Says when the execute phase of a step type only reads (B7).
+struct ReadOnly {
+  std::string argument{};             // empty: always
+  std::vector<std::string> values{};  // the argument must be one of these strings
+  friend bool operator==(const ReadOnly&, const ReadOnly&) = default;
+};
+
 /// A step type as a value: what a plugin says of it, without a pointer into the plugin.
 struct StepType {
   std::string name{};  // "bank.transfer_out"
@@ -44,6 +51,7 @@ struct StepType {
   bool message_saga = false;   // goes on from letter to letter, in a job for each instance
   std::vector<Hears> hears{};  // it is a subscriber: a consumer, or a saga
   bool elsewhere = false;      // only other hosts have this build (N8)
+  std::optional<ReadOnly> read_only{};
 
   [[nodiscard]] bool subscribes_to(std::string_view message_type) const {
     return std::ranges::find(hears, message_type, &Hears::type) != hears.end();
@@ -67,6 +75,7 @@ struct Catalogue {
   std::vector<Database> databases{};                          // of applications, that jobs may name
   std::map<std::string, SecretGrant, std::less<>> secrets{};  // likewise
   bool has_other_hosts = false;                               // see with_other_hosts
+  bool predates_read_only = false;  // it is from a host that cannot read jobs with a ReadOnly
 
   [[nodiscard]] const StepType* find(std::string_view name) const {
     const auto found = types.find(name);

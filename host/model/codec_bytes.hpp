@@ -30,8 +30,8 @@ namespace stepd::engine::codec {
 
 /// The newest versions, and the highest ones read. What an older version can hold is written in it,
 /// so that an older stepd still reads it.
-inline constexpr std::uint64_t entries_version = 9;
-inline constexpr std::uint64_t definition_version = 9;
+inline constexpr std::uint64_t entries_version = 10;
+inline constexpr std::uint64_t definition_version = 10;
 
 /// Bytes that name no version go between processes of one build, and have every field.
 inline constexpr std::uint64_t unversioned = std::numeric_limits<std::uint64_t>::max();
@@ -207,6 +207,7 @@ class Reader {
 
   std::uint64_t version(std::uint64_t newest);  // the first thing to read
   void end();                                   // the last
+  [[nodiscard]] bool is_at_end() const { return left() == 0; }
   [[noreturn]] void refuse(std::string_view why) const;
 
  private:

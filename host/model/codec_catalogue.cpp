@@ -4,8 +4,9 @@
 #include "host/model/shared_catalogue.hpp"
 #include "host/text/json_check.hpp"
 
-/// A catalogue is a format number and a list of builds. Each build, and each of its subscriptions,
-/// is a length-prefixed record to which later versions may append fields without a new format.
+/// A catalogue is a format number, a list of builds and the newest format of jobs that its host
+/// reads. Each build, and each of its subscriptions, is a length-prefixed record to which later
+/// versions may append fields without a new format.
 namespace stepd::engine {
 namespace {
 
@@ -31,7 +32,7 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
                   typename A::template Field<EncodedParts> parts) {
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
-         plugin, module, message_saga, hears, elsewhere] = type;
+         plugin, module, message_saga, hears, elsewhere, read_only] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
   archive.flags(offers_probe, not_repeatable, message_saga);
@@ -48,6 +49,7 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   codec::Writer writer;
   writer.flags(is_loaded, withdrawn);
   build_fields(writer, type, parts);
+  writer(type.read_only);
   return writer.take();
 }
 
@@ -66,6 +68,7 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   EncodedParts parts;
   reader.flags(is_loaded, build.withdrawn);
   build_fields(reader, build.type, parts);
+  if (!reader.is_at_end()) reader(build.type.read_only);  // an older host does not write it
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));
   build.type.output_schema = checked_schema(reader, std::move(parts.output_schema));
   for (const std::string& each : parts.hears) {
@@ -97,7 +100,7 @@ std::string encode_catalogue(const Catalogue& catalogue) {
   }
   codec::Writer writer;
   writer.version(catalogue_format);
-  writer(builds);
+  writer(builds, codec::definition_version);
   return writer.take();
 }
 
@@ -106,7 +109,7 @@ Catalogue decode_catalogue(std::string_view bytes) {
   reader.version(catalogue_format);
   std::vector<std::string> builds;
   reader(builds);
-  Catalogue catalogue;
+  Catalogue catalogue{.predates_read_only = reader.is_at_end()};
   for (const std::string& build : builds) {
     try {
       decode_build(build, catalogue);

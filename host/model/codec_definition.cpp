@@ -1,3 +1,5 @@
+#include <algorithm>
+
 #include "host/model/codec.hpp"
 #include "host/model/codec_bytes.hpp"
 #include "host/model/codec_fields.hpp"
@@ -24,6 +26,10 @@ bool needs_version_8(const JobDefinition& job) {
 }
 
 std::uint64_t lowest_version_for(const JobDefinition& job) {
+  const auto declares_read_only = [](const StepDefinition& step) {
+    return step.snapshot && step.snapshot->read_only;
+  };
+  if (std::ranges::any_of(job.steps, declares_read_only)) return 10;
   if (job.admission) return 9;
   if (needs_version_8(job)) return 8;
   const auto& message = job.message;

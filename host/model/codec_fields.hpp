@@ -49,12 +49,19 @@ inline void fields(codec::Reader& reader, RetryPolicy& policy) {
 }
 
 template <class A>
+void fields(A& archive, typename A::template Field<ReadOnly> read_only) {
+  auto& [argument, values] = read_only;
+  archive(argument, values);
+}
+
+template <class A>
 void fields(A& archive, typename A::template Field<StepTypeSnapshot> snapshot) {
   auto& [version, kind, offers_probe, not_repeatable, retry, compensate_retry, timeout, heartbeat,
-         compensate_timeout, build] = snapshot;
+         compensate_timeout, build, read_only] = snapshot;
   archive(version, kind);
   archive.flags_and(build, offers_probe, not_repeatable);
   archive(retry, compensate_retry, timeout, heartbeat, compensate_timeout);
+  archive.since(10, read_only);
 }
 
 // In codec_flow.cpp.

@@ -40,6 +40,7 @@ struct StepTypeSnapshot {
   Duration heartbeat{};
   Duration compensate_timeout{};
   std::optional<ModuleHash> build{};  // of a job that is pinned to it (Pin::exact)
+  std::optional<ReadOnly> read_only{};
   friend bool operator==(const StepTypeSnapshot&, const StepTypeSnapshot&) = default;
 };
 

@@ -67,6 +67,7 @@ struct Outcome {
   std::vector<Publish> messages{};          // likewise; with a suspension those that have a name
   std::vector<TimeoutWish> timeouts{};      // likewise, of a saga's instance
   Usage used{};
+  bool no_effect = false;  // retry: this call took no effect (B7)
   friend bool operator==(const Outcome&, const Outcome&) = default;
 };
 

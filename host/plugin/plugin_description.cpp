@@ -18,7 +18,8 @@ namespace stepd::plugin {
 namespace {
 
 constexpr std::uint32_t steps_max = 1000;
-constexpr std::uint32_t hears_max = 1000;  // types of messages, by one step type
+constexpr std::uint32_t hears_max = 1000;           // types of messages, by one step type
+constexpr std::uint32_t read_only_values_max = 16;  // each job keeps them with each step
 constexpr std::size_t name_bytes_max = 200;
 constexpr std::size_t prose_bytes_max = 16U << 10U;
 constexpr std::size_t schema_bytes_max = 1U << 20U;
@@ -244,6 +245,28 @@ void take_messages(const stepd_step& step, const std::string& name, StepModule& 
   if (module.type.message_saga) require_message_saga(module, name);
 }
 
+std::optional<engine::ReadOnly> read_only_of(const stepd_step& step, const std::string& name) {
+  // NOLINTNEXTLINE(bugprone-sizeof-expression): the size of the pointer field is meant
+  if (!STEPD_HAS(&step, read_only_values)) return std::nullopt;
+  engine::ReadOnly read_only{
+      text_of(step.read_only_argument, name + "'s read_only_argument", name_bytes_max)};
+  const std::uint32_t count = step.read_only_value_count;
+  if (read_only.argument.empty()) {
+    if (count != 0) throw Unfit(name + " is read-only for values of an argument without a name");
+    return step.read_only != 0 ? std::optional(read_only) : std::nullopt;
+  }
+  if (step.read_only == 0) throw Unfit(name + " has a read_only_argument: set read_only, too");
+  if (count == 0 || count > read_only_values_max || step.read_only_values == nullptr) {
+    throw Unfit(name + " is read-only for values of " + in_quotes(read_only.argument) +
+                ": list between 1 and " + std::to_string(read_only_values_max) + " of them");
+  }
+  for (std::uint32_t index = 0; index < count; ++index) {
+    read_only.values.push_back(
+        text_of(step.read_only_values[index], name + "'s read-only value", name_bytes_max));
+  }
+  return read_only;
+}
+
 StepModule step_of(const stepd_step* step, std::size_t index) {
   const std::string place = "its step number " + std::to_string(index + 1);
   if (step == nullptr) throw Unfit(place + " is NULL");
@@ -274,6 +297,7 @@ StepModule step_of(const stepd_step* step, std::size_t index) {
   if (STEPD_HAS_FUNCTION(step, probe)) module.probe = step->probe;
   type.offers_probe = module.probe != nullptr;
   if (STEPD_HAS(step, not_repeatable)) type.not_repeatable = step->not_repeatable != 0;
+  type.read_only = read_only_of(*step, name);
   take_messages(*step, name, module);
   return module;
 }

@@ -220,7 +220,7 @@ CallReported GhostWorld::end_after_code(const CallId& id, const CodePart& part, 
   charge(call, outcome.kind);
   step.running = false;
   step.resumes = outcome.kind == OutcomeKind::suspended || call.stopping == StopCause::shutdown;
-  const bool leaves_trace = !leaves_no_trace(outcome.kind);
+  const bool leaves_trace = !leaves_no_trace(outcome.kind) && !outcome.no_effect;
   if (call.request.phase == Phase::execute && leaves_trace) step.may_be_applied = true;
   if (outcome.kind == OutcomeKind::no_effect) step.may_be_applied = false;
   const bool has_output =

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "host/definition/step_snapshot.hpp"
 #include "host/model/names.hpp"
 
 namespace stepd::rehearsal {
@@ -18,6 +19,11 @@ std::string shown(const CallRequest& request) {
 bool is_saga(const JobState& state, StepIndex step) {
   const StepTypeSnapshot* type = snapshot(state, step);
   return type && type->kind == StepKind::saga;
+}
+
+/// A script may give any call an effect, but the host believes the step type (B7).
+bool is_read_only(const StepDefinition& step, const GhostStep& ghost) {
+  return step.snapshot && ghost.args && only_reads(step, *step.snapshot, *ghost.args);
 }
 
 }  // namespace
@@ -68,6 +74,7 @@ void Judge::forward(const CallRequest& request, const Record& record, const Ghos
   }
   const std::optional<StepTypeSnapshot>& type = job_.steps[request.step_index].snapshot;
   if (!type || !step.may_be_applied || step.resumes || operated_) return;
+  if (is_read_only(job_.steps[request.step_index], step)) return;
   if (type->offers_probe) {
     breach("A9: " + shown(request) + " starts without asking whether the last one took effect");
   } else if (type->not_repeatable) {
@@ -99,7 +106,8 @@ void Judge::back(const CallRequest& request, const Record& record, const GhostWo
     }
     const bool undone = std::ranges::find(record.compensated, later) != record.compensated.end();
     const std::optional<StepTypeSnapshot>& type = job_.steps[later].snapshot;
-    const bool is_to_be_undone = type && type->kind == StepKind::saga && step.may_be_applied;
+    const bool is_to_be_undone = type && type->kind == StepKind::saga && step.may_be_applied &&
+                                 !is_read_only(job_.steps[later], step);
     if (is_to_be_undone && !undone && !record.left.contains(later) && !operated_) {
       breach("C2: " + shown(request) + " starts before step " + id + " is compensated");
     }
@@ -136,7 +144,8 @@ void Judge::settled(const Record& record, const GhostWorld& world, const JobStat
         breach("J4: the job succeeded without step " + id);
       }
       if (step.compensation_began) breach("C1: the job succeeded, and undid step " + id);
-    } else if (is_saga(state, index) && step.applied && !record.left.contains(index)) {
+    } else if (is_saga(state, index) && step.applied && !record.left.contains(index) &&
+               !is_read_only(job_.steps[index], step)) {
       breach("C1: the job ends " + word + ", and the effect of step " + id + " is there");
     }
   }

@@ -107,6 +107,13 @@ class CallEnd {
            (outcome_.kind != OutcomeKind::suspended && outcome_.kind != OutcomeKind::interrupted);
   }
 
+  /// The call or its step type declares that this call took no effect (B7). Child jobs and messages
+  /// are effects, whatever was declared.
+  [[nodiscard]] bool is_declared_without_effect() const {
+    if (outcome_.kind == OutcomeKind::retry && outcome_.no_effect) return true;
+    return outcome_.spawns.empty() && outcome_.messages.empty() && only_reads(job_, index_);
+  }
+
   /// The step as this call leaves it, its next condition still to be said.
   [[nodiscard]] StepMoved after(StepCondition to) const {
     StepMoved entry = moved(job_, index_, std::move(to));
@@ -125,7 +132,8 @@ class CallEnd {
       entry.lost_in_row = 0;
     }
     const bool no_effect = outcome_.kind == OutcomeKind::refused;
-    if (step_.phase == Phase::execute && !no_effect && entry.effect == Effect::none) {
+    if (step_.phase == Phase::execute && !no_effect && entry.effect == Effect::none &&
+        !is_declared_without_effect()) {
       entry.effect = Effect::possible;
     }
     // stepd.flow knows all that its earlier calls started, and refuses only if none of it stands.

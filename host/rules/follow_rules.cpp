@@ -185,6 +185,16 @@ Resolution resolved_for(const JobState& job, StepIndex step, const StepType& typ
   return resolve_args(job, step, as_sent ? type.args_schema : anything, rules.args_bytes_max);
 }
 
+/// A build that takes a step over may write where the recorded one only read (B7).
+void withdraw_read_only(Entries& entries, const JobState& job, StepIndex step,
+                        const StepType& build) {
+  const StepTypeSnapshot& recorded = known_snapshot(job, step);
+  if (!recorded.read_only || recorded.read_only == build.read_only) return;
+  SnapshotCompleted entry{step, recorded};
+  entry.snapshot.read_only.reset();
+  entries.emplace_back(std::move(entry));
+}
+
 }  // namespace
 
 Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budget) {
@@ -254,6 +264,7 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules) {
     auto& args = std::get<text::JsonText>(resolution);
     if (args != args_of(job, step)) entries.push_back(ArgumentsResolved{step, std::move(args)});
   }
+  if (state.phase == Phase::execute) withdraw_read_only(entries, job, step, *type);
   entries.push_back(CallStarted{.step = step,
                                 .phase = state.phase,
                                 .call = job.calls + 1,

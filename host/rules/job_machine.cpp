@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "host/definition/step_snapshot.hpp"
 #include "host/rules/rules.hpp"
 
 namespace stepd::engine {
@@ -73,7 +74,7 @@ struct Decide {
       if (std::holds_alternative<Parked>(job.steps[step].condition)) continue;
       StepMoved entry = moved(job, step, Parked{ParkReason::not_stored, error});
       if (call_under_way(job.steps[step])) {
-        if (entry.effect == Effect::none) entry.effect = Effect::possible;
+        if (entry.effect == Effect::none && !only_reads(job, step)) entry.effect = Effect::possible;
         entry.in_doubt = true;
         entry.resuming = false;
       }
@@ -202,6 +203,10 @@ const StepTypeSnapshot& known_snapshot(const JobState& job, StepIndex step) {
   static const StepTypeSnapshot nothing_known;
   const StepTypeSnapshot* known = snapshot(job, step);
   return known ? *known : nothing_known;
+}
+
+bool only_reads(const JobState& job, StepIndex step) {
+  return only_reads(job.definition->steps[step], known_snapshot(job, step), args_of(job, step));
 }
 
 const RetryPolicy& policy_of(const StepTypeSnapshot& type, Phase phase) {

@@ -16,6 +16,9 @@ inline constexpr std::string_view cancelled_without_reason = "an operator cancel
 
 [[nodiscard]] const StepTypeSnapshot& known_snapshot(const JobState& job, StepIndex step);
 
+/// A call of the step's execute phase takes no effect, however it ends (B7).
+[[nodiscard]] bool only_reads(const JobState& job, StepIndex step);
+
 /// Its way is forward still, and nothing that would turn it is noted: a cancel is taken and changes
 /// something.
 [[nodiscard]] bool may_turn_back(const JobState& job);

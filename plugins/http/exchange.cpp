@@ -22,6 +22,7 @@ namespace http {
 namespace {
 
 using Cause = ExchangeFailed::Cause;
+using Sent = ExchangeFailed::Sent;
 
 /// To the server, or to the proxy before it.
 [[nodiscard]] Poco::Net::StreamSocket connect(const Outgoing& outgoing,
@@ -123,7 +124,9 @@ class Conversation {
         proxy_{outgoing.socket.empty() ? proxy_for(outgoing.url, surroundings.proxies)
                                        : std::nullopt} {}
 
-  [[nodiscard]] Incoming hold() const {
+  [[nodiscard]] Sent sent() const { return sent_; }
+
+  [[nodiscard]] Incoming hold() {
     if (surroundings_.kept == nullptr) {
       auto connection = new_connection();
       return talk(connection, true).incoming;
@@ -154,7 +157,7 @@ class Conversation {
     return connection;
   }
   /// `connection` becomes the safe one that is made over it.
-  [[nodiscard]] Talk talk(Poco::Net::StreamSocket& connection, bool is_new) const {
+  [[nodiscard]] Talk talk(Poco::Net::StreamSocket& connection, bool is_new) {
     const int number = connection.impl()->sockfd();
     if (outgoing_.url.getScheme() != "https") {
       PlainBytes bytes{number, interruption_};
@@ -170,9 +173,10 @@ class Conversation {
     Poco::Net::SocketStream stream{connection};
     return talk_by(stream, nullptr);
   }
-  [[nodiscard]] Talk talk_by(std::iostream& stream, const Proxy* proxy) const {
+  [[nodiscard]] Talk talk_by(std::iostream& stream, const Proxy* proxy) {
     // A stream would turn what went wrong into a silent end.
     stream.exceptions(std::ios::badbit);
+    sent_ = Sent::possibly;
     send(stream, outgoing_, proxy, surroundings_.kept != nullptr);
     next_wait();
     Talk talk{receive(stream, bounds_.body_bytes_max)};
@@ -186,6 +190,7 @@ class Conversation {
   Interruption& interruption_;
   const Surroundings& surroundings_;
   const std::optional<Proxy> proxy_;
+  Sent sent_ = Sent::never;
 };
 
 }  // namespace
@@ -193,21 +198,24 @@ class Conversation {
 Incoming exchange(const Outgoing& outgoing, const Bounds& bounds,
                   const Surroundings& surroundings) {
   Interruption interruption{bounds.stop_fd, bounds.timeout};
+  std::optional<Conversation> conversation;
   // A socket shut down in the middle fails in many ways; they all mean the interruption.
   const auto failed = [&](Cause cause, const std::string& message) {
+    const Sent sent = conversation ? conversation->sent() : Sent::never;
     switch (interruption.cause()) {
       case Interruption::Cause::stopped:
-        return ExchangeFailed{Cause::stopped, "asked to stop"};
+        return ExchangeFailed{Cause::stopped, "asked to stop", sent};
       case Interruption::Cause::timed_out:
-        return ExchangeFailed{Cause::timed_out, "no whole answer within " +
-                                                    std::to_string(bounds.timeout.count()) + " ms"};
+        return ExchangeFailed{
+            Cause::timed_out,
+            "no whole answer within " + std::to_string(bounds.timeout.count()) + " ms", sent};
       case Interruption::Cause::none:
         break;
     }
-    return ExchangeFailed{cause, message};
+    return ExchangeFailed{cause, message, sent};
   };
   try {
-    return Conversation{outgoing, bounds, interruption, surroundings}.hold();
+    return conversation.emplace(outgoing, bounds, interruption, surroundings).hold();
   } catch (const ExchangeFailed& error) {
     throw failed(error.cause(), error.what());
   } catch (const Poco::Net::SSLException& error) {

@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <stdexcept>
 #include <string>
@@ -46,17 +47,21 @@ struct Incoming {
   bool body_cut = false;  // it was longer than body_bytes_max; of a cut head it is not read
 };
 
-/// No answer, or half of one. Whether the server acted on the request is not known.
+/// No answer, or half of one. Whether the server acted on a request that was sent is not known.
 class ExchangeFailed : public std::runtime_error {
  public:
   enum class Cause { unreachable, tls, timed_out, stopped, broken_answer };
+  enum class Sent : std::uint8_t { never, possibly };
 
-  ExchangeFailed(Cause cause, const std::string& message)
-      : std::runtime_error{message}, cause_{cause} {}
+  ExchangeFailed(Cause cause, const std::string& message, Sent sent = Sent::possibly)
+      : std::runtime_error{message}, cause_{cause}, sent_{sent} {}
   [[nodiscard]] Cause cause() const { return cause_; }
+  /// The exchange failed before the first byte of the request was written.
+  [[nodiscard]] bool was_never_sent() const { return sent_ == Sent::never; }
 
  private:
   Cause cause_;
+  Sent sent_;
 };
 
 /// Sends one request, once, and reads the answer whole (RFC 9112). Redirects are answers like any

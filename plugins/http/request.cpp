@@ -289,35 +289,41 @@ void sign(Outgoing& outgoing, const std::string& secret, const Client& client, I
     // A server that sends one elsewhere may have acted before: 303 says just that.
     throw stepd::Failed{code, message + redirection(incoming), details_of(incoming)};
   }
+  // A 429 rejects the request before it is processed. A proxy may send 503 after forwarding it.
+  const bool no_effect = status == 429;
   // Retry-After marks any error as temporary, as RFC 9110, 15.5.14 describes for 413.
   const auto header = headers.find("retry-after");
   if (header != headers.end()) {
     if (const auto delay = retry_after(header->second, now)) {
-      throw stepd::RetryAfter{*delay, code, message, details_of(incoming)};
+      throw stepd::RetryAfter{*delay, code, message, details_of(incoming), no_effect};
     }
   }
   if (is_permanent_error(status)) throw stepd::Refused{code, message, details_of(incoming)};
   if (leaves_effect_unknown(status))
     throw_response_lost(method, code, message, details_of(incoming));
-  throw stepd::Retry{code, message, details_of(incoming)};
+  throw stepd::Retry{code, message, details_of(incoming), no_effect};
 }
 
 [[noreturn]] void throw_failed(const ExchangeFailed& failed, const std::string& request,
                                Method method) {
   const auto message = request + ": " + failed.what();
+  const bool no_effect = failed.was_never_sent();
+  const char* code = "broken_answer";
   switch (failed.cause()) {
     case ExchangeFailed::Cause::stopped:
       throw stepd::Cancelled{};
     case ExchangeFailed::Cause::unreachable:
-      throw stepd::Retry{"unreachable", message};
+      throw stepd::Retry{"unreachable", message, {}, no_effect};
     case ExchangeFailed::Cause::tls:
-      throw stepd::Retry{"tls", message};
+      throw stepd::Retry{"tls", message, {}, no_effect};
     case ExchangeFailed::Cause::timed_out:
-      throw_response_lost(method, "timed_out", message);
+      code = "timed_out";
+      break;
     case ExchangeFailed::Cause::broken_answer:
       break;
   }
-  throw_response_lost(method, "broken_answer", message);
+  if (no_effect) throw stepd::Retry{code, message, {}, no_effect};
+  throw_response_lost(method, code, message);
 }
 
 }  // namespace
@@ -359,7 +365,8 @@ void describe(stepd::Plugin& plugin, const SharedClient& client) {
           "423, 425 and 429), 501 and 505 are refused unless they have Retry-After. Everything "
           "else is retried. The idempotency key is sent as Idempotency-Key.")
       .default_value(&RequestArguments::method, Method::GET)
-      .default_value(&RequestArguments::headers, {});
+      .default_value(&RequestArguments::headers, {})
+      .read_only_if("method", {"GET"});
 }
 
 }  // namespace http

@@ -19,7 +19,7 @@ static stepd_str str(const char* text) {
 
 static stepd_outcome answer_error(stepd_context* context, stepd_outcome outcome, const char* code,
                                   const char* message) {
-  stepd_error error = {sizeof error, 0, str(code), str(message), {NULL, 0}, -1};
+  stepd_error error = {sizeof error, 0, str(code), str(message), {NULL, 0}, -1, 0, 0};
   context->host->set_error(context, &error);
   return outcome;
 }

@@ -72,6 +72,12 @@ class Members {
     if (!value->is_string()) bad(name, "a text");
     return std::string{value->get_string()};
   }
+  [[nodiscard]] bool flag(std::string_view name) const {
+    const auto* value = members_.if_contains(name);
+    if (value == nullptr || value->is_null()) return false;
+    if (!value->is_bool()) bad(name, "true or false");
+    return value->get_bool();
+  }
   [[nodiscard]] json::object object(std::string_view name) const {
     const auto* value = members_.if_contains(name);
     if (value == nullptr || value->is_null()) return {};
@@ -127,13 +133,15 @@ class Members {
 
 Answer answer_in(const json::object& members, Outcome otherwise, const std::string& request) {
   const Members said{members, request};
-  return {.outcome = said.outcome().value_or(otherwise),
+  const Outcome outcome = said.outcome().value_or(otherwise);
+  return {.outcome = outcome,
           .output = said.any("output").value_or(nullptr),
           .code = said.text("code"),
           .message = said.text("message"),
           .details = said.object("details"),
           .after = said.span("after_ms"),
-          .checkpoint = said.any("checkpoint")};
+          .checkpoint = said.any("checkpoint"),
+          .no_effect = outcome == Outcome::retry && said.flag("no_effect")};
 }
 
 Answer answer_of(const http::Incoming& incoming, const std::string& request, http::Instant now) {

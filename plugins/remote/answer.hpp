@@ -22,6 +22,7 @@ struct Answer {
   boost::json::object details;                     // anything that helps
   std::optional<std::chrono::milliseconds> after;  // the next call comes no sooner
   std::optional<boost::json::value> checkpoint;    // handed back with the next call
+  bool no_effect = false;                          // of a retry: this call took no effect
 };
 
 /// What the members of an answer say; `otherwise` where they name no outcome. What they leave out

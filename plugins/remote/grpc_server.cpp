@@ -50,6 +50,8 @@ constexpr const char* method = "stepd.remote.v1.Steps/Call";
     const std::string_view word = key;
     if (word == "afterMs") {
       members["after_ms"] = value;
+    } else if (word == "noEffect") {
+      members["no_effect"] = value;
     } else if (word.ends_with("Json")) {
       try {
         members[word.substr(0, word.size() - 4)] =

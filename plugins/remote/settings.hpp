@@ -2,6 +2,7 @@
 
 #include <boost/describe.hpp>
 #include <boost/json/object.hpp>
+#include <boost/json/value.hpp>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -33,10 +34,11 @@ struct StepSettings {
   std::optional<boost::json::object> args_schema;    // absent: any object
   std::optional<boost::json::object> output_schema;  // absent: anything
   RetrySettings retry;
+  std::optional<boost::json::value> read_only;  // a boolean, or {"method": ["GET"]}
 };
 BOOST_DESCRIBE_STRUCT(StepSettings, (),
                       (url, token, compensate, probe, not_repeatable, timeout, title, description,
-                       args_schema, output_schema, retry))
+                       args_schema, output_schema, retry, read_only))
 
 /// A server that describes its own step types.
 struct ServerSettings {

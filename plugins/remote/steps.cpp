@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "plugins/remote/answer.hpp"
 #include "plugins/remote/question.hpp"
@@ -23,13 +24,13 @@ constexpr std::chrono::seconds asked_again_after{1};
 
 /// Goes on with the answers that execute and compensate have in common: returns a success.
 [[nodiscard]] value taken(Context& context, Answer answer) {
-  auto& [outcome, output, code, message, details, after, checkpoint] = answer;
+  auto& [outcome, output, code, message, details, after, checkpoint, no_effect] = answer;
   switch (outcome) {
     case Outcome::succeeded:
       return output;
     case Outcome::retry:
-      if (after) throw stepd::RetryAfter{*after, code, message, details};
-      throw stepd::Retry{code, message, details};
+      if (after) throw stepd::RetryAfter{*after, code, message, details, no_effect};
+      throw stepd::Retry{code, message, details, no_effect};
     case Outcome::refused:
       throw stepd::Refused{code, message, details};
     case Outcome::failed:
@@ -126,6 +127,30 @@ class Describe : public stepd::Step<DescribeArguments, value> {
           .jitter = settings.jitter.value_or(-1.0)};
 }
 
+[[noreturn]] void refuse_read_only() {
+  throw stepd::Refused{"bad_configuration",
+                       "/read_only: must be true, false or one argument with a list of strings, "
+                       "such as {method = [\"GET\"]}"};
+}
+
+template <bool is_saga_step>
+void declare_read_only(stepd::StepDefinition<is_saga_step> definition, const value& setting) {
+  if (setting.is_bool()) {
+    if (setting.get_bool()) definition.read_only();
+    return;
+  }
+  const auto* object = setting.if_object();
+  if (object == nullptr || object->size() != 1) refuse_read_only();
+  const auto& argument = *object->begin();
+  if (argument.key().empty() || !argument.value().is_array()) refuse_read_only();
+  std::vector<std::string> values;
+  for (const value& each : argument.value().get_array()) {
+    if (!each.is_string()) refuse_read_only();
+    values.emplace_back(std::string_view{each.get_string()});
+  }
+  definition.read_only_if(argument.key(), std::move(values));
+}
+
 template <bool is_saga_step>
 void complete(stepd::StepDefinition<is_saga_step> definition, const StepSettings& settings) {
   definition.title(settings.title)
@@ -135,6 +160,7 @@ void complete(stepd::StepDefinition<is_saga_step> definition, const StepSettings
       .retry(policy_of(settings.retry))
       .timeout(settings.timeout);
   if (settings.not_repeatable) definition.not_repeatable();
+  if (settings.read_only) declare_read_only(definition, *settings.read_only);
   if constexpr (is_saga_step) definition.compensate_timeout(settings.timeout);
 }
 

@@ -68,17 +68,19 @@ void send(stepd::Context& context, const Message& message) {
 
 }  // namespace wait
 
-STEPD_PLUGIN("wait", "1.0.2", plugin) {
+STEPD_PLUGIN("wait", "1.1.0", plugin) {
   using namespace wait;
   plugin.step<wait::sleep>("wait.sleep")
       .title("Wait for a while")
-      .description("Holds no thread; survives restarts.");
+      .description("Holds no thread; survives restarts.")
+      .read_only();
   plugin.step<wait::event>("wait.event")
       .title("Wait for an event")
       .description(
           "Goes on with the event of this key, also one that came before. Without one when "
           "the time is up it refuses, or goes on if asked to.")
-      .default_value(&Awaited::on_timeout, Without::refuse);
+      .default_value(&Awaited::on_timeout, Without::refuse)
+      .read_only();
   plugin.step<wait::send>("wait.send")
       .title("Send an event")
       .description("To the step that has waited longest for the key; kept until there is one.")

@@ -75,7 +75,7 @@ TEST_CASE("whoever keeps a context is fenced when the call is over and the conte
   }
 
   const stepd_host_calls& host = *context->host;
-  const stepd_error error{sizeof(stepd_error), 0, lend("late"), lend("late"), {}, -1};
+  const stepd_error error{sizeof(stepd_error), 0, lend("late"), lend("late"), {}, -1, 0, 0};
   stepd_str bytes{};
   CHECK(host.set_output(context, lend("1")) == STEPD_FENCED);
   CHECK(host.set_error(context, &error) == STEPD_FENCED);

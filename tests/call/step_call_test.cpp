@@ -20,7 +20,7 @@ using std::chrono::milliseconds;
 namespace {
 
 stepd_error error_saying(std::string_view code, std::string_view message) {
-  return {sizeof(stepd_error), 0, lend(code), lend(message), {}, -1};
+  return {sizeof(stepd_error), 0, lend(code), lend(message), {}, -1, 0, 0};
 }
 
 bool is_readable(int descriptor) {
@@ -200,6 +200,27 @@ TEST_CASE("an error is copied and its words are made fit to be stored") {
   CHECK(outcome.error.message == "caf\xEF\xBF\xBD closed");
   CHECK(outcome.error.details.view() == "{\"until\":9}");
   CHECK(outcome.retry_after == engine::Duration(milliseconds(2500)));
+}
+
+TEST_CASE("B7: no_effect counts for a retry whose last error has it") {
+  const auto no_effect = [](stepd_outcome answer, std::uint32_t size, const stepd_error* next) {
+    const auto outcome = Rehearsal{}.run([&](stepd_context* context) {
+      stepd_error error = error_saying("busy", "later");
+      error.struct_size = size;
+      error.no_effect = 1;
+      CHECK(context->host->set_error(context, &error) == STEPD_OK);
+      if (next != nullptr) static_cast<void>(context->host->set_error(context, next));
+      return answer;
+    });
+    return outcome.no_effect;
+  };
+  stepd_error malformed = error_saying("torn", "half of it is written");
+  malformed.details_json = lend("[]");
+
+  CHECK(no_effect(STEPD_RETRY, sizeof(stepd_error), nullptr));
+  CHECK_FALSE(no_effect(STEPD_FAILED, sizeof(stepd_error), nullptr));
+  CHECK_FALSE(no_effect(STEPD_RETRY, offsetof(stepd_error, no_effect), nullptr));
+  CHECK_FALSE(no_effect(STEPD_RETRY, sizeof(stepd_error), &malformed));
 }
 
 TEST_CASE("an error that is malformed changes nothing") {

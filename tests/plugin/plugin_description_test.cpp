@@ -98,6 +98,28 @@ TEST_CASE("a struct that ends earlier lacks the fields behind its end") {
   CHECK_FALSE(description.steps[0].type.not_repeatable);
 }
 
+TEST_CASE("B7: read-only is taken from a description that reaches that far") {
+  Described described;
+  const stepd_str value = lend("GET");
+  const auto read_only = [&described] {
+    return std::get<PluginDescription>(describe(&described.plugin)).steps[0].type.read_only;
+  };
+  CHECK_FALSE(read_only());
+
+  described.step.read_only = 1;
+  CHECK(read_only() == engine::ReadOnly{});
+
+  described.step.read_only_argument = lend("method");
+  CHECK_THAT(described.fault(), Catch::Contains("list between 1 and 16"));
+
+  described.step.read_only_value_count = 1;
+  described.step.read_only_values = &value;
+  CHECK(read_only() == engine::ReadOnly{"method", {"GET"}});
+
+  described.step.struct_size = offsetof(stepd_step, read_only);
+  CHECK_FALSE(read_only());
+}
+
 TEST_CASE("whatever is wrong with a description is named") {
   struct Row {
     const char* fact;
@@ -128,6 +150,8 @@ TEST_CASE("whatever is wrong with a description is named") {
          d.step.type = {nullptr, 5};
        }},
       {"title is not UTF-8", [](auto& d) { d.step.title = lend("\xFF"); }},
+      {"an argument without a name", [](auto& d) { d.step.read_only_value_count = 1; }},
+      {"set read_only, too", [](auto& d) { d.step.read_only_argument = lend("method"); }},
       {"version 0", [](auto& d) { d.step.version = 0; }},
       {"accepts steps from version 0", [](auto& d) { d.step.accepts_from = 0; }},
       {"accepts steps from version 3", [](auto& d) { d.step.accepts_from = 3; }},

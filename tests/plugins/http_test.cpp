@@ -187,6 +187,21 @@ TEST_CASE("the status decides whether a request is refused or tried again") {
   if (has_body) CHECK_THAT(ending.details, Catch::Contains(R"("body":"why")"));
 }
 
+TEST_CASE("B7: of the statuses that are retried only 429 declares no effect") {
+  const int status = GENERATE(408, 429, 500, 503);
+  const bool has_delay = GENERATE(false, true);
+  Server server{[&](const Seen&, HTTPServerResponse& response) {
+    response.setStatusAndReason(static_cast<HTTPServerResponse::HTTPStatus>(status));
+    if (has_delay) response.set("Retry-After", "1");
+  }};
+  RequestStep step;
+
+  const auto ending = step.execute(value{{"method", "POST"}, {"url", server.url("/")}});
+
+  CHECK(ending.outcome == Outcome::retry);
+  CHECK(ending.no_effect == (status == 429));
+}
+
 TEST_CASE("a redirect fails for good and names the new address") {
   Server server{[](const Seen&, HTTPServerResponse& response) {
     response.setStatusAndReason(HTTPServerResponse::HTTP_PERMANENT_REDIRECT);

@@ -198,6 +198,7 @@ TEST_CASE("what is no answer leaves the effect unknown and says why") {
                    {R"({"outcome": "done"})", "it must be one of succeeded, retry, refused"},
                    {R"({"outcome": "no_effect"})", "which only a probe is answered"},
                    {R"({"outcome": "retry", "after_ms": -1})", "a whole number of milliseconds"},
+                   {R"({"outcome": "retry", "no_effect": 1})", "it must be true or false"},
                    {R"({"outcome": "failed", "code": 7})", "\"code\": it must be a text"}}));
   Server server{always(200, row.body)};
   Configured step{{{"url", server.url("/")}}};

@@ -216,6 +216,17 @@ TEST_CASE("A9: a step in doubt that is not repeatable and has no probe is not ru
   CHECK(bank->asked == 1);
 }
 
+TEST_CASE("B7: a read-only step runs again although it is not repeatable") {
+  const auto bank = std::make_shared<Bank>();
+  stepd::Plugin plugin("test", "1");
+  plugin.saga<CountingTransfer>("test.once", bank).not_repeatable().read_only();
+  Rehearsal rehearsal(plugin, "test.once");
+
+  const auto ending = rehearsal.run(some_transfer, {{3, When::after}});
+
+  CHECK(ending.outcome == Outcome::succeeded);
+}
+
 TEST_CASE("A9: a step that failed after it may have acted is probed before it runs again") {
   const auto bank = std::make_shared<Bank>();
   auto rehearsal = Rehearsal::of<ProbedTransfer>(bank);

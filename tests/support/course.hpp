@@ -35,6 +35,7 @@ struct StepSketch {
   std::optional<std::vector<StepIndex>> after{};  // absent: the step before it
   std::vector<Hears> hears{};
   bool message_saga = false;
+  std::optional<ReadOnly> read_only{};
 };
 
 inline StepSketch plain(std::string id) { return {.id = std::move(id)}; }
@@ -51,7 +52,8 @@ inline StepTypeSnapshot snapshot_of_sketch(const StepSketch& sketch) {
           .offers_probe = sketch.probe,
           .not_repeatable = sketch.not_repeatable,
           .retry = steady_policy(sketch.attempts_max),
-          .compensate_retry = steady_policy(sketch.compensate_attempts_max)};
+          .compensate_retry = steady_policy(sketch.compensate_attempts_max),
+          .read_only = sketch.read_only};
 }
 
 inline std::shared_ptr<const JobDefinition> job_of(const std::vector<StepSketch>& sketches) {
@@ -85,7 +87,8 @@ inline Catalogue catalogue_of(const std::vector<StepSketch>& sketches) {
                   .plugin = "test 1",
                   .module = {1},
                   .message_saga = sketch.message_saga,
-                  .hears = sketch.hears};
+                  .hears = sketch.hears,
+                  .read_only = sketch.read_only};
     type.retry.attempts_max = sketch.attempts_max;
     catalogue.types.emplace(type.name, std::move(type));
   }

@@ -33,6 +33,7 @@ struct Retry {
   std::string code;               // for programs
   std::string message;            // for people
   boost::json::object details{};  // anything that helps
+  bool no_effect = false;         // this call certainly took no effect
 };
 
 /// Did not work, and there is no point in trying again before `delay` has passed.
@@ -41,6 +42,7 @@ struct RetryAfter {
   std::string code;                   // for programs
   std::string message;                // for people
   boost::json::object details{};      // anything that helps
+  bool no_effect = false;             // this call certainly took no effect
 };
 
 /// May or may not have taken effect: nobody can tell from here. A probe may find out.

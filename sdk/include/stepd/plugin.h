@@ -37,7 +37,7 @@ extern "C" {
 #endif
 
 #define STEPD_ABI_MAJOR 1u
-#define STEPD_ABI_MINOR 2u /* raised by the first thing that is appended to a frozen version */
+#define STEPD_ABI_MINOR 3u /* raised by the first thing that is appended to a frozen version */
 
 #define STEPD_EXPORT __attribute__((visibility("default"), used))
 
@@ -132,6 +132,12 @@ typedef struct stepd_error {
   stepd_str message;      /* for a person: the thing, the fact, the remedy */
   stepd_str details_json; /* an object, or absent */
   int64_t retry_after_ms; /* the next attempt comes no sooner than this; -1: as the policy says */
+  /* end of 1.2 */
+
+  /* 1, with STEPD_RETRY from execute: this call took no effect. What an earlier call may have done
+   * stays possible. A host before 1.3 ignores it. */
+  uint32_t no_effect;
+  uint32_t reserved_2; /* 0 */
 } stepd_error;
 
 /* What a call wants published; built by the plugin, copied by the host. What is absent or empty is
@@ -330,6 +336,15 @@ typedef struct stepd_step {
   uint32_t is_message_saga;        /* 1: it is one, of STEPD_KIND_PLAIN */
   uint32_t hears_count;            /* of `hears` */
   const stepd_hears* const* hears; /* each type once */
+  /* end of 1.2 */
+
+  /* A call of execute that only reads takes no effect, however it ends. With read_only_argument,
+   * that holds only if the argument of this name is one of the strings in read_only_values, after
+   * the defaults of args_schema are filled in. A host before 1.3 ignores all of this. */
+  uint32_t read_only;                /* 1: execute only reads */
+  uint32_t read_only_value_count;    /* of `read_only_values`; 0 without an argument */
+  stepd_str read_only_argument;      /* "method"; absent: it always only reads */
+  const stepd_str* read_only_values; /* "GET", without quotes */
 } stepd_step;
 
 /* The host as a whole, for init; it and what it hands out live as long as the process. Its

@@ -204,6 +204,12 @@ class Plugin {
     }
     record.abi.hears_count = static_cast<std::uint32_t>(record.hears.size());
     record.abi.hears = record.hears.data();
+    for (const std::string& value : record.read_only_values) {
+      record.read_only_views.push_back(borrowed(value));
+    }
+    record.abi.read_only_argument = borrowed(record.read_only_argument);
+    record.abi.read_only_value_count = static_cast<std::uint32_t>(record.read_only_views.size());
+    record.abi.read_only_values = record.read_only_views.data();
     return record.abi;
   }
 

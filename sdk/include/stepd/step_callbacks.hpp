@@ -31,26 +31,30 @@ struct ErrorReport {
   std::string_view message;
   const boost::json::object* details = nullptr;
   std::int64_t retry_after_ms = -1;
+  bool no_effect = false;
 };
 
 inline void report(stepd_context& call, const ErrorReport& error) noexcept {
+  const auto set_error = [&](stepd_str details) {
+    const stepd_error copy{.struct_size = sizeof(stepd_error),
+                           .reserved = 0,
+                           .code = borrowed(error.code),
+                           .message = borrowed(error.message),
+                           .details_json = details,
+                           .retry_after_ms = error.retry_after_ms,
+                           .no_effect = error.no_effect ? 1U : 0U,
+                           .reserved_2 = 0};
+    static_cast<void>(call.host->set_error(&call, &copy));
+  };
   try {
     const auto details = error.details == nullptr || error.details->empty()
                              ? std::string()
                              : text_of_value(*error.details);
-    const stepd_error copy{sizeof(stepd_error),
-                           0,
-                           borrowed(error.code),
-                           borrowed(error.message),
-                           details.empty() ? stepd_str{nullptr, 0} : borrowed(details),
-                           error.retry_after_ms};
-    static_cast<void>(call.host->set_error(&call, &copy));
+    set_error(details.empty() ? stepd_str{nullptr, 0} : borrowed(details));
   } catch (const CallOver&) {
     // Only a rehearsal's host throws; it has stopped listening.
   } catch (const std::exception&) {
-    const stepd_error copy{sizeof(stepd_error),     0,  borrowed(error.code),
-                           borrowed(error.message), {}, error.retry_after_ms};
-    static_cast<void>(call.host->set_error(&call, &copy));
+    set_error({nullptr, 0});
   }
 }
 
@@ -87,10 +91,10 @@ inline void report_exception(stepd_context& call, std::string_view what) noexcep
     report(call, {error.code, error.message, &error.details});
     return in_phase(phase, STEPD_FAILED);
   } catch (const Retry& error) {
-    report(call, {error.code, error.message, &error.details});
+    report(call, {error.code, error.message, &error.details, -1, error.no_effect});
     return STEPD_RETRY;
   } catch (const RetryAfter& error) {
-    report(call, {error.code, error.message, &error.details, error.delay.count()});
+    report(call, {error.code, error.message, &error.details, error.delay.count(), error.no_effect});
     return STEPD_RETRY;
   } catch (const EffectUnknown& error) {
     report(call, {error.code, error.message, &error.details});

@@ -51,6 +51,9 @@ struct StepRecord {
   std::string output_schema;
   std::string given_arguments_schema;  // in place of the one of their type; empty: that one
   std::string given_output_schema;     // likewise
+  std::string read_only_argument;
+  std::vector<std::string> read_only_values;
+  std::vector<stepd_str> read_only_views;  // into `read_only_values`
   stepd_retry_policy retry{};
   stepd_retry_policy compensate_retry{};
   stepd_step abi{};
@@ -191,6 +194,15 @@ class StepDefinition {
   /// A step in doubt is not simply run again: without an answer from a probe it parks.
   StepDefinition& not_repeatable() {
     record_->abi.not_repeatable = 1;
+    return *this;
+  }
+  /// Execute only reads. A call that fails, times out or is lost leaves no effect in doubt.
+  StepDefinition& read_only() { return read_only_if({}, {}); }
+  /// The same, but only if this argument is one of these strings: `("method", {"GET"})`.
+  StepDefinition& read_only_if(std::string_view argument, std::vector<std::string> values) {
+    record_->abi.read_only = 1;
+    record_->read_only_argument = argument;
+    record_->read_only_values = std::move(values);
     return *this;
   }
 

@@ -23,7 +23,7 @@ const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
 const LOOPBACK = /^(localhost|::1|127(\.\d+){3})$/;
 const FUNCTIONS = ["execute", "compensate", "probe"];
 const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
-  "notRepeatable"];
+  "notRepeatable", "readOnly"];
 const RETRY_SETTINGS = ["attemptsMax", "initialMs", "maxMs", "multiplier", "jitter"];
 
 class Outcome extends Error {
@@ -44,12 +44,13 @@ class Retry extends Outcome {
   /**
    * @param {string} code
    * @param {string} [message]
-   * @param {OutcomeOptions & { afterMs?: number }} [options]
+   * @param {OutcomeOptions & { afterMs?: number, noEffect?: boolean }} [options]
    */
   constructor(code, message, options = {}) {
     super(code, message, options);
-    checkOptions("Retry", options, ["afterMs", "details"]);
+    checkOptions("Retry", options, ["afterMs", "details", "noEffect"]);
     this.afterMs = options.afterMs;
+    this.noEffect = options.noEffect;
   }
 }
 
@@ -86,7 +87,8 @@ function thrown(error) {
     return { outcome: "suspended", after_ms: wholeMs(error.afterMs), checkpoint: error.checkpoint };
   }
   if (error instanceof Retry) {
-    return { outcome: "retry", after_ms: wholeMs(error.afterMs), ...answer };
+    const { afterMs, noEffect } = error;
+    return { outcome: "retry", after_ms: wholeMs(afterMs), no_effect: noEffect, ...answer };
   }
   if (error instanceof Refused) return { outcome: "refused", ...answer };
   if (error instanceof Failed) return { outcome: "failed", ...answer };
@@ -128,6 +130,7 @@ function described(step) {
     compensate: step.compensate !== undefined,
     probe: step.probe !== undefined,
     not_repeatable: step.notRepeatable,
+    read_only: step.readOnly,
     timeout_ms: step.timeoutMs,
     args_schema: step.argsSchema,
     output_schema: step.outputSchema,

@@ -49,6 +49,11 @@ export interface StepDefinition<Args, Output> {
   };
   /** Without a probe, the step is parked, not called again, when its effect is unknown. */
   notRepeatable?: boolean;
+  /**
+   * The step only reads, so it leaves no effect when it fails. `{ method: ["GET"] }` limits that to
+   * these values of one argument.
+   */
+  readOnly?: boolean | Record<string, readonly string[]>;
 }
 
 export interface ListenOptions {
@@ -97,8 +102,14 @@ export class Outcome extends Error {
 
 /** A temporary failure. The next attempt follows the retry policy, at least `afterMs` later. */
 export class Retry extends Outcome {
-  constructor(code: string, message?: string, options?: OutcomeOptions & { afterMs?: number });
+  /** `noEffect` declares that this call certainly took no effect. */
+  constructor(
+    code: string,
+    message?: string,
+    options?: OutcomeOptions & { afterMs?: number; noEffect?: boolean },
+  );
   readonly afterMs: number | undefined;
+  readonly noEffect: boolean | undefined;
 }
 
 /** A permanent failure of a call that had no effect. */

@@ -86,7 +86,7 @@ json::object ask_host(stepd::Context& context) {
   stepd_context* const call = &context.abi();
   const stepd_host_calls& host = *call->host;
   const auto text = [](std::string_view view) { return stepd::borrowed(view); };
-  const stepd_error error{sizeof error, 0, text("code"), text("message"), text("{}"), -1};
+  const stepd_error error{sizeof error, 0, text("code"), text("message"), text("{}"), -1, 0, 0};
   const stepd_message message{sizeof message,    0,
                               text("name"),      text("features.told"),
                               text("told-1"),    text("told"),
@@ -151,12 +151,14 @@ void describe_steps(stepd::Plugin& plugin) {
       .arguments_schema({{"type", "object"}, {"maxProperties", 3}})
       .output_schema({{"type", "object"}, {"minProperties", 1}})
       .timeout(1h)
-      .not_repeatable();
+      .not_repeatable()
+      .read_only();
   plugin.step<echo>("features.link")
       .title("Link")
       .description("Returns its arguments.")
       .format(&Link::url, "http-url")
       .default_value(&Link::count, 3)
+      .read_only_if("url", {"http://example.org/", "http://example.com/"})
       .version(build(), 1)
       .migrate([](std::uint32_t from, json::object arguments) {
         arguments["count"] = 100 + from;

@@ -182,6 +182,11 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, "undo retry", policy_text(type, "compensate_retry"));
   if (true_at(type, "probe")) add_line(table, "probe", "yes: it can tell if it took effect");
   if (true_at(type, "not_repeatable")) add_line(table, "repeatable", "no", Tone::warn);
+  if (true_at(type, "read_only")) add_line(table, "read-only", "yes");
+  for (const auto& argument : object_at(type, "read_only")) {
+    add_line(table, "read-only",
+             "if " + std::string(argument.key()) + " is in " + one_line(argument.value()));
+  }
   session.output.print(table.text(session.output.out()));
   print_schema(session, type, "args_schema", "ARGS");
   print_schema(session, type, "output_schema", "OUTPUT");

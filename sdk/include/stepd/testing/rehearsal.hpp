@@ -19,6 +19,7 @@
 #include <stepd/plugin.hpp>
 #include <stepd/testing/crash_point.hpp>
 #include <stepd/testing/ending.hpp>
+#include <stepd/testing/read_only.hpp>
 #include <stepd/testing/record.hpp>
 #include <stepd/testing/rehearsed_call.hpp>
 #include <stepd/testing/rehearsed_host.hpp>
@@ -278,6 +279,7 @@ class Rehearsal {
                       arguments);
     auto ending = one.run(callback);
     note(phase, ending);
+    if (phase == Phase::execute && only_reads(*step_, arguments)) record.effect_possible = false;
     return ending;
   }
 
@@ -295,7 +297,7 @@ class Rehearsal {
     record.resuming = ending.outcome == Outcome::suspended;
     if (ending.outcome == Outcome::succeeded) {
       record.effect_possible = false;
-    } else if (ending.outcome != Outcome::refused) {
+    } else if (ending.outcome != Outcome::refused && !ending.no_effect) {
       record.effect_possible = true;
     }
   }
@@ -333,12 +335,13 @@ class Rehearsal {
 
   Ending run_phase(Phase phase, const std::string& arguments, std::optional<CrashPoint> crash) {
     for (int calls = 0; calls < calls_max; ++calls) {
-      if (is_in_doubt(phase) && step_->probe != nullptr) {
+      const bool may_write = !only_reads(*step_, arguments);
+      if (may_write && is_in_doubt(phase) && step_->probe != nullptr) {
         const auto known = call(Phase::probe, arguments, crash);
         if (const auto answer = after_probe(phase, known)) return *answer;
         if (is_in_doubt(phase)) continue;
       }
-      if (must_not_run_again(phase)) {
+      if (may_write && must_not_run_again(phase)) {
         return Ending{.outcome = Outcome::effect_unknown,
                       .code = "parked_in_doubt",
                       .message = "it is not repeatable and offers no probe"};

@@ -66,6 +66,7 @@ class RehearsedCall final : public stepd_context {
     if (over_) return Ending{.outcome = Outcome::killed};
     ending_.outcome = outcome_of(answer);
     if (ending_.outcome != Outcome::succeeded) ending_.output.reset();
+    if (ending_.outcome != Outcome::retry) ending_.no_effect = false;
     if (ending_.outcome != Outcome::suspended) {
       ending_.suspended_until.reset();
       ending_.waits_for.clear();
@@ -221,6 +222,7 @@ class RehearsedCall final : public stepd_context {
     ending_.code = text_of(error.code);
     ending_.message = text_of(error.message);
     ending_.details = text_of(error.details_json);
+    ending_.no_effect = STEPD_HAS(&error, no_effect) && error.no_effect == 1;
     ending_.retry_after.reset();
     if (error.retry_after_ms >= 0) {
       ending_.retry_after = std::chrono::milliseconds(error.retry_after_ms);

@@ -24,7 +24,7 @@ import signal
 import sys
 import threading
 import typing
-from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping, Sequence
 from dataclasses import dataclass, fields
 from http import HTTPStatus
 from typing import Any, Generic, ParamSpec, TypeVar
@@ -90,11 +90,16 @@ class Outcome(Exception):
 
 
 class Retry(Outcome):
-    """A temporary failure. The next attempt follows the retry policy, at least `after` seconds."""
+    """A temporary failure. The next attempt follows the retry policy, at least `after` seconds.
+
+    `no_effect` declares that this call certainly took no effect.
+    """
 
     def __init__(self, code: str, message: str = "", *, after: float | None = None,
-                 details: Mapping[str, Any] | None = None) -> None:
+                 details: Mapping[str, Any] | None = None, no_effect: bool = False) -> None:
         super().__init__(code, message, details=details)
+        if no_effect:
+            self._answer["no_effect"] = True
         if after is not None:
             self._answer["after_ms"] = max(0, round(after * 1000))
 
@@ -310,6 +315,7 @@ class Steps:
 
     def step(self, step_type: str, *, title: str | None = None, timeout: float | None = None,
              retry: Mapping[str, float] | None = None, not_repeatable: bool = False,
+             read_only: bool | Mapping[str, Sequence[str]] = False,
              args_schema: Mapping[str, Any] | None = None,
              output_schema: Mapping[str, Any] | None = None,
              ) -> Callable[[Callable[_P, _R]], Step[_P, _R]]:
@@ -318,7 +324,8 @@ class Steps:
         Its parameters are the step's arguments, and its result is the output. The schemas follow
         from the annotations unless they are given. `timeout` is in seconds (default 30). `retry`
         may have attempts_max, initial_ms, max_ms, multiplier and jitter. A `not_repeatable` step
-        without a probe is parked, not called again, when its effect is unknown.
+        without a probe is parked, not called again, when its effect is unknown. A `read_only` step
+        leaves no effect when it fails; {"method": ["GET"]} limits that to values of one argument.
         """
         if not isinstance(step_type, str) or not re.fullmatch(
                 r"[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+", step_type):
@@ -328,6 +335,7 @@ class Steps:
             raise ValueError(f"{step_type}: retry has no field {min(unknown)}; use "
                              + ", ".join(_RETRY_FIELDS))
         settings = {"title": title, "retry": retry, "not_repeatable": not_repeatable,
+                    "read_only": None if read_only is False else read_only,
                     "timeout_ms": None if timeout is None else round(timeout * 1000),
                     "args_schema": args_schema, "output_schema": output_schema}
 
