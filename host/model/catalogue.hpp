@@ -75,7 +75,6 @@ struct Catalogue {
   std::vector<Database> databases{};                          // of applications, that jobs may name
   std::map<std::string, SecretGrant, std::less<>> secrets{};  // likewise
   bool has_other_hosts = false;                               // see with_other_hosts
-  bool predates_read_only = false;  // it is from a host that cannot read jobs with a ReadOnly
 
   [[nodiscard]] const StepType* find(std::string_view name) const {
     const auto found = types.find(name);

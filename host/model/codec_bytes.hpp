@@ -207,7 +207,6 @@ class Reader {
 
   std::uint64_t version(std::uint64_t newest);  // the first thing to read
   void end();                                   // the last
-  [[nodiscard]] bool is_at_end() const { return left() == 0; }
   [[noreturn]] void refuse(std::string_view why) const;
 
  private:

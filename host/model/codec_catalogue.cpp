@@ -4,9 +4,8 @@
 #include "host/model/shared_catalogue.hpp"
 #include "host/text/json_check.hpp"
 
-/// A catalogue is a format number, a list of builds and the newest format of jobs that its host
-/// reads. Each build, and each of its subscriptions, is a length-prefixed record to which later
-/// versions may append fields without a new format.
+/// A catalogue is a format number and a list of builds. Each build, and each of its subscriptions,
+/// is a length-prefixed record to which later versions may append fields without a new format.
 namespace stepd::engine {
 namespace {
 
@@ -68,7 +67,7 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   EncodedParts parts;
   reader.flags(is_loaded, build.withdrawn);
   build_fields(reader, build.type, parts);
-  if (!reader.is_at_end()) reader(build.type.read_only);  // an older host does not write it
+  reader(build.type.read_only);
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));
   build.type.output_schema = checked_schema(reader, std::move(parts.output_schema));
   for (const std::string& each : parts.hears) {
@@ -100,7 +99,7 @@ std::string encode_catalogue(const Catalogue& catalogue) {
   }
   codec::Writer writer;
   writer.version(catalogue_format);
-  writer(builds, codec::definition_version);
+  writer(builds);
   return writer.take();
 }
 
@@ -109,7 +108,7 @@ Catalogue decode_catalogue(std::string_view bytes) {
   reader.version(catalogue_format);
   std::vector<std::string> builds;
   reader(builds);
-  Catalogue catalogue{.predates_read_only = reader.is_at_end()};
+  Catalogue catalogue;
   for (const std::string& build : builds) {
     try {
       decode_build(build, catalogue);

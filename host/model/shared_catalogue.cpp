@@ -48,13 +48,6 @@ void add_foreign_build(Catalogue& merged, EarlierBuild build) {
   earlier.push_back(std::move(build));
 }
 
-void remove_read_only(Catalogue& catalogue) {
-  for (auto& [name, type] : catalogue.types) type.read_only.reset();
-  for (auto& [name, builds] : catalogue.earlier) {
-    for (EarlierBuild& build : builds) build.type.read_only.reset();
-  }
-}
-
 }  // namespace
 
 Catalogue with_other_hosts(const Catalogue& own, std::span<const Catalogue> others) {
@@ -71,8 +64,6 @@ Catalogue with_other_hosts(const Catalogue& own, std::span<const Catalogue> othe
   Catalogue merged = own;
   merged.has_other_hosts = !others.empty();
   for (EarlierBuild& build : foreign) add_foreign_build(merged, std::move(build));
-  // During a rolling upgrade, an older host must be able to read the jobs that this one accepts.
-  if (std::ranges::any_of(others, &Catalogue::predates_read_only)) remove_read_only(merged);
   return merged;
 }
 

@@ -59,28 +59,11 @@ TEST_CASE("N10: the catalogue of a newer stepd is read as far as it is understoo
   reader(builds);
   for (std::string& build : builds) build += "a new field";
   builds.emplace_back("\x7f an unknown kind of build");
-  newer(builds, codec::definition_version + 1, std::string("a new list"));
+  newer(builds, std::string("a new list"));
 
   CHECK(decode_catalogue(newer.take()) == with_every_field());
   CHECK_THROWS_AS(decode_catalogue("\x02"), UnreadableRecord);
-  CHECK_THROWS_AS(decode_catalogue(bytes.substr(0, bytes.size() - 2)), UnreadableRecord);
-}
-
-TEST_CASE("B7 N10: no type is read-only while a host could not read such jobs") {
-  const std::string bytes = encode_catalogue(host_with(5));
-  codec::Reader reader("catalogue", bytes);
-  std::vector<std::string> builds;
-  codec::Writer older;
-  older.version(reader.version(1));
-  reader(builds);
-  builds.at(0).pop_back();  // its read_only
-  older(builds);
-  const std::vector old_host{decode_catalogue(older.take())};
-  const std::vector new_host{decode_catalogue(bytes)};
-
-  CHECK(old_host[0].types == host_with(5).types);
-  CHECK_FALSE(with_other_hosts(with_every_field(), old_host).find("a.b")->read_only);
-  CHECK(with_other_hosts(with_every_field(), new_host).find("a.b")->read_only);
+  CHECK_THROWS_AS(decode_catalogue(bytes.substr(0, bytes.size() - 1)), UnreadableRecord);
 }
 
 TEST_CASE("N8: all hosts agree on the one with the highest version") {
