@@ -13,6 +13,7 @@
 #include "host/http/text.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/dtm_verbs.hpp"
+#include "host/rules/job_state.hpp"
 
 namespace stepd::http {
 namespace {
@@ -42,8 +43,9 @@ Verb verb_of(const Scope& scope, const JsonBody& body) {
 
 struct Matches {
   std::vector<JobId> jobs;
-  std::set<JobId> two_phase;  // DTM's TCC and XA transactions among them
-  std::size_t bodies = 0;     // this and the next count jobs that match but are left out (R2)
+  std::set<JobId> two_phase;     // DTM's TCC and XA transactions among them
+  std::vector<JobId> body_jobs;  // the bodies among them
+  std::size_t bodies = 0;        // this and the next count jobs that match but are left out (R2)
   std::size_t already_rerun = 0;
 };
 
@@ -65,6 +67,7 @@ Matches matching(const Scope& scope, const JobQuery& query, Verb::Kind kind) {
         continue;
       }
       matches.jobs.push_back(job.line.id);
+      if (job.line.is_body) matches.body_jobs.push_back(job.line.id);
       if (engine::is_dtm_two_phase(job.line.name)) matches.two_phase.insert(job.line.id);
     }
     if (matches.jobs.size() > jobs_max) {
@@ -75,6 +78,20 @@ Matches matching(const Scope& scope, const JobQuery& query, Verb::Kind kind) {
     if (page.jobs.size() < matches_per_page && !page.looked_to) return matches;
     before = page.looked_to ? page.looked_to : page.jobs.back().line.id;
   }
+}
+
+/// A body with a pause of its own would stay paused when its job is resumed (B1).
+void leave_out_bodies_of_matches(Matches& matches, storage::Reader& reader) {
+  const std::set<JobId> all(matches.jobs.begin(), matches.jobs.end());
+  std::set<JobId> covered;
+  for (const JobId id : matches.body_jobs) {
+    const auto loaded = reader.find(id);
+    if (!loaded) continue;
+    const engine::JobState body = engine::fold(*loaded);
+    const std::optional<engine::Enclosure>& enclosure = body.definition->enclosure;
+    if (enclosure && all.contains(enclosure->outermost) && !body.has_own_pause) covered.insert(id);
+  }
+  matches.bodies += std::erase_if(matches.jobs, [&](JobId id) { return covered.contains(id); });
 }
 
 void leave_out_already_rerun(Matches& matches, storage::Survey& survey, const Verb& verb) {
@@ -220,6 +237,9 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   Matches matches = matching(scope, query, verb.kind);
   if (verb.kind == Verb::Kind::rerun && body.member("even_if_rerun") != "true") {
     leave_out_already_rerun(matches, *scope.settings.survey, verb);
+  }
+  if (verb.kind == Verb::Kind::pause || verb.kind == Verb::Kind::resume) {
+    leave_out_bodies_of_matches(matches, scope.host.reader());
   }
   std::vector<JobId>& jobs = matches.jobs;
   if (verb.kind == Verb::Kind::rerun && !filter.key.empty()) {

@@ -232,6 +232,7 @@ class ActiveJob {
   std::vector<VerbRequested> repeated{};
   // These name a step whose call of stepd.flow runs, and are decided when it has returned.
   std::vector<VerbRequested> after_flow_call{};
+  bool owes_marks = false;  // it writes its head, and with that the marks of its steps (B1)
   std::vector<Ancestor> ancestors{};  // of a body, its parent's step first
 
  private:

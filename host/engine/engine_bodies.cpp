@@ -15,7 +15,9 @@ void Engine::State::set_ancestors(ActiveJob& active, std::vector<Ancestor> ances
   active.restate_marks();
 }
 
-/// A job that is leaving is checked by the store when its head is written.
+/// A job that is leaving is checked by the store when its head is written. One with bodies of its
+/// own passes a resume on even if it has missed the pause, which a body below it may have seen.
+/// From another host, such a resume arrives as mail in which nothing has changed.
 void Engine::State::tell_bodies(const Mail& mail) {
   std::map<std::pair<JobId, StepIndex>, BodyMarks> news;
   for (const Ancestor& each : mail.ancestors) news[{each.job, each.step}] = each.marks;
@@ -24,6 +26,7 @@ void Engine::State::tell_bodies(const Mail& mail) {
     for (Ancestor& known : active.ancestors) {
       const auto changed = news.find({known.job, known.step});
       if (changed == news.end() || changed->second == known.marks) continue;
+      active.owes_marks = active.owes_marks || (known.marks.paused && !changed->second.paused);
       known.marks = changed->second;
       touch(active);
     }
@@ -32,6 +35,9 @@ void Engine::State::tell_bodies(const Mail& mail) {
     for (auto& [id, active] : jobs) tell(*active);
   } else if (ActiveJob* active = find(mail.job)) {
     tell(*active);
+    if (active->leaving || active->ancestors.empty()) return;
+    active->owes_marks = true;
+    touch(*active);
   }
 }
 

@@ -239,6 +239,7 @@ void Engine::State::record_new(ActiveJob& active, JobHead head, bool claimed) {
 
 void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head, bool release) {
   if (head) active.head_on_record = *head;
+  if (head) active.owes_marks = false;
   const bool settled = active.state().settled.has_value();
   const bool goes_on = head && !settled;
   if (head && settled && active.state().definition->message) end_for_message(active);
@@ -332,6 +333,7 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
 
 bool Engine::State::needs_to_be_seen(const ActiveJob& active, const JobHead& head) {
   if (active.acceptance) return true;
+  if (active.owes_marks && active.state().progress.broods_open != 0) return true;
   const auto stands_out = [](JobWord word) {
     return word == JobWord::compensating || word == JobWord::paused;
   };

@@ -78,7 +78,7 @@ class StepReason {
         return reason("paused", pause_in_words(job_));
       case Obstacle::bodies:
         return reason("waiting_for_skipped_bodies",
-                      "waiting until the bodies of a skipped step have finished their calls");
+                      "waiting until the bodies of a skipped step have settled");
       case Obstacle::type_missing:
         if (!catalogue_.find(type)) {
           return reason("waiting_for_type", "waiting for step type " + type + version() +

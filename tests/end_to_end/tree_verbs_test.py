@@ -135,6 +135,42 @@ def _(daemon):
     require(wait_for_state(daemon, job, "failed")["steps"][0]["state"] == "left", job)
 
 
+@case("B1: a bulk pause leaves the bodies to their job so that one resume is enough", **WITH)
+def _(daemon):
+    daemon.start()
+    job = submit(daemon, {"steps": [{"id": "all", "steps": [
+        step("wait", "wait.event", {"key": "go"})]}]})
+    wait_for("both jobs wait", lambda: len(daemon.get("/v1/jobs?state=waiting")["jobs"]) == 2)
+
+    daemon.stepctl("job", "pause", "--state", "waiting", "--yes")
+    daemon.stepctl("event", "send", "go")
+    wait_for("the body is paused", lambda: bodies(daemon, "paused"))
+    daemon.stepctl("job", "resume", job)
+
+    wait_for_state(daemon, job, "succeeded")
+
+
+@case("B1 O1: a repeated retry leaves alone what has parked since", **WITH)
+def _(daemon):
+    daemon.start()
+    job = submit(daemon, {"expressions": True, "steps": [
+        step("pivot", "demo.noop", pivot=True),
+        {"id": "all", "for_each": "[1, 2]", "steps": [step("hold", "demo.refuse")]}]})
+    first = wait_for("a body parks", lambda: bodies(daemon, "parked"))[0]["id"]
+    request = json.dumps({"request_id": "once"})
+    daemon.ask("POST", f"/v1/jobs/{job}:retry", request)
+    wait_for("it parks again", lambda: "operator_acted" in json.dumps(daemon.journal(first))
+             and shown(daemon, first)["state"] == "parked")
+    daemon.stepctl("job", "skip", job, "all[0]", *NOW)
+    second = wait_for("the next parks", lambda: [
+        body["id"] for body in bodies(daemon, "parked") if body["id"] != first])[0]
+
+    status, answer = daemon.ask("POST", f"/v1/jobs/{job}:retry", request)
+
+    require(status == 200, answer)
+    require("operator_acted" not in json.dumps(daemon.journal(second)), daemon.journal(second))
+
+
 @case("B5: a handler sees the details of the error", ("http",))
 def _(daemon):
     daemon.start()

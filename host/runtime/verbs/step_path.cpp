@@ -66,10 +66,16 @@ class PathSearch {
     const engine::StepDefinition& definition = job.definition->steps[step];
     const StepPlace place{job.id, definition.id};
     if (job.request_ids.contains(verb_.request_id)) repeated_ = place;
-    const bool is_for_body = verb_.kind == engine::Verb::Kind::resolve && definition.flow &&
-                             !branch(job, step).is_loop() &&
-                             !std::holds_alternative<engine::Parked>(job.steps[step].condition);
-    if (!is_for_body || !search_iteration(job, step, 0, "")) found_.push_back(place);
+    const bool may_be_for_body = verb_.kind == engine::Verb::Kind::resolve && definition.flow &&
+                                 !branch(job, step).is_loop();
+    const bool is_parked = std::holds_alternative<engine::Parked>(job.steps[step].condition);
+    if (may_be_for_body && is_parked) {
+      PathSearch earlier(reader_, verb_);
+      earlier.search_iteration(job, step, 0, "");
+      if (earlier.repeated_) repeated_ = std::move(earlier.repeated_);
+    }
+    if (!may_be_for_body || is_parked || !search_iteration(job, step, 0, ""))
+      found_.push_back(place);
   }
 
   void arrive_in(const JobState& body) {

@@ -34,9 +34,9 @@ bool has_control_flow(const JobState& job) {
 }
 
 bool has_stuck_step(const JobState& job) {
-  return job.quarantine || std::ranges::any_of(job.progress.active, [&](engine::StepIndex step) {
-           return engine::is_stuck(job.steps[step]);
-         });
+  return !job.quarantine && std::ranges::any_of(job.progress.active, [&](engine::StepIndex step) {
+    return engine::is_stuck(job.steps[step]);
+  });
 }
 
 /// The host could not record the verb, whatever the job's state.
@@ -94,30 +94,55 @@ class TreeVerb {
                    {{"cancel_job", id}}};
   }
 
-  /// A body that starts later inherits its parent's priority, so parents are changed first.
-  Verdict change_priority(JobId id, const Verb& verb) {
+  /// Two requests at once may overwrite each other's bodies, so the one that finds the job with
+  /// another priority afterwards visits them again with that.
+  Verdict change_priority(JobId id, Verb verb) {
+    constexpr int visits_max = 4;
     Verdict verdict = ask_({id}, verb).front();
-    const std::optional<JobState> job = state_of(id);
-    // A repeat must not bring back a priority that a later request has replaced.
-    const bool stands = job && job->priority == verb.priority;
-    if (std::holds_alternative<Refused>(verdict) || !stands) return verdict;
-    for (add_bodies_of(*job); !unvisited_.empty();) {
-      const std::vector<JobId> batch = take_batch(unvisited_);
-      if (auto trouble = ask_bodies(batch, verb)) return unfinished(id, *trouble);
-      for (const JobId each : batch) {
-        if (const auto body = state_of(each)) add_bodies_of(*body);
-      }
+    if (std::holds_alternative<Refused>(verdict)) return verdict;
+    for (int visit = 0; visit < visits_max; ++visit) {
+      const std::optional<JobState> job = state_of(id);
+      if (!job || (visit != 0 && job->priority == verb.priority)) break;
+      if (std::exchange(verb.priority, job->priority) != job->priority) verb.request_id += "+";
+      if (auto trouble = spread_priority(*job, verb)) return unfinished(id, *trouble);
     }
     return verdict;
   }
 
-  /// The bodies are read first, because the job refuses a retry that changes no step.
+  /// A body that starts later inherits its parent's priority, so parents are changed first.
+  std::optional<std::string> spread_priority(const JobState& job, const Verb& verb) {
+    for (add_bodies_of(job); !unvisited_.empty();) {
+      const std::vector<JobId> batch = take_batch(unvisited_);
+      if (auto trouble = ask_bodies(batch, verb)) return trouble;
+      for (const JobId each : batch) {
+        if (const auto body = state_of(each)) add_bodies_of(*body);
+      }
+    }
+    return std::nullopt;
+  }
+
+  /// When the job recorded this request; the end of time if it has not.
+  engine::TimePoint first_asked_at(const JobState& job, const Verb& verb) {
+    auto asked_at = engine::TimePoint::max();
+    const auto loaded =
+        job.request_ids.contains(verb.request_id) ? reader_.find(job.id) : std::nullopt;
+    if (!loaded) return asked_at;
+    static_cast<void>(
+        engine::fold(*loaded, [&](const JobState& then, const engine::JournalRow& row) {
+          if (then.request_ids.contains(verb.request_id)) asked_at = std::min(asked_at, row.at);
+        }));
+    return asked_at;
+  }
+
+  /// The bodies are read first, because the job refuses a retry that changes no step. A repeat
+  /// must not retry what has failed since the request was first made (O1).
   Verdict retry(const JobState& job, Verb verb) {
+    const engine::TimePoint asked_at = first_asked_at(job, verb);
     std::deque<JobId> stuck;
     for (add_bodies_of(job, verb.step); !unvisited_.empty(); unvisited_.pop_front()) {
       const std::optional<JobState> body = state_of(unvisited_.front());
       if (!body) continue;
-      if (has_stuck_step(*body)) stuck.push_back(body->id);
+      if (has_stuck_step(*body) && body->last_at <= asked_at) stuck.push_back(body->id);
       add_bodies_of(*body);
     }
     verb.reaches_bodies = !stuck.empty();
