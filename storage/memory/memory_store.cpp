@@ -71,8 +71,10 @@ JobWord shown_word(const MemoryRecord::Job& job) {
 }
 
 bool is_successful_undo(const MemoryRecord& record, const MemoryRecord::Job& job) {
-  const auto made_it = [&job](const auto& row) {
-    return row.second.job == job.kept.id && row.second.kind == engine::Origin::Kind::undo;
+  const auto made_it = [&job](const auto& of_origin) {
+    return std::ranges::any_of(of_origin.second, [&job](const DerivedRow& row) {
+      return row.job == job.kept.id && row.kind == engine::Origin::Kind::undo;
+    });
   };
   return job.kept.head.word == JobWord::compensated && std::ranges::any_of(record.derived, made_it);
 }

@@ -43,12 +43,14 @@ std::vector<JobFacts> MemorySurvey::job_facts(const JobRange& range, std::size_t
 std::vector<RerunLine> MemorySurvey::reruns(const std::vector<JobId>& origins) {
   const MemoryRecord record = store_.snapshot();
   std::vector<RerunLine> lines;
-  for (const auto& [name, row] : record.derived) {
-    const bool is_asked = std::ranges::count(origins, name.first) > 0;
-    if (!is_asked || row.kind != engine::Origin::Kind::rerun) continue;
-    lines.push_back({.origin = name.first, .job = row.job, .request_id = name.second});
-    const auto job = record.jobs.find(row.job);
-    if (job != record.jobs.end()) lines.back().word = shown_word(*job->second);
+  for (const auto& [origin, rows] : record.derived) {
+    if (std::ranges::count(origins, origin) == 0) continue;
+    for (const DerivedRow& row : rows) {
+      if (row.kind != engine::Origin::Kind::rerun) continue;
+      lines.push_back({.origin = origin, .job = row.job, .request_id = row.request});
+      const auto job = record.jobs.find(row.job);
+      if (job != record.jobs.end()) lines.back().word = shown_word(*job->second);
+    }
   }
   return lines;
 }

@@ -186,7 +186,7 @@ storage::BatchResult SharedMemoryStore::commit(Epoch epoch, std::span<const engi
   storage::Exchange exchange{*rows, *letters};
   storage::BatchResult result;
   for (const engine::NewJob& submit : submits) {
-    result.submits.push_back(edit.insert(submit));
+    result.submits.push_back(storage::accept_job(edit, *letters, submit));
     if (std::holds_alternative<storage::Committed>(result.submits.back())) {
       exchange.accepted(submit);
     }

@@ -121,7 +121,7 @@ TEST_CASE("F2: a choice records the first true branch and at most 1 KiB of what 
   }
   const JobDefinition job{.args = text::JsonText(args + '}')};
   const auto choice = [&job](std::vector<std::string_view> conditions) {
-    return std::get<Choice>(choose(conditions, {.job = job}));
+    return std::get<Choice>(choose(conditions, {.job = job}).result);
   };
 
   CHECK(choice({"has(args.card)", "args.n > 5", "args.missing"}) ==
