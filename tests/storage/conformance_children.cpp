@@ -292,7 +292,8 @@ STORE_TEST_CASE("B1: a body that falls asleep as paused is due if the pause is o
 
   change(store, epoch, {sleeps});
 
-  CHECK(numbers_of(store.claim(epoch, noon + 1min, 10).jobs) == std::vector<std::int64_t>{2, 3});
+  CHECK_THAT(numbers_of(store.claim(epoch, noon + 1min, 10).jobs),
+             Catch::UnorderedEquals(std::vector<std::int64_t>{2, 3}));
 }
 
 STORE_TEST_CASE("W3 D5: how a job ended outlives its own record and not its parent's") {

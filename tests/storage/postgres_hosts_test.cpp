@@ -3,6 +3,7 @@
 #include <random>
 #include <set>
 
+#include "storage/postgres/schema.hpp"
 #include "tests/storage/permit_builders.hpp"
 #include "tests/storage/postgres_host.hpp"
 
@@ -156,7 +157,7 @@ TEST_CASE("N7: hosts see each other and get each message once", "[postgres]") {
                          .started_at = line.started_at,
                          .beat_at = line.beat_at,
                          .beat = 1,
-                         .schema_known = 1,
+                         .schema_known = postgres::schema_version,
                          .draining = true,
                          .settings_revision = 5,
                          .catalogue_revision = 1,
