@@ -245,6 +245,8 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   if (verb.kind == Verb::Kind::rerun && !filter.key.empty()) {
     keep_latest_run(jobs, scope.host.reader(), filter);
   }
+  // A job goes before its undo, or the undos of its bodies would be kept for its sake (F7).
+  if (verb.kind == Verb::Kind::remove) std::ranges::reverse(jobs);
   if (expected) require_expected(jobs.size(), *expected);
 
   Reply reply;

@@ -147,7 +147,7 @@ def _(daemon):
         def cut_off(command, statement, deliver=False):
             sprung = proxy.cut_at(statement, deliver)
             refused(daemon, "PostgreSQL", command, proxy.url)
-            require(sprung.is_set(), f"{command} sends no {statement}")
+            require(sprung.wait(10), f"{command} sends no {statement}")
 
         cut_off("--move-jobs", b"BEGIN")
         require(not is_marked(daemon), "it is marked for a database that was never reached")

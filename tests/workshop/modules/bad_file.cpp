@@ -8,11 +8,14 @@ STEPD_EXPORT int a_name_that_others_may_have = 0;
 #endif
 
 #ifdef IS_SHARED
-template <class Value>
-struct __attribute__((visibility("default"))) Shared {
-  static inline int value = 0;
-};
-int* shared = &Shared<int>::value;
+// This is what g++ makes of a static member of a template, `Shared<int>::value`. Clang does not.
+asm(R"(
+  .pushsection .data
+  .type _ZN6SharedIiE5valueE, %gnu_unique_object
+  .size _ZN6SharedIiE5valueE, 4
+_ZN6SharedIiE5valueE:
+  .long 0
+  .popsection)");
 #endif
 
 #ifdef TAKES_BOOST
