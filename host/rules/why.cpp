@@ -282,8 +282,9 @@ class StepReason {
 
 void add_job_reasons(std::vector<Reason>& reasons, const JobState& job) {
   if (job.paused) {
-    const Hint hint = is_paused_from_above(job)
-                          ? Hint{"show_why", to_text(job.definition->enclosure->outermost)}
+    const std::optional<Enclosure>& enclosure = job.definition->enclosure;
+    const Hint hint = enclosure && is_paused_from_above(job)
+                          ? Hint{"show_why", to_text(enclosure->outermost)}
                           : Hint{"resume_job", to_text(job.id)};
     reasons.push_back({"", "paused", pause_in_words(job), {}, {hint}});
   }

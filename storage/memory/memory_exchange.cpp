@@ -52,8 +52,10 @@ Mail mail_of(const MemoryRecord& record, JobId job) {
     mail.children.push_back(brood->second.counts);
     mail.children.back().as_of_row = last_row_of(record, job);
   }
-  for (auto below = record.jobs.find(job); below != record.jobs.end() && below->second->parent;) {
-    const engine::ParentLink& parent = *below->second->parent;
+  for (auto below = record.jobs.find(job); below != record.jobs.end();) {
+    const std::optional<ParentLink>& link = below->second->parent;
+    if (!link) break;
+    const ParentLink& parent = *link;
     const auto brood = record.broods.find({parent.job, parent.step});
     if (brood == record.broods.end()) break;
     if (mail.ancestors.empty()) mail.parent_turned_back = brood->second.turned_back;

@@ -24,7 +24,8 @@ Rows send_for_each_job(Connection& connection, std::span<const JobId> ids,
 }
 
 /// The steps above a job. The first row stands for the job itself, and is left out.
-const std::string select_ancestors = R"(
+std::string select_ancestors() {
+  return R"(
   WITH RECURSIVE above (depth, parent, step, turned_back, marks) AS (
     SELECT 0::bigint, asked.id, 0::bigint, false, -1::bigint
     UNION ALL
@@ -33,9 +34,10 @@ const std::string select_ancestors = R"(
     ) AS below, LATERAL (
       SELECT parent, step, turned_back, marks FROM brood
       WHERE parent = below.parent AND step = below.parent_step OFFSET 0) AS brood
-    WHERE above.marks & )" + std::to_string(nested_bit) +
-                                     " <> 0 AND depth < " + std::to_string(ancestors_max) +
-                                     ") SELECT * FROM above WHERE depth > 0";
+    WHERE above.marks & )" +
+         std::to_string(nested_bit) + " <> 0 AND depth < " + std::to_string(ancestors_max) +
+         ") SELECT * FROM above WHERE depth > 0";
+}
 
 std::size_t asked_position(const Row& row) { return row.get<std::size_t>(0); }
 
@@ -53,7 +55,7 @@ MailLoading::MailLoading(Connection& connection, std::span<const JobId> ids)
   broods_ = send(brood_columns, R"(,
     (SELECT number FROM journal WHERE job = brood.parent ORDER BY number DESC LIMIT 1)
     FROM brood WHERE parent = asked.id)");
-  ancestors_ = send_for_each_job(connection, ids, select_ancestors);
+  ancestors_ = send_for_each_job(connection, ids, select_ancestors());
   permits_ = send(permit_columns, "FROM permit WHERE job = asked.id");
 }
 

@@ -49,6 +49,7 @@ WHERE message.tenant = ? AND message.id = ? AND letter.subscriber = ?)sql";
 const std::string select_open =
     letter_columns + "letter WHERE job = ? AND state < 2 ORDER BY number";
 
+// NOLINTNEXTLINE(bugprone-throwing-static-initialization): only without memory
 const std::string select_given_up = letter_columns + "letter WHERE job = ? AND state = 3";
 
 const std::string select_early = letter_columns + R"sql(

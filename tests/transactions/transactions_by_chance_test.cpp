@@ -21,7 +21,9 @@ std::string first_complaint(std::uint64_t stories, Breach breach = Breach::none)
 TEST_CASE("P2 P5 P6 P7 P9 P10 P11: an order has its job and a job its order whatever happens",
           "[simulation]") {
   // The optimised `simulate --orders` plays 2000 stories.
-  CHECK(first_complaint(100) == "");
+  const std::string complaint = first_complaint(100);
+  INFO(complaint);
+  CHECK(complaint.empty());
 }
 
 TEST_CASE("every bug that is planted in transactions is found by a story of chance",
