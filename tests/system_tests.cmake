@@ -23,7 +23,7 @@ add_subdirectory(clients)
 include(crash/storms.cmake)
 include(end_to_end/cases.cmake)
 
-# The release is built whole, with every module and helper program, but without the unit tests
+# The release is built whole, with every module and helper program, but without most unit tests
 # and the daemon with planted bugs, whose link would take minutes.
 function(stepd_add_to_release_tests folder)
   get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)

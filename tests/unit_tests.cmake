@@ -12,15 +12,16 @@ stepd_add_pch(plain_test <catch2/catch.hpp> LIBRARIES Catch2::Catch2)
 stepd_add_pch(engine_test <catch2/catch.hpp> ${stepd_engine_headers} LIBRARIES Catch2::Catch2)
 stepd_add_pch(plugin_test <catch2/catch.hpp> <stepd/plugin.hpp> LIBRARIES Catch2::Catch2 stepd_sdk)
 
-# stepd_add_test(<folder> [THREADS|MORE_THREADS] [TOGETHER] [FULL] [PCH plain|plugin|engine]
-# [EXCEPT <spec>...] LIBRARIES <library>...): every .cpp in tests/<folder> is one executable,
+# stepd_add_test(<folder> [THREADS|MORE_THREADS|RELEASE] [TOGETHER] [FULL]
+# [PCH plain|plugin|engine] [EXCEPT <spec>...] LIBRARIES <library>...):
+# every .cpp in tests/<folder> is one executable,
 # <folder>_test, whose test cases ctest knows one by one, except those that match a Catch2 test spec
 # in EXCEPT. PCH defaults to `engine`.
 # THREADS, MORE_THREADS: the thread sanitizer runs it too. TOGETHER: all cases are one test, for
 # they share servers that take seconds to start. FULL: compiled as the product is, because the code
-# under test is in headers.
+# under test is in headers. RELEASE: it runs on the release build, and on dev only in a long run.
 function(stepd_add_test folder)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS;MORE_THREADS;TOGETHER;FULL" "PCH"
+  cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS;MORE_THREADS;RELEASE;TOGETHER;FULL" "PCH"
     "EXCEPT;LIBRARIES")
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cpp)
   if(NOT sources)
@@ -43,6 +44,11 @@ function(stepd_add_test folder)
   elseif(arg_MORE_THREADS)
     add_dependencies(more_threaded_tests ${folder}_test)
     set(properties PROPERTIES LABELS more_threads)
+  elseif(arg_RELEASE)
+    add_dependencies(release_tests ${folder}_test)
+    set(properties PROPERTIES LABELS release)
+    add_test(NAME long/${folder} COMMAND ${folder}_test)
+    set_tests_properties(long/${folder} PROPERTIES TIMEOUT 7200 LABELS long)
   endif()
   if(arg_TOGETHER)
     add_test(NAME ${folder} COMMAND ${folder}_test)
@@ -150,7 +156,8 @@ target_compile_definitions(stepctl_test PRIVATE STEPCTL_PATH="$<TARGET_FILE:step
 # What plays jobs by itself can switch bugs on.
 add_subdirectory(planted)
 add_subdirectory(simulation/many EXCLUDE_FROM_ALL)
-foreach(folder simulation enumeration flow limits sagas transactions)
+stepd_add_test(enumeration RELEASE FULL LIBRARIES stepd_planted)
+foreach(folder simulation flow limits sagas transactions)
   stepd_add_test(${folder} FULL LIBRARIES stepd_planted)
 endforeach()
 add_test(NAME "long/B1: five hundred random trees obey their verbs on every store"

@@ -1,7 +1,7 @@
 set(model_check ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/model_check.py
   ${CMAKE_CURRENT_BINARY_DIR})
 
-# Each is named by what it shows. The first takes longest and starts early.
+# Each is named by what it shows.
 add_test(NAME "model_checking/D3: two hosts and three crashes break no promise"
   COMMAND ${model_check} sound)
 add_test(NAME "model_checking/D2: any number of crashes breaks no promise"
@@ -18,9 +18,10 @@ add_test(NAME "model_checking/the search comes across what it must"
   COMMAND ${model_check} sights)
 add_test(NAME "model_checking/a search cut short is not taken for a complete one"
   COMMAND ${model_check} self_test)
-set_tests_properties("model_checking/D3: two hosts and three crashes break no promise" PROPERTIES
-  TIMEOUT 900 COST 100)
-set_tests_properties(
+# No change of the product's code can break the model, so its two largest searches run only
+# in a long run.
+set_tests_properties("model_checking/D3: two hosts and three crashes break no promise"
   "model_checking/every bug planted in the model breaks the promise it should"
-  "model_checking/D2: any number of crashes breaks no promise"
+  PROPERTIES TIMEOUT 900 LABELS long)
+set_tests_properties("model_checking/D2: any number of crashes breaks no promise"
   PROPERTIES TIMEOUT 600)
