@@ -61,6 +61,9 @@ void Exchange::apply(const Change& change) {
     if (said.children) listen_for_children(change, said);
   }
   if (change.for_parent) hear(change.job, *change.for_parent, change.now());
+  if (const auto& raised = change.raised_tags) {
+    for (const std::string& tag : raised->tags) rows_.add_tag(raised->job, tag);
+  }
   if (change.observed) letters_.write(change.job, *change.observed);
   if (change.instance_end) end_instance(change.job, *change.instance_end, change.now());
 }
@@ -131,7 +134,11 @@ void Exchange::start(const NewJob& child) {
   if (!rows_.add(parent, child.id)) return;
   Brood brood = brood_of(parent.job, parent.step);
   ++brood.counts.spawned;
-  if (!make(child)) static_cast<void>(settle(brood, parent, outcome_of_unmade()));
+  if (!make(child)) {
+    engine::ChildOutcome outcome = outcome_of_unmade();
+    outcome.settled_at = child.at;
+    static_cast<void>(settle(brood, parent, outcome));
+  }
   keep_brood(parent.job, brood);
 }
 

@@ -41,6 +41,8 @@ class ExchangeRows {
   [[nodiscard]] virtual std::uint64_t last_row(JobId job) = 0;
   /// Unless it has settled it is due from `now` on, if it was not before.
   virtual void wake(JobId job, TimePoint now) = 0;
+  /// A tag that the job has is left out, and so is a job that is missing.
+  virtual void add_tag(JobId job, const std::string& tag) = 0;
   /// False: it must not come from its origin, and is not made.
   [[nodiscard]] virtual bool make(const NewJob& child) = 0;
 

@@ -25,7 +25,8 @@ struct JobFilter {
 };
 
 /// A line of a list. A head that says `queued` while the journal goes on past its first row reads
-/// as `running`: the head is not rewritten for every step.
+/// as `running`: the head is not rewritten for every step. `attention` is also set if a body needs
+/// it (B2).
 struct JobLine {
   engine::JobId id;
   std::string tenant;

@@ -19,6 +19,7 @@
 namespace stepd::storage {
 
 using engine::Change;
+using engine::ChildLine;
 using engine::Epoch;
 using engine::JobId;
 using engine::LoadedJob;
@@ -235,6 +236,11 @@ struct Expiry {
 /// up.
 enum class Lull : std::uint8_t { moment, quiet };
 
+struct StepOfJob {
+  JobId job{};
+  engine::StepIndex step = 0;
+};
+
 /// The writing side. One thread, the committer's; it owns the only writing connection.
 class Store {
  public:
@@ -281,6 +287,13 @@ class Store {
   /// One job, settled or not, claimed by this call when it is neither settled nor claimed yet.
   [[nodiscard]] virtual std::optional<LoadedJob> load(Epoch epoch, JobId id) = 0;
 
+  /// The records of these steps, in the same order. A store may return none at all: the steps then
+  /// use the reader.
+  [[nodiscard]] virtual std::vector<engine::StepRecords> step_records(
+      std::span<const StepOfJob> /*steps*/) {
+    return {};
+  }
+
   /// The wall clock has leapt by so much: the waits on record (`JobHead::wait`) end as
   /// `engine::end_after_leap` says. Jobs that were due before the clock was set back are due now.
   virtual void move_waits(Epoch epoch, TimePoint now, engine::Duration leap) = 0;
@@ -303,16 +316,6 @@ class Store {
   [[nodiscard]] virtual JobId highest_id() = 0;
 };
 
-/// A job that a step has started. Its own record may be gone; this stays as long as the parent's.
-struct ChildLine {
-  engine::StepIndex step = 0;
-  std::string key;  // unique within the step
-  JobId job;
-  std::uint32_t number = 0;  // which of the step's children to settle it was, from 1; 0: it has not
-  std::optional<engine::ChildOutcome> outcome;
-  std::optional<engine::JobWord> word;  // in a list of children, as a JobLine's head reads
-  friend bool operator==(const ChildLine&, const ChildLine&) = default;
-};
 /// A place in the list of a job's children.
 struct ChildPlace {
   engine::StepIndex step = 0;
@@ -358,7 +361,7 @@ struct Facts {
   std::string backend;  // "sqlite 3.40.1"
   std::string place;
   std::uint64_t bytes = 0;
-  std::uint64_t attention = 0;      // jobs flagged so
+  std::uint64_t attention = 0;      // jobs flagged so; a tree counts once (B2)
   std::uint64_t dead_letters = 0;   // but those that wait for their saga's instance
   std::uint64_t early_letters = 0;  // the dead letters that wait for their saga's instance
 };
@@ -400,6 +403,8 @@ class Reader : public PermitReader {
   /// most `parallel` under way.
   [[nodiscard]] virtual std::vector<JobId> unsettled_children(JobId parent,
                                                               engine::StepIndex step) = 0;
+  /// The oldest body that needs attention in the tree of this outermost job (B2).
+  [[nodiscard]] virtual std::optional<JobId> troubled_body(JobId outermost) = 0;
   /// Newest first; those with a number below `before` when given.
   [[nodiscard]] virtual std::vector<EventLine> events(const EventFilter& filter,
                                                       std::optional<engine::EventNumber> before,

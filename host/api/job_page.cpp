@@ -5,10 +5,13 @@
 #include <iterator>
 #include <set>
 
+#include "host/api/explain/body_trouble.hpp"
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/flow.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/why.hpp"
+#include "host/runtime/flow_residue.hpp"
 
 namespace stepd::http {
 namespace {
@@ -45,6 +48,18 @@ void add_error(ListedJob& listed, const engine::JobState& job) {
   }
 }
 
+/// The trouble of a body, and the type of the step whose error a body has passed on (B2).
+void add_error_of_body(ListedJob& listed, storage::Reader& reader, const engine::JobState& job) {
+  const bool may_be_body = listed.line.head.attention && listed.park_reason.empty();
+  if (const auto trouble = may_be_body ? body_trouble(reader, job) : std::nullopt) {
+    listed.park_reason = trouble->park_reason;
+    listed.error = {trouble->error.code, trouble->error.message, trouble->path, trouble->step_type};
+  } else if (listed.error && listed.error->step_type == engine::flow_step_type) {
+    std::string type = runtime::failed_type_in(reader, job.id);
+    if (!type.empty()) listed.error->step_type = std::move(type);
+  }
+}
+
 bool has_explanation(const engine::JobHead& head) {
   return !engine::is_settled(head.word) || head.attention || head.word == JobWord::failed ||
          head.word == JobWord::compensated;
@@ -60,6 +75,7 @@ void look_at(runtime::Host& host, ListedJob& job, bool explained) {
     word = engine::word_of(state, loaded->head);
     if (!explained) return;
     add_error(job, state);
+    add_error_of_body(job, host.reader(), state);
     if (word == JobWord::running || word == JobWord::compensating) return;
     if (engine::is_settled(word) && !job.line.head.attention) return;
     const auto reasons = why_on_any_host(state, *host.catalogue(), loaded->mail);

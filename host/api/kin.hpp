@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/flow_json.hpp"
 #include "host/model/child.hpp"
 #include "host/model/record.hpp"
@@ -29,6 +30,7 @@ struct JobKin {
   std::string parent_step{};  // of a job that runs a body
   bool flagged = false;       // it needs attention for a reason that none of its steps shows
   std::optional<engine::TimePoint> imported_at{};
+  std::optional<BodyTrouble> trouble{};
 };
 
 [[nodiscard]] JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job,

@@ -334,9 +334,10 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
   json.member("state", engine::name_of(state));
   json.member_or_null("reason", reason_of(job));
   if (job.quarantine) json.member("quarantine", *job.quarantine);
-  const bool is_flagged =
-      kin.flagged || job.quarantine || std::ranges::any_of(job.steps, engine::wants_attention);
+  const bool is_flagged = kin.flagged || kin.trouble || job.quarantine ||
+                          std::ranges::any_of(job.steps, engine::wants_attention);
   json.member("attention", is_flagged && !kin.imported_at);
+  if (kin.trouble) write_trouble(json, *kin.trouble);
   write_tags(json, definition);
   write_time(json, "imported_at", kin.imported_at);
   write_time(json, "created_at", engine::created_at(job.id));
@@ -408,6 +409,7 @@ void write_child(JsonWriter& json, const storage::ChildLine& line, const StepIds
   json.member_or_null("word", line.word ? engine::name_of(*line.word) : std::string_view{});
   json.member("output", line.outcome ? line.outcome->output : text::JsonText{});
   write_error(json, "error", line.outcome ? line.outcome->error : engine::Error{});
+  write_time(json, "settled_at", line.outcome ? line.outcome->settled_at : std::nullopt);
   json.end_object();
 }
 

@@ -67,8 +67,8 @@ inline void fields(Reader& reader, Epoch& epoch) {
   epoch.value = bits.count();
 }
 
-/// Of this host's clock: not for another process.
-template <class A, OneOf<SteadyPoint> T>
+/// Another process has no use for this host's clock, and never runs stepd.flow.
+template <class A, OneOf<SteadyPoint, FlowOutcome> T>
 void fields(A&, T&) {}
 
 /// What it stands for stays with the host that has checked it; so below.

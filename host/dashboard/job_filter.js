@@ -29,12 +29,11 @@ export function jobFilterIn(query) {
 }
 
 /**
- * The filter as the API takes it. Bodies are left out unless the address asks for them, or for the
- * jobs that need attention: a parked body does not flag its job (B3).
+ * The filter as the API takes it. Bodies are left out unless the address asks for them (B3).
  * @param {Filter} filter @returns {Filter}
  */
 export function apiFilter(filter) {
-  const body = filter.body || (filter.attention === "true" ? "any" : "false");
+  const body = filter.body || "false";
   return { ...filter, body: body === "any" ? null : body };
 }
 

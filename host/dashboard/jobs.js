@@ -69,17 +69,10 @@ function toolbar({ jobs: rows, count }, filter, ticks) {
       () => askAboutMany("jobs", verb, apiFilter(filter), ticks))));
 }
 
-/**
- * The counts of the chips. That of attention has its own request, since it includes bodies.
- * @param {import("./tables.js").Filter} filter
- */
-async function readCount(filter) {
-  /** @param {?string} attention */
-  const count = (attention) => readChosen("/v1/jobs:count",
-    { ...apiFilter({ ...filter, attention }), state: [], quick: true });
-  const [all, flagged] = await Promise.all([count(null), !filter.body && count("true")]);
-  return flagged
-    ? { ...all, attention: flagged.attention, complete: all.complete && flagged.complete } : all;
+/** The counts of the chips. @param {import("./tables.js").Filter} filter */
+function readCount(filter) {
+  return readChosen("/v1/jobs:count",
+    { ...apiFilter({ ...filter, attention: null }), state: [], quick: true });
 }
 
 export function jobs(page) {

@@ -39,8 +39,8 @@ async function readNeeds() {
   const tenants = await readTenants();
   if (sumOf(tenants, "attention") === 0) return { tenants };
   const [{ jobs }, groups] = await Promise.all([
-    readChosen("/v1/jobs", { attention: true, limit: 50 }),
-    readChosen("/v1/jobs:failures", { attention: true, quick: true, limit: 10 })]);
+    readChosen("/v1/jobs", { attention: true, body: false, limit: 50 }),
+    readChosen("/v1/jobs:failures", { attention: true, body: false, quick: true, limit: 10 })]);
   return { tenants, jobs, groups };
 }
 

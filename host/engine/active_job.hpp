@@ -13,6 +13,7 @@
 #include "host/engine/job_permits.hpp"
 #include "host/engine/job_timers.hpp"
 #include "host/model/origin.hpp"
+#include "host/model/tags.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/body_rules.hpp"
 #include "host/rules/entry_assertions.hpp"
@@ -36,6 +37,7 @@ struct Draft {
   std::vector<SentMessage> messages;
   Rare<Observations> observed;
   Rare<InstanceEnd> instance_end;
+  Rare<FailedTypes> failed_types;
   bool remove = false;
 
   /// There is nothing of the job's own to record.

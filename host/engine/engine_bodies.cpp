@@ -4,8 +4,34 @@
 #include "host/engine/engine_state.hpp"
 #include "host/rules/body_rules.hpp"
 
-/// The bodies in memory learn of the marks above them, and obey them (B1).
+/// The bodies in memory learn of the marks above them, and obey them (B1). Their trouble rises
+/// (B2).
 namespace stepd::engine {
+
+void Engine::State::take_flow_outcome(ActiveJob& active, StepIndex step,
+                                      const FlowOutcome& outcome) {
+  Draft& draft = active.draft();
+  if (!outcome.failed_type.empty()) draft.failed_types.ensure()[step] = outcome.failed_type;
+  if (outcome.shared_values.empty()) return;
+  draft.blobs.push_back(
+      {StepBlob::Kind::memo, step, Phase::execute, "shared", outcome.shared_values.text()});
+}
+
+Rare<RaisedTags> Engine::State::raised_tags(const ActiveJob& active, const Draft& draft) {
+  if (active.ancestors.empty()) return {};
+  RaisedTags raised{.job = active.ancestors.back().job};
+  for (const Entry& entry : draft.entries) {
+    const auto* moved = std::get_if<StepMoved>(&entry);
+    if (!moved || !std::holds_alternative<Parked>(moved->to)) continue;
+    for (std::string& tag :
+         failure_tags(*active.state().definition, {&entry, 1},
+                      draft.failed_types ? *draft.failed_types : FailedTypes{})) {
+      raised.tags.push_back(std::move(tag));
+    }
+  }
+  if (raised.tags.empty()) return {};
+  return raised;
+}
 
 /// The store may have marked this job's steps as paused for a body below them, which only this job
 /// can take back. So it states its marks with its next record.

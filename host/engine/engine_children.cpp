@@ -27,8 +27,13 @@ void inherit_queue(JobDefinition& child, const JobState& parent) {
 /// They are claimed like any other job.
 void Engine::State::spawn(ActiveJob& active, StepIndex step, const std::vector<Spawn>& spawns) {
   for (const Spawn& spawn : spawns) {
-    active.draft().children.push_back(spawn.undo ? undo_of_child(active.state(), step, spawn)
-                                                 : child_of(active.state(), step, spawn));
+    NewJob child = spawn.undo ? undo_of_child(active.state(), step, spawn)
+                              : child_of(active.state(), step, spawn);
+    // The undo of a body belongs to the tree that undoes it, which may be another than its own.
+    if (spawn.undo && child.outermost) {
+      child.outermost = active.ancestors.empty() ? active.state().id : active.ancestors.back().job;
+    }
+    active.draft().children.push_back(std::move(child));
   }
   note_store_grew();
 }
@@ -100,7 +105,7 @@ std::optional<ForParent> Engine::State::for_parent(const ActiveJob& active, bool
 }
 
 ChildOutcome Engine::State::outcome_for_parent(const JobState& job) const {
-  ChildOutcome outcome{.word = word_of(job)};
+  ChildOutcome outcome{.word = word_of(job), .settled_at = job.last_at};
   const bool undid = outcome.word == JobWord::compensated && undone_job(*job.definition);
   if (job.cause && !undid) outcome.error = job.cause->error;
   if (job.settled != SettledState::succeeded) return outcome;

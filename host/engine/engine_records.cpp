@@ -266,7 +266,9 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
   if (!draft.entries.empty()) {
     change.row = active.state().rows;
     change.entries = encode(draft.entries);
-    change.tags = failure_tags(*active.state().definition, draft.entries);
+    change.tags = failure_tags(*active.state().definition, draft.entries,
+                               draft.failed_types ? *draft.failed_types : FailedTypes{});
+    change.raised_tags = raised_tags(active, draft);
     change.dropped_rows = active.trim().take_droppable();
   }
   changes.push_back(std::move(change));

@@ -95,7 +95,9 @@ struct Engine::State {
   [[nodiscard]] std::optional<ForParent> for_parent(const ActiveJob& active, bool says_head) const;
   [[nodiscard]] ChildOutcome outcome_for_parent(const JobState& job) const;
 
-  // The marks above a body (engine_bodies.cpp).
+  // Bodies, and the marks above them (engine_bodies.cpp)
+  static void take_flow_outcome(ActiveJob& active, StepIndex step, const FlowOutcome& outcome);
+  [[nodiscard]] static Rare<RaisedTags> raised_tags(const ActiveJob& active, const Draft& draft);
   static void set_ancestors(ActiveJob& active, std::vector<Ancestor> ancestors);
   void tell_bodies(const Mail& mail);
   void obey_ancestors(ActiveJob& active);

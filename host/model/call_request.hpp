@@ -18,6 +18,7 @@
 namespace stepd::engine {
 
 struct JobDefinition;
+struct StepRecords;
 
 /// All a call needs, as values.
 struct EarlierOutput {
@@ -64,6 +65,7 @@ struct CallRequest {
   // Of stepd.flow, which runs in the host: the job, owned with its state, and the chosen branch.
   std::shared_ptr<const JobDefinition> flow_job{};
   std::uint32_t flow_branch = 0;
+  std::shared_ptr<const StepRecords> flow_records{};  // owned by all copies; null: not read yet
 };
 
 /// `<root>/<step>/<phase>`, one word without blanks: the same for every call of one phase of one

@@ -29,6 +29,7 @@ std::uint64_t lowest_version_for(const JobDefinition& job) {
   const auto declares_read_only = [](const StepDefinition& step) {
     return step.snapshot && step.snapshot->read_only;
   };
+  if (job.shares_values) return 11;
   if (std::ranges::any_of(job.steps, declares_read_only)) return 10;
   if (job.admission) return 9;
   if (needs_version_8(job)) return 8;
@@ -58,6 +59,7 @@ std::string encode(const JobDefinition& definition) {
   writer.since(8, definition.expressions, definition.workflow, definition.tags, definition.scope,
                definition.enclosure, definition.args_template, definition.message_body);
   writer.since(9, definition.admission);
+  writer.since(11, definition.shares_values);
   return writer.take();
 }
 
@@ -75,6 +77,7 @@ JobDefinition decode_definition(std::string_view bytes) {
   reader.since(8, definition.expressions, definition.workflow, definition.tags, definition.scope,
                definition.enclosure, definition.args_template, definition.message_body);
   reader.since(9, definition.admission);
+  reader.since(11, definition.shares_values);
   reader.end();
   check_predecessors(definition, reader);
   return definition;

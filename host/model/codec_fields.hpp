@@ -90,7 +90,7 @@ void fields(A& archive, typename A::template Field<JobDefinition> job) {
   // What later versions add stands behind the rest, where decode_definition looks for it.
   auto& [name, tenant, key, args, output, deadline, steps, priority, origin, parent, pin, message,
          transaction, submitter, trace, secrets, key_root, from_outbox, expressions, workflow, tags,
-         scope, enclosure, args_template, message_body, admission] = job;
+         scope, enclosure, args_template, message_body, admission, shares_values] = job;
   archive(name, tenant, key, args, output, deadline, steps);
 }
 

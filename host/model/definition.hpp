@@ -140,6 +140,9 @@ struct JobDefinition {
   text::JsonText args_template{};  // in a subscription: makes the arguments from a message (V6)
   text::JsonText message_body{};   // of a job whose arguments were made that way (M13)
   Rare<Admission> admission{};
+  // The stored form of this body lacks `args` and part of `scope`, which its parent's step keeps
+  // for all iterations. `fold` puts them back (B5).
+  bool shares_values = false;
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/text/json_cursor.hpp"
+
 namespace stepd::engine {
 
 std::vector<std::string_view> conditions_of(const StepDefinition& step) {
@@ -28,6 +30,23 @@ std::string body_key(const Branch& branch, std::uint32_t index) {
 
 std::string handler_key(const Branch& branch, std::uint32_t index) {
   return branch.is_loop() ? std::to_string(index) + ".catch" : "catch";
+}
+
+void add_outer_values(JobDefinition& body, std::string_view values) {
+  std::string scope = body.scope.empty() ? "{}" : body.scope.text();
+  scope.pop_back();
+  text::JsonCursor cursor(values);
+  cursor.open();
+  while (cursor.more()) {
+    const std::string_view name = cursor.key();
+    const std::string_view value = cursor.take();
+    if (name == R"("args")") {
+      body.args = text::JsonText(std::string(value));
+    } else {
+      scope.append(scope.size() > 1 ? "," : "").append(name).append(":").append(value);
+    }
+  }
+  body.scope = text::JsonText(scope.size() > 1 ? scope + '}' : std::string());
 }
 
 std::vector<const JobDefinition*> body_jobs(const Flow& flow) {

@@ -24,6 +24,7 @@ inline constexpr std::size_t depth_max = 8;  // of bodies inside bodies
 inline constexpr std::uint32_t parallel_max = 1000;
 inline constexpr std::uint32_t times_max = 1'000'000;
 inline constexpr std::size_t condition_values_bytes_max = 1024;
+inline constexpr std::size_t copied_bytes_max = 4096;  // of outer values, into each iteration (B5)
 }  // namespace flow_limits
 
 /// The error with which a compensation of stepd.flow reports that a child kept an effect (F7).
@@ -91,6 +92,9 @@ struct Flow {
 [[nodiscard]] std::string body_key(const Branch& branch, std::uint32_t index);
 /// The name of its handler's job: "catch", or "7.catch" in a loop.
 [[nodiscard]] std::string handler_key(const Branch& branch, std::uint32_t index);
+
+/// Gives a body outer values, an object of variables. Those that its scope has already hide them.
+void add_outer_values(JobDefinition& body, std::string_view values);
 
 /// The jobs of all bodies and handlers, without those nested inside them.
 [[nodiscard]] std::vector<const JobDefinition*> body_jobs(const Flow& flow);

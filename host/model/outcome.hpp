@@ -9,6 +9,7 @@
 #include "host/model/id.hpp"
 #include "host/model/message.hpp"
 #include "host/model/phase.hpp"
+#include "host/model/rare.hpp"
 #include "host/model/usage.hpp"
 #include "host/model/wait.hpp"
 #include "host/text/json_text.hpp"
@@ -56,6 +57,13 @@ struct Spawn {
   friend bool operator==(const Spawn&, const Spawn&) = default;
 };
 
+/// What only stepd.flow adds to an outcome.
+struct FlowOutcome {
+  text::JsonText shared_values{};  // stored with the spawns, as a memo of the step (B5)
+  std::string failed_type{};       // of the innermost step whose error this is (B2)
+  friend bool operator==(const FlowOutcome&, const FlowOutcome&) = default;
+};
+
 struct Outcome {
   OutcomeKind kind = OutcomeKind::succeeded;
   text::JsonText output{};                  // succeeded
@@ -68,6 +76,7 @@ struct Outcome {
   std::vector<TimeoutWish> timeouts{};      // likewise, of a saga's instance
   Usage used{};
   bool no_effect = false;  // retry: this call took no effect (B7)
+  Rare<FlowOutcome> flow{};
   friend bool operator==(const Outcome&, const Outcome&) = default;
 };
 

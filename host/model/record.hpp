@@ -188,7 +188,35 @@ struct ChildOutcome {
   JobWord word = JobWord::succeeded;
   text::JsonText output{};
   Error error{};
+  std::optional<TimePoint> settled_at{};  // absent if an older version has recorded it
   friend bool operator==(const ChildOutcome&, const ChildOutcome&) = default;
+};
+
+/// A job that a step has started. Its own record may be gone; this stays as long as the parent's.
+struct ChildLine {
+  StepIndex step = 0;
+  std::string key;  // unique within the step
+  JobId job;
+  std::uint32_t number = 0;  // which of the step's children to settle it was, from 1; 0: it has not
+  std::optional<ChildOutcome> outcome;
+  std::optional<JobWord> word;  // in a list of children, as a JobLine's head reads
+  friend bool operator==(const ChildLine&, const ChildLine&) = default;
+};
+
+/// What a step with bodies gets with its call, so that it need not read the store (B5).
+struct StepRecords {
+  static constexpr std::size_t children_max = 8;
+  static constexpr std::size_t output_bytes_max = 4096;
+  std::string checkpoint{};  // of execute
+  /// The last children to settle, in that order. Some are left out if one has a larger output.
+  std::vector<ChildLine> children{};
+  friend bool operator==(const StepRecords&, const StepRecords&) = default;
+};
+
+/// The tags of a body's parked steps, which also find the outermost job (B2).
+struct RaisedTags {
+  JobId job{};
+  std::vector<std::string> tags{};
 };
 
 /// What a job says to the one that started it.
@@ -373,6 +401,7 @@ struct Change {
   // A conflict when it uses a permit that is not granted, or no longer allowed (Q7). It is present
   // with every head of a job that has permits, because a grant's due time is replaced (E9).
   Rare<PermitChanges> permits{};
+  Rare<RaisedTags> raised_tags{};
 
   /// From when the jobs are due that this change wakes.
   [[nodiscard]] TimePoint now() const { return clock.value_or(at); }
@@ -389,6 +418,7 @@ struct LoadedJob {
   std::vector<StoredRow> rows{};  // by number
   Mail mail{};
   std::optional<TimePoint> imported_at{};
+  text::JsonText shared_values{};  // of a body: the memo of its parent's step, if there is one (B5)
   friend bool operator==(const LoadedJob&, const LoadedJob&) = default;
 };
 

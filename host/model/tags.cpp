@@ -55,13 +55,17 @@ std::vector<std::string> tags_of(const JobDefinition& job) {
   return tags;
 }
 
-std::vector<std::string> failure_tags(const JobDefinition& job, std::span<const Entry> entries) {
+std::vector<std::string> failure_tags(const JobDefinition& job, std::span<const Entry> entries,
+                                      const FailedTypes& inner) {
   std::vector<std::string> tags;
   for (const Entry& entry : entries) {
     const auto* moved = std::get_if<StepMoved>(&entry);
     const Error* error = moved != nullptr ? failure_in(moved->to) : nullptr;
     if (error == nullptr) continue;
-    tags.push_back(tag_text(failed_step_tag, type_as_written(job.steps.at(moved->step))));
+    const auto known = inner.find(moved->step);
+    tags.push_back(tag_text(failed_step_tag, known != inner.end()
+                                                 ? known->second
+                                                 : type_as_written(job.steps.at(moved->step))));
     if (!error->code.empty()) tags.push_back(tag_text(error_tag, error->code));
   }
   return tags;

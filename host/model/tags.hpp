@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <span>
 #include <string>
 #include <string_view>
@@ -26,9 +27,13 @@ inline constexpr std::string_view failed_step_tag = "failed_step";
 /// The same, as the index has them.
 [[nodiscard]] std::vector<std::string> tags_of(const JobDefinition& job);
 
+/// For steps with bodies, the type of the innermost step that has failed (B2).
+using FailedTypes = std::map<StepIndex, std::string>;
+
 /// `error` and `failed_step` for each step that these entries give up or park. A step that ends
 /// only because its job rolls back has not failed.
 [[nodiscard]] std::vector<std::string> failure_tags(const JobDefinition& job,
-                                                    std::span<const Entry> entries);
+                                                    std::span<const Entry> entries,
+                                                    const FailedTypes& inner = {});
 
 }  // namespace stepd::engine

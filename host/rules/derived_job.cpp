@@ -30,6 +30,11 @@ class Deriving {
     const auto kind = verb.kind == Verb::Kind::undo ? Origin::Kind::undo : Origin::Kind::rerun;
     made_.definition = old_;
     made_.definition.key.clear();
+    // A body can only be undone, and a compensation reads no outer values.
+    if (std::exchange(made_.definition.shares_values, false)) {
+      made_.definition.args = {};
+      made_.definition.scope = {};
+    }
     // Whoever started the old one has its answer. What is left of that job's deadline bounds it no
     // more, and which part of its own was inherited is not known.
     if (made_.definition.parent) made_.definition.deadline.reset();

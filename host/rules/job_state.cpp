@@ -380,6 +380,9 @@ void apply(JobState& job, const JournalRow& row) {
 JobState fold(const LoadedJob& loaded, const RowObserver& after_row) {
   auto definition = std::make_shared<JobDefinition>(decode_definition(loaded.definition));
   if (!loaded.key.empty()) definition->key = loaded.key;  // a rerun has that of its origin
+  if (definition->shares_values && !loaded.shared_values.empty()) {
+    add_outer_values(*definition, loaded.shared_values.view());
+  }
   JobState job = fresh(loaded.id, std::move(definition));
   for (const StoredRow& row : loaded.rows) {
     JournalRow decoded{row.number, row.at, decode_entries(row.entries)};

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <utility>
 
+#include "host/runtime/bodies/flow_records.hpp"
 #include "storage/bundle.hpp"
 
 namespace stepd::runtime {
@@ -228,6 +229,7 @@ void Committer::carry_out(Consequences consequences) {
                 std::back_inserter(mail.events));
     });
   }
+  add_step_records(at_.store, consequences.starts);
   if (!consequences.starts.empty()) at_.runner.start(std::move(consequences.starts));
   for (const auto& stop : consequences.stops) at_.runner.stop(stop.call, stop.cause);
   if (!consequences.replies.empty()) at_.desk.deliver(std::move(consequences.replies));

@@ -5,6 +5,7 @@
 
 #include "host/runtime/flow_iteration.hpp"
 #include "host/runtime/flow_progress.hpp"
+#include "host/runtime/flow_residue.hpp"
 #include "host/runtime/flow_step.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -26,6 +27,13 @@ Outcome failure(Error error, bool has_no_effect) {
           .error = std::move(error)};
 }
 
+/// `is_only_one`: no other iteration has run.
+Outcome failure(const FlowCall& call, Iteration::Failed failed, bool is_only_one) {
+  Outcome outcome = failure(std::move(failed.error), failed.is_clean && is_only_one);
+  if (failed.job) outcome.flow.ensure().failed_type = failed_type_in(call.reader, *failed.job);
+  return outcome;
+}
+
 Error in_iteration(Error error, std::uint32_t index) {
   error.message.insert(0,
                        "iteration " + std::to_string(index) + (error.message.empty() ? "" : ": "));
@@ -36,7 +44,10 @@ Error in_iteration(Error error, std::uint32_t index) {
 class Repetition {
  public:
   explicit Repetition(const FlowCall& call)
-      : call_(call), until_(call.branch().until), iterations_(call) {}
+      : call_(call),
+        until_(call.branch().until),
+        iterations_(call, progress_),
+        is_new_(!call.request.has_children) {}
 
   Outcome outcome() && {
     if (auto saved = load_progress(call_, engine::Phase::execute)) {
@@ -55,24 +66,23 @@ class Repetition {
  private:
   /// Absent: the next iteration follows at once.
   std::optional<Outcome> advance() {
-    const Iteration iteration{progress_.index,
-                              progress_.previous.empty() ? "null" : progress_.previous.view()};
+    const Iteration iteration{
+        progress_.index, progress_.previous.empty() ? "null" : progress_.previous.view(), is_new_};
     Iteration::State state = iterations_.state_of(iteration);
     if (auto* failed = std::get_if<Iteration::Failed>(&state)) {
       if (failed->has_succeeded && call_.step().pivot && !until_) {  // it must not be undone (F8)
         failed->error.message += "; the pivot has succeeded, so resolve the step with an output";
         return Outcome{.kind = OutcomeKind::bad_answer, .error = std::move(failed->error)};
       }
-      Error error =
-          until_ ? in_iteration(std::move(failed->error), iteration.index) : failed->error;
+      if (until_) failed->error = in_iteration(std::move(failed->error), iteration.index);
       const bool is_only_one = iteration.index == 0 || !call_.request.has_children;
-      return failure(std::move(error), failed->is_clean && is_only_one);
+      return failure(call_, std::move(*failed), is_only_one);
     }
     if (auto* done = std::get_if<Iteration::Done>(&state)) return after(iteration, done->output);
     std::vector<engine::Spawn> spawns;
     if (auto* next = std::get_if<Iteration::ToStart>(&state))
       spawns.push_back(std::move(next->spawn));
-    return suspend_flow(progress_, {.children = engine::ChildWait{}}, std::move(spawns));
+    return iterations_.suspend({.children = engine::ChildWait{}}, std::move(spawns));
   }
 
   std::optional<Outcome> after(const Iteration& iteration, const text::JsonText& output) {
@@ -89,14 +99,16 @@ class Repetition {
           !call_.request.has_children);
     }
     progress_.previous = output;
+    is_new_ = true;
     if (until_->every == engine::Duration::zero()) return std::nullopt;
-    return suspend_flow(progress_, {.due = engine::Due{call_.now + until_->every, until_->every}});
+    return iterations_.suspend({.due = engine::Due{call_.now + until_->every, until_->every}});
   }
 
   const FlowCall& call_;
   const std::optional<engine::Until>& until_;
-  Iterations iterations_;
   FlowProgress progress_;
+  Iterations iterations_;
+  bool is_new_;  // the present iteration has no child
 };
 
 /// A body that runs for each item of a list, some at a time (F4).
@@ -105,8 +117,8 @@ class ItemLoop {
   ItemLoop(const FlowCall& call, std::uint32_t parallel)
       : call_(call),
         parallel_(parallel),
-        iterations_(call),
         progress_(load_progress(call, engine::Phase::execute).value_or(FlowProgress{})),
+        iterations_(call, progress_),
         items_(call.request.args.view().substr(engine::flow_items_prefix.size())) {
     items_.remove_suffix(1);
   }
@@ -116,7 +128,7 @@ class ItemLoop {
     while (progress_.open.size() < parallel_ && has_item_at(progress_.offset)) {
       if (call_.stop.stop_requested()) return stopped();
       if (started_bytes_ > started_bytes_max) {
-        return suspend_flow(progress_, {.due = engine::Due{call_.now}}, std::move(spawns_));
+        return iterations_.suspend({.due = engine::Due{call_.now}}, std::move(spawns_));
       }
       const Iteration next{progress_.index++, item_at(progress_.offset), true};
       progress_.open[next.index] = progress_.offset;
@@ -125,7 +137,7 @@ class ItemLoop {
     }
     if (progress_.open.empty()) return collect();
     const engine::ChildWait wait{engine::ChildWait::Until::another_settled, progress_.seen};
-    return suspend_flow(progress_, {.children = wait}, std::move(spawns_));
+    return iterations_.suspend({.children = wait}, std::move(spawns_));
   }
 
  private:
@@ -133,8 +145,8 @@ class ItemLoop {
   std::optional<Outcome> take_settled() {
     if (progress_.open.empty()) return std::nullopt;
     // An iteration has at most one child that has not been seen.
-    for (const storage::ChildLine& child : call_.reader.settled_children(
-             call_.parent(), call_.request.step_index, progress_.seen, progress_.open.size())) {
+    for (const storage::ChildLine& child :
+         iterations_.children().settled(progress_.seen, progress_.open.size())) {
       progress_.seen = child.number;
       const auto open = progress_.open.find(static_cast<std::uint32_t>(std::stoul(child.key)));
       if (open == progress_.open.end()) continue;
@@ -148,8 +160,8 @@ class ItemLoop {
     Iteration::State state = iterations_.state_of(iteration);
     if (auto* failed = std::get_if<Iteration::Failed>(&state)) {
       const bool is_only_one = progress_.index == 1 || !call_.request.has_children;
-      return failure(in_iteration(std::move(failed->error), iteration.index),
-                     failed->is_clean && is_only_one);
+      failed->error = in_iteration(std::move(failed->error), iteration.index);
+      return failure(call_, std::move(*failed), is_only_one);
     }
     if (auto* next = std::get_if<Iteration::ToStart>(&state)) {
       const engine::JobDefinition& child = *next->spawn.definition;
@@ -164,6 +176,7 @@ class ItemLoop {
   Outcome collect() {
     std::string outputs = "[";
     std::uint32_t index = 0;
+    iterations_.children().expect_all();
     for (std::uint64_t offset = 1; has_item_at(offset); ++index) {
       if (call_.stop.stop_requested()) return stopped();
       const Iteration iteration{index, item_at(offset)};
@@ -193,8 +206,8 @@ class ItemLoop {
 
   const FlowCall& call_;
   const std::uint32_t parallel_;
-  Iterations iterations_;
   FlowProgress progress_;
+  Iterations iterations_;
   std::string_view items_;  // the list, without blanks
   std::vector<engine::Spawn> spawns_;
   std::size_t started_bytes_ = 0;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "host/definition/arguments.hpp"
@@ -130,8 +131,7 @@ Iterations::Run Iterations::run(const Body& body, const std::string& key, bool i
   }
   text::JsonText output;
   if (body.job) {
-    const auto child =
-        is_new ? std::nullopt : call_.reader.child(call_.parent(), {call_.request.step_index, key});
+    const auto child = is_new ? std::nullopt : children_.take(key);
     if (!child) return start(body, key, document);
     if (!child->outcome) return {Iteration::UnderWay{}};
     Run result = ended(*child, *child->outcome);
@@ -161,7 +161,8 @@ Iterations::Run Iterations::ended(const storage::ChildLine& child,
   const Residue residue = residue_of(call_.reader, child.job);
   const bool is_clean =
       outcome.word == engine::JobWord::failed && !residue.has_left && !residue.is_in_doubt;
-  return {Iteration::Failed{outcome.error, is_clean}, !residue.has_left, residue.is_in_doubt};
+  return {Iteration::Failed{.error = outcome.error, .is_clean = is_clean, .job = child.job},
+          !residue.has_left, residue.is_in_doubt};
 }
 
 Iterations::Run Iterations::start(const Body& body, const std::string& key,
@@ -185,30 +186,54 @@ Iterations::Run Iterations::start(const Body& body, const std::string& key,
 }
 
 void Iterations::give_scope(JobDefinition& child, const Body& body, const Document& document) {
-  const auto [known, is_first] = constants_.try_emplace(&body);
-  Constants& constants = known->second;
-  if (is_first) {
-    std::vector<engine::ValuePath> args;
-    std::vector<engine::ValuePath> others;
-    for (const engine::ValuePath& path : body.reads) {
-      const bool varies =
-          std::ranges::count(document.variables, path.front(), &engine::Variable::name) != 0;
-      if (varies) {
-        constants.varying.push_back(path);
-      } else {
-        (path.front() == "args" ? args : others).push_back(path);
-      }
+  const auto [known, is_first] = outer_values_.try_emplace(&body);
+  if (is_first) known->second = outer_values(body);
+  const OuterValues& values = known->second;
+  child.args = {};
+  if (!values.varying.empty()) child.scope = text::JsonText(project(document, values.varying));
+  child.shares_values = values.constant.empty();
+  if (!child.shares_values) add_outer_values(child, values.constant);
+}
+
+/// The body and the handler share one memo, which is written with the first child that needs it.
+Iterations::OuterValues Iterations::outer_values(const Body& body) {
+  OuterValues values;
+  for (const engine::ValuePath& path : body.reads) {
+    if (varies(body, path)) values.varying.push_back(path);
+  }
+  if (progress_.shares_values) return values;
+  values.constant = constant_values({&body});
+  if (!branch_.is_loop() || values.constant.size() <= engine::flow_limits::copied_bytes_max) {
+    return values;
+  }
+  new_shared_values_ = text::JsonText(
+      branch_.handler ? constant_values({&branch_.body, &branch_.handler->body}) : values.constant);
+  progress_.shares_values = true;
+  values.constant.clear();
+  return values;
+}
+
+bool Iterations::varies(const Body& body, const engine::ValuePath& path) const {
+  const std::string& name = path.front();
+  if (name == "error" && &body != &branch_.body) return true;
+  if (!branch_.is_loop()) return false;
+  return name == "index" || name == (branch_.for_each ? branch_.for_each->variable : "previous");
+}
+
+std::string Iterations::constant_values(std::initializer_list<const Body*> bodies) const {
+  std::set<engine::ValuePath> paths;
+  for (const Body* body : bodies) {
+    for (const engine::ValuePath& path : body->reads) {
+      if (!varies(*body, path)) paths.insert(path);
     }
-    constants.args = text::JsonText(std::string(text::child(project(document, args), "args")));
-    constants.scope = project(document, others);
   }
-  child.args = constants.args;
-  std::string scope = project(document, constants.varying);
-  if (constants.scope.size() > 2) {
-    scope.pop_back();
-    scope.append(scope.size() > 1 ? "," : "").append(constants.scope, 1);
-  }
-  if (scope.size() > 2) child.scope = text::JsonText(std::move(scope));
+  return project(document(), std::vector(paths.begin(), paths.end()));
+}
+
+engine::Outcome Iterations::suspend(engine::Wait wait, std::vector<engine::Spawn> spawns) const {
+  engine::Outcome outcome = suspend_flow(progress_, std::move(wait), std::move(spawns));
+  if (!new_shared_values_.empty()) outcome.flow.ensure().shared_values = new_shared_values_;
+  return outcome;
 }
 
 }  // namespace stepd::runtime

@@ -1,12 +1,15 @@
 #pragma once
 
 #include <cstdint>
+#include <initializer_list>
 #include <map>
 #include <string>
 #include <variant>
 #include <vector>
 
 #include "host/definition/document.hpp"
+#include "host/runtime/bodies/flow_records.hpp"
+#include "host/runtime/flow_progress.hpp"
 #include "host/runtime/flow_step.hpp"
 
 namespace stepd::runtime {
@@ -22,8 +25,9 @@ struct Iteration {
   };
   struct Failed {
     engine::Error error{};
-    bool is_clean = false;       // nothing was compensated, and nothing is left or in doubt
-    bool has_succeeded = false;  // its job has, but the output could not be computed
+    bool is_clean = false;               // nothing was compensated, and nothing is left or in doubt
+    bool has_succeeded = false;          // its job has, but the output could not be computed
+    std::optional<engine::JobId> job{};  // that has failed
   };
   struct ToStart {
     engine::Spawn spawn{};
@@ -35,7 +39,14 @@ struct Iteration {
 /// Tells from the record where the iterations of one call stand. One thread.
 class Iterations {
  public:
-  explicit Iterations(const FlowCall& call) : call_(call), branch_(call.branch()) {}
+  /// Both are borrowed. It notes in the progress when the loop begins to share its values.
+  Iterations(const FlowCall& call, FlowProgress& progress)
+      : call_(call), branch_(call.branch()), progress_(progress), children_(call) {}
+
+  [[nodiscard]] StepChildren& children() { return children_; }
+  /// Suspends the step, and stores what the spawns need.
+  [[nodiscard]] engine::Outcome suspend(engine::Wait wait,
+                                        std::vector<engine::Spawn> spawns = {}) const;
 
   [[nodiscard]] Iteration::State state_of(const Iteration& iteration);
   /// Whether the loop's condition holds for this output (F5).
@@ -46,11 +57,10 @@ class Iterations {
 
  private:
   struct Run;
-  /// The outer values of an inline body that are the same in every iteration.
-  struct Constants {
-    text::JsonText args;
-    std::string scope;
+  /// The outer values that an inline body reads.
+  struct OuterValues {
     std::vector<engine::ValuePath> varying;
+    std::string constant;  // the same in every iteration; empty if they are shared
   };
 
   [[nodiscard]] engine::Document document_of(const Iteration& iteration);
@@ -61,11 +71,18 @@ class Iterations {
   [[nodiscard]] Run ended(const storage::ChildLine& child, const engine::ChildOutcome& outcome);
   void give_scope(engine::JobDefinition& child, const engine::Body& body,
                   const engine::Document& document);
+  [[nodiscard]] OuterValues outer_values(const engine::Body& body);
+  [[nodiscard]] bool varies(const engine::Body& body, const engine::ValuePath& path) const;
+  [[nodiscard]] std::string constant_values(
+      std::initializer_list<const engine::Body*> bodies) const;
 
   const FlowCall& call_;
   const engine::Branch& branch_;
+  FlowProgress& progress_;
+  StepChildren children_;
+  text::JsonText new_shared_values_;
   std::string index_;  // the value of that variable
-  std::map<const engine::Body*, Constants> constants_;
+  std::map<const engine::Body*, OuterValues> outer_values_;
 };
 
 }  // namespace stepd::runtime

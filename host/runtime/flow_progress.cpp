@@ -7,13 +7,13 @@
 namespace stepd::runtime {
 namespace {
 
-constexpr std::uint64_t format_version = 1;
+constexpr std::uint64_t format_version = 2;
 
 FlowProgress decoded(std::string_view bytes) {
   engine::codec::Reader reader("checkpoint of stepd.flow", bytes);
   reader.version(format_version);
   FlowProgress progress;
-  auto& [index, offset, seen, open, previous, left_below, saved_by] = progress;
+  auto& [index, offset, seen, open, previous, left_below, saved_by, shares_values] = progress;
   std::uint32_t count = 0;
   reader(index, offset, seen, previous, left_below, saved_by, count);
   for (; count != 0; --count) {
@@ -21,16 +21,18 @@ FlowProgress decoded(std::string_view bytes) {
     reader(iteration);
     reader(open[iteration]);
   }
+  reader.since(2, shares_values);
   reader.end();
   return progress;
 }
 
 std::string encoded(const FlowProgress& progress) {
   engine::codec::Writer writer;
-  writer.version(format_version);
-  const auto& [index, offset, seen, open, previous, left_below, saved_by] = progress;
+  writer.version(progress.shares_values ? 2 : 1);
+  const auto& [index, offset, seen, open, previous, left_below, saved_by, shares_values] = progress;
   writer(index, offset, seen, previous, left_below, saved_by, open.size());
   for (const auto& [iteration, place] : open) writer(iteration, place);
+  writer.since(2, shares_values);
   return writer.take();
 }
 
@@ -38,9 +40,13 @@ std::string encoded(const FlowProgress& progress) {
 
 std::optional<FlowProgress> load_progress(const FlowCall& call, engine::Phase phase) {
   if (!call.request.has_blobs) return std::nullopt;
+  if (const auto& given = call.request.flow_records; given && phase == engine::Phase::execute) {
+    return given->checkpoint.empty() ? std::nullopt : std::optional(decoded(given->checkpoint));
+  }
   const engine::JobId job = phase == engine::Phase::execute ? call.parent() : call.request.id.job;
   for (const engine::StepBlob& blob : call.reader.blobs(job, call.request.step_index)) {
-    if (blob.phase == phase) return decoded(blob.bytes);
+    if (blob.phase == phase && blob.kind == engine::StepBlob::Kind::checkpoint)
+      return decoded(blob.bytes);
   }
   return std::nullopt;
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <string>
+
 #include "storage/store.hpp"
 
 namespace stepd::runtime {
@@ -12,5 +14,9 @@ struct Residue {
 
 /// A job that has been removed counts as having both. Throws UnreadableRecord.
 [[nodiscard]] Residue residue_of(storage::Reader& reader, engine::JobId job);
+
+/// The type of the innermost step whose error has made the job roll back (B2). It is empty if no
+/// call has failed, as with a `fail` body. Throws UnreadableRecord.
+[[nodiscard]] std::string failed_type_in(storage::Reader& reader, engine::JobId job);
 
 }  // namespace stepd::runtime

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <limits>
 
 #include "storage/memory/memory_edit.hpp"
 #include "storage/memory/memory_permits.hpp"
@@ -87,6 +88,14 @@ class Edited final : public ExchangeRows {
     woken->kept.head.due = now;
     woken->kept.head.wait = {};
     found->second = std::move(woken);
+  }
+
+  void add_tag(JobId job, const std::string& tag) override {
+    const auto found = record_.jobs.find(job);
+    if (found == record_.jobs.end()) return;
+    auto tagged = std::make_shared<MemoryRecord::Job>(*found->second);
+    tagged->tags.insert(tag);
+    found->second = std::move(tagged);
   }
 
   bool make(const NewJob& child) override {
@@ -308,6 +317,37 @@ std::vector<ChildLine> MemoryStore::settled_children(JobId parent, StepIndex ste
   std::ranges::sort(lines, {}, &ChildLine::number);
   if (lines.size() > limit) lines.resize(limit);
   return lines;
+}
+
+std::vector<engine::StepRecords> MemoryStore::step_records(std::span<const StepOfJob> steps) {
+  std::vector<engine::StepRecords> all;
+  for (const auto& [job, step] : steps) {
+    engine::StepRecords& records = all.emplace_back();
+    for (engine::StepBlob& blob : blobs(job, step)) {
+      if (blob.kind != engine::StepBlob::Kind::checkpoint) continue;
+      if (blob.phase == engine::Phase::execute) records.checkpoint = std::move(blob.bytes);
+    }
+    records.children = settled_children(job, step, 0, std::numeric_limits<std::size_t>::max());
+    const std::size_t count = records.children.size();
+    std::erase_if(records.children, [count](const ChildLine& child) {
+      return child.number + engine::StepRecords::children_max <= count || !child.outcome ||
+             child.outcome->output.view().size() > engine::StepRecords::output_bytes_max;
+    });
+  }
+  return all;
+}
+
+std::optional<JobId> troubled_body_in(const MemoryRecord& record, JobId outermost) {
+  for (auto each = record.jobs.upper_bound(outermost); each != record.jobs.end(); ++each) {
+    if (each->second->kept.head.attention && each->second->outermost == outermost)
+      return each->first;
+  }
+  return std::nullopt;
+}
+
+std::optional<JobId> MemoryStore::troubled_body(JobId outermost) {
+  const std::lock_guard lock{mutex_};
+  return troubled_body_in(record_, outermost);
 }
 
 std::vector<JobId> MemoryStore::unsettled_children(JobId parent, StepIndex step) {

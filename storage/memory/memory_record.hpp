@@ -104,4 +104,9 @@ struct MemoryRecord {
 /// See JobLine.
 [[nodiscard]] engine::JobWord shown_word(const MemoryRecord::Job& job);
 
+/// See `Reader::troubled_body`.
+[[nodiscard]] std::optional<JobId> troubled_body_in(const MemoryRecord& record, JobId outermost);
+/// The job is flagged, or one of its bodies is (B2).
+[[nodiscard]] bool needs_attention(const MemoryRecord& record, const MemoryRecord::Job& job);
+
 }  // namespace stepd::storage

@@ -18,7 +18,7 @@ bool passes(const MemoryRecord& record, const JobFilter& filter, const Job& job)
   if (!filter.tenant.empty() && kept.tenant != filter.tenant) return false;
   if (!filter.name.empty() && kept.name != filter.name) return false;
   if (!filter.key.empty() && kept.key != filter.key) return false;
-  if (filter.attention && kept.head.attention != *filter.attention) return false;
+  if (filter.attention && needs_attention(record, job) != *filter.attention) return false;
   if (filter.child && job.parent.has_value() != *filter.child) return false;
   if (filter.body && job.outermost.has_value() != *filter.body) return false;
   if (filter.successful_undo && is_successful_undo(record, job) != *filter.successful_undo) {
@@ -29,9 +29,10 @@ bool passes(const MemoryRecord& record, const JobFilter& filter, const Job& job)
          std::find(filter.words.begin(), filter.words.end(), shown_word(job)) != filter.words.end();
 }
 
-JobLine line_of(const Job& job) {
+JobLine line_of(const MemoryRecord& record, const Job& job) {
   JobLine line{job.kept.id, job.kept.tenant, job.kept.name, job.kept.key, job.kept.head};
   line.is_body = job.outermost.has_value();
+  line.head.attention = needs_attention(record, job);
   line.head.also_needs.clear();
   line.head.word = shown_word(job);
   return line;
@@ -50,8 +51,11 @@ std::map<std::string, TenantLine> tenants_of(const MemoryRecord& record) {
     return tenants.try_emplace(name, TenantLine{.name = name}).first->second;
   };
   named("default");
+  std::set<JobId> flagged;
   for (const auto& [id, job] : record.jobs) {
-    named(job->kept.tenant).attention += job->kept.head.attention ? 1 : 0;
+    const bool counts =
+        job->kept.head.attention && flagged.insert(job->outermost.value_or(id)).second;
+    named(job->kept.tenant).attention += counts ? 1 : 0;
   }
   for (const auto& [number, event] : record.events) named(event.tenant);
   for (const auto& [number, message] : record.messages) named(message.tenant);
@@ -68,6 +72,12 @@ std::map<std::string, TenantLine> tenants_of(const MemoryRecord& record) {
 JobWord shown_word(const MemoryRecord::Job& job) {
   const JobWord word = job.kept.head.word;
   return word == JobWord::queued && job.kept.rows.back().number > 1 ? JobWord::running : word;
+}
+
+bool needs_attention(const MemoryRecord& record, const MemoryRecord::Job& job) {
+  const auto brood = record.broods.lower_bound({job.kept.id, 0});
+  const bool has_children = brood != record.broods.end() && brood->first.first == job.kept.id;
+  return job.kept.head.attention || (has_children && troubled_body_in(record, job.kept.id));
 }
 
 bool is_successful_undo(const MemoryRecord& record, const MemoryRecord::Job& job) {
@@ -229,7 +239,7 @@ std::vector<JobLine> MemoryStore::page(const JobFilter& filter, std::optional<Jo
   auto position = before ? record_.jobs.lower_bound(*before) : record_.jobs.end();
   while (position != record_.jobs.begin() && lines.size() < limit) {
     const Job& job = *(--position)->second;
-    if (passes(record_, filter, job)) lines.push_back(line_of(job));
+    if (passes(record_, filter, job)) lines.push_back(line_of(record_, job));
   }
   return lines;
 }
@@ -243,7 +253,7 @@ FoundJobs MemoryStore::search(const JobSearch& search) {
     if (job.kept.id < search.from) break;
     const auto has = [&job](const std::string& tag) { return job.tags.contains(tag); };
     if (!std::ranges::all_of(search.tags, has)) continue;
-    if (passes(record_, search.filter, job)) found.lines.push_back(line_of(job));
+    if (passes(record_, search.filter, job)) found.lines.push_back(line_of(record_, job));
     if (++found.examined < search.examined_max) continue;
     found.looked_to = job.kept.id;
     break;
@@ -283,8 +293,14 @@ std::vector<engine::StepBlob> MemoryStore::blobs(JobId id, engine::StepIndex ste
 }
 
 LoadedJob MemoryStore::loaded(JobId id) const {
-  LoadedJob job = record_.jobs.at(id)->kept;
+  const Job& stored = *record_.jobs.at(id);
+  LoadedJob job = stored.kept;
   job.mail = mail_of(record_, id);
+  if (!stored.parent || !stored.outermost || !record_.jobs.contains(stored.parent->job)) return job;
+  for (const engine::StepBlob& blob : record_.jobs.at(stored.parent->job)->blobs) {
+    if (blob.step != stored.parent->step || blob.phase != engine::Phase::execute) continue;
+    if (blob.kind == engine::StepBlob::Kind::memo) job.shared_values = text::JsonText(blob.bytes);
+  }
   return job;
 }
 

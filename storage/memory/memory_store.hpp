@@ -34,6 +34,8 @@ class MemoryStore final : public Store, public Reader {
   using Store::claim;
   [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) override;
   [[nodiscard]] std::optional<LoadedJob> load(Epoch epoch, JobId id) override;
+  [[nodiscard]] std::vector<engine::StepRecords> step_records(
+      std::span<const StepOfJob> steps) override;
   void move_waits(Epoch epoch, TimePoint now, engine::Duration leap) override;
   std::size_t offer(Epoch epoch, const std::set<std::string>& types, TimePoint now,
                     std::size_t limit) override;
@@ -55,6 +57,7 @@ class MemoryStore final : public Store, public Reader {
   [[nodiscard]] std::vector<ChildLine> settled_children(JobId parent, engine::StepIndex step,
                                                         std::uint32_t after,
                                                         std::size_t limit) override;
+  [[nodiscard]] std::optional<JobId> troubled_body(JobId outermost) override;
   [[nodiscard]] std::vector<JobId> unsettled_children(JobId parent,
                                                       engine::StepIndex step) override;
   [[nodiscard]] std::vector<EventLine> events(const EventFilter& filter,

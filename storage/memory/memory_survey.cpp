@@ -29,7 +29,7 @@ std::vector<JobFacts> MemorySurvey::job_facts(const JobRange& range, std::size_t
     jobs.push_back({.id = job.kept.id,
                     .tenant = job.kept.tenant,
                     .word = job.kept.head.word,
-                    .attention = job.kept.head.attention,
+                    .attention = needs_attention(record, job),
                     .is_child = job.parent.has_value(),
                     .settled_at = job.kept.head.settled_at,
                     .is_body = job.outermost.has_value(),

@@ -45,9 +45,11 @@ constexpr std::array<TableSource, 21> table_sources{{
      "SELECT job FROM removed_parent UNION SELECT job FROM removed_body_parent"},
     {"brood", "parent step spawned settled unsuccessful beyond turned_back? marks",
      "SELECT parent, step, spawned, settled, unsuccessful, beyond, cancelled, marks FROM brood"},
-    {"child", "parent step key$ job number word output$ error_code$ error_message$ error_details$",
+    {"child",
+     "parent step key$ job number word output$ error_code$ error_message$ error_details$ "
+     "settled_at",
      R"(SELECT parent, step, key, job, coalesce(number, 0), word, output, error_code, error_message,
-          error_details
+          error_details, settled_at
         FROM child)"},
     {"event", "number tenant$ id$ key$ data$ at addressee sender given_to step call recorded?",
      R"(SELECT number, tenant, id, key, data, at, job, by_job, given_to, coalesce(given_step, 0),

@@ -1,1 +1,2 @@
 stepd_add_room(stepd_storage_postgres PCH store LIBRARIES stepd_exchange PkgConfig::libpq)
+target_sources(stepd_storage_postgres PRIVATE plans/prepared_statements.cpp)

@@ -141,6 +141,7 @@ void BatchWriter::want(const Change& change) {
   for (const engine::StepIndex step : change.cancelled_children) {
     children_.want_brood(change.job, step);
   }
+  if (change.raised_tags) jobs_.want(change.raised_tags->job);
   if (change.for_parent) {
     const engine::ParentLink& parent = change.for_parent->parent;
     children_.want_brood(parent.job, parent.step);

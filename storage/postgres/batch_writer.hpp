@@ -56,6 +56,7 @@ class BatchWriter final : public ExchangeRows {
   std::optional<Brood> brood(JobId parent, engine::StepIndex step) override {
     return children_.brood(parent, step);
   }
+  void add_tag(JobId job, const std::string& tag) override { jobs_.add_tag(job, tag); }
   void write(JobId parent, const Brood& brood) override { children_.write(parent, brood); }
   bool add(const engine::ParentLink& parent, JobId child) override {
     return children_.add(parent, child);

@@ -94,7 +94,7 @@ ChildLine read_child(const Row& row, int first) {
   if (!row.get<std::optional<engine::JobWord>>(word)) return line;
   engine::ChildOutcome& outcome = line.outcome.emplace();
   row.read(word, outcome.word, outcome.output, outcome.error.code, outcome.error.message,
-           outcome.error.details);
+           outcome.error.details, outcome.settled_at);
   return line;
 }
 

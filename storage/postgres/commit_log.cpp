@@ -41,7 +41,7 @@ Totals read_totals(Connection& connection) {
 }
 
 CommitLog::Transaction::Transaction(CommitLog& log, Epoch epoch) : log_(log), epoch_(epoch) {
-  begin_transaction(log.connection_);
+  begin_transaction(log.connection_, Snapshot::per_statement, Plans::generic);
   unread_ = log.send_read("begin_write", epoch);
   server_ = log.connection_.send(std::string("SELECT ") + server_start);
 }

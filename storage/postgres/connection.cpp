@@ -100,7 +100,10 @@ void Connection::roll_back() noexcept {
   }
 }
 
-void Connection::close() noexcept { PQfinish(std::exchange(connection_, nullptr)); }
+void Connection::close() noexcept {
+  PQfinish(std::exchange(connection_, nullptr));
+  prepared_.end_session();
+}
 
 /// A server that was restarted has closed the idle connection. One in a transaction is never
 /// replaced: the statements that follow would run without it.
@@ -132,17 +135,34 @@ void Connection::connect() {
   PQsetErrorVerbosity(connection_, PQERRORS_TERSE);
   PQsetNoticeProcessor(
       connection_, [](void*, const char*) {}, nullptr);
+  if (is_direct()) prepared_.begin_session();
+}
+
+/// A pooler that shares sessions cannot tell its client a server's process id, and makes one up.
+bool Connection::is_direct() {
+  const std::vector<Statement> question{{.sql = "SELECT pg_backend_pid()::bigint"}};
+  run(question);
+  return question.front().rows.front().get<std::int64_t>(0) == PQbackendPID(connection_);
 }
 
 void Connection::run(const std::vector<Statement>& statements) {
-  for (const Statement& statement : statements) write(statement);
+  std::vector<PreparedStatements::Use> uses;
+  uses.reserve(statements.size());
+  for (const Statement& statement : statements) uses.push_back(write(statement));
   if (PQpipelineSync(connection_) != 1) fail(on_one_line(PQerrorMessage(connection_)));
   Result failure;
-  for (const Statement& statement : statements) {
+  const auto take_result = [&] {
     Result result = next_result();
-    const ExecStatusType status = PQresultStatus(result.get());
-    if (status == PGRES_FATAL_ERROR && !failure) failure = result;
+    if (PQresultStatus(result.get()) == PGRES_FATAL_ERROR && !failure) failure = result;
     if (next_result()) fail("a statement has more than one result");
+    return result;
+  };
+  for (std::size_t at = 0; at < statements.size(); ++at) {
+    const Statement& statement = statements[at];
+    if (uses[at].discards_plans) take_result();
+    if (uses[at].is_new) take_result();
+    if (uses[at].is_new && failure) prepared_.forget(uses[at].name);
+    Result result = take_result();
     if (failure) continue;
     Rows::Answer& answer = *statement.rows.answer_;
     const int count = PQntuples(result.get());
@@ -156,10 +176,16 @@ void Connection::run(const std::vector<Statement>& statements) {
     // The commit of an implicit transaction has failed, or the server has ended the session.
     fail(on_one_line(PQresultErrorMessage(failure ? failure.get() : last.get())));
   }
-  if (failure) throw error_of(failure.get());
+  if (!failure) return;
+  const std::string state = on_one_line(PQresultErrorField(failure.get(), PG_DIAG_SQLSTATE));
+  if (state == "26000" || state == "42P05") {
+    prepared_.give_up();
+    fail("its sessions are shared, so stepd stops preparing statements");
+  }
+  throw error_of(failure.get());
 }
 
-void Connection::write(const Statement& statement) {
+PreparedStatements::Use Connection::write(const Statement& statement) {
   std::vector<Oid> types;
   std::vector<const char*> values;
   std::vector<int> lengths;
@@ -170,10 +196,25 @@ void Connection::write(const Statement& statement) {
   }
   constexpr int binary = 1;
   const std::vector<int> formats(types.size(), binary);
-  const int sent =
-      PQsendQueryParams(connection_, statement.sql.c_str(), static_cast<int>(types.size()),
-                        types.data(), values.data(), lengths.data(), formats.data(), binary);
-  if (sent != 1) fail(on_one_line(PQerrorMessage(connection_)));
+  const auto count = static_cast<int>(types.size());
+  const auto require = [this](int is_sent) {
+    if (is_sent != 1) fail(on_one_line(PQerrorMessage(connection_)));
+  };
+  const char* const sql = statement.sql.c_str();
+  PreparedStatements::Use use = prepared_.use(statement.sql, types);
+  if (use.name.empty()) {
+    require(PQsendQueryParams(connection_, sql, count, types.data(), values.data(), lengths.data(),
+                              formats.data(), binary));
+    return use;
+  }
+  if (use.discards_plans) {
+    require(PQsendQueryParams(connection_, "DISCARD PLANS", 0, nullptr, nullptr, nullptr, nullptr,
+                              binary));
+  }
+  if (use.is_new) require(PQsendPrepare(connection_, use.name.c_str(), sql, count, types.data()));
+  require(PQsendQueryPrepared(connection_, use.name.c_str(), count, values.data(), lengths.data(),
+                              formats.data(), binary));
+  return use;
 }
 
 /// Reads while it writes, or a long pipeline would block both sides.

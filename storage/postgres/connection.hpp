@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "storage/postgres/plans/prepared_statements.hpp"
 #include "storage/postgres/values.hpp"
 #include "storage/store.hpp"
 
@@ -85,8 +86,9 @@ struct ConnectionOptions {
 /// `broken` if it is none.
 [[nodiscard]] std::string describe(const std::string& url);
 
-/// A connection in libpq's pipeline mode. It uses neither named statements nor session settings, so
-/// it works through PgBouncer in transaction mode. One thread at a time.
+/// A connection in libpq's pipeline mode. It prepares the statements that it repeats, but only
+/// if it reaches the server directly. It has no session settings, so it works through PgBouncer in
+/// transaction mode. One thread at a time.
 ///
 /// It connects when it is first used, and again after a failure. Every failure is a DatabaseError,
 /// and leaves no transaction open. Without BEGIN, the statements of one `sync` are one transaction.
@@ -136,7 +138,8 @@ class Connection {
   void close() noexcept;
   [[nodiscard]] bool is_usable();
   void run(const std::vector<Statement>& statements);
-  void write(const Statement& statement);
+  [[nodiscard]] bool is_direct();
+  [[nodiscard]] PreparedStatements::Use write(const Statement& statement);
   [[nodiscard]] Result next_result();
   [[nodiscard]] short wait_for(short events);
   [[nodiscard]] DatabaseError error_of(const pg_result* result) const;
@@ -145,6 +148,7 @@ class Connection {
   ConnectionOptions options_;
   pg_conn* connection_ = nullptr;
   std::vector<Statement> queued_;
+  PreparedStatements prepared_;
   std::uint64_t round_trips_ = 0;
 };
 

@@ -18,7 +18,9 @@ namespace {
 constexpr std::string_view job_matches = R"((
   ($4 = '' OR job.tenant BETWEEN $4 AND $4) AND ($5 = '' OR job.name = $5)
   AND ($6 = '' OR job.key = $6)
-  AND (cardinality($7) = 0 OR job.shown = ANY($7)) AND ($8 IS NULL OR job.attention = $8)
+  AND (cardinality($7) = 0 OR job.shown = ANY($7))
+  AND ($8 IS NULL OR $8 = (job.attention OR EXISTS (
+    SELECT FROM job AS body WHERE body.outermost = job.id AND body.attention OFFSET 0)))
   AND ($9 IS NULL OR (job.parent IS NOT NULL) = $9)
   AND ($14 IS NULL OR (job.outermost IS NOT NULL) = $14)
   AND ($15 IS NULL OR $15 = (job.word = 8 AND EXISTS (
@@ -29,9 +31,11 @@ constexpr std::string_view job_matches = R"((
       SELECT FROM job_tag
       WHERE job_tag.job = job.id AND short(job_tag.tag) = short(wanted.tag) OFFSET 0)))))";
 
-constexpr std::string_view job_line_columns =
-    "job.shown, job.due, job.wait, job.attention, job.settled_at, job.priority, job.target, "
-    "job.needs[1:1], job.id, job.tenant, job.name, job.key, job.outermost IS NOT NULL";
+constexpr std::string_view job_line_columns = R"(
+  job.shown, job.due, job.wait, (job.attention OR EXISTS (
+    SELECT FROM job AS body WHERE body.outermost = job.id AND body.attention OFFSET 0)),
+  job.settled_at, job.priority, job.target, job.needs[1:1], job.id, job.tenant, job.name, job.key,
+  job.outermost IS NOT NULL)";
 
 constexpr std::string_view walk_all = "FROM job WHERE id < $1 AND id >= $2";
 
@@ -56,6 +60,16 @@ JobWalk walk_of_attention(const JobFilter& filter) {
   if (filter.tenant.empty()) return {"FROM job WHERE attention AND id < $1 AND id >= $2"};
   return {"FROM job WHERE attention AND tenant BETWEEN $4 AND $4 AND id < $1 AND id >= $2",
           "job.tenant DESC, job.id DESC"};
+}
+
+/// The jobs that need attention only because a body does (B2).
+JobWalk walk_of_troubled_bodies() {
+  return {R"(FROM (SELECT DISTINCT outermost AS id FROM job
+                   WHERE attention AND outermost < $1 AND outermost >= $2
+                     AND ($4 = '' OR tenant = $4) ORDER BY outermost DESC OFFSET 0) AS troubled,
+               LATERAL (SELECT * FROM job WHERE job.id = troubled.id OFFSET 0) AS job
+             WHERE NOT job.attention)",
+          "troubled.id DESC"};
 }
 
 JobWalk walk_of_key() {
@@ -119,7 +133,8 @@ std::vector<JobWalk> walks_for(Connection& connection, const JobSearch& search) 
   const bool has_tenant = !filter.tenant.empty();
   if (!filter.key.empty()) return {walk_of_key()};
   if (has_tenant && !search.tags.empty()) return {walk_of_tag(rarest_tag(connection, search))};
-  if (filter.attention.value_or(false)) return {walk_of_attention(filter)};
+  if (filter.attention.value_or(false))
+    return {walk_of_attention(filter), walk_of_troubled_bodies()};
   const std::set<engine::JobWord> words(filter.words.begin(), filter.words.end());
   const bool fits_budget = !words.empty() && words.size() <= search.examined_max;
   if (fits_budget && (!has_tenant || have_few_jobs(connection, words))) {
@@ -153,7 +168,12 @@ std::string search_sql(const JobWalk& walk) {
       .append(" LIMIT $12) AS job OFFSET 0) AS job WHERE matches OR is_last LIMIT $3");
 }
 
-/// Runs one statement for each walk; they share `examined_max` evenly.
+/// The walks share `examined_max` evenly.
+std::size_t examined_by_each(const JobSearch& search, std::size_t walks) {
+  return std::max<std::size_t>(1, search.examined_max / walks);
+}
+
+/// Runs one statement for each walk.
 std::vector<Rows> run_walks(ReadTransaction reading, const JobSearch& search,
                             std::string (*sql_of)(const JobWalk&)) {
   const JobFilter& filter = search.filter;
@@ -164,7 +184,7 @@ std::vector<Rows> run_walks(ReadTransaction reading, const JobSearch& search,
     found.push_back(reading.connection().send(
         sql_of(walk), upper_bound_of(search), search.from, clamped(search.limit), filter.tenant,
         filter.name, filter.key, filter.words, filter.attention, filter.child, filter.not_made_by,
-        search.tags, clamped(search.examined_max / walks.size()), walk.value, filter.body,
+        search.tags, clamped(examined_by_each(search, walks.size())), walk.value, filter.body,
         filter.successful_undo));
   }
   reading.finish();
@@ -208,7 +228,7 @@ FoundJobs PostgresReader::search(const JobSearch& search) {
     for (const postgres::Row& row : rows) {
       JobLine line = postgres::read_job_line(row);
       examined = row.get<std::size_t>(matches_column + 1);
-      if (examined == search.examined_max / walks.size()) {
+      if (examined == postgres::examined_by_each(search, walks.size())) {
         found.looked_to = std::max(found.looked_to.value_or(line.id), line.id);
       }
       if (row.get<bool>(matches_column)) found.lines.push_back(std::move(line));

@@ -1,11 +1,13 @@
 #include "storage/postgres/job_loading.hpp"
 
 #include <algorithm>
+#include <map>
 #include <string>
 #include <utility>
 
 #include "storage/body_marks.hpp"
 #include "storage/postgres/columns.hpp"
+#include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
@@ -38,6 +40,15 @@ std::string select_ancestors() {
          std::to_string(nested_bit) + " <> 0 AND depth < " + std::to_string(ancestors_max) +
          ") SELECT * FROM above WHERE depth > 0";
 }
+
+/// The memo of each step with bodies among the jobs, with the ids of those bodies.
+constexpr const char* select_shared_values = R"(
+  SELECT bodies, bytes FROM (
+    SELECT parent, parent_step, array_agg(asked.id) AS bodies FROM unnest($1) AS asked (id),
+      LATERAL (SELECT parent, parent_step, outermost FROM job WHERE id = asked.id OFFSET 0) AS body
+    WHERE outermost IS NOT NULL GROUP BY parent, parent_step) AS above,
+  LATERAL (SELECT bytes FROM step_blob
+           WHERE job = parent AND step = parent_step AND phase = 0 AND kind = 1 LIMIT 1) AS memo)";
 
 std::size_t asked_position(const Row& row) { return row.get<std::size_t>(0); }
 
@@ -97,6 +108,7 @@ JobLoading::JobLoading(Connection& connection, std::span<const JobId> ids)
                                           "FROM job WHERE id = asked.id"))),
       journals_(send_for_each_job(connection, ids,
                                   "SELECT number, at, bytes FROM journal WHERE job = asked.id")),
+      shared_values_(ids.empty() ? Rows{} : connection.send(select_shared_values, ids)),
       mail_(connection, ids) {}
 
 std::vector<LoadedJob> JobLoading::jobs() const {
@@ -120,6 +132,15 @@ std::vector<LoadedJob> JobLoading::jobs() const {
       job.rows.push_back(std::move(stored));
     }
   }
+  std::map<JobId, text::JsonText> shared;
+  for (const Row& row : shared_values_) {
+    const auto values = row.get<text::JsonText>(1);
+    for (const JobId body : row.get<std::vector<JobId>>(0)) shared[body] = values;
+  }
+  for (LoadedJob& job : jobs) {
+    if (const auto found = shared.find(job.id); found != shared.end())
+      job.shared_values = found->second;
+  }
   std::erase_if(jobs, [](const LoadedJob& job) { return job.id == JobId{}; });
   for (LoadedJob& job : jobs) std::ranges::sort(job.rows, {}, &engine::StoredRow::number);
   return jobs;
@@ -135,6 +156,36 @@ std::vector<engine::Ancestor> load_marks(Connection& connection, std::span<const
     step.marks = marks_in(row.get<std::int64_t>(row.read(1, step.job, step.step)));
   }
   return steps;
+}
+
+std::vector<engine::StepRecords> load_step_records(Connection& connection,
+                                                   std::span<const StepOfJob> steps) {
+  Array jobs(Type::integer);
+  Array indexes(Type::integer);
+  for (const StepOfJob& each : steps) {
+    jobs.add(each.job);
+    indexes.add(each.step);
+  }
+  const std::string for_each_step =
+      "SELECT asked.place - 1, found.* FROM unnest($1, $2) WITH ORDINALITY AS asked (job, step, "
+      "place), LATERAL (";
+  begin_transaction(connection, Snapshot::one, Plans::generic);
+  const Rows checkpoints = connection.send(for_each_step + R"(
+    SELECT bytes FROM step_blob
+    WHERE job = asked.job AND step = asked.step AND phase = 0 AND kind = 0 OFFSET 0) AS found)",
+                                           jobs, indexes);
+  const Rows children = connection.send(for_each_step + select_sql(child_columns, R"(
+    FROM child WHERE parent = asked.job AND step = asked.step AND number > 0
+    ORDER BY number DESC LIMIT )") + std::to_string(engine::StepRecords::children_max) +
+                                            ") AS found WHERE length(found.output) <= $3",
+                                        jobs, indexes, engine::StepRecords::output_bytes_max);
+  connection.query("COMMIT");
+  std::vector<engine::StepRecords> all(steps.size());
+  for (const Row& row : checkpoints) row.read(1, all.at(asked_position(row)).checkpoint);
+  for (const Row& row : children)
+    all.at(asked_position(row)).children.push_back(read_child(row, 1));
+  for (engine::StepRecords& one : all) std::ranges::sort(one.children, {}, &ChildLine::number);
+  return all;
 }
 
 std::vector<LoadedJob> load_jobs(Connection& connection, std::span<const JobId> ids) {

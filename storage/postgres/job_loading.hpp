@@ -35,12 +35,17 @@ class JobLoading {
  private:
   Rows heads_;
   Rows journals_;
+  Rows shared_values_;
   MailLoading mail_;
 };
 
 /// The steps of these jobs that have children, with their marks. One round trip.
 [[nodiscard]] std::vector<engine::Ancestor> load_marks(Connection& connection,
                                                        std::span<const JobId> ids);
+
+/// See `Store::step_records`. It is one transaction and one round trip.
+[[nodiscard]] std::vector<engine::StepRecords> load_step_records(Connection& connection,
+                                                                 std::span<const StepOfJob> steps);
 
 /// One round trip, which also sends what is queued. See `JobLoading::jobs`.
 [[nodiscard]] std::vector<LoadedJob> load_jobs(Connection& connection, std::span<const JobId> ids);

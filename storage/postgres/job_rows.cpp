@@ -272,6 +272,10 @@ void JobRows::wake(JobId id, TimePoint now) {
   jobs_.edit(id);
 }
 
+void JobRows::add_tag(JobId id, const std::string& tag) {
+  if (const JobRow* job = find(id)) insert_tag_.add(id, job->tenant, tag);
+}
+
 void JobRows::clear_attention(JobId id) {
   std::optional<JobRow>& job = jobs_.get(id);
   if (job && std::exchange(job->head.attention, false)) jobs_.edit(id);

@@ -64,6 +64,7 @@ class JobRows {
   void apply(const Change& change);
   /// See `ExchangeRows::wake`.
   void wake(JobId id, TimePoint now);
+  void add_tag(JobId id, const std::string& tag);
   void clear_attention(JobId id);
   /// A job that ran a body is no longer kept with its parent (F7).
   void make_ordinary(JobId id);

@@ -23,7 +23,7 @@ constexpr const char* select_store_facts = R"(
 SELECT current_setting('server_version'),
   (SELECT sum(pg_total_relation_size(oid))::bigint FROM pg_class WHERE relkind = 'r'
      AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'commit_log'::regclass)),
-  (SELECT count(*) FROM job WHERE attention),
+  (SELECT count(DISTINCT coalesce(outermost, id)) FROM job WHERE attention),
   count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2)
 FROM letter WHERE state = 3)";
 static_assert(static_cast<int>(DeadReason::no_instance) == 2);
@@ -42,8 +42,9 @@ WITH RECURSIVE named (name, place) AS (
   FROM named WHERE name IS NOT NULL AND place < $2)
 SELECT name, flagged.*, dead.*
 FROM (SELECT * FROM named WHERE place > 0 AND name IS NOT NULL OFFSET 0) AS named,
-  LATERAL (SELECT count(*) FROM (
-    SELECT FROM job WHERE attention AND tenant BETWEEN named.name AND named.name
+  LATERAL (SELECT count(DISTINCT tree) FROM (
+    SELECT coalesce(outermost, id) AS tree FROM job
+    WHERE attention AND tenant BETWEEN named.name AND named.name
     ORDER BY tenant) AS its) AS flagged,
   LATERAL (SELECT count(*) FILTER (WHERE reason <> 2), count(*) FILTER (WHERE reason = 2) FROM (
     SELECT reason FROM letter WHERE state = 3 AND tenant BETWEEN named.name AND named.name
@@ -71,7 +72,7 @@ using postgres::clamped;
 using postgres::select_sql;
 
 std::optional<LoadedJob> PostgresReader::find(JobId id) {
-  postgres::ReadTransaction reading = source_.begin();
+  postgres::ReadTransaction reading = source_.begin(postgres::Plans::generic);
   const postgres::JobLoading loading(reading.connection(), {&id, 1});
   reading.finish();
   std::vector<LoadedJob> jobs = loading.jobs();
@@ -100,7 +101,7 @@ std::vector<engine::StepBlob> PostgresReader::blobs(JobId id, engine::StepIndex 
     WHERE job = $1 AND step = $2 AND EXISTS (SELECT FROM job WHERE id = $1)
     ORDER BY phase, kind, key)";
   std::vector<engine::StepBlob> blobs;
-  for (const postgres::Row& row : source_.query(select, id, step)) {
+  for (const postgres::Row& row : source_.look_up(select, id, step)) {
     engine::StepBlob& blob = blobs.emplace_back();
     row.read(0, blob.step, blob.phase, blob.kind, blob.key, blob.bytes);
   }
@@ -130,8 +131,16 @@ std::optional<ChildLine> PostgresReader::child(JobId parent, const ChildPlace& p
   constexpr std::string_view named =
       "FROM child WHERE parent = $1 AND step = $2 AND short(key) = short($3)";
   return read_first(
-      source_.query(select_sql(postgres::child_columns, named), parent, place.step, place.key),
+      source_.look_up(select_sql(postgres::child_columns, named), parent, place.step, place.key),
       postgres::read_child);
+}
+
+std::optional<JobId> PostgresReader::troubled_body(JobId outermost) {
+  const postgres::Rows found = source_.look_up(R"(
+    SELECT id FROM job WHERE attention AND outermost BETWEEN $1 AND $1
+    ORDER BY outermost, id LIMIT 1)",
+                                               outermost);
+  return found.empty() ? std::nullopt : std::optional(found.front().get<JobId>(0));
 }
 
 std::vector<JobId> PostgresReader::unsettled_children(JobId parent, engine::StepIndex step) {
@@ -148,8 +157,8 @@ std::vector<ChildLine> PostgresReader::settled_children(JobId parent, engine::St
   constexpr std::string_view settled = R"(
     FROM child WHERE parent = $1 AND step = $2 AND number > 0 AND number > $3
     ORDER BY number LIMIT $4)";
-  return read_all(source_.query(select_sql(postgres::child_columns, settled), parent, step, after,
-                                clamped(limit)),
+  return read_all(source_.look_up(select_sql(postgres::child_columns, settled), parent, step, after,
+                                  clamped(limit)),
                   postgres::read_child);
 }
 
@@ -168,7 +177,7 @@ std::vector<DerivedLine> PostgresReader::derived(JobId origin, std::size_t limit
     SELECT kind, job FROM (SELECT * FROM derived WHERE origin = $1 OFFSET 0) AS made
     ORDER BY job LIMIT $2)";
   std::vector<DerivedLine> lines;
-  for (const postgres::Row& row : source_.query(select, origin, clamped(limit))) {
+  for (const postgres::Row& row : source_.look_up(select, origin, clamped(limit))) {
     DerivedLine& line = lines.emplace_back();
     row.read(0, line.kind, line.job);
   }

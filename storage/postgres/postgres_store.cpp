@@ -174,6 +174,10 @@ SharedLoad PostgresStore::load_shared(Epoch epoch, JobId id) {
   return loaded;
 }
 
+std::vector<engine::StepRecords> PostgresStore::step_records(std::span<const StepOfJob> steps) {
+  return postgres::load_step_records(connection_, steps);
+}
+
 void PostgresStore::move_waits(Epoch epoch, TimePoint now, engine::Duration leap) {
   write(epoch, [&](LogTransaction& transaction) { postgres::move_waits(transaction, now, leap); });
   due_.forget();

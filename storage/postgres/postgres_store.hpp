@@ -44,6 +44,8 @@ class PostgresStore final : public SharedStore {
   [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) override;
   [[nodiscard]] std::optional<LoadedJob> load(Epoch epoch, JobId id) override;
   [[nodiscard]] SharedLoad load_shared(Epoch epoch, JobId id) override;
+  [[nodiscard]] std::vector<engine::StepRecords> step_records(
+      std::span<const StepOfJob> steps) override;
   void move_waits(Epoch epoch, TimePoint now, engine::Duration leap) override;
   std::size_t offer(Epoch epoch, const std::set<std::string>& types, TimePoint now,
                     std::size_t limit) override;

@@ -14,14 +14,14 @@ constexpr const char* limit_read_time = ", set_config('statement_timeout', '9s',
 
 }  // namespace
 
-ReadTransaction::ReadTransaction(ConnectionPool& pool)
+ReadTransaction::ReadTransaction(ConnectionPool& pool, Plans plans)
     : borrowed_(pool.borrow()), connection_(*borrowed_) {
   connection_.send("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
-  connection_.send(std::string(prefer_index_order) + limit_read_time);
+  connection_.send(std::string(prefer_index_order) + limit_read_time + plan_setting(plans));
 }
 
 ReadTransaction::ReadTransaction(Connection& open) : connection_(open) {
-  connection_.send(prefer_index_order);
+  connection_.send(std::string(prefer_index_order) + plan_setting(Plans::custom));
 }
 
 void ReadTransaction::finish() {

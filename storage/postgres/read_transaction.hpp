@@ -18,7 +18,7 @@ namespace stepd::storage::postgres {
 /// equality would let the planner drop `x` from the order and walk the primary key.
 class ReadTransaction {
  public:
-  explicit ReadTransaction(ConnectionPool& pool);
+  ReadTransaction(ConnectionPool& pool, Plans plans);
   /// Within the transaction that is open on this connection, which stays open.
   explicit ReadTransaction(Connection& open);
 
@@ -47,12 +47,17 @@ class ReadSource {
   /// The connection is borrowed. One thread.
   explicit ReadSource(Connection& open) : open_(&open) {}
 
-  [[nodiscard]] ReadTransaction begin() {
-    return open_ != nullptr ? ReadTransaction(*open_) : ReadTransaction(*pool_);
+  [[nodiscard]] ReadTransaction begin(Plans plans = Plans::custom) {
+    return open_ != nullptr ? ReadTransaction(*open_) : ReadTransaction(*pool_, plans);
   }
   template <class... Values>
   [[nodiscard]] Rows query(std::string sql, const Values&... values) {
     return begin().finish_with(std::move(sql), values...);
+  }
+  /// Like `query`, for a statement whose best plan is the same for all values.
+  template <class... Values>
+  [[nodiscard]] Rows look_up(std::string sql, const Values&... values) {
+    return begin(Plans::generic).finish_with(std::move(sql), values...);
   }
 
  private:

@@ -7,7 +7,9 @@ namespace stepd::storage {
 std::vector<JobFacts> PostgresReader::job_facts(const JobRange& range, std::size_t limit) {
   // Word 8 is `compensated`, and kind 1 is an undo.
   constexpr std::string_view columns = R"(
-    id, tenant, word, attention, parent IS NOT NULL, settled_at,
+    id, tenant, word, (job.attention OR EXISTS (
+      SELECT FROM job AS body WHERE body.outermost = job.id AND body.attention OFFSET 0)),
+    parent IS NOT NULL, settled_at,
     CASE WHEN $5 THEN ARRAY(
       SELECT tag FROM job_tag WHERE job_tag.job = job.id
         AND (tag LIKE 'error=%' OR tag LIKE 'failed_step=%')) END,

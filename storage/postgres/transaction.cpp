@@ -4,16 +4,17 @@ namespace stepd::storage::postgres {
 
 /// A writer needs READ COMMITTED: at a higher level, a host that was buried while it waited for the
 /// lock would still find its epoch.
-void begin_transaction(Connection& connection, Snapshot snapshot) {
+void begin_transaction(Connection& connection, Snapshot snapshot, Plans plans) {
   connection.send(snapshot == Snapshot::one ? "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
                                             : "BEGIN ISOLATION LEVEL READ COMMITTED");
-  connection.send(R"sql(
+  connection.send(std::string(R"sql(
 SELECT set_config('lock_timeout', '1s', true), set_config('jit', 'off', true),
   set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
   set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
   set_config('max_parallel_workers_per_gather', '0', true),
   CASE current_setting('synchronous_commit')
-    WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END)sql");
+    WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END)sql") +
+                  plan_setting(plans));
 }
 
 void end_frozen_sessions(Connection& connection) {

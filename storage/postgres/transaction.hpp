@@ -17,7 +17,8 @@ inline constexpr const char* database_now =
 /// Queues BEGIN, with settings that do not depend on the role's defaults: the commit is
 /// synchronous, a lock is awaited for one second, and plans are nested loops over indexes, because
 /// a queue's statistics are missing or out of date most of the time.
-void begin_transaction(Connection& connection, Snapshot snapshot = Snapshot::per_statement);
+void begin_transaction(Connection& connection, Snapshot snapshot = Snapshot::per_statement,
+                       Plans plans = Plans::custom);
 
 [[nodiscard]] inline bool is_lock_timeout(const DatabaseError& error) {
   return error.state == "55P03";

@@ -1,5 +1,6 @@
 #include "storage/sqlite/exchange_lines.hpp"
 
+#include <algorithm>
 #include <limits>
 
 #include "storage/body_marks.hpp"
@@ -62,22 +63,32 @@ WHERE parent = ? AND step = ?)sql";
 constexpr std::string_view select_broods =
     "SELECT step, spawned, settled, unsuccessful FROM brood WHERE parent = ? ORDER BY step";
 
-constexpr std::string_view select_child = R"sql(
-SELECT step, key, job, number, word, output, error_code, error_message, error_details FROM child
-WHERE parent = ? AND step = ? AND key = ?)sql";
-
-const std::string select_children = R"sql(
+constexpr std::string_view child_columns = R"sql(
 SELECT child.step, child.key, child.job, child.number, child.word, child.output, child.error_code,
-  child.error_message, child.error_details,)sql" +
-                                    shown_word_column +
-                                    R"sql(
+  child.error_message, child.error_details, child.settled_at)sql";
+
+std::string select_of_step(std::string_view rest) {
+  return std::string(child_columns)
+      .append(" FROM child WHERE parent = ? AND step = ? ")
+      .append(rest);
+}
+
+std::string select_children() {
+  return std::string(child_columns) + "," + shown_word_column + R"sql(
 FROM child LEFT JOIN job ON job.id = child.job AND child.number IS NULL
 WHERE child.parent = ? AND (child.step, child.key) > (?, ?)
 ORDER BY child.step, child.key LIMIT ?)sql";
+}
 
-constexpr std::string_view select_settled = R"sql(
-SELECT step, key, job, number, word, output, error_code, error_message, error_details FROM child
-WHERE parent = ? AND step = ? AND number > ? ORDER BY number LIMIT ?)sql";
+// Phase 0 is `execute`. Kind 0 is the checkpoint, and kind 1 a memo.
+constexpr std::string_view select_execute_blob =
+    "SELECT bytes FROM step_blob WHERE job = ? AND step = ? AND phase = 0 AND kind = ?";
+
+constexpr std::string_view select_troubled_body = R"sql(
+SELECT job FROM body_job INDEXED BY body_job_flagged WHERE outermost = ? AND attention = 1
+ORDER BY job LIMIT 1)sql";
+
+constexpr std::string_view select_is_body = "SELECT 1 FROM body_job WHERE job = ?";
 
 constexpr std::string_view select_unsettled =
     "SELECT job FROM child WHERE parent = ? AND step = ? AND number IS NULL ORDER BY key";
@@ -126,7 +137,8 @@ ChildLine child_in(const Rows& found) {
   line.outcome = engine::ChildOutcome{
       .word = word_of(found.integer(4)),
       .output = text::JsonText(found.bytes(5)),
-      .error = {found.bytes(6), found.bytes(7), text::JsonText(found.bytes(8))}};
+      .error = {found.bytes(6), found.bytes(7), text::JsonText(found.bytes(8))},
+      .settled_at = time_of(found.maybe_integer(9))};
   return line;
 }
 
@@ -183,11 +195,41 @@ std::vector<GivenEvent> EventLines::given(JobId job) {
 ChildLines::ChildLines(Database& database)
     : brood_(database, select_brood),
       broods_(database, select_broods),
-      find_(database, select_child),
-      page_(database, select_children),
-      settled_(database, select_settled),
+      find_(database, select_of_step("AND key = ?")),
+      page_(database, select_children()),
+      settled_(database, select_of_step("AND number > ? ORDER BY number LIMIT ?")),
+      last_settled_(database, select_of_step("AND number > 0 ORDER BY number DESC")),
       unsettled_(database, select_unsettled),
-      parent_(database, select_parent) {}
+      parent_(database, select_parent),
+      execute_blob_(database, select_execute_blob),
+      troubled_body_(database, select_troubled_body),
+      is_body_(database, select_is_body) {}
+
+engine::StepRecords ChildLines::records(JobId parent, StepIndex step) {
+  engine::StepRecords records;
+  if (Rows found = execute_blob_.query(parent.value, std::int64_t{step}, std::int64_t{0});
+      found.next()) {
+    records.checkpoint = found.bytes(0);
+  }
+  Rows found = last_settled_.query(parent.value, std::int64_t{step});
+  while (records.children.size() < engine::StepRecords::children_max && found.next()) {
+    if (found.view(5).size() > engine::StepRecords::output_bytes_max) break;
+    records.children.push_back(child_in(found));
+  }
+  std::ranges::reverse(records.children);
+  return records;
+}
+
+/// The memos of a plugin's step are its own, so its children get none.
+text::JsonText ChildLines::shared_values(JobId parent, StepIndex step, JobId child) {
+  Rows found = execute_blob_.query(parent.value, std::int64_t{step}, std::int64_t{1});
+  if (!found.next() || !is_body_.query(child.value).next()) return {};
+  return text::JsonText(found.bytes(0));
+}
+
+std::optional<JobId> ChildLines::troubled_body(JobId outermost) {
+  return first_job_in(troubled_body_.query(outermost.value));
+}
 
 std::optional<Brood> ChildLines::brood(JobId parent, StepIndex step) {
   Rows found = brood_.query(parent.value, std::int64_t{step});
@@ -244,7 +286,7 @@ std::vector<ChildLine> ChildLines::page(JobId parent, const std::optional<ChildP
   Rows found = page_.query(parent.value, step, key, row_limit(limit));
   while (found.next()) {
     ChildLine& line = lines.emplace_back(child_in(found));
-    const auto word = found.maybe_integer(9);
+    const auto word = found.maybe_integer(10);
     if (word) line.word = word_of(*word);
     if (line.outcome) line.word = line.outcome->word;
   }

@@ -47,6 +47,10 @@ class ChildLines {
   /// In the order in which they settled.
   [[nodiscard]] std::vector<ChildLine> settled(JobId parent, engine::StepIndex step,
                                                std::uint32_t after, std::size_t limit);
+  [[nodiscard]] engine::StepRecords records(JobId parent, engine::StepIndex step);
+  /// `LoadedJob::shared_values` of a child of this step.
+  [[nodiscard]] text::JsonText shared_values(JobId parent, engine::StepIndex step, JobId child);
+  [[nodiscard]] std::optional<JobId> troubled_body(JobId outermost);
 
  private:
   Statement brood_;
@@ -54,8 +58,12 @@ class ChildLines {
   Statement find_;
   Statement page_;
   Statement settled_;
+  Statement last_settled_;
   Statement unsettled_;
   Statement parent_;
+  Statement execute_blob_;
+  Statement troubled_body_;
+  Statement is_body_;
 };
 
 }  // namespace stepd::storage::sqlite

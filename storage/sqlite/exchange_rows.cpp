@@ -72,7 +72,7 @@ INSERT INTO child (parent, step, key, job) VALUES (?, ?, ?, ?) ON CONFLICT DO NO
 
 constexpr std::string_view settle_child = R"sql(
 UPDATE child SET number = ?4, word = ?5, output = ?6, error_code = ?7, error_message = ?8,
-  error_details = ?9
+  error_details = ?9, settled_at = ?10
 WHERE parent = ?1 AND step = ?2 AND key = ?3 AND number IS NULL)sql";
 
 constexpr std::string_view select_tenant_of_job = "SELECT tenant FROM job WHERE id = ?";
@@ -84,8 +84,8 @@ SELECT 1 WHERE EXISTS (SELECT 1 FROM bundle WHERE ?1 BETWEEN first_job AND last_
 
 constexpr std::string_view insert_settled_child = R"sql(
 INSERT INTO child (parent, step, key, job, number, word, output, error_code, error_message,
-  error_details)
-VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING)sql";
+  error_details, settled_at)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING)sql";
 
 std::int64_t column(EventNumber number) { return static_cast<std::int64_t>(number.value); }
 
@@ -106,6 +106,8 @@ class Written final : public ExchangeRows {
   void wake(JobId job, TimePoint now) override {
     if (wake_.run(job.value, sqlite::column(now))) jobs_.due().note(job);
   }
+
+  void add_tag(JobId job, const std::string& tag) override { jobs_.add_tag(job, tag); }
 
   bool make(const NewJob& child) override {
     return std::holds_alternative<Committed>(accept_job(jobs_, letters_, child));
@@ -199,7 +201,7 @@ class Written final : public ExchangeRows {
     return settle_child_.run(parent.job.value, std::int64_t{parent.step}, parent.key,
                              std::int64_t{number}, code_of(outcome.word), outcome.output.view(),
                              outcome.error.code, outcome.error.message,
-                             outcome.error.details.view());
+                             outcome.error.details.view(), sqlite::column(outcome.settled_at));
   }
 
   std::vector<JobId> unsettled(JobId parent, StepIndex step) override {
@@ -225,7 +227,7 @@ class Written final : public ExchangeRows {
     insert_settled_child_.run(parent.value, std::int64_t{child.step}, child.key, child.job.value,
                               std::int64_t{child.number}, code_of(outcome.word),
                               outcome.output.view(), outcome.error.code, outcome.error.message,
-                              outcome.error.details.view());
+                              outcome.error.details.view(), sqlite::column(outcome.settled_at));
   }
 
  private:

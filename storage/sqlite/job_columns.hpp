@@ -77,6 +77,11 @@ inline constexpr const char* is_successful_undo_column = R"sql(
     ELSE EXISTS (SELECT 1 FROM derived_job INDEXED BY derived_job_undoes
                  WHERE derived_job.kind = 1 AND derived_job.job = job.id) END)sql";
 
+/// JobLine's `attention` as SQL, of `job`.
+inline constexpr const char* attention_column = R"sql(
+  (job.attention OR EXISTS (SELECT 1 FROM body_job INDEXED BY body_job_flagged
+                            WHERE body_job.outermost = job.id AND body_job.attention = 1)))sql";
+
 /// A limit as SQL's LIMIT, where a negative number would mean none.
 [[nodiscard]] constexpr std::int64_t row_limit(std::uint64_t limit) {
   constexpr std::uint64_t most = std::numeric_limits<std::int64_t>::max();

@@ -14,15 +14,16 @@ namespace {
 using engine::JobWord;
 
 // A list is a way to the jobs between these two parts.
+// NOLINTNEXTLINE(bugprone-throwing-static-initialization): only without memory
 const std::string line_columns =
-    "SELECT job.id, job.tenant, job.name, job.key, job.due, job.needs, job.attention, "
-    "job.settled_at, " +
-    shown_word_column + " AS shown, job.priority," + is_body_column + "\nFROM ";
+    std::string("SELECT job.id, job.tenant, job.name, job.key, job.due, job.needs,") +
+    attention_column + " AS flagged, job.settled_at, " + shown_word_column +
+    " AS shown, job.priority," + is_body_column + "\nFROM ";
 
 std::string filter_clauses() {
   return std::string(R"sql(
   job.id < ?1 AND (?2 = '' OR job.tenant = ?2) AND (?3 = '' OR job.name = ?3)
-  AND (?4 IS NULL OR job.attention = ?4) AND (?5 >> shown) & 1
+  AND (?4 IS NULL OR flagged = ?4) AND (?5 >> shown) & 1
   AND (?7 = '' OR job.made_by IS NOT ?7) AND (?8 IS NULL OR (job.parent IS NOT NULL) = ?8))sql")
       .append(" AND (?9 IS NULL OR ?9 =")
       .append(is_body_column)
@@ -51,6 +52,12 @@ const std::string by_attention =
     "job INDEXED BY job_flagged WHERE (job.attention = 1 OR job.needs <> '') "
     "AND job.attention = 1 AND" +
     line_filter;
+
+std::string select_by_troubled_body() {
+  return line_columns + R"sql(job WHERE job.attention = 0 AND job.id IN (
+  SELECT outermost FROM body_job INDEXED BY body_job_flagged WHERE attention = 1) AND)sql" +
+         line_filter;
+}
 
 const std::string by_word = line_columns +
                             "job INDEXED BY job_word WHERE job.word <> 1 AND job.word <> 2 "
@@ -159,6 +166,7 @@ JobLines::JobLines(Database& database)
       by_tenant_(database, by_tenant),
       by_key_(database, by_key),
       by_attention_(database, by_attention),
+      by_troubled_body_(database, select_by_troubled_body()),
       by_word_(database, by_word),
       open_(database, select_open_jobs()),
       one_(database, select_one_line()),
@@ -182,6 +190,8 @@ std::vector<JobLine> JobLines::page(const JobFilter& filter, std::optional<JobId
     collect(by_key_, mask, filter.key);
   } else if (filter.attention.value_or(false)) {
     collect(by_attention_, mask);
+    collect(by_troubled_body_, mask);
+    keep_newest(lines, limit);
   } else if (words.empty() || !are_few(words)) {
     const bool is_indexed = !filter.tenant.empty() && filter.tenant != "default";
     collect(is_indexed ? by_tenant_ : newest_, mask);

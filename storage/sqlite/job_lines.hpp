@@ -37,6 +37,7 @@ class JobLines {
   Statement by_tenant_;
   Statement by_key_;
   Statement by_attention_;
+  Statement by_troubled_body_;
   Statement by_word_;
   Statement open_;
   Statement one_;

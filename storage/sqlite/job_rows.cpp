@@ -86,9 +86,11 @@ LoadedJob JobRows::complete(Found found) {
   if (found.parent) {
     const std::pair step(*found.parent, found.parent_step);
     if (!last_brood_ || last_brood_->step != step) {
-      last_brood_ = LastBrood{step, children_.from_above(step.first, step.second)};
+      last_brood_ = LastBrood{step, children_.from_above(step.first, step.second),
+                              children_.shared_values(step.first, step.second, job.id)};
     }
     job.mail = last_brood_->from_above;
+    job.shared_values = last_brood_->shared_values;
   }
   // What has not run has neither waited nor started anything, but for the instance of a saga, which
   // begins by waiting.

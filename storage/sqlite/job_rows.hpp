@@ -53,6 +53,7 @@ class JobRows {
   struct LastBrood {
     std::pair<JobId, engine::StepIndex> step;
     Mail from_above;
+    text::JsonText shared_values;
   };
   std::optional<LastBrood> last_brood_;
   JournalEnds& ends_;

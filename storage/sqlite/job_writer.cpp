@@ -353,6 +353,7 @@ void JobWriter::write_head(JobId id, const engine::JobHead& head, const Standing
                    std::int64_t{head.priority}, column(head.settled_at), head.needs,
                    std::int64_t{head.attention}, id.value);
   types_.write(id, head.also_needs);
+  kept_.set_attention(id, head.attention);
 }
 
 void JobWriter::write_settled_head(JobId id, const engine::JobHead& head,

@@ -27,6 +27,7 @@ class JobWriter final : public DerivationRows, public RemovalRows {
   void insert(const engine::ImportedJob& job, TimePoint now);
   [[nodiscard]] ChangeResult apply(const Change& change, Exchange& exchange);
   [[nodiscard]] std::optional<Standing> standing(JobId id);
+  void add_tag(JobId id, const std::string& tag) { insert_tag_.run(id.value, tag); }
   void move_waits(TimePoint now, engine::Duration leap);
   std::size_t offer(const std::string& type, TimePoint now, std::size_t limit);
   std::size_t expire(const Expiry& expiry, std::size_t limit);

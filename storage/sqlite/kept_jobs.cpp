@@ -6,7 +6,10 @@ namespace stepd::storage::sqlite {
 namespace {
 
 constexpr std::string_view insert_body =
-    "INSERT INTO body_job (job, parent, outermost) VALUES (?, ?, ?)";
+    "INSERT INTO body_job (job, parent, outermost, attention) VALUES (?, ?, ?, ?)";
+
+constexpr std::string_view flag_body =
+    "UPDATE body_job SET attention = ?2 WHERE job = ?1 AND attention <> ?2";
 
 constexpr std::string_view insert_imported =
     "INSERT INTO imported_job (job, succeeded, at) VALUES (?, ?, ?)";
@@ -40,6 +43,7 @@ constexpr std::string_view select_bodies = "SELECT job FROM body_job WHERE paren
 
 KeptJobs::KeptJobs(Database& database)
     : insert_body_(database, insert_body),
+      flag_body_(database, flag_body),
       insert_imported_(database, insert_imported),
       is_kept_(database, select_is_kept),
       add_offset_(database, add_offset),
@@ -54,7 +58,8 @@ KeptJobs::KeptJobs(Database& database)
 
 void KeptJobs::add_body(const NewJob& job) {
   if (!job.parent || !job.outermost) return;
-  insert_body_.run(job.id.value, job.parent->job.value, job.outermost->value);
+  insert_body_.run(job.id.value, job.parent->job.value, job.outermost->value,
+                   std::int64_t{job.head.attention});
   if (job.head.settled_at) keep(job.id);
 }
 
@@ -67,6 +72,10 @@ void KeptJobs::add_imported(const engine::ImportedJob& job, TimePoint now) {
 void KeptJobs::keep(JobId job) {
   const bool is_kept = is_kept_.query(job.value).next();
   if (is_kept) add_offset_.run(job.value, kept_offset);
+}
+
+void KeptJobs::set_attention(JobId job, bool attention) {
+  flag_body_.run(job.value, std::int64_t{attention});
 }
 
 bool KeptJobs::is_imported(JobId job) { return imported_.query(job.value).next(); }

@@ -22,6 +22,9 @@ class KeptJobs {
   /// Its settled head has just been written. Does nothing for an ordinary job.
   void keep(JobId job);
 
+  /// Copies the flag of a head that has just been written. Does nothing unless it is a body's (B2).
+  void set_attention(JobId job, bool attention);
+
   [[nodiscard]] bool is_imported(JobId job);
 
   /// From here on it is an ordinary job, if it is there at all.
@@ -33,6 +36,7 @@ class KeptJobs {
 
  private:
   Statement insert_body_;
+  Statement flag_body_;
   Statement insert_imported_;
   Statement is_kept_;
   Statement add_offset_;

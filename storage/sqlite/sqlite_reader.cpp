@@ -178,6 +178,10 @@ std::optional<ChildLine> SqliteReader::child(JobId parent, const ChildPlace& pla
   return Borrowed { *this } -> rows.children().find(parent, place);
 }
 
+std::optional<JobId> SqliteReader::troubled_body(JobId outermost) {
+  return Borrowed { *this } -> rows.children().troubled_body(outermost);
+}
+
 std::vector<JobId> SqliteReader::unsettled_children(JobId parent, engine::StepIndex step) {
   return Borrowed { *this } -> rows.children().unsettled(parent, step);
 }

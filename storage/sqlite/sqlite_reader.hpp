@@ -34,6 +34,7 @@ class SqliteReader final : public Reader, public Survey {
   [[nodiscard]] std::vector<ChildLine> settled_children(JobId parent, engine::StepIndex step,
                                                         std::uint32_t after,
                                                         std::size_t limit) override;
+  [[nodiscard]] std::optional<JobId> troubled_body(JobId outermost) override;
   [[nodiscard]] std::vector<JobId> unsettled_children(JobId parent,
                                                       engine::StepIndex step) override;
   [[nodiscard]] std::vector<EventLine> events(const EventFilter& filter,

@@ -237,6 +237,17 @@ std::optional<LoadedJob> SqliteStore::load_claimed(JobId id) {
   return job;
 }
 
+std::vector<engine::StepRecords> SqliteStore::step_records(std::span<const StepOfJob> steps) {
+  return unless_broken([&] {
+    Transaction transaction{transactions_, Transaction::Kind::read};
+    std::vector<engine::StepRecords> records;
+    records.reserve(steps.size());
+    for (const auto& [job, step] : steps) records.push_back(rows_.children().records(job, step));
+    transaction.commit();
+    return records;
+  });
+}
+
 void SqliteStore::move_waits(Epoch epoch, TimePoint now, engine::Duration leap) {
   write(epoch, [&] {
     jobs_.move_waits(now, leap);

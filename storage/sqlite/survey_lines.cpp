@@ -9,7 +9,9 @@ namespace stepd::storage::sqlite {
 namespace {
 
 std::string select_job_facts(std::string_view source) {
-  return std::string("SELECT id, tenant, word, attention, parent IS NOT NULL, settled_at,")
+  return std::string("SELECT id, tenant, word,")
+      .append(attention_column)
+      .append(", parent IS NOT NULL, settled_at,")
       .append(is_body_column)
       .append(",")
       .append(is_successful_undo_column)

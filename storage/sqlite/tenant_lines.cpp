@@ -16,7 +16,8 @@ SELECT coalesce(min(name), '') FROM (
 
 // NOLINTNEXTLINE(bugprone-throwing-static-initialization): only without memory
 const std::string of_flagged_jobs =
-    " FROM job INDEXED BY job_flagged WHERE (attention = 1 OR needs <> '') AND attention = 1";
+    "count(DISTINCT coalesce((SELECT outermost FROM body_job WHERE body_job.job = job.id), id)) "
+    "FROM job INDEXED BY job_flagged WHERE (attention = 1 OR needs <> '') AND attention = 1";
 
 // Reason 2: it waits for its saga's instance.
 constexpr std::string_view select_dead_counts = R"sql(
@@ -40,8 +41,8 @@ TenantLine* line_named(std::vector<TenantLine>& lines, const std::string& name) 
 
 TenantLines::TenantLines(Database& database)
     : next_(database, select_next_tenant),
-      attention_(database, "SELECT tenant, count(*)" + of_flagged_jobs + " GROUP BY tenant"),
-      all_attention_(database, "SELECT count(*)" + of_flagged_jobs),
+      attention_(database, "SELECT tenant, " + of_flagged_jobs + " GROUP BY tenant"),
+      all_attention_(database, "SELECT " + of_flagged_jobs),
       letters_(database, select_dead_counts) {}
 
 std::vector<TenantLine> TenantLines::page(const std::string& after, std::size_t limit) {

@@ -397,6 +397,7 @@ class FakeHost final : public runtime::Host, private ReaderWithoutDefinitions {
   std::optional<storage::ChildLine> child(engine::JobId, const storage::ChildPlace&) override {
     return std::nullopt;
   }
+  std::optional<engine::JobId> troubled_body(engine::JobId) override { return {}; }
   std::vector<engine::JobId> unsettled_children(engine::JobId, engine::StepIndex) override {
     return {};
   }

@@ -34,7 +34,7 @@ def _(daemon):
         page.click("nav a", "Jobs")
         page.wait_for_text("#states [data-id=attention]", "1")
         page.click("#states [data-id=attention]")
-        page.wait_for_text("#jobs .row", "print body")
+        page.wait_for_text("#jobs .row", "invoices")
         page.click("#states [data-id=all]")
         page.wait_for_rows("#jobs", 5)
         page.write("#jobs select[name=body]", "any")

@@ -32,8 +32,8 @@ def _(daemon):
     require(json.loads(exported)["end"]["jobs"] == 0, exported)
     require(daemon.ask("GET", "/v1/jobs:count?body=maybe")[0] == 400, "a bad value is taken")
 
-    parked, = answer_of(daemon, "list", "--attention")["jobs"]
-    require(parked["body"], parked)
+    parked, flagged = answer_of(daemon, "list", "--attention")["jobs"]
+    require(parked["body"] and flagged["name"] == "invoices", (parked, flagged))
     require_in([f'stepd_jobs_without_bodies{{state="{state}"}} {jobs}\n' for state, jobs in (
         ("succeeded", 2), ("failed", 1), ("compensated", 0), ("active", 1), ("parked", 0))] +
         ['stepd_jobs{state="succeeded"} 6\n', "stepd_jobs_attention 1\n"],

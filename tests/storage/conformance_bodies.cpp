@@ -200,3 +200,86 @@ STORE_TEST_CASE("F7: a job that has rolled back is deleted with its bodies and t
 
   CHECK(jobs_in(backend.reader()) == 0);
 }
+
+STORE_TEST_CASE("B2: a job needs attention while one of its bodies does") {
+  TestType backend;
+  Store& store = backend.store();
+  Reader& reader = backend.reader();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {job(1), job(9)});
+  change(store, epoch, {starts_bodies(1, 2, 3), starts_bodies(2, 4, 4)});
+  const stepd::engine::JobHead parked{.word = JobWord::parked, .attention = true};
+  Change parks = row(4, 2, parked);
+  parks.raised_tags = stepd::engine::RaisedTags{id_of(1), {"error=x"}};
+  const auto flagged = [&] { return numbers_of(reader.page({.attention = true}, {}, 9)); };
+
+  change(store, epoch, {parks, row(3, 2, parked)});
+
+  CHECK(flagged() == std::vector<std::int64_t>{4, 3, 1});
+  CHECK(numbers_of(reader.page({.attention = false}, {}, 9)) == std::vector<std::int64_t>{9, 2});
+  CHECK(reader.troubled_body(id_of(1)) == id_of(3));
+  CHECK(reader.facts().attention == 1);
+  CHECK(reader.tenants("", 9).at(0).attention == 1);
+  const JobFacts facts =
+      backend.survey().job_facts({.before = id_of(2), .with_failure_tags = true}, 9).at(0);
+  CHECK(facts.attention);
+  CHECK(facts.failure_tags == std::vector<std::string>{"error=x"});
+
+  change(store, epoch, {row(3, 3, queued()), row(1, 3, parked)});
+  CHECK(flagged() == std::vector<std::int64_t>{4, 1});
+  change(store, epoch, {body_settles(4, 2, 3)});
+  CHECK(flagged() == std::vector<std::int64_t>{1});
+  CHECK_FALSE(reader.troubled_body(id_of(1)));
+}
+
+STORE_TEST_CASE("B5: a body is loaded with the memo of its parent's step and a child is not") {
+  using stepd::engine::StepBlob;
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1), claimed_job(5)});
+  Change loop = starts_bodies(1, 2, 3);
+  Change task = starts_bodies(5, 6, 6);
+  task.children.back().outermost.reset();
+  loop.blobs = {{.bytes = "progress"}, {.kind = StepBlob::Kind::memo, .key = "k", .bytes = "{}"}};
+  task.blobs = loop.blobs;
+
+  change(store, epoch, {loop, task});
+
+  std::vector<std::string> values;
+  for (const LoadedJob& loaded : store.claim(epoch, noon, 9).jobs) {
+    values.push_back(loaded.shared_values.text());
+    CHECK(backend.reader().find(loaded.id).value_or(LoadedJob{}).shared_values ==
+          loaded.shared_values);
+  }
+  CHECK(values == std::vector<std::string>{"{}", "{}", ""});
+}
+
+STORE_TEST_CASE("B5: the records of a step are its checkpoint and its last small children") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1)});
+  Change loop = starts_bodies(1, 2, 13);
+  loop.blobs = {{.bytes = "progress"}};
+  change(store, epoch, {loop});
+  const auto settle = [&](std::int64_t number, std::size_t output_bytes) {
+    Change settles = body_settles(number, 1);
+    settles.for_parent->outcome = stepd::engine::ChildOutcome{
+        .output = stepd::text::JsonText(std::string(output_bytes, '1')), .settled_at = noon};
+    change(store, epoch, {settles});
+  };
+  for (std::int64_t number = 11; number >= 2; --number) settle(number, 1);
+  const std::vector<StepOfJob> steps{{id_of(1), 1}, {id_of(1), 0}};
+
+  const auto records = store.step_records(steps);
+
+  CHECK(records.at(0) == stepd::engine::StepRecords{});
+  CHECK(records.at(1).checkpoint == "progress");
+  CHECK(records.at(1).children == backend.reader().settled_children(id_of(1), 0, 2, 8));
+  CHECK(records.at(1).children.at(7).outcome.value_or(stepd::engine::ChildOutcome{}).settled_at ==
+        noon);
+  settle(12, 5000);
+  const auto later = store.step_records(steps);
+  CHECK(std::ranges::count(later.at(1).children, id_of(12), &ChildLine::job) == 0);
+}

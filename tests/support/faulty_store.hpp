@@ -63,6 +63,11 @@ class FaultyStore final : public storage::Store {
     return result;
   }
 
+  std::vector<engine::StepRecords> step_records(
+      std::span<const storage::StepOfJob> steps) override {
+    return store_.step_records(steps);
+  }
+
   /// Counts as a commit.
   bool open_bundle(storage::Epoch epoch, engine::EventNumber up_to) override {
     if (!room_for_bundles_) throw storage::StoreError{storage::StoreError::Kind::full, "planted"};

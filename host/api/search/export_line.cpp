@@ -10,6 +10,7 @@
 #include "host/api/render.hpp"
 #include "host/api/search/branch_headers.hpp"
 #include "host/http/text.hpp"
+#include "host/model/codec.hpp"
 #include "host/model/codec_bytes.hpp"
 #include "host/model/tags.hpp"
 #include "host/system/sha256.hpp"
@@ -185,7 +186,7 @@ std::variant<engine::ImportedJob, SkippedLine, EndOfExport> job_in(ExportRecord 
       .refers_to = jobs_named_by(definition),
       .parent = definition.parent,
       .number = record.number,
-      .outcome = {word, std::move(record.output), std::move(record.error)}};
+      .outcome = {word, std::move(record.output), std::move(record.error), state.last_at}};
 }
 
 SkippedLine broken_line(const std::string& fact) {
@@ -201,6 +202,11 @@ std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
       job.name.starts_with("dtm.") ? std::optional(without_branch_headers(job)) : std::nullopt;
   const engine::LoadedJob& stored = hidden ? *hidden : job;
   ExportRecord record{.id = job.id, .definition = stored.definition};
+  if (state.definition->shares_values) {  // A line must be importable without its parent's (B5).
+    engine::JobDefinition whole = *state.definition;
+    whole.shares_values = false;
+    record.definition = engine::encode(whole);
+  }
   for (const auto& row : stored.rows) record.rows.push_back({row.number, row.at, row.entries});
   for (const engine::ChildCounts& counts : job.mail.children) {
     record.children.push_back({counts.step, counts.settled, counts.unsuccessful});

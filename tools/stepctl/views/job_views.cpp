@@ -96,6 +96,15 @@ void add_admission(Table& table, const json::object& job, std::optional<Instant>
   add_line(table, "run at", moment(job, "run_at", now));
 }
 
+std::string attention_text(const json::object& job) {
+  const json::object& trouble = object_at(job, "trouble");
+  if (trouble.empty()) return "needed";
+  const std::string path = text_at(trouble, "path");
+  const std::string code = text_at(object_at(trouble, "error"), "code");
+  return "needed at " + (path.empty() ? text_at(trouble, "job") : path) +
+         (code.empty() ? "" : " (" + code + ")");
+}
+
 void print_head(const Session& session, const json::object& job, std::optional<Instant> now) {
   const std::string state = text_at(job, "state");
   const std::string tenant = text_at(job, "tenant");
@@ -112,7 +121,7 @@ void print_head(const Session& session, const json::object& job, std::optional<I
   add_line(table, "by", text_at(job, "submitted_by"));
   add_line(table, "state", state, tone_of_state(state));
   add_line(table, "reason", text_at(job, "reason"));
-  if (true_at(job, "attention")) add_line(table, "attention", "needed", Tone::bad);
+  if (true_at(job, "attention")) add_line(table, "attention", attention_text(job), Tone::bad);
   add_line(table, "origin", origin_text(job));
   add_kin(table, job);
   if (text_at(job, "pin") != "compatible") add_line(table, "pin", text_at(job, "pin"));

@@ -1,0 +1,87 @@
+#include "host/api/explain/body_trouble.hpp"
+
+#include <algorithm>
+
+#include "host/api/render.hpp"
+#include "host/model/codec.hpp"
+#include "host/model/names.hpp"
+
+namespace stepd::http {
+namespace {
+
+/// "[7]" for the keys "7", "7.catch" and "undo:7". The other keys are not those of a loop.
+std::string index_in(std::string_view key) {
+  const std::size_t first = key.find_first_of("0123456789");
+  if (first == std::string_view::npos) return {};
+  return "[" + std::string(key.substr(first, key.find('.', first) - first)) + "]";
+}
+
+/// The path from the outermost job down to the body.
+std::string path_to(storage::Reader& reader, const engine::JobState& outermost,
+                    std::optional<engine::ParentLink> link) {
+  std::string path;
+  while (link) {
+    const bool is_top = link->job == outermost.id;
+    const auto loaded = is_top ? std::nullopt : reader.find(link->job);
+    if (!is_top && !loaded) break;
+    const auto above =
+        loaded ? std::optional(engine::decode_definition(loaded->definition)) : std::nullopt;
+    const engine::JobDefinition& parent = above ? *above : *outermost.definition;
+    path.insert(0,
+                parent.steps.at(link->step).id + index_in(link->key) + (path.empty() ? "" : "."));
+    link = above ? above->parent : std::nullopt;
+  }
+  return path;
+}
+
+/// A parked step goes before one that is retried, and that before one that waits for a plugin.
+std::optional<engine::StepIndex> troubled_step(const engine::JobState& body) {
+  const auto is_parked = [](const engine::StepState& step) {
+    return std::holds_alternative<engine::Parked>(step.condition);
+  };
+  auto step = std::ranges::find_if(body.steps, is_parked);
+  if (step == body.steps.end()) step = std::ranges::find_if(body.steps, engine::wants_attention);
+  if (step != body.steps.end()) return static_cast<engine::StepIndex>(step - body.steps.begin());
+  if (body.quarantine || body.progress.active.empty()) return std::nullopt;
+  return *body.progress.active.begin();
+}
+
+}  // namespace
+
+std::optional<BodyTrouble> body_trouble(storage::Reader& reader, const engine::JobState& job) {
+  if (job.progress.broods_open == 0) return std::nullopt;
+  const auto id = reader.troubled_body(job.id);
+  const auto loaded = id ? reader.find(*id) : std::nullopt;
+  if (!loaded) return std::nullopt;
+  BodyTrouble trouble{.job = loaded->id};
+  try {
+    const engine::JobState body = engine::fold(*loaded);
+    trouble.path = path_to(reader, job, body.definition->parent);
+    const auto index = troubled_step(body);
+    if (!index) return trouble;
+    const engine::StepDefinition& step = body.definition->steps[*index];
+    if (body.steps.size() > 1 || step.flow) trouble.path.append(".").append(step.id);
+    trouble.step_type = step.type;
+    trouble.error = body.steps[*index].last_error;
+    if (const auto* parked = std::get_if<engine::Parked>(&body.steps[*index].condition)) {
+      trouble.park_reason = engine::name_of(parked->reason);
+      if (parked->error != engine::Error{}) trouble.error = parked->error;
+    }
+  } catch (const engine::UnreadableRecord& damage) {
+    trouble.error = {"unreadable_record", damage.what()};
+  }
+  return trouble;
+}
+
+void write_trouble(JsonWriter& json, const BodyTrouble& trouble) {
+  json.key("trouble");
+  json.begin_object();
+  json.member("job", engine::to_text(trouble.job));
+  json.member_or_null("path", trouble.path);
+  json.member_or_null("step_type", trouble.step_type);
+  json.member_or_null("park_reason", trouble.park_reason);
+  write_error(json, "error", trouble.error);
+  json.end_object();
+}
+
+}  // namespace stepd::http

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "host/http/json_writer.hpp"
+#include "host/rules/job_state.hpp"
+#include "storage/store.hpp"
+
+namespace stepd::http {
+
+/// A body that needs attention, as its outermost job reports it (B2).
+struct BodyTrouble {
+  engine::JobId job{};
+  std::string path{};              // as the verbs take it: "reserve[3].hold"
+  std::string step_type{};         // empty if the body as a whole is in trouble
+  std::string_view park_reason{};  // a literal; empty if the step is not parked
+  engine::Error error{};
+};
+
+/// The oldest such body in the job's tree. Absent if there is none, or if the job is a body itself.
+[[nodiscard]] std::optional<BodyTrouble> body_trouble(storage::Reader& reader,
+                                                      const engine::JobState& job);
+
+/// Adds the member `trouble` to an open object.
+void write_trouble(JsonWriter& json, const BodyTrouble& trouble);
+
+}  // namespace stepd::http

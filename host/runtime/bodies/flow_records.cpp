@@ -1,0 +1,74 @@
+#include "host/runtime/bodies/flow_records.hpp"
+
+#include <memory>
+#include <utility>
+
+namespace stepd::runtime {
+namespace {
+
+constexpr std::size_t page_size = 64;
+/// An iteration that has settled long after its neighbours is read by itself.
+constexpr std::size_t read_ahead_max = 1024;
+
+}  // namespace
+
+void add_step_records(storage::Store& store, std::span<const engine::BoxedCall> calls) try {
+  std::vector<engine::CallRequest*> wanting;
+  std::vector<storage::StepOfJob> steps;
+  for (const engine::BoxedCall& call : calls) {
+    if (!call->flow_job || !call->has_blobs || call->phase != engine::Phase::execute) continue;
+    wanting.push_back(call.get());
+    steps.push_back({call->id.job, call->step_index});
+  }
+  if (steps.empty()) return;
+  std::vector<engine::StepRecords> records = store.step_records(steps);
+  for (std::size_t at = 0; at < records.size(); ++at) {
+    wanting.at(at)->flow_records =
+        std::make_shared<const engine::StepRecords>(std::move(records[at]));
+  }
+} catch (const storage::StoreError&) {
+  return;  // The calls have been committed and must start. The next write reports the failure.
+}
+
+StepChildren::StepChildren(const FlowCall& call) : call_(call) { keep(given()); }
+
+std::span<const storage::ChildLine> StepChildren::given() const {
+  if (!call_.request.flow_records) return {};
+  return call_.request.flow_records->children;
+}
+
+void StepChildren::keep(std::span<const storage::ChildLine> children) {
+  for (const storage::ChildLine& child : children) known_.try_emplace(child.key, child);
+}
+
+std::vector<storage::ChildLine> StepChildren::settled(std::uint32_t after, std::size_t limit) {
+  std::vector<storage::ChildLine> children;
+  for (const storage::ChildLine& child : given()) {
+    const bool is_next = child.number == after + children.size() + 1;
+    if (is_next && children.size() < limit) children.push_back(child);
+  }
+  if (children.empty()) {
+    children =
+        call_.reader.settled_children(call_.parent(), call_.request.step_index, after, limit);
+  }
+  keep(children);
+  return children;
+}
+
+void StepChildren::expect_all() {
+  keep(given());
+  read_up_to_ = 0;
+}
+
+std::optional<storage::ChildLine> StepChildren::take(const std::string& key) {
+  while (read_up_to_ && !known_.contains(key) && known_.size() < read_ahead_max) {
+    const std::vector<storage::ChildLine> page = call_.reader.settled_children(
+        call_.parent(), call_.request.step_index, *read_up_to_, page_size);
+    keep(page);
+    read_up_to_ = page.size() == page_size ? std::optional(page.back().number) : std::nullopt;
+  }
+  if (auto found = known_.extract(key)) return std::move(found.mapped());
+  return call_.reader.child(call_.parent(), {call_.request.step_index, key});
+}
+
+}  // namespace stepd::runtime
