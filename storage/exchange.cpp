@@ -138,8 +138,28 @@ void Exchange::start(const NewJob& child) {
     engine::ChildOutcome outcome = outcome_of_unmade();
     outcome.settled_at = child.at;
     static_cast<void>(settle(brood, parent, outcome));
+  } else if (child.claimed) {
+    started_.push_back({.id = child.id,
+                        .tenant = child.tenant,
+                        .name = child.name,
+                        .head = child.head,
+                        .definition = child.definition,
+                        .rows = {{1, child.at, child.first_row}},
+                        .mail = {.ancestors = child.ancestors}});
   }
   keep_brood(parent.job, brood);
+}
+
+/// The marks are those at the end of the commit; later ones come as mail (B1).
+void Exchange::tell_of_started(BatchResult& result) {
+  for (LoadedJob& child : started_) {
+    for (engine::Ancestor& above : child.mail.ancestors) {
+      const Brood brood = brood_of(above.job, above.step);
+      above.marks = brood.marks;
+      if (&above == child.mail.ancestors.data()) child.mail.parent_turned_back = brood.turned_back;
+    }
+  }
+  result.started = std::move(started_);
 }
 
 void Exchange::turn_back(JobId parent, StepIndex step, TimePoint now) {
@@ -242,6 +262,7 @@ void Exchange::tell(BatchResult& result) {
       result.woke = true;
     }
   }
+  tell_of_started(result);
   tell_of_marks(result);
 }
 

@@ -167,6 +167,7 @@ class Exchange {
   void tell_of_marks(BatchResult& result);
 
   void start(const NewJob& child);
+  void tell_of_started(BatchResult& result);
   void turn_back(JobId parent, engine::StepIndex step, TimePoint now);
   void hear(JobId child, const engine::ForParent& said, TimePoint now);
   [[nodiscard]] bool settle(Brood& brood, const engine::ParentLink& parent,
@@ -191,6 +192,7 @@ class Exchange {
   Permits permits_;
   std::vector<engine::GivenEvent> given_;  // of the change: those whose wait it says again
   std::vector<Mail> mail_;
+  std::vector<LoadedJob> started_;
   std::optional<UnwrittenBrood> unwritten_brood_;
   std::vector<engine::Ancestor> marked_;  // the steps whose new marks every host must learn
   bool made_jobs_ = false;                // that nobody has in memory

@@ -236,6 +236,9 @@ class ActiveJob {
   std::vector<VerbRequested> after_flow_call{};
   bool owes_marks = false;  // it writes its head, and with that the marks of its steps (B1)
   std::vector<Ancestor> ancestors{};  // of a body, its parent's step first
+  // The bodies that it has started in memory and that are still there; it stays for them (B5).
+  std::vector<JobId> near_bodies{};
+  std::uint32_t near_bodies_started = 0;  // since it came into memory
 
  private:
   void note_children(const Entry& entry) {

@@ -15,6 +15,7 @@ void Engine::State::batch_settled(const BatchOutcome& outcome) {
   assert_that(open == batches.begin(), {}, "batches are committed in the order of their turns");
   OpenBatch closed = std::move(*open);
   batches.erase(open);
+  near_bodies_coming -= closed.near_bodies;
   const std::set<JobId> failed(outcome.not_committed.begin(), outcome.not_committed.end());
   for (const JobId id : failed) lose(id, closed.id);
   if (outcome.refused) {
@@ -106,8 +107,9 @@ Turn Engine::turn(std::span<Event> events, Now now) {
   const bool records = !turn.submits.empty() || !turn.changes.empty() || !turn.postings.empty();
   if (!records && turn.effects.empty()) return turn;
   turn.batch = state.batch++;
-  state.batches.push_back(
-      {turn.batch, std::exchange(state.jobs_in_batch, {}), std::exchange(state.reported_now, {})});
+  state.batches.push_back({turn.batch, std::exchange(state.jobs_in_batch, {}),
+                           std::exchange(state.reported_now, {}),
+                           std::exchange(state.near_bodies_now, 0)});
   return turn;
 }
 

@@ -133,6 +133,11 @@ struct JobLoaded {
   Epoch fencing_token{};  // as in JobsClaimed
 };
 
+/// A commit has made these bodies, and has claimed them for this host (B5).
+struct BodiesStarted {
+  std::vector<LoadedJob> jobs{};
+};
+
 /// Answer to MoveWaits.
 struct WaitsMoved {};
 
@@ -161,7 +166,7 @@ using Event =
     std::variant<Submission, VerbRequested, CallReported, CallOverran, BlobOffered, JobsClaimed,
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
                  Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
-                 SettingsChanged, HostsChanged>;
+                 SettingsChanged, HostsChanged, BodiesStarted>;
 
 // Effects -----------------------------------------------------------------------------------------
 

@@ -8,6 +8,35 @@
 /// (B2).
 namespace stepd::engine {
 
+/// The limit sends a long or wide loop through the store, where it takes turns with other jobs
+/// (Q8).
+void Engine::State::start_in_memory(ActiveJob& parent, StepIndex step, const Spawn& spawn,
+                                    NewJob& body) {
+  constexpr std::uint32_t started_max = 16;
+  if (spawn.undo || !body.outermost || spawn.definition->shares_values) return;
+  if (body.permits || body.head.word != JobWord::queued) return;
+  if (ending || is_handed_over(parent) || parent.near_bodies_started == started_max) return;
+  if (!has_room(1) || (settings.shares_work && room_beside_others() <= near_bodies_coming)) return;
+  body.claimed = true;
+  body.ancestors.push_back({parent.state().id, step});
+  body.ancestors.insert(body.ancestors.end(), parent.ancestors.begin(), parent.ancestors.end());
+  parent.near_bodies.push_back(body.id);
+  ++parent.near_bodies_started;
+  ++near_bodies_coming;
+  ++near_bodies_now;
+}
+
+void Engine::State::on(BodiesStarted& event) {
+  for (LoadedJob& body : event.jobs) take_in(std::move(body));
+}
+
+/// The parent is decided again, and is set aside if it now waits only for jobs in the store.
+void Engine::State::note_body_left(const JobState& body) {
+  const std::optional<ParentLink>& link = body.definition->parent;
+  ActiveJob* parent = link ? find(link->job) : nullptr;
+  if (parent && std::erase(parent->near_bodies, body.id) != 0 && !parent->leaving) touch(*parent);
+}
+
 void Engine::State::take_flow_outcome(ActiveJob& active, StepIndex step,
                                       const FlowOutcome& outcome) {
   Draft& draft = active.draft();

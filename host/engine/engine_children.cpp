@@ -24,7 +24,7 @@ void inherit_queue(JobDefinition& child, const JobState& parent) {
 
 }  // namespace
 
-/// They are claimed like any other job.
+/// Unless they start in memory, they are claimed like any other job.
 void Engine::State::spawn(ActiveJob& active, StepIndex step, const std::vector<Spawn>& spawns) {
   for (const Spawn& spawn : spawns) {
     NewJob child = spawn.undo ? undo_of_child(active.state(), step, spawn)
@@ -33,9 +33,10 @@ void Engine::State::spawn(ActiveJob& active, StepIndex step, const std::vector<S
     if (spawn.undo && child.outermost) {
       child.outermost = active.ancestors.empty() ? active.state().id : active.ancestors.back().job;
     }
+    start_in_memory(active, step, spawn, child);
+    if (!child.claimed) note_store_grew();
     active.draft().children.push_back(std::move(child));
   }
-  note_store_grew();
 }
 
 /// Of two deadlines the earlier one counts (A5).

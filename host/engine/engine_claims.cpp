@@ -21,6 +21,7 @@ void Engine::State::remove_job(ActiveJob& active) {
   const JobId id = active.state().id;
   timers.set(id, active.timer_set, std::nullopt);
   tenants.remove_job(*active.tenant);
+  note_body_left(active.state());
   const bool has_rivals = tenants.with_jobs() > 1;
   may_lack_share = may_lack_share || has_rivals || active.tenant->jobs < share_beyond_window();
   jobs.erase(id.value);

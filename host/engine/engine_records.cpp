@@ -367,6 +367,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
       return false;
     }
   }
+  if (!active.near_bodies.empty() && !is_handed_over(active) && !ending) return false;
   const auto look_at = active.look_at();
   if (!look_at || is_handed_over(active)) return true;
   if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;

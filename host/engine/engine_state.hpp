@@ -29,6 +29,7 @@ struct OpenBatch {
   BatchId id = 0;
   std::vector<JobId> jobs;
   std::vector<CallId> reported;
+  std::size_t near_bodies = 0;  // that it starts
 };
 
 /// Who publishes, for what a message does not say itself.
@@ -75,6 +76,7 @@ struct Engine::State {
   void on(FiringAsked& event);
   void on(SettingsChanged& event);
   void on(HostsChanged& event);
+  void on(BodiesStarted& event);
 
   // What events come down to ----------------------------------------------------------------------
   void accept(Acceptance accepted);
@@ -98,6 +100,9 @@ struct Engine::State {
   // Bodies, and the marks above them (engine_bodies.cpp)
   static void take_flow_outcome(ActiveJob& active, StepIndex step, const FlowOutcome& outcome);
   [[nodiscard]] static Rare<RaisedTags> raised_tags(const ActiveJob& active, const Draft& draft);
+  /// Claims the new body for this host, if there is room and it needs nothing from the store.
+  void start_in_memory(ActiveJob& parent, StepIndex step, const Spawn& spawn, NewJob& body);
+  void note_body_left(const JobState& body);
   static void set_ancestors(ActiveJob& active, std::vector<Ancestor> ancestors);
   void tell_bodies(const Mail& mail);
   void obey_ancestors(ActiveJob& active);
@@ -301,7 +306,8 @@ struct Engine::State {
   [[nodiscard]] bool has_room(std::size_t more) const {
     const std::size_t half = settings.window / 2;
     const std::size_t beyond = half - std::min(half, lanes.waiting_for_slow_calls());
-    return jobs.size() + (claim_pending ? claim_limit : 0) + more <= settings.window + beyond;
+    return jobs.size() + near_bodies_coming + (claim_pending ? claim_limit : 0) + more <=
+           settings.window + beyond;
   }
   /// Then prepared jobs stay, for most are submitted within milliseconds.
   /// Not beside other hosts: the submit may arrive at any of them.
@@ -350,6 +356,7 @@ struct Engine::State {
   JobTimers timers;
   std::map<JobId, std::vector<Event>> deferred;  // events for jobs that are not here just now
   std::set<JobId> loading;
+  std::size_t near_bodies_coming = 0;  // started in memory, and not committed yet
   std::set<JobId> refused_records;
   std::set<JobId> outdated;    // loads on their way that may have looked before the last commit
   std::set<JobId> held;        // parked beside a call that goes on
@@ -377,6 +384,7 @@ struct Engine::State {
   // This turn
   BatchId batch = 1;
   std::size_t accepted_now = 0;  // into memory; their steps do not wait for a worker yet
+  std::size_t near_bodies_now = 0;
   std::vector<JobId> touched;
   std::vector<JobId> jobs_in_batch;
   std::vector<CallId> reported_now;

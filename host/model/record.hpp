@@ -109,6 +109,8 @@ struct NewJob {
   std::optional<JobId> outermost{};
   std::vector<std::string> tags{};  // "name=value" (R1)
   Rare<PermitChanges> permits{};    // requests only
+  /// Of a child that is `claimed`: the steps above it, its parent's first. Their marks are ignored.
+  std::vector<Ancestor> ancestors{};
 };
 
 /// A checkpoint (`key` empty) or a memo: rows outside the fold.

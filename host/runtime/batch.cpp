@@ -232,13 +232,14 @@ void Batch::commit_range(storage::Store& store, engine::Epoch epoch, std::size_t
   }
 }
 
-void Batch::take_over(const storage::BatchResult& result, std::size_t end) {
+void Batch::take_over(storage::BatchResult result, std::size_t end) {
   engine::assert_that(
       result.submits.size() + result.changes.size() + result.postings.size() == end - next_, {},
       "the store gives one result for each item of a commit");
   std::size_t submit = 0;
   std::size_t change = 0;
   std::size_t posting = 0;
+  if (!result.started.empty()) mail_.emplace_back(engine::BodiesStarted{std::move(result.started)});
   mail_.insert(mail_.end(), result.mail.begin(), result.mail.end());
   woke_ = woke_ || result.woke;
   if (result.admit_at) admit_at_ = result.admit_at;

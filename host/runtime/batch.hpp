@@ -80,7 +80,7 @@ class Batch {
   };
 
   void commit_range(storage::Store& store, engine::Epoch epoch, std::size_t end);
-  void take_over(const storage::BatchResult& result, std::size_t end);
+  void take_over(storage::BatchResult result, std::size_t end);
   void refuse_next(const std::string& message);
   [[nodiscard]] engine::BatchOutcome outcome_of(const Part& part) const;
   [[nodiscard]] bool allows(const Part& part, const engine::CommitEffect& effect) const;

@@ -134,6 +134,8 @@ void BatchWriter::want(const Change& change) {
   for (const SentMessage& message : change.messages) want(message);
   for (const NewJob& child : change.children) {
     want(child);
+    for (const engine::Ancestor& above : child.ancestors)
+      children_.want_brood(above.job, above.step);
     if (!child.parent) continue;
     children_.want(*child.parent);
     children_.want_brood(child.parent->job, child.parent->step);

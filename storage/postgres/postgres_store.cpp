@@ -103,6 +103,7 @@ void PostgresStore::note_holders(std::span<const NewJob> submits, std::span<cons
     const bool is_stored = std::holds_alternative<Committed>(result.submits.at(at));
     if (is_stored && job.claimed && !job.head.settled_at) held_.insert(job.id.value);
   }
+  for (const LoadedJob& child : result.started) held_.insert(child.id.value);
   for (std::size_t at = 0; at < changes.size(); ++at) {
     const Change& change = changes[at];
     if (!std::holds_alternative<Committed>(result.changes.at(at))) continue;
