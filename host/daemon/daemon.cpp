@@ -121,7 +121,7 @@ class Daemon {
         secrets_(secrets_of(config, access_.audit)),
         certificate_(certificate_of(config, access_.audit)),
         builds_(access_, *secrets_),
-        spans_(config.traces),
+        spans_(config.traces, reader_),
         mark_(config.state_dir / "crash"),
         containment_(process_settings(config, files.before(), secrets_)),
         folders_(plugins_folders(config)),

@@ -5,8 +5,15 @@ namespace stepd::engine {
 
 std::optional<JobTrace> Engine::State::trace_of(const JobState& job) const {
   if (!settings.trace_ratio) return std::nullopt;
-  return JobTrace(job.id, name_at(settings.eras, job.id), job.definition->trace,
-                  *settings.trace_ratio);
+  const double ratio = *settings.trace_ratio;
+  std::optional<TraceLink> caller = job.definition->trace;
+  const std::optional<ParentLink>& parent = job.definition->parent;
+  // The call of stepd.flow that started a body has no span, so the body hangs on the step's (B4).
+  if (caller && parent && runs_for_step(*job.definition)) {
+    const JobTrace above(parent->job, name_at(settings.eras, parent->job), caller, ratio);
+    caller = span_above_body(above, *parent);
+  }
+  return JobTrace(job.id, name_at(settings.eras, job.id), caller, ratio);
 }
 
 void Engine::State::add_spans(ActiveJob& active, const Entries& entries) const {
@@ -14,7 +21,7 @@ void Engine::State::add_spans(ActiveJob& active, const Entries& entries) const {
   if (!trace || !trace->caller().sampled) return;
   for (const Entry& entry : entries) {
     const auto* end = std::get_if<CallEnded>(&entry);
-    if (end == nullptr) continue;
+    if (end == nullptr || active.state().definition->steps[end->step].flow) continue;
     auto span = std::make_unique<TraceSpan>(span_of_call(active.state(), *trace, *end, now.wall));
     active.draft().effects.emplace_back(TellSpan{std::move(span)});
   }
@@ -24,6 +31,7 @@ void Engine::State::add_span_of_job(ActiveJob& active) const {
   const auto trace = trace_of(active.state());
   if (!trace || !trace->caller().sampled) return;
   auto span = std::make_unique<TraceSpan>(span_of_job(active.state(), *trace));
+  if (!span->is_exported && !span->flow_trace) return;
   active.draft().effects.emplace_back(TellSpan{std::move(span)});
 }
 

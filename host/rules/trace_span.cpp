@@ -1,10 +1,108 @@
 #include "host/rules/trace_span.hpp"
 
+#include <algorithm>
+#include <charconv>
+#include <map>
+#include <utility>
+
 #include "host/model/names.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/rules/why.hpp"
 
 namespace stepd::engine {
+namespace {
+
+/// Calls are numbered from 1, so the upper half of the numbers is free for steps.
+TraceLink link_of_step(const JobTrace& trace, StepIndex step, Phase phase) {
+  constexpr std::uint64_t first = std::uint64_t{1} << 63U;
+  return trace.call(first + 2 * std::uint64_t{step} + (phase == Phase::compensate ? 1 : 0));
+}
+
+std::optional<std::uint32_t> iteration_of(const JobDefinition& job) {
+  if (!job.enclosure || !job.parent) return std::nullopt;
+  const std::string& key = job.parent->key;
+  const char* const digits = key.data() + (is_name_of_undo(key) ? name_of_undo("").size() : 0);
+  std::uint32_t index = 0;
+  if (std::from_chars(digits, key.data() + key.size(), index).ec != std::errc{})
+    return std::nullopt;
+  return index;
+}
+
+/// The span of any other body would repeat that of its step, or that of its only call.
+bool has_own_span(const JobDefinition& job) {
+  return !runs_for_step(job) || (iteration_of(job) && job.steps.size() > 1);
+}
+
+TraceLink span_above_steps(const JobDefinition& job, const JobTrace& trace) {
+  return has_own_span(job) ? trace.job() : trace.caller();
+}
+
+/// Collects the spans of the steps with bodies from a journal.
+class FlowSpans {
+ public:
+  explicit FlowSpans(const JobTrace& trace) : trace_(trace) {}
+
+  void add(const JobState& job, const Entry& entry, TimePoint at) {
+    if (const auto* started = std::get_if<CallStarted>(&entry)) {
+      if (job.definition->steps[started->step].flow) begin(job, *started, at);
+    } else if (const auto* moved = std::get_if<StepMoved>(&entry)) {
+      if (TraceSpan* span = find(moved->step, moved->phase)) end(*span, moved->to, at);
+    } else if (const auto* settled = std::get_if<ChildrenSettled>(&entry)) {
+      // The bodies of a skipped or abandoned step settle after it.
+      TraceSpan* span = find(settled->step, Phase::compensate);
+      if (span == nullptr) span = find(settled->step, Phase::execute);
+      if (span != nullptr) span->ended = at;
+    }
+  }
+
+  [[nodiscard]] std::vector<TraceSpan> result() && {
+    std::vector<TraceSpan> spans;
+    spans.reserve(spans_.size());
+    for (auto& each : spans_) spans.push_back(std::move(each.second));
+    return spans;
+  }
+
+ private:
+  void begin(const JobState& job, const CallStarted& call, TimePoint at) {
+    if (find(call.step, call.phase) != nullptr) return;
+    const JobDefinition& definition = *job.definition;
+    spans_[{call.step, call.phase}] = {.own = link_of_step(trace_, call.step, call.phase),
+                                       .parent = span_above_steps(definition, trace_),
+                                       .name = definition.steps[call.step].id,
+                                       .began = at,
+                                       .ended = at,
+                                       .job = job.id,
+                                       .tenant = definition.tenant,
+                                       .step = definition.steps[call.step].id,
+                                       .phase = call.phase,
+                                       .iteration = iteration_of(definition)};
+  }
+
+  static void end(TraceSpan& span, const StepCondition& condition, TimePoint at) {
+    const auto* abandoned = std::get_if<Abandoned>(&condition);
+    span.ended = at;
+    span.outcome = name_of(condition);
+    span.failed = abandoned != nullptr || std::holds_alternative<Left>(condition);
+    span.error_code = abandoned != nullptr ? abandoned->error.code : "";
+  }
+
+  TraceSpan* find(StepIndex step, Phase phase) {
+    const auto found = spans_.find({step, phase});
+    return found == spans_.end() ? nullptr : &found->second;
+  }
+
+  const JobTrace& trace_;
+  std::map<std::pair<StepIndex, Phase>, TraceSpan> spans_;
+};
+
+}  // namespace
+
+bool runs_for_step(const JobDefinition& job) { return job.enclosure && job.parent; }
+
+TraceLink span_above_body(const JobTrace& parent, const ParentLink& link) {
+  return link_of_step(parent, link.step,
+                      is_name_of_undo(link.key) ? Phase::compensate : Phase::execute);
+}
 
 TraceSpan span_of_call(const JobState& job, const JobTrace& trace, const CallEnded& end,
                        TimePoint now) {
@@ -16,7 +114,7 @@ TraceSpan span_of_call(const JobState& job, const JobTrace& trace, const CallEnd
   // Of a call that was lost with its host no more is known than when it could begin.
   const TimePoint began = state.ready_since + end.used.waited.value_or(Duration::zero());
   return {.own = trace.call(end.call),
-          .parent = trace.job(),
+          .parent = span_above_steps(*job.definition, trace),
           .name = step.type,
           .began = began,
           .ended = end.used.ran ? began + *end.used.ran : std::max(now, began),
@@ -28,13 +126,16 @@ TraceSpan span_of_call(const JobState& job, const JobTrace& trace, const CallEnd
           .call = end.call,
           .step = step.id,
           .phase = state.phase,
-          .attempt = state.attempts + 1};
+          .attempt = state.attempts + 1,
+          .iteration = iteration_of(*job.definition)};
 }
 
 TraceSpan span_of_job(const JobState& job, const JobTrace& trace) {
   const JobDefinition& definition = *job.definition;
   const JobWord word = word_of(job);
   const bool failed = word != (undone_job(definition) ? JobWord::compensated : JobWord::succeeded);
+  const bool has_flow = std::ranges::any_of(
+      definition.steps, [](const StepDefinition& step) { return static_cast<bool>(step.flow); });
   return {.own = trace.job(),
           .parent = trace.caller(),
           .name = definition.name.empty() ? "job" : definition.name,
@@ -44,7 +145,18 @@ TraceSpan span_of_job(const JobState& job, const JobTrace& trace) {
           .tenant = definition.tenant,
           .outcome = name_of(word),
           .failed = failed,
-          .error_code = failed && job.cause ? job.cause->error.code : ""};
+          .error_code = failed && job.cause ? job.cause->error.code : "",
+          .iteration = iteration_of(definition),
+          .flow_trace = has_flow ? std::optional(trace) : std::nullopt,
+          .is_exported = has_own_span(definition)};
+}
+
+std::vector<TraceSpan> spans_of_flow_steps(const LoadedJob& loaded, const JobTrace& trace) {
+  FlowSpans spans(trace);
+  static_cast<void>(fold(loaded, [&spans](const JobState& job, const JournalRow& row) {
+    for (const Entry& entry : row.entries) spans.add(job, entry, row.at);
+  }));
+  return std::move(spans).result();
 }
 
 }  // namespace stepd::engine

@@ -71,6 +71,39 @@ def _(daemon):
             said)
 
 
+@case("B4: a loop is one span above its iterations and their real calls")
+def _(daemon):
+    collector = collector_of(daemon)
+    daemon.start()
+    hold = step("hold", "demo.undoable", {"note": "hold"})
+
+    submit_in_trace(daemon, {"name": "order", "expressions": True, "steps": [
+        {"id": "reserve", "for_each": "[0, 1]", "steps": [
+            hold, step("label", "demo.noop", for_each="[0]")]},
+        step("pay", "demo.refuse", catch={"step": "demo.refuse"})]})
+
+    (whole,) = wait_for("the job's span", lambda: spans_in(collector, "order"))
+    spans = {span["spanId"]: span for span in spans_in(collector)}
+
+    def chain(span):
+        if span == whole:
+            return ""
+        above = spans[span["parentSpanId"]]
+        require(above["startTimeUnixNano"] <= span["startTimeUnixNano"]
+                and span["endTimeUnixNano"] <= above["endTimeUnixNano"], f"{span} leaves {above}")
+        undo = "-" if span.get("stepd.phase") == "compensate" else ""
+        return f"{chain(above)}/{undo}{span['name']}{span.get('stepd.iteration', '')}"
+
+    expected = ["", "/reserve", "/-reserve", "/pay", "/pay/demo.refuse", "/pay/demo.refuse"]
+    for n in "01":
+        expected += [f"/reserve/reserve{n}{rest}" for rest in (
+            "", f"/demo.undoable{n}", f"/label{n}", f"/label{n}/demo.noop0")]
+        expected += [f"/-reserve/reserve{n}", f"/-reserve/reserve{n}/-demo.undoable{n}"]
+    found = sorted(map(chain, spans_in(collector)))
+    require(found == sorted(expected), found)
+    require([span["status"] for span in spans_in(collector, "pay")] == [{"code": 2}], spans)
+
+
 @case("X29: jobs go on while the collector is away and it gets their spans once it is back")
 def _(daemon):
     collector = collector_of(daemon)

@@ -37,9 +37,14 @@ void write_attributes(http::JsonWriter& out, const engine::TraceSpan& span) {
   write_attribute(out, {"stepd.tenant", span.tenant});
   write_attribute(out, {"stepd.outcome", span.outcome});
   if (!span.error_code.empty()) write_attribute(out, {"error.type", span.error_code});
-  if (span.call != 0) {
+  if (span.iteration) {
+    write_attribute(out, {"stepd.iteration", std::to_string(*span.iteration), "intValue"});
+  }
+  if (!span.step.empty()) {
     write_attribute(out, {"stepd.step", span.step});
     write_attribute(out, {"stepd.phase", engine::name_of(span.phase)});
+  }
+  if (span.call != 0) {
     write_attribute(out, {"stepd.call", std::to_string(span.call), "intValue"});
     write_attribute(out, {"stepd.attempt", std::to_string(span.attempt), "intValue"});
   }
@@ -55,7 +60,7 @@ void write_span(http::JsonWriter& out, const engine::TraceSpan& span) {
   out.member("spanId", engine::span_id_of(span.own));
   if (span.parent.span != 0) out.member("parentSpanId", engine::span_id_of(span.parent));
   out.member("name", span.name);
-  out.member("kind", span.call == 0 ? kind_consumer : kind_internal);
+  out.member("kind", span.step.empty() && !span.iteration ? kind_consumer : kind_internal);
   out.member("startTimeUnixNano", nanoseconds_of(span.began));
   out.member("endTimeUnixNano", nanoseconds_of(span.ended));
   write_attributes(out, span);

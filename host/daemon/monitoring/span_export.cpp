@@ -12,6 +12,7 @@
 
 #include "host/daemon/log.hpp"
 #include "host/daemon/monitoring/otlp.hpp"
+#include "host/model/codec.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -106,7 +107,8 @@ class Collector {
 
 }  // namespace
 
-SpanExport::SpanExport(TracesConfig config) : config_(std::move(config)) {
+SpanExport::SpanExport(TracesConfig config, storage::Reader& reader)
+    : config_(std::move(config)), reader_(reader) {
   if (config_.endpoint.empty()) return;
   thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
 }
@@ -133,11 +135,38 @@ std::vector<engine::TraceSpan> SpanExport::next_batch(const std::stop_token& sto
   return batch;
 }
 
+std::vector<engine::TraceSpan> SpanExport::with_flow_steps(std::vector<engine::TraceSpan> batch) {
+  std::vector<engine::TraceSpan> spans;
+  for (engine::TraceSpan& span : batch) {
+    if (span.flow_trace) {
+      std::ranges::move(flow_steps_of(span.job, *span.flow_trace), std::back_inserter(spans));
+    }
+    if (span.is_exported) spans.push_back(std::move(span));
+  }
+  return spans;
+}
+
+/// A job that is gone or cannot be read counts as one dropped span.
+std::vector<engine::TraceSpan> SpanExport::flow_steps_of(engine::JobId job,
+                                                         const engine::JobTrace& trace) {
+  try {
+    if (const auto loaded = reader_.find(job)) return engine::spans_of_flow_steps(*loaded, trace);
+    ++dropped_;
+  } catch (const storage::StoreError&) {
+    ++dropped_;
+  } catch (const engine::UnreadableRecord&) {
+    ++dropped_;
+  }
+  return {};
+}
+
 void SpanExport::run(const std::stop_token& stop) {
   Collector collector(config_.endpoint);
   std::condition_variable_any pause;
   int batches_at_the_end = 4;
   for (auto batch = next_batch(stop); !batch.empty(); batch = next_batch(stop)) {
+    batch = with_flow_steps(std::move(batch));
+    if (batch.empty()) continue;
     const std::string body = otlp_of(batch, config_.service);
     Collector::Answer answer = collector.send(body);
     auto backoff = export_backoff_initial;

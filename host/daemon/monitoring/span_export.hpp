@@ -9,6 +9,7 @@
 
 #include "host/daemon/config.hpp"
 #include "host/rules/trace_span.hpp"
+#include "storage/store.hpp"
 
 namespace stepd::daemon {
 
@@ -17,8 +18,8 @@ namespace stepd::daemon {
 /// its end it tries for a moment to send what is left. Any thread.
 class SpanExport {
  public:
-  /// Without an endpoint there is no thread.
-  explicit SpanExport(TracesConfig config);
+  /// Without an endpoint there is no thread. The reader gives the journals of jobs with bodies.
+  SpanExport(TracesConfig config, storage::Reader& reader);
 
   void add(std::vector<engine::TraceSpan> spans);
   [[nodiscard]] std::uint64_t dropped() const { return dropped_; }
@@ -28,9 +29,14 @@ class SpanExport {
  private:
   void run(const std::stop_token& stop);
   [[nodiscard]] std::vector<engine::TraceSpan> next_batch(const std::stop_token& stop);
+  [[nodiscard]] std::vector<engine::TraceSpan> with_flow_steps(
+      std::vector<engine::TraceSpan> batch);
+  [[nodiscard]] std::vector<engine::TraceSpan> flow_steps_of(engine::JobId job,
+                                                             const engine::JobTrace& trace);
   void note(const std::string& trouble);
 
   const TracesConfig config_;
+  storage::Reader& reader_;
   std::atomic<std::uint64_t> dropped_ = 0;
   std::mutex mutex_;  // guards waiting_ and trouble_
   std::condition_variable_any more_;
