@@ -304,6 +304,8 @@ void write_reasons(JsonWriter& json, std::string_view name,
     json.member("message", with_commands(reason.message, reason.hints));
     write_time(json, "until", reason.until);
     if (reason.child) write_job_id(json, "child", reason.child);
+    if (!reason.path.empty()) json.member("path", reason.path);
+    if (!reason.path.empty()) json.member("phase", engine::name_of(reason.phase));
     write_next(json, reason.hints);
     json.end_object();
   }

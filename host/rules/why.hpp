@@ -20,6 +20,8 @@ struct Reason {
   std::optional<TimePoint> until{};
   Hints hints{};
   std::optional<JobId> child{};  // the job below the step that the reason is about
+  std::string path{};  // of the step in that job, if a verb on this job reaches it by that (B1)
+  Phase phase = Phase::execute;  // of that step
   friend bool operator==(const Reason&, const Reason&) = default;
 };
 

@@ -363,6 +363,7 @@ TEST_CASE("every answer is as the OpenAPI document says") {
       {{"/v1/jobs/{id}", "delete"}, served.remove(path)},
       {{"/v1/jobs/{id}/journal", "get"}, served.get(path + "/journal")},
       {{"/v1/jobs/{id}/children", "get"}, served.get(path + "/children")},
+      {{"/v1/jobs/{id}/tree", "get"}, served.get(path + "/tree")},
       {{"/v1/jobs/{id}/why", "get"}, served.get(path + "/why")},
       {{"/v1/jobs/{id}:cancel", "post"}, served.post(path + ":cancel", "")},
       {{"/v1/jobs/{id}:pause", "post"}, served.post(path + ":pause", "")},

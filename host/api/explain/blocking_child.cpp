@@ -6,10 +6,12 @@
 #include <string>
 #include <utility>
 
+#include "host/api/explain/body_paths.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/runtime/child_undo.hpp"
 #include "host/runtime/flow_progress.hpp"
+#include "host/runtime/verbs/step_path.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::http {
@@ -35,7 +37,23 @@ Urgency urgency_of(const Reason& reason) {
   return Urgency::normal;
 }
 
-bool waits_for_jobs(const Reason& reason) {
+/// The step has bodies, and stepd.flow is looking at them or is about to.
+bool is_between_waits(const engine::JobState& job, const Reason& reason) {
+  if (reason.code != "running" && reason.code != "ready") return false;
+  const auto step = engine::find_step(*job.definition, reason.step);
+  return step && job.definition->steps[*step].flow;
+}
+
+/// The calls of stepd.flow are not named to people (B4).
+Reason without_flow_call(const engine::JobState& job, Reason reason) {
+  if (reason.code == "running" && is_between_waits(job, reason)) {
+    reason.message = "starting its bodies or collecting their results";
+  }
+  return reason;
+}
+
+bool waits_for_jobs(const engine::JobState& job, const Reason& reason) {
+  if (is_between_waits(job, reason)) return true;
   return reason.code == "waiting_for_body" || reason.code == "waiting_for_undo" ||
          reason.code == "children_open" || reason.code == "waiting_for_children";
 }
@@ -44,6 +62,7 @@ struct Blocker {
   std::string place{};                     // "iteration 7, step charge"
   Reason reason{};                         // with its job as `child`
   std::optional<engine::Permit> permit{};  // that it waits for
+  std::string path{};  // from the job that was searched; empty: the reason is of no step in a body
 };
 
 void keep_more_urgent(std::optional<Blocker>& best, std::optional<Blocker> other) {
@@ -59,7 +78,7 @@ class BlockerSearch {
 
   /// Absent if the reason is of no step that a job below it holds up.
   std::optional<Blocker> below(const engine::JobState& job, const Reason& reason) {
-    if (!waits_for_jobs(reason)) return std::nullopt;
+    if (!waits_for_jobs(job, reason)) return std::nullopt;
     const auto step = engine::find_step(*job.definition, reason.step);
     if (!step) return std::nullopt;
     if (!job.definition->steps[*step].flow) return held_child(job.id, *step);
@@ -74,7 +93,8 @@ class BlockerSearch {
         const storage::ChildPlace place{
             *step, is_handler ? handler_key(branch, index) : body_key(branch, index)};
         const auto child = unsettled_child(starter, place, undoes);
-        std::optional<Blocker> found = child ? inside(*child) : std::nullopt;
+        const std::string path = path_of_iteration(reason.step, branch, index);
+        std::optional<Blocker> found = child ? inside(*child, path) : std::nullopt;
         if (!found) continue;
         std::string name = undoes ? "undo of " : "";
         if (is_handler) name += branch.is_loop() ? "handler of " : "handler";
@@ -96,10 +116,11 @@ class BlockerSearch {
       if (child.step != step || read == iterations_read_max) break;
       if (child.outcome) continue;
       ++read;
-      std::optional<Blocker> found = inside(child.job);
+      std::optional<Blocker> found = inside(child.job, "");
       if (!found) continue;
       const std::string& code = found->reason.code;
       if (!found->permit && code != "delayed" && code != "quarantined") continue;
+      found->path.clear();
       found->place.insert(0, text::in_quotes(child.key)).insert(0, "child ");
       return found;
     }
@@ -138,7 +159,7 @@ class BlockerSearch {
     return child && !child->outcome ? std::optional(child->job) : std::nullopt;
   }
 
-  std::optional<Blocker> inside(engine::JobId id) {
+  std::optional<Blocker> inside(engine::JobId id, const std::string& body_path) {
     if (reads_ == bodies_read_max) return std::nullopt;
     ++reads_;
     const auto loaded = reader_.find(id);
@@ -149,15 +170,20 @@ class BlockerSearch {
     for (Reason& reason : why_on_any_host(job, catalogue_, mail)) {
       if (reason.code == "condition_false") continue;
       if (reason.step.empty() && reason.code != "paused" && reason.code != "quarantined") continue;
-      if (best && !waits_for_jobs(reason) && urgency_of(reason) == Urgency::normal) continue;
+      if (best && !waits_for_jobs(job, reason) && urgency_of(reason) == Urgency::normal) continue;
       std::string place = reason.step.empty() ? "" : ", step " + reason.step;
       std::optional<Blocker> found = below(job, reason);
       if (found) {
         found->place.insert(0, place.append(", "));
+        if (!found->path.empty()) found->path.insert(0, body_path + ".");
       } else {
         reason.child = id;
+        const auto step = engine::find_step(*job.definition, reason.step);
+        if (step) reason.phase = job.steps[*step].phase;
+        std::string path = step ? path_of_step(body_path, *job.definition, *step) : "";
         std::optional<engine::Permit> permit = permit_of(reason, job, mail.permits);
-        found = Blocker{std::move(place), std::move(reason), std::move(permit)};
+        found = Blocker{std::move(place), without_flow_call(job, std::move(reason)),
+                        std::move(permit), std::move(path)};
       }
       keep_more_urgent(best, std::move(found));
     }
@@ -168,6 +194,17 @@ class BlockerSearch {
   const engine::Catalogue& catalogue_;
   std::size_t reads_ = 0;
 };
+
+/// A step's id may contain dots, and an operator may have started the undo: then a path leads
+/// elsewhere or nowhere.
+bool path_leads_to(storage::Reader& reader, const engine::JobState& job, const Blocker& blocker) {
+  if (blocker.path.empty()) return false;
+  const auto found = runtime::find_step_by_path(
+      reader, job, {.kind = engine::Verb::Kind::retry, .step = blocker.path});
+  const auto* place = std::get_if<runtime::StepPlace>(&found);
+  return place != nullptr && place->job == blocker.reason.child &&
+         place->step == blocker.reason.step;
+}
 
 }  // namespace
 
@@ -182,13 +219,16 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     const auto permit =
         semaphores_read < semaphores_read_max ? permit_of(reason, job, mail.permits) : std::nullopt;
     if (permit) ++semaphores_read;
-    reasons.push_back(permit ? with_semaphore(reason, *permit, scope, tenant) : reason);
+    reasons.push_back(permit ? with_semaphore(reason, *permit, scope, tenant)
+                             : without_flow_call(job, reason));
     std::optional<Blocker> found = search.below(job, reason);
     if (!found) continue;
     Reason& cause = found->reason;
+    const bool has_path = path_leads_to(scope.host.reader(), job, *found);
     if (const auto& awaited = found->permit) cause = with_semaphore(cause, *awaited, scope, tenant);
     const std::string id = engine::to_text(cause.child.value_or(job.id));
     cause.step = reason.step;
+    if (has_path) cause.path = found->path;
     cause.message.insert(0, found->place.append(" (job ").append(id).append("): "));
     reasons.push_back(std::move(cause));
   }

@@ -147,13 +147,16 @@ void write_control_flow(JsonWriter& json, const engine::JobState& job, engine::S
   const engine::StepDefinition& definition = job.definition->steps[step];
   write_condition(json, definition, job.steps[step].choice);
   write_flow(json, definition, [&json](const auto& body) { write_outline(json, body); });
-  if (!loop) return;
+  if (loop) write_iterations(json, *loop);
+}
+
+void write_iterations(JsonWriter& json, const LoopCount& loop) {
   json.key("iterations");
   json.begin_object();
   json.key("total");
-  loop->total ? json.integer(*loop->total) : json.null();
-  json.member("started", loop->started);
-  json.member("finished", loop->finished);
+  loop.total ? json.integer(*loop.total) : json.null();
+  json.member("started", loop.started);
+  json.member("finished", loop.finished);
   json.end_object();
 }
 

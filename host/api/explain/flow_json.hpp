@@ -36,6 +36,8 @@ struct LoopCount {
 void write_control_flow(JsonWriter& json, const engine::JobState& job, engine::StepIndex step,
                         const LoopCount* loop);
 
+void write_iterations(JsonWriter& json, const LoopCount& loop);
+
 /// `body_of`, for a job that runs a body or a handler of the parent's step `step`.
 void write_body_of(JsonWriter& json, const engine::JobDefinition& job, std::string_view step);
 

@@ -1,0 +1,269 @@
+#include <algorithm>
+#include <charconv>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "host/api/explain/blocking_child.hpp"
+#include "host/api/explain/body_paths.hpp"
+#include "host/api/render.hpp"
+#include "host/api/routes.hpp"
+#include "host/text/json_cursor.hpp"
+
+/// A bounded part of a job's tree, with the journals of its bodies (B4).
+namespace stepd::http {
+namespace {
+
+constexpr std::size_t tree_jobs_max = 300;
+constexpr std::size_t tree_bytes_max = std::size_t{8} << 20U;
+/// Of a loop inside an iteration, unless `from` names it.
+constexpr std::size_t inner_iterations_max = 3;
+
+struct TreeJob {
+  engine::LoadedJob loaded;
+  engine::JobState state;
+};
+/// Owned by the steps of that job that are still to be written.
+using SharedTreeJob = std::shared_ptr<const TreeJob>;
+
+/// A step with bodies.
+struct TreeStep {
+  SharedTreeJob job;  // that executed it
+  engine::StepIndex index = 0;
+  std::string path;
+  engine::JobId owner{};  // under which the client knows the step: `job`, or the undo it asked for
+  bool is_undone = false;
+};
+
+/// The number behind `prefix` at the start of the text.
+std::optional<std::uint32_t> number_behind(std::string_view text, std::string_view prefix) {
+  std::uint32_t number = 0;
+  if (!text.starts_with(prefix)) return std::nullopt;
+  const auto read = std::from_chars(text.data() + prefix.size(), text.data() + text.size(), number);
+  return read.ec == std::errc{} ? std::optional(number) : std::nullopt;
+}
+
+/// The step's error names it; searching the children for it would read all of them.
+std::optional<std::uint32_t> failed_iteration(const engine::JobState& job, engine::StepIndex step) {
+  const std::optional<engine::Cause>& cause = job.cause;
+  const bool is_cause =
+      cause && cause->kind == engine::Cause::Kind::step_abandoned && cause->step == step;
+  return number_behind((is_cause ? cause->error : job.steps[step].last_error).message,
+                       "iteration ");
+}
+
+/// Walks level by level, so that a wide loop does not use up the reads of the steps beside it.
+/// Steps on the way to a wanted path go first.
+class TreeWriter {
+ public:
+  TreeWriter(const Scope& scope, const Query& query, JsonWriter& json)
+      : reader_(scope.host.reader()),
+        output_bytes_max_(scope.settings.limits.output_bytes_max),
+        json_(json),
+        limit_(query.limit()),
+        pages_(query.all("from")),
+        unused_pages_(pages_.begin(), pages_.end()),
+        wanted_(query.all("include")) {}
+
+  void write(const SharedTreeJob& root, const std::vector<engine::Reason>& reasons) {
+    tenant_ = root->loaded.tenant;
+    for (const engine::Reason& reason : reasons) {
+      if (!reason.path.empty()) wanted_.push_back(reason.path);
+    }
+    const std::optional<engine::JobId> undone = engine::undone_job(*root->state.definition);
+    if (const SharedTreeJob executed = undone ? load(*undone) : root) {
+      add_steps(executed, root->state, root->state.id, "");
+    }
+    json_.key("steps");
+    json_.begin_array();
+    while (!open_.empty() && (!is_spent() || leads_on(open_.front().path))) {
+      const TreeStep step = std::move(open_.front());
+      open_.pop_front();
+      write_step(step);
+    }
+    json_.end_array();
+    is_truncated_ = is_truncated_ || !open_.empty();
+    json_.member("truncated", is_truncated_);
+    if (is_truncated_ || unused_pages_.empty()) return;
+    refuse(400, "bad_parameter",
+           text::in_quotes(*unused_pages_.begin()) + " names no iteration of a loop that job " +
+               engine::to_text(root->state.id) + " has begun; a path looks like reserve[20]");
+  }
+
+ private:
+  /// `latest` is the job's undo if it has one, and else the job itself.
+  void add_steps(const SharedTreeJob& job, const engine::JobState& latest, engine::JobId owner,
+                 const std::string& body_path) {
+    const engine::JobDefinition& definition = *job->state.definition;
+    for (engine::StepIndex index = 0; index < definition.steps.size(); ++index) {
+      if (!definition.steps[index].flow || job->state.steps[index].last_call == 0) continue;
+      TreeStep step{.job = job,
+                    .index = index,
+                    .path = body_path.empty() ? definition.steps[index].id
+                                              : path_of_step(body_path, definition, index),
+                    .owner = owner,
+                    .is_undone = index < latest.steps.size() &&
+                                 latest.steps[index].phase == engine::Phase::compensate};
+      if (leads_on(step.path)) {
+        open_.push_front(std::move(step));
+      } else {
+        open_.push_back(std::move(step));
+      }
+    }
+  }
+
+  [[nodiscard]] bool leads_on(const std::string& path) const {
+    const auto is_below = [&path](const std::string& other) {
+      return other.starts_with(path) && (other.size() == path.size() || other[path.size()] == '.' ||
+                                         other[path.size()] == '[');
+    };
+    return std::ranges::any_of(wanted_, is_below) || std::ranges::any_of(pages_, is_below);
+  }
+
+  void write_step(const TreeStep& step) {
+    const engine::JobState& job = step.job->state;
+    const engine::StepDefinition& definition = job.definition->steps[step.index];
+    const engine::Branch& branch = definition.flow->branches[engine::branch_of(job, step.index)];
+    ++jobs_read_;  // Counting a loop's iterations reads too, even if none of them is shown.
+    json_.begin_object();
+    json_.member("job", engine::to_text(step.owner));
+    json_.member("step", definition.id);
+    json_.member("path", step.path);
+    const std::set<std::uint32_t> iterations =
+        branch.is_loop() ? write_page(step) : std::set<std::uint32_t>{0};
+    json_.key("bodies");
+    json_.begin_array();
+    for (const std::uint32_t index : iterations) {
+      const std::string path = path_of_iteration(step.path, branch, index);
+      // A wanted iteration is read beyond the bound; the request limits how many there are.
+      if (is_spent() && !leads_on(path)) {
+        is_truncated_ = true;
+        continue;
+      }
+      const auto iteration = branch.is_loop() ? std::optional(index) : std::nullopt;
+      write_body(step, path, iteration, body_key(branch, index));
+      if (branch.handler) write_body(step, path, iteration, handler_key(branch, index));
+    }
+    json_.end_array();
+    json_.end_object();
+  }
+
+  /// Returns the iterations of the page, the wanted ones and the one that failed.
+  std::set<std::uint32_t> write_page(const TreeStep& step) {
+    const TreeJob& job = *step.job;
+    const std::string prefix = step.path + "[";
+    std::set<std::uint32_t> iterations;
+    std::uint32_t first = 0;
+    std::size_t limit = step.path.find(']') == std::string::npos ? limit_ : inner_iterations_max;
+    for (const std::string& page : pages_) {
+      const auto index = number_behind(page, prefix);
+      if (!index) continue;
+      if (page != prefix + std::to_string(*index) + "]") {
+        iterations.insert(*index);
+        continue;
+      }
+      first = *index;
+      limit = limit_;
+      unused_pages_.erase(page);
+    }
+    for (const std::string& path : wanted_) {
+      if (const auto index = number_behind(path, prefix)) iterations.insert(*index);
+    }
+    if (const auto index = failed_iteration(job.state, step.index)) iterations.insert(*index);
+    const auto count = loop_count(reader_, job.state, step.index, job.loaded.mail.children);
+    if (!count) return {};
+    std::uint32_t next = first;
+    for (; next < count->started && next - first < limit; ++next) iterations.insert(next);
+    write_iterations(json_, *count);
+    json_.member("from", first);
+    json_.key("next");
+    next < count->started ? json_.integer(next) : json_.null();
+    return iterations;
+  }
+
+  void write_body(const TreeStep& step, const std::string& path,
+                  std::optional<std::uint32_t> iteration, const std::string& key) {
+    const auto child = reader_.child(step.job->state.id, {step.index, key});
+    const SharedTreeJob body = child ? load(child->job) : nullptr;
+    if (!body) return;
+    const auto undo_id = step.is_undone ? reader_.undo_of(body->state.id) : std::nullopt;
+    const SharedTreeJob undo = undo_id ? load(*undo_id) : nullptr;
+    const engine::JobDefinition& definition = *body->state.definition;
+    json_.begin_object();
+    json_.member("path", path);
+    json_.key("iteration");
+    iteration ? json_.integer(*iteration) : json_.null();
+    json_.member("handler", key.ends_with("catch"));
+    json_.key("step_paths");
+    json_.begin_array();
+    for (engine::StepIndex index = 0; index < definition.steps.size(); ++index) {
+      json_.text(path_of_step(path, definition, index));
+    }
+    json_.end_array();
+    write_run("run", *body);
+    if (undo) write_run("undo", *undo);
+    json_.end_object();
+    add_steps(body, (undo ? undo : body)->state, body->state.id, path);
+  }
+
+  void write_run(std::string_view name, const TreeJob& job) {
+    const JobKin kin{.children = job.loaded.mail.children, .imported_at = job.loaded.imported_at};
+    json_.key(name);
+    json_.begin_object();
+    json_.member(
+        "job", text::JsonText(job_json(job.state, engine::word_of(job.state, job.loaded.head), kin,
+                                       output_bytes_max_)));
+    json_.key("rows");
+    write_journal_rows(json_, job.loaded.rows, step_ids(*job.state.definition));
+    json_.end_object();
+  }
+
+  /// Null if the job is gone. After an import, its id may belong to another tenant's job.
+  SharedTreeJob load(engine::JobId id) {
+    ++jobs_read_;
+    auto loaded = reader_.find(id);
+    if (!loaded || loaded->tenant != tenant_) return nullptr;
+    bytes_read_ += loaded->definition.size();
+    for (const engine::StoredRow& row : loaded->rows) bytes_read_ += row.entries.size();
+    engine::JobState state = engine::fold(*loaded);
+    return std::make_shared<const TreeJob>(TreeJob{*std::move(loaded), std::move(state)});
+  }
+
+  [[nodiscard]] bool is_spent() const {
+    return jobs_read_ >= tree_jobs_max || bytes_read_ >= tree_bytes_max;
+  }
+
+  storage::Reader& reader_;
+  const std::size_t output_bytes_max_;
+  JsonWriter& json_;
+  const std::size_t limit_;
+  const std::vector<std::string> pages_;
+  std::set<std::string> unused_pages_;
+  std::vector<std::string> wanted_;
+  std::string tenant_;
+  std::deque<TreeStep> open_;
+  std::size_t jobs_read_ = 0;
+  std::size_t bytes_read_ = 0;
+  bool is_truncated_ = false;
+};
+
+}  // namespace
+
+Answer show_tree(const Scope& scope, Request& request) {
+  engine::LoadedJob loaded = find_job(scope, request);
+  engine::JobState state = engine::fold(loaded);
+  const auto root = std::make_shared<const TreeJob>(TreeJob{std::move(loaded), std::move(state)});
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  TreeWriter(scope, request.query, json)
+      .write(root, why_with_bodies(scope, root->state, root->loaded.mail));
+  json.end_object();
+  return reply;
+}
+
+}  // namespace stepd::http
