@@ -27,6 +27,7 @@ set(quick_on_postgres
   "R1 R2: jobs are found"
   "R2: a bulk rerun leaves out"
   "B3: figures leave out"
+  "B4: show and why name"
   "R3: an export is imported"
   "R4 R6: figures of yesterday"
   "R7 M21: an operator follows messages"

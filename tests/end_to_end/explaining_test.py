@@ -83,7 +83,7 @@ def _(daemon):
     require_in(["for_each demo.undoable", "for each item in args.lines, 8 at a time",
                 "iterations: 2 of 2 finished", "catch declined",
                 "condition false, takes else (has(args.card) = false)",
-                "approve  condition false (args.total = 120)"],
+                "approve     condition false (args.total = 120)"],
                daemon.stepctl("job", "show", job, "--journal").stdout)
     second = next(child for child in daemon.get(f"/v1/jobs/{job}/children")["children"]
                   if (child["step"], child["key"]) == ("reserve", "1"))

@@ -1,13 +1,14 @@
-"""Nested jobs for the cases of rule B1, on one host and on several."""
+"""Nested jobs for the cases of rules B1 and B4, on one host and on several."""
 
 from case import require, require_in, step, submit, wait_for, wait_for_state
 
 WITH = {"plugins": ("demo", "wait"),
         "config": 'workers = 4\n[plugin.demo]\nundoable_file = "PLACE/deeds"\n'}
+PARKING = {"config": "[limits]\noutput_bytes_max = 400\n"}
 
 
-def undoable(name, note):
-    return step(name, "demo.undoable", {"note": note})
+def undoable(name, note, **more):
+    return step(name, "demo.undoable", {"note": note}, **more)
 
 
 def effects(daemon, word=""):
@@ -19,6 +20,23 @@ def effects(daemon, word=""):
 
 def why_has(daemon, job, words):
     wait_for(f"why says {words}", lambda: words in daemon.stepctl("job", "why", job).stdout)
+
+
+def order_with_parked_body(daemon):
+    """A caught error, then a loop of 13 in which `reserve[12].label[1]` parks. Needs PARKING."""
+    name = {"$cel": "line == 12 && index == 1 ? args.long : 'Ada'"}
+    job = submit(daemon, {
+        "name": "order", "expressions": True, "args": {"lines": list(range(13)), "long": "A" * 500},
+        "steps": [
+            step("pay", "demo.refuse", catch={"step": "demo.undoable", "args": {"note": "bill"}}),
+            {"id": "reserve", "for_each": "args.lines", "as": "line", "parallel": 4, "output": 1,
+             "steps": [undoable("hold", "hold"),
+                       step("label", "demo.greet", {"name": name}, for_each="[0, 1]", output=1)]},
+            step("ship", "demo.noop")]})
+    wait_for("the other iterations finish", lambda: daemon.get(f"/v1/jobs/{job}")["steps"][1].get(
+        "iterations", {}).get("finished") == 12)
+    why_has(daemon, job, "parked")
+    return job
 
 
 def run_other_job(daemon):

@@ -221,6 +221,9 @@ void Parser::add_flags_of(CLI::App* app, ImportJobs& jobs) {
 void Parser::add_flags_of(CLI::App* app, ShowJob& show) {
   add_options(app, show.asked);
   app->add_flag("--journal", show.journal, "Include the job's full history");
+  app->add_option("--from", show.from, "Show a loop from this iteration on, such as 'reserve[20]'")
+      ->type_name("PATH")
+      ->allow_extra_args(false);
 }
 
 void Parser::add_flags_of(CLI::App* app, WriteBackup& backup) {

@@ -89,6 +89,7 @@ struct ImportJobs {
 struct ShowJob {
   Asked asked{operations::operation("show_job")};
   bool journal = false;
+  std::vector<std::string> from;  // iterations at which the pages of loops begin
   [[nodiscard]] std::string id() const { return asked.text("id"); }
 };
 struct ListChildren {

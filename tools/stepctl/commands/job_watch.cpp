@@ -1,7 +1,12 @@
 #include <algorithm>
+#include <optional>
+#include <utility>
 
+#include "tools/stepctl/commands/body_watch.hpp"
 #include "tools/stepctl/commands/follow.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
+#include "tools/stepctl/views/flow_text.hpp"
+#include "tools/stepctl/views/job_tree.hpp"
 #include "tools/stepctl/views/steps_board.hpp"
 #include "tools/stepctl/views/timeline.hpp"
 
@@ -9,10 +14,15 @@ namespace stepd::stepctl {
 namespace {
 
 /// Prints each line of the journal when it comes, and keeps the running steps below them.
+/// The lines of a job with bodies wait for the next look at those, to be merged with theirs.
 class TimelineFollower final : public Follower {
  public:
   TimelineFollower(const Session& session, const Answer& answer, const json::object& job)
-      : session_(session), board_(job) {
+      : session_(session),
+        id_(text_at(job, "id")),
+        board_(job),
+        timeline_(job, Timeline::Detail::course) {
+    if (has_bodies(job) && !session.json) bodies_.emplace(session.client, id_);
     for (const json::value& entry : list_at(job, "steps")) {
       if (!entry.is_object()) continue;
       const std::string id = printable(text_at(entry.get_object(), "id"));
@@ -25,8 +35,22 @@ class TimelineFollower final : public Follower {
   void add_row(const Told& row) override {
     if (session_.json) return session_.output.print(compact(row.text) + "\n");
     board_.add_row(row.document);
-    session_.output.print(
-        timeline_text(timeline_.add(row.document), step_width_, session_.output.out()));
+    timeline_.add_own_row(row.document);
+    if (!bodies_) return print(timeline_.take());
+    if (!bodies_->is_due()) return;
+    read_bodies(*bodies_);
+    print(timeline_.take_up_to_own_row());
+  }
+
+  void rest() override {
+    if (bodies_ && bodies_->is_due()) catch_up();
+  }
+
+  /// Prints all that is known by now.
+  void catch_up() {
+    if (!bodies_) return;
+    read_bodies(*bodies_);
+    print(timeline_.take());
   }
 
   void add_progress(const Told& progress) override {
@@ -47,9 +71,36 @@ class TimelineFollower final : public Follower {
   }
 
  private:
+  void read_bodies(BodyWatch& bodies) {
+    const json::object tree = bodies.read();
+    timeline_.add_tree(tree);
+    for (const json::value& entry : list_at(tree, "steps")) {
+      if (!entry.is_object()) continue;
+      const json::object& step = entry.get_object();
+      if (member(step, "iterations") == nullptr) continue;
+      board_.add_progress({{"step", text_at(step, "path")}, {"note", iterations_text(step)}});
+      const bool is_partial = number_at(step, "from") != 0 || member(step, "next") != nullptr;
+      if (!is_partial || std::exchange(has_noted_pages_, true)) continue;
+      session_.output.note("of a long loop, only some iterations are printed; for others see: " +
+                           session_.command("job show " + id_ + " --journal --from " +
+                                            in_shell_quotes(text_at(step, "path") + "[0]")) +
+                           "\n");
+    }
+  }
+
+  void print(const std::vector<TimelineLine>& lines) {
+    for (const TimelineLine& line : lines) {
+      if (bodies_) step_width_ = std::max(step_width_, width_of(printable(line.step)));
+    }
+    session_.output.print(timeline_text(lines, step_width_, session_.output.out()));
+  }
+
   const Session& session_;
+  std::string id_;
   StepsBoard board_;
-  Timeline timeline_;
+  TreeTimeline timeline_;
+  std::optional<BodyWatch> bodies_;
+  bool has_noted_pages_ = false;
   std::size_t step_width_ = 0;
   std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
   Span elapsed_before_{};
@@ -63,6 +114,7 @@ ExitCode run(const Session& session, const WatchJob& command) {
   if (!first.is_good() || !job) return refuse(session, first);
   TimelineFollower follower(session, first, *job);
   const Answer last = follow(session, command.id(), follower);
+  follower.catch_up();
   session.output.clear_status();
   if (!last.is_good()) return refuse(session, last);
   if (session.json) session.output.print("{\"settled\":" + compact(last.body) + "}\n");

@@ -4,6 +4,7 @@
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/terminal/table.hpp"
 #include "tools/stepctl/views/flow_text.hpp"
+#include "tools/stepctl/views/job_tree.hpp"
 #include "tools/stepctl/views/timeline.hpp"
 #include "tools/stepctl/views/views.hpp"
 
@@ -147,23 +148,44 @@ std::string remark_of(const json::object& step, std::optional<Instant> now) {
   return text;
 }
 
-void print_steps(const Session& session, const json::object& job, std::optional<Instant> now) {
+std::vector<Cell> step_cells(const TreeLine& line, const json::object& step,
+                             std::optional<Instant> now) {
+  const bool has_flow = member(step, "flow") != nullptr;
+  std::string state = text_at(step, "state");
+  if (has_flow && state == "suspended") state = "waiting";
+  const std::string phase = text_at(step, "phase");
+  const bool told =
+      phase == "execute" || phase.empty() || state == "compensated" || state == "left";
+  std::string remark = remark_of(step, now);
+  if (remark.empty() && line.loop != nullptr) remark = iterations_text(*line.loop);
+  return {{std::string(2 * line.depth, ' ') + line.path},
+          {(line.in_handler ? "catch: " : "") + type_text(step, "type"), Tone::dim},
+          {told ? state : phase + ": " + state, tone_of_state(state)},
+          {text_at(step, "effect")},
+          {has_flow ? "" : attempts_of(step)},
+          {std::move(remark)}};
+}
+
+void print_steps(const Session& session, const json::object& job, const json::object& tree,
+                 std::optional<Instant> now) {
   Table table({"STEP", "TYPE", "STATE", "EFFECT", "ATTEMPTS", "ERROR OR OUTPUT"});
-  for (const json::value& entry : list_at(job, "steps")) {
-    if (!entry.is_object()) continue;
-    const json::object& step = entry.get_object();
-    const std::string state = text_at(step, "state");
-    const std::string phase = text_at(step, "phase");
-    const bool told =
-        phase == "execute" || phase.empty() || state == "compensated" || state == "left";
-    table.add({{text_at(step, "id")},
-               {type_text(step, "type"), Tone::dim},
-               {told ? state : phase + ": " + state, tone_of_state(state)},
-               {text_at(step, "effect")},
-               {attempts_of(step)},
-               {remark_of(step, now)}});
+  for (const TreeLine& line : tree_lines(job, tree)) {
+    if (line.step != nullptr) {
+      table.add(step_cells(line, *line.step, now));
+      continue;
+    }
+    table.add({{std::string(2 * line.depth, ' ') + "...", Tone::dim},
+               {std::to_string(line.hidden) + " more", Tone::dim},
+               {},
+               {},
+               {},
+               {"--from " + in_shell_quotes(line.path), Tone::dim}});
   }
   session.output.print("\n" + table.text(session.output.out()));
+  if (true_at(tree, "truncated")) {
+    session.output.note("not all bodies are shown; name one with --from, or see: " +
+                        session.command("job children " + text_at(job, "id")) + "\n");
+  }
 }
 
 void print_control_flow(const Session& session, const json::object& job) {
@@ -224,6 +246,26 @@ Explanation explanation_of(const json::object& reason) {
   return {message.substr(0, at), command.substr(program.size())};
 }
 
+/// The commands that decide about a step in a body, by its path from the job `id`.
+std::vector<std::string> commands_by_path(const std::string& id, const json::object& reason) {
+  const std::string code = text_at(reason, "code");
+  if (member(reason, "path") == nullptr || (code != "parked" && code != "retrying")) return {};
+  const std::string place = id + " " + in_shell_quotes(text_at(reason, "path"));
+  std::vector<std::string> commands{"job retry " + place};
+  if (code != "parked") return commands;
+  const bool undoes = text_at(reason, "phase") == "compensate";
+  commands.push_back("job resolve " + place + " --reason TEXT " +
+                     (undoes ? "--undone" : "[--output JSON | --none]"));
+  commands.push_back("job skip " + place + " --reason TEXT");
+  const auto abandons = [](const json::value& request) {
+    return request.is_string() && request.get_string().ends_with(":abandon");
+  };
+  if (std::ranges::any_of(list_at(reason, "next"), abandons)) {
+    commands.push_back("job abandon " + place + " --reason TEXT");
+  }
+  return commands;
+}
+
 /// What an operator can do about parked steps.
 std::string parked_hint(const Session& session, const json::object& job) {
   // The steps of a message saga's instance cannot be skipped or resolved.
@@ -280,20 +322,35 @@ std::optional<Journal> read_journal(const Session& session, const std::string& i
   return journal;
 }
 
-void print_timeline(const Session& session, const json::array& rows) {
-  Timeline timeline(Timeline::Detail::usage);
-  std::vector<TimelineLine> lines;
+void print_timeline(const Session& session, const json::object& job, const json::object& tree,
+                    const json::array& rows) {
+  TreeTimeline timeline(job, Timeline::Detail::usage);
   for (const json::value& row : rows) {
-    if (!row.is_object()) continue;
-    for (TimelineLine& line : timeline.add(row.get_object())) lines.push_back(std::move(line));
+    if (row.is_object()) timeline.add_own_row(row.get_object());
   }
+  timeline.add_tree(tree);
+  const std::vector<TimelineLine> lines = timeline.take();
   session.output.print("\n" +
                        paint("JOURNAL, counted from the submit", Tone::dim, session.output.out()) +
                        "\n" + timeline_text(lines, 0, session.output.out()));
 }
 
+Answer read_tree(const Session& session, const ShowJob& command) {
+  std::string path = path_of(command.id()) + "/tree";
+  char separator = '?';
+  for (const std::string& from : command.from) {
+    path.append(1, std::exchange(separator, '&')).append("from=").append(encoded(from));
+  }
+  return session.client.get(path);
+}
+
 ExitCode show_json(const Session& session, const ShowJob& command, const std::string& body) {
   std::string text = body;
+  if (!command.from.empty()) {
+    const Answer tree = read_tree(session, command);
+    if (!tree.is_good()) return refuse(session, tree);
+    text.insert(text.rfind('}'), ",\"tree\":" + tree.body);
+  }
   if (command.journal) {
     const std::optional<Journal> journal = read_journal(session, command.id());
     if (!journal) return ExitCode::refused;
@@ -319,12 +376,18 @@ std::string reasons_text(const Session& session, const json::object& answer,
   for (const json::value& entry : list_at(answer, "reasons")) {
     if (!entry.is_object()) continue;
     const json::object& reason = entry.get_object();
-    const std::string step = text_at(reason, "step");
+    const std::string step = text_at(reason, member(reason, "path") != nullptr ? "path" : "step");
     auto [message, command] = explanation_of(reason);
     const std::optional<Instant> until = parse_instant(text_at(reason, "until"));
     if (until) message += " (" + relative_text(*until, now) + ")";
     table.add({{"  " + (step.empty() ? "job" : step), Tone::strong}, {std::move(message)}});
-    if (!command.empty()) table.add({{" "}, {"-> " + session.command(command)}});
+    std::vector<std::string> commands = commands_by_path(text_at(answer, "id"), reason);
+    // The next reason says which body it is, so the list of child jobs would add nothing.
+    const std::string code = text_at(reason, "code");
+    if (!command.empty() && code != "waiting_for_body" && code != "waiting_for_undo") {
+      commands.push_back(std::move(command));
+    }
+    for (const std::string& each : commands) table.add({{" "}, {"-> " + session.command(each)}});
   }
   Screen without_edge = session.output.out();
   without_edge.columns = 0;
@@ -340,8 +403,14 @@ ExitCode run(const Session& session, const ShowJob& command) {
     session.output.print(text_at(*job, "state") + "\n");
     return ExitCode::done;
   }
+  json::object tree;  // It stays empty with an older daemon.
+  if (has_bodies(*job) || !command.from.empty()) {
+    const Answer bodies = read_tree(session, command);
+    if (!bodies.is_good() && !command.from.empty()) return refuse(session, bodies);
+    if (bodies.is_good()) tree = parse_object(bodies.body).value_or(json::object{});
+  }
   print_head(session, *job, answer.at);
-  print_steps(session, *job, answer.at);
+  print_steps(session, *job, tree, answer.at);
   print_control_flow(session, *job);
   if (member(*job, "settled_at") == nullptr || true_at(*job, "attention")) {
     const Answer why = session.client.get(path_of(command.id()) + "/why");
@@ -354,7 +423,7 @@ ExitCode run(const Session& session, const ShowJob& command) {
   if (command.journal) {
     const std::optional<Journal> journal = read_journal(session, command.id());
     if (!journal) return ExitCode::refused;
-    print_timeline(session, journal->rows);
+    print_timeline(session, *job, tree, journal->rows);
   }
   if (const std::string hint = parked_hint(session, *job); !hint.empty())
     session.output.note("\n" + hint);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tools/stepctl/terminal/table.hpp"
+#include "tools/stepctl/views/flow_text.hpp"
 #include "tools/stepctl/views/timeline.hpp"
 
 namespace stepd::stepctl {
@@ -46,7 +47,8 @@ StepsBoard::StepsBoard(const json::object& job)
     if (!entry.is_object()) continue;
     Line line;
     line.id = text_at(entry.get_object(), "id");
-    line.type = text_at(entry.get_object(), "type");
+    line.type = type_text(entry.get_object(), "type");
+    line.has_bodies = member(entry.get_object(), "flow") != nullptr;
     lines_.push_back(std::move(line));
   }
 }
@@ -70,6 +72,12 @@ void StepsBoard::add_entry(const json::object& entry, std::optional<Instant> at)
   if (type == "turned_back") backward_ = true;
   Line* line = find(text_at(entry, "step"));
   if (line == nullptr) return;
+  // A step with bodies is called and suspended again whenever one of them settles.
+  const std::string state = text_at(entry, "state");
+  if (line->has_bodies && line->state == "running" && line->phase == text_at(entry, "phase") &&
+      (type == "call_started" || state == "suspended" || state == "ready")) {
+    return;
+  }
   if (type == "call_started") {
     line->state = "running";
     line->phase = text_at(entry, "phase");
@@ -80,7 +88,7 @@ void StepsBoard::add_entry(const json::object& entry, std::optional<Instant> at)
   } else if (type == "call_ended") {
     line->error = error_text(entry);
   } else if (type == "step_moved") {
-    line->state = text_at(entry, "state");
+    line->state = state;
     line->phase = text_at(entry, "phase");
     line->attempts = std::max(line->attempts, number_at(entry, "attempts"));
     const std::optional<Instant> due = parse_instant(text_at(entry, "due"));

@@ -36,6 +36,7 @@ class StepsBoard final {
     std::string note;
     std::int64_t permille = 0;  // 0: it does not say
     std::string error;
+    bool has_bodies = false;
   };
   [[nodiscard]] Line* find(const std::string& step);
   void add_entry(const json::object& entry, std::optional<Instant> at);

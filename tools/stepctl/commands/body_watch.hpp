@@ -1,0 +1,38 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "tools/stepctl/client/client.hpp"
+#include "tools/stepctl/client/json_text.hpp"
+
+namespace stepd::stepctl {
+
+/// Polls the bodies of a job, which its event stream does not cover. The page of each outermost
+/// loop moves on with its iterations, and skips some if they are too fast. One thread.
+class BodyWatch final {
+ public:
+  BodyWatch(const Client& client, std::string job) : client_(client), job_(std::move(job)) {}
+
+  [[nodiscard]] bool is_due() const { return std::chrono::steady_clock::now() >= due_; }
+  /// The job's tree; empty if the daemon is away or refuses, which the event stream reports.
+  [[nodiscard]] json::object read();
+
+ private:
+  [[nodiscard]] std::string target() const;
+  void move_on(const json::object& tree);
+
+  const Client& client_;
+  const std::string job_;
+  std::map<std::string, std::int64_t> pages_;  // the first iteration, by the path of the loop
+  std::set<std::string> unsettled_;            // paths of bodies that were shown
+  std::size_t last_hash_ = 0;
+  std::chrono::steady_clock::duration interval_{};
+  std::chrono::steady_clock::time_point due_{};
+};
+
+}  // namespace stepd::stepctl

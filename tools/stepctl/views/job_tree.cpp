@@ -1,0 +1,181 @@
+#include "tools/stepctl/views/job_tree.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace stepd::stepctl {
+namespace {
+
+std::vector<const json::object*> objects_at(const json::object& holder, std::string_view name) {
+  std::vector<const json::object*> objects;
+  for (const json::value& each : list_at(holder, name)) {
+    if (each.is_object()) objects.push_back(&each.get_object());
+  }
+  return objects;
+}
+
+std::vector<std::string> flow_steps_of(const json::object& job) {
+  std::vector<std::string> ids;
+  for (const json::object* step : objects_at(job, "steps")) {
+    if (member(*step, "flow") != nullptr) ids.push_back(text_at(*step, "id"));
+  }
+  return ids;
+}
+
+bool undoes_a_job(const json::object& job) {
+  return text_at(object_at(job, "origin"), "kind") == "undo";
+}
+
+std::string step_path_in(const json::object& body, std::size_t place) {
+  const json::array& paths = list_at(body, "step_paths");
+  const bool has_path = place < paths.size() && paths[place].is_string();
+  return has_path ? std::string(paths[place].get_string()) : std::string();
+}
+
+/// What only concerns the calls and child jobs by which a step runs its bodies.
+bool is_bookkeeping(const json::object& entry) {
+  const std::string type = text_at(entry, "type");
+  if (type == "step_moved") return text_at(entry, "state") == "suspended";
+  return type.starts_with("call_") || type.starts_with("children_");
+}
+
+class TreeLister {
+ public:
+  explicit TreeLister(const json::object& tree) {
+    for (const json::object* step : objects_at(tree, "steps")) {
+      entries_[{text_at(*step, "job"), text_at(*step, "step")}] = step;
+    }
+  }
+
+  std::vector<TreeLine> list(const json::object& job) && {
+    for (const json::object* step : objects_at(job, "steps")) {
+      add_step(text_at(job, "id"), {.path = text_at(*step, "id"), .step = step});
+    }
+    return std::move(lines_);
+  }
+
+ private:
+  void add_step(const std::string& job, TreeLine line) {
+    // Taking the entry out ends the walk even if a daemon's answer has a cycle.
+    const auto entry = entries_.extract({job, text_at(*line.step, "id")});
+    line.loop = entry ? entry.mapped() : nullptr;
+    lines_.push_back(line);
+    if (line.loop == nullptr) return;
+    std::int64_t next = 0;
+    for (const json::object* body : objects_at(*line.loop, "bodies")) {
+      add_remark(line, next, number_at(*body, "iteration"));
+      next = number_at(*body, "iteration") + 1;
+      add_body(*body, line.depth + 1);
+    }
+    add_remark(line, next, number_at(object_at(*line.loop, "iterations"), "started"));
+  }
+
+  void add_body(const json::object& body, std::size_t depth) {
+    const json::object& job = object_at(object_at(body, "run"), "job");
+    const json::object& undo = object_at(object_at(body, "undo"), "job");
+    std::size_t place = 0;
+    for (const json::object* step : objects_at(undo.empty() ? job : undo, "steps")) {
+      add_step(text_at(job, "id"), {.path = step_path_in(body, place++),
+                                    .depth = depth,
+                                    .step = step,
+                                    .in_handler = true_at(body, "handler")});
+    }
+  }
+
+  void add_remark(const TreeLine& loop, std::int64_t first, std::int64_t end) {
+    if (first >= end) return;
+    lines_.push_back({.path = loop.path + "[" + std::to_string(first) + "]",
+                      .depth = loop.depth + 1,
+                      .hidden = end - first});
+  }
+
+  std::map<std::pair<std::string, std::string>, const json::object*> entries_;
+  std::vector<TreeLine> lines_;
+};
+
+}  // namespace
+
+bool has_bodies(const json::object& job) { return !flow_steps_of(job).empty(); }
+
+std::vector<TreeLine> tree_lines(const json::object& job, const json::object& tree) {
+  return TreeLister(tree).list(job);
+}
+
+TreeTimeline::TreeTimeline(const json::object& job, Timeline::Detail detail)
+    : detail_(detail),
+      is_undo_(undoes_a_job(job)),
+      start_(parse_instant(text_at(job, "created_at"))),
+      flow_steps_(flow_steps_of(job)),
+      own_(detail) {}
+
+void TreeTimeline::add_own_row(const json::object& row) {
+  std::ranges::move(lines_of(own_, row, flow_steps_), std::back_inserter(lines_));
+  const std::optional<Instant> at = parse_instant(text_at(row, "at"));
+  if (at && start_) own_row_at_ = *at - *start_;
+}
+
+void TreeTimeline::add_tree(const json::object& tree) {
+  for (const json::object* step : objects_at(tree, "steps")) {
+    for (const json::object* body : objects_at(*step, "bodies")) {
+      // The bodies ran in the job that this one undoes.
+      if (!is_undo_) add_run(*body, object_at(*body, "run"));
+      if (member(*body, "undo") != nullptr) add_run(*body, object_at(*body, "undo"));
+    }
+  }
+}
+
+void TreeTimeline::add_run(const json::object& body, const json::object& run) {
+  const json::object& job = object_at(run, "job");
+  const std::vector<std::string> flow_steps = flow_steps_of(job);
+  Paths paths;
+  for (const json::object* step : objects_at(job, "steps")) {
+    std::string path = step_path_in(body, paths.size());
+    paths[text_at(*step, "id")] = std::move(path);
+  }
+  // The first row only says that the job was submitted, or what an undo takes over.
+  Run& known = runs_.try_emplace(text_at(job, "id"), Run{Timeline(detail_), 1}).first->second;
+  for (const json::object* row : objects_at(run, "rows")) {
+    if (number_at(*row, "row") <= known.last_row) continue;
+    known.last_row = number_at(*row, "row");
+    for (TimelineLine& line : lines_of(known.timeline, *row, flow_steps)) {
+      if (line.step.empty()) continue;
+      line.step = paths[line.step];
+      if (true_at(body, "handler")) line.text.insert(0, "catch: ");
+      lines_.push_back(std::move(line));
+    }
+  }
+}
+
+std::vector<TimelineLine> TreeTimeline::lines_of(Timeline& timeline, const json::object& row,
+                                                 const std::vector<std::string>& flow_steps) {
+  if (flow_steps_.empty()) return timeline.add(row);
+  json::array entries;
+  for (const json::object* entry : objects_at(row, "entries")) {
+    if (std::ranges::count(flow_steps, text_at(*entry, "step")) == 0 || !is_bookkeeping(*entry)) {
+      entries.emplace_back(*entry);
+    }
+  }
+  json::object shown = row;
+  shown["entries"] = std::move(entries);
+  std::vector<TimelineLine> lines = timeline.add(shown);
+  const std::optional<Instant> at = parse_instant(text_at(row, "at"));
+  for (TimelineLine& line : lines) {
+    if (at && start_) line.since_start = *at - *start_;
+  }
+  return lines;
+}
+
+std::vector<TimelineLine> TreeTimeline::take() { return take_up_to(Span::max()); }
+
+std::vector<TimelineLine> TreeTimeline::take_up_to_own_row() { return take_up_to(own_row_at_); }
+
+std::vector<TimelineLine> TreeTimeline::take_up_to(Span end) {
+  std::ranges::stable_sort(lines_, {}, &TimelineLine::since_start);
+  const auto last = std::ranges::upper_bound(lines_, end, {}, &TimelineLine::since_start);
+  std::vector<TimelineLine> taken(lines_.begin(), last);
+  lines_.erase(lines_.begin(), last);
+  return taken;
+}
+
+}  // namespace stepd::stepctl

@@ -1,0 +1,65 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/views/timeline.hpp"
+
+/// A job together with its bodies, from the answer of `GET /v1/jobs/{id}/tree` (B4).
+namespace stepd::stepctl {
+
+[[nodiscard]] bool has_bodies(const json::object& job);
+
+/// A step of the job or of a body, or a remark about iterations that are not shown. It points into
+/// the documents.
+struct TreeLine {
+  std::string path;
+  std::size_t depth = 0;
+  const json::object* step = nullptr;  // in its latest state; null: the line is a remark
+  bool in_handler = false;
+  const json::object* loop = nullptr;  // the step's entry in the tree, if it has one
+  std::int64_t hidden = 0;             // of a remark: the iterations from `path` on
+};
+/// Each step is followed by the steps of its bodies.
+[[nodiscard]] std::vector<TreeLine> tree_lines(const json::object& job, const json::object& tree);
+
+/// Merges the journals of a job and its bodies into one, without the calls of stepd.flow. A row
+/// that is given again is ignored.
+class TreeTimeline final {
+ public:
+  TreeTimeline(const json::object& job, Timeline::Detail detail);
+
+  void add_own_row(const json::object& row);
+  void add_tree(const json::object& tree);
+  /// The lines that have not been taken yet, by time.
+  [[nodiscard]] std::vector<TimelineLine> take();
+  /// The same, but none that is later than the job's own last row.
+  [[nodiscard]] std::vector<TimelineLine> take_up_to_own_row();
+
+ private:
+  struct Run {
+    Timeline timeline;
+    std::int64_t last_row = 0;
+  };
+  using Paths = std::map<std::string, std::string>;  // by the id of the step
+
+  void add_run(const json::object& body, const json::object& run);
+  std::vector<TimelineLine> lines_of(Timeline& timeline, const json::object& row,
+                                     const std::vector<std::string>& flow_steps);
+  std::vector<TimelineLine> take_up_to(Span end);
+
+  const Timeline::Detail detail_;
+  const bool is_undo_;
+  const std::optional<Instant> start_;
+  const std::vector<std::string> flow_steps_;
+  Timeline own_;
+  Span own_row_at_{};
+  std::map<std::string, Run> runs_;  // by job id
+  std::vector<TimelineLine> lines_;
+};
+
+}  // namespace stepd::stepctl
