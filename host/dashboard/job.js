@@ -4,7 +4,7 @@ import { address, inTenant, read } from "./access.js";
 import { make } from "./dom.js";
 import { Children } from "./job_children.js";
 import { factsList, journalTable, valueBlock } from "./job_facts.js";
-import { stepsTable } from "./job_steps.js";
+import { ITERATIONS_AT_ONCE, stepsTable } from "./job_steps.js";
 import { say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { startedBy } from "./messages.js";
@@ -42,7 +42,9 @@ function verbs(job, page) {
 }
 
 /** The step that a person is most likely to have come for. */
-function stepInNeed(job) {
+function stepInNeed(job, why) {
+  const inBody = why.reasons.find((reason) => reason.code === "parked" && reason.path);
+  if (inBody) return inBody.path;
   const found = job.steps.find((step) => step.state === "parked") ??
     job.steps.find((step) => step.state === "abandoned");
   return found?.id ?? "";
@@ -52,6 +54,7 @@ export function job({ subject, query, redraw, look, go }) {
   const path = `/v1/jobs/${subject}`;
   const page = { look, go };
   const journal = new Journal(path);
+  const pages = new Map(); // the first iteration that is shown, by the path of the loop
   const state = { chosen: query.get("step"), shown: STEPS_AT_ONCE, progress: new Map(),
     opened: new Set(), isZoomed: null,
     toggle: (group) => {
@@ -67,11 +70,21 @@ export function job({ subject, query, redraw, look, go }) {
       history.replaceState(null, "", inTenant(address(location.pathname, { step })));
       redraw();
     },
+    turn: (loop, first) => {
+      for (const inner of pages.keys()) {
+        if (inner.startsWith(`${loop}[`)) pages.delete(inner);
+      }
+      pages.set(loop, first);
+      look();
+    },
     showMore: () => {
       state.shown += STEPS_AT_ONCE;
       redraw();
     } };
   const kin = new Children(path, look);
+  const readTree = () => read(address(`${path}/tree`, { limit: ITERATIONS_AT_ONCE,
+    from: [...pages].map(([loop, first]) => `${loop}[${first}]`),
+    include: state.chosen.replaceAll("catch:", "") }));
   let origin = null;
   let hasJournal = false;
   const toggleJournal = () => {
@@ -92,15 +105,16 @@ export function job({ subject, query, redraw, look, go }) {
         origin?.message ? origin : read(`${path}/message`),
         journal.next === null && journal.readOn()]);
       origin = start;
-      const children = found.children && await kin.load(found.children);
-      state.chosen ??= stepInNeed(found);
-      return { found, why, children };
+      state.chosen ??= stepInNeed(found, why);
+      const [children, tree] = await Promise.all([found.children && kin.load(found),
+        found.steps.some((step) => step.flow) ? readTree() : null]);
+      return { found, why, children, tree };
     },
-    draw: ({ found, why, children }) => [
+    draw: ({ found, why, children, tree }) => [
       make("section", { id: "job" }, make("h1", {}, found.name || found.id, " ",
         stateMark(found.state)), startedBy(origin.message, found), reasonsList(why, found),
       verbs(found, page)),
-      stepsTable(found, journal.rows, state, page, children),
+      stepsTable(found, journal.rows, state, page, tree),
       journal.next !== null && make("p", { class: "verbs" }, say("job.calls_cut"),
         make("button", { onclick: readOn }, say("job.more_journal"))),
       children && kin.draw(children),

@@ -12,8 +12,7 @@ import { clamped, errorLine } from "./texts.js";
  *   error: ?{code: string, message: string}}} Child
  * @typedef {{children: Child[], more: boolean}} ChildPage
  * @typedef {{step: string, started: number, settled: number, unsuccessful: number}} StepCounts
- * @typedef {{children: Child[], steps: StepCounts[], step: string, page: ChildPage,
- *   failed: ChildPage}} Loaded `children` are all that were read.
+ * @typedef {{steps: StepCounts[], step: string, page: ChildPage, failed: ChildPage}} Loaded
  */
 
 const CHILDREN_AT_ONCE = 100;
@@ -47,21 +46,27 @@ export class Children {
     this.look = look;
   }
 
-  /** @param {{unsuccessful: number}} counts @returns {Promise<Loaded>} */
-  async load({ unsuccessful }) {
-    const [chosen, afterKey] = [this.#step, this.#afterKey];
+  /**
+   * Bodies are left out, because they are shown under their steps. Null: there are no others.
+   * @param {{steps: {id: string, flow?: object}[]}} job @returns {Promise<?Loaded>}
+   */
+  async load(job) {
+    const afterKey = this.#afterKey;
+    const withBodies = job.steps.filter((step) => step.flow).map((step) => step.id);
+    /** @param {{step: string}} each */
+    const isListed = (each) => !withBodies.includes(each.step);
+    /** @type {StepCounts[]} */
+    const steps = (await read(address(this.path, { limit: 1 }))).steps.filter(isListed);
+    if (steps.length === 0) return null;
+    const step = this.#step ?? steps[0].step;
+    const troubled = steps.filter((counts) => counts.unsuccessful > 0);
     /** @param {object} query */
-    const ask = (query) =>
-      read(address(this.path, { order: "numeric", limit: CHILDREN_AT_ONCE, ...query }));
-    const [first, failed, own] = await Promise.all([ask({}), unsuccessful === 0
-      ? { children: [], more: false } : ask({ unsuccessful: true, limit: FAILED_LISTED }),
-    chosen && ask({ step: chosen, after_step: afterKey === null ? null : chosen,
-      after_key: afterKey })]);
-    const step = chosen ?? first.children[0]?.step;
-    const children = first.children.filter((/** @type {Child} */ child) => child.step === step);
-    const page = own ?? { children, more: first.more && children.length === CHILDREN_AT_ONCE };
-    const byId = new Map([...failed.children, ...first.children].map((child) => [child.id, child]));
-    return { children: [...byId.values()], steps: first.steps, step, page, failed };
+    const ask = (query) => read(address(this.path, { limit: CHILDREN_AT_ONCE, ...query }));
+    const [page, failed] = await Promise.all([
+      ask({ step, after_step: afterKey === null ? null : step, after_key: afterKey }),
+      troubled.length === 0 ? { children: [], more: false } : ask({ unsuccessful: true,
+        limit: FAILED_LISTED, step: withBodies.length > 0 ? troubled[0].step : null })]);
+    return { steps, step, page, failed };
   }
 
   /** @param {string} step @param {?string} afterKey */

@@ -1,10 +1,8 @@
-// The control flow of a step: its branches, loops and handlers, and the jobs that run them.
+// The control flow of a step: its branches, loops and handlers.
 
 import { make } from "./dom.js";
 import { jsonText } from "./exact_json.js";
 import { say } from "./language.js";
-import { stateMark } from "./marks.js";
-import { numericOrder } from "./texts.js";
 
 /**
  * @typedef {{form: string, workflow?: string, fail?: {code?: unknown}, steps: Step[]}} Body
@@ -14,11 +12,7 @@ import { numericOrder } from "./texts.js";
  * @typedef {{if: string, result?: boolean, branch?: number | null, values?: object}} Condition
  * @typedef {{id: string, step: string, condition?: Condition, flow?: Branch[],
  *   iterations?: {total: number | null, finished: number}}} Step
- * @typedef {{children: {id: string, step: string, key: string, word: string | null,
- *   error: {code: string} | null}[]} | null} Children
  */
-
-const CHILDREN_SHOWN = 12; // of one step
 
 /**
  * In the words of the job's file, which are not translated.
@@ -73,30 +67,18 @@ function flowResult({ condition, iterations }) {
     values, counted && say(counted, iterations)].filter(Boolean).join(" · ");
 }
 
-/**
- * Those that have not succeeded come first.
- * @param {Step} step
- * @param {Children} children
- */
-function bodyLinks(step, children) {
-  const own = (children?.children ?? []).filter((child) =>
-    child.step === step.id && child.error?.code !== "not_made");
-  const shown = own.sort((one, other) =>
-    Number(one.word === "succeeded") - Number(other.word === "succeeded") ||
-    numericOrder(one.key, other.key)).slice(0, CHILDREN_SHOWN);
-  return shown.length > 0 && make("p", { class: "bodies" }, shown.map((child) =>
-    make("span", {}, make("a", { href: `/jobs/${child.id}` }, child.key), " ",
-      child.word && stateMark(child.word))), own.length > shown.length && "…");
+/** What a step is, without the name of the built-in type that runs bodies. @param {Step} step */
+export function typeLabel({ step, flow, condition }) {
+  if (!flow) return step;
+  const branch = flow[condition?.branch ?? 0];
+  return [branch.for_each && "for_each", branch.until && "until", bodyLabel(branch.body)]
+    .filter(Boolean).join(" ") + (branch.catch ? ", catch" : "");
 }
 
-/**
- * Nothing for a step without control flow.
- * @param {Step} step
- * @param {Children} children of the whole job
- */
-export function flowOutline(step, children) {
+/** Nothing for a step without control flow. @param {Step} step */
+export function flowOutline(step) {
   if (!step.flow && !step.condition) return null;
   const result = flowResult(step);
   return make("div", { class: "flow" }, flowParts(step),
-    result && make("p", { class: "quiet" }, result), step.flow && bodyLinks(step, children));
+    result && make("p", { class: "quiet" }, result));
 }

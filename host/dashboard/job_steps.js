@@ -3,14 +3,15 @@
 import { make } from "./dom.js";
 import { groupFans } from "./fans.js";
 import { valueBlock } from "./job_facts.js";
-import { flowOutline } from "./job_flow.js";
+import { flowOutline, typeLabel } from "./job_flow.js";
+import { joinTree } from "./job_tree.js";
 import { number, say, word } from "./language.js";
 import { stateMark, toneOf } from "./marks.js";
 import { railsBelow, railsOf, railsPicture, widthOf } from "./rails.js";
 import { dataTable } from "./tables.js";
 import { clamped, errorLine, errorText, folded } from "./texts.js";
 import {
-  axisPicture, barsPicture, callsIn, lengthOf, outcomeOfCall, scaleOf, timelineLegend, toneOfCall,
+  axisPicture, barsPicture, lengthOf, outcomeOfCall, scaleOf, timelineLegend, toneOfCall,
 } from "./timeline.js";
 import { distance, moment, span } from "./times.js";
 import { askAboutStep, verbButton } from "./verb_dialog.js";
@@ -19,12 +20,17 @@ import { isSettled, STEP_VERBS } from "./verbs.js";
 const DRAWN_MAX = 200; // steps and groups; more of them are lines without a graph
 const CALLS_LISTED = 20; // of one step, the latest
 const TROUBLED_SHOWN = 5; // of a closed group
+const DEPTH_MAX = 4; // of the indentation
+export const ITERATIONS_AT_ONCE = 10;
 const TROUBLED = ["parked", "retrying", "abandoned"];
 
 const URGENCY = [
   "parked", "retrying", "stopping", "running", "abandoned", "suspended", "left", "ready"];
 
-function stepVerbs(job, step, page) {
+/** A verb goes to the body that is shown, although its path may lead to a later one by now. */
+function stepVerbs(outermost, shown, page) {
+  const { job, step } = shown.inBody ?? { job: outermost, step: shown };
+  if (shown.inBody && isSettled(job)) return null;
   return make("div", { class: "verbs" }, Object.entries(STEP_VERBS)
     .filter(([verb]) => (verb === "rerun") === isSettled(job))
     .map(([verb, { obstacle }]) => verbButton("step_verb", verb, obstacle(job, step),
@@ -33,9 +39,9 @@ function stepVerbs(job, step, page) {
 
 function factsOf(step) {
   const version = step.version === null ? "" : `@${step.version}`;
-  return [`${step.type}${version}`, word("phase", step.phase),
+  return [step.flow ? typeLabel(step) : `${step.type}${version}`, word("phase", step.phase),
     say("step.effect", { effect: word("effect", step.effect) }),
-    say("step.calls", { n: step.calls, attempts: number(step.attempts) }),
+    !step.flow && say("step.calls", { n: step.calls, attempts: number(step.attempts) }),
     step.waits_for && say("step.waits_for", { key: step.waits_for })].filter(Boolean).join(" · ");
 }
 
@@ -57,12 +63,20 @@ function callsTable(calls, scale) {
 function details(step, { job, page, calls, scale }) {
   return make("div", { class: "details" }, make("p", {}, factsOf(step),
     step.due && [" · ", distance(step.due)],
+    step.inBody && [" · ",
+      make("a", { href: `/jobs/${step.inBody.job.id}` }, say("flow.open_body"))],
     step.kept_from && [" · ", say("step.kept_from"), " ",
       make("a", { href: `/jobs/${step.kept_from}` }, step.kept_from)]),
   step.error && make("div", { class: "error" }, folded(errorText(step.error))),
   valueBlock(say("step.args"), step.args, true), valueBlock(say("step.output"), step.output, true),
   step.error?.details && valueBlock(say("step.error_details"), step.error.details),
-  callsTable(calls.get(step.id) ?? [], scale), stepVerbs(job, step, page));
+  !step.flow && callsTable(calls.get(step.id) ?? [], scale), stepVerbs(job, step, page));
+}
+
+/** A step of a handler is marked, because it may have the path of a step of the body. */
+function nameOf({ path, inHandler }) {
+  const parts = path.split(/(?=\.)/).map((part) => [make("wbr"), part]);
+  return [parts, inHandler && make("span", { class: "quiet" }, " catch")];
 }
 
 /** `graph` is the cell of the rails. */
@@ -70,26 +84,71 @@ function stepLine(step, graph, given, style = "") {
   const { calls, scale, chosen, choose, progress } = given;
   const isChosen = chosen === step.id;
   const told = progress.get(step.id);
-  const attempts = step.attempts > (step.error ? 0 : 1) ? ` ×${number(step.attempts)}` : "";
+  const isRepeated = !step.flow && step.attempts > (step.error ? 0 : 1);
+  const attempts = isRepeated ? ` ×${number(step.attempts)}` : "";
+  const state = step.flow && step.state === "suspended" ? "waiting" : step.state;
   return make("tr", { class: `row ${style} ${isChosen ? "chosen" : ""}`, "data-id": step.id },
     graph, make("td", { class: "name" }, make("button", { class: "plain",
       "aria-expanded": String(isChosen),
-      onclick: () => choose(isChosen ? "" : step.id) }, step.id)),
-    make("td", { class: "type" }, step.type),
-    make("td", { class: "now" }, stateMark(step.state), make("span", { class: "quiet" }, attempts)),
+      onclick: () => choose(isChosen ? "" : step.id) }, nameOf(step))),
+    make("td", { class: "type" }, typeLabel(step)),
+    make("td", { class: "now" }, stateMark(state), make("span", { class: "quiet" }, attempts)),
     make("td", { class: "n spare" }, lengthOf([step], calls, scale)),
     make("td", { class: "time" }, barsPicture([step], calls, scale),
       told && step.state === "running" &&
         make("small", {}, `${told.permille / 10} % ${told.note}`)));
 }
 
-/** The step's line, its control flow and, if it is chosen, its details. */
-function stepLines(step, graph, below, given, style) {
+const indented = (depth) => `inner depth-${Math.min(depth, DEPTH_MAX)}`;
+
+/** An iteration with several steps is one line, which is open unless it has ended well. */
+function bodyLines(body, below, given, depth) {
+  const { calls, scale, opened, chosen } = given;
+  const lines = (level) => body.steps.map((step) =>
+    stepLines(step, below(), below, given, indented(level), level));
+  if (body.iteration === null || body.steps.length === 1) return lines(depth);
+  const hasEndedWell = body.state === (body.undo ? "compensated" : "succeeded");
+  const isOpen = opened.has(body.id) === hasEndedWell ||
+    chosen.replaceAll("catch:", "").startsWith(`${body.path}.`);
+  const toggle = () => {
+    if (isOpen && chosen.includes(body.path)) given.choose("");
+    if (isOpen === (opened.has(body.id) === hasEndedWell)) given.toggle(body.id);
+  };
+  return [make("tr", { class: `row ${indented(depth)}`, "data-id": body.id }, below(),
+    make("td", { class: "name" }, make("button", { class: "plain fold",
+      "aria-expanded": String(isOpen), onclick: toggle },
+    nameOf({ path: body.path, inHandler: body.handler }))),
+    make("td", { class: "type" }, say("job.steps", { n: body.steps.length })),
+    make("td", { class: "now" }, stateMark(body.state)),
+    make("td", { class: "n spare" }, lengthOf(body.steps, calls, scale)),
+    make("td", { class: "time" }, barsPicture(body.steps, calls, scale))),
+  isOpen && lines(depth + 1)];
+}
+
+/** Nothing if all iterations are shown. */
+function pager({ path, from, next, iterations }, { turn }, depth) {
+  if (!iterations || (from === 0 && next === null)) return null;
+  const { started } = iterations;
+  const button = (key, index, isOffered) => make("button", { "data-id": key, disabled: !isOffered,
+    onclick: () => turn(path, Math.max(index, 0)) }, say(key));
+  return make("p", { class: `pager ${indented(depth)}` }, make("span", { class: "quiet" },
+    say("flow.page", { first: from, last: (next ?? started) - 1, n: started })),
+  button("list.first", 0, from > 0), button("flow.previous", from - ITERATIONS_AT_ONCE, from > 0),
+  button("list.next", next, next !== null),
+  button("flow.last", started - ITERATIONS_AT_ONCE, next !== null));
+}
+
+/** The step's line, its control flow, its details if it is chosen, and its bodies. */
+function stepLines(step, graph, below, given, style, depth = 0) {
   const under = (id, content) => content && make("tr",
     { class: "below", "data-id": `${step.id}/${id}` }, below(),
     make("td", { colspan: 5 }, content));
-  return [stepLine(step, graph, given, style), under("flow", flowOutline(step, given.children)),
-    under("details", given.chosen === step.id && details(step, given))];
+  const isChosen = given.chosen === step.id;
+  return [stepLine(step, graph, given, style),
+    under("flow", (depth === 0 || isChosen) && flowOutline(step)),
+    under("details", isChosen && details(step, given)),
+    step.bodies.map((body) => bodyLines(body, below, given, depth + 1)),
+    under("pager", step.entry && pager(step.entry, given, depth + 1))];
 }
 
 function urgencyOf(step) {
@@ -105,7 +164,7 @@ function mostUrgent(steps) {
 function groupLines({ id, members }, graph, below, given) {
   const { calls, scale, opened, chosen } = given;
   const isOpen = opened.has(id);
-  const types = new Set(members.map((step) => step.type));
+  const types = new Set(members.map(typeLabel));
   const states = [...new Set(members.map((step) => step.state))].map((state) => make("div", {},
     stateMark(state, `${number(members.filter((step) => step.state === state).length)} ` +
       word("state", state))));
@@ -118,11 +177,15 @@ function groupLines({ id, members }, graph, below, given) {
       title: say("job.steps", { n: members.length }) },
     `${id} … ${members.at(-1).id}`)),
     make("td", { class: "type" },
-      types.size === 1 ? members[0].type : say("host.types", { n: types.size })),
+      types.size === 1 ? typeLabel(members[0]) : say("host.types", { n: types.size })),
     make("td", { class: "now" }, states),
     make("td", { class: "n spare" }, lengthOf(members, calls, scale)),
     make("td", { class: "time" }, barsPicture(members, calls, scale))),
   shown.map((step) => stepLines(step, below(), below, given, "member"))];
+}
+
+function hasParkedBody(step) {
+  return step.bodies.some((body) => body.state === "parked" || body.steps.some(hasParkedBody));
 }
 
 function zoomChoice(isZoomed, zoom) {
@@ -133,8 +196,9 @@ function zoomChoice(isZoomed, zoom) {
 }
 
 /** `state`: {chosen, shown, opened, isZoomed, progress}, with the functions that change them. */
-export function stepsTable(job, rows, state, page, children) {
-  const all = groupFans(job.steps);
+export function stepsTable(job, rows, state, page, tree) {
+  const { steps, calls } = joinTree(job, rows, tree);
+  const all = groupFans(steps);
   const hasGraph = all.length <= DRAWN_MAX;
   // Those that somebody may be looking for come first where not all are drawn.
   const nodes = hasGraph ? all : all.toSorted((one, other) =>
@@ -142,9 +206,9 @@ export function stepsTable(job, rows, state, page, children) {
     .slice(0, state.shown);
   const lines = hasGraph ? railsOf(nodes) : [];
   const width = hasGraph ? widthOf(lines) : 0;
-  const calls = callsIn(rows);
-  const scale = scaleOf(job, calls, state.isZoomed ?? job.state === "parked");
-  const given = { ...state, job, page, children, calls, scale };
+  const isParked = job.state === "parked" || steps.some(hasParkedBody);
+  const scale = scaleOf(job, calls, state.isZoomed ?? isParked);
+  const given = { ...state, job, page, calls, scale };
   const body = nodes.map((node, place) => {
     const cell = (picture) => width > 0 && make("td", { class: "graph" }, picture(lines[place]));
     const graph = cell((line) => railsPicture(line, width, toneOf(mostUrgent(node.members).state)));
@@ -161,6 +225,7 @@ export function stepsTable(job, rows, state, page, children) {
     make("table", { class: "steps" }, make("thead", {}, make("tr", {},
       width > 0 && make("td", { class: "graph", width }), head("step"), head("type", "type"),
       head("state"), head("took", "n spare"), make("td", { class: "time" }, axisPicture(scale)))),
-    make("tbody", {}, body)), timelineLegend(scale),
+    make("tbody", {}, body)), timelineLegend(scale, tree?.steps.length > 0),
+    tree?.truncated && make("p", { class: "quiet" }, say("flow.truncated")),
     isCut && make("button", { onclick: state.showMore }, say("job.more_steps")));
 }

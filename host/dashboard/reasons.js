@@ -24,7 +24,7 @@ function gateLink({ next }) {
 
 function sentence(reason, job, step) {
   const key = `why.${reason.code}`;
-  if (!knows(key) || reason.child) {
+  if (!knows(key) || reason.child || (step?.flow && reason.code === "running")) {
     return make("span", { lang: "en" }, folded(withoutRequest(reason)));
   }
   return folded(say(key, { type: step?.type, key: step?.waits_for, call: step?.calls,
@@ -39,7 +39,7 @@ export function reasonsList(why, job) {
   return make("ul", { class: "why", id: "why" }, why.reasons.map((reason) => {
     const step = job.steps.find((each) => each.id === reason.step);
     const wantsEvent = reason.code === "waiting_for_event" && step?.waits_for;
-    return make("li", {}, reason.step && make("b", {}, reason.step, " "),
+    return make("li", {}, reason.step && make("b", {}, reason.path ?? reason.step, " "),
       sentence(reason, job, step), reason.until && [" (", distance(reason.until), ")"],
       gateLink(reason),
       reason.code === "parked" && !reason.child && step?.error &&

@@ -40,7 +40,7 @@ export function callsIn(rows) {
  * `at(time)` is 0 to 100, and `ticks` are milliseconds after `begin`.
  */
 export function scaleOf(job, calls, isZoomed) {
-  const all = [...calls.values()].flat();
+  const all = [...calls.values()].flat().filter((call) => !call.isExtent);
   const zooms = isZoomed && all.length > 0;
   const now = job.settled_at ? Date.parse(job.settled_at) : Date.now();
   const begin = all.reduce((first, call) => Math.min(first, call.from),
@@ -50,7 +50,8 @@ export function scaleOf(job, calls, isZoomed) {
   const length = end - begin;
   const apart = TICK_LENGTHS.find((each) => length / each <= TICKS_MAX) ?? length / TICKS_MAX;
   const ticks = Array.from({ length: Math.ceil(length / apart) }, (_, place) => place * apart);
-  return { at: (time) => ((time - begin) / length) * 100, begin, end, length, ticks, zooms };
+  return { at: (time) => ((time - begin) / length) * 100, begin, end, now, length, ticks,
+    zooms };
 }
 
 export function toneOfCall(call) {
@@ -77,6 +78,7 @@ function gridOf(scale) {
 
 /** After a call that is followed by another of its phase, and after the last if the step waits. */
 function waitsOf(step, calls, scale) {
+  if (step.flow) return [];
   return calls.flatMap((call, place) => {
     const next = calls[place + 1];
     const waits = next ? call.outcome !== "succeeded" : WAITS.includes(step.state);
@@ -88,9 +90,20 @@ function waitsOf(step, calls, scale) {
   });
 }
 
+/** The time that a step with bodies took, as far as it is on the scale. */
+function extentBar({ from, to }, scale) {
+  const [left, right] = [from, to ?? scale.now].map((time) =>
+    Math.min(Math.max(scale.at(time), 0), 100));
+  return draw("rect", { class: "extent", y: 4, height: 16, x: percent(left),
+    width: percent(Math.max(right - left, 0)) },
+  draw("title", {}, `${say("legend.extent")}, ${span((to ?? scale.now) - from)}`));
+}
+
 /** The line of one step, or of a group of steps. A call has a stroke, so the shortest is seen. */
 export function barsPicture(steps, calls, scale) {
-  const own = steps.flatMap((step) => calls.get(step.id) ?? []);
+  const all = steps.flatMap((step) => calls.get(step.id) ?? []);
+  const own = all.filter((call) => !call.isExtent);
+  const extents = all.filter((call) => call.isExtent).map((each) => extentBar(each, scale));
   const bars = own.sort((one, other) =>
     Number(toneOfCall(one) === "bad") - Number(toneOfCall(other) === "bad")).map((call) => {
     const from = scale.at(call.from);
@@ -100,14 +113,14 @@ export function barsPicture(steps, calls, scale) {
   });
   return draw("svg", { class: "bars", role: "img",
     "aria-label": own.slice(-5).map((call) => told(call, scale.end)).join("; ") }, gridOf(scale),
-  steps.map((step) => waitsOf(step, calls.get(step.id) ?? [], scale)), bars);
+  extents, steps.map((step) => waitsOf(step, calls.get(step.id) ?? [], scale)), bars);
 }
 
 /** From the first call's start to the last call's end; empty if nothing was called. */
 export function lengthOf(steps, calls, scale) {
   const own = steps.flatMap((step) => calls.get(step.id) ?? []);
   if (own.length === 0) return "";
-  const length = own.reduce((last, call) => Math.max(last, call.to ?? scale.end), 0) -
+  const length = own.reduce((last, call) => Math.max(last, call.to ?? scale.now), 0) -
     own.reduce((first, call) => Math.min(first, call.from), Infinity);
   return length < 1 ? `< 1 ${say("unit.ms")}` : span(length);
 }
@@ -119,7 +132,7 @@ export function axisPicture(scale) {
   return draw("svg", { class: "bars axis", "aria-hidden": "true" }, gridOf(scale), labels);
 }
 
-export function timelineLegend(scale) {
+export function timelineLegend(scale, hasBodies) {
   const entry = (key, mark) => make("span", {},
     draw("svg", { class: "swatch", "aria-hidden": "true" }, mark), say(`legend.${key}`));
   const bar = (key, style) =>
@@ -127,6 +140,7 @@ export function timelineLegend(scale) {
   return make("p", { class: "legend" }, bar("good", "good"), bar("bad", "bad"),
     bar("busy", "busy"), bar("quiet", "quiet"), bar("compensate", "good compensate"),
     entry("pause", draw("line", { class: "pause", x1: 0, x2: 14, y1: 5, y2: 5 })),
+    hasBodies && entry("extent", draw("rect", { class: "extent", width: 14, height: 10 })),
     make("span", { class: "scale" },
       say(scale.zooms ? "legend.of_calls" : "legend.of_job", { span: span(scale.length) })));
 }

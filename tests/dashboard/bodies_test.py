@@ -9,8 +9,9 @@ from case import (  # noqa: E402
     case, listen_on_port, main, require, require_in, shown, submit, wait_for_state,
 )
 from orders_with_bodies import SMALL_OUTPUT, place_orders  # noqa: E402
+from trees import PARKING, order_with_parked_body  # noqa: E402
 
-from browser import Browser, Page, at, look_at_all, require_calm  # noqa: E402
+from browser import Browser, Page, at, confirm, look_at_all, require_calm  # noqa: E402
 
 
 @case("B3: the dashboard counts jobs and still shows a parked body", config=SMALL_OUTPUT)
@@ -45,6 +46,36 @@ def _(daemon):
         require_calm(page)
         look_at_all(browser, daemon, {"overview-bodies": ("/", "#failures .row"),
                                       "jobs-bodies": ("/jobs?body=any", "#jobs .row")})
+
+
+@case("B4: a job's page has the real calls of a loop and pages its iterations", **PARKING)
+def _(daemon):
+    listen_on_port(daemon)
+    job = order_with_parked_body(daemon)
+
+    def count(selector):
+        return page.value(f"document.querySelectorAll({selector!r}).length")
+
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, f"/jobs/{job}"))
+        page.wait_for_text("[data-id='reserve[12].label[1]/details']", "output_too_big")
+        require_in("reserve[12].label[1]", page.text("#why"))
+        require("stepd.flow" not in page.text("#steps") and count("#children") == 0, "bodies show")
+        calls = [count(f"[data-id='{row}'] .call") for row in ("pay", "reserve", "reserve[3]/body")]
+        require(calls == [2, 33, 3], f"the rows have {calls} calls")
+        look_at_all(browser, daemon, {"job-loop": (f"/jobs/{job}", ".pager")})
+
+        page.click("[data-id='reserve/pager'] button", "Next page")
+        page.wait_for_text("[data-id='reserve/pager']", "iterations 10 to 12 of 13")
+        page.click("#steps .name button", "reserve[11]")
+        page.wait_for_text("[data-id='reserve[11].hold']", "demo.undoable")
+        page.click("[data-id='reserve[12].label[1]/details'] button", "Abandon")
+        confirm(page, reason="a test")
+        wait_for_state(daemon, job, "compensated")
+        page.wait("document.querySelector(`[data-id='reserve[11].hold'] .call.compensate`)")
+        page.picture(daemon.build / "results" / "dashboard" / "job-loop-undone.png")
+        require_calm(page)
 
 
 @case("R2: the list marks a job with a rerun and a bulk rerun asks before it includes it",

@@ -150,7 +150,8 @@ def _(daemon):
         require_in("if has(args.card)", page.text("[data-id='pay/flow'] .not-taken"))
         require_in("iteration 1, step reserve", page.text("#why"))
         page.picture(daemon.build / "results" / "dashboard" / "flow.png")
-        page.click("[data-id='reserve/flow'] .bodies a", "1")
+        page.click("#steps .name button", "reserve[1]")
+        page.click("#steps .details a", "open its body")
         page.wait_for_text(".facts", "(reserve: 1)")
         require_calm(page)
 

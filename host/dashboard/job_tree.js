@@ -1,0 +1,76 @@
+// A job with its bodies as one run: its steps, the steps inside them, and the calls of both.
+
+import { callsIn } from "./timeline.js";
+
+/**
+ * @typedef {{job: any, rows: any[]}} Run
+ * @typedef {{path: string, iteration: ?number, handler: boolean, step_paths: string[], run: Run,
+ *   undo?: Run}} Body
+ * @typedef {{job: string, step: string, path: string, bodies: Body[], from?: number,
+ *   next?: ?number, iterations?: {started: number}}} Entry A step with bodies.
+ * @typedef {{steps: Entry[], truncated: boolean}} Tree
+ * @typedef {{job: string, rows: any[], place: (step: any, index: number) => object}} Owner
+ */
+
+const UNDER_WAY = ["ready", "running", "stopping", "retrying", "suspended", "parked"];
+
+/**
+ * The time that a step with bodies spent in each phase, from the calls that started them.
+ * @param {any} step @param {any[]} calls
+ */
+function extentsOf(step, calls) {
+  return [...new Set(calls.map((call) => call.phase))].map((phase) => {
+    const own = calls.filter((call) => call.phase === phase);
+    const goesOn = step.phase === phase && UNDER_WAY.includes(step.state);
+    return { isExtent: true, phase, from: own[0].from, to: goesOn ? null : own.at(-1).to };
+  });
+}
+
+/**
+ * Adds `entry` and `bodies`, each with its `steps`, to the job's steps. A step in a body has its
+ * `path`, an `id` that is unique on the page, and `inBody`: the job and step that a verb goes to.
+ * `calls` are by id; a step with bodies has its extents and the calls of all steps inside it.
+ * @param {any} job @param {any[]} rows of its journal @param {?Tree} tree
+ */
+export function joinTree(job, rows, tree) {
+  const entries = new Map((tree?.steps ?? []).map((each) => [`${each.job}/${each.step}`, each]));
+  const isUndo = job.origin?.kind === "undo";
+  /** @type {Map<string, any[]>} */
+  const calls = new Map();
+
+  /** @type {(steps: any[], owner: Owner, mark: string) => any[]} */
+  function joinSteps(steps, owner, mark) {
+    const own = callsIn(owner.rows);
+    return steps.map((step, index) => {
+      const entry = entries.get(`${owner.job}/${step.id}`);
+      const bodies = (entry?.bodies ?? []).map((body) => joinBody(body, mark));
+      const joined = { ...step, entry, bodies, ...owner.place(step, index) };
+      const inside = bodies.flatMap((body) => body.steps)
+        .flatMap((each) => calls.get(each.id) ?? []).filter((call) => !call.isExtent);
+      const called = own.get(step.id) ?? [];
+      const all = step.flow ? [...extentsOf(step, called), ...inside] : called;
+      if (all.length > 0) calls.set(joined.id, all);
+      return joined;
+    });
+  }
+
+  /**
+   * The ids in a handler are marked, because its steps may have the paths of its body's.
+   * @param {Body} body @param {string} above
+   */
+  function joinBody(body, above) {
+    const mark = body.handler ? `${above}catch:` : above;
+    const latest = (body.undo ?? body.run).job;
+    /** @type {Owner} */
+    const owner = { job: body.run.job.id,
+      rows: [...(isUndo ? [] : body.run.rows), ...(body.undo?.rows ?? [])],
+      place: (step, index) => ({ id: mark + body.step_paths[index], path: body.step_paths[index],
+        inHandler: body.handler, inBody: { job: latest, step } }) };
+    return { ...body, id: `${mark}${body.path}/body`, state: latest.state,
+      steps: joinSteps(latest.steps, owner, mark) };
+  }
+
+  /** @type {Owner} */
+  const outermost = { job: job.id, rows, place: (step) => ({ path: step.id }) };
+  return { steps: joinSteps(job.steps, outermost, ""), calls };
+}
