@@ -7,7 +7,20 @@
 namespace stepd::http {
 namespace {
 
-void add_control_flow(JobKin& kin, storage::Reader& reader, const engine::JobState& job) {
+std::vector<std::string> steps_of(storage::Reader& reader, engine::JobId id,
+                                  const std::string& tenant) {
+  // After an import, the parent's id may belong to another job.
+  const auto parent = reader.find(id);
+  if (!parent || parent->tenant != tenant) return {};
+  const engine::JobDefinition definition = engine::decode_definition(parent->definition);
+  std::vector<std::string> ids;
+  ids.reserve(definition.steps.size());
+  for (const engine::StepDefinition& step : definition.steps) ids.push_back(step.id);
+  return ids;
+}
+
+void add_control_flow(JobKin& kin, storage::Reader& reader, const engine::JobState& job,
+                      ParentSteps& parents) {
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
     if (const auto loop = loop_count(reader, job, step, kin.children)) kin.loops[step] = *loop;
   }
@@ -18,22 +31,23 @@ void add_control_flow(JobKin& kin, storage::Reader& reader, const engine::JobSta
     kin.parent_step = job.definition->name;
     return;
   }
-  // After an import, the parent's id may belong to another job.
-  const auto parent = reader.find(link->job);
-  if (!parent || parent->tenant != job.definition->tenant) return;
-  const engine::JobDefinition definition = engine::decode_definition(parent->definition);
-  if (link->step < definition.steps.size()) kin.parent_step = definition.steps[link->step].id;
+  const std::pair parent(link->job, job.definition->tenant);
+  if (!parents.contains(parent))
+    parents.emplace(parent, steps_of(reader, link->job, parent.second));
+  const std::vector<std::string>& steps = parents.at(parent);
+  if (link->step < steps.size()) kin.parent_step = steps[link->step];
 }
 
 }  // namespace
 
-JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job,
-              const engine::JobState& state) {
+JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job, const engine::JobState& state,
+              ParentSteps* parents) {
   JobKin kin{.derived = reader.derived(job.id, derived_max), .children = job.mail.children};
   // Other flags follow from the journal, which may be ahead of the head.
   kin.flagged = job.head.attention && (job.head.settled_at || !job.head.needs.empty());
   kin.imported_at = job.imported_at;
-  add_control_flow(kin, reader, state);
+  ParentSteps none;
+  add_control_flow(kin, reader, state, parents != nullptr ? *parents : none);
   const auto id = reader.undo_of(job.id);
   if (!id) return kin;
   kin.undo.emplace().job = *id;

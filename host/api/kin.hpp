@@ -3,6 +3,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "host/api/explain/flow_json.hpp"
@@ -31,7 +32,11 @@ struct JobKin {
   std::optional<engine::TimePoint> imported_at{};
 };
 
+/// The ids of the steps of parents that have been read, each for the tenant of its child. Keep it
+/// across many children, because a parent's record grows with their number.
+using ParentSteps = std::map<std::pair<engine::JobId, std::string>, std::vector<std::string>>;
+
 [[nodiscard]] JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job,
-                            const engine::JobState& state);
+                            const engine::JobState& state, ParentSteps* parents = nullptr);
 
 }  // namespace stepd::http

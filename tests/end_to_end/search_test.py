@@ -7,6 +7,7 @@ import hashlib
 import json
 import sqlite3
 import sys
+import time
 
 from case import case, deeds, main, require, require_in, shown, step, submit, wait_for_state
 from stores import edit_store, on_postgres, remove_store
@@ -264,6 +265,35 @@ def _(daemon):
     operator = daemon.place / "token"
     operator.write_text(daemon.stepctl("token", "add", "ann", "--role", "operate").stdout, "utf-8")
     refused(daemon, f"--token-file {operator} job import {operator}", "administer")
+
+
+@case("R3: a loop of sub-workflows is exported about as fast as a loop of steps")
+def _(daemon):
+    daemon.start()
+    noop = [step("it", "demo.noop")]
+    daemon.stepctl("apply", "-",
+                   given=json.dumps({"kind": "workflow", "name": "inner", "steps": noop}))
+
+    def export_seconds(body):
+        """The steps and the padding make the parent as large as that of a much longer loop."""
+        unused = [step(f"s{number}", "demo.noop") for number in range(990)]
+        args = {"all": list(range(250)), "padding": "x" * 200_000}
+        job = submit(daemon, {"expressions": True, "args": args, "steps": [
+            {"id": "each", "for_each": "args.all", "parallel": 50, **body},
+            {"id": "unused", "if": "false", "steps": unused}]})
+        wait_for_state(daemon, job, "succeeded")
+        seconds = []
+        for _ in range(3):
+            begun = time.monotonic()
+            text = daemon.stepctl("job", "export", "--job", job).stdout
+            seconds.append(time.monotonic() - begun)
+        child = json.loads(text.splitlines()[2])["job"]
+        require(child == shown(daemon, child["id"]), child)
+        return min(seconds)
+
+    inline, nested = export_seconds({"steps": noop}), export_seconds({"workflow": "inner"})
+
+    require(nested < 2 * inline, f"{nested:.2f} s for sub-workflows, {inline:.2f} s for steps")
 
 
 if __name__ == "__main__":

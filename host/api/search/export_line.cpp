@@ -195,7 +195,7 @@ SkippedLine broken_line(const std::string& fact) {
 }  // namespace
 
 std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
-                        const engine::Limits& limits) {
+                        const engine::Limits& limits, ParentSteps& parents) {
   const engine::JobState state = engine::fold(job);
   const auto hidden =
       job.name.starts_with("dtm.") ? std::optional(without_branch_headers(job)) : std::nullopt;
@@ -216,7 +216,7 @@ std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
   JsonWriter json(line);
   json.begin_object();
   json.member("format", export_format);
-  write_job_and_journal(json, job, state, kin_of(reader, job, state), limits);
+  write_job_and_journal(json, job, state, kin_of(reader, job, state, &parents), limits);
   json.member("record", text_of_record(record));
   json.end_object();
   std::ranges::replace(line, '\n', ' ');  // between tokens: arguments are kept as they were sent

@@ -4,6 +4,7 @@
 #include <string_view>
 #include <variant>
 
+#include "host/api/kin.hpp"
 #include "host/model/definition.hpp"
 #include "storage/store.hpp"
 
@@ -18,7 +19,7 @@ namespace stepd::http {
 
 /// Of a settled job, with the line end. Throws UnreadableRecord.
 [[nodiscard]] std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
-                                      const engine::Limits& limits);
+                                      const engine::Limits& limits, ParentSteps& parents);
 
 struct SkippedLine {
   std::string code;

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <deque>
+#include <map>
 #include <memory>
 #include <utility>
 
@@ -15,7 +16,7 @@ namespace stepd::http {
 namespace {
 
 /// Writes the settled jobs that match, each followed by its children (R3). It holds one job, one
-/// page of ids and a page of children for each level.
+/// page of ids, a page of children for each level, and a few facts about recent parents.
 class JobExport final : public Source {
  public:
   JobExport(runtime::Host& host, JobQuery query, const engine::Limits& limits)
@@ -79,13 +80,16 @@ class JobExport final : public Source {
 
   /// True: it was written, and has children.
   bool write_job(engine::JobId id, std::optional<engine::JobId> below) {
+    constexpr std::size_t parents_max = 4096;
+    if (parent_steps_.size() > parents_max) parent_steps_.clear();
+    if (written_.size() > parents_max) written_.clear();
     const auto job = host_.reader().find(id);
     // The id of a removed child may have been imported since, by any tenant.
     if (!job || job->tenant != query_.filter.tenant || !job->head.settled_at) return false;
     try {
       const auto parent = listing_parent(*job);
       if (below ? parent != below : parent && is_written(*parent)) return false;
-      pending_ += export_line(host_.reader(), *job, limits_);
+      pending_ += export_line(host_.reader(), *job, limits_, parent_steps_);
     } catch (const engine::UnreadableRecord&) {
       ++unreadable_;
       return false;
@@ -104,9 +108,14 @@ class JobExport final : public Source {
 
   /// It or an ancestor matches, so that its children are written after it and not by themselves.
   bool is_written(engine::JobId parent) {
-    if (parent == last_parent_.first) return last_parent_.second;
     bool matches = false;
+    std::vector<engine::JobId> read;
     for (std::optional<engine::JobId> id = parent; id && !matches;) {
+      if (const auto known = written_.find(*id); known != written_.end()) {
+        matches = known->second;
+        break;
+      }
+      read.push_back(*id);
       const auto job = host_.reader().find(*id);
       if (!job || !job->head.settled_at) break;
       JobQuery one = query_;
@@ -114,7 +123,7 @@ class JobExport final : public Source {
       matches = !page_of(host_, std::move(one), {.limit = 1}).jobs.empty();
       id = listing_parent(*job);
     }
-    last_parent_ = {parent, matches};
+    for (const engine::JobId id : read) written_.emplace(id, matches);
     return matches;
   }
 
@@ -125,7 +134,9 @@ class JobExport final : public Source {
   std::deque<engine::JobId> page_;
   std::vector<Level> levels_;
   std::string pending_;
-  std::pair<engine::JobId, bool> last_parent_{};  // siblings mostly follow each other
+  // A parent's record grows with its children, so it must not be read for each of them.
+  std::map<engine::JobId, bool> written_;  // the answers of `is_written`
+  ParentSteps parent_steps_;
   std::uint64_t jobs_ = 0;
   std::uint64_t unreadable_ = 0;
   bool is_last_page_ = false;
