@@ -43,6 +43,22 @@ bool builds_on_outcomes(DerivationRows& rows, JobId rerun) {
   return (!job->settled_at || job->word == engine::JobWord::succeeded) && !first_undo(rows, rerun);
 }
 
+/// A rerun of the origin, at any depth, that is newer than `newest_seen` or may succeed (R2).
+std::optional<JobId> replacing_rerun(DerivationRows& rows, JobId origin, JobId newest_seen) {
+  for (std::vector<JobId> origins{origin}; !origins.empty();) {
+    const std::vector<DerivedRow> derived = rows.derived(origins.back());
+    origins.pop_back();
+    for (const DerivedRow& made : derived) {
+      if (made.kind != Kind::rerun) continue;
+      const auto job = rows.outline(made.job);
+      const bool may_succeed = !job || !job->settled_at || job->word == engine::JobWord::succeeded;
+      if (may_succeed || made.job > newest_seen) return made.job;
+      origins.push_back(made.job);
+    }
+  }
+  return std::nullopt;
+}
+
 std::optional<Underivable> objection(DerivationRows& rows, const engine::Derivation& from) {
   using Why = Underivable::Why;
   for (const DerivedRow& made : rows.derived(from.origin)) {
@@ -52,6 +68,10 @@ std::optional<Underivable> objection(DerivationRows& rows, const engine::Derivat
   const auto origin = rows.outline(from.origin);
   if (!origin) return Underivable{Why::gone, from.origin};
   if (origin->imported_at) return Underivable{Why::imported, from.origin};
+  if (from.newest_rerun_seen) {
+    const auto rerun = replacing_rerun(rows, from.origin, *from.newest_rerun_seen);
+    if (rerun) return Underivable{Why::already_rerun, *rerun};
+  }
   if (from.kind == Kind::undo) {
     if (auto by = undone(rows, from.origin)) return by;
     for (const JobId rerun : rows.relying_on(from.origin)) {

@@ -64,7 +64,8 @@ struct Underivable {
     undone,        // `job` undoes the origin, or one that it relies on
     gone,          // `job`, the origin or one that it relies on, is not there any more
     relied_on,     // `job` keeps what the origin did, which is to be undone
-    imported       // `job`, the origin, has come from an export (R3)
+    imported,      // `job`, the origin, has come from an export (R3)
+    already_rerun  // `job` is a rerun of the origin, for which a bulk rerun leaves that out (R2)
   };
   Why why = Why::asked_before;
   JobId job;  // undone: the last one, where failed undos were gone on with

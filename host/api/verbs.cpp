@@ -80,6 +80,7 @@ Problem problem_of(const runtime::Host& host, const engine::Refused& refused) {
     case engine::Refused::Why::not_found:
       return problem(404, "not_found");
     case engine::Refused::Why::wrong_state:
+    case engine::Refused::Why::already_rerun:
       return problem(409, "wrong_state");
     case engine::Refused::Why::invalid:
       return problem(422, "invalid");

@@ -94,11 +94,13 @@ void leave_out_bodies_of_matches(Matches& matches, storage::Reader& reader) {
   matches.bodies += std::erase_if(matches.jobs, [&](JobId id) { return covered.contains(id); });
 }
 
-void leave_out_already_rerun(Matches& matches, storage::Survey& survey, const Verb& verb) {
+/// Returns the newest rerun that it saw, so that each commit can leave out what is rerun meanwhile.
+JobId leave_out_already_rerun(Matches& matches, storage::Survey& survey, const Verb& verb) {
   const std::size_t matched = matches.jobs.size();
   const Reruns reruns(survey, matches.jobs, verb.request_id);
   matches.jobs = reruns.without_replaced(std::move(matches.jobs));
   matches.already_rerun = matched - matches.jobs.size();
+  return reruns.newest();
 }
 
 void write_left_out(JsonWriter& json, const Matches& matches) {
@@ -134,11 +136,13 @@ class Asking {
       const auto count = std::min(verbs_per_commit, jobs.size() - at);
       ask_some({first, first + static_cast<std::ptrdiff_t>(count)});
     }
-    left_ = jobs.size() - accepted_ - refused_;
+    left_ = jobs.size() - accepted_ - refused_ - already_rerun_;
   }
 
   [[nodiscard]] std::size_t accepted() const { return accepted_; }
   [[nodiscard]] std::size_t refused() const { return refused_; }
+  /// Left out, because another request has rerun them since they were selected (R2).
+  [[nodiscard]] std::size_t already_rerun() const { return already_rerun_; }
   /// Not asked, because the host takes nothing in just now.
   [[nodiscard]] std::size_t left() const { return left_; }
 
@@ -183,6 +187,10 @@ class Asking {
 
   void write(JobId id, const engine::Verdict& verdict) {
     if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
+      if (refused->why == engine::Refused::Why::already_rerun) {
+        ++already_rerun_;
+        return;
+      }
       host_refuses_ = host_refuses_ || is_of_the_host(refused->why);
       return write_refused(id, problem_of(scope_.host, *refused));
     }
@@ -212,6 +220,7 @@ class Asking {
   JsonWriter& json_;
   std::size_t accepted_ = 0;
   std::size_t refused_ = 0;
+  std::size_t already_rerun_ = 0;
   std::size_t left_ = 0;
   bool host_refuses_ = false;
 };
@@ -228,7 +237,7 @@ void require_expected(std::size_t matched, std::int64_t expected) {
 
 Answer act_on_jobs(const Scope& scope, Request& request) {
   const JsonBody body = json_body_of(scope, request);
-  const Verb verb = verb_of(scope, body);
+  Verb verb = verb_of(scope, body);
   const auto expected = body.whole_number("expect");
   JobQuery query = job_query_in(JsonBody(body.member("filter"), scope.settings.limits),
                                 request.tenant, scope.host.now().wall);
@@ -236,7 +245,7 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made
   Matches matches = matching(scope, query, verb.kind);
   if (verb.kind == Verb::Kind::rerun && body.member("even_if_rerun") != "true") {
-    leave_out_already_rerun(matches, *scope.settings.survey, verb);
+    verb.newest_rerun_seen = leave_out_already_rerun(matches, *scope.settings.survey, verb);
   }
   if (verb.kind == Verb::Kind::pause || verb.kind == Verb::Kind::resume) {
     leave_out_bodies_of_matches(matches, scope.host.reader());
@@ -254,14 +263,15 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   json.begin_object();
   json.member("verb", engine::name_of(verb.kind));
   json.member("request_id", verb.request_id);
-  json.member("matched", jobs.size());
-  write_left_out(json, matches);
   json.member("carried_out", expected.has_value());
   json.key("jobs");
   json.begin_array();
   Asking asking(scope, verb, matches.two_phase, json);
   if (expected) asking.ask(jobs);
   json.end_array();
+  matches.already_rerun += asking.already_rerun();
+  json.member("matched", jobs.size() - asking.already_rerun());
+  write_left_out(json, matches);
   json.member("accepted", asking.accepted());
   json.member("refused", asking.refused());
   json.member("left", asking.left());

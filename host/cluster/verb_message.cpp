@@ -20,7 +20,8 @@ void plain_fields(Archive& archive, Asked& asked) {
   auto& verb = asked.verb;
   archive(asked.job, asked.tenant, verb.kind, verb.step, verb.reason, verb.request_id, verb.actor,
           verb.output, verb.truth, verb.priority, verb.content.bytes);
-  archive.flags(verb.latest, verb.reaches_bodies, verb.from_ancestor);
+  archive.flags_and(verb.newest_rerun_seen, verb.latest, verb.reaches_bodies, verb.from_ancestor,
+                    verb.lends_permit);
 }
 
 void write_item(Writer& writer, const engine::VerbRequested& asked) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,9 @@ struct Derivation {
   /// Of a rerun of a subscriber's job: the delivery, which another job may have had since (M16).
   std::string message_id{};
   std::string subscriber{};
+  /// Of a bulk rerun: the newest rerun that it saw when it selected its jobs, or zero. The origin
+  /// is left out if it has a newer one, or one that may succeed (R2).
+  std::optional<JobId> newest_rerun_seen{};
   friend bool operator==(const Derivation&, const Derivation&) = default;
 };
 

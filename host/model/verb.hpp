@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <variant>
 
@@ -46,6 +47,8 @@ struct Verb {
   std::shared_ptr<const JobDefinition> replacement{};  // that version, validated; owned by copies
   bool reaches_bodies = false;  // retry: a body below has a step to retry, so it is accepted (B1)
   bool from_ancestor = false;   // retry: only parked steps and those in a backoff are meant
+  bool lends_permit = false;  // retry: an undo starts with the permit of a job that awaits it (Q1)
+  std::optional<JobId> newest_rerun_seen{};  // rerun: see Derivation::newest_rerun_seen
 };
 
 struct Accepted {
@@ -60,13 +63,14 @@ struct Refused {
     not_found,
     wrong_state,
     invalid,
-    request_taken,  // the request id stands for something else
-    discarded,      // the job's transaction was not committed
-    not_stored,     // nothing is recorded: there is no room now, or the file is damaged
-    ending,         // nothing is recorded: the host takes in nothing any more
-    unsure,         // it may be recorded or not: the same request id asked again tells
-    unreadable,     // the job's record is damaged, or a newer host's
-    held_elsewhere  // another host holds the job: the verb is to be forwarded (N7)
+    request_taken,   // the request id stands for something else
+    discarded,       // the job's transaction was not committed
+    not_stored,      // nothing is recorded: there is no room now, or the file is damaged
+    ending,          // nothing is recorded: the host takes in nothing any more
+    unsure,          // it may be recorded or not: the same request id asked again tells
+    unreadable,      // the job's record is damaged, or a newer host's
+    held_elsewhere,  // another host holds the job: the verb is to be forwarded (N7)
+    already_rerun    // a bulk rerun leaves the job out (R2)
   };
   Why why = Why::wrong_state;
   std::string message{};

@@ -72,6 +72,7 @@ class Deriving {
           "runs a part of job " + outermost + " and cannot be rerun alone; rerun that job",
           {{"rerun_job", outermost}});
     }
+    made_.derivation.newest_rerun_seen = verb_.newest_rerun_seen;
     if (verb_.replacement) use_replacement();
     const auto transaction = transaction_of(old_);
     if (transaction && !is_kept(job_.steps[*transaction])) {

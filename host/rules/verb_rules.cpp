@@ -59,6 +59,7 @@ class VerbRules {
       if (is_repeat(job_, used->second, verb_)) return Ignored{Ignored::Why::repeated_request};
       return request_taken(job_, used->second, verb_);
     }
+    if (verb_.lends_permit) return share_permit();
     if (job_.quarantine && !job_.settled && verb_.kind != Verb::Kind::cancel) {
       if (verb_.kind != Verb::Kind::retry || !verb_.step.empty())
         return refusal_in_quarantine(job_);
@@ -141,6 +142,16 @@ class VerbRules {
   Decision priority() {
     act(std::nullopt);
     if (job_.priority != verb_.priority) entries_.push_back(PriorityChanged{verb_.priority});
+    return std::move(entries_);
+  }
+
+  /// The undo's own request for a permit is withdrawn once it has passed the gate (Q1).
+  Decision share_permit() {
+    if (job_.gate != Gate::queue || job_.settled || job_.quarantine) {
+      return refuse("job " + to_text(job_.id) + " does not wait for its queue");
+    }
+    act(std::nullopt);
+    entries_.emplace_back(Admitted{Gate::queue});
     return std::move(entries_);
   }
 

@@ -76,6 +76,9 @@ engine::Verdict verdict_of(const engine::Derivation& asked, const storage::Under
                     origin + " is not undone while job " + other +
                         ", a rerun, keeps what it did: undo, cancel or delete that one first",
                     {{"show_job", other}});
+    case Why::already_rerun:
+      return refuse(engine::Refused::Why::already_rerun,
+                    origin + " has already been rerun by job " + other, {{"show_job", other}});
     case Why::imported:
       return refuse(engine::Refused::Why::wrong_state,
                     origin + " was imported, and an imported job cannot be rerun or undone: " +

@@ -45,9 +45,13 @@ engine::Outcome run_flow(const FlowCall& call) {
 engine::Outcome FlowCaller::run(const engine::CallRequest& request, plugin::CallPorts& ports,
                                 std::stop_token stop) {
   if (!request.flow_job) return caller_.run(request, ports, std::move(stop));
+  // The host lends the job's permit to an undo that a compensation asks about.
+  const auto awaits_undo = [&ports](const std::string& key) {
+    static_cast<void>(ports.ask(plugin::TellUndo{key}));
+  };
   while (true) {
     try {
-      return run_phase({request, reader_, limits_, clock_.now().wall, stop});
+      return run_phase({request, reader_, limits_, clock_.now().wall, stop, awaits_undo});
     } catch (const storage::StoreError& error) {
       const bool is_away = error.kind == storage::StoreError::Kind::away;
       if (!is_away || !wait_for_database(stop)) return unreadable_records(error);

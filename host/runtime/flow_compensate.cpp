@@ -154,7 +154,9 @@ class Rollback {
     if (!undo || !undo->outcome) {
       const auto own = call_.reader.child(call_.request.id.job,
                                           {call_.request.step_index, engine::name_of_undo(key)});
-      return own && !own->outcome ? Undo::under_way : Undo::foreign;
+      if (own && !own->outcome) return Undo::under_way;
+      if (call_.awaits_undo) call_.awaits_undo(key);
+      return Undo::foreign;
     }
     if (undo->outcome->word == engine::JobWord::compensated) return Undo::done;
     if (continue_undo(undo->job, key)) return Undo::under_way;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -21,6 +22,8 @@ struct FlowCall {
   const engine::Limits& limits;
   engine::TimePoint now{};
   std::stop_token stop{};
+  /// Called with the key of a body whose undo the step waits for but has not started (Q1).
+  std::function<void(const std::string&)> awaits_undo{};
 
   [[nodiscard]] const engine::StepDefinition& step() const {
     return request.flow_job->steps[request.step_index];

@@ -6,7 +6,6 @@
 
 #include "host/runtime/recorded_settings.hpp"
 #include "host/runtime/store_name.hpp"
-#include "host/runtime/verbs/tree_verbs.hpp"
 
 namespace stepd::runtime {
 
@@ -238,15 +237,18 @@ std::vector<SubmitAnswer> LiveHost::submit(std::vector<JobOffer> offers) {
   return answers;
 }
 
-std::vector<engine::Verdict> LiveHost::act_on_each(std::vector<engine::JobId> jobs,
-                                                   const engine::Verb& verb) {
-  const auto ask = [this](const std::vector<engine::JobId>& asked, const engine::Verb& what) {
+AskJobs LiveHost::ask_jobs() {
+  return [this](const std::vector<engine::JobId>& asked, const engine::Verb& what) {
     std::vector<engine::VerbRequested> verbs;
     verbs.reserve(asked.size());
     for (const engine::JobId job : asked) verbs.push_back({.job = job, .verb = what});
     return peers_ != nullptr ? peers_->act(std::move(verbs)) : act_here(std::move(verbs));
   };
-  return act_on_trees(reader(), ask, std::move(jobs), verb);
+}
+
+std::vector<engine::Verdict> LiveHost::act_on_each(std::vector<engine::JobId> jobs,
+                                                   const engine::Verb& verb) {
+  return act_on_trees(reader(), ask_jobs(), std::move(jobs), verb);
 }
 
 std::vector<engine::Verdict> LiveHost::act_here(std::vector<engine::VerbRequested> verbs) {

@@ -18,6 +18,7 @@
 #include "host/runtime/log_follower.hpp"
 #include "host/runtime/news_feed.hpp"
 #include "host/runtime/reply_desk.hpp"
+#include "host/runtime/verbs/tree_verbs.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::runtime {
@@ -171,6 +172,8 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] bool enqueue(std::span<JobOffer> offers, engine::ReplyToken first);
 
   class Answers;
+
+  [[nodiscard]] AskJobs ask_jobs();
   [[nodiscard]] engine::Epoch take_store();
   [[nodiscard]] engine::Epoch take_shared_store();
   /// Why a shared database takes no write now. Only once the host is up.

@@ -8,6 +8,7 @@
 #include "host/runtime/live_host.hpp"
 #include "host/runtime/sent_event.hpp"
 #include "host/runtime/stored_workflows.hpp"
+#include "host/runtime/verbs/permit_loan.hpp"
 
 namespace stepd::runtime {
 namespace {
@@ -97,7 +98,13 @@ class LiveHost::Answers final {
   }
 
   std::optional<plugin::ChildNow> operator()(const plugin::TellUndo& wish) const {
-    return child_undo(reader_, starter(), {call_.step_index, wish.key});
+    const storage::ChildPlace place{call_.step_index, wish.key};
+    auto undo = child_undo(reader_, starter(), place);
+    const bool is_awaited = undo && !undo->outcome && call_.phase == engine::Phase::compensate;
+    if (const auto child = is_awaited ? reader_.child(starter(), place) : std::nullopt) {
+      lend_permit(reader_, host_.ask_jobs(), call_.id.job, child->job);
+    }
+    return undo;
   }
 
  private:

@@ -3,8 +3,10 @@
 
 import json
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
+from postgres import Cluster
 
 
 def act(daemon, *words):
@@ -114,6 +116,39 @@ def _(daemon):
             {"verb": verb, "filter": {}, "even_if_rerun": value}))
         require(status == 422 and "even_if_rerun" in text, text)
     require(len(shown(daemon, job)["derived"]) == 1, "it was rerun again")
+
+
+def require_one_rerun_each(hosts):
+    """Sends bulk reruns to the hosts at once. The reruns wait, so each would count as a double."""
+    order = json.dumps({"steps": [step("it", "wait.event", {"key": "go"})]}) + "\n"
+    hosts[0].stepctl("job", "submit", "-", given=order * 20)
+    act(hosts[0], "cancel", "--since", "1h")
+    wait_for("all are cancelled",
+             lambda: len(hosts[0].get("/v1/jobs?state=cancelled")["jobs"]) == 20)
+    request = json.dumps({"verb": "rerun", "filter": {"state": ["cancelled"]}, "expect": 20})
+
+    with ThreadPoolExecutor(len(hosts)) as pool:
+        answers = list(pool.map(lambda host: host.ask("POST", "/v1/jobs:act", request), hosts))
+
+    # A request that comes too late finds fewer jobs than it expects.
+    require({status for status, _ in answers} <= {200, 409}, answers)
+    done = [json.loads(text) for status, text in answers if status == 200]
+    require(sum(answer["accepted"] for answer in done) == 20, [each["accepted"] for each in done])
+    for answer in done:
+        require_counts(answer, answer["accepted"], already_rerun=20 - answer["accepted"])
+    require(len(hosts[0].get("/v1/jobs?limit=200")["jobs"]) == 40, "a job was rerun twice")
+
+
+@case("R2: simultaneous bulk reruns rerun each job once", plugins=("wait",))
+def _(daemon):
+    daemon.start()
+    require_one_rerun_each([daemon] * 6)
+
+
+@case("R2 N1: simultaneous bulk reruns on two hosts rerun each job once", plugins=("wait",))
+def _(daemon):
+    with Cluster(daemon, 2) as cluster:
+        require_one_rerun_each(cluster.start() * 3)
 
 
 if __name__ == "__main__":

@@ -51,6 +51,12 @@ std::optional<RerunLine> Reruns::replacing(JobId job) const {
   return newest;
 }
 
+JobId Reruns::newest() const {
+  JobId found;
+  for (const auto& [origin, rerun] : by_origin_) found = std::max(found, rerun.job);
+  return found;
+}
+
 std::vector<JobId> Reruns::without_replaced(std::vector<JobId> jobs) const {
   const std::set<JobId> selected(jobs.begin(), jobs.end());
   std::set<JobId> replaced;

@@ -25,6 +25,9 @@ class Reruns {
   /// rerun that `replacing` would return. The order stays.
   [[nodiscard]] std::vector<engine::JobId> without_replaced(std::vector<engine::JobId> jobs) const;
 
+  /// The newest of all these reruns; zero if there is none.
+  [[nodiscard]] engine::JobId newest() const;
+
  private:
   [[nodiscard]] std::vector<const storage::RerunLine*> descendants(engine::JobId job) const;
 

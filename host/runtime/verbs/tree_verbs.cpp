@@ -8,6 +8,7 @@
 
 #include "host/model/codec.hpp"
 #include "host/rules/body_rules.hpp"
+#include "host/runtime/verbs/permit_loan.hpp"
 #include "host/runtime/verbs/step_path.hpp"
 
 namespace stepd::runtime {
@@ -199,10 +200,8 @@ std::optional<Verdict> act_on_tree(storage::Reader& reader, const AskJobs& ask, 
   return unfinished(job, error.what());
 }
 
-}  // namespace
-
-std::vector<Verdict> act_on_trees(storage::Reader& reader, const AskJobs& ask,
-                                  std::vector<JobId> jobs, const Verb& verb) {
+std::vector<Verdict> act_on_each(storage::Reader& reader, const AskJobs& ask,
+                                 std::vector<JobId> jobs, const Verb& verb) {
   if (!may_involve_bodies(verb)) return ask(std::move(jobs), verb);
   std::vector<Verdict> verdicts(jobs.size());
   std::vector<JobId> alone;  // these share their commits
@@ -218,6 +217,27 @@ std::vector<Verdict> act_on_trees(storage::Reader& reader, const AskJobs& ask,
   if (alone.empty()) return verdicts;
   std::vector<Verdict> answers = ask(std::move(alone), verb);
   for (std::size_t at = 0; at < places.size(); ++at) verdicts[places[at]] = std::move(answers[at]);
+  return verdicts;
+}
+
+/// The verb stays accepted if this fails, and the parent lends its permit when it next looks.
+void try_to_borrow_permit(storage::Reader& reader, const AskJobs& ask, JobId undo) try {
+  borrow_permit(reader, ask, undo);
+} catch (const engine::UnreadableRecord&) {
+  return;
+} catch (const storage::StoreError&) {
+  return;
+}
+
+}  // namespace
+
+std::vector<Verdict> act_on_trees(storage::Reader& reader, const AskJobs& ask,
+                                  std::vector<JobId> jobs, const Verb& verb) {
+  std::vector<Verdict> verdicts = act_on_each(reader, ask, std::move(jobs), verb);
+  // A bulk verb spares itself these reads.
+  const auto* only =
+      verdicts.size() == 1 ? std::get_if<engine::Accepted>(verdicts.data()) : nullptr;
+  if (only != nullptr && only->job != JobId{}) try_to_borrow_permit(reader, ask, only->job);
   return verdicts;
 }
 

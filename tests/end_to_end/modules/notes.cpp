@@ -75,6 +75,20 @@ json::value act(stepd::Context& context, const Work& work) {
   return nullptr;
 }
 
+/// Starts the job that `what` has as JSON, and undoes it in its compensation.
+class Parent : public stepd::SagaStep<Work> {
+ public:
+  void execute(stepd::Context& context, const Work& work) {
+    context.spawn("it", json::parse(work.what).as_object());
+    context.wait_for_children();
+  }
+  void compensate(stepd::Context& context, const Work&, const std::optional<stepd::Nothing>&) {
+    context.undo_children();
+    context.wait_for_children();
+    context.require_children_undone();
+  }
+};
+
 void handle(Saga& saga, const std::string& what) {
   ++saga.state.handled;
   if (what == "chain" && saga.state.handled < 1010) return saga.publish(Say{what});
@@ -89,6 +103,7 @@ void handle(Saga& saga, const std::string& what) {
 
 STEPD_PLUGIN("notes", STEPD_TEST_NOTES_VERSION, plugin) {
   auto step = plugin.step<act>("notes.act");
+  plugin.saga<Parent>("notes.parent");
   plugin.consumer<Work>("notes.worker", act);
   auto saga = plugin.message_saga<State>("notes.saga");
   saga.initiated_by<Start>([](Saga& call, const Start&) { handle(call, "start"); })
