@@ -183,5 +183,21 @@ def _(daemon):
     require_in("sold out", json.dumps(wait_for_state(daemon, job, "succeeded")["output"]))
 
 
+@case("B1 O1: a repeated resolve of a body leaves alone its step that has parked since", **WITH)
+def _(daemon):
+    daemon.start()
+    job = submit(daemon, {"expressions": True, "args": {"zero": 0}, "steps": [
+        step("pivot", "demo.noop", pivot=True),
+        step("pay", "demo.refuse", output={"$cel": "1 / args.zero"})]})
+    wait_for("the body parks", lambda: bodies(daemon, "parked"))
+    resolve = ("job", "resolve", job, "pay", "--output", "{}", "--request-id", "once", *NOW)
+    daemon.stepctl(*resolve)
+    wait_for_state(daemon, job, "parked")
+
+    daemon.stepctl(*resolve)
+
+    require("operator_acted" not in json.dumps(daemon.journal(job)), daemon.journal(job))
+
+
 if __name__ == "__main__":
     sys.exit(main())
