@@ -7,6 +7,7 @@
 #include "storage/postgres/log_row.hpp"
 #include "storage/postgres/schema_1.hpp"
 #include "storage/postgres/schema_2.hpp"
+#include "storage/postgres/schema_3.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
@@ -154,6 +155,9 @@ void create_schema(Connection& connection, engine::StoreName lineage,
 void migrate_schema(Connection& connection, std::uint32_t from) {
   if (from < 2) {
     for (const char* statement : schema_2) connection.send(statement);
+  }
+  if (from < 3) {
+    for (const char* statement : schema_3) connection.send(statement);
   }
   connection.send("UPDATE store SET schema_version = $1", schema_version);
 }

@@ -2,8 +2,7 @@
 
 namespace stepd::storage::sqlite {
 
-// Verbs that reach the bodies of a job, trouble that rises from them, and more of a child's
-// outcome.
+// Verbs that reach the bodies of a job, and the details of a child's error.
 inline constexpr const char* version_16 = R"sql(
 -- The bits are those of storage/body_marks.cpp. A step of a body with bodies under way gets the
 -- bit is_nested, and all other bits with its job's next record.
@@ -14,13 +13,6 @@ WHERE settled < spawned AND EXISTS (SELECT 1 FROM body_job WHERE job = brood.par
               WHERE child.parent = brood.parent AND child.step = brood.step);
 
 ALTER TABLE child ADD COLUMN error_details TEXT;
-ALTER TABLE child ADD COLUMN settled_at INTEGER;
-
--- This is a copy of job.attention, so that an index finds the flagged bodies of a job.
-ALTER TABLE body_job ADD COLUMN attention INTEGER NOT NULL DEFAULT 0;
-UPDATE body_job SET attention = 1 WHERE job IN (
-  SELECT id FROM job WHERE (attention = 1 OR needs <> '') AND attention = 1);
-CREATE INDEX body_job_flagged ON body_job (outermost) WHERE attention = 1;
 )sql";
 
 }  // namespace stepd::storage::sqlite
