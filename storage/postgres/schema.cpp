@@ -5,9 +5,9 @@
 
 #include "storage/postgres/access_schema.hpp"
 #include "storage/postgres/log_row.hpp"
+#include "storage/postgres/migrations/schema_3.hpp"
 #include "storage/postgres/schema_1.hpp"
 #include "storage/postgres/schema_2.hpp"
-#include "storage/postgres/schema_3.hpp"
 
 namespace stepd::storage::postgres {
 namespace {

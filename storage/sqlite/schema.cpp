@@ -3,11 +3,11 @@
 #include <array>
 #include <string>
 
+#include "storage/sqlite/migrations/schema_17.hpp"
 #include "storage/sqlite/move_mark.hpp"
 #include "storage/sqlite/schema_14.hpp"
 #include "storage/sqlite/schema_15.hpp"
 #include "storage/sqlite/schema_16.hpp"
-#include "storage/sqlite/schema_17.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::storage::sqlite {

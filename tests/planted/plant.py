@@ -124,10 +124,10 @@ planted(PlantedBug::never_checks_back)
   if (planted(PlantedBug::sleeps_through_resume)) return ForParent{*parent, {}, follows_turn};
   return ForParent{*parent, {}, follows_turn, active.ancestors};
 """),
-        ("  for (const Spawn& spawn : spawns) {\n    active.draft().children", """\
+        ("  for (const Spawn& spawn : spawns) {\n    NewJob child", """\
   for (const Spawn& spawn : spawns) {
     if (spawn.undo && planted(PlantedBug::forgets_undos)) continue;
-    active.draft().children"""),
+    NewJob child"""),
     ),
     "host/rules/job_state.cpp": (
         ("next_gate(*job.definition, std::nullopt);", """\
@@ -307,8 +307,9 @@ std::optional(as_heard(
         ("body.is_in_doubt && !handler.filter.in_doubt",
          "body.is_in_doubt && !handler.filter.in_doubt &&\n"
          "      !planted(engine::PlantedBug::catches_in_doubt)"),
-        ("}, !residue.has_left,",
-         "},\n          !residue.has_left || planted(engine::PlantedBug::catches_left_effect),"),
+        ("!residue.has_left, residue.is_in_doubt",
+         "!residue.has_left || planted(engine::PlantedBug::catches_left_effect),\n"
+         "          residue.is_in_doubt"),
     ),
     "host/runtime/flow_compensate.cpp": (
         ("progress_.open.size() < parallel_) {",
