@@ -26,7 +26,7 @@ def _(daemon):
     require(answer_of(daemon, "count", "--name", "reserve", *both)["total"] == 0, "by name")
     require(answer_of(daemon, "history", *both)["totals"]["failed"] == 1, "not one failure")
     codes = [group["error"] for group in answer_of(daemon, "failures", *both)["failures"]]
-    require(codes == ["no_stock"], codes)
+    require(codes == ["no_stock", "output_too_big"], codes)  # The parked body's error rises (B2).
     require_in("declined", daemon.stepctl("job", "failures").stdout)
     exported = daemon.stepctl("job", "export", "--error", "declined", "--no-bodies").stdout
     require(json.loads(exported)["end"]["jobs"] == 0, exported)

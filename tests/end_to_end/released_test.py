@@ -283,6 +283,11 @@ def _(daemon):
     open_whole(daemon, 16)
 
 
+@case("a state folder of schema version 17 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 17)
+
+
 @case("a program written for the routes of the released stepd works", plugins=("demo", "wait"))
 def _(daemon):
     daemon.start()

@@ -126,6 +126,8 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   PostgresStore older(url, without_fsync);
   const Epoch epoch = older.join({.name = "old", .lease = 1h}, {}).epoch;
   run_at(url, "ALTER TABLE brood DROP COLUMN marks");
+  run_at(url, "ALTER TABLE child DROP COLUMN settled_at");
+  run_at(url, "DROP INDEX job_flagged_body");
   run_at(url, "UPDATE store SET schema_version = 1");
 
   const std::string refusal =
