@@ -206,7 +206,8 @@ def _(daemon):
         witness.hold(host)
         jobs = [submit(host, {"steps": [step("first", "witness.visit", {"stubborn": False}), it]})
                 for it in (step("it", "demo.split", {"subtasks": 2}),
-                           step("it", "demo.noop", for_each="[1, 2]"))]
+                           # An output this large does not come with the loop's call (B5).
+                           step("it", "demo.greet", {"name": "A" * 5000}, for_each="[1, 2]"))]
         wait_for("both jobs run", lambda: len(witness.calls()) == 2)
 
         # The connections for writes and heartbeats are never idle for long, and stay.
