@@ -52,6 +52,19 @@ def _(daemon):
     require(daemon.get("/v1/status")["attention"] == 0, "the job is still counted")
 
 
+@case("B2: the trouble of a step with a catch has the path that why gives", **WITH)
+def _(daemon):
+    daemon.start()
+    job = submit(daemon, {"steps": [
+        step("pivot", "demo.noop", pivot=True),
+        step("pay", "demo.refuse", catch={"codes": ["other"], "output": 0})]})
+
+    trouble = wait_for("the body parks", lambda: shown(daemon, job).get("trouble"))
+
+    paths = [reason.get("path") for reason in daemon.get(f"/v1/jobs/{job}/why")["reasons"]]
+    require(trouble["path"] in paths and trouble["path"] != "pay", (trouble, paths))
+
+
 @case("B2: an uncaught error keeps the type of the innermost step", **WITH)
 def _(daemon):
     daemon.start()

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "host/api/explain/body_paths.hpp"
 #include "host/api/render.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
@@ -60,7 +61,7 @@ std::optional<BodyTrouble> body_trouble(storage::Reader& reader, const engine::J
     const auto index = troubled_step(body);
     if (!index) return trouble;
     const engine::StepDefinition& step = body.definition->steps[*index];
-    if (body.steps.size() > 1 || step.flow) trouble.path.append(".").append(step.id);
+    trouble.path = path_of_step(trouble.path, *body.definition, *index);
     trouble.step_type = step.type;
     trouble.error = body.steps[*index].last_error;
     if (const auto* parked = std::get_if<engine::Parked>(&body.steps[*index].condition)) {
