@@ -2,18 +2,18 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <utility>
 
-#include "host/definition/job_parser.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/job_state.hpp"
-#include "host/rules/resolution.hpp"
 #include "host/rules/why.hpp"
 #include "host/runtime/flow_step.hpp"
 #include "host/runtime/verbs/tree_verbs.hpp"
 #include "host/text/json_cursor.hpp"
 #include "storage/memory/memory_store.hpp"
+#include "tests/flow/remedies.hpp"
 #include "tests/flow/tree_judge.hpp"
 #include "tests/support/chance.hpp"
 
@@ -26,14 +26,6 @@ namespace {
 
 constexpr int turns_max = 50'000;
 constexpr std::size_t jobs_max = 10'000;
-
-Catalogue scripted_types() {
-  Catalogue catalogue;
-  catalogue.types["saga"] = {.name = "saga", .kind = StepKind::saga};
-  catalogue.types["plain"] = {.name = "plain"};
-  catalogue.types["pivot"] = {.name = "pivot"};
-  return catalogue;
-}
 
 std::string name_in(const text::JsonText& args) {
   return text::unquoted(text::child(args.view(), "name"));
@@ -58,10 +50,9 @@ class Run {
   FlowResult result() && {
     try {
       submit();
-      do {
-        settle();
-      } while (reach_moment() || disturb() || end_call() || pass_time() || operate());
+      run_to_end();
       conclude();
+      if (conditions_.uses_all_verbs) rerun_and_delete();
     } catch (const Breach& breach) {
       throw Breach(std::string(breach.what()) + "\nafter " + result_.ledger.trace());
     }
@@ -74,9 +65,16 @@ class Run {
     std::optional<StepCall> step{};    // absent: it is of stepd.flow
     std::optional<Outcome> outcome{};  // its code has run, and the report is on its way
     bool is_stopped = false;
+    bool is_slow = false;  // it ends after all others
   };
 
   bool sometimes(std::uint64_t one_in) { return conditions_.seed && chance_.below(one_in) == 0; }
+
+  void run_to_end() {
+    do {
+      settle();
+    } while (reach_moment() || disturb() || end_call() || pass_time() || operate());
+  }
 
   void submit() {
     is_submitting_ = true;
@@ -94,8 +92,10 @@ class Run {
   }
 
   /// Asks as the daemon does, and returns when the job and its bodies have answered.
-  bool ask_tree(JobId job, const Verb& verb) {
-    const auto ask_each = [this](const std::vector<JobId>& jobs, const Verb& what) {
+  /// A `rival` request runs from start to end before this one asks its first body.
+  bool ask_tree(JobId job, const Verb& verb, std::optional<Verb> rival = {}) {
+    const auto ask_each = [&](const std::vector<JobId>& jobs, const Verb& what) {
+      if (rival && jobs.front() != job) ask_tree(job, std::exchange(rival, {}).value_or(Verb{}));
       std::vector<Verdict> verdicts;
       for (const JobId each : jobs) {
         ask(each, what);
@@ -149,9 +149,13 @@ class Run {
   void change_priority(JobId job) {
     Verb verb = new_verb(Verb::Kind::priority);
     verb.priority = 1 + static_cast<std::int32_t>(chance_.below(9));
-    if (!ask_tree(job, verb)) return;
+    Verb rival = new_verb(Verb::Kind::priority);
+    rival.priority = -verb.priority;
+    if (!ask_tree(job, verb, chance_.coin() ? std::optional(rival) : std::nullopt)) return;
+    const std::int32_t latest = state_of(job).priority;
+    if (std::abs(latest) != verb.priority) throw Breach("B1: a priority has missed its job");
     for (const JobState& body : judge_.bodies_below(job)) {
-      if (body.priority != verb.priority) throw Breach("B1: a priority has missed a body");
+      if (body.priority != latest) throw Breach("B1: a priority has missed a body");
     }
   }
 
@@ -164,11 +168,75 @@ class Run {
     if (step.flow && std::ranges::any_of(calls_, is_of_job)) return;
     Verb verb{.kind = kind, .step = step.id};
     if (kind == Verb::Kind::skip) verb.output = text::JsonText(R"("given")");
-    if (ask_by_path(job.id, std::move(verb))) result_.was_disturbed = true;
+    if (!ask_by_path(job.id, std::move(verb))) return;
+    result_.was_disturbed = true;
+    const bool has_pivot = std::ranges::any_of(job.definition->steps, &StepDefinition::pivot);
+    if (kind == Verb::Kind::skip && has_pivot) result_.reached_bodies.insert("skip beside a pivot");
+  }
+
+  /// Skips the step above a slow call, which the next step must not overtake.
+  void skip_above_call() {
+    const auto call = std::ranges::find_if(calls_, [](const Call& each) { return !!each.step; });
+    const auto link =
+        call == calls_.end() ? std::nullopt : state_of(call->request.id.job).definition->parent;
+    if (!link) return;
+    call->is_slow = true;
+    give_up_step(state_of(link->job), Verb::Kind::skip);
+  }
+
+  /// Undo, rerun and delete are refused for an unsettled job and for all its bodies.
+  void ask_too_early() {
+    const std::vector<JobId> jobs = judge_.unsettled_trees();
+    if (jobs.empty()) return;
+    constexpr std::array kinds{Verb::Kind::undo, Verb::Kind::rerun, Verb::Kind::remove};
+    const Verb verb = new_verb(kinds.at(chance_.below(kinds.size())));
+    if (ask_tree(jobs[chance_.below(jobs.size())], verb)) {
+      throw Breach("B1: " + std::string(name_of(verb.kind)) + " takes an unsettled job apart");
+    }
+    result_.reached_bodies.insert("too early");
+  }
+
+  /// The job's undo follows at once, and must leave this body to the undo that it has.
+  void undo_a_body() {
+    const auto bodies = reader_.page({.words = {JobWord::succeeded}, .body = true}, {}, jobs_max);
+    if (bodies.empty()) return;
+    result_.ledger.allow_any_order();
+    if (!ask_tree(bodies[chance_.below(bodies.size())].id, new_verb(Verb::Kind::undo))) return;
+    result_.was_disturbed = true;
+    result_.reached_bodies.insert("undo of a body");
+  }
+
+  /// A rerun is judged as a first run, under new keys. A body goes only with its job.
+  void rerun_and_delete() {
+    for (const storage::JobLine& body : reader_.page({.child = true}, {}, 1)) {
+      if (ask_tree(body.id, new_verb(Verb::Kind::remove)))
+        throw Breach("F7: a body is deleted alone");
+    }
+    if (sometimes(6)) {
+      FlowResult first = std::exchange(result_, {.ledger = result_.ledger.for_rerun()});
+      if (!ask_tree(outermost().back().id, new_verb(Verb::Kind::rerun)))
+        throw Breach("J5: a rerun is refused");
+      run_to_end();
+      conclude();
+      result_ = std::move(first);
+      result_.reached_bodies.insert("rerun");
+    }
+    judge_.check_counts();
+    if (!sometimes(3)) return;
+    // As in a bulk delete, a job goes before its undo.
+    std::vector<storage::JobLine> jobs = reader_.page({.body = false}, {}, jobs_max);
+    std::ranges::reverse(jobs);
+    for (const storage::JobLine& job : jobs) ask_tree(job.id, new_verb(Verb::Kind::remove));
+    const Epoch epoch = store_.acquire();
+    while (store_.expire(epoch, {}, jobs_max) != 0) continue;
+    if (!reader_.page({}, {}, 1).empty()) throw Breach("D5: a delete has left a part of a tree");
+    result_.reached_bodies.insert("delete");
   }
 
   void use_any_verb(JobId job) {
-    const std::uint64_t choice = chance_.below(6);
+    const std::uint64_t choice = chance_.below(8);
+    if (choice == 6) return skip_above_call();
+    if (choice == 7) return ask_too_early();
     if (choice == 0) return retry_tree(job);
     if (choice == 1) return change_priority(job);
     if (choice == 2) return give_up_step(state_of(job), Verb::Kind::abandon);
@@ -212,7 +280,7 @@ class Run {
       if (!asked_ || token != asked_->reply) continue;
       verdict_ = std::get<Verdict>(reply);
       const bool is_refused = std::holds_alternative<Refused>(verdict_);
-      if (!is_refused) judge_.accepted(asked_->job, asked_->verb);
+      if (!is_refused) judge_.accepted(asked_->job, asked_->verb, std::get<Accepted>(verdict_).job);
       if (!is_refused && !judge_.bodies_below(asked_->job).empty()) {
         result_.reached_bodies.emplace(name_of(asked_->verb.kind));
       }
@@ -228,6 +296,7 @@ class Run {
       call.step = {.name = name_in(call.request.args),
                    .type = call.request.type,
                    .key = idempotency_key(call.request, Phase::execute),
+                   .compensation_key = idempotency_key(call.request, Phase::compensate),
                    .compensates = call.request.phase == Phase::compensate,
                    .may_pass_back = text::child(call.request.args.view(), "caught") == "true"};
       std::vector<StepCall> running;
@@ -247,6 +316,7 @@ class Run {
     if (conditions_.seed) {
       call = calls_.begin() + static_cast<std::ptrdiff_t>(chance_.below(calls_.size()));
     }
+    if (call->is_slow) call = std::ranges::min_element(calls_, {}, &Call::is_slow);
     if (!call->outcome) call->outcome = outcome_of(*call);
     if (sometimes(4)) return true;
     stage_.post(CallReported{call->request.id, std::move(call->outcome).value_or(Outcome{}), {}});
@@ -287,6 +357,7 @@ class Run {
                                 });
     if (!has_come) return false;
     ++moment_;
+    if (conditions_.uses_all_verbs && chance_.coin()) undo_a_body();
     return ask(outermost().front().id, moment.verb);
   }
 
@@ -324,8 +395,10 @@ class Run {
         const auto* parked = std::get_if<Parked>(&job.steps[step].condition);
         if (!parked) continue;
         const StepDefinition& definition = job.definition->steps[step];
-        Verb verb = definition.flow ? remedy_for_flow(definition.id, *parked)
-                                    : remedy(name_in(args_of(job, step)), parked->reason);
+        const std::string name = definition.flow ? definition.id : name_in(args_of(job, step));
+        if (!definition.flow) repaired_.insert(name);
+        Verb verb = definition.flow ? remedy_for_flow(result_.ledger, name, *parked)
+                                    : remedy(result_.ledger, name, parked->reason);
         verb.step = definition.id;
         const bool is_none = verb.truth == Verb::Truth::none;
         result_.was_disturbed = result_.was_disturbed || is_none;
@@ -338,46 +411,13 @@ class Run {
     return false;
   }
 
-  Verb remedy(const std::string& name, ParkReason reason) {
-    Ledger& ledger = result_.ledger;
-    repaired_.insert(name);
-    if (reason == ParkReason::compensation_ended) {
-      ledger.leave(name);
-      return {.kind = Verb::Kind::skip};
-    }
-    if (reason == ParkReason::past_pivot) {
-      ledger.note("retry:" + name);
-      return {.kind = Verb::Kind::retry};
-    }
-    ledger.note("resolve:" + name);
-    return {.kind = Verb::Kind::resolve,
-            .output = text::JsonText(text::in_quotes(name)),
-            .truth = ledger.stands(name) ? Verb::Truth::done : Verb::Truth::none};
-  }
-
-  Verb remedy_for_flow(const std::string& id, const Parked& parked) {
-    if (parked.reason == ParkReason::compensation_ended) {
-      throw Breach("F7: the compensation of " + id + " is parked: " + parked.error.message);
-    }
-    Verb verb{.kind = Verb::Kind::resolve, .output = text::JsonText(R"("given")")};
-    if (parked.error.code == "abandoned") {
-      verb = {.kind = Verb::Kind::retry};
-    } else if (parked.reason == ParkReason::past_pivot) {
-      verb.kind = Verb::Kind::skip;
-    } else if (parked.reason == ParkReason::effect_in_doubt) {
-      verb.truth = Verb::Truth::none;
-    }
-    result_.ledger.note(std::string(name_of(verb.kind)) + ":" + id);
-    return verb;
-  }
-
   void conclude() {
     if (asked_ || moment_ != job_.moments.size()) throw Breach("O1: a verb was never answered");
     const std::vector<storage::JobLine> jobs = outermost();
     for (auto line = jobs.rbegin(); line != jobs.rend(); ++line) {
-      result_.ending.append(result_.ending.empty() ? "" : "; ").append(ending_of(line->id));
+      result_.ending.append(result_.ending.empty() ? "" : "; ").append(judge_.ending_of(line->id));
     }
-    const std::string last = ending_of(jobs.front().id);
+    const std::string last = judge_.ending_of(jobs.front().id);
     if (!last.starts_with("succeeded")) {
       result_.ledger.require_rolled_back();
       const bool lists_left = last.starts_with("failed") && last.find(" left:") != last.npos;
@@ -389,22 +429,15 @@ class Run {
     result_.jobs = reader_.page({}, {}, jobs_max).size();
   }
 
-  std::string ending_of(JobId id) {
-    const JobState job = state_of(id);
-    std::string ending = std::string(name_of(word_of(job))) + " ";
-    ending += job.cause
-                  ? job.cause->error.code
-                  : std::get<text::JsonText>(job_output(job, limits_.output_bytes_max)).text();
-    for (StepIndex step = 0; step < job.steps.size(); ++step) {
-      if (!std::holds_alternative<Left>(job.steps[step].condition)) continue;
-      ending.append(" left:").append(job.definition->steps[step].id);
-    }
-    return ending;
-  }
-
   JobState state_of(JobId id) { return fold(reader_.find(id).value_or(LoadedJob{})); }
   /// Newest first; likewise the next.
-  std::vector<storage::JobLine> outermost() { return reader_.page({.child = false}, {}, jobs_max); }
+  std::vector<storage::JobLine> outermost() {
+    std::vector<storage::JobLine> jobs = reader_.page({.child = false}, {}, jobs_max);
+    std::erase_if(jobs, [this](const auto& line) {
+      return state_of(line.id).definition->enclosure.has_value();
+    });
+    return jobs;
+  }
   std::vector<storage::JobLine> unsettled() {
     std::vector<storage::JobLine> jobs = reader_.page({}, {}, jobs_max);
     std::erase_if(jobs, [](const storage::JobLine& line) { return is_settled(line.head.word); });
@@ -431,21 +464,6 @@ class Run {
 };
 
 }  // namespace
-
-std::shared_ptr<const JobDefinition> accepted(const std::string& job,
-                                              const std::map<std::string, std::string>& workflows) {
-  const auto require_none = [&job](const std::vector<text::Problem>& problems) {
-    if (problems.empty()) return;
-    throw std::invalid_argument(problems[0].pointer + " " + problems[0].message + "\nin " + job);
-  };
-  ParsedJob parsed = parse_job(job, {}, [&workflows](const WorkflowName& name) {
-    return std::optional(WorkflowText{1, text::JsonText(workflows.at(name.name))});
-  });
-  require_none(parsed.problems);
-  Validated validated = validate(std::move(parsed.definition), scripted_types(), {}, {});
-  require_none(validated.problems);
-  return std::make_shared<const JobDefinition>(std::move(validated.definition));
-}
 
 FlowResult run_job(const FlowJob& job, const Conditions& conditions) {
   storage::MemoryStore store;

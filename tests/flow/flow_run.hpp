@@ -41,6 +41,7 @@ struct FlowJob {
   std::vector<Moment> moments{};
 };
 
+[[nodiscard]] engine::Catalogue scripted_types();
 /// Parses and validates a job; `workflows` are documents by name. Throws if it is refused.
 [[nodiscard]] std::shared_ptr<const engine::JobDefinition> accepted(
     const std::string& job, const std::map<std::string, std::string>& workflows);
@@ -51,7 +52,8 @@ struct Conditions {
   /// it the oldest call ends first.
   std::optional<std::uint64_t> seed{};
   bool cancels = false;  // with a seed: any job may be cancelled, too
-  /// With a seed: steps are skipped and abandoned and priorities change, also by path (B1).
+  /// With a seed: steps are skipped and abandoned and priorities change, also by path (B1). Jobs
+  /// and bodies are also undone, rerun and deleted, and the jobs are counted (B3).
   bool uses_all_verbs = false;
 };
 

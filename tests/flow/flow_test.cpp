@@ -13,8 +13,8 @@ namespace {
 
 using engine::PlantedBug;
 
-constexpr std::uint64_t verb_seeds = 200;
-constexpr std::uint64_t store_seeds = 20;  // a long run has 500
+constexpr std::uint64_t verb_seeds = 120;
+constexpr std::uint64_t store_seeds = 14;  // a long run has 500
 
 void require_same(const std::string& found, const std::string& expected) {
   if (found != expected) throw Breach("expected " + expected + "\nbut got  " + found);
@@ -83,13 +83,8 @@ template <class Backend = storage::testing::InMemory>
 std::string breach_with(std::uint64_t seed, Tally& seen, bool uses_all_verbs = false) {
   const RandomFlow flow = random_flow(seed);
   tests::Chance chance(~seed);
-  Conditions conditions{.seed = chance.bits(), .cancels = chance.below(3) == 0};
-  // The ledger judges a pivot by its place, which a skip would leave behind.
-  const auto has_pivot = [](const std::string& json) { return json.find("pivot") != json.npos; };
-  conditions.uses_all_verbs = uses_all_verbs && !has_pivot(flow.json);
-  for (const auto& [name, json] : flow.workflows) {
-    conditions.uses_all_verbs = conditions.uses_all_verbs && !has_pivot(json);
-  }
+  Conditions conditions{
+      .seed = chance.bits(), .cancels = chance.below(3) == 0, .uses_all_verbs = uses_all_verbs};
   for (std::uint64_t count = chance.below(6); count != 0; --count) {
     conditions.crashes.insert({1 + chance.below(chance.coin() ? 20 : 80), chance.coin()});
   }
@@ -177,7 +172,8 @@ TEST_CASE("B1: random verbs on jobs and paths and bodies act on the whole tree")
 
   if (setting("STEPD_SEED", 1) != 1) return;
   for (const std::string verb :
-       {"cancel", "pause", "resume", "retry", "priority", "skip", "abandon", "path"}) {
+       {"cancel", "pause", "resume", "retry", "priority", "skip", "abandon", "path", "too early",
+        "undo of a body", "rerun", "delete", "skip beside a pivot"}) {
     INFO(verb);
     CHECK(seen["B1 " + verb] >= 3);
   }

@@ -59,6 +59,15 @@ void Ledger::begin(const StepCall& call, const std::vector<StepCall>& running) {
   if (names_.try_emplace(call.key, call.name).first->second != call.name) {
     throw Breach("A6: " + call.name + " has the key of " + names_[call.key]);
   }
+  std::string& key = effects_.at(call.name).compensated_under;
+  if (call.compensates && key.empty()) key = call.compensation_key;
+  if (call.compensates && key != call.compensation_key) {
+    throw Breach("F7: " + call.name + " is compensated under a second key");
+  }
+  if (!is_in_order_ && call.compensates) {
+    if (std::ranges::count(running, call.name, &StepCall::name) == 0) return;
+    throw Breach("F7: " + call.name + " is compensated twice at once");
+  }
   for (const StepCall& other : running) {
     if (other.name == call.name || precedes(other.name, call.name) ||
         precedes(call.name, other.name)) {
@@ -104,6 +113,12 @@ void Ledger::apply(const StepCall& call) {
 void Ledger::leave(const std::string& name) {
   effects_.at(name).state = State::left;
   note("left:" + name);
+}
+
+Ledger Ledger::for_rerun() const {
+  Ledger next;
+  for (const auto& [key, name] : names_) next.names_.emplace(key, name + " of the first run");
+  return next;
 }
 
 void Ledger::note(const std::string& word) {

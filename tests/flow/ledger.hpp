@@ -21,6 +21,7 @@ struct StepCall {
   std::string name{};
   std::string type{};  // saga, plain, or pivot, which is plain
   std::string key{};   // of the execute phase
+  std::string compensation_key{};
   bool compensates = false;
   bool may_pass_back = false;  // it is in the body of a `catch` that comes after the pivot
 };
@@ -34,6 +35,10 @@ class Ledger {
   void apply(const StepCall& call);
   /// An operator has skipped its compensation.
   void leave(const std::string& name);
+  /// An operator undoes a body by itself, whatever has come after it.
+  void allow_any_order() { is_in_order_ = false; }
+  /// An empty ledger in which no key of this one may be used again (J5).
+  [[nodiscard]] Ledger for_rerun() const;
   void note(const std::string& word);
 
   [[nodiscard]] bool stands(const std::string& name) const;
@@ -49,6 +54,7 @@ class Ledger {
   struct Effect {
     StepCall call;
     State state = State::none;
+    std::string compensated_under{};  // the key
   };
   void begin_execute(const StepCall& call) const;
   void begin_compensate(const StepCall& call) const;
@@ -56,6 +62,7 @@ class Ledger {
   std::map<std::string, Effect> effects_;     // by name
   std::map<std::string, std::string> names_;  // by key
   std::string trace_;
+  bool is_in_order_ = true;
 };
 
 }  // namespace stepd::flow_tests

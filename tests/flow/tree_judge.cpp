@@ -3,17 +3,25 @@
 #include <algorithm>
 
 #include "host/model/flow.hpp"
+#include "host/model/names.hpp"
+#include "host/rules/resolution.hpp"
+#include "host/rules/why.hpp"
 #include "tests/flow/ledger.hpp"
 
 namespace stepd::flow_tests {
 
 using namespace engine;
 
+constexpr std::size_t listed_max = 10'000;
+
 void TreeJudge::asked(JobId job, const Verb& verb) {
   if (verb.kind == Verb::Kind::resume || verb.kind == Verb::Kind::cancel) paused_.erase(job);
 }
 
-void TreeJudge::accepted(JobId job, const Verb& verb) {
+void TreeJudge::accepted(JobId job, const Verb& verb, JobId made) {
+  if (made != JobId{}) {
+    (verb.kind == Verb::Kind::rerun ? reruns_ : undos_).insert(made);
+  }
   if (verb.kind == Verb::Kind::pause) paused_.insert(job);
   if (verb.kind == Verb::Kind::skip) skipped_.emplace(job, verb.step);
 }
@@ -41,10 +49,46 @@ void TreeJudge::check_start(const CallRequest& call, const std::string& name) co
   }
 }
 
+void TreeJudge::check_counts() const {
+  const auto has_failed = [this](JobId undo) {
+    return word_of(state_of(undo)) != JobWord::compensated;
+  };
+  const auto failed_undos = static_cast<std::size_t>(std::ranges::count_if(undos_, has_failed));
+  const std::size_t counted =
+      reader_.page({.body = false, .successful_undo = false}, {}, listed_max).size();
+  if (counted != 1 + reruns_.size() + failed_undos) {
+    throw Breach("B3: the store counts " + std::to_string(counted) + " jobs");
+  }
+}
+
+std::string TreeJudge::ending_of(JobId id) const {
+  const JobState job = state_of(id);
+  std::string ending = std::string(name_of(word_of(job))) + " ";
+  ending += job.cause ? job.cause->error.code
+                      : std::get<text::JsonText>(job_output(job, Limits{}.output_bytes_max)).text();
+  for (StepIndex step = 0; step < job.steps.size(); ++step) {
+    if (!std::holds_alternative<Left>(job.steps[step].condition)) continue;
+    ending.append(" left:").append(job.definition->steps[step].id);
+  }
+  return ending;
+}
+
+std::vector<JobId> TreeJudge::unsettled_trees() const {
+  std::vector<JobId> jobs;
+  for (const storage::JobLine& line : reader_.page({.body = false}, {}, listed_max)) {
+    if (!is_settled(line.head.word)) jobs.push_back(line.id);
+  }
+  for (std::size_t at = 0; at < jobs.size(); ++at) {
+    for (const storage::ChildLine& child : reader_.children(jobs[at], std::nullopt, listed_max)) {
+      if (!is_name_of_undo(child.key)) jobs.push_back(child.job);
+    }
+  }
+  return jobs;
+}
+
 std::vector<JobState> TreeJudge::bodies_below(JobId job) const {
-  constexpr std::size_t children_max = 1000;
   std::vector<JobState> bodies;
-  for (const storage::ChildLine& child : reader_.children(job, std::nullopt, children_max)) {
+  for (const storage::ChildLine& child : reader_.children(job, std::nullopt, listed_max)) {
     if (child.outcome) continue;
     bodies.push_back(state_of(child.job));
     for (JobState& below : bodies_below(child.job)) bodies.push_back(std::move(below));

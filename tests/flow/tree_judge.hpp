@@ -20,11 +20,18 @@ class TreeJudge {
 
   /// A resume or a cancel may end a pause before it is answered.
   void asked(engine::JobId job, const engine::Verb& verb);
-  void accepted(engine::JobId job, const engine::Verb& verb);
+  /// `made` is the rerun or the undo that the verb has made, if any.
+  void accepted(engine::JobId job, const engine::Verb& verb, engine::JobId made);
   /// The job's rollback is on disk, whatever its cause.
   void turned_back(engine::JobId job) { turned_back_.insert(job); }
   void check_start(const engine::CallRequest& call, const std::string& name) const;
+  /// Once all has settled: the figures without bodies count what was asked for, and no more (B3).
+  void check_counts() const;
 
+  /// As in FlowResult::ending.
+  [[nodiscard]] std::string ending_of(engine::JobId id) const;
+  /// The unsettled jobs with all their bodies, settled or not, but without the undos of those.
+  [[nodiscard]] std::vector<engine::JobId> unsettled_trees() const;
   /// The unsettled bodies below a job, at any depth.
   [[nodiscard]] std::vector<engine::JobState> bodies_below(engine::JobId job) const;
   /// The outermost job above this one, and the path from there to a step of this one.
@@ -36,6 +43,8 @@ class TreeJudge {
   [[nodiscard]] bool is_below_rollback(const engine::JobState& job) const;
 
   storage::Reader& reader_;
+  std::set<engine::JobId> reruns_;
+  std::set<engine::JobId> undos_;  // those that the operator has asked for
   std::set<engine::JobId> paused_;
   std::set<engine::JobId> turned_back_;
   std::set<std::pair<engine::JobId, std::string>> skipped_;  // with the step's id
