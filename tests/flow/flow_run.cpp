@@ -25,6 +25,7 @@ using rehearsal::Stage;
 namespace {
 
 constexpr int turns_max = 50'000;
+constexpr int idle_wakes_max = 50;
 constexpr std::size_t jobs_max = 10'000;
 
 std::string name_in(const text::JsonText& args) {
@@ -303,6 +304,7 @@ class Run {
       for (const Call& other : calls_) {
         if (other.step) running.push_back(*other.step);
       }
+      idle_wakes_ = 0;
       judge_.check_start(call.request, call.step->name);
       result_.ledger.begin(*call.step, running);
     }
@@ -377,14 +379,17 @@ class Run {
     return ask(jobs[chance_.below(jobs.size())].id, {.kind = kind});
   }
 
+  /// A compensation polls an operator's undo for as long as that is paused or parked, so the
+  /// operator does not wait for the last timer.
   bool pass_time() {
-    const auto next = stage_.wake_at();
+    const auto next = ++idle_wakes_ <= idle_wakes_max ? stage_.wake_at() : std::nullopt;
     if (next) stage_.pass_to(*next);
     return next.has_value();
   }
 
   /// Paused jobs come first, then the innermost parked step.
   bool operate() {
+    idle_wakes_ = 0;
     const std::vector<storage::JobLine> jobs = unsettled();
     for (const storage::JobLine& line : jobs) {
       if (state_of(line.id).has_own_pause) return ask(line.id, {.kind = Verb::Kind::resume});
@@ -461,6 +466,7 @@ class Run {
   ReplyToken token_ = 1;
   std::size_t moment_ = 0;
   int turns_ = 0;
+  int idle_wakes_ = 0;  // since a real step was called or the operator acted
 };
 
 }  // namespace
