@@ -16,16 +16,22 @@ def undo(daemon, job):
     return daemon.stepctl("-q", "job", "undo", job).stdout.strip()
 
 
-def start_parent(daemon):
+def child_of(daemon, job):
+    return daemon.get(f"/v1/jobs/{job}/children")["children"][0]["id"]
+
+
+def start_parent(daemon, is_nested=False):
     """Returns the service, a job that holds the queue and waits, and its succeeded child."""
     notes_plugin.install(daemon)
     service = start_with_service(daemon)
     apply(daemon, SINGLE)
     child = json.dumps({"queue": "single", "steps": [call("it")]})
+    if is_nested:
+        child = json.dumps({"steps": [step("start", "notes.parent", {"what": child})]})
     job = submit(daemon, {"queue": "single", "steps": [
         step("start", "notes.parent", {"what": child}), step("hold", "wait.event", {"key": "go"})]})
     wait_for_step(daemon, job, "hold", "suspended")
-    return service, job, daemon.get(f"/v1/jobs/{job}/children")["children"][0]["id"]
+    return service, job, child_of(daemon, job)
 
 
 @case("Q1: a job that rolls back lends its permit to the undo of its child", PLUGINS)
@@ -60,6 +66,29 @@ def _(daemon):
     wait_for_state(daemon, job, "cancelled")
 
 
+@case("Q1: failed undos two levels below the holder are rerun in bulk with its permit", PLUGINS)
+def _(daemon):
+    service, job, child = start_parent(daemon, is_nested=True)
+    service.outcome = lambda name: "refused"
+    daemon.stepctl("job", "cancel", job)
+    lowest = child_of(daemon, child)
+    failed = wait_for("the lowest undo", lambda: shown(daemon, lowest)["undo"])["job"]
+    wait_for_step(daemon, failed, "it", "parked")
+    daemon.stepctl("job", "skip", failed, "it", "--reason", "leave it")
+    between = shown(daemon, child)["undo"]["job"]
+    wait_for_step(daemon, between, "start", "parked")
+    service.outcome = lambda name: "succeeded"
+    wait_for_state(daemon, submit(daemon, ("demo.refuse", {})), "failed")
+
+    answer = daemon.stepctl("--output", "json", "job", "rerun", "--state", "failed", "--yes").stdout
+
+    reruns = {each["id"]: each["job"] for each in json.loads(answer)["jobs"]}
+    require(len(reruns) == 2, reruns)
+    wait_for_state(daemon, reruns[failed], "compensated")
+    daemon.stepctl("job", "retry", between, "start")
+    wait_for_state(daemon, job, "cancelled")
+
+
 @case("Q1: the undo of a job lends its permit to the undo of a body that waits behind it", PLUGINS)
 def _(daemon):
     service = start_with_service(daemon)
@@ -67,7 +96,7 @@ def _(daemon):
     job = submit(daemon, {"queue": "single", "steps": [
         {"id": "block", "steps": [{"id": "sub", "workflow": "inner"}]}]})
     wait_for_state(daemon, job, "succeeded")
-    block = daemon.get(f"/v1/jobs/{job}/children")["children"][0]["id"]
+    block = child_of(daemon, job)
     other = submit(daemon, {"queue": "single", "steps": [step("it", "wait.event", {"key": "go"})]})
     wait_for_step(daemon, other, "it", "suspended")
     of_job = undo(daemon, job)

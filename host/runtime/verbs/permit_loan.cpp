@@ -6,6 +6,7 @@
 
 #include "host/model/codec.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/runtime/flow_progress.hpp"
 
 namespace stepd::runtime {
 namespace {
@@ -19,20 +20,37 @@ std::optional<JobState> unsettled_job(storage::Reader& reader, std::optional<Job
   return engine::fold(*loaded);
 }
 
+std::optional<JobId> parent_of(storage::Reader& reader, JobId id) {
+  const auto loaded = reader.find(id);
+  const auto link = loaded ? engine::decode_definition(loaded->definition).parent : std::nullopt;
+  return link ? std::optional(link->job) : std::nullopt;
+}
+
 bool has_permit(const JobState& job) { return !job.gate && engine::queue_held_by(job); }
 
-std::vector<JobId> succeeded_children(storage::Reader& reader, JobId parent) {
-  constexpr std::size_t children_at_once = 32;  // each comes with its output
+/// The children of `origin` whose undos the step of its undo may be waiting for.
+std::vector<JobId> being_undone(storage::Reader& reader, JobId origin, const JobState& undo,
+                                engine::StepIndex step) {
   std::vector<JobId> children;
-  for (std::optional<storage::ChildPlace> after;;) {
-    const auto lines = reader.children(parent, after, children_at_once);
-    if (lines.empty()) return children;
-    after = {lines.back().step, lines.back().key};
-    for (const storage::ChildLine& line : lines) {
-      if (line.outcome && line.outcome->word == engine::JobWord::succeeded) {
-        children.push_back(line.job);
+  if (const auto& flow = undo.definition->steps[step].flow) {
+    const engine::Branch& branch = flow->branches[engine::branch_of(undo, step)];
+    const engine::CallRequest request{.id = {undo.id, 0}, .step_index = step, .has_blobs = true};
+    const engine::Limits limits;
+    const FlowProgress progress =
+        load_progress({request, reader, limits}, engine::Phase::compensate).value_or(FlowProgress{});
+    for (const auto& open : progress.open) {
+      for (const auto& key : {body_key(branch, open.first), handler_key(branch, open.first)}) {
+        if (const auto line = reader.child(origin, {step, key})) children.push_back(line->job);
       }
     }
+    return children;
+  }
+  constexpr std::size_t page = 32;  // Each child comes with its output.
+  for (std::uint32_t after = 0;;) {
+    const auto lines = reader.settled_children(origin, step, after, page);
+    if (lines.empty()) return children;
+    after = lines.back().number;
+    for (const storage::ChildLine& line : lines) children.push_back(line.job);
   }
 }
 
@@ -48,7 +66,9 @@ std::vector<JobId> undos_at_gate(storage::Reader& reader, JobId child) {
       waiting.push_back(undo->id);
       continue;
     }
-    for (const JobId below : succeeded_children(reader, origin)) origins.push_back(below);
+    for (const engine::StepIndex step : undo->progress.active) {
+      for (const JobId below : being_undone(reader, origin, *undo, step)) origins.push_back(below);
+    }
   }
   return waiting;
 }
@@ -70,11 +90,11 @@ void lend_permit(storage::Reader& reader, const AskJobs& ask, JobId holder, JobI
 
 void borrow_permit(storage::Reader& reader, const AskJobs& ask, JobId undo) {
   const auto job = unsettled_job(reader, undo);
-  const auto undone = job ? engine::undone_job(*job->definition) : std::nullopt;
-  const auto child = undone ? reader.find(*undone) : std::nullopt;
+  const auto child = job ? engine::undone_job(*job->definition) : std::nullopt;
   if (!child) return;
-  const auto link = engine::decode_definition(child->definition).parent;
-  if (link) lend_permit(reader, ask, reader.undo_of(link->job).value_or(link->job), child->id);
+  for (auto above = parent_of(reader, *child); above; above = parent_of(reader, *above)) {
+    lend_permit(reader, ask, reader.undo_of(*above).value_or(*above), *child);
+  }
 }
 
 }  // namespace stepd::runtime

@@ -13,8 +13,8 @@ namespace stepd::runtime {
 void lend_permit(storage::Reader& reader, const AskJobs& ask, engine::JobId holder,
                  engine::JobId child);
 
-/// The same for a new undo of a child whose parent already rolls back or is being undone. That
-/// parent may be parked until the undo has succeeded. Any other job is left alone.
+/// The same for a new undo of a child whose ancestor already rolls back or is being undone. That
+/// ancestor may be parked until the undo has succeeded. Any other job is left alone.
 void borrow_permit(storage::Reader& reader, const AskJobs& ask, engine::JobId undo);
 
 }  // namespace stepd::runtime

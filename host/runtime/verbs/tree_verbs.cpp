@@ -234,10 +234,10 @@ void try_to_borrow_permit(storage::Reader& reader, const AskJobs& ask, JobId und
 std::vector<Verdict> act_on_trees(storage::Reader& reader, const AskJobs& ask,
                                   std::vector<JobId> jobs, const Verb& verb) {
   std::vector<Verdict> verdicts = act_on_each(reader, ask, std::move(jobs), verb);
-  // A bulk verb spares itself these reads.
-  const auto* only =
-      verdicts.size() == 1 ? std::get_if<engine::Accepted>(verdicts.data()) : nullptr;
-  if (only != nullptr && only->job != JobId{}) try_to_borrow_permit(reader, ask, only->job);
+  for (const Verdict& verdict : verdicts) {
+    const auto* accepted = std::get_if<engine::Accepted>(&verdict);
+    if (accepted && accepted->job != JobId{}) try_to_borrow_permit(reader, ask, accepted->job);
+  }
   return verdicts;
 }
 
