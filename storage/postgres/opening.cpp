@@ -100,7 +100,9 @@ bool open_store(Connection& connection, const PostgresOptions& options) {
   if (!store) create_store(connection);
   const bool is_copy = store && store->is_copy;
   if (is_copy) take_over_copy(connection, options.is_moved);
-  if (store && store->version < schema_version) migrate_store(connection);
+  // The server is silent while it builds an index of a large table.
+  Connection patient({.url = connection.url(), .silence_max = std::chrono::hours(1)});
+  if (store && store->version < schema_version) migrate_store(patient);
   return is_copy;
 }
 
