@@ -1,32 +1,22 @@
 #include "host/runtime/flow_residue.hpp"
 
-#include "host/rules/job_state.hpp"
+#include <charconv>
 
 namespace stepd::runtime {
 namespace {
 
-/// The first body of the step that has not succeeded and matches.
-template <class Matches>
-std::optional<engine::JobId> find_unsuccessful(storage::Reader& reader, storage::StepOfJob step,
-                                               const Matches& matches) {
+bool has_child_in_doubt(storage::Reader& reader, engine::JobId job, engine::StepIndex step) {
   constexpr std::size_t page = 256;
   for (std::uint32_t after = 0;;) {
-    const auto children = reader.settled_children(step.job, step.step, after, page);
+    const auto children = reader.settled_children(job, step, after, page);
     for (const storage::ChildLine& child : children) {
       after = child.number;
       if (!child.outcome || engine::is_name_of_undo(child.key)) continue;
       if (child.outcome->word == engine::JobWord::succeeded) continue;
-      if (matches(child.job, child.outcome->error)) return child.job;
+      if (residue_of(reader, child.job).is_in_doubt) return true;
     }
-    if (children.size() < page) return std::nullopt;
+    if (children.size() < page) return false;
   }
-}
-
-bool has_child_in_doubt(storage::Reader& reader, engine::JobId job, engine::StepIndex step) {
-  const auto is_in_doubt = [&reader](engine::JobId child, const engine::Error&) {
-    return residue_of(reader, child).is_in_doubt;
-  };
-  return find_unsuccessful(reader, {job, step}, is_in_doubt).has_value();
 }
 
 }  // namespace
@@ -53,6 +43,18 @@ Residue residue_of(storage::Reader& reader, engine::JobId job) {
   return residue;
 }
 
+std::optional<std::uint32_t> failed_iteration(const engine::JobState& job, engine::StepIndex step) {
+  constexpr std::string_view prefix = "iteration ";
+  const std::optional<engine::Cause>& cause = job.cause;
+  const bool is_cause =
+      cause && cause->kind == engine::Cause::Kind::step_abandoned && cause->step == step;
+  const std::string& text = (is_cause ? cause->error : job.steps[step].last_error).message;
+  if (!text.starts_with(prefix)) return std::nullopt;
+  std::uint32_t index = 0;
+  const auto read = std::from_chars(text.data() + prefix.size(), text.data() + text.size(), index);
+  return read.ec == std::errc{} ? std::optional(index) : std::nullopt;
+}
+
 std::string failed_type_in(storage::Reader& reader, engine::JobId job) {
   const auto loaded = reader.find(job);
   if (!loaded) return {};
@@ -61,13 +63,16 @@ std::string failed_type_in(storage::Reader& reader, engine::JobId job) {
   const engine::Cause& cause = *state.cause;
   const engine::StepDefinition& step = state.definition->steps.at(cause.step);
   if (!step.flow) return step.type;
-  // A step with bodies passes an error on, with at most a prefix to its message.
-  const auto is_cause = [&cause](engine::JobId, const engine::Error& error) {
-    return error.code == cause.error.code &&
-           cause.error.message.find(error.message) != std::string::npos;
-  };
-  const auto body = find_unsuccessful(reader, {job, cause.step}, is_cause);
-  return body ? failed_type_in(reader, *body) : std::string();
+  const engine::Branch& branch = step.flow->branches[engine::branch_of(state, cause.step)];
+  const auto index = branch.is_loop() ? failed_iteration(state, cause.step) : std::optional(0U);
+  if (!index) return {};
+  for (const std::string& key : {handler_key(branch, *index), body_key(branch, *index)}) {
+    const auto child = reader.child(job, {cause.step, key});
+    if (!child || !child->outcome) continue;
+    const bool is_cause = child->outcome->error.code == cause.error.code;
+    return is_cause ? failed_type_in(reader, child->job) : std::string();
+  }
+  return {};
 }
 
 }  // namespace stepd::runtime

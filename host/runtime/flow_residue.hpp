@@ -1,7 +1,10 @@
 #pragma once
 
+#include <cstdint>
+#include <optional>
 #include <string>
 
+#include "host/rules/job_state.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::runtime {
@@ -14,6 +17,10 @@ struct Residue {
 
 /// A job that has been removed counts as having both. Throws UnreadableRecord.
 [[nodiscard]] Residue residue_of(storage::Reader& reader, engine::JobId job);
+
+/// The iteration that a loop's error names. A search of the children would read all of them.
+[[nodiscard]] std::optional<std::uint32_t> failed_iteration(const engine::JobState& job,
+                                                            engine::StepIndex step);
 
 /// The type of the innermost step whose error has made the job roll back (B2). It is empty if no
 /// call has failed, as with a `fail` body. Throws UnreadableRecord.

@@ -12,6 +12,7 @@
 #include "host/api/explain/body_paths.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/runtime/flow_residue.hpp"
 #include "host/text/json_cursor.hpp"
 
 /// A bounded part of a job's tree, with the journals of its bodies (B4).
@@ -45,15 +46,6 @@ std::optional<std::uint32_t> number_behind(std::string_view text, std::string_vi
   if (!text.starts_with(prefix)) return std::nullopt;
   const auto read = std::from_chars(text.data() + prefix.size(), text.data() + text.size(), number);
   return read.ec == std::errc{} ? std::optional(number) : std::nullopt;
-}
-
-/// The step's error names it; searching the children for it would read all of them.
-std::optional<std::uint32_t> failed_iteration(const engine::JobState& job, engine::StepIndex step) {
-  const std::optional<engine::Cause>& cause = job.cause;
-  const bool is_cause =
-      cause && cause->kind == engine::Cause::Kind::step_abandoned && cause->step == step;
-  return number_behind((is_cause ? cause->error : job.steps[step].last_error).message,
-                       "iteration ");
 }
 
 /// Walks level by level, so that a wide loop does not use up the reads of the steps beside it.
@@ -173,7 +165,7 @@ class TreeWriter {
     for (const std::string& path : wanted_) {
       if (const auto index = number_behind(path, prefix)) iterations.insert(*index);
     }
-    if (const auto index = failed_iteration(job.state, step.index)) iterations.insert(*index);
+    if (const auto index = runtime::failed_iteration(job.state, step.index)) iterations.insert(*index);
     const auto count = loop_count(reader_, job.state, step.index, job.loaded.mail.children);
     if (!count) return {};
     std::uint32_t next = first;
@@ -227,7 +219,7 @@ class TreeWriter {
     ++jobs_read_;
     auto loaded = reader_.find(id);
     if (!loaded || loaded->tenant != tenant_) return nullptr;
-    bytes_read_ += loaded->definition.size();
+    bytes_read_ += loaded->definition.size() + loaded->shared_values.view().size();
     for (const engine::StoredRow& row : loaded->rows) bytes_read_ += row.entries.size();
     engine::JobState state = engine::fold(*loaded);
     return std::make_shared<const TreeJob>(TreeJob{*std::move(loaded), std::move(state)});
