@@ -1,10 +1,25 @@
 #include <algorithm>
 
+#include "host/model/codec.hpp"
+#include "host/model/flow.hpp"
 #include "storage/exchange.hpp"
 #include "storage/storable.hpp"
 
 /// Settled jobs from an export (R3), once for all backends.
 namespace stepd::storage {
+namespace {
+
+/// An exported body has the values that it shares with its siblings in its own definition (B5).
+bool has_definition(const LoadedJob& kept, const std::string& exported) {
+  if (kept.definition == exported) return true;
+  if (kept.shared_values.empty()) return false;
+  engine::JobDefinition whole = engine::decode_definition(kept.definition);
+  engine::add_outer_values(whole, kept.shared_values.view());
+  whole.shares_values = false;
+  return engine::encode(whole) == exported;
+}
+
+}  // namespace
 
 EventResult Exchange::record(const engine::JobImport& asked) {
   JobsImported result;
@@ -30,7 +45,7 @@ Imported Exchange::store(const engine::ImportedJob& job, TimePoint now) {
   require_storable(job);
   if (const auto kept = rows_.load(job.id)) {
     const bool is_same =
-        kept->tenant == job.tenant && kept->definition == job.definition && kept->rows == job.rows;
+        kept->tenant == job.tenant && kept->rows == job.rows && has_definition(*kept, job.definition);
     return is_same ? Imported::repeated : Imported::id_taken;
   }
   if (rows_.is_busy(job.id)) return Imported::id_busy;
