@@ -65,6 +65,21 @@ def _(daemon):
     require(trouble["path"] in paths and trouble["path"] != "pay", (trouble, paths))
 
 
+@case("B2: why finds the one parked iteration of a wide loop", **WITH)
+def _(daemon):
+    daemon.start()
+    job = submit(daemon, {"expressions": True, "args": {"all": list(range(60))}, "steps": [
+        step("pivot", "demo.noop", pivot=True),
+        {"id": "each", "for_each": "args.all", "parallel": 60, "steps": [
+            step("no", "demo.refuse", **{"if": "index == 57"}),
+            step("gate", "wait.event", {"key": "go"})]}]})
+    wait_for("the body parks", lambda: shown(daemon, job).get("trouble"))
+
+    reasons = daemon.get(f"/v1/jobs/{job}/why")["reasons"]
+
+    require((reasons[-1]["code"], reasons[-1]["path"]) == ("parked", "each[57].no"), reasons)
+
+
 @case("B2: an uncaught error keeps the type of the innermost step", **WITH)
 def _(daemon):
     daemon.start()
@@ -110,6 +125,9 @@ def _(daemon):
     require(body["args"]["names"] == names and child["settled_at"] == body["settled_at"], child)
     line = daemon.stepctl("job", "export", "--job", child["id"]).stdout
     require(json.loads(line.splitlines()[0])["job"]["args"]["names"] == names, "the export")
+    require("id_taken" not in daemon.stepctl("job", "import", "-", given=line).stdout, "a repeat")
+    wide = daemon.get(f"/v1/jobs/{job}/tree?limit=100")
+    require(wide["truncated"] and len(json.dumps(wide)) < 12_000_000, "the tree is not bounded")
     daemon.stepctl("job", "delete", job)
     wait_for("the body is gone", lambda: daemon.ask("GET", f"/v1/jobs/{child['id']}")[0] == 404)
     daemon.stepctl("job", "import", "-", given=line)

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "host/api/explain/body_paths.hpp"
+#include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/runtime/child_undo.hpp"
@@ -73,8 +74,9 @@ void keep_more_urgent(std::optional<Blocker>& best, std::optional<Blocker> other
 
 class BlockerSearch {
  public:
-  BlockerSearch(storage::Reader& reader, const engine::Catalogue& catalogue)
-      : reader_(reader), catalogue_(catalogue) {}
+  BlockerSearch(storage::Reader& reader, const engine::Catalogue& catalogue,
+                const engine::JobState& job)
+      : reader_(reader), catalogue_(catalogue), trouble_(places_of_trouble(reader, job)) {}
 
   /// Absent if the reason is of no step that a job below it holds up.
   std::optional<Blocker> below(const engine::JobState& job, const Reason& reason) {
@@ -87,7 +89,7 @@ class BlockerSearch {
     const bool undoes = job.steps[*step].phase == engine::Phase::compensate;
     const engine::JobId starter = engine::undone_job(*job.definition).value_or(job.id);
     std::optional<Blocker> best;
-    for (const std::uint32_t index : unfinished(job, *step)) {
+    for (const std::uint32_t index : to_search(job, *step)) {
       for (const bool is_handler : {false, true}) {
         if (is_handler && !branch.handler) continue;
         const storage::ChildPlace place{
@@ -125,6 +127,17 @@ class BlockerSearch {
       return found;
     }
     return std::nullopt;
+  }
+
+  /// The search is bounded, so it begins with the iteration that needs attention (B2).
+  std::vector<std::uint32_t> to_search(const engine::JobState& job, engine::StepIndex step) {
+    std::vector<std::uint32_t> indices = unfinished(job, step);
+    for (const auto& [parent, step_id, index] : trouble_) {
+      if (!index || parent != job.id || step_id != job.definition->steps[step].id) continue;
+      std::erase(indices, *index);
+      indices.insert(indices.begin(), *index);
+    }
+    return indices;
   }
 
   /// Iterations that may be under way by the step's checkpoint, the oldest first.
@@ -192,6 +205,7 @@ class BlockerSearch {
 
   storage::Reader& reader_;
   const engine::Catalogue& catalogue_;
+  const std::vector<BodyPlace> trouble_;
   std::size_t reads_ = 0;
 };
 
@@ -212,7 +226,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
                                     const engine::Mail& mail) {
   const auto catalogue = scope.host.catalogue();
   const std::string& tenant = job.definition->tenant;
-  BlockerSearch search(scope.host.reader(), *catalogue);
+  BlockerSearch search(scope.host.reader(), *catalogue, job);
   std::vector<Reason> reasons;
   std::size_t semaphores_read = 0;
   for (const Reason& reason : why_on_any_host(job, *catalogue, mail)) {
@@ -222,7 +236,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     reasons.push_back(permit ? with_semaphore(reason, *permit, scope, tenant)
                              : without_flow_call(job, reason));
     std::optional<Blocker> found = search.below(job, reason);
-    if (!found) continue;
+    if (!found || (job.paused && found->reason.code == "paused")) continue;
     Reason& cause = found->reason;
     const bool has_path = path_leads_to(scope.host.reader(), job, *found);
     if (const auto& awaited = found->permit) cause = with_semaphore(cause, *awaited, scope, tenant);

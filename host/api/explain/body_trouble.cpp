@@ -1,6 +1,7 @@
 #include "host/api/explain/body_trouble.hpp"
 
 #include <algorithm>
+#include <charconv>
 
 #include "host/api/explain/body_paths.hpp"
 #include "host/api/render.hpp"
@@ -10,17 +11,18 @@
 namespace stepd::http {
 namespace {
 
-/// "[7]" for the keys "7", "7.catch" and "undo:7". The other keys are not those of a loop.
-std::string index_in(std::string_view key) {
+/// 7 for the keys "7", "7.catch" and "undo:7". The other keys are not those of a loop.
+std::optional<std::uint32_t> index_in(std::string_view key) {
   const std::size_t first = key.find_first_of("0123456789");
-  if (first == std::string_view::npos) return {};
-  return "[" + std::string(key.substr(first, key.find('.', first) - first)) + "]";
+  if (first == std::string_view::npos) return std::nullopt;
+  std::uint32_t index = 0;
+  std::from_chars(key.data() + first, key.data() + key.size(), index);
+  return index;
 }
 
-/// The path from the outermost job down to the body.
-std::string path_to(storage::Reader& reader, const engine::JobState& outermost,
-                    std::optional<engine::ParentLink> link) {
-  std::string path;
+std::vector<BodyPlace> places_above(storage::Reader& reader, const engine::JobState& outermost,
+                                    std::optional<engine::ParentLink> link) {
+  std::vector<BodyPlace> places;
   while (link) {
     const bool is_top = link->job == outermost.id;
     const auto loaded = is_top ? std::nullopt : reader.find(link->job);
@@ -28,9 +30,19 @@ std::string path_to(storage::Reader& reader, const engine::JobState& outermost,
     const auto above =
         loaded ? std::optional(engine::decode_definition(loaded->definition)) : std::nullopt;
     const engine::JobDefinition& parent = above ? *above : *outermost.definition;
-    path.insert(0,
-                parent.steps.at(link->step).id + index_in(link->key) + (path.empty() ? "" : "."));
+    places.push_back({link->job, parent.steps.at(link->step).id, index_in(link->key)});
     link = above ? above->parent : std::nullopt;
+  }
+  return places;
+}
+
+/// The path from the outermost job down to the body.
+std::string path_to(storage::Reader& reader, const engine::JobState& outermost,
+                    const std::optional<engine::ParentLink>& link) {
+  std::string path;
+  for (const BodyPlace& place : places_above(reader, outermost, link)) {
+    const std::string index = place.index ? "[" + std::to_string(*place.index) + "]" : "";
+    path.insert(0, place.step_id + index + (path.empty() ? "" : "."));
   }
   return path;
 }
@@ -72,6 +84,13 @@ std::optional<BodyTrouble> body_trouble(storage::Reader& reader, const engine::J
     trouble.error = {"unreadable_record", damage.what()};
   }
   return trouble;
+}
+
+std::vector<BodyPlace> places_of_trouble(storage::Reader& reader, const engine::JobState& job) {
+  const auto id = job.progress.broods_open == 0 ? std::nullopt : reader.troubled_body(job.id);
+  const auto loaded = id ? reader.find(*id) : std::nullopt;
+  if (!loaded) return {};
+  return places_above(reader, job, engine::decode_definition(loaded->definition).parent);
 }
 
 void write_trouble(JsonWriter& json, const BodyTrouble& trouble) {

@@ -1,8 +1,10 @@
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "host/http/json_writer.hpp"
 #include "host/rules/job_state.hpp"
@@ -22,6 +24,17 @@ struct BodyTrouble {
 /// The oldest such body in the job's tree. Absent if there is none, or if the job is a body itself.
 [[nodiscard]] std::optional<BodyTrouble> body_trouble(storage::Reader& reader,
                                                       const engine::JobState& job);
+
+/// An iteration of a job's step.
+struct BodyPlace {
+  engine::JobId job{};
+  std::string step_id{};
+  std::optional<std::uint32_t> index{};  // absent: the step is no loop
+};
+
+/// The iterations in which that body lies, the innermost first.
+[[nodiscard]] std::vector<BodyPlace> places_of_trouble(storage::Reader& reader,
+                                                       const engine::JobState& job);
 
 /// Adds the member `trouble` to an open object.
 void write_trouble(JsonWriter& json, const BodyTrouble& trouble);
