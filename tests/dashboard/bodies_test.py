@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """The dashboard counts jobs, not bodies, and marks reruns. Pictures: BUILD/results/dashboard."""
 
+import json
 import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+import notes_plugin  # noqa: E402
 from case import (  # noqa: E402
-    case, listen_on_port, main, require, require_in, shown, submit, wait_for_state,
+    case, listen_on_port, main, require, require_in, shown, step, submit, wait_for_state,
 )
 from orders_with_bodies import SMALL_OUTPUT, place_orders  # noqa: E402
 from trees import PARKING, order_with_parked_body  # noqa: E402
@@ -75,6 +77,22 @@ def _(daemon):
         wait_for_state(daemon, job, "compensated")
         page.wait("document.querySelector(`[data-id='reserve[11].hold'] .call.compensate`)")
         page.picture(daemon.build / "results" / "dashboard" / "job-loop-undone.png")
+        require_calm(page)
+
+
+@case("B4: a job's page lists the unsuccessful children of a plugin and no bodies")
+def _(daemon):
+    notes_plugin.install(daemon)
+    listen_on_port(daemon)
+    child = json.dumps({"steps": [step("it", "demo.refuse", {"code": "bad_row"})]})
+    job = submit(daemon, {"steps": [
+        step("pay", "demo.refuse", {"code": "declined"}, catch={"output": 0}),
+        step("start", "notes.parent", {"what": child})]}, "--wait")
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, f"/jobs/{job}"))
+        page.wait_for_text("#unsuccessful", "bad_row")
+        require("declined" not in page.text("#children"), "a body is listed as a child")
         require_calm(page)
 
 

@@ -30,6 +30,7 @@ set(quick_on_postgres
   "B3: figures leave out"
   "B5: a loop stores"
   "B4: show and why name"
+  "B4: a loop is one span"
   "R3: an export is imported"
   "R4 R6: figures of yesterday"
   "R7 M21: an operator follows messages"
