@@ -44,8 +44,8 @@ EventResult Exchange::record(const engine::JobImport& asked) {
 Imported Exchange::store(const engine::ImportedJob& job, TimePoint now) {
   require_storable(job);
   if (const auto kept = rows_.load(job.id)) {
-    const bool is_same =
-        kept->tenant == job.tenant && kept->rows == job.rows && has_definition(*kept, job.definition);
+    const bool is_same = kept->tenant == job.tenant && kept->rows == job.rows &&
+                         has_definition(*kept, job.definition);
     return is_same ? Imported::repeated : Imported::id_taken;
   }
   if (rows_.is_busy(job.id)) return Imported::id_busy;

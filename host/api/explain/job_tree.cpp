@@ -165,7 +165,8 @@ class TreeWriter {
     for (const std::string& path : wanted_) {
       if (const auto index = number_behind(path, prefix)) iterations.insert(*index);
     }
-    if (const auto index = runtime::failed_iteration(job.state, step.index)) iterations.insert(*index);
+    if (const auto index = runtime::failed_iteration(job.state, step.index))
+      iterations.insert(*index);
     const auto count = loop_count(reader_, job.state, step.index, job.loaded.mail.children);
     if (!count) return {};
     std::uint32_t next = first;

@@ -37,7 +37,8 @@ std::vector<JobId> being_undone(storage::Reader& reader, JobId origin, const Job
     const engine::CallRequest request{.id = {undo.id, 0}, .step_index = step, .has_blobs = true};
     const engine::Limits limits;
     const FlowProgress progress =
-        load_progress({request, reader, limits}, engine::Phase::compensate).value_or(FlowProgress{});
+        load_progress({request, reader, limits}, engine::Phase::compensate)
+            .value_or(FlowProgress{});
     for (const auto& open : progress.open) {
       for (const auto& key : {body_key(branch, open.first), handler_key(branch, open.first)}) {
         if (const auto line = reader.child(origin, {step, key})) children.push_back(line->job);
