@@ -65,17 +65,28 @@ class TreeVerb {
     if (verb.kind == Verb::Kind::undo) return refusal_of_undo(*job);
     if (!has_control_flow(*job)) return std::nullopt;
     if (verb.kind == Verb::Kind::priority) return change_priority(id, verb);
-    if (!verb.step.empty()) {
-      auto found = find_step_by_path(reader_, *job, verb);
-      if (auto* refused = std::get_if<Refused>(&found)) return std::move(*refused);
-      auto& place = std::get<StepPlace>(found);
-      verb.step = std::move(place.step);
-      if (std::exchange(id, place.job) != place.job) job = state_of(id);
-    }
-    return job && verb.kind == Verb::Kind::retry ? retry(*job, verb) : ask_({id}, verb).front();
+    if (verb.step.empty()) return ask_job(*job, verb);
+    auto found = find_step_by_path(reader_, *job, verb);
+    if (auto* refused = std::get_if<Refused>(&found)) return std::move(*refused);
+    auto& place = std::get<StepPlace>(found);
+    const std::string path = std::exchange(verb.step, std::move(place.step));
+    if (place.job == id) return ask_job(*job, verb);
+    const std::optional<JobState> body = state_of(place.job);
+    Verdict verdict = body ? ask_job(*body, verb) : ask_({place.job}, verb).front();
+    auto* refused = std::get_if<Refused>(&verdict);
+    if (!refused || refused->why != Refused::Why::wrong_state) return verdict;
+    // The body's own advice, such as a rerun, would be refused as well.
+    const std::string fact = body && body->settled ? "its iteration has ended" : refused->message;
+    refused->message = "step " + path + " of job " + engine::to_text(id) + ": " + fact;
+    refused->hints = {{"show_why", engine::to_text(id)}};
+    return verdict;
   }
 
  private:
+  Verdict ask_job(const JobState& job, const Verb& verb) {
+    return verb.kind == Verb::Kind::retry ? retry(job, verb) : ask_({job.id}, verb).front();
+  }
+
   /// The host answers for a job that is missing or unreadable.
   std::optional<JobState> state_of(JobId id) try {
     const auto loaded = reader_.find(id);
