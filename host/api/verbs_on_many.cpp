@@ -11,6 +11,7 @@
 #include "host/api/verbs_of_jobs.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
+#include "host/model/codec.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/job_state.hpp"
@@ -45,6 +46,7 @@ struct Matches {
   std::vector<JobId> jobs;
   std::set<JobId> two_phase;     // DTM's TCC and XA transactions among them
   std::vector<JobId> body_jobs;  // the bodies among them
+  std::set<JobId> unsettled;     // the other jobs among them that have not settled
   std::size_t bodies = 0;        // this and the next count jobs that match but are left out (R2)
   std::size_t already_rerun = 0;
 };
@@ -67,7 +69,11 @@ Matches matching(const Scope& scope, const JobQuery& query, Verb::Kind kind) {
         continue;
       }
       matches.jobs.push_back(job.line.id);
-      if (job.line.is_body) matches.body_jobs.push_back(job.line.id);
+      if (job.line.is_body) {
+        matches.body_jobs.push_back(job.line.id);
+      } else if (!engine::is_settled(job.line.head.word)) {
+        matches.unsettled.insert(job.line.id);
+      }
       if (engine::is_dtm_two_phase(job.line.name)) matches.two_phase.insert(job.line.id);
     }
     if (matches.jobs.size() > jobs_max) {
@@ -80,25 +86,47 @@ Matches matching(const Scope& scope, const JobQuery& query, Verb::Kind kind) {
   }
 }
 
-/// A body with a pause of its own would stay paused when its job is resumed (B1).
-void leave_out_bodies_of_matches(Matches& matches, storage::Reader& reader) {
-  const std::set<JobId> all(matches.jobs.begin(), matches.jobs.end());
+/// The verb does something to this body that the same verb for its job would not do (B1).
+bool needs_own_verb(const engine::JobState& body, const Verb& verb) {
+  if (!verb.step.empty()) {
+    return !body.settled && engine::find_step(*body.definition, verb.step).has_value();
+  }
+  if (verb.kind == Verb::Kind::retry) return static_cast<bool>(body.quarantine);
+  return body.has_own_pause && (verb.kind == Verb::Kind::pause || verb.kind == Verb::Kind::resume);
+}
+
+/// A job and its bodies often match together, above all when a body's trouble has risen (B2). A
+/// step of a troubled body may be named like its loop, which must not be given up as a whole.
+void ask_each_tree_once(Matches& matches, storage::Reader& reader, const Verb& verb) {
+  if (matches.unsettled.empty()) return;
   std::set<JobId> covered;
+  std::set<JobId> asked_below;
   for (const JobId id : matches.body_jobs) {
-    const auto loaded = reader.find(id);
-    if (!loaded) continue;
-    const engine::JobState body = engine::fold(*loaded);
-    const std::optional<engine::Enclosure>& enclosure = body.definition->enclosure;
-    if (enclosure && all.contains(enclosure->outermost) && !body.has_own_pause) covered.insert(id);
+    try {
+      const auto loaded = reader.find(id);
+      if (!loaded) continue;
+      const engine::JobState body = engine::fold(*loaded);
+      const std::optional<engine::Enclosure>& enclosure = body.definition->enclosure;
+      if (!enclosure || !matches.unsettled.contains(enclosure->outermost)) continue;
+      if (!needs_own_verb(body, verb)) {
+        covered.insert(id);
+      } else if (!verb.step.empty() && loaded->head.attention) {
+        asked_below.insert(enclosure->outermost);
+      }
+    } catch (const engine::UnreadableRecord&) {
+      continue;  // The host answers for a damaged body.
+    }
   }
   matches.bodies += std::erase_if(matches.jobs, [&](JobId id) { return covered.contains(id); });
+  std::erase_if(matches.jobs, [&](JobId id) { return asked_below.contains(id); });
 }
 
 /// Returns the newest rerun that it saw, so that each commit can leave out what is rerun meanwhile.
-JobId leave_out_already_rerun(Matches& matches, storage::Survey& survey, const Verb& verb) {
+JobId leave_out_already_rerun(Matches& matches, storage::Survey& survey, const Verb& verb,
+                              bool is_by_key) {
   const std::size_t matched = matches.jobs.size();
   const Reruns reruns(survey, matches.jobs, verb.request_id);
-  matches.jobs = reruns.without_replaced(std::move(matches.jobs));
+  matches.jobs = reruns.without_replaced(std::move(matches.jobs), is_by_key);
   matches.already_rerun = matched - matches.jobs.size();
   return reruns.newest();
 }
@@ -245,11 +273,10 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made
   Matches matches = matching(scope, query, verb.kind);
   if (verb.kind == Verb::Kind::rerun && body.member("even_if_rerun") != "true") {
-    verb.newest_rerun_seen = leave_out_already_rerun(matches, *scope.settings.survey, verb);
+    verb.newest_rerun_seen =
+        leave_out_already_rerun(matches, *scope.settings.survey, verb, !filter.key.empty());
   }
-  if (verb.kind == Verb::Kind::pause || verb.kind == Verb::Kind::resume) {
-    leave_out_bodies_of_matches(matches, scope.host.reader());
-  }
+  ask_each_tree_once(matches, scope.host.reader(), verb);
   std::vector<JobId>& jobs = matches.jobs;
   if (verb.kind == Verb::Kind::rerun && !filter.key.empty()) {
     keep_latest_run(jobs, scope.host.reader(), filter);

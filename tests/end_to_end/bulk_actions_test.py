@@ -100,6 +100,39 @@ def _(daemon):
     require_counts(act(daemon, "rerun", "--state", "failed"), 0, already_rerun=2)
 
 
+@case("R2: a bulk rerun that is typed twice leaves out its successful rerun", plugins=("hash",))
+def _(daemon):
+    daemon.start()
+    _, paper = failed_order(daemon)
+    paper.write_text("a hat", encoding="utf-8")
+    wait_for_state(daemon, act(daemon, "rerun", "--name", "order")["jobs"][0]["job"], "succeeded")
+
+    require_counts(act(daemon, "rerun", "--name", "order"), 0, already_rerun=2)
+
+
+@case("R2: a bulk verb asks either a flagged job or its body", plugins=("demo", "wait"))
+def _(daemon):
+    daemon.start()
+    code = {"$cel": "'line_' + string(index)"}
+    job = submit(daemon, {"expressions": True, "steps": [
+        step("pivot", "demo.noop", pivot=True),
+        step("hold", "demo.refuse", {"code": code}, for_each="[0, 1, 2]")]})
+
+    def wait_until_parked(path):
+        wait_for(f"{path} parks", lambda: shown(daemon, job).get("trouble", {}).get("path") == path)
+
+    wait_until_parked("hold[0]")
+    require_counts(act(daemon, "retry", "--attention"), 1, bodies=1)
+    wait_until_parked("hold[0]")
+    require_counts(act(daemon, "skip", "--attention", "hold[0]", "--reason", "a"), 1, bodies=1)
+    wait_until_parked("hold[1]")
+    require_counts(act(daemon, "skip", "--attention", "hold", "--reason", "a"), 1)
+    wait_until_parked("hold[2]")
+
+    late = daemon.stepctl("job", "skip", job, "hold[0]", "--reason", "a", check=False).stderr
+    require_in([f"step hold[0] of job {job}: its iteration has ended", f"job why {job}"], late)
+
+
 @case("R2: an unsettled rerun counts and only a bulk rerun takes even_if_rerun", plugins=("wait",))
 def _(daemon):
     daemon.start()

@@ -22,8 +22,10 @@ class Reruns {
   [[nodiscard]] std::optional<storage::RerunLine> replacing(engine::JobId job) const;
 
   /// The jobs without those for which a later run of the same work is one of them too, or is a
-  /// rerun that `replacing` would return. The order stays.
-  [[nodiscard]] std::vector<engine::JobId> without_replaced(std::vector<engine::JobId> jobs) const;
+  /// rerun that `replacing` would return. Unless `keeps_latest`, such a rerun goes with the job
+  /// that it replaces. The order stays.
+  [[nodiscard]] std::vector<engine::JobId> without_replaced(std::vector<engine::JobId> jobs,
+                                                            bool keeps_latest) const;
 
   /// The newest of all these reruns; zero if there is none.
   [[nodiscard]] engine::JobId newest() const;
