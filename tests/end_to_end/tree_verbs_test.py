@@ -36,7 +36,8 @@ def _(daemon):
 def _(daemon):
     daemon.start()
     inner = {"id": "inner", "for_each": "args.all", "parallel": 20, "steps": [
-        step("work", "demo.sleep", {"milliseconds": 100}), undoable("it", "it")]}
+        undoable("first", "first"), step("work", "demo.sleep", {"milliseconds": 100}),
+        undoable("it", "it")]}
     job = submit(daemon, {"expressions": True, "args": {"all": list(range(20))}, "steps": [
         {"id": "outer", "for_each": "args.all", "as": "row", "parallel": 20, "steps": [inner]}]})
     wait_for("a first effect", lambda: effects(daemon, "did"))
