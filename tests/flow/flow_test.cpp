@@ -188,6 +188,7 @@ TEST_CASE("B1: random verbs act on the whole tree on PostgreSQL") {
 }
 
 TEST_CASE("B1: planted bugs in the marks of bodies are caught") {
+  constexpr std::uint64_t seeds_max = 1000;
   const PlantedBug bug =
       GENERATE(PlantedBug::ignores_new_marks, PlantedBug::reads_only_parent,
                PlantedBug::overtakes_skipped_bodies, PlantedBug::sleeps_through_resume);
@@ -195,10 +196,10 @@ TEST_CASE("B1: planted bugs in the marks of bodies are caught") {
   Tally seen;
   std::uint64_t seed = 1;
 
-  while (seed <= verb_seeds && breach_with(seed, seen, true).empty()) ++seed;
+  while (seed <= seeds_max && breach_with(seed, seen, true).empty()) ++seed;
 
   INFO("planted bug " << static_cast<int>(bug));
-  CHECK(seed <= verb_seeds);
+  CHECK(seed <= seeds_max);
 }
 
 TEST_CASE("F7 F8: planted bugs in the rules of control flow are caught") {
