@@ -122,11 +122,10 @@ void ask_each_tree_once(Matches& matches, storage::Reader& reader, const Verb& v
 }
 
 /// Returns the newest rerun that it saw, so that each commit can leave out what is rerun meanwhile.
-JobId leave_out_already_rerun(Matches& matches, storage::Survey& survey, const Verb& verb,
-                              bool is_by_key) {
+JobId leave_out_already_rerun(Matches& matches, storage::Survey& survey, const Verb& verb) {
   const std::size_t matched = matches.jobs.size();
   const Reruns reruns(survey, matches.jobs, verb.request_id);
-  matches.jobs = reruns.without_replaced(std::move(matches.jobs), is_by_key);
+  matches.jobs = reruns.without_replaced(std::move(matches.jobs));
   matches.already_rerun = matched - matches.jobs.size();
   return reruns.newest();
 }
@@ -273,8 +272,7 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made
   Matches matches = matching(scope, query, verb.kind);
   if (verb.kind == Verb::Kind::rerun && body.member("even_if_rerun") != "true") {
-    verb.newest_rerun_seen =
-        leave_out_already_rerun(matches, *scope.settings.survey, verb, !filter.key.empty());
+    verb.newest_rerun_seen = leave_out_already_rerun(matches, *scope.settings.survey, verb);
   }
   ask_each_tree_once(matches, scope.host.reader(), verb);
   std::vector<JobId>& jobs = matches.jobs;

@@ -51,6 +51,14 @@ std::optional<FlowProgress> load_progress(const FlowCall& call, engine::Phase ph
   return std::nullopt;
 }
 
+std::optional<FlowProgress> stored_progress(storage::Reader& reader, storage::StepOfJob step,
+                                            engine::Phase phase) {
+  const engine::CallRequest request{
+      .id = {step.job, 0}, .step_index = step.step, .has_blobs = true};
+  const engine::Limits limits;
+  return load_progress({request, reader, limits}, phase);
+}
+
 engine::Outcome suspend_flow(const FlowProgress& progress, engine::Wait wait,
                              std::vector<engine::Spawn> spawns) {
   return {.kind = engine::OutcomeKind::suspended,

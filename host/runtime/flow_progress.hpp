@@ -31,6 +31,11 @@ struct FlowProgress {
 /// Absent if no call of the phase has suspended yet. Throws UnreadableRecord.
 [[nodiscard]] std::optional<FlowProgress> load_progress(const FlowCall& call, engine::Phase phase);
 
+/// The same outside a call.
+[[nodiscard]] std::optional<FlowProgress> stored_progress(storage::Reader& reader,
+                                                          storage::StepOfJob step,
+                                                          engine::Phase phase);
+
 /// Suspends the step and saves the progress.
 [[nodiscard]] engine::Outcome suspend_flow(const FlowProgress& progress, engine::Wait wait,
                                            std::vector<engine::Spawn> spawns = {});

@@ -110,6 +110,17 @@ def _(daemon):
     require_counts(act(daemon, "rerun", "--name", "order"), 0, already_rerun=2)
 
 
+@case("R2: a rerun by key that is typed twice runs the job once more", plugins=("demo",))
+def _(daemon):
+    daemon.start()
+    submit(daemon, {"key": "order-7", "steps": [step("it", "demo.noop")]}, "--wait")
+    by_key = ("rerun", "--key", "order-7")
+    wait_for_state(daemon, act(daemon, *by_key)["jobs"][0]["job"], "succeeded")
+
+    require_counts(act(daemon, *by_key), 0, already_rerun=2)
+    require_counts(act(daemon, *by_key, "--even-if-rerun"), 1)
+
+
 @case("R2: a bulk verb asks either a flagged job or its body", plugins=("demo", "wait"))
 def _(daemon):
     daemon.start()

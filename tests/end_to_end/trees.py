@@ -61,6 +61,7 @@ def require_paused_tree_stands_still(hosts, meanwhile=lambda: None, case=None):
     body = wait_for("a body is paused",
                     lambda: last.get("/v1/jobs?state=paused&child=true")["jobs"])[0]["id"]
     require_in([job, "resume"], last.stepctl("job", "resume", body, check=False).stderr)
+    require("job why" not in last.stepctl("job", "why", job).stdout, "why refers to itself")
     run_other_job(last)
     require(len(effects(case, "did")) == before < 72, "calls go on during the pause")
     last.stepctl("job", "resume", job)

@@ -13,8 +13,8 @@ namespace {
 
 using engine::PlantedBug;
 
-constexpr std::uint64_t verb_seeds = 120;
-constexpr std::uint64_t store_seeds = 14;  // a long run has 500
+constexpr std::uint64_t verb_seeds = 200;
+constexpr std::uint64_t store_seeds = 20;  // a long run has 500
 
 void require_same(const std::string& found, const std::string& expected) {
   if (found != expected) throw Breach("expected " + expected + "\nbut got  " + found);
@@ -188,7 +188,6 @@ TEST_CASE("B1: random verbs act on the whole tree on PostgreSQL") {
 }
 
 TEST_CASE("B1: planted bugs in the marks of bodies are caught") {
-  constexpr std::uint64_t seeds_max = 1000;
   const PlantedBug bug =
       GENERATE(PlantedBug::ignores_new_marks, PlantedBug::reads_only_parent,
                PlantedBug::overtakes_skipped_bodies, PlantedBug::sleeps_through_resume);
@@ -196,10 +195,10 @@ TEST_CASE("B1: planted bugs in the marks of bodies are caught") {
   Tally seen;
   std::uint64_t seed = 1;
 
-  while (seed <= seeds_max && breach_with(seed, seen, true).empty()) ++seed;
+  while (seed <= verb_seeds && breach_with(seed, seen, true).empty()) ++seed;
 
   INFO("planted bug " << static_cast<int>(bug));
-  CHECK(seed <= seeds_max);
+  CHECK(seed <= verb_seeds);
 }
 
 TEST_CASE("F7 F8: planted bugs in the rules of control flow are caught") {

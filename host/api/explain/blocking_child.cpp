@@ -143,9 +143,7 @@ class BlockerSearch {
   /// Iterations that may be under way by the step's checkpoint, the oldest first.
   std::vector<std::uint32_t> unfinished(const engine::JobState& job, engine::StepIndex step) {
     const engine::Phase phase = job.steps[step].phase;
-    const engine::CallRequest request{.id = {job.id, 0}, .step_index = step, .has_blobs = true};
-    const engine::Limits limits;
-    const auto progress = runtime::load_progress({request, reader_, limits}, phase);
+    const auto progress = runtime::stored_progress(reader_, {job.id, step}, phase);
     if (!progress) return {};
     std::vector<std::uint32_t> indices;
     if (phase == engine::Phase::compensate) {

@@ -57,7 +57,7 @@ JobId Reruns::newest() const {
   return found;
 }
 
-std::vector<JobId> Reruns::without_replaced(std::vector<JobId> jobs, bool keeps_latest) const {
+std::vector<JobId> Reruns::without_replaced(std::vector<JobId> jobs) const {
   const std::set<JobId> selected(jobs.begin(), jobs.end());
   std::set<JobId> replaced;
   for (const JobId job : selected) {
@@ -70,7 +70,7 @@ std::vector<JobId> Reruns::without_replaced(std::vector<JobId> jobs, bool keeps_
     replaced.insert(job);
     // A failed rerun is also replaced by a later rerun of its origin.
     for (const RerunLine* run : runs) {
-      if (run->job < latest || (!keeps_latest && may_succeed(*run))) replaced.insert(run->job);
+      if (run->job < latest || may_succeed(*run)) replaced.insert(run->job);
     }
   }
   std::erase_if(jobs, [&replaced](JobId job) { return replaced.contains(job); });

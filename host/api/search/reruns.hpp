@@ -22,10 +22,8 @@ class Reruns {
   [[nodiscard]] std::optional<storage::RerunLine> replacing(engine::JobId job) const;
 
   /// The jobs without those for which a later run of the same work is one of them too, or is a
-  /// rerun that `replacing` would return. Unless `keeps_latest`, such a rerun goes with the job
-  /// that it replaces. The order stays.
-  [[nodiscard]] std::vector<engine::JobId> without_replaced(std::vector<engine::JobId> jobs,
-                                                            bool keeps_latest) const;
+  /// rerun that `replacing` would return. Such a rerun is left out with them. The order stays.
+  [[nodiscard]] std::vector<engine::JobId> without_replaced(std::vector<engine::JobId> jobs) const;
 
   /// The newest of all these reruns; zero if there is none.
   [[nodiscard]] engine::JobId newest() const;

@@ -34,10 +34,8 @@ std::vector<JobId> being_undone(storage::Reader& reader, JobId origin, const Job
   std::vector<JobId> children;
   if (const auto& flow = undo.definition->steps[step].flow) {
     const engine::Branch& branch = flow->branches[engine::branch_of(undo, step)];
-    const engine::CallRequest request{.id = {undo.id, 0}, .step_index = step, .has_blobs = true};
-    const engine::Limits limits;
     const FlowProgress progress =
-        load_progress({request, reader, limits}, engine::Phase::compensate)
+        stored_progress(reader, {undo.id, step}, engine::Phase::compensate)
             .value_or(FlowProgress{});
     for (const auto& open : progress.open) {
       for (const auto& key : {body_key(branch, open.first), handler_key(branch, open.first)}) {
