@@ -36,10 +36,12 @@ pkg_check_modules(re2 REQUIRED IMPORTED_TARGET re2)
 find_library(re2_archive libre2.a REQUIRED)
 set_target_properties(PkgConfig::re2 PROPERTIES
   INTERFACE_COMPILE_OPTIONS "" INTERFACE_LINK_LIBRARIES "${re2_archive};Threads::Threads")
-find_library(cctz_library cctz REQUIRED)
+# Debian's cctz 2.3 misreads zone files in the slim format; the copy in Abseil does not.
+find_package(absl REQUIRED)
 pkg_check_modules(seccomp REQUIRED IMPORTED_TARGET libseccomp)
 pkg_check_modules(yaml REQUIRED IMPORTED_TARGET yaml-0.1)
 find_package(CURL REQUIRED)
+find_package(ZLIB REQUIRED)
 pkg_check_modules(libpq REQUIRED IMPORTED_TARGET libpq)
 pkg_check_modules(mariadb REQUIRED IMPORTED_TARGET libmariadb)
 pkg_check_modules(mongoc REQUIRED IMPORTED_TARGET libmongoc-1.0)

@@ -4,7 +4,10 @@
 #include <stdexcept>
 #include <string_view>
 
+#include "host/model/checksum.hpp"
 #include "host/model/codec_bytes.hpp"
+#include "host/model/damage.hpp"
+#include "host/text/utf8.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage {
@@ -53,6 +56,41 @@ std::string read_with(engine::codec::Reader& reader, const std::vector<std::stri
   return definition + rest;
 }
 
+/// What was read before an exception stays in `deliveries`.
+void read_deliveries(std::string_view bytes, std::size_t count,
+                     std::vector<engine::Delivery>& deliveries) {
+  engine::codec::Reader reader("bundle of letters", bytes);
+  reader.version(bundle_version);
+  std::vector<std::string> parts;
+  reader(parts);
+  NewJob common;
+  common_fields(reader, common);
+  while (deliveries.size() < count) {
+    engine::Delivery& to = deliveries.emplace_back();
+    reader(to.subscriber);
+    NewJob& job = to.job.emplace(common);
+    own_fields(reader, job);
+    job.definition = read_with(reader, parts);
+  }
+  reader.end();
+}
+
+/// The message has a row of its own, from which a replay makes the jobs again (D10).
+std::vector<engine::Delivery> as_dead_letters(std::vector<engine::Delivery> deliveries) {
+  constexpr std::size_t name_bytes_max = 200;
+  const auto damage = std::make_shared<const engine::BadArguments>(engine::BadArguments{
+      .error = {std::string(engine::record_damaged_code),
+                "the stored delivery was damaged before its job was made; replay this dead "
+                "letter, or send the message again to a subscriber whose name is lost"}});
+  for (engine::Delivery& to : deliveries) {
+    to.subscriber =
+        to.subscriber.empty() ? "(unknown)" : text::readable(to.subscriber, name_bytes_max);
+    to.job.reset();
+    to.bad_arguments = damage;
+  }
+  return deliveries;
+}
+
 }  // namespace
 
 Bundle bundle_of(engine::EventNumber message, const SentMessage& sent,
@@ -75,29 +113,21 @@ Bundle bundle_of(engine::EventNumber message, const SentMessage& sent,
           .first_job = first.id,
           .last_job = job_of(*deliveries.back()).id,
           .letters = static_cast<std::uint32_t>(deliveries.size()),
-          .bytes = writer.take()};
+          .bytes = engine::sealed(writer.take())};
 }
 
-std::vector<engine::Delivery> deliveries_in(const Bundle& bundle) try {
-  engine::codec::Reader reader("bundle of letters", bundle.bytes);
-  reader.version(bundle_version);
-  std::vector<std::string> parts;
-  reader(parts);
-  NewJob common;
-  common_fields(reader, common);
+std::vector<engine::Delivery> deliveries_in(const Bundle& bundle) {
+  const bool is_sealed = bundle.bytes.starts_with(engine::seal_mark);
   std::vector<engine::Delivery> deliveries;
   deliveries.reserve(Bundle::letters_max);
-  while (deliveries.size() < bundle.letters) {
-    engine::Delivery& to = deliveries.emplace_back();
-    reader(to.subscriber);
-    NewJob& job = to.job.emplace(common);
-    own_fields(reader, job);
-    job.definition = read_with(reader, parts);
+  try {
+    read_deliveries(is_sealed ? engine::behind_seal(bundle.bytes) : bundle.bytes, bundle.letters,
+                    deliveries);
+    if (!engine::has_broken_seal(bundle.bytes)) return deliveries;
+  } catch (const engine::UnreadableRecord&) {
+    deliveries.resize(std::min<std::size_t>(bundle.letters, Bundle::letters_max));
   }
-  reader.end();
-  return deliveries;
-} catch (const engine::UnreadableRecord& error) {
-  throw StoreError{StoreError::Kind::damaged, std::string(error.what()) + "; put back a backup"};
+  return as_dead_letters(std::move(deliveries));
 }
 
 }  // namespace stepd::storage

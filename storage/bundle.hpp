@@ -33,7 +33,7 @@ struct Bundle {
 /// have in common stands once.
 [[nodiscard]] Bundle bundle_of(engine::EventNumber message, const SentMessage& sent,
                                std::span<const engine::Delivery* const> deliveries);
-/// Throws StoreError where the bytes are damaged.
+/// Those of a damaged bundle have no job and become dead letters (D10).
 [[nodiscard]] std::vector<engine::Delivery> deliveries_in(const Bundle& bundle);
 
 /// For a host that keeps nobody waiting.

@@ -100,6 +100,14 @@ std::optional<LetterRow> dead_delivery(LetterRows& letters, const std::string& t
   return letter;
 }
 
+/// A later job of the delivery has spent its keys, or may have, as the message is removed (A11).
+bool has_spent_keys(LetterRows& letters, const std::string& tenant,
+                    const engine::Derivation& from) {
+  if (from.message_id.empty()) return false;
+  const auto letter = letters.letter(tenant, from.message_id, from.subscriber);
+  return letter ? letter->keys_spent : !letters.message(tenant, from.message_id);
+}
+
 void revive(LetterRows& letters, LetterRow letter, JobId rerun) {
   letter.state = LetterState::taken;
   letter.job = rerun;
@@ -113,7 +121,7 @@ void revive(LetterRows& letters, LetterRow letter, JobId rerun) {
 void insert_rerun(DerivationRows& rows, LetterRows& letters, NewJob rerun,
                   const engine::Derivation& from) {
   const auto delivery = dead_delivery(letters, rerun.tenant, from);
-  const bool are_keys_spent = (delivery && delivery->keys_spent) ||
+  const bool are_keys_spent = has_spent_keys(letters, rerun.tenant, from) ||
                               first_of_kind(rows.derived(from.origin), Kind::rerun).has_value();
   if (are_keys_spent && !from.later_definition.empty()) rerun.definition = from.later_definition;
   rows.insert(rerun);

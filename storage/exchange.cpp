@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "host/model/dtm_key.hpp"
 #include "storage/storable.hpp"
 
 namespace stepd::storage {
@@ -86,8 +85,7 @@ void Exchange::listen_for_event(const Change& change, const StepWait& said) {
     return give_letter(*std::move(letter), change.job, change.now());
   }
   while (auto event = rows_.first_event(change.job, said.key)) {
-    const bool counts = event->at >= said.since || engine::is_dtm_key(said.key);  // (E11, Y4)
-    if (counts) return give(*std::move(event), wait, change.now());
+    if (event->at >= said.since) return give(*std::move(event), wait, change.now());  // (E11)
     rows_.remove(event->number);
   }
   rows_.begin_wait(wait, said.key);
@@ -99,8 +97,7 @@ EventResult Exchange::post(const Posting& posting) {
 
 EventResult Exchange::record(const SentEvent& sent) {
   if (auto first = rows_.event(sent.tenant, sent.id)) {
-    const bool is_over =
-        first->at < sent.since && !engine::is_dtm_key(first->key) && rows_.remove(first->number);
+    const bool is_over = first->at < sent.since && !sent.is_of_dtm && rows_.remove(first->number);
     if (!is_over) return EventRepeated{*std::move(first)};
   }
   if (const auto why = rows_.obstacle(sent)) return *why;
@@ -240,6 +237,7 @@ void Exchange::send(Mail mail, TimePoint now) {
 void Exchange::tell_of_permits(BatchResult& result) {
   Permits::Result granted = permits_.finish();
   result.admit_at = granted.admit_at;
+  for (const auto& [schedule, firings] : granted.skipped) count_skipped(schedule, firings);
   for (engine::Permit& permit : granted.news) {
     const bool wakes = !is_waiting(permit.state);
     if (wakes) rows_.wake(permit.job, std::min(permit.since, granted.now));

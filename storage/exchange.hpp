@@ -123,6 +123,7 @@ class Exchange {
   [[nodiscard]] EventResult record(const engine::AdmissionsDue& due);
   /// False: the job is a duplicate, or must not come from its origin.
   [[nodiscard]] bool make(const NewJob& job);
+  void count_skipped(const engine::SemaphoreOwner& schedule, std::uint64_t firings);
   void tell_of_permits(BatchResult& result);
   void listen_for_event(const Change& change, const engine::StepWait& said);
   void listen_for_children(const Change& change, const engine::StepWait& said);

@@ -35,6 +35,8 @@ struct HostLine {
   std::uint64_t catalogue_revision = 0;  // counts its announcements; 0: it has made none
   std::uint64_t calls_running = 0;       // as of its last heartbeat
   std::uint64_t jobs_held = 0;           // only from `Hosts::list`
+  std::string write_trouble{};           // why it cannot write; empty if it can (N16)
+  bool gives_way = false;                // its heartbeats no longer renew its lease (N16)
   friend bool operator==(const HostLine&, const HostLine&) = default;
 };
 
@@ -60,6 +62,15 @@ class Hosts {
   /// Renews the lease, on a connection of its own and without the store's lock. It gives up after
   /// two seconds. Throws `fenced` if the epoch has ended.
   [[nodiscard]] virtual HostList beat(Epoch epoch, std::uint64_t calls_running) = 0;
+  /// The heartbeat of a host that cannot write, with the reason. It renews the lease only until
+  /// the host's own line says `gives_way` (N16).
+  [[nodiscard]] virtual HostList beat_in_trouble(Epoch epoch, std::uint64_t calls_running,
+                                                 const std::string& /*reason*/) {
+    return beat(epoch, calls_running);
+  }
+  /// Sets `gives_way` of a host that still reports trouble. It is a write that needs all that a
+  /// takeover needs, so it fails while nobody can write. False: nothing was changed.
+  virtual bool ask_to_give_way(Epoch /*epoch*/) { return false; }
   [[nodiscard]] virtual HostList list() = 0;
 
   /// Ends the epoch and makes its jobs due, unless its count of heartbeats is no longer `beat`.
@@ -137,6 +148,8 @@ class SharedStore : public Store {
 
   /// Any thread. A call that waits for the database gives up with `broken`, as do all later ones.
   virtual void interrupt() = 0;
+  /// Any thread. A call is slow because it is sending or receiving a large amount of data.
+  [[nodiscard]] virtual bool is_transferring() const { return false; }
 };
 
 }  // namespace stepd::storage

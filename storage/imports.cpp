@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/flow.hpp"
 #include "storage/exchange.hpp"
@@ -12,7 +13,10 @@ namespace {
 /// An exported body has the values that it shares with its siblings in its own definition (B5).
 bool has_definition(const LoadedJob& kept, const std::string& exported) {
   if (kept.definition == exported) return true;
-  if (kept.shared_values.empty()) return false;
+  if (kept.shared_values.empty() || engine::is_damaged(kept.shared_values.view()) ||
+      engine::is_damaged(kept.definition)) {
+    return false;
+  }
   engine::JobDefinition whole = engine::decode_definition(kept.definition);
   engine::add_outer_values(whole, kept.shared_values.view());
   whole.shares_values = false;

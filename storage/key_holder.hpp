@@ -2,7 +2,6 @@
 
 #include <optional>
 
-#include "host/model/dtm_key.hpp"
 #include "storage/store.hpp"
 
 /// What a submit with a key is answered with: decided here once, found by each backend (J3).
@@ -19,8 +18,7 @@ struct KeyHolder {
 [[nodiscard]] inline bool gives_way(const KeyHolder& holder, const engine::SubmitKey& key,
                                     TimePoint now) {
   if (!holder.settled_at) return false;
-  // Nothing of it has happened (P11), but an aborted DTM message must not be submitted again (Y4).
-  if (holder.word == engine::JobWord::discarded && !engine::is_dtm_key(key.key)) return true;
+  if (holder.word == engine::JobWord::discarded && !key.taken_by_discarded) return true;  // (P11)
   const bool succeeded = holder.word == engine::JobWord::succeeded;
   const engine::Duration kept = succeeded ? key.kept_after_success : key.kept_otherwise;
   if (now - *holder.settled_at > kept) return true;  // it may not have been removed yet

@@ -2,8 +2,8 @@
 #include <utility>
 
 #include "host/model/cause_digest.hpp"
-#include "host/text/json_compare.hpp"
-#include "host/text/json_value.hpp"
+#include "host/text/canonical.hpp"
+#include "storage/delivery_names.hpp"
 #include "storage/exchange.hpp"
 
 /// Messages and their letters: what one meets where it is to go (M3 to M8, M15, M16).
@@ -36,14 +36,34 @@ void queue(LetterRow& letter, JobId instance) {
   letter.died_at.reset();
 }
 
+void queue_early_letters(LetterRows& letters, const InstanceName& awaited, JobId instance) {
+  for (LetterRow& early : letters.early_letters(awaited)) {
+    queue(early, instance);
+    letters.write(early);
+  }
+}
+
+/// The instance that a delivery names, under any spelling of its name. A live one goes first.
+std::optional<InstanceLine> addressed_instance(LetterRows& letters, const std::string& tenant,
+                                               const Delivery& to) {
+  std::optional<InstanceLine> ended;
+  for (const std::string& name : names_of(to)) {
+    auto found = letters.instance({tenant, to.subscriber, name});
+    if (found && !found->ended_at) return found;
+    if (found) ended = std::move(found);
+  }
+  return ended;
+}
+
 }  // namespace
 
 bool is_repeat(const MessageLine& first, const SentMessage& message) {
+  if (first.damaged) return true;  // Only its id can be compared.
   if (first.type != message.type || first.to != message.to) return false;
   if (first.correlation != message.correlation && !message.inherits_correlation) return false;
   // Of one whose body has gone only the names can be compared.
   return first.body.empty() || first.body == message.body ||
-         text::are_same(text::value_of(first.body.view()), text::value_of(message.body.view()));
+         text::canonical(first.body.view()) == text::canonical(message.body.view());
 }
 
 void Exchange::record_of_call(const SentMessage& sent) {
@@ -110,7 +130,8 @@ bool Exchange::open_bundle(engine::EventNumber up_to) {
   if (!taken) return false;
   for (const Delivery& to : deliveries_in(*taken)) {
     LetterRow letter{.message = taken->message, .subscriber = to.subscriber};
-    deliver(letter, to, {});
+    // Only the letters of a damaged bundle die here, and their retention needs a time.
+    deliver(letter, to, {.now = to.job ? TimePoint{} : letters_.published_at(taken->message)});
   }
   return true;
 }
@@ -118,6 +139,14 @@ bool Exchange::open_bundle(engine::EventNumber up_to) {
 EventResult Exchange::record(const engine::Redelivery& asked) {
   auto letter = letters_.letter(asked.letter);
   if (!letter || letter->state != LetterState::dead) return NothingThere{};
+  if (!asked.to && letter->keys_spent && letter->replayed) {
+    // It stays as taken, so a rerun of an earlier job knows that the keys are spent (A11).
+    letter->state = LetterState::taken;
+    letter->reason = DeadReason::none;
+    letter->died_at.reset();
+    letters_.write(*letter);
+    return Committed{};
+  }
   if (!asked.to) {
     letters_.remove_letter(asked.letter);
     return Committed{};
@@ -185,7 +214,7 @@ bool Exchange::deliver_to_instance(LetterRow& letter, const Delivery& to, const 
     return true;
   }
   const InstanceName name{address.tenant, to.subscriber, to.name};
-  const auto there = letters_.instance(name);
+  const auto there = addressed_instance(letters_, address.tenant, to);
   const bool is_live = there && !there->ended_at;
   const bool may_start = to.hears.starts && to.job;
   if (is_live && to.hears.joins) {
@@ -194,6 +223,10 @@ bool Exchange::deliver_to_instance(LetterRow& letter, const Delivery& to, const 
   }
   if (!is_live && may_start && (!there || to.hears.restarts)) {
     begin_instance(letter, name, *to.job);
+    for (const std::string& spelling : to.spellings) {
+      if (spelling == to.name) continue;
+      queue_early_letters(letters_, {name.tenant, name.saga, spelling}, to.job->id);
+    }
     return true;
   }
   if (!is_live && to.hears.only_there) return false;
@@ -211,8 +244,11 @@ bool Exchange::deliver_to_instance(LetterRow& letter, const Delivery& to, const 
 /// One letter for each; they never start an instance, and none is no error (M7).
 std::uint32_t Exchange::tell_observers(LetterRow letter, const Delivery& to,
                                        const Address& address) {
-  const std::vector<JobId> observers =
-      letters_.observers(address.tenant, to.subscriber, {to.hears.type, to.name});
+  std::vector<JobId> observers;
+  for (const std::string& value : names_of(to)) {
+    const auto found = letters_.observers(address.tenant, to.subscriber, {to.hears.type, value});
+    observers.insert(observers.end(), found.begin(), found.end());
+  }
   for (const JobId instance : observers) hand_over(letter, instance, address.now);
   return static_cast<std::uint32_t>(observers.size());
 }
@@ -225,10 +261,7 @@ void Exchange::begin_instance(LetterRow& letter, const InstanceName& name, const
   letter.state = LetterState::given;
   letter.given_call = 0;
   letters_.write(letter);
-  for (LetterRow& early : letters_.early_letters(name)) {
-    queue(early, job.id);
-    letters_.write(early);
-  }
+  queue_early_letters(letters_, name, job.id);
 }
 
 /// One at a time, in the order in which they were published (M8): while the instance waits, no

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <chrono>
 #include <limits>
-#include <tuple>
 
 #include "host/model/assertion.hpp"
+#include "host/model/record.hpp"
 #include "storage/semaphore_rules.hpp"
 
 namespace stepd::storage {
@@ -18,9 +18,6 @@ using engine::PermitUpdate;
 using engine::SemaphoreLevel;
 
 namespace {
-
-/// What a semaphore may grant in a commit whose `grants_max` others have used up.
-constexpr std::int64_t grants_least = 16;
 
 PermitState first_state(const Permit& permit) {
   return permit.key ? PermitState::waiting_for_key : PermitState::waiting;
@@ -35,6 +32,10 @@ Permit in_state(Permit permit, PermitState state) {
   return permit;
 }
 
+bool is_schedule(const engine::SemaphoreOwner& owner) {
+  return owner.kind == engine::DefinitionKind::schedule;
+}
+
 bool ignores_overlap(const Permit& permit) { return permit.first || permit.patient; }
 
 void assert_may_use(const PermitCounts& counts, const SemaphoreLevel& level, const Permit& permit) {
@@ -46,9 +47,10 @@ void assert_may_use(const PermitCounts& counts, const SemaphoreLevel& level, con
 
 }  // namespace
 
-bool goes_before(const Permit& one, const Permit& other) {
-  return std::tuple(!one.first, one.turn, one.ticket) <
-         std::tuple(!other.first, other.turn, other.ticket);
+engine::SemaphorePolicy policy_in_force(PermitReader& reader, const engine::SemaphoreOwner& owner) {
+  engine::SemaphorePolicy policy = reader.policy(owner).value_or(engine::SemaphorePolicy{});
+  if (is_schedule(owner)) policy.overall.concurrency = 1;
+  return policy;
 }
 
 template <class Visit>
@@ -67,20 +69,29 @@ bool Permits::allows(engine::JobId job, const engine::PermitChanges& changes) {
     if (!permit || permit->ticket != wish.ticket || permit->state != PermitState::granted) {
       return false;
     }
-    bool is_allowed = !policy(permit->owner).paused;
+    bool is_allowed =
+        !policy(permit->owner).paused || (is_schedule(permit->owner) && permit->first);
     for_semaphores(*permit, [&](Semaphore& semaphore, const SemaphoreLevel& numbers) {
       adapt(semaphore, numbers, changes.now);
       const std::int64_t others = uses[&semaphore]++;
       is_allowed = is_allowed && allows_use(semaphore, numbers, *permit, others, changes.now);
     });
     if (is_allowed) continue;
-    for_semaphores(*permit, [&](Semaphore& semaphore, const SemaphoreLevel&) {
-      if (semaphore.trial == wish.ticket) semaphore.trial = 0;
-    });
-    change(*permit, in_state(*permit, first_state(*permit)));
+    send_back(*permit, permit->key ? -1 : 0);
     return false;
   }
   return true;
+}
+
+void Permits::send_back(const Permit& permit, std::int64_t round) {
+  for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel&) {
+    if (semaphore.trial == permit.ticket) semaphore.trial = 0;
+  });
+  Permit waiter = in_state(permit, first_state(permit));
+  waiter.round = round;
+  waiter.passed_at = {};
+  change(permit, waiter);
+  if (permit.key) open({permit.owner, permit.key}).new_ranks.push_back(rank_of(waiter));
 }
 
 void Permits::apply(engine::JobId job, const engine::PermitChanges& changes) {
@@ -95,8 +106,10 @@ void Permits::apply(engine::JobId job, const engine::PermitChanges& changes) {
 void Permits::update(const Permit& permit, const PermitUpdate& update, engine::TimePoint now) {
   if (update.kind == PermitUpdate::Kind::reorder) {
     Permit moved = permit;
-    moved.turn = update.turn;
-    return change(permit, moved);
+    moved.turn = engine::turn_of(permit.since, update.priority);
+    change(permit, moved);
+    if (is_waiting(permit.state)) send_back(moved, 0);  // its round was one of the former rank
+    return;
   }
   const bool is_use = update.kind == PermitUpdate::Kind::use;
   for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel& numbers) {
@@ -130,15 +143,25 @@ void Permits::remove(const Permit& permit) {
   if (unwritten_.erase({permit.job, permit.slot}) == 0) rows_.remove(permit);
 }
 
-void Permits::request(const engine::PermitRequest& asked) {
+void Permits::request(engine::PermitRequest asked) {
   const PermitId id{asked.permit.job, asked.permit.slot};
   if (const auto replaced = find(id)) remove(*replaced);
+  // Earlier releases kept a number's digits in its key, and such a key may still be busy.
+  for (const std::string& spelling : asked.spellings) {
+    if (open({asked.permit.owner, spelling}).state.counts == PermitCounts{}) continue;
+    asked.permit.key = spelling;
+    break;
+  }
   const Permit permit =
       in_state(asked.permit, drops(asked) ? PermitState::dropped : first_state(asked.permit));
   unwritten_.emplace(id, permit);
   news_.emplace(id, permit);
   count(permit, 1);
-  if (is_waiting(permit.state)) open({permit.owner, permit.key}).new_waiters.push_back(id);
+  if (permit.state == PermitState::dropped) note_dropped(permit);
+  if (!is_waiting(permit.state)) return;
+  OpenSemaphore& semaphore = open({permit.owner, permit.key});
+  semaphore.new_waiters.push_back(id);
+  if (permit.key) semaphore.new_ranks.push_back(rank_of(permit));
 }
 
 /// Applies the overlap policy (Q6).
@@ -151,15 +174,36 @@ bool Permits::drops(const engine::PermitRequest& asked) {
   if (places == 0 || beyond <= 0) return false;
   if (asked.overlap == Overlap::cancel) cancel_older(asked.permit, beyond);
   // The firing before it may be late only because it waits behind a backfill (K4).
-  const bool has_patient = counts.waiting + counts.granted + counts.used > counts.contending;
-  if (has_patient && name.owner.kind == engine::DefinitionKind::schedule) return false;
+  if (is_schedule(name.owner) && has_backlog(name)) return false;
   return asked.overlap == Overlap::skip || (asked.overlap == Overlap::queue_one && beyond > 1);
+}
+
+bool Permits::has_backlog(const SemaphoreName& schedule) {
+  const PermitCounts& counts = open(schedule).state.counts;
+  const std::int64_t exempt = counts.waiting + counts.granted + counts.used - counts.contending;
+  if (exempt == 0) return false;
+  write_new_permits();
+  return exempt > std::ranges::count_if(rows_.holders(schedule, grants_max), [](const Permit& one) {
+           return one.state == PermitState::used && (one.patient || one.cancelled);
+         });
+}
+
+void Permits::note_dropped(const Permit& permit) {
+  if (is_schedule(permit.owner)) ++skipped_[permit.owner];
 }
 
 void Permits::cancel_older(const Permit& newer, std::int64_t count) {
   write_new_permits();
   const SemaphoreName name{newer.owner, newer.key};
   std::vector<Permit> older = rows_.holders(name, grants_max);
+  // The last job of a backlog has now held up one firing for a whole period, so it is replaced too.
+  if (is_schedule(name.owner) && !older.empty() && older.front().patient && !older.front().first &&
+      !older.front().cancelled && !has_backlog(name)) {
+    Permit replaced = older.front();
+    replaced.cancelled = true;
+    change(older.front(), replaced);
+    news_.insert_or_assign({replaced.job, replaced.slot}, replaced);
+  }
   for (Permit& waiter : rows_.waiters(name, grants_max)) older.push_back(std::move(waiter));
   const auto age = [](const Permit& permit) { return std::pair(permit.since, permit.job); };
   std::erase_if(older, [&](const Permit& permit) {
@@ -170,7 +214,10 @@ void Permits::cancel_older(const Permit& newer, std::int64_t count) {
   for (const Permit& before : older) {
     Permit after = before;
     after.cancelled = before.state == PermitState::used;
-    if (!after.cancelled) after.state = PermitState::dropped;
+    if (!after.cancelled) {
+      after.state = PermitState::dropped;
+      note_dropped(after);
+    }
     change(before, after);
     news_.insert_or_assign({after.job, after.slot}, after);
   }
@@ -190,6 +237,11 @@ void Permits::remind(engine::JobId job, const engine::PermitChanges& changes) {
 
 void Permits::record(const engine::PolicyEdit& edit) {
   advance(edit.at);
+  if (is_schedule(edit.owner) && edit.policy) {
+    // The pause of a schedule holds only a backlog, and `write` ends the hold with it (K4).
+    const PermitCounts& counts = open({edit.owner}).state.counts;
+    if (counts.waiting + counts.granted == 0) return;
+  }
   rows_.write(edit);
   policies_.erase(edit.owner);
   for (auto& [name, semaphore] : semaphores_) {
@@ -219,65 +271,27 @@ Permits::Result Permits::finish() {
     }
   }
   // Keys first, so that the overall semaphore chooses among all that have passed theirs.
-  for (const bool of_keys : {true, false}) {
-    std::int64_t budget = grants_max;
-    for (auto& [name, semaphore] : semaphores_) {
-      if (name.key.has_value() != of_keys) continue;
-      budget -= admit(semaphore, std::max(budget, grants_least));
-    }
-  }
+  displace_passed();
+  pass_keys();
+  grant_overall();
   for (auto& [name, semaphore] : semaphores_) write(semaphore);
   write_new_permits();
   Result result{.admit_at = rows_.next_admission(), .now = now_};
+  result.skipped = std::move(skipped_);
   result.news.reserve(news_.size());
   for (auto& [id, permit] : news_) result.news.push_back(std::move(permit));
   return result;
 }
 
-std::int64_t Permits::admit(OpenSemaphore& semaphore, std::int64_t budget) {
-  Semaphore& state = semaphore.state;
-  const SemaphoreLevel& numbers = level(state.name);
-  adapt(state, numbers, now_);
-  const std::int64_t count = std::min(budget, grantable(state, numbers, now_));
-  if (count == 0 || is_paused(state.name)) return 0;
-  for (const Permit& waiter : first_waiters(semaphore, static_cast<std::size_t>(count))) {
-    const PermitId id{waiter.job, waiter.slot};
-    if (state.open) state.trial = waiter.ticket;
-    const Permit next =
-        in_state(waiter, state.name.key ? PermitState::waiting : PermitState::granted);
-    change(waiter, next);
-    if (!state.name.key) {
-      news_.insert_or_assign(id, next);
-    } else if (unwritten_.contains(id)) {
-      open({waiter.owner}).new_waiters.push_back(id);
-    }
-  }
-  return count;
-}
-
-std::vector<Permit> Permits::first_waiters(const OpenSemaphore& semaphore, std::size_t count) {
-  const SemaphoreName& name = semaphore.state.name;
-  std::vector<PermitId> ids = semaphore.new_waiters;
-  std::ranges::sort(ids);
-  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
-  std::vector<Permit> waiters;
-  for (const PermitId& id : ids) {
-    const auto found = unwritten_.find(id);
-    if (found == unwritten_.end()) continue;
-    const Permit& permit = found->second;
-    const bool is_here = permit.owner == name.owner && (!name.key || permit.key == name.key);
-    if (is_here && permit.state == waiting_state_at(name)) waiters.push_back(permit);
-  }
-  if (std::cmp_less(waiters.size(), semaphore.state.counts.waiting)) {
-    for (Permit& stored : rows_.waiters(name, count)) waiters.push_back(std::move(stored));
-  }
-  std::ranges::sort(waiters, goes_before);
-  waiters.resize(std::min(waiters.size(), count));
-  return waiters;
-}
-
 void Permits::write(OpenSemaphore& semaphore) {
   Semaphore& state = semaphore.state;
+  const engine::SemaphoreOwner& owner = state.name.owner;
+  if (is_schedule(owner) && policy(owner).paused &&
+      state.counts.waiting + state.counts.granted == 0) {
+    rows_.write(engine::PolicyEdit{.owner = owner, .at = now_});
+    policies_.erase(owner);
+    if (semaphore.stored) semaphore.stored->due = engine::TimePoint();  // Its row has changed.
+  }
   const SemaphoreLevel& numbers = level(state.name);
   state.due = is_paused(state.name) ? std::nullopt : next_grant(state, numbers);
   if (state.due) state.due = std::max(*state.due, now_);
@@ -342,11 +356,7 @@ Permits::OpenSemaphore& Permits::open(const SemaphoreName& name) {
 const engine::SemaphorePolicy& Permits::policy(const engine::SemaphoreOwner& owner) {
   const auto found = policies_.find(owner);
   if (found != policies_.end()) return found->second;
-  const engine::SemaphorePolicy numbers =
-      owner.kind == engine::DefinitionKind::schedule
-          ? engine::SemaphorePolicy{.overall = {.concurrency = 1}}
-          : rows_.policy(owner).value_or(engine::SemaphorePolicy{});
-  return policies_.emplace(owner, numbers).first->second;
+  return policies_.emplace(owner, policy_in_force(rows_, owner)).first->second;
 }
 
 const SemaphoreLevel& Permits::level(const SemaphoreName& name) {
@@ -354,7 +364,9 @@ const SemaphoreLevel& Permits::level(const SemaphoreName& name) {
 }
 
 bool Permits::is_paused(const SemaphoreName& name) {
-  return !name.key && policy(name.owner).paused;
+  if (name.key || !policy(name.owner).paused) return false;
+  // The undo of a job passes a held backlog, which may be what did the harm.
+  return !is_schedule(name.owner) || open(name).state.counts.waiting_first == 0;
 }
 
 void Permits::advance(engine::TimePoint now) {

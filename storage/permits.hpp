@@ -40,6 +40,7 @@ class Permits {
     std::vector<engine::Permit> news;  // new ones, and those granted, dropped or cancelled
     std::optional<engine::TimePoint> admit_at;
     engine::TimePoint now{};
+    std::map<engine::SemaphoreOwner, std::uint64_t> skipped{};  // dropped firings, by schedule
   };
   /// Grants what is free and writes what is left to write.
   [[nodiscard]] Result finish();
@@ -51,17 +52,34 @@ class Permits {
     Semaphore state;
     std::optional<Semaphore> stored;
     std::vector<PermitId> new_waiters{};  // of `unwritten_`; some may wait no longer
+    std::vector<Permit> passed{};  // of an overall one: stored permits that have just passed a key
+    std::vector<std::int64_t> new_ranks{};  // of a key: of those that have just begun to wait there
   };
 
-  void request(const engine::PermitRequest& asked);
+  void request(engine::PermitRequest asked);
   [[nodiscard]] bool drops(const engine::PermitRequest& asked);
+  /// Whether a caught-up or backfilled firing of this schedule has yet to start (K4).
+  [[nodiscard]] bool has_backlog(const SemaphoreName& schedule);
   void cancel_older(const Permit& newer, std::int64_t count);
+  void note_dropped(const Permit& permit);
   void update(const Permit& permit, const engine::PermitUpdate& update, engine::TimePoint now);
   /// Repairs the counts of granted and used permits from their rows (D8).
   void recount_holders(Semaphore& semaphore);
   void remove(const Permit& permit);
-  /// Grants up to `budget` permits; how many.
-  std::int64_t admit(OpenSemaphore& semaphore, std::int64_t budget);
+  /// Takes back the permit's grant, or its place at the overall semaphore.
+  void send_back(const Permit& permit, std::int64_t round);
+  /// Lets new waiters of a full key replace those of a higher rank that have passed it (Q9).
+  void displace_passed();
+  /// Moves the waiters that their keys allow to the overall semaphores.
+  void pass_keys();
+  void assign_rounds(std::vector<Permit>& passing);
+  void grant_overall();
+  /// Whether permits of the owner waited at its overall semaphore when the commit began.
+  [[nodiscard]] bool has_line(const engine::SemaphoreOwner& owner);
+  /// Returns the waiters that the semaphore allows now, at most `budget`, in their order.
+  [[nodiscard]] std::vector<Permit> choose(OpenSemaphore& semaphore, std::int64_t budget);
+  /// Returns the waiter that makes the trial call of an open breaker (Q5).
+  [[nodiscard]] std::vector<Permit> choose_trial(const OpenSemaphore& semaphore);
   [[nodiscard]] std::vector<Permit> first_waiters(const OpenSemaphore& semaphore,
                                                   std::size_t count);
   void write(OpenSemaphore& semaphore);
@@ -87,6 +105,7 @@ class Permits {
   std::map<SemaphoreName, OpenSemaphore> semaphores_;
   std::map<PermitId, Permit> unwritten_;
   std::map<PermitId, Permit> news_;
+  std::map<engine::SemaphoreOwner, std::uint64_t> skipped_;
 };
 
 }  // namespace stepd::storage

@@ -10,6 +10,7 @@ EventResult Exchange::record(const engine::ScheduleFiring& firing) {
   if (!row || row->progress.writes != firing.progress.writes) return NothingThere{};
   engine::ScheduleProgress progress = firing.progress;
   ++progress.writes;
+  progress.skipped = row->progress.skipped;
   for (const NewJob& job : firing.jobs) {
     if (!make(job)) continue;
     made_jobs_ = true;
@@ -17,6 +18,15 @@ EventResult Exchange::record(const engine::ScheduleFiring& firing) {
   }
   letters_.write(firing.schedule, progress);
   return Committed{};
+}
+
+/// It leaves `writes` alone, so that it does not make a firing stale.
+void Exchange::count_skipped(const engine::SemaphoreOwner& schedule, std::uint64_t firings) {
+  const engine::DefinitionKey key{schedule.tenant, schedule.kind, schedule.name, 1};
+  auto row = letters_.definition(key);
+  if (!row || row->deleted_at) return;
+  row->progress.skipped += firings;
+  letters_.write(key, row->progress);
 }
 
 engine::StoredDefinition Exchange::with_progress(engine::StoredDefinition edited) {
@@ -28,6 +38,7 @@ engine::StoredDefinition Exchange::with_progress(engine::StoredDefinition edited
   ++progress.writes;
   if (stored.content != edited.content) progress.error.clear();
   progress.unbroken_since.reset();
+  progress.is_retimed = !edited.deleted_at && (progress.is_retimed || edited.progress.is_retimed);
   // An instant that came before the edit has still to fire.
   const bool is_overdue = progress.due && *progress.due <= edited.at;
   // The edit has read such an instant, and a firing has dealt with it since.

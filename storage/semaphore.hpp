@@ -53,12 +53,31 @@ struct Semaphore {
 [[nodiscard]] std::optional<engine::TimePoint> next_by_rate(const Semaphore& semaphore,
                                                             const engine::SemaphoreLevel& level);
 
+/// `rank_of` adds this unless the permit is for a compensation or undo. No priority outweighs it.
+inline constexpr std::int64_t rank_of_later = 10'000'000'000'000;
+
+/// Waiters of a lower rank go first (Q2): compensations and undos, then higher priorities. The
+/// indexes of the SQL stores repeat this expression.
+[[nodiscard]] inline std::int64_t rank_of(const engine::Permit& permit) {
+  return (permit.first ? 0 : rank_of_later) + (permit.turn - permit.since).count();
+}
+
+/// Asks for one end of the waiters of an owner or of one of its keys, in the order of grants.
+struct LineEnd {
+  SemaphoreName name{};
+  engine::PermitState state = engine::PermitState::waiting;  // or `waiting_for_key`, with a key
+  std::int64_t rank_min = -2 * rank_of_later;
+  std::int64_t rank_max = 2 * rank_of_later;
+  bool is_back = false;  // the last waiters, the very last one first; always so with a key
+  std::size_t limit = 1;
+};
+
 /// Reads permits and semaphores: as committed, or within a commit as part of `PermitRows`.
 class PermitReader {
  public:
   virtual ~PermitReader() = default;
 
-  /// Absent for a deleted queue or limit, and for a schedule, whose policy is fixed.
+  /// Absent for a deleted queue or limit, and for a schedule unless it holds a backlog (K4).
   [[nodiscard]] virtual std::optional<engine::SemaphorePolicy> policy(
       const engine::SemaphoreOwner& owner) = 0;
   [[nodiscard]] virtual std::optional<Semaphore> semaphore(const SemaphoreName& name) = 0;
@@ -68,7 +87,7 @@ class PermitReader {
       std::size_t limit) = 0;
   /// Of all owners, by name.
   [[nodiscard]] virtual std::vector<Semaphore> open_breakers(std::size_t limit) = 0;
-  /// Those that wait at this semaphore: `first` ones first, then by turn and ticket.
+  /// Those that wait at this semaphore: by rank, round, `passed_at`, turn and ticket.
   [[nodiscard]] virtual std::vector<engine::Permit> waiters(const SemaphoreName& name,
                                                             std::size_t limit) = 0;
   /// Those that this semaphore has granted, used or not, in no particular order.
@@ -78,6 +97,10 @@ class PermitReader {
   [[nodiscard]] virtual std::optional<engine::TimePoint> next_admission() = 0;
 };
 
+/// The stored policy, with the fixed concurrency of a schedule. A deleted owner limits nothing.
+[[nodiscard]] engine::SemaphorePolicy policy_in_force(PermitReader& reader,
+                                                      const engine::SemaphoreOwner& owner);
+
 /// A backend's part of `Permits`: single finds and writes within one commit.
 class PermitRows : public PermitReader {
  public:
@@ -85,8 +108,11 @@ class PermitRows : public PermitReader {
                                                              engine::PermitSlot slot) = 0;
   /// By slot.
   [[nodiscard]] virtual std::vector<engine::Permit> permits_of(engine::JobId job) = 0;
+  /// Returns one answer for each of `ends`, in the same order.
+  [[nodiscard]] virtual std::vector<std::vector<engine::Permit>> line_ends(
+      const std::vector<LineEnd>& ends) = 0;
   virtual void insert(const engine::Permit& permit) = 0;
-  /// Only the state, the turn and `cancelled` may differ.
+  /// Only the state, the turn, the round, `passed_at` and `cancelled` may differ.
   virtual void update(const engine::Permit& before, const engine::Permit& after) = 0;
   virtual void remove(const engine::Permit& permit) = 0;
 
@@ -96,7 +122,8 @@ class PermitRows : public PermitReader {
   [[nodiscard]] virtual std::vector<Semaphore> due_semaphores(engine::TimePoint now,
                                                               std::size_t limit) = 0;
   /// Stores or deletes the policy, and makes its owner's overall semaphore due at `edit.at`; those
-  /// of its keys too if their numbers change.
+  /// of its keys too if their numbers change. If the owner loses its keys, its waiters leave their
+  /// rounds.
   virtual void write(const engine::PolicyEdit& edit) = 0;
   /// The clock may have been set back: semaphores that are ahead (`is_ahead_of`) become due now,
   /// and waiters from a later time count as waiting since now, so that newer ones do not pass them.

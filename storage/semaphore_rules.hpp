@@ -9,6 +9,11 @@
 /// the generic cell rate algorithm of ITU-T I.371, charged when a permit is used.
 namespace stepd::storage {
 
+/// Whether the policy has `per_key`, whose numbers always limit something.
+[[nodiscard]] inline bool has_keys(const std::optional<engine::SemaphorePolicy>& policy) {
+  return policy && policy->per_key != engine::SemaphoreLevel{};
+}
+
 /// Adapts the state to numbers that have changed and to a clock that was set back. The functions
 /// below rely on it.
 void adapt(Semaphore& semaphore, const engine::SemaphoreLevel& level, engine::TimePoint now);

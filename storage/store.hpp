@@ -101,6 +101,7 @@ struct EventLine {
   TimePoint at{};            // when it arrived
   std::optional<JobId> job;  // only a wait of this job may take it
   std::optional<JobId> given_to;
+  bool damaged = false;  // The event fails its checksum, and `data` is null (D10).
   friend bool operator==(const EventLine&, const EventLine&) = default;
 };
 /// It is kept, and given to the wait that was the oldest on its key, if there was one.
@@ -150,6 +151,7 @@ struct MessageLine {
   std::string to;             // the only subscriber that it was for; empty: all
   std::uint32_t letters = 0;  // 0: nobody has heard it
   text::JsonText headers;     // empty: none, or gone with the body
+  bool damaged = false;  // The message fails its checksum, and `body` is an empty object (D10).
   friend bool operator==(const MessageLine&, const MessageLine&) = default;
 };
 /// A letter, with what its message says.
@@ -222,6 +224,7 @@ struct BatchResult {
 struct Claim {
   std::vector<LoadedJob> jobs;
   std::optional<TimePoint> next_due;  // of the jobs that were not due yet
+  bool is_cut_short = false;          // it has left due jobs, to stay within a limit in bytes
 };
 
 /// What has outlived its retention and may go (D5).

@@ -77,6 +77,8 @@ class Survey {
   [[nodiscard]] virtual std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
       std::size_t limit) = 0;
+  /// The last delivery that the job has taken. This may read all letters.
+  [[nodiscard]] virtual std::optional<LetterLine> letter_of_job(JobId job) = 0;
 };
 
 }  // namespace stepd::storage

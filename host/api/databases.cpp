@@ -38,7 +38,8 @@ struct Errand {
 /// Its only step is tried once.
 engine::JobDefinition job_of(const Errand& errand, const engine::Database& database,
                              const Request& request) {
-  engine::JobDefinition job{.name = std::string(errand.name), .tenant = request.tenant};
+  engine::JobDefinition job{
+      .name = std::string(errand.name), .tenant = request.tenant, .is_own = true};
   job.args = text::JsonText("{}");
   engine::StepDefinition step{.id = std::string(errand.step),
                               .type = database.driver + "." + std::string(errand.step)};
@@ -92,7 +93,12 @@ Reply test_reply(const std::string& database, const engine::StepState& look) {
         look.output.empty() ? "" : members.child(look.output.view(), name);
     json.member(name, text::JsonText(std::string(value.empty() ? "null" : value)));
   };
-  for (const std::string_view name : {"server", "table", "sql"}) member(name);
+  member("server");
+  // The plugin leaves the table's state empty if the database has not answered.
+  const bool is_unknown =
+      !look.output.empty() && members.child(look.output.view(), "table") == R"("")";
+  is_unknown ? json.member("table", text::JsonText("null")) : member("table");
+  member("sql");
   if (look.output.empty()) {
     json.member("problem", engine::in_words(look.last_error));
   } else {

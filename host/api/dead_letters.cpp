@@ -12,6 +12,7 @@
 #include "host/api/verbs_of_jobs.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {
@@ -38,9 +39,10 @@ std::optional<engine::JobId> job_to_rerun(storage::Reader& reader,
                                           const storage::LetterLine& letter) {
   if (!letter.job) return std::nullopt;
   const auto job = reader.find(*letter.job);
-  if (!job) return std::nullopt;
-  const auto message = engine::decode_definition(job->definition).message;
-  return message && message->instance ? std::nullopt : letter.job;
+  if (!job || engine::damage_of(*job)) return std::nullopt;
+  const engine::JobDefinition definition = engine::decode_definition(job->definition);
+  const bool is_instance = definition.message && definition.message->instance;
+  return is_instance || engine::is_written_off(definition) ? std::nullopt : letter.job;
 }
 
 /// Once for each request id, as any rerun.
@@ -101,6 +103,9 @@ std::optional<engine::JobId> job_to_rerun(const Scope& scope, const storage::Let
 /// Whether the letter is dead once more.
 bool redeliver(const Scope& scope, const std::string& tenant, const storage::LetterLine& letter,
                const engine::Verb& verb) {
+  if (letter.message.damaged) {
+    refuse(409, "not_possible", engine::damage_of_message(letter.message.id).what());
+  }
   if (letter.message.body.empty()) {
     refuse(409, "not_possible",
            "the message of letter " + std::to_string(letter.number.value) +

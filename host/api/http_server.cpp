@@ -8,6 +8,7 @@
 #include "host/api/posting.hpp"
 #include "host/http/connection.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http {
@@ -25,10 +26,14 @@ Problem broken(const storage::StoreError& error) {
 }
 
 Problem unreadable(const engine::UnreadableRecord& error) {
+  if (dynamic_cast<const engine::DamagedRecord*>(&error) != nullptr) {
+    return {.status = 500, .code = "record_unreadable", .detail = error.what()};
+  }
   return {.status = 500,
           .code = "record_unreadable",
           .detail = std::string("the record of this job cannot be read: ") + error.what() +
-                    "; run the stepd that wrote it, or restore a backup of the state folder"};
+                    "; run the stepd that wrote it, or restore a backup of the state folder; "
+                    "`stepctl job why` says more of a damaged job"};
 }
 
 /// Inside a catch block; rethrows what is not the store's.

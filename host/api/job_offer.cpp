@@ -73,9 +73,11 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
   runtime::JobOffer offer;
   offer.encoded = engine::encode(validated.definition);
   if (!validated.definition.key.empty()) {
-    offer.key = engine::SubmitKey{.key = validated.definition.key,
-                                  .content = content_hash(parsed.canonical),
-                                  .rerun_unsuccessful = parsed.rerun_unsuccessful};
+    offer.key =
+        engine::SubmitKey{.key = validated.definition.key,
+                          .content = content_hash(parsed.canonical),
+                          .rerun_unsuccessful = parsed.rerun_unsuccessful,
+                          .taken_by_discarded = validated.definition.dtm != engine::DtmType::none};
   }
   const bool in_transaction = validated.definition.transaction.has_value();
   offer.definition = std::make_shared<const engine::JobDefinition>(std::move(validated.definition));

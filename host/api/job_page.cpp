@@ -8,6 +8,7 @@
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/why.hpp"
@@ -84,6 +85,9 @@ void look_at(runtime::Host& host, ListedJob& job, bool explained) {
     const engine::Reason& reason = engine::is_settled(word) ? reasons.back() : reasons.front();
     job.waits_for = reason.message;
     job.waits_code = reason.code;
+  } catch (const engine::DamagedRecord& damage) {
+    job.waits_for = damage.what();
+    job.waits_code = engine::record_damaged_code;
   } catch (const engine::UnreadableRecord&) {
     return;
   } catch (const storage::StoreError& error) {

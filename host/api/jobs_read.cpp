@@ -41,9 +41,9 @@ void write_child_counts(JsonWriter& json, const std::vector<engine::ChildCounts>
   json.key("steps");
   json.begin_array();
   for (const engine::ChildCounts& counts : steps) {
-    if (counts.step >= ids.size()) continue;
+    if (ids.id_of(counts.step).empty()) continue;
     json.begin_object();
-    json.member("step", ids[counts.step]);
+    json.member("step", ids.id_of(counts.step));
     json.member("started", counts.spawned);
     json.member("settled", counts.settled);
     json.member("unsuccessful", counts.unsuccessful);
@@ -121,10 +121,11 @@ engine::LoadedJob find_job(const Scope& scope, const Request& request) {
   auto loaded = scope.host.reader().find(job_id_in(request));
   if (!loaded || !scope.caller.has_tenant(loaded->tenant)) no_such_job(request.subject);
   if (loaded->tenant != request.tenant) {
-    // stepctl and the dashboard recognise the header in this sentence.
-    refuse(404, "no_such_job",
-           "job " + request.subject + " belongs to tenant " + loaded->tenant + ", not " +
-               request.tenant + " (use X-Stepd-Tenant: " + loaded->tenant + ")");
+    throw Refusal({.status = 404,
+                   .code = "no_such_job",
+                   .detail = "job " + request.subject + " belongs to tenant " + loaded->tenant +
+                             ", not " + request.tenant + ": ask as that tenant",
+                   .tenant = loaded->tenant});
   }
   return std::move(*loaded);
 }

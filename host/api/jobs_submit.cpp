@@ -65,10 +65,12 @@ std::vector<runtime::SubmitAnswer> submit_all(runtime::Host& host,
 }
 
 /// What the application needs to put into its transaction (P3).
-void write_execute_key(JsonWriter& json, runtime::Host& host, engine::JobId job) {
-  const engine::CallRequest call{
-      .id = {job, 0}, .step = std::string(engine::transaction_step), .store = host.store_of(job)};
+void write_transaction_terms(JsonWriter& json, const Scope& scope, engine::JobId job) {
+  const engine::CallRequest call{.id = {job, 0},
+                                 .step = std::string(engine::transaction_step),
+                                 .store = scope.host.store_of(job)};
   json.member("execute_key", engine::idempotency_key(call, engine::Phase::execute));
+  json.member("json_depth_max", scope.settings.limits.json_depth_max);
 }
 
 /// Whether the application still has to run its transaction (P11).
@@ -112,7 +114,7 @@ class VerdictOf {
 };
 
 /// `status` heads the answer to a line of a batch; alone, the reply has it.
-void write_accepted(JsonWriter& json, runtime::Host& host, const Accepted& accepted,
+void write_accepted(JsonWriter& json, const Scope& scope, const Accepted& accepted,
                     const Judged& judged, std::optional<int> status) {
   json.begin_object();
   if (status) json.member("status", *status);
@@ -121,8 +123,8 @@ void write_accepted(JsonWriter& json, runtime::Host& host, const Accepted& accep
   json.key("warnings");
   write_problems(json, judged.warnings);
   if (judged.in_transaction) {
-    write_transaction_state(json, host, accepted);
-    write_execute_key(json, host, accepted.id);
+    write_transaction_state(json, scope.host, accepted);
+    write_transaction_terms(json, scope, accepted.id);
   }
   json.end_object();
 }
@@ -137,13 +139,13 @@ Reply reply_for(const Accepted& accepted) {
 /// The answers to a submit with `wait`. The job has been accepted, so none of them is an error.
 class WaitAnswer {
  public:
-  WaitAnswer(const Accepted& accepted, const Judged& judged, runtime::Host& host)
+  WaitAnswer(const Accepted& accepted, const Judged& judged, const Scope& scope)
       : accepted_(accepted) {
     JsonWriter json(fields_);
     json.member("existing", accepted.existing);
     json.key("warnings");
     write_problems(json, judged.warnings);
-    if (judged.in_transaction) write_execute_key(json, host, accepted.id);
+    if (judged.in_transaction) write_transaction_terms(json, scope, accepted.id);
   }
 
   [[nodiscard]] Reply with(const Scope& scope, const AwaitedJob& job) const {
@@ -251,14 +253,14 @@ class SingleSubmit final : public Pending {
     if (wait_) return when_settled(accepted, *wait_);
     Reply reply = reply_for(accepted);
     JsonWriter json(reply.body);
-    write_accepted(json, scope_->host, accepted, judged_, std::nullopt);
+    write_accepted(json, *scope_, accepted, judged_, std::nullopt);
     return reply;
   }
 
   [[nodiscard]] Answer when_settled(const Accepted& accepted, engine::Duration longest) const {
     runtime::Host& host = scope_->host;
     // Shared by the two ways in which the wait may end.
-    const auto reply = std::make_shared<const WaitAnswer>(accepted, judged_, host);
+    const auto reply = std::make_shared<const WaitAnswer>(accepted, judged_, *scope_);
     JobWait wait{.job = accepted.id, .longest = longest};
     if (judged_.in_transaction) {
       // A prepared job waits for its client, which needs this answer first.
@@ -351,7 +353,7 @@ class Batch {
     if (const auto* accepted = std::get_if<Accepted>(&verdict)) {
       std::string line;
       JsonWriter json(line);
-      write_accepted(json, rules_.scope.host, *accepted, judged, status_of(*accepted));
+      write_accepted(json, rules_.scope, *accepted, judged, status_of(*accepted));
       answers_ += line;
     } else {
       answers_ += to_json(std::get<Problem>(verdict));

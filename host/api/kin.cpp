@@ -1,6 +1,7 @@
 #include "host/api/kin.hpp"
 
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/rules/why.hpp"
 
@@ -10,7 +11,7 @@ namespace {
 std::vector<std::string> steps_of(storage::Reader& reader, engine::JobId id,
                                   const std::string& tenant) {
   // After an import, the parent's id may belong to another job.
-  const auto parent = reader.find(id);
+  const auto parent = engine::unless_damaged(reader.find(id));
   if (!parent || parent->tenant != tenant) return {};
   const engine::JobDefinition definition = engine::decode_definition(parent->definition);
   std::vector<std::string> ids;
@@ -52,7 +53,7 @@ JobKin kin_of(storage::Reader& reader, const engine::LoadedJob& job, const engin
   const auto id = reader.undo_of(job.id);
   if (!id) return kin;
   kin.undo.emplace().job = *id;
-  if (const auto undo = reader.find(*id)) {
+  if (const auto undo = engine::unless_damaged(reader.find(*id))) {
     kin.undo->state = engine::word_of(engine::fold(*undo), undo->head);
   }
   return kin;

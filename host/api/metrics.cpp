@@ -156,6 +156,9 @@ void write_schedules(Page& page, const ScheduleFigures& figures) {
   page.family("schedule_missed_total", "counter",
               "Firings that were not caught up or were refused; absent while there are none.");
   for (const auto& [name, missed] : figures.missed) page.sample(missed, {{"schedule", name}});
+  page.family("schedule_skipped_total", "counter",
+              "Firings that the overlap policy dropped; absent while there are none.");
+  for (const auto& [name, count] : figures.skipped) page.sample(count, {{"schedule", name}});
   page.gauge("schedules_failing", "Schedules whose last firing was refused.",
              figures.failing.size());
 }
@@ -277,8 +280,10 @@ void write_upkeep(Page& page, const Scope& scope) {
     return std::chrono::floor<std::chrono::seconds>(time.time_since_epoch()).count();
   };
   page.gauge("store_free_bytes", "Room on the disk of the state folder.", figures.free_bytes);
-  // A shared store is backed up with the database's own tools.
+  // A shared store has no reserve, and is backed up with the database's own tools.
   if (scope.host.hosts() == nullptr) {
+    page.gauge("store_reserve_bytes", "Space held back so that jobs can be removed on a full disk.",
+               figures.reserve_bytes);
     page.gauge("backup_last_success_timestamp_seconds", "When the last backup began; 0: never.",
                seconds(figures.last_backup.value_or(engine::TimePoint{})));
   }

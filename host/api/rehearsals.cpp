@@ -212,7 +212,7 @@ void write_result(JsonWriter& json, const PathResult& result, const StepIds& ste
   json.member("took", to_text(result.took));
   write_texts(json, "remarks", result.remarks);
   if (!result.rows.empty())
-    write_rows(json, result.rows, result.steps.empty() ? steps : result.steps);
+    write_rows(json, result.rows, result.steps.empty() ? steps : StepIds{result.steps});
   json.end_object();
 }
 
@@ -299,7 +299,7 @@ void write_test(JsonWriter& json, const RehearsalSetting& setting, const Asked& 
                 const Rehearsed& rehearsed) {
   const StepIds steps = step_ids(*setting.job);
   json.member("name", setting.job->name);
-  json.member("steps", steps.size());
+  json.member("steps", steps.ids.size());
   json.member("paths", rehearsed.paths);
   json.member("played", rehearsed.results.size());
   if (asked.real) json.member("code_calls", code_calls_in(rehearsed));

@@ -5,7 +5,7 @@
 #include <cstdio>
 
 #include "host/api/hints.hpp"
-#include "host/api/search/branch_headers.hpp"
+#include "host/api/search/dtm_secrets.hpp"
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
 #include "host/http/text.hpp"
@@ -205,8 +205,8 @@ void write_step(JsonWriter& json, const JobState& job, StepIndex index, const Jo
   json.member("effect", engine::name_of(step.effect));
   json.member("attempts", step.attempts);
   json.member("calls", step.calls);
-  json.member("args", without_branch_headers(engine::args_of(job, index)));
-  json.member("output", without_branch_headers(step.output));
+  json.member("args", without_dtm_secrets(engine::args_of(job, index), job.definition->dtm));
+  json.member("output", without_dtm_secrets(step.output, job.definition->dtm));
   write_kept(json, job, index);
   write_time(json, "due", due_of(step));
   json.member_or_null("waits_for", waits_for(step));
@@ -357,7 +357,7 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
   write_body_of(json, definition, kin.parent_step);
   write_message(json, definition.message);
   write_children(json, kin.children);
-  json.member("args", definition.args);
+  json.member("args", without_dtm_secrets(definition.args, definition.dtm));
   write_output(json, job, output_bytes_max);
   write_left(json, job);
   json.key("steps");
@@ -403,7 +403,7 @@ void write_line(JsonWriter& json, const ListedJob& job) {
 
 void write_child(JsonWriter& json, const storage::ChildLine& line, const StepIds& steps) {
   json.begin_object();
-  json.member_or_null("step", line.step < steps.size() ? steps[line.step] : std::string_view{});
+  json.member_or_null("step", steps.id_of(line.step));
   json.member("key", line.key);
   json.member("id", engine::to_text(line.job));
   json.member_or_null("state",

@@ -27,7 +27,15 @@ namespace stepd::http {
 void write_line(JsonWriter& json, const ListedJob& job);
 
 /// The ids of a job's steps by their place, for entries that know the place alone.
-using StepIds = std::vector<std::string>;
+struct StepIds {
+  std::vector<std::string> ids{};
+  engine::DtmType dtm = engine::DtmType::none;  // of their job, for what its journal hides (Y1)
+
+  /// Empty if the job has no such step.
+  [[nodiscard]] std::string_view id_of(std::size_t step) const {
+    return step < ids.size() ? ids[step] : std::string_view{};
+  }
+};
 [[nodiscard]] StepIds step_ids(const engine::JobDefinition& definition);
 
 void write_entries(JsonWriter& json, const std::vector<engine::Entry>& entries,

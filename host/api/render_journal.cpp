@@ -1,5 +1,5 @@
 #include "host/api/render.hpp"
-#include "host/api/search/branch_headers.hpp"
+#include "host/api/search/dtm_secrets.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
@@ -23,7 +23,7 @@ class EntryText {
   void operator()(const engine::ArgumentsResolved& entry) {
     type("arguments_resolved");
     step(entry.step);
-    json_.member("args", without_branch_headers(entry.args));
+    json_.member("args", without_dtm_secrets(entry.args, steps_.dtm));
   }
 
   void operator()(const engine::CallStarted& entry) {
@@ -41,7 +41,7 @@ class EntryText {
     step(entry.step);
     json_.member("call", entry.call);
     json_.member("outcome", engine::name_of(entry.outcome));
-    json_.member("output", entry.output);
+    json_.member("output", without_dtm_secrets(entry.output, steps_.dtm));
     write_error(json_, "error", entry.error);
     usage(entry.used);
   }
@@ -110,7 +110,7 @@ class EntryText {
     if (!entry.as.event) return json_.null();
     json_.begin_object();
     json_.member("id", entry.as.event->id);
-    json_.member("data", without_branch_headers(entry.as.event->data));
+    json_.member("data", without_dtm_secrets(entry.as.event->data, steps_.dtm));
     json_.member("at", to_text(entry.as.event->at));
     json_.end_object();
   }
@@ -189,9 +189,7 @@ class EntryText {
  private:
   void type(std::string_view name) { json_.member("type", name); }
 
-  void step(engine::StepIndex index) {
-    json_.member_or_null("step", index < steps_.size() ? steps_[index] : std::string_view{});
-  }
+  void step(engine::StepIndex index) { json_.member_or_null("step", steps_.id_of(index)); }
 
   void usage(const engine::Usage& used) {
     const auto span = [this](std::string_view name, const std::optional<engine::Duration>& value) {
@@ -260,10 +258,10 @@ class EntryText {
 }  // namespace
 
 StepIds step_ids(const engine::JobDefinition& definition) {
-  StepIds ids;
+  std::vector<std::string> ids;
   ids.reserve(definition.steps.size());
   for (const engine::StepDefinition& step : definition.steps) ids.push_back(step.id);
-  return ids;
+  return {.ids = std::move(ids), .dtm = definition.dtm};
 }
 
 void write_entries(JsonWriter& json, const std::vector<engine::Entry>& entries,

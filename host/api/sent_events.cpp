@@ -2,9 +2,11 @@
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
-#include "host/api/search/branch_headers.hpp"
+#include "host/api/search/dtm_secrets.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
+#include "host/model/codec.hpp"
+#include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
 
 namespace stepd::http {
@@ -52,13 +54,25 @@ class Refusing {
   const engine::SentEvent& event_;
 };
 
-void write_event(JsonWriter& json, const storage::EventLine& line) {
+/// The event of a removed job may have been a DTM transaction's, so its secrets stay hidden (Y1).
+text::JsonText shown_data(const Scope& scope, const storage::EventLine& line) {
+  const auto owner = line.job ? line.job : line.given_to;
+  if (!owner) return line.data;
+  text::JsonText hidden = without_dtm_secrets(line.data, engine::DtmType::tcc);
+  if (hidden == line.data) return hidden;
+  const auto job = scope.host.reader().find(*owner);
+  const bool is_dtm = job ? engine::decode_definition(job->definition).dtm != engine::DtmType::none
+                          : engine::is_dtm_key(line.key);
+  return is_dtm ? hidden : line.data;
+}
+
+void write_event(JsonWriter& json, const Scope& scope, const storage::EventLine& line) {
   json.begin_object();
   json.member("number", line.number.value);
   json.member("id", line.id);
   json.member("key", line.key);
   write_job_id(json, "job", line.job);
-  json.member("data", without_branch_headers(line.data));
+  json.member("data", shown_data(scope, line));
   json.member("at", to_text(line.at));
   write_job_id(json, "given_to", line.given_to);
   json.end_object();
@@ -96,7 +110,7 @@ Answer list_events(const Scope& scope, Request& request) {
   json.begin_object();
   json.key("events");
   json.begin_array();
-  for (const storage::EventLine& line : lines) write_event(json, line);
+  for (const storage::EventLine& line : lines) write_event(json, scope, line);
   json.end_array();
   json.key("next");
   more ? json.integer(lines.back().number.value) : json.null();

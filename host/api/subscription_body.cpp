@@ -83,6 +83,7 @@ std::string job_that_posts(const std::string& url, const std::string& secret) {
   json.member("url", url);
   json.member("headers", text::JsonText(R"({"Idempotency-Key":{"$ref":"/args/id"}})"));
   json.member("json", text::JsonText(R"({"$ref":"/args"})"));
+  json.member("webhook", true);
   if (!secret.empty()) json.member("sign", secret);
   json.end_object();
   json.end_object();

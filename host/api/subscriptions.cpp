@@ -8,6 +8,7 @@
 #include "host/api/routes.hpp"
 #include "host/api/subscription_body.hpp"
 #include "host/http/text.hpp"
+#include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 
 namespace stepd::http {
@@ -47,7 +48,7 @@ std::optional<Subscription> find_subscription(const Scope& scope, const std::str
 
 void write_steps(JsonWriter& json, const std::string& workflow) {
   json.key("steps");
-  if (workflow.empty()) return json.null();
+  if (workflow.empty() || engine::is_damaged(workflow)) return json.null();
   json.begin_array();
   for (const engine::StepDefinition& step : engine::decode_definition(workflow).steps) {
     json.begin_object();
@@ -79,6 +80,7 @@ void edit(const Scope& scope, const engine::SubscriptionEdit& edit, const std::s
   if (is_definition || (edit.ends && !subscription.workflow.empty())) {
     DeploymentPlan plan =
         deploy(scope, subscription.tenant, Storing::store, [&](Deployment& deployment) {
+          deployment.force();  // These routes never replace a subscription.
           if (!edit.ends) return deployment.add_posted(subscription, job);
           is_definition = deployment.remove_subscription(subscription);
         });

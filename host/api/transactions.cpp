@@ -6,7 +6,10 @@
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
 #include "host/http/json_writer.hpp"
+#include "host/http/text.hpp"
+#include "host/model/codec.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/dtm_verbs.hpp"
 #include "host/rules/why.hpp"
 #include "host/text/span.hpp"
 
@@ -33,21 +36,62 @@ Reply checked(engine::JobId id, const std::optional<engine::JobState>& job) {
   return reply;
 }
 
-}  // namespace
+bool is_decided(const engine::JobState& job) { return !engine::is_prepared(job); }
 
-/// Who has committed may go on at once: a submit that is lost is found out from the database.
-Answer submit_transaction(const Scope& scope, Request& request) {
-  const JsonBody body = json_body_of(scope, request, engine::transaction_output_bytes_max);
-  const engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::submit);
-  if (body.member("confirm") != "false") return act_on_job(scope, request, verb);
-  const engine::JobId id = job_id_in(request);
-  scope.host.tell(id, verb, request.tenant);
+Reply undecided(engine::JobId id) {
   Reply reply{.status = 202};
   JsonWriter json(reply.body);
   json.begin_object();
   json.member("id", engine::to_text(id));
   json.end_object();
   return reply;
+}
+
+/// Returns false, and logs that, only if the configuration lacks the job's database and there is no
+/// other host that may have it (P3).
+bool can_ask_database(const Scope& scope, const Request& request) {
+  const auto loaded = scope.host.reader().find(job_id_in(request));
+  if (!loaded || loaded->tenant != request.tenant) return true;
+  const engine::JobDefinition job = engine::decode_definition(loaded->definition);
+  if (!job.transaction) return true;
+  if (engine::is_dtm_transaction(job)) return false;
+  const std::string& name = job.transaction->database;
+  const auto catalogue = scope.host.catalogue();
+  if (catalogue->has_other_hosts) return true;
+  if (engine::find_database(catalogue->databases, name, job.tenant) != nullptr) return true;
+  scope.settings.note("submit not verified job=" + engine::to_text(loaded->id) + " database=" +
+                      in_quotes(name) + " reason=unknown_database tenant=" + request.tenant);
+  return false;
+}
+
+[[noreturn]] void refuse_discarded(engine::JobId id) {
+  refuse(409, "discarded",
+         "job " + engine::to_text(id) +
+             " was discarded, because its database has no committed row for it: the transaction, "
+             "or a savepoint around the row, was rolled back; prepare a new job");
+}
+
+}  // namespace
+
+/// A submit makes stepd ask the database, unless the client saw the row commit (P3).
+Answer submit_transaction(const Scope& scope, Request& request) {
+  constexpr std::chrono::seconds answer_wait{3};  // the clients wait for 5 s
+  const JsonBody body = json_body_of(scope, request, engine::transaction_output_bytes_max);
+  engine::Verb verb = verb_in(scope, body, engine::Verb::Kind::submit);
+  verb.asks_database = body.member("verified") != "true" && can_ask_database(scope, request);
+  const engine::JobId id = job_id_in(request);
+  if (body.member("confirm") == "false") {
+    scope.host.tell(id, verb, request.tenant);
+    return undecided(id);
+  }
+  Answer accepted = act_on_job(scope, request, verb);
+  if (!verb.asks_database) return accepted;
+  const auto answer = [id, reply = std::get<Reply>(std::move(accepted))](
+                          const Scope&, const std::optional<engine::JobState>& job) {
+    if (job && job->settled == engine::SettledState::discarded) refuse_discarded(id);
+    return job && is_decided(*job) ? reply : undecided(id);
+  };
+  return after_job(scope, {.job = id, .longest = answer_wait, .is_as_wanted = is_decided}, answer);
 }
 
 /// Has its database asked now, and answers once that has said something, or the wait is over.
@@ -59,7 +103,6 @@ Answer check_job(const Scope& scope, Request& request) {
   if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
     throw Refusal(problem_of(scope.host, *refused));
   }
-  const auto is_decided = [](const engine::JobState& job) { return !engine::is_prepared(job); };
   return after_job(
       scope, {.job = id, .longest = wait, .is_as_wanted = is_decided},
       [id](const Scope&, const std::optional<engine::JobState>& job) { return checked(id, job); });

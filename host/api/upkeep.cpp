@@ -78,13 +78,14 @@ Answer confirm_backup(const Scope& scope, Request& request) {
   return Reply{.body = "{}"};
 }
 
-Answer examine_host(const Scope& scope, Request&) {
+Answer examine_host(const Scope& scope, Request& request) {
+  const bool is_deep = request.query.truth("deep").value_or(false);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
   json.key("findings");
   json.begin_array();
-  for (const Finding& finding : scope.settings.upkeep->examine()) {
+  for (const Finding& finding : scope.settings.upkeep->examine(is_deep)) {
     json.begin_object();
     json.member("check", finding.check);
     json.member("state", name_of(finding.state));

@@ -39,10 +39,11 @@ class Upkeep {
   };
   /// Throws Refusal and StoreError.
   [[nodiscard]] virtual Backup back_up() = 0;
-  [[nodiscard]] virtual std::vector<Finding> examine() = 0;
+  [[nodiscard]] virtual std::vector<Finding> examine(bool is_deep) = 0;
 
   struct Figures {
     std::uint64_t free_bytes = 0;
+    std::uint64_t reserve_bytes = 0;  // This is zero on a shared store, which has no reserve.
     std::optional<engine::TimePoint> last_backup{};
     std::optional<engine::TimePoint> certificate_ends{};
     std::uint64_t spans_dropped = 0;

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <boost/json/value.hpp>
+#include <chrono>
 
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/hints.hpp"
@@ -11,9 +12,11 @@
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/dtm_verbs.hpp"
+#include "host/rules/rules.hpp"
 #include "host/runtime/verbs/step_path.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
@@ -24,18 +27,39 @@ namespace {
 
 using engine::Verb;
 
-/// The submit of a TCC or XA transaction is stored, but the engine has not seen it, because the
-/// step is paused or busy (Y2).
-bool has_unseen_dtm_submit(const Scope& scope, const engine::LoadedJob& job) {
-  constexpr std::size_t events_max = 1000;  // above the branches that it may have
-  if (!engine::is_dtm_two_phase(job.name) || engine::is_settled(job.head.word)) return false;
-  const std::string key = std::string(engine::dtm_key_prefix) + engine::to_text(job.id);
-  const std::string decision = key + "/decision";
-  const storage::EventFilter filter{.tenant = job.tenant, .key = key, .kept_only = true};
-  const auto kept = scope.host.reader().events(filter, std::nullopt, events_max);
-  return std::ranges::any_of(kept, [&decision](const storage::EventLine& event) {
-    return event.id == decision && text::child(event.data.view(), "forward") == "true";
-  });
+/// Sends the decision to roll back, as DTM's `abort` does. The step then waits a moment for the
+/// verb, so that the journal has the operator's cause.
+void decide_dtm_rollback(const Scope& scope, const engine::LoadedJob& job, const Verb& verb,
+                         const std::string& key) {
+  constexpr std::chrono::seconds verb_arrives_within{30};
+  const auto until =
+      std::chrono::floor<std::chrono::milliseconds>(scope.host.now().wall + verb_arrives_within);
+  const boost::json::value decision{
+      {"forward", false},
+      {"reason", verb.reason.empty() ? engine::cancelled_without_reason : verb.reason},
+      {"verb_until_unix_ms", until.time_since_epoch().count()}};
+  refuse_unrecorded(scope.host, scope.host.send({.tenant = job.tenant,
+                                                 .id = key + "/decision",
+                                                 .key = key,
+                                                 .job = job.id,
+                                                 .data = text::JsonText(text::text_of(decision)),
+                                                 .by = job.id,
+                                                 .is_of_dtm = true}));
+}
+
+/// The first decision counts, whether or not the transaction's step has seen it (Y3).
+bool is_dtm_submitted(const Scope& scope, const std::string& tenant, const std::string& key) {
+  constexpr std::size_t events_max = 10'000;  // above the branches that it may have
+  const auto newest_first =
+      scope.host.reader().events({.tenant = tenant, .key = key}, std::nullopt, events_max);
+  std::string_view first;
+  for (const storage::EventLine& event : newest_first) {
+    if (event.damaged) throw engine::damage_of_event(event.id);
+    const std::string_view data = event.data.view();
+    const std::string_view forward = data.starts_with('{') ? text::child(data, "forward") : "";
+    if (forward == "true" || forward == "false") first = forward;
+  }
+  return first == "true";
 }
 
 /// The step that the verb names, in the job or in one of its bodies (B1).
@@ -53,18 +77,33 @@ std::optional<engine::StepDefinition> step_named(storage::Reader& reader,
 }
 
 engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb& verb) {
-  if (auto refused = refusal_for_dtm_submit(scope, job, verb)) return *std::move(refused);
+  if (auto refused = decide_for_dtm(scope, job, verb)) return *std::move(refused);
   if (auto problem = output_problem(scope, job, verb)) throw Refusal(*std::move(problem));
   return scope.host.act(job.id, verb.latest ? with_latest_workflow(scope, job, verb) : verb);
 }
 
 }  // namespace
 
-std::optional<engine::Refused> refusal_for_dtm_submit(const Scope& scope,
-                                                      const engine::LoadedJob& job,
-                                                      const Verb& verb) {
+std::optional<engine::Refused> decide_for_dtm(const Scope& scope, const engine::LoadedJob& job,
+                                              const Verb& verb) {
   const bool turns_back = verb.kind == Verb::Kind::cancel || verb.kind == Verb::Kind::abandon;
-  if (!turns_back || !has_unseen_dtm_submit(scope, job)) return std::nullopt;
+  // Every transaction has such a key, so the other jobs need not be decoded.
+  if (!turns_back || !engine::is_dtm_key(job.key)) return std::nullopt;
+  engine::JobState state;
+  try {
+    state = engine::fold(job);
+  } catch (const engine::UnreadableRecord&) {
+    return std::nullopt;  // The engine answers for a damaged job.
+  }
+  if (!engine::is_dtm_two_phase(*state.definition) || state.settled || state.backward) {
+    return std::nullopt;
+  }
+  engine::Decision trial = engine::verb_asked(state, verb);
+  if (auto* refused = std::get_if<engine::Refused>(&trial)) return std::move(*refused);
+  if (std::holds_alternative<engine::Ignored>(trial)) return std::nullopt;
+  const std::string key = std::string(engine::dtm_key_prefix) + engine::to_text(job.id);
+  decide_dtm_rollback(scope, job, verb, key);
+  if (!is_dtm_submitted(scope, job.tenant, key)) return std::nullopt;
   return engine::Refused{.message = "job " + engine::to_text(job.id) + " " +
                                     std::string(engine::dtm_must_confirm)};
 }

@@ -15,11 +15,11 @@ namespace stepd::http {
 /// Asks for it and answers as every verb is answered.
 [[nodiscard]] Answer act_on_job(const Scope& scope, Request& request, const engine::Verb& verb);
 
-/// A TCC or XA transaction cannot be rolled back once its submit is stored, even before the engine
-/// has seen that (Y2).
-[[nodiscard]] std::optional<engine::Refused> refusal_for_dtm_submit(const Scope& scope,
-                                                                    const engine::LoadedJob& job,
-                                                                    const engine::Verb& verb);
+/// Stores a cancel or abandon of a TCC or XA transaction as its decision, before the engine is
+/// asked. The verb is refused if a submit was first (Y2). Does nothing for other jobs and verbs.
+[[nodiscard]] std::optional<engine::Refused> decide_for_dtm(const Scope& scope,
+                                                            const engine::LoadedJob& job,
+                                                            const engine::Verb& verb);
 
 /// An operator's output must be what the step type promises, for later steps build on it. A type
 /// that no plugin offers now promises nothing.

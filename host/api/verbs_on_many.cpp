@@ -12,8 +12,8 @@
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
-#include "host/rules/dtm_verbs.hpp"
 #include "host/rules/job_state.hpp"
 
 namespace stepd::http {
@@ -44,7 +44,7 @@ Verb verb_of(const Scope& scope, const JsonBody& body) {
 
 struct Matches {
   std::vector<JobId> jobs;
-  std::set<JobId> two_phase;     // DTM's TCC and XA transactions among them
+  std::set<JobId> two_phase;     // those that may be DTM's TCC and XA transactions
   std::vector<JobId> body_jobs;  // the bodies among them
   std::set<JobId> unsettled;     // the other jobs among them that have not settled
   std::size_t bodies = 0;        // this and the next count jobs that match but are left out (R2)
@@ -74,7 +74,7 @@ Matches matching(const Scope& scope, const JobQuery& query, Verb::Kind kind) {
       } else if (!engine::is_settled(job.line.head.word)) {
         matches.unsettled.insert(job.line.id);
       }
-      if (engine::is_dtm_two_phase(job.line.name)) matches.two_phase.insert(job.line.id);
+      if (engine::is_dtm_key(job.line.key)) matches.two_phase.insert(job.line.id);
     }
     if (matches.jobs.size() > jobs_max) {
       refuse(422, "too_many_jobs",
@@ -207,9 +207,14 @@ class Asking {
 
   bool is_refused_for_dtm(JobId id) {
     const auto job = two_phase_.contains(id) ? scope_.host.reader().find(id) : std::nullopt;
-    const auto refused = job ? refusal_for_dtm_submit(scope_, *job, verb_) : std::nullopt;
-    if (refused) write(id, *refused);
-    return refused.has_value();
+    try {
+      const auto refused = job ? decide_for_dtm(scope_, *job, verb_) : std::nullopt;
+      if (refused) write(id, *refused);
+      return refused.has_value();
+    } catch (const Refusal& refusal) {
+      write_refused(id, refusal.problem);
+      return true;
+    }
   }
 
   void write(JobId id, const engine::Verdict& verdict) {

@@ -10,6 +10,7 @@
 #include "host/api/routes.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/why.hpp"
 
@@ -243,7 +244,7 @@ class JobBook {
   /// Null: there is no such job any more.
   [[nodiscard]] const Page* find(engine::JobId job) {
     if (const auto known = pages_.find(job); known != pages_.end()) return &known->second;
-    const auto loaded = reader_.find(job);
+    const auto loaded = engine::unless_damaged(reader_.find(job));
     if (!loaded) return nullptr;
     constexpr std::size_t pages_max = 1024;
     if (order_.size() == pages_max) {

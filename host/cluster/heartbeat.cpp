@@ -1,5 +1,6 @@
 #include "host/cluster/heartbeat.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace stepd::cluster {
@@ -12,9 +13,11 @@ engine::Duration Heartbeat::beat(engine::Epoch epoch) {
   }
   const engine::SteadyPoint sent_at = at_.guard.now();
   const engine::SteadyPoint asked_at = at_.clock.steady();
+  const std::string own_trouble = at_.trouble ? at_.trouble() : std::string();
   storage::HostList list;
   try {
-    list = at_.hosts.beat(epoch, at_.guard.running());
+    list = own_trouble.empty() ? at_.hosts.beat(epoch, at_.guard.running())
+                               : at_.hosts.beat_in_trouble(epoch, at_.guard.running(), own_trouble);
   } catch (const storage::StoreError& error) {
     if (error.kind != storage::StoreError::Kind::fenced) {
       report(error.what());
@@ -24,11 +27,13 @@ engine::Duration Heartbeat::beat(engine::Epoch epoch) {
     at_.on_fenced(error.what());
     return heartbeat_interval;
   }
-  at_.guard.renew(sent_at);
+  const bool gives_way = std::ranges::any_of(
+      list.hosts, [epoch](const auto& host) { return host.epoch == epoch && host.gives_way; });
+  if (!gives_way) at_.guard.renew(sent_at);
   storage::HostList others = list;
   std::erase_if(others.hosts, [epoch](const auto& host) { return host.epoch == epoch; });
   observe(others, asked_at);
-  report({});
+  report(gives_way ? "this host gives way to one that can write: " + own_trouble : std::string());
   const std::scoped_lock lock(mutex_);
   last_answer_ = std::move(list);
   return heartbeat_interval;
@@ -40,14 +45,18 @@ void Heartbeat::observe(const storage::HostList& others, engine::SteadyPoint ask
     const std::scoped_lock lock(mutex_);
     watch_.observe(others.hosts, at_.clock.steady());
   }
-  const std::string trouble = at_.clock.trouble();
-  if (std::exchange(is_clock_off_, !trouble.empty()) == !trouble.empty()) return;
-  if (trouble.empty()) return at_.log({.event = "clock agrees with the database again"});
-  at_.log({LogLine::Level::warning, "clock differs from the database", {{"reason", trouble}}});
+  const std::string difference = at_.clock.trouble();
+  if (std::exchange(is_clock_off_, !difference.empty()) == !difference.empty()) return;
+  if (difference.empty()) return at_.log({.event = "clock agrees with the database again"});
+  at_.log({LogLine::Level::warning, "clock differs from the database", {{"reason", difference}}});
 }
 
 /// Empty: the heartbeat was answered. Only changes are logged.
 void Heartbeat::report(const std::string& failure) {
+  {
+    const std::scoped_lock lock(mutex_);
+    trouble_ = failures_.sample(failure, at_.clock.steady());
+  }
   if (std::exchange(is_failing_, !failure.empty()) == !failure.empty()) return;
   if (failure.empty()) return at_.log({.event = "heartbeats resumed"});
   at_.log({LogLine::Level::warning, "heartbeats interrupted", {{"reason", failure}}});
@@ -61,6 +70,11 @@ std::optional<storage::HostList> Heartbeat::last_answer() const {
 std::vector<HostWatch::Silent> Heartbeat::overdue() const {
   const std::scoped_lock lock(mutex_);
   return watch_.overdue(at_.clock.steady());
+}
+
+std::string Heartbeat::trouble() const {
+  const std::scoped_lock lock(mutex_);
+  return trouble_;
 }
 
 bool Heartbeat::has_seen_a_beat() const {

@@ -8,6 +8,7 @@
 
 #include "host/cluster/database_clock.hpp"
 #include "host/cluster/host_watch.hpp"
+#include "host/cluster/lasting_trouble.hpp"
 #include "host/cluster/lease_guard.hpp"
 #include "host/cluster/log_line.hpp"
 #include "storage/hosts.hpp"
@@ -27,6 +28,7 @@ class Heartbeat {
     std::function<engine::Duration()> stuck_for;        // see LiveHost
     std::function<void(const std::string&)> on_fenced;  // after each refused heartbeat
     Log log;
+    std::function<std::string()> trouble{};  // why the host cannot work (N16); may be absent
   };
   explicit Heartbeat(Surroundings surroundings) : at_(std::move(surroundings)) {}
 
@@ -40,6 +42,8 @@ class Heartbeat {
   /// See HostWatch.
   [[nodiscard]] std::vector<HostWatch::Silent> overdue() const;
   [[nodiscard]] bool has_seen_a_beat() const;
+  /// Why the heartbeats have not renewed the lease for seconds; empty if they have.
+  [[nodiscard]] std::string trouble() const;
 
  private:
   void report(const std::string& failure);
@@ -47,10 +51,12 @@ class Heartbeat {
   const Surroundings at_;
   bool is_failing_ = false;
   bool is_clock_off_ = false;
+  LastingTrouble failures_;
 
   mutable std::mutex mutex_;  // guards what follows
   HostWatch watch_;
   std::optional<storage::HostList> last_answer_;
+  std::string trouble_;
 };
 
 }  // namespace stepd::cluster

@@ -63,7 +63,8 @@ Member::Member(Surroundings surroundings, storage::HostIdentity identity)
                [this](const std::string& message) {
                  if (has_started_) at_.host.fence(message);
                },
-           .log = at_.log}),
+           .log = at_.log,
+           .trouble = [this] { return sample_trouble(); }}),
       catalogues_(at_.host, at_.hosts, at_.single_host_types, at_.log),
       relay_({.hosts = at_.hosts,
               .clock = at_.clock,
@@ -150,13 +151,54 @@ void Member::offer(runtime::LiveHost::Plugins plugins) {
   watcher_.wake();
 }
 
+std::string Member::sample_trouble() {
+  if (!has_started_) return {};
+  const engine::SteadyPoint now = at_.clock.steady();
+  std::string writes = write_failures_.sample(at_.host.write_failure(), now);
+  std::string reads = read_failures_.sample(at_.read_failure ? at_.read_failure() : "", now);
+  {
+    const std::scoped_lock lock(mutex_);
+    read_trouble_ = reads;
+  }
+  if (!writes.empty()) return writes;
+  if (at_.host.blocked_for() >= trouble_after) return "the database does not answer its writes";
+  return reads;
+}
+
+std::string Member::link_trouble() const {
+  const std::string beats = heartbeat_.trouble();
+  if (!beats.empty()) return "the lease is not renewed: " + beats;
+  const std::scoped_lock lock(mutex_);
+  return read_trouble_.empty() ? std::string() : "reads fail: " + read_trouble_;
+}
+
+/// Only a host that can take the jobs asks. The request is a write, so it fails during an outage.
+void Member::relieve_troubled_hosts(const storage::HostList& list) {
+  const engine::Epoch own = membership().epoch;
+  const bool is_fit = std::ranges::any_of(list.hosts, [own](const storage::HostLine& host) {
+    return host.epoch == own && host.write_trouble.empty() && !host.draining;
+  });
+  if (!is_fit || at_.clock.steady() < relieve_at_) return;
+  for (const storage::HostLine& host : list.hosts) {
+    if (host.write_trouble.empty() || host.gives_way) continue;
+    relieve_at_ = at_.clock.steady() + heartbeat_interval;
+    if (!at_.hosts.ask_to_give_way(host.epoch)) continue;
+    LogLine line = line_about(host, Level::warning, "host asked to give way");
+    line.fields.emplace_back("reason", host.write_trouble);
+    at_.log(line);
+  }
+}
+
 engine::Duration Member::watch() {
   try {
     for (const auto& [epoch, beat] : heartbeat_.overdue()) {
       bury(epoch, beat);
       beater_.wake();
     }
-    if (const auto list = heartbeat_.last_answer()) follow(*list);
+    if (const auto list = heartbeat_.last_answer()) {
+      follow(*list);
+      relieve_troubled_hosts(*list);
+    }
     is_watch_failing_ = false;
   } catch (const storage::StoreError& error) {
     const bool is_reported_elsewhere = error.kind == storage::StoreError::Kind::away ||

@@ -45,6 +45,7 @@ class Member final : public runtime::Peers {
     Log log;
     std::function<void()> on_others_changed;  // a host has ended or begun to drain; must not block
     std::vector<std::string> single_host_types{};  // see CatalogueExchange
+    std::function<std::string()> read_failure{};   // why the reader cannot connect; may be absent
   };
   /// The caller holds the state folder's lock, and has ended the last host's processes (A8).
   Member(Surroundings surroundings, storage::HostIdentity identity);
@@ -68,6 +69,7 @@ class Member final : public runtime::Peers {
   [[nodiscard]] storage::Membership membership() const override;
   [[nodiscard]] bool shares_work() const override { return shares_work_; }
   [[nodiscard]] std::string clock_trouble() const override { return at_.clock.trouble(); }
+  [[nodiscard]] std::string link_trouble() const override;
   [[nodiscard]] std::vector<engine::Verdict> act(std::vector<engine::VerbRequested> verbs) override;
   void tell(engine::VerbRequested verb) override;
   [[nodiscard]] std::optional<std::string> wait_for_confirmation() override;
@@ -75,7 +77,9 @@ class Member final : public runtime::Peers {
  private:
   [[nodiscard]] bool knows_who_is_alive();
   bool bury(engine::Epoch epoch, std::int64_t beat);
+  [[nodiscard]] std::string sample_trouble();
   engine::Duration watch();
+  void relieve_troubled_hosts(const storage::HostList& list);
   void follow(const storage::HostList& list);
   engine::Duration enforce();
 
@@ -96,10 +100,15 @@ class Member final : public runtime::Peers {
   std::map<engine::Epoch, storage::HostLine> others_;
   bool is_draining_ = false;
   bool is_watch_failing_ = false;
+  engine::SteadyPoint relieve_at_{};  // the next look for hosts that must give way
+  // The heartbeat's:
+  LastingTrouble write_failures_;
+  LastingTrouble read_failures_;
   // The enforcer's:
   bool allowed_calls_ = true;
 
-  mutable std::mutex mutex_;  // guards the next two
+  mutable std::mutex mutex_;  // guards the next three
+  std::string read_trouble_;
   storage::Membership membership_;
   bool is_ending_ = false;
   std::condition_variable ending_;

@@ -21,7 +21,7 @@ void plain_fields(Archive& archive, Asked& asked) {
   archive(asked.job, asked.tenant, verb.kind, verb.step, verb.reason, verb.request_id, verb.actor,
           verb.output, verb.truth, verb.priority, verb.content.bytes);
   archive.flags_and(verb.newest_rerun_seen, verb.latest, verb.reaches_bodies, verb.from_ancestor,
-                    verb.lends_permit);
+                    verb.lends_permit, verb.asks_database, verb.force_stops, verb.keeps_attempts);
 }
 
 void write_item(Writer& writer, const engine::VerbRequested& asked) {

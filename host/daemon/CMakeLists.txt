@@ -4,7 +4,8 @@ include(GNUInstallDirs)
 stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contained stepd_cluster
   stepd_storage_move stepd_storage_postgres stepd_storage_sqlite stepd_version
   spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
-target_sources(stepd_daemon PRIVATE monitoring/otlp.cpp monitoring/span_export.cpp)
+target_sources(stepd_daemon PRIVATE
+  integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp)
 stepd_optimise_lightly(stepd_daemon)
 target_compile_definitions(stepd_daemon PRIVATE
   STEPD_PLUGINS_FROM_PROGRAM="../${CMAKE_INSTALL_LIBDIR}/stepd/plugins")

@@ -98,6 +98,8 @@ void add_errands(CLI::App& app, Run& run) {
   CLI::Option* doctor = app.add_flag("--doctor", run.doctor,
                                      "Check the state folder as `stepctl doctor` does, and exit")
                             ->excludes(check, moved);
+  app.add_flag("--deep", run.deep, "With --doctor: verify the checksum of every stored record")
+      ->needs(doctor);
   CLI::Option* restore =
       app.add_option(
              "--restore", run.restore,
@@ -114,9 +116,18 @@ void add_errands(CLI::App& app, Run& run) {
   CLI::Option* move = add_move(
       "--move-jobs", run.move_jobs,
       "Move the jobs of a stopped state folder into an empty PostgreSQL database, and exit");
-  add_move("--take-back-jobs", run.take_back_jobs,
-           "Undo --move-jobs, if no host has started on that database yet, and exit")
-      ->excludes(move);
+  CLI::Option* take_back =
+      add_move("--take-back-jobs", run.take_back_jobs,
+               "Undo --move-jobs, if no host has started on that database yet, and exit")
+          ->excludes(move);
+  CLI::Option* compact =
+      app.add_flag(
+             "--compact", run.compact,
+             "Rewrite the SQLite store of a stopped state folder without its free space, and exit")
+          ->excludes(check, moved, doctor, restore, move, take_back);
+  app.add_flag("--forget-store", run.forget_store,
+               "Let the state folder accept another or an empty store at its next start, and exit")
+      ->excludes(check, moved, doctor, restore, move, take_back, compact);
 }
 
 }  // namespace

@@ -14,7 +14,10 @@ struct Run {
   Overrides overrides;
   bool check_config = false;
   bool moved = false;          // take the state folder over and end
+  bool forget_store = false;   // let the state folder accept any store, and end
+  bool compact = false;        // rewrite its SQLite file without free pages, and end
   bool doctor = false;         // examine it and end
+  bool deep = false;           // The doctor verifies every record.
   std::string restore;         // fill it from this backup and end
   std::string move_jobs;       // copy its jobs into the PostgreSQL of this URL and end
   std::string take_back_jobs;  // undo that and end

@@ -22,6 +22,7 @@
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/other_hosts.hpp"
+#include "host/daemon/remembered_store.hpp"
 #include "host/daemon/settings.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/step_server_watch.hpp"
@@ -370,6 +371,7 @@ bool Daemon::start_host() {
        .on_away = [this](const std::string& reason) { on_away(reason); },
        .on_assertion = std::bind_front(&SuspectFile::add, SuspectFile(config_.state_dir))});
   if (member_) member_->start();
+  remember_store(config_, host_.lineage());
   return true;
 }
 

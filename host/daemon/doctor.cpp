@@ -8,6 +8,7 @@
 
 #include "host/access/audit.hpp"
 #include "host/daemon/finding_texts.hpp"
+#include "host/daemon/integrity/damaged_records.hpp"
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/store_doctor.hpp"
 #include "host/model/codec.hpp"
@@ -17,6 +18,7 @@
 #include "host/text/instant.hpp"
 #include "storage/postgres/postgres_access.hpp"
 #include "storage/postgres/postgres_reader.hpp"
+#include "storage/sqlite/disk/file_space.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
@@ -25,6 +27,8 @@ namespace stepd::daemon {
 namespace {
 
 namespace fs = std::filesystem;
+
+constexpr std::size_t damaged_named_max = 50;
 
 std::string to_the_minute(engine::TimePoint time) {
   return text::to_text(time).substr(0, 16).replace(10, 1, " ") + " UTC";
@@ -135,6 +139,7 @@ class Doctor {
     for (const auto& [type, jobs] : needed_) {
       if (examined_.awaited_types.size() < types_named_max) examined_.awaited_types.push_back(type);
     }
+    verify_checksums();
     note_if_well(found::journals_readable, {{"jobs", std::to_string(count)}});
   }
 
@@ -145,11 +150,42 @@ class Doctor {
 
   void store() {
     note_storage_trouble();
-    examined_ = storage::examine_jobs(folder_, patient_.goes_on);
+    examined_ = storage::examine_jobs(folder_, patient_.goes_on, patient_.is_deep);
     for (const std::string& damage : examined_.damage) {
       note(found::store_damaged, {{"error", damage}});
     }
-    note_if_well(found::store_intact, {{"jobs", std::to_string(read_unsettled())}});
+    const storage::sqlite::MissingCommits& missing = examined_.missing;
+    const engine::TimePoint noticed = missing.noticed_at.value_or(patient_.now);
+    if (missing.count != 0 && patient_.now - noticed < std::chrono::days(7)) {
+      note(found::commits_missing,
+           {{"count", std::to_string(missing.count)}, {"time", to_the_minute(noticed)}});
+    }
+    const std::size_t count = read_unsettled();
+    verify_checksums();
+    note_if_well(found::store_intact, {{"jobs", std::to_string(count)}});
+  }
+
+  void verify_checksums() {
+    const auto reader = open_reader();
+    const auto on_damage = [this](const engine::DamagedRecord& damage) { note_damage(damage); };
+    find_damaged_definitions(*reader, on_damage);
+    if (patient_.is_deep) {
+      const std::size_t jobs = find_damaged_records(*reader, on_damage, [this] { require_time(); });
+      note_if_well(found::records_intact, {{"jobs", std::to_string(jobs)}});
+    }
+    if (damaged_.size() <= damaged_named_max) return;
+    note(found::more_records_damaged,
+         {{"count", std::to_string(damaged_.size() - damaged_named_max)}});
+  }
+
+  void note_damage(const engine::DamagedRecord& damage) {
+    if (!damaged_.insert(damage.fact).second || damaged_.size() > damaged_named_max) return;
+    note(found::record_damaged, {{"error", damage.fact}, {"remedy", damage.remedy}});
+  }
+
+  void require_time() const {
+    if (patient_.goes_on()) return;
+    throw storage::StoreError(storage::StoreError::Kind::broken, "stepd is ending");
   }
 
   std::size_t read_unsettled() {
@@ -162,8 +198,7 @@ class Doctor {
     std::size_t count = 0;
     for (auto lines = reader.page(unsettled, {}, 1000); !lines.empty();
          lines = reader.page(unsettled, lines.back().id, 1000)) {
-      if (!patient_.goes_on())
-        throw storage::StoreError(storage::StoreError::Kind::broken, "stepd is ending");
+      require_time();
       for (const storage::JobLine& line : lines) read_job(reader, line);
       count += lines.size();
     }
@@ -182,6 +217,8 @@ class Doctor {
         }
       }
       if (!line.head.needs.empty()) remember_need(line, state);
+    } catch (const engine::DamagedRecord& damage) {
+      note_damage(damage);
     } catch (const engine::UnreadableRecord& error) {
       throw std::runtime_error("job " + engine::to_text(id) + " cannot be read: " + error.what());
     }
@@ -226,11 +263,23 @@ class Doctor {
       note(found::disk_nearly_full,
            {{"free", in_megabytes(room)}, {"wanted", in_megabytes(wanted)}});
     }
+    reserve_and_unused_space(room);
     const auto took =
         std::min({time_of_a_sync(folder_), time_of_a_sync(folder_), time_of_a_sync(folder_)});
     const std::string sync = std::to_string(took.count()) + " us";
     if (took > std::chrono::milliseconds(100)) note(found::disk_slow, {{"sync", sync}});
     note_if_well(found::disk_ready, {{"free", in_megabytes(room)}, {"sync", sync}});
+  }
+
+  void reserve_and_unused_space(std::uint64_t room) {
+    const storage::sqlite::Reserve reserve(folder_);
+    // A folder that this version has not yet run on has no reserve, but room for one.
+    if (reserve.bytes() < reserve.bytes_wanted() && room < 2 * reserve.bytes_wanted()) {
+      note(found::disk_reserve_used, {{"left", in_megabytes(reserve.bytes())}});
+    }
+    if (!examined_.space || examined_.space->can_shrink) return;
+    if (!examined_.space->is_mostly_free() || examined_.space->is_quick_to_compact()) return;
+    note(found::disk_space_kept, {{"unused", in_megabytes(examined_.space->free_bytes)}});
   }
 
   void clock() {
@@ -376,6 +425,7 @@ class Doctor {
   }
 
   const Patient& patient_;
+  std::set<std::string> damaged_;  // It holds the fact of each damaged record.
   const fs::path& folder_;
   const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
   std::string check_;

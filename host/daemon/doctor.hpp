@@ -22,6 +22,7 @@ struct Patient {
   std::string storage_trouble{};
   std::string traces_trouble{};
   std::vector<http::Finding> connections{};  // to the databases and brokers
+  bool is_deep = false;  // Every record is verified, not only those of unsettled jobs (D10).
 };
 
 /// Changes nothing, and takes as long as reading the store does (X39). Any thread.

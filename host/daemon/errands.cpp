@@ -1,7 +1,6 @@
 #include "host/daemon/errands.hpp"
 
 #include <Poco/Crypto/DigestEngine.h>
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <fstream>
@@ -11,8 +10,8 @@
 #include "host/access/access.hpp"
 #include "host/daemon/doctor.hpp"
 #include "host/daemon/log.hpp"
-#include "host/daemon/work_folder.hpp"
-#include "host/system/file_descriptor.hpp"
+#include "host/daemon/remembered_store.hpp"
+#include "host/system/durable_files.hpp"
 #include "host/text/instant.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/postgres/postgres_store.hpp"
@@ -26,18 +25,14 @@ namespace {
 namespace fs = std::filesystem;
 
 void require_jobs(const fs::path& state_dir) {
-  if (fs::exists(storage::sqlite_file(state_dir))) return;
+  std::error_code absent;
+  if (fs::file_size(storage::sqlite_file(state_dir), absent) != 0 && !absent) return;
   throw std::runtime_error("there are no jobs in " + state_dir.string() +
                            "; name the folder that has them (--state-dir)");
 }
 
 [[noreturn]] void fail_with_errno(const std::string& what) {
   throw std::system_error(errno, std::generic_category(), what);
-}
-
-void sync_to_disk(const fs::path& path) {
-  const plugin::FileDescriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (::fsync(file.number()) != 0) fail_with_errno(path.string() + " cannot be synced");
 }
 
 /// Copies all but the digits at its end, and answers with those. It may be a pipe.
@@ -77,6 +72,28 @@ engine::TimePoint revoke_all(const fs::path& folder, const std::string& digits) 
   return made_at;
 }
 
+/// Returns the time of the backup.
+engine::TimePoint fill_from(const fs::path& backup, const fs::path& folder) {
+  const fs::path work = restore_folder(folder);
+  fs::create_directory(work);
+  system::sync_with_parents(folder);
+  const std::string digits = copy_checked(backup, storage::sqlite_file(work));
+  storage::unpack_backup(work);
+  const engine::TimePoint made_at = revoke_all(work, digits);
+  // SQLite leaves a log that it could not take in, and does not say so.
+  if (fs::exists(work / "access.db-wal") && !fs::is_empty(work / "access.db-wal")) {
+    throw std::runtime_error("the tokens cannot be revoked in " + folder.string() + ": make room");
+  }
+  for (const auto& entry : fs::recursive_directory_iterator(work)) system::sync_to_disk(entry);
+  forget_store(folder);
+  // The jobs last: they are never there without the rest.
+  for (const char* name : {"modules", "access.db", "stepd.db"}) {
+    fs::rename(work / name, folder / name);
+    system::sync_to_disk(folder);
+  }
+  return made_at;
+}
+
 void take_over_dump(const std::string& url) {
   const std::string place = storage::postgres::describe(url);
   storage::postgres::Connection connection({.url = url});
@@ -113,9 +130,31 @@ void take_back_from_postgres(const Config& config, const std::string& url) {
                           : " have not been moved; nothing was changed.\n");
 }
 
+void accept_any_store(const Config& config) {
+  const storage::sqlite::FolderLock lock(config.state_dir);
+  clear_restore(config.state_dir);
+  std::cout << config.state_dir.string()
+            << (forget_store(config.state_dir) ? " has forgotten its store" : " remembers no store")
+            << ", and takes the one that it is started on.\n";
+}
+
+void compact_store(const Config& config) {
+  if (!config.store.url.empty()) {
+    throw std::runtime_error(
+        "--compact rewrites a SQLite store, and this one is PostgreSQL: use its own VACUUM");
+  }
+  require_jobs(config.state_dir);
+  const storage::sqlite::FolderLock lock(config.state_dir);
+  const fs::path file = storage::sqlite_file(config.state_dir);
+  storage::sqlite::JobFile(file, {.prewrite_wal = false}).compact_whole();
+  std::cout << file.string() << " now has " << fs::file_size(file) / 1'000'000
+            << " MB, and shrinks by itself when jobs are removed.\n";
+}
+
 void take_over_moved(const Config& config) {
   if (!config.store.url.empty()) return take_over_dump(config.store.url);
   const fs::path& state_dir = config.state_dir;
+  require_store_present(config);
   require_jobs(state_dir);
   const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
   log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
@@ -130,26 +169,21 @@ void restore(const Config& config, const fs::path& backup) {
   }
   const fs::path& folder = config.state_dir;
   const storage::sqlite::FolderLock lock(folder);
+  clear_restore(folder);
   for (const char* name : {"stepd.db", "stepd.db-wal", "access.db", "access.db-wal", "modules"}) {
     if (!fs::exists(folder / name)) continue;
     throw std::runtime_error((folder / name).string() +
                              " is there, and is not overwritten: move the state folder "
                              "away, or name another (--state-dir)");
   }
-  const WorkFolder work(folder);
-  const std::string digits = copy_checked(backup, storage::sqlite_file(work.path()));
-  storage::unpack_backup(work.path());
-  const engine::TimePoint made_at = revoke_all(work.path(), digits);
-  // SQLite leaves a log that it could not take in, and does not say so.
-  if (fs::exists(work.path() / "access.db-wal") && !fs::is_empty(work.path() / "access.db-wal")) {
-    throw std::runtime_error("the tokens cannot be revoked in " + folder.string() + ": make room");
+  engine::TimePoint made_at;
+  try {
+    made_at = fill_from(backup, folder);
+  } catch (const std::runtime_error&) {
+    clear_restore(folder);
+    throw;
   }
-  for (const auto& entry : fs::recursive_directory_iterator(work.path())) sync_to_disk(entry);
-  // The jobs last: they are never there without the rest.
-  for (const char* name : {"modules", "access.db", "stepd.db"}) {
-    fs::rename(work.path() / name, folder / name);
-    sync_to_disk(folder);
-  }
+  clear_restore(folder);
   std::cout
       << "The backup of " << text::to_text(made_at) << " is in " << folder.string()
       << ". Its tokens are revoked.\nJobs that had not settled then go on from there, and "
@@ -158,9 +192,13 @@ void restore(const Config& config, const fs::path& backup) {
       << folder.string() << "\n";
 }
 
-bool print_findings(const Config& config) {
-  if (config.store.url.empty()) require_jobs(config.state_dir);
-  const auto findings = examine({.config = config, .now = runtime::SystemClock().now().wall});
+bool print_findings(const Config& config, bool is_deep) {
+  if (config.store.url.empty()) {
+    require_store_present(config);
+    require_jobs(config.state_dir);
+  }
+  const auto findings =
+      examine({.config = config, .now = runtime::SystemClock().now().wall, .is_deep = is_deep});
   for (const http::Finding& each : findings) {
     std::cout << std::left << std::setw(9) << name_of(each.state) << std::setw(13) << each.check
               << each.fact << "\n";

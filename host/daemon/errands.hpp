@@ -18,7 +18,13 @@ void take_back_from_postgres(const Config& config, const std::string& url);
 /// Fills a state folder that has no jobs from a backup (X38).
 void restore(const Config& config, const std::filesystem::path& backup);
 
+/// Rewrites the SQLite file without its free pages, in the format that shrinks by itself (D12).
+void compact_store(const Config& config);
+
 /// Prints what the doctor finds. False: a fault is among it.
-[[nodiscard]] bool print_findings(const Config& config);
+[[nodiscard]] bool print_findings(const Config& config, bool is_deep);
+
+/// Lets the state folder start on another or an empty store (D9).
+void accept_any_store(const Config& config);
 
 }  // namespace stepd::daemon

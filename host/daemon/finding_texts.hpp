@@ -32,6 +32,17 @@ inline constexpr FindingText store_intact{
     "store_intact", ok, "the store is intact; the journals of {jobs} unsettled jobs are readable"};
 inline constexpr FindingText journals_readable{
     "journals_readable", ok, "the journals of {jobs} unsettled jobs are readable"};
+inline constexpr FindingText records_intact{"records_intact", ok,
+                                            "no record fails its checksum; {jobs} jobs were read"};
+inline constexpr FindingText record_damaged{"record_damaged", fault, "{error}", "{remedy}"};
+inline constexpr FindingText more_records_damaged{"more_records_damaged", fault,
+                                                  "{count} more records are damaged",
+                                                  "check the disk, and restore a backup"};
+inline constexpr FindingText commits_missing{
+    "commits_missing", fault,
+    "the last {count} acknowledged commits are missing from the store, noticed at {time}",
+    "check the disk, and submit the jobs of that time again with their keys; this finding ends "
+    "after 7 days"};
 inline constexpr FindingText store_not_writable{"store_not_writable", fault, "{error}"};
 inline constexpr FindingText store_damaged{
     "store_damaged", fault, "{error}",
@@ -57,6 +68,13 @@ inline constexpr FindingText disk_is_nfs{
     "move the state folder to a local disk"};
 inline constexpr FindingText disk_nearly_full{"disk_nearly_full", warning, "only {free} are free",
                                               "free at least {wanted}, or shorten [retention]"};
+inline constexpr FindingText disk_reserve_used{
+    "disk_reserve_used", warning, "the disk is full, and {left} of the reserve are left",
+    "make room, delete settled jobs (stepctl job delete) or shorten [retention]"};
+inline constexpr FindingText disk_space_kept{
+    "disk_space_kept", warning,
+    "{unused} of stepd.db are unused, and a file from an older stepd cannot shrink by itself",
+    "new jobs reuse that space; to return it, stop stepd and run stepd --compact once"};
 inline constexpr FindingText disk_slow{"disk_slow", warning,
                                        "a sync takes {sync}, and each step waits for one",
                                        "check what else uses the disk"};
@@ -188,6 +206,11 @@ inline constexpr FindingText postgresql_ready{
     "{server} syncs its commits; a round trip takes {round_trip}; no old snapshot blocks vacuum"};
 inline constexpr FindingText postgresql_empty{"postgresql_empty", warning,
                                               "{server} holds no store yet", "start a host on it"};
+inline constexpr FindingText postgresql_older{
+    "postgresql_older", warning,
+    "{server} holds a store of schema version {version}, whose jobs this stepd reads only after it "
+    "has migrated them",
+    "make a backup, stop all hosts of the older version, and start this one"};
 inline constexpr FindingText postgresql_unreachable{
     "postgresql_unreachable", fault, "{error}",
     "check the server, and the URL in [store] or --store"};
@@ -215,6 +238,9 @@ inline constexpr FindingText hosts_idle{"hosts_idle", warning,
 inline constexpr FindingText host_silent{
     "host_silent", warning, "host {host} has been silent for {span}",
     "its jobs continue when a running host has buried it; see: stepctl host list"};
+inline constexpr FindingText host_cannot_write{
+    "host_cannot_write", fault, "host {host} cannot use the database: {error}",
+    "its jobs continue on another host if one can write; check its log and its store URL"};
 inline constexpr FindingText host_version_differs{
     "host_version_differs", warning,
     "host {host} runs stepd {version}, and this is {own}; their settings are not compared",

@@ -11,6 +11,7 @@
 #include "host/daemon/work_folder.hpp"
 #include "host/http/problem.hpp"
 #include "host/system/thread_clock.hpp"
+#include "storage/sqlite/disk/reserve.hpp"
 
 namespace stepd::daemon {
 
@@ -76,7 +77,7 @@ std::function<bool(engine::Duration)> LiveUpkeep::modestly() {
   };
 }
 
-std::vector<http::Finding> LiveUpkeep::examine() {
+std::vector<http::Finding> LiveUpkeep::examine(bool is_deep) {
   auto connections = at_.connections.findings();
   const auto catalogue = at_.host.catalogue();
   Patient patient{.config = at_.config,
@@ -86,7 +87,8 @@ std::vector<http::Finding> LiveUpkeep::examine() {
                   .catalogue = catalogue.get(),
                   .storage_trouble = at_.host.health().storage_trouble,
                   .traces_trouble = at_.spans.trouble(),
-                  .connections = std::move(connections)};
+                  .connections = std::move(connections),
+                  .is_deep = is_deep};
   if (at_.certificate != nullptr) patient.certificate = at_.certificate->in_force();
   return daemon::examine(patient);
 }
@@ -96,6 +98,7 @@ LiveUpkeep::Figures LiveUpkeep::figures() {
                   .spans_dropped = at_.spans.dropped()};
   if (at_.certificate != nullptr) figures.certificate_ends = at_.certificate->in_force().ends_at;
   if (!at_.config.store.url.empty()) return figures;
+  figures.reserve_bytes = storage::sqlite::Reserve(at_.config.state_dir).bytes();
   try {
     figures.last_backup = last_backup(at_.audit);
   } catch (const storage::StoreError&) {

@@ -27,7 +27,7 @@ class LiveUpkeep final : public http::Upkeep {
   explicit LiveUpkeep(Parts parts);
 
   [[nodiscard]] Backup back_up() override;
-  [[nodiscard]] std::vector<http::Finding> examine() override;
+  [[nodiscard]] std::vector<http::Finding> examine(bool is_deep) override;
   [[nodiscard]] Figures figures() override;
 
   /// What is under way is given up.

@@ -79,7 +79,9 @@ bool concerns_serving_alone(const ConfigProblem& problem) {
 /// Also where no daemon could start.
 int run_errand(const Run& command, const Config& config) {
   try {
-    if (command.doctor) return print_findings(config) ? exit_ok : exit_failed;
+    if (command.doctor) return print_findings(config, command.deep) ? exit_ok : exit_failed;
+    if (command.compact) compact_store(config);
+    if (command.forget_store) accept_any_store(config);
     if (!command.move_jobs.empty()) move_to_postgres(config, command.move_jobs);
     if (!command.take_back_jobs.empty()) take_back_from_postgres(config, command.take_back_jobs);
     if (!command.restore.empty()) restore(config, command.restore);
@@ -97,7 +99,8 @@ std::string place_of_store(const Config& config) {
 
 int run(const Run& command, int argc, char** argv) {
   auto loaded = load_config(command.overrides, surroundings_of_process());
-  const bool is_errand = command.doctor || !command.restore.empty() || !command.move_jobs.empty() ||
+  const bool is_errand = command.doctor || command.forget_store || command.compact ||
+                         !command.restore.empty() || !command.move_jobs.empty() ||
                          !command.take_back_jobs.empty();
   if (is_errand || command.moved) std::erase_if(loaded.problems, concerns_serving_alone);
   tell(loaded.problems);

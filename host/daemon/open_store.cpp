@@ -6,8 +6,11 @@
 #include <system_error>
 #include <utility>
 
+#include "host/daemon/integrity/damaged_records.hpp"
 #include "host/daemon/log.hpp"
+#include "host/daemon/remembered_store.hpp"
 #include "host/daemon/store_config.hpp"
+#include "host/system/durable_files.hpp"
 #include "host/version/version.hpp"
 #include "storage/move/move_jobs.hpp"
 #include "storage/postgres/postgres_access.hpp"
@@ -36,10 +39,19 @@ bool is_for_want_of_room(const std::error_code& code) {
 
 OpenStore::OpenStore(const Config& config) {
   config.store.url.empty() ? open_sqlite(config) : open_postgres(config);
+  find_damaged_definitions(*reader_, [](const engine::DamagedRecord& damage) {
+    log::error("record damaged" + log::field("reason", damage.what()));
+  });
 }
 
 void OpenStore::open_sqlite(const Config& config) {
+  require_store_present(config);
   auto store = std::make_unique<storage::SqliteStore>(config.state_dir);
+  require_remembered_store(config, store->lineage());
+  if (const std::int64_t missing = store->missing_commits(); missing != 0) {
+    log::error("acknowledged commits are missing from the store; see: stepctl doctor" +
+               log::field("commits", std::to_string(missing)));
+  }
   const bool is_another_file = store->is_another_file();
   store_ = std::move(store);
   auto reader = std::make_unique<storage::SqliteReader>(config.state_dir);
@@ -47,6 +59,9 @@ void OpenStore::open_sqlite(const Config& config) {
   reader_ = std::move(reader);
   access_ = std::make_unique<storage::SqliteAccess>(config.state_dir,
                                                     storage::sqlite::Database::Access::write);
+  // SQLite ignores a failed sync of the folder, and nobody else syncs the folder's own name.
+  system::sync_with_parents(config.state_dir);
+  clear_restore(config.state_dir);
   if (!is_another_file) return;
   log::warn("state folder copied or moved, a store of its own from here on" +
             log::field("state_dir", config.state_dir.string()));
@@ -56,15 +71,23 @@ void OpenStore::open_postgres(const Config& config) {
   const std::string& url = config.store.url;
   lock_.emplace(config.state_dir);
   storage::require_moved_to(config.state_dir, url);
-  auto store = std::make_unique<storage::PostgresStore>(url);
+  require_store_present(config);
+  const auto warn = [this](const std::string& sentence) { warn_of_store(sentence); };
+  const auto watch = [&timer = lock_timer_.emplace(), lease = config.store.lease](bool is_locked) {
+    is_locked ? timer.arm(plugin::time_since_boot() + lease) : timer.disarm();
+  };
+  auto store = std::make_unique<storage::PostgresStore>(
+      url, storage::PostgresOptions{.listeners = {warn, watch}});
   shared_ = store.get();
   store_ = std::move(store);
   auto reader = std::make_unique<storage::PostgresReader>(url);
+  read_failure_ = [&reads = *reader] { return reads.trouble(); };
   survey_ = reader.get();
   reader_ = std::move(reader);
   access_ = std::make_unique<storage::PostgresAccess>(url);
   committer_reader_ = std::make_unique<storage::PostgresReader>(url, 1);
-  hosts_ = std::make_unique<storage::PostgresHosts>(url);
+  hosts_ = std::make_unique<storage::PostgresHosts>(
+      url, storage::postgres::ConnectionListeners{.on_warning = warn});
   // A receiver keeps its connection, and unconfirmed messages, from one call to the next.
   for (const BrokerConfig& broker : config.brokers) {
     single_host_types_.push_back(broker.driver + ".receive");
@@ -84,6 +107,18 @@ void OpenStore::open_postgres(const Config& config) {
                        "under an init process (docker run --init)"));
 }
 
+/// The same sentence is logged once a minute at most.
+void OpenStore::warn_of_store(const std::string& sentence) {
+  {
+    const std::scoped_lock lock(warning_mutex_);
+    const engine::SteadyPoint now = system_clock_.steady();
+    if (sentence == last_warning_ && now - warned_at_ < std::chrono::minutes(1)) return;
+    last_warning_ = sentence;
+    warned_at_ = now;
+  }
+  log::warn("trouble in the database" + log::field("reason", sentence));
+}
+
 const runtime::Clock& OpenStore::clock() const {
   if (shared_ != nullptr) return database_clock_;
   return system_clock_;
@@ -95,7 +130,7 @@ std::unique_ptr<cluster::Member> OpenStore::member_for(runtime::LiveHost& host,
   return std::make_unique<cluster::Member>(
       cluster::Member::Surroundings{host, *shared_, *committer_reader_, *hosts_, database_clock_,
                                     log_membership, std::move(on_others_changed),
-                                    single_host_types_},
+                                    single_host_types_, read_failure_},
       identity_);
 }
 

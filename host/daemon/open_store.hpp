@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -38,9 +39,15 @@ class OpenStore {
  private:
   void open_sqlite(const Config& config);
   void open_postgres(const Config& config);
+  void warn_of_store(const std::string& sentence);
 
   const runtime::SystemClock system_clock_;
   cluster::DatabaseClock database_clock_{system_clock_};
+  std::optional<plugin::KillTimer> lock_timer_;  // ends a host that freezes under the lock (N17)
+  std::mutex warning_mutex_;                     // guards the next two
+  std::string last_warning_;
+  engine::SteadyPoint warned_at_{};
+  std::function<std::string()> read_failure_;
   std::optional<storage::sqlite::FolderLock> lock_;  // a SQLite store takes it itself
   std::unique_ptr<storage::Store> store_;
   std::unique_ptr<storage::Reader> reader_;

@@ -47,6 +47,7 @@ plugin::RegistrySettings registry_settings(const Config& config, plugin::Contain
   settings.in_process = config.in_process;
   settings.all_in_process = config.all_in_process;
   settings.modules = config.state_dir / "modules";
+  settings.folders = config.plugins;
   settings.probe.command = {"/proc/self/exe", "--probe-plugin"};
   settings.configuration = plugin_tables(config);
   settings.secrets = secrets->places();
@@ -77,6 +78,7 @@ runtime::HostSettings host_settings(const Config& config,
 runtime::SchedulerSettings scheduler_settings(const Config& config) {
   return {.limits = config.limits,
           .defaults = config.retry,
+          .has_other_hosts = !config.store.url.empty(),
           .on_missed = log_missed_firings,
           .on_failure = [](const std::string& reason) {
             log::error("schedules not read" + log::field("reason", reason));

@@ -9,6 +9,7 @@
 #include "host/daemon/log.hpp"
 #include "host/definition/validate.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/database.hpp"
 #include "host/rules/why.hpp"
 #include "host/text/json_cursor.hpp"
@@ -97,7 +98,7 @@ runtime::JobOffer offer_for_today(const StandingJob& standing, const Config& con
   const auto until = std::chrono::floor<std::chrono::milliseconds>(today + days(1) + overlap);
   const std::string args = "{" + standing.args + ",\"until_unix_ms\":" +
                            std::to_string(until.time_since_epoch().count()) + "}";
-  engine::JobDefinition job{.name = standing.name, .tenant = standing.tenant};
+  engine::JobDefinition job{.name = standing.name, .tenant = standing.tenant, .is_own = true};
   job.key = key_for_today(standing, now);
   job.args = text::JsonText("{}");
   job.steps.push_back(
@@ -208,7 +209,7 @@ std::vector<http::Finding> stalled_standing_jobs(const Config& config, storage::
   for (const StandingJob& standing : standing_jobs(config)) {
     const auto line = job_of_today(standing, reader, now);
     if (!line || line->head.word == engine::JobWord::cancelled) continue;
-    const auto job = reader.find(line->id);
+    const auto job = engine::unless_damaged(reader.find(line->id));
     if (!job) continue;
     if (auto stall = stall_of(standing, engine::fold(*job))) findings.push_back(*std::move(stall));
   }

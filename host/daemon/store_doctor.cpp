@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/daemon/finding_texts.hpp"
+#include "host/daemon/remembered_store.hpp"
 #include "host/daemon/store_config.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
@@ -14,6 +15,7 @@
 #include "host/version/version.hpp"
 #include "storage/postgres/opening.hpp"
 #include "storage/postgres/postgres_hosts.hpp"
+#include "storage/postgres/schema.hpp"
 #include "storage/postgres/server_condition.hpp"
 
 namespace stepd::daemon {
@@ -53,12 +55,18 @@ class SharedStoreDoctor {
 
   void server() {
     postgres::require_usable(config_.store.url);
+    require_store_present(config_);
     postgres::Connection connection({config_.store.url, std::chrono::seconds(10)});
     const postgres::ServerCondition facts = postgres::server_condition(connection);
     const engine::Duration ahead = runtime::SystemClock().now().wall - facts.now;
     const std::string name =
         "PostgreSQL " + facts.version + " at " + postgres::describe(config_.store.url);
-    report_.is_readable = facts.has_store;
+    const auto store = postgres::find_store(connection);
+    report_.is_readable = store && store->version == postgres::schema_version;
+    if (store && !report_.is_readable) {
+      note("postgresql", found::postgresql_older,
+           {{"server", name}, {"version", std::to_string(store->version)}});
+    }
     if (!facts.has_store) note("postgresql", found::postgresql_empty, {{"server", name}});
     snapshot(facts.oldest_snapshot.value_or(postgres::OldestSnapshot{}));
     note_if_well(
@@ -92,6 +100,10 @@ class SharedStoreDoctor {
     std::size_t working = 0;
     for (const storage::HostLine& host : list.hosts) {
       const std::string& name = host.identity.name;
+      if (!host.write_trouble.empty()) {
+        note("hosts", found::host_cannot_write, {{"host", name}, {"error", host.write_trouble}});
+        continue;
+      }
       if (list.now - host.beat_at > silent_after) {
         note("hosts", found::host_silent,
              {{"host", name}, {"span", in_seconds(list.now - host.beat_at)}});

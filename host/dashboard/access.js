@@ -14,6 +14,7 @@ export class Refused extends Error {
     this.status = status;
     this.code = problem.code;
     this.errors = problem.errors ?? [];
+    this.tenant = problem.tenant;
     // It may have been recorded all the same: the same request, sent again, tells.
     this.isUnsure = status === 0 || problem.code === "unsure";
   }

@@ -166,13 +166,14 @@ export function replayAllCommand({ subscriber, type, correlation, early }) {
 /** A verb of a queue, a limit or a schedule. Only `run` needs an id to be repeatable. */
 export function definitionCommand(kind, verb, name) {
   const path = `/v1/${kind}s/${encodeURIComponent(name)}`;
-  const fieldsOf = ({ from, to, force, reason }) =>
-    ({ from: instantOf(from), to: instantOf(to), force, reason });
+  const fieldsOf = ({ from, to, force, even_if_busy: evenIfBusy, reason }) =>
+    ({ from: instantOf(from), to: instantOf(to), force: force ?? evenIfBusy, reason });
   const typed = kind === "limit" || kind === "host" ? hostLine : line;
   return {
     line: (values) => typed([kind, verb, name], Object.fromEntries(
       Object.entries(fieldsOf(values)).map(([field, value]) => [`--${field}`, value]))),
-    send: (values, id) => (verb === "delete" ? change("DELETE", address(path, { actor: ACTOR }))
+    send: (values, id) => (verb === "delete"
+      ? change("DELETE", address(path, { actor: ACTOR, force: values.even_if_busy || undefined }))
       : change("POST", `${path}:${verb}`,
         bodyOf(fieldsOf(values), verb === "run" ? id : undefined))),
   };

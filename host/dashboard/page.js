@@ -134,8 +134,7 @@ function askForToken(why) {
 
 /** The tenant of a job that was asked for in another tenant. */
 function ownerIn(fault) {
-  return fault.code === "no_such_job" &&
-    /^job \S+ belongs .* \(use X-Stepd-Tenant: ([\w.-]+)\)$/.exec(fault.message)?.[1];
+  return fault.code === "no_such_job" && fault.tenant;
 }
 
 function putTenantInAddress(name) {

@@ -9,7 +9,8 @@ import { distance, moment } from "./times.js";
 
 /**
  * @typedef {import("./definitions.js").Definition & {next_at: ?string, last_at: ?string,
- *   last_job: ?string, missed: number, error: ?string, next: string[]}} Schedule
+ *   last_job: ?string, missed: number, skipped: number, error: ?string,
+ *   next: string[]}} Schedule
  * @typedef {{id: string, state: string, waits_for: ?string}} JobLine
  * @typedef {{newest: JobLine[], unsettled: JobLine[]}} ScheduleJobs
  */
@@ -72,7 +73,8 @@ function scheduleDetails(schedule) {
       make("a", { href: address("/workflows", { name: workflow }) }, workflow)],
     last && ["last", moment(last), " · ", distance(last)],
     job && ["last_job", make("a", { class: "id", href: `/jobs/${job}` }, job)],
-    ["missed", number(schedule.missed)], ["applied", moment(schedule.applied_at)],
+    ["missed", number(schedule.missed)], ["skipped", number(schedule.skipped)],
+    ["applied", moment(schedule.applied_at)],
     ["jobs", taggedJobsLink("schedule", schedule.name)]]),
   jobLines("unsettled", schedule.unsettled), jobLines("newest", schedule.newest),
   nextFirings(schedule)];

@@ -29,7 +29,7 @@ function control(name, choices) {
   if (name === "output" || name === "event") {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
   }
-  if (["force", "latest", "even_if_rerun"].includes(name)) {
+  if (["force", "even_if_busy", "latest", "even_if_rerun"].includes(name)) {
     return make("input", { ...own, type: "checkbox" });
   }
   if (name === "from" || name === "to") {
@@ -178,7 +178,8 @@ export function askAboutDefinition(kind, verb, name, page) {
       return say("schedule.backfilled", answer);
     },
   };
-  const fields = { delete: [], backfill: ["from!", "to!", "force", "reason"] }[verb] ?? ["reason"];
+  const fields = { delete: kind === "limit" ? [] : ["even_if_busy"],
+    backfill: ["from!", "to!", "force", "reason"] }[verb] ?? ["reason"];
   ask({ title: `${say(`definition_verb.${verb}`)}: ${name}`, does: say(`${kind}_does.${verb}`),
     fields, outcome: outcomes[verb] ?? after(page),
     command: definitionCommand(kind, verb, name) });

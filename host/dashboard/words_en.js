@@ -100,7 +100,7 @@ export default {
   "does.undo": "A new job compensates what this one did, in reverse order.",
   "does.delete": "The job and its journal are removed permanently.",
   "does.check": "The database is asked now whether the job's transaction is committed.",
-  "does.submit": "You confirm that the job's transaction is committed. The job starts.",
+  "does.submit": "The job starts if the database confirms that its transaction is committed.",
   "step_verb.retry": "Retry", "step_verb.skip": "Skip", "step_verb.resolve": "Resolve",
   "step_verb.abandon": "Abandon", "step_verb.event": "Send event",
   "step_verb.rerun": "Run again from here",
@@ -172,6 +172,7 @@ export default {
   "definition.job": "job", "definition.step": "step", "definition.key": "key",
   "definition.fires": "fires", "definition.next": "next firing", "definition.last": "last firing",
   "definition.last_job": "last job", "definition.missed": "missed", "definition.start": "start",
+  "definition.skipped": "skipped",
   "definition.end": "end", "definition.catch_up": "catch-up", "definition.workflow": "workflow",
   "definition.catch_up_window": "catch-up window", "definition.first_page": "First page",
   "definition.next_page": "Next page",
@@ -210,6 +211,7 @@ export default {
   "field.from": "From, in your time zone", "field.to": "To, in your time zone",
   "field.latest": "Use the current definition: for a job its workflow's newest version, for a " +
     "dead letter its subscription as it is now",
+  "field.even_if_busy": "Even if that releases jobs which it holds back",
   "field.force": "Also instants so old that stepd cannot tell whether they ran",
 
   "plugin.none": "No plugin was found.", "plugin.build": "build",

@@ -18,6 +18,7 @@ export default {
   "park.losses": "the daemon stopped repeatedly while it ran",
   "park.time_out_failed": "the saga's time-out handler failed",
   "park.chain_limit": "a chain of messages reached its limit of 1,000",
+  "park.record_damaged": "a record that it needs is damaged",
   "park.state_unreadable": "the saga cannot read its saved state",
   "park.unknown": "of an unknown cause", "why.no_error": "no error",
 };

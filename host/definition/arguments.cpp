@@ -13,6 +13,7 @@
 #include "host/text/json_pointer.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"
+#include "host/text/value_name.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -33,7 +34,7 @@ std::variant<std::string, Error> tag_value(std::string_view json, const Document
   using Kind = text::JsonCursor::Kind;
   const Kind kind = text::JsonCursor(value).kind();
   if (kind == Kind::null) return std::string();
-  const std::string plain = kind == Kind::string ? text::unquoted(value) : std::string(value);
+  const std::string plain = text::value_name(value).text;
   const bool is_scalar = kind == Kind::string || kind == Kind::number;
   if (is_scalar && plain.size() <= tag_value_bytes_max && is_printable(plain)) {
     return text::in_quotes(plain);

@@ -27,6 +27,7 @@ struct WorkflowName {
 struct WorkflowText {
   std::uint32_t version = 0;
   text::JsonText json{};  // a document that `parse_workflow` has accepted
+  bool damaged = false;   // The stored document fails its checksum, and no job is made of it (D10).
 };
 /// Finds a workflow of the job's tenant. An empty function finds none.
 using WorkflowLookup = std::function<std::optional<WorkflowText>(const WorkflowName&)>;

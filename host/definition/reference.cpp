@@ -15,6 +15,11 @@ namespace {
 
 namespace json = boost::json;
 
+bool needs_search(const json::value& value) {
+  const json::string* string = value.if_string();
+  return string ? string->find("${") != json::string::npos : value.is_structured();
+}
+
 /// Finds references in a value that is about to be accepted.
 class ReferenceSearch {
  public:
@@ -24,17 +29,31 @@ class ReferenceSearch {
     if (const json::array* array = value.if_array()) {
       std::size_t index = 0;
       for (const json::value& element : *array) {
-        if (element.is_structured()) in(element, text::pointer_to(pointer, index));
+        if (needs_search(element)) in(element, text::pointer_to(pointer, index));
         ++index;
       }
     } else if (const json::object* object = value.if_object()) {
       in_object(*object, pointer);
+    } else if (const json::string* string = value.if_string()) {
+      in_string({string->data(), string->size()}, pointer);
     }
   }
 
   References references() && { return std::move(references_); }
 
  private:
+  void in_string(std::string_view rest, const std::string& pointer) {
+    constexpr std::string_view letters =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
+    std::vector<Reference>& found = references_.placeholders;
+    while (found.size() < text::problems_max) {
+      const std::size_t at = rest.find_first_not_of("${ ", rest.find("${"));
+      if (at == std::string_view::npos) return;
+      rest.remove_prefix(at);
+      found.push_back({pointer, std::string(rest.substr(0, rest.find_first_not_of(letters)))});
+    }
+  }
+
   void in_object(const json::object& object, const std::string& pointer) {
     if (const json::value* target = object.if_contains("$ref")) {
       return reference(object, *target, pointer);
@@ -48,7 +67,7 @@ class ReferenceSearch {
       references_.secrets.push_back({pointer, std::string(*name)});
     }
     for (const auto& [key, member] : object) {
-      if (!member.is_structured()) continue;
+      if (!needs_search(member)) continue;
       in(member, text::pointer_to(pointer, std::string_view(key.data(), key.size())));
     }
   }
@@ -109,6 +128,16 @@ References references_in(const json::value& value, bool with_expressions) {
   ReferenceSearch search(with_expressions);
   search.in(value, "");
   return std::move(search).references();
+}
+
+text::Problem placeholder_warning(const Reference& placeholder, const std::string& pointer,
+                                  bool with_expressions) {
+  return {"placeholder_in_string", pointer + placeholder.pointer,
+          "has ${" + placeholder.target +
+              R"(…} in a plain string, which is passed on as written; to fill it in, write )"
+              R"({"$text": "…"})" +
+              (with_expressions ? "" : R"( and add "expressions": true to the job)") +
+              R"(; to keep it, write {"$literal": "…"})"};
 }
 
 }  // namespace stepd::engine

@@ -32,8 +32,14 @@ struct References {
   std::vector<Reference> secrets{};               // the target is the name
   std::vector<EmbeddedExpression> expressions{};  // also where they count as data (F9)
   std::vector<text::Problem> problems{};
+  /// Plain strings with `${NAME…}`, which only `$text` evaluates. The target is NAME.
+  std::vector<Reference> placeholders{};
 };
 [[nodiscard]] References references_in(const boost::json::value& value,
                                        bool with_expressions = false);
+
+/// The warning about one of `References::placeholders`; `pointer` is that of the searched value.
+[[nodiscard]] text::Problem placeholder_warning(const Reference& placeholder,
+                                                const std::string& pointer, bool with_expressions);
 
 }  // namespace stepd::engine

@@ -110,6 +110,13 @@ void ReferenceCheck::check(References found, const std::string& pointer, const S
                .taker = site.taker},
               site);
   }
+  const std::string* warned = nullptr;
+  for (const Reference& placeholder : found.placeholders) {
+    if ((warned && *warned == placeholder.pointer) || !is_variable(placeholder.target, site))
+      continue;
+    warned = &placeholder.pointer;
+    findings.warn(placeholder_warning(placeholder, pointer, job_.definition.expressions));
+  }
   for (EmbeddedExpression& expression : found.expressions) {
     expression.pointer.insert(0, pointer);
     if (job_.definition.expressions) {
@@ -120,6 +127,13 @@ void ReferenceCheck::check(References found, const std::string& pointer, const S
                    "looks like an expression but is passed on as data; add \"expressions\": true "
                    "to the job to evaluate it"});
   }
+}
+
+/// Other placeholders, such as a shell's ${HOME}, are meant for the step.
+bool ReferenceCheck::is_variable(const std::string& name, const Site& site) const {
+  if (name == "args" || name == "steps" || name == "job" || name == "tenant") return true;
+  if (std::ranges::count(site.variables, name) != 0) return true;
+  return job_.outer && job_.outer->check.is_variable(name, job_.outer->site);
 }
 
 void ReferenceCheck::check_template(const text::JsonText& json, const std::string& pointer,
@@ -198,7 +212,8 @@ void ReferenceCheck::check_argument(const Use& use, const Site& site) {
     if (use.path.size() < 2 || is_of_message(use.path[1])) return;
     return use.refuse("bad_reference", no_such_member);
   }
-  if (come_later || !use.reference) return;
+  if (come_later) return check_declared(use);
+  if (!use.reference) return;
   std::string_view part = job.args.empty() ? "{}" : job.args.view();
   const auto missing = std::find_if(use.path.begin() + 1, use.path.end(), [&](const auto& token) {
     part = children_.child(part, token);
@@ -207,6 +222,22 @@ void ReferenceCheck::check_argument(const Use& use, const Site& site) {
   if (missing == use.path.end()) return check_fit(use, types_of(part));
   if (use.reference->has_default || !site.conditions.empty() || site.is_in_handler) return;
   use.refuse("bad_reference", "and the job's args hold no " + text::in_quotes(*missing) + " there");
+}
+
+/// It only warns, because the read may stand in a branch that never runs, or have a default.
+void ReferenceCheck::check_declared(const Use& use) {
+  const auto& workflow = job_.definition.workflow;
+  if (!workflow || workflow->args_schema.empty() || use.path.size() < 2) return;
+  if (args_schema_.empty()) args_schema_ = text::StepSchema(workflow->args_schema);
+  if (text::types_at(args_schema_.value(), std::span(use.path).subspan(1)).any()) return;
+  std::vector<std::string_view> declared;
+  const boost::json::value* properties = args_schema_.value().as_object().if_contains("properties");
+  if (properties && properties->is_object() && !properties->get_object().contains(use.path[1]) &&
+      use.findings.warnings.size() < text::suggestions_max) {
+    for (const auto& member : properties->get_object()) declared.emplace_back(member.key());
+  }
+  use.warn("never_there", "which args_schema rules out" + text::suggestion(use.path[1], declared) +
+                              ": correct the name, or declare it there");
 }
 
 void ReferenceCheck::refuse_unknown_step(const Use& use) const {

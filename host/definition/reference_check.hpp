@@ -75,6 +75,8 @@ class ReferenceCheck {
   void check_use(const Use& use, const Site& site);
   void check_outside(const Use& use, const Site& site, const Outer& outer);
   void check_argument(const Use& use, const Site& site);
+  void check_declared(const Use& use);
+  [[nodiscard]] bool is_variable(const std::string& name, const Site& site) const;
   void check_step(const Use& use, const Site& site, StepIndex step);
   void refuse_unknown_step(const Use& use) const;
   [[nodiscard]] bool has_fallback(const Use& use, const Site& site, StepIndex step) const;
@@ -83,6 +85,7 @@ class ReferenceCheck {
   Job job_;
   text::JsonChildren children_;  // of the job's args
   std::vector<StepIndex> used_;
+  text::StepSchema args_schema_;  // It is parsed when it is first needed.
 };
 
 }  // namespace stepd::engine

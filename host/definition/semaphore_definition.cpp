@@ -306,6 +306,13 @@ bool condition_holds(const SemaphoreDefinition& limit, SemaphoreInput input) {
 }
 
 std::variant<std::string, Error> semaphore_key(const Expression& key, SemaphoreInput input) {
+  auto name = spelled_semaphore_key(key, input);
+  if (auto* error = std::get_if<Error>(&name)) return std::move(*error);
+  return std::get<text::ValueName>(std::move(name)).text;
+}
+
+std::variant<text::ValueName, Error> spelled_semaphore_key(const Expression& key,
+                                                           SemaphoreInput input) {
   auto result = evaluate_with(key, input);
   if (auto* error = std::get_if<expression::EvaluationError>(&result)) {
     return Error{"bad_arguments", std::move(error->message)};
@@ -313,7 +320,7 @@ std::variant<std::string, Error> semaphore_key(const Expression& key, SemaphoreI
   using Kind = text::JsonCursor::Kind;
   const std::string_view value = std::get<text::JsonText>(result).view();
   const Kind kind = text::JsonCursor(value).kind();
-  std::string plain = kind == Kind::string ? text::unquoted(value) : std::string(value);
+  std::string plain = text::value_name(value).text;
   if (kind != Kind::string && kind != Kind::number) {
     const std::string what = kind == Kind::object ? "an object" : "a list";
     const bool is_nested = kind == Kind::object || kind == Kind::array;
@@ -325,7 +332,8 @@ std::variant<std::string, Error> semaphore_key(const Expression& key, SemaphoreI
                                       " bytes, and the limit is " + std::to_string(key_bytes_max)};
   }
   if (!is_printable(plain)) return Error{"bad_arguments", "it must not hold control characters"};
-  return plain;
+  if (kind == Kind::string || value == plain) return text::ValueName{std::move(plain)};
+  return text::ValueName{std::move(plain), {std::string(value)}};
 }
 
 }  // namespace stepd::engine

@@ -10,6 +10,7 @@
 #include "host/model/outcome.hpp"
 #include "host/model/permit.hpp"
 #include "host/text/problem.hpp"
+#include "host/text/value_name.hpp"
 
 namespace stepd::engine {
 
@@ -45,5 +46,8 @@ struct SemaphoreInput {
 /// message does not name the queue.
 [[nodiscard]] std::variant<std::string, Error> semaphore_key(const expression::Expression& key,
                                                              SemaphoreInput input);
+/// The same with one spelling, if the key is a number that was written in another way (M6).
+[[nodiscard]] std::variant<text::ValueName, Error> spelled_semaphore_key(
+    const expression::Expression& key, SemaphoreInput input);
 
 }  // namespace stepd::engine

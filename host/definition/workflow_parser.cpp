@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "host/definition/job_reader.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/name_check.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/schema.hpp"
@@ -122,6 +123,11 @@ std::optional<JobDefinition> JobReader::named_workflow(const Sent& sent) {
     return refused("unknown_workflow", "names the workflow " + text::in_quotes(written) +
                                            ", which this tenant does not have; apply it first "
                                            "(see: GET /v1/workflows)");
+  }
+  if (stored->damaged) {
+    const DamagedRecord damage =
+        damage_of(DefinitionKey{{}, DefinitionKind::workflow, name->name, stored->version});
+    return refused(std::string(record_damaged_code), std::string("cannot run: ") + damage.what());
   }
   const WorkflowText source = *stored;
   expansion_.bytes += source.json.view().size();

@@ -15,6 +15,7 @@
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_topics.hpp"
 #include "host/model/dtm_key.hpp"
+#include "host/model/enumerators.hpp"
 #include "host/model/name_check.hpp"
 #include "host/text/utf8.hpp"
 
@@ -131,6 +132,9 @@ class JobBuilder {
                             {"check_after", in_seconds(patience())}};
     }
     engine::ParsedJob parsed = engine::parse_job(json::serialize(job), scope_.settings.limits);
+    const auto& types = engine::enumerators<engine::DtmType>;
+    parsed.definition.dtm =
+        static_cast<engine::DtmType>(std::ranges::find(types, sent_.trans_type) - types.begin());
     if (is_prepared && parsed.problems.empty()) ask_application(parsed.definition.steps.back());
     return parsed;
   }

@@ -15,7 +15,9 @@
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_topics.hpp"
 #include "host/dtm/dtm_verbs.hpp"
+#include "host/model/codec.hpp"
 #include "host/model/dtm_key.hpp"
+#include "host/rules/dtm_verbs.hpp"
 
 namespace stepd::http {
 namespace {
@@ -56,7 +58,12 @@ std::vector<JobWord> unsettled_words() {
 
 /// Nothing: the job is no transaction.
 std::optional<DtmState> state_in(const Scope& scope, const storage::JobLine& line) {
-  if (!engine::is_dtm_key(line.key) || !line.name.starts_with("dtm.")) return std::nullopt;
+  // Every transaction has such a key, so the other jobs need not be read.
+  if (!engine::is_dtm_key(line.key)) return std::nullopt;
+  const auto job = scope.host.reader().find(line.id);
+  if (!job || !engine::is_dtm_transaction(engine::decode_definition(job->definition))) {
+    return std::nullopt;
+  }
   return load_dtm_state(scope, line.id);
 }
 

@@ -7,7 +7,7 @@
 #include <utility>
 #include <variant>
 
-#include "host/api/search/branch_headers.hpp"
+#include "host/api/search/dtm_secrets.hpp"
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_verbs.hpp"
 #include "host/http/text.hpp"
@@ -156,7 +156,7 @@ void put_next_cron(json::object& facts, const DtmState& state, const json::objec
 json::object row_json(const DtmRow& row, const std::string& gid) {
   json::object shown{{"gid", gid}, {"branch_id", row.branch_id}};
   put_unless_empty(shown, "op", row.op);
-  put_unless_empty(shown, "url", row.url);
+  put_unless_empty(shown, "url", without_credentials(row.url));
   put_unless_empty(shown, "bin_data", dtm_base64(row.payload));
   put_unless_empty(shown, "status", row.status);
   shown["create_time"] = to_text(row.created);
@@ -174,7 +174,8 @@ void put_steps(json::object& facts, const DtmState& state, const std::vector<Dtm
   for (const DtmRow& row : rows) {
     const std::string number = row.branch_id.substr(0, row.branch_id.find('-'));
     if (row.branch_id != number && row.branch_id != number + "-01") continue;
-    step[row.op] = topics.contains(number) ? dtm_string(topics, number) : row.url;
+    step[row.op] =
+        topics.contains(number) ? dtm_string(topics, number) : without_credentials(row.url);
     if (row.op != "action") continue;
     steps.push_back(std::exchange(step, {}));
     payloads.emplace_back(text::readable(row.payload, 3 * row.payload.size() + 3));
@@ -210,9 +211,11 @@ json::object dtm_facts_of(const DtmState& state) {
   facts["trans_type"] = state.trans_type;
   facts["status"] = name_of(status);
   facts["protocol"] = "http";
-  for (const std::string_view name : {"protocol", "query_prepared", "custom_data"}) {
+  for (const std::string_view name : {"protocol", "custom_data"}) {
     put_unless_empty(facts, name, dtm_string(request, name));
   }
+  put_unless_empty(facts, "query_prepared",
+                   without_credentials(dtm_string(request, "query_prepared")));
   put_unless_empty(facts, "rollback_reason", state.rollback_reason());
   if (state.decision) put_unless_empty(facts, "result", dtm_string(*state.decision, "result"));
   facts["create_time"] = to_text(job.accepted_at);

@@ -60,7 +60,8 @@ Sent send_to(const Scope& scope, const DtmState& state, const std::string& key,
                                                        .key = key,
                                                        .job = state.job.id,
                                                        .data = text::JsonText(std::move(data)),
-                                                       .by = state.job.id});
+                                                       .by = state.job.id,
+                                                       .is_of_dtm = true});
   refuse_unrecorded(scope.host, answer);
   if (std::holds_alternative<runtime::NoAddressee>(answer)) return Sent::too_late;
   const auto* accepted = std::get_if<runtime::EventAccepted>(&answer);
@@ -161,11 +162,6 @@ DtmOutcome register_two_phase(const Scope& scope, const DtmState& state, const D
   put_dtm_payload(fields, branch.payload);
   std::string data = R"({"branch":)" + json::serialize(fields) + "}";
   check_room(scope, state.registered, registered_max, data.size());
-  if (state.job.steps.size() > 1) {  // an earlier release's job passes all branches as one output
-    std::size_t bytes = data.size();
-    for (const engine::TakenEvent& event : state.registered) bytes += event.data.view().size();
-    check_dtm_size("the transaction", bytes, scope.settings.limits.output_bytes_max / 2);
-  }
   const std::string key = state.event_key();
   const std::string name = "branch/" + branch.branch_id;
   const Sent sent = send_to(scope, state, key, name, std::move(data));

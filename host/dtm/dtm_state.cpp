@@ -9,7 +9,9 @@
 
 #include "host/dtm/dtm_job.hpp"
 #include "host/dtm/dtm_text.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/dtm_key.hpp"
+#include "host/model/enumerators.hpp"
 #include "host/text/json_value.hpp"
 
 namespace stepd::http {
@@ -108,9 +110,8 @@ std::string DtmState::event_key() const {
 }
 
 DtmState dtm_state_of(engine::JobState job) {
-  constexpr std::string_view prefix = "dtm.";
-  const std::string& name = job.definition->name;
-  DtmState state{.trans_type = name.substr(std::min(name.size(), prefix.size()))};
+  const auto type = static_cast<std::size_t>(job.definition->dtm);
+  DtmState state{.trans_type = std::string(engine::enumerators<engine::DtmType>.at(type))};
   state.job = std::move(job);
   if (!state.has_events()) return state;
   for (const engine::EndedWait& wait : state.job.steps.front().ended_waits) {
@@ -123,6 +124,11 @@ std::optional<DtmState> load_dtm_state(const Scope& scope, engine::JobId job) {
   auto loaded = scope.host.reader().find(job);
   if (!loaded) return std::nullopt;
   DtmState state = dtm_state_of(engine::fold(*loaded));
+  if (state.job.definition->dtm == engine::DtmType::none) {
+    refuse(409, "key_taken",
+           "the key of this gid names job " + engine::to_text(job) +
+               ", which is not a DTM transaction: use another gid");
+  }
   if (!state.has_events() || state.decision) return state;
   // An event is kept, then given, then in the journal. Reading in that order misses none.
   const std::vector<engine::TakenEvent> kept = kept_dtm_events(scope, state.event_key());
@@ -135,7 +141,7 @@ std::optional<DtmState> load_dtm_state(const Scope& scope, engine::JobId job) {
 }
 
 std::optional<engine::JobId> dtm_job_of(const Scope& scope, std::string_view gid) {
-  const engine::SubmitKey key{.key = dtm_key(gid)};
+  const engine::SubmitKey key{.key = dtm_key(gid), .taken_by_discarded = true};
   const auto holder =
       scope.host.reader().job_of_key(std::string(dtm_tenant), key, scope.host.now().wall);
   return holder ? std::optional(holder->id) : std::nullopt;
@@ -150,6 +156,7 @@ std::vector<engine::TakenEvent> kept_dtm_events(const Scope& scope, const std::s
   std::vector<engine::TakenEvent> events;
   events.reserve(lines.size());
   for (storage::EventLine& line : lines) {
+    if (line.damaged) throw engine::damage_of_event(line.id);
     events.push_back({line.number, std::move(line.id), key, std::move(line.data), line.at});
   }
   return events;

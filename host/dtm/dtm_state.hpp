@@ -40,7 +40,7 @@ struct DtmState {
 /// By the journal alone.
 [[nodiscard]] DtmState dtm_state_of(engine::JobState job);
 
-/// Nothing: the job has been removed.
+/// Nothing: the job has been removed. Throws Refusal if it is not a DTM transaction.
 [[nodiscard]] std::optional<DtmState> load_dtm_state(const Scope& scope, engine::JobId job);
 
 /// The job of a gid, which may have been removed; nothing: the gid is free.

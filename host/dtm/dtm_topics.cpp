@@ -12,6 +12,7 @@
 #include "host/api/subscription_body.hpp"
 #include "host/dtm/dtm_job.hpp"
 #include "host/dtm/dtm_text.hpp"
+#include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/name_check.hpp"
 #include "host/system/hexadecimal.hpp"
@@ -58,7 +59,10 @@ struct TopicRow {
 TopicRow row_of(engine::Subscription subscription) {
   TopicRow row{.topic = topic_in(subscription.hears.type),
                .subscriber = {.url = subscription.subscriber}};
-  const text::JsonText output = engine::decode_definition(subscription.workflow).output;
+  text::JsonText output;
+  if (!engine::is_damaged(subscription.workflow)) {
+    output = engine::decode_definition(subscription.workflow).output;
+  }
   row.subscription = std::move(subscription);
   if (dtm_field(dtm_literal(output.view()), "topic").empty()) return row;
   const json::object noted = text::value_of(dtm_literal(output.view())).as_object();

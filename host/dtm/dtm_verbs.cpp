@@ -10,7 +10,6 @@
 #include "host/api/job_wait.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
-#include "host/rules/dtm_verbs.hpp"
 
 namespace stepd::http {
 namespace {
@@ -90,14 +89,15 @@ void hurry_dtm_job(const Scope& scope, const DtmState& state) {
     act_on_dtm_job(scope, state.job.id,
                    {.kind = Kind::retry,
                     .step = state.job.definition->steps[step].id,
-                    .reason = std::string(engine::dtm_due_now)});
+                    .reason = "made due by a DTM request",
+                    .keeps_attempts = true});
   }
 }
 
 /// The pause lets no call start while the job rolls back, and each compensation is skipped.
 bool force_stop_dtm_job(const Scope& scope, engine::JobId job) {
   if (discard_dtm_job(scope, job)) return true;
-  const std::string reason(engine::dtm_force_stop);
+  const std::string reason = "stopped by forceStop";
   if (!act_on_dtm_job(scope, job, {.kind = Kind::pause, .reason = reason})) return false;
   auto now = after_row(scope, job, 0);
   while (now && !now->settled) {
@@ -108,7 +108,8 @@ bool force_stop_dtm_job(const Scope& scope, engine::JobId job) {
       act_on_dtm_job(scope, job,
                      {.kind = skips ? Kind::skip : Kind::abandon,
                       .step = now->definition->steps[index].id,
-                      .reason = reason});
+                      .reason = reason,
+                      .force_stops = true});
     }
     now = after_row(scope, job, now->rows);
   }

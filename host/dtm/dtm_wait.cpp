@@ -7,6 +7,7 @@
 
 #include "host/api/job_wait.hpp"
 #include "host/dtm/dtm_state.hpp"
+#include "host/dtm/dtm_text.hpp"
 
 namespace stepd::http {
 namespace {
@@ -28,6 +29,16 @@ const engine::Error* error_in(const engine::JobState& job) {
   return nullptr;
 }
 
+/// DTM makes all tries that `retry_limit` allows in one pass, so the client waits for the next one.
+bool retries_soon(const engine::JobState& job) {
+  if (job.backward || job.definition->dtm != engine::DtmType::saga) return false;
+  if (dtm_field(job.definition->args.view(), "retry_limit").empty()) return false;
+  return std::ranges::any_of(job.progress.active, [&job](engine::StepIndex step) {
+    const auto* retrying = std::get_if<engine::Retrying>(&job.steps[step].condition);
+    return retrying != nullptr && retrying->due.span < dtm_wait_max;
+  });
+}
+
 }  // namespace
 
 bool may_end_dtm_pass(const engine::Entry& entry) {
@@ -39,6 +50,7 @@ bool may_end_dtm_pass(const engine::Entry& entry) {
 
 bool dtm_pass_is_over(const engine::JobState& job) {
   if (job.settled || job.paused) return true;
+  if (retries_soon(job)) return false;
   bool waits = false;
   for (const engine::StepIndex step : job.progress.active) {
     waits = must_wait(job.steps[step].condition);
@@ -54,9 +66,14 @@ DtmOutcome dtm_outcome_of_pass(std::optional<engine::JobState> job, const DtmPas
   if (state.status() == (pass.is_abort ? DtmStatus::failed : DtmStatus::succeed)) return {};
   if (!state.job.settled) {
     const engine::Error* error = state.trans_type == "saga" ? nullptr : error_in(state.job);
-    if (error != nullptr && error->code == "refused") return dtm_failure(error->message);
-    if (error != nullptr) return {.kind = Kind::error, .message = error->message};
-    if (state.is_two_phase() || !dtm_pass_is_over(state.job)) {
+    const bool may_succeed = state.status() == DtmStatus::submitted;
+    // Clients take the word anywhere in an answer for the result.
+    const bool says_failure =
+        error != nullptr &&
+        (error->code == "refused" || error->message.find("FAILURE") != std::string::npos);
+    if (error != nullptr && !says_failure) return {.kind = Kind::error, .message = error->message};
+    if (error != nullptr && !may_succeed) return dtm_failure(error->message);
+    if (may_succeed || state.is_two_phase() || !dtm_pass_is_over(state.job)) {
       return {.kind = Kind::ongoing, .message = "ONGOING"};
     }
   }

@@ -38,6 +38,7 @@ struct Draft {
   Rare<Observations> observed;
   Rare<InstanceEnd> instance_end;
   Rare<FailedTypes> failed_types;
+  Rare<ReplacementRecord> replacement;
   bool remove = false;
 
   /// There is nothing of the job's own to record.

@@ -20,6 +20,7 @@ void Engine::State::batch_settled(const BatchOutcome& outcome) {
   for (const JobId id : failed) lose(id, closed.id);
   if (outcome.refused) {
     refused_records.insert(*outcome.refused);
+    ++refusals[*outcome.refused];
     lose(*outcome.refused, closed.id);
     load(*outcome.refused);
   }
@@ -30,6 +31,7 @@ void Engine::State::batch_settled(const BatchOutcome& outcome) {
     ActiveJob* active = find(id);
     if (!active || active->batches_open == 0) continue;
     --active->batches_open;
+    if (!refusals.empty() && outcome.refused != id && !failed.contains(id)) refusals.erase(id);
     if (active->batches_open != 0) continue;
     answer_repeated(*active);
     if (std::exchange(active->says_more_later, false)) touch(*active);

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <array>
 
 #include "host/engine/engine_state.hpp"
 #include "host/model/cause_digest.hpp"
@@ -20,6 +21,14 @@ std::optional<JobId> outermost_of(const JobDefinition& child) {
 
 void inherit_queue(JobDefinition& child, const JobState& parent) {
   if (auto held = queue_held_by(parent)) child.admission.ensure().inherited = std::move(held);
+}
+
+/// Only these step types of the database plugins start the jobs of an outbox (P16).
+bool starts_outbox_job(const StepDefinition& step, const Spawn& spawn) {
+  constexpr std::array<std::string_view, 8> types{
+      "sqlite.start",  "sqlite.mend",  "postgres.start", "postgres.mend",
+      "mariadb.start", "mariadb.mend", "mongodb.start",  "mongodb.mend"};
+  return spawn.key == outbox_child_key && std::ranges::count(types, step.type) > 0;
 }
 
 }  // namespace
@@ -46,7 +55,7 @@ NewJob Engine::State::child_of(const JobState& job, StepIndex step, const Spawn&
   definition.parent = ParentLink{job.id, step, spawn.key};
   definition.key_root = cause_digest({"child", key_of(job, step, Phase::execute), spawn.key});
   inherit_queue(definition, job);
-  definition.from_outbox = spawn.key == outbox_child_key;
+  definition.from_outbox = starts_outbox_job(job.definition->steps[step], spawn);
   if (definition.enclosure) {
     definition.enclosure = enclosure_for(job, step, *std::move(definition.enclosure));
     definition.priority = job.priority;

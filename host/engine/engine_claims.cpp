@@ -99,7 +99,7 @@ void Engine::State::on(JobsClaimed& event) {
   const bool was_beyond = beyond_limit != 0;
   const std::size_t limit = was_beyond ? std::exchange(beyond_limit, 0) : claim_limit;
   assert_that(event.jobs.size() <= limit, {}, "a claim returns at most the jobs that it asks for");
-  const bool is_full = event.jobs.size() == limit;
+  const bool is_full = event.jobs.size() == limit || event.is_cut_short;
   if (!was_beyond) {
     claim_pending = false;
     is_behind = is_full;

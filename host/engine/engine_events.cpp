@@ -30,6 +30,12 @@ std::optional<Refused> refused_beside_call(std::span<const CallTable::Call> call
   return std::nullopt;
 }
 
+/// Whether the job still has the place in `CheckPace` that it got when it was prepared (P4).
+bool awaits_first_check(const JobState& job) {
+  const auto step = is_prepared(job) ? transaction_of(*job.definition) : std::nullopt;
+  return step && std::holds_alternative<Suspended>(job.steps[*step].condition);
+}
+
 }  // namespace
 
 void Engine::State::on(Submission& event) {
@@ -102,7 +108,8 @@ void Engine::State::on(JobLoaded& event) {
   loading.erase(event.id);
   if (outdated.erase(event.id) != 0) return load(event.id);
   const bool exists = event.job.has_value();
-  if (event.job) take_in(std::move(*event.job));
+  std::optional<LoadedJob> unread;
+  if (event.job && !gives_up_recording(*event.job)) unread = take_in(std::move(*event.job));
   auto waiting = deferred.extract(event.id);
   ActiveJob* active = find(event.id);
   if (!active) settle_doubts(event.id, 0);
@@ -118,6 +125,9 @@ void Engine::State::on(JobLoaded& event) {
     if (auto* verb = std::get_if<VerbRequested>(&each)) {
       if (active) {
         answer(*active, *verb);
+      } else if (unread) {
+        answer_for_unreadable(*unread, *verb);
+        active = find(event.id);
       } else {
         Verdict verdict = exists ? unreadable(event.id) : not_found(event.id);
         if (event.held_elsewhere) verdict = Refused{Refused::Why::held_elsewhere};
@@ -173,6 +183,8 @@ void Engine::State::on(EventSent& event) {
       return;
     }
     event.event.by = event.by->job;
+    const ActiveJob* sender = find(event.by->job);
+    event.event.is_of_dtm = sender != nullptr && sender->state().definition->dtm != DtmType::none;
   }
   event.event.at = now.wall;
   event.event.since = leaps.ago(settings.events_kept, now.wall);
@@ -368,9 +380,9 @@ void Engine::State::answer(ActiveJob& active, const VerbRequested& event) {
   }
   const std::size_t before = active.draft().entries.size();
   const bool was_quarantined = static_cast<bool>(active.state().quarantine);
-  const bool was_prepared = is_prepared(active.state());
+  const bool was_unchecked = awaits_first_check(active.state());
   const Decision decision = take(active, event.verb);
-  if (was_prepared && !is_prepared(active.state())) checks.spare_one();
+  if (was_unchecked && !awaits_first_check(active.state())) checks.spare_one();
   if (event.verb.kind == Verb::Kind::priority && std::holds_alternative<Entries>(decision)) {
     lanes.take_back(active.state().id);
     active.unqueue_all();  // each of its steps gets a new place
@@ -429,18 +441,18 @@ bool Engine::State::has_call_alive(JobId id) const {
                              [](const CallTable::Call& call) { return !call.track.over; });
 }
 
-void Engine::State::take_in(LoadedJob loaded) {
+std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   const JobId id = loaded.id;
-  if (find(id)) return;
+  if (find(id)) return std::nullopt;
   RowTrim trim;
   std::optional<JobState> folded;
   try {
     folded = fold(loaded, [&](const JobState& job, const JournalRow& row) { trim.note(job, row); });
   } catch (const UnreadableRecord&) {
     set_unreadable_aside(loaded);
-    return;
+    return loaded;
   }
-  if (keep_in_quarantine(loaded, *folded)) return;
+  if (keep_in_quarantine(loaded, *folded)) return std::nullopt;
   static_cast<void>(trim.take_droppable());
   ActiveJob& active = add_job(*std::move(folded));
   active.trim() = std::move(trim);
@@ -455,7 +467,7 @@ void Engine::State::take_in(LoadedJob loaded) {
   active.permits.load(loaded.mail.permits);
   touch(active);
   settle_doubts(id, active.state().calls);
-  if (active.state().settled) return;
+  if (active.state().settled) return std::nullopt;
   set_ancestors(active, std::move(loaded.mail.ancestors));
   // First of all: the store gave them before anything else could end those waits (E5).
   for (GivenEvent& post : std::exchange(loaded.mail.posts, {})) give(active, std::move(post));
@@ -467,6 +479,7 @@ void Engine::State::take_in(LoadedJob loaded) {
   while (std::holds_alternative<Entries>(take(active, gone))) {
   }
   read(active, loaded.mail);
+  return std::nullopt;
 }
 
 void Engine::State::defer(JobId id, Event event) {

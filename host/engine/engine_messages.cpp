@@ -5,12 +5,14 @@
 #include "host/engine/engine_state.hpp"
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/why.hpp"
 #include "host/text/json_children.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_pointer.hpp"
+#include "host/text/value_name.hpp"
 
 /// Messages on their way out: who hears of one, and the job that each of them gets (M1 to M5).
 namespace stepd::engine {
@@ -84,7 +86,7 @@ text::JsonText body_in(const JobDefinition& definition) {
 }
 
 /// The text, number or truth value at this place; empty: there is none.
-std::string value_at(const text::JsonText& json, std::string_view pointer) {
+text::ValueName value_at(const text::JsonText& json, std::string_view pointer) {
   text::JsonChildren members;
   std::string_view part = json.view();
   for (const std::string& token :
@@ -92,9 +94,8 @@ std::string value_at(const text::JsonText& json, std::string_view pointer) {
     part = members.child(part, token);
     if (part.empty()) return {};
   }
-  if (part.front() == '"') return text::unquoted(part);
   const bool is_plain = part.front() != '{' && part.front() != '[' && part != "null";
-  return is_plain ? std::string(part) : std::string{};
+  return is_plain ? text::value_name(part) : text::ValueName{};
 }
 
 /// What a call publishes finds back to its instance, whatever that was found by (M4).
@@ -227,6 +228,15 @@ SentMessage Engine::State::message_of(Publish wish, const Publisher& from) {
   return message;
 }
 
+/// The outbox's job hands each row to a consumer of its own plugin, which no limit may hold (L1).
+bool Engine::State::continues_own_job(const SentMessage& message, const Subscriber& to) {
+  const ActiveJob* sender = message.by && to.as.by_plugin ? find(*message.by) : nullptr;
+  if (sender == nullptr || !sender->state().definition->is_own) return false;
+  const StepType* publisher = catalogue->find(sender->state().definition->steps.front().type);
+  const StepType* consumer = catalogue->find(to.as.subscriber);
+  return publisher != nullptr && consumer != nullptr && publisher->plugin == consumer->plugin;
+}
+
 Delivery Engine::State::delivery_of(const SentMessage& message, const Subscriber& to,
                                     const LetterAsked* replay) {
   Delivery delivery{.subscriber = to.as.subscriber,
@@ -234,14 +244,20 @@ Delivery Engine::State::delivery_of(const SentMessage& message, const Subscriber
                     .name = message.correlation,
                     .hears = to.as.hears,
                     .once = to.as.once};
-  if (!to.as.hears.named_by.empty()) delivery.name = value_at(message.body, to.as.hears.named_by);
+  if (!to.as.hears.named_by.empty()) {
+    text::ValueName name = value_at(message.body, to.as.hears.named_by);
+    delivery.name = std::move(name.text);
+    delivery.spellings = std::move(name.spellings);
+  }
   if (to.as.saga && !to.as.hears.starts) return delivery;
   JobDefinition definition = job_for(message, to, delivery.name);
-  if (auto error = bind_message(definition, message, settings.limits)) {
+  if (auto error = to.is_damaged ? damage_of(to.as).error()
+                                 : bind_message(definition, message, settings.limits)) {
     delivery.bad_arguments = std::make_shared<const BadArguments>(
         bad_arguments(message, to, *std::move(error), replay != nullptr));
     return delivery;
   }
+  definition.is_own = continues_own_job(message, to);
   if (!to.as.saga && definition.message) {
     definition.message->replayed = replay != nullptr;
     if (!replay || !replay->keys_spent) definition.key_root = key_root_of(message, to);
@@ -337,7 +353,7 @@ void Engine::State::note_observed(ActiveJob& active, const std::string& state) {
   if (hears.empty()) return;
   Observations observed{.tenant = definition.tenant, .saga = definition.message->subscriber};
   for (const Hears* each : hears) {
-    std::string value = value_at(text::JsonText(state), each->observed_in);
+    std::string value = value_at(text::JsonText(state), each->observed_in).text;
     if (!value.empty()) observed.values.push_back({each->type, std::move(value)});
   }
   active.draft().observed = std::move(observed);
@@ -364,15 +380,22 @@ void Engine::State::give_up(ActiveJob& active, const Letter& letter, const Error
 }
 
 void Engine::State::heed_letters(ActiveJob& active, const Entries& entries) {
+  const LetterTaken* taken = nullptr;  // A damaged letter is taken and dropped at once (D10).
   for (const Entry& entry : entries) {
+    if (const auto* next = std::get_if<LetterTaken>(&entry)) taken = next;
     const auto* dropped = std::get_if<LetterDropped>(&entry);
-    if (dropped) give_up(active, *active.state().steps[dropped->step].letter, dropped->error);
+    if (dropped == nullptr) continue;
+    const std::optional<Letter> letter = taken != nullptr
+                                             ? std::optional(taken->letter)
+                                             : active.state().steps[dropped->step].letter;
+    if (letter) give_up(active, *letter, dropped->error);
   }
 }
 
 /// What the end of a job means for the message that it was made for, or for its saga.
 void Engine::State::end_for_message(ActiveJob& active) {
   const JobState& job = active.state();
+  if (undone_job(*job.definition)) return;  // The message was handled, and stays so.
   const MessageLink& link = *job.definition->message;
   const bool succeeded = job.settled == SettledState::succeeded;
   const Error error = job.cause ? job.cause->error : Error{};
@@ -386,11 +409,13 @@ void Engine::State::end_for_message(ActiveJob& active) {
   }
   const StepState& step = job.steps.front();
   if (!succeeded && step.letter) give_up(active, *step.letter, error);
+  // The definition of a job that is written off cannot begin another instance.
+  const bool is_lost = is_written_off(*job.definition);
   InstanceEnd end{.tenant = job.definition->tenant,
                   .saga = link.subscriber,
                   .correlation = link.correlation,
-                  .has_begun = step.has_begun || job.settled != SettledState::failed};
-  if (!end.has_begun || subscribers.restarts(link.subscriber)) {
+                  .has_begun = is_lost || step.has_begun || job.settled != SettledState::failed};
+  if (!end.has_begun || (!is_lost && subscribers.restarts(link.subscriber))) {
     JobDefinition next = *job.definition;
     next.origin.reset();
     next.steps.front().snapshot.reset();

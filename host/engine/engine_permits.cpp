@@ -5,6 +5,7 @@
 
 #include "host/engine/engine_state.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -50,7 +51,8 @@ Permit Engine::State::new_permit(const JobState& job, PermitSlot slot, Semaphore
           .since = since,
           .turn = turn_of(since, job.priority),
           .first = is_of_call ? job.steps[slot].phase == Phase::compensate : job.backward,
-          .patient = !is_of_call && job.past_pivot};  // it could not be dropped
+          .patient = !is_of_call && job.past_pivot,  // it could not be dropped
+          .attempts = is_of_call ? job.steps[slot].attempts : 0};
 }
 
 Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
@@ -63,19 +65,29 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
     permit.patient = link.patient;
     return PermitRequest{std::move(permit), link.overlap};
   }
+  if (semaphores.is_damaged(definition.tenant, admission.queue) && !job.backward) {
+    return damage_of(DefinitionKey{definition.tenant, DefinitionKind::queue, admission.queue})
+        .error();
+  }
   const SemaphoreDefinition* queue = semaphores.queue(definition.tenant, admission.queue);
   if (queue == nullptr) return Admitted{};  // it has been deleted (Q7)
   HeldQueue wanted{admission.queue};
+  std::vector<std::string> spellings;
   if (queue->key) {
-    auto key = semaphore_key(*queue->key, {definition.tenant, definition.args.view()});
+    auto key = spelled_semaphore_key(*queue->key, {definition.tenant, definition.args.view()});
     auto* error = std::get_if<Error>(&key);
     if (error != nullptr && !job.backward) {
       error->message = "the key of queue " + admission.queue + ": " + error->message;
       return std::move(*error);
     }
-    wanted.key = error != nullptr ? std::string() : std::get<std::string>(std::move(key));
+    auto name = error != nullptr ? text::ValueName{} : std::get<text::ValueName>(std::move(key));
+    wanted.key = std::move(name.text);
+    spellings = std::move(name.spellings);
   }
   if (admission.inherited) {
+    if (std::ranges::count(spellings, admission.inherited->key) != 0) {
+      wanted.key = admission.inherited->key;
+    }
     auto problem = nesting_problem(*admission.inherited, wanted);
     if (problem && !job.backward) return *std::move(problem);
     return Admitted{Gate::queue, admission.inherited->key};
@@ -83,7 +95,7 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
   Permit permit =
       new_permit(job, queue_slot, {definition.tenant, DefinitionKind::queue, admission.queue});
   permit.key = std::move(wanted.key);
-  return PermitRequest{std::move(permit), queue->overlap};
+  return PermitRequest{std::move(permit), queue->overlap, std::move(spellings)};
 }
 
 /// Jobs ask in the order in which they are accepted, and wait without ever being loaded (Q3).
@@ -146,13 +158,15 @@ bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
   }
   const JobState& job = active.state();
   const JobDefinition& definition = *job.definition;
-  if (definition.steps[step].flow || transaction_of(definition) == step) return true;
+  if (definition.is_own || definition.steps[step].flow || transaction_of(definition) == step) {
+    return true;
+  }
   auto limit = semaphores.limit_for(definition.steps[step].type, definition.tenant,
                                     [&] { return next_args(job, step, rulebook()); });
   if (!limit) return true;
   Permit permit = new_permit(job, step, {{}, DefinitionKind::limit, std::move(limit->name)});
   permit.key = std::move(limit->key);
-  active.permits.request({std::move(permit)});
+  active.permits.request({.permit = std::move(permit), .spellings = std::move(limit->spellings)});
   return false;
 }
 
@@ -180,7 +194,7 @@ void Engine::State::return_permits(ActiveJob& active) {
     if (!needs(job, known.permit)) {
       unneeded.push_back(slot);
     } else if (known.permit.turn != turn && is_waiting(known.permit.state)) {
-      active.permits.reorder(slot, turn);
+      active.permits.reorder(slot, job.priority);
     }
   }
   for (const PermitSlot slot : unneeded) {

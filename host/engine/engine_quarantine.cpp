@@ -2,6 +2,7 @@
 
 #include "host/engine/engine_state.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 
 /// Jobs that stay out of memory, so that they cannot stop the others: those whose record cannot be
 /// read, and those that a failed assertion has named (D8).
@@ -26,6 +27,24 @@ Change parking_of(const LoadedJob& loaded, JobWord word, TimePoint now) {
   return change;
 }
 
+bool writes_off(const VerbRequested& asked, const LoadedJob& loaded) {
+  return asked.verb.kind == Verb::Kind::cancel && asked.verb.replacement &&
+         (asked.tenant.empty() || asked.tenant == loaded.tenant) && !is_settled(loaded.head.word) &&
+         !loaded.rows.empty();
+}
+
+/// Each step counts as having left its effect, and the job still waits for its children.
+Entries first_row_of_written_off(const JobDefinition& definition, const Mail& mail) {
+  Entries entries{Submitted{}};
+  for (const ChildCounts& counts : mail.children) {
+    if (!counts.all_settled()) entries.emplace_back(ChildrenSpawned{counts.step, counts.spawned});
+  }
+  for (StepIndex step = 0; step < definition.steps.size(); ++step) {
+    entries.emplace_back(StepMoved{.step = step, .effect = Effect::possible, .to = Left{}});
+  }
+  return entries;
+}
+
 }  // namespace
 
 void Engine::State::report_parking(const LoadedJob& loaded, std::string_view reason, Error error) {
@@ -41,8 +60,69 @@ void Engine::State::report_parking(const LoadedJob& loaded, std::string_view rea
 /// A damaged or newer record parks its job; other jobs continue.
 void Engine::State::set_unreadable_aside(const LoadedJob& loaded) {
   if (is_settled(loaded.head.word)) return;
+  // A write-off needs the job and its permits as they were loaded.
+  if (const auto waiting = deferred.find(loaded.id); waiting != deferred.end()) {
+    const auto asks_for_it = [&loaded](const Event& event) {
+      const auto* asked = std::get_if<VerbRequested>(&event);
+      return asked != nullptr && writes_off(*asked, loaded);
+    };
+    if (std::ranges::any_of(waiting->second, asks_for_it)) return;
+  }
   changes.push_back(parking_of(loaded, JobWord::parked, now.wall));
-  report_parking(loaded, "record_unreadable", {});
+  const auto damage = damage_of(loaded);
+  report_parking(loaded, "record_unreadable", damage ? damage->error() : Error{});
+}
+
+/// The record of a job that is written off keeps its number of rows, so that its next row fits.
+bool Engine::State::write_off(LoadedJob loaded, const VerbRequested& asked) {
+  if (!writes_off(asked, loaded)) return false;
+  ReplacementRecord record{encode(*asked.verb.replacement),
+                           encode(first_row_of_written_off(*asked.verb.replacement, loaded.mail))};
+  loaded.definition = record.definition;
+  loaded.rows = {{loaded.rows.back().number, loaded.rows.front().at, record.first_row}};
+  loaded.shared_values = {};
+  loaded.mail.posts.clear();
+  const std::vector<ChildCounts> children = loaded.mail.children;
+  take_in(std::move(loaded));
+  ActiveJob* active = find(asked.job);
+  if (active == nullptr) return false;
+  active->draft().replacement.ensure() = std::move(record);
+  // This takes back a pause of its bodies (B1).
+  for (const ChildCounts& counts : children) active->draft().waits.insert(counts.step);
+  answer(*active, asked);
+  return true;
+}
+
+void Engine::State::answer_for_unreadable(const LoadedJob& loaded, const VerbRequested& asked) {
+  if (!asked.tenant.empty() && asked.tenant != loaded.tenant) {
+    effects.push_back({.action = AnswerVerb{asked.reply, not_found(loaded.id)}});
+  } else if (asked.verb.kind == Verb::Kind::remove && is_settled(loaded.head.word)) {
+    changes.push_back({.job = loaded.id, .at = now.wall, .remove = true});
+    effects.push_back(
+        {CommitEffect::On::change, changes.size() - 1, AnswerVerb{asked.reply, Accepted{}}});
+  } else if (!write_off(loaded, asked)) {
+    Verdict verdict = unreadable(loaded.id);
+    if (const auto damage = damage_of(loaded)) std::get<Refused>(verdict).message = damage->what();
+    effects.push_back({.action = AnswerVerb{asked.reply, std::move(verdict)}});
+  }
+}
+
+/// The store may also refuse the row that parks a job. The job is then parked by its head alone. If
+/// even that is refused, the job rests with this host until a verb loads it again (N18).
+bool Engine::State::gives_up_recording(const LoadedJob& loaded) {
+  constexpr int refusals_max = 4;
+  const auto count = refusals.find(loaded.id);
+  if (count == refusals.end()) return false;
+  const bool is_fresh = refused_records.contains(loaded.id);
+  if (is_fresh && (count->second < refusals_max || has_call_alive(loaded.id))) return false;
+  if (is_fresh && count->second < 2 * refusals_max && !is_settled(loaded.head.word)) {
+    count->second = 2 * refusals_max;
+    changes.push_back(parking_of(loaded, JobWord::parked, now.wall));
+    report_parking(loaded, "not_stored", {});
+    return true;
+  }
+  refusals.erase(count);
+  return is_fresh;
 }
 
 bool Engine::State::keep_in_quarantine(const LoadedJob& loaded, JobState& job) {

@@ -243,7 +243,9 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
   const bool settled = active.state().settled.has_value();
   const bool goes_on = head && !settled;
   if (head && settled && active.state().definition->message) end_for_message(active);
-  std::vector<StepWait> waits = active.waits(goes_on, leaps.ago(settings.events_kept, now.wall));
+  const bool keeps_events = active.state().definition->dtm != DtmType::none;  // (Y4)
+  std::vector<StepWait> waits =
+      active.waits(goes_on, keeps_events ? TimePoint{} : leaps.ago(settings.events_kept, now.wall));
   Draft draft = active.take_draft();
   Change change{.job = active.state().id,
                 .at = active.state().last_at,
@@ -261,7 +263,8 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
                 .instance_end = std::move(draft.instance_end),
                 .release = release,
                 .remove = draft.remove,
-                .permits = active.permits.take_changes(now.wall, goes_on)};
+                .permits = active.permits.take_changes(now.wall, goes_on),
+                .replacement = std::move(draft.replacement)};
   if (now.wall < change.at) change.clock = now.wall;
   if (!draft.entries.empty()) {
     change.row = active.state().rows;

@@ -123,6 +123,7 @@ struct Engine::State {
   std::uint64_t definition_edits = 0;  // accepted since the start
   void subscribe_plugins();
   [[nodiscard]] SentMessage message_of(Publish wish, const Publisher& from);
+  [[nodiscard]] bool continues_own_job(const SentMessage& message, const Subscriber& to);
   /// `replay` is null for a message that is published for the first time.
   [[nodiscard]] Delivery delivery_of(const SentMessage& message, const Subscriber& to,
                                      const LetterAsked* replay = nullptr);
@@ -217,12 +218,17 @@ struct Engine::State {
 
   /// A job from the store: what it was in the middle of with another host, or before a restart, is
   /// over.
-  void take_in(LoadedJob loaded);
+  /// Returns the job if its record cannot be read.
+  std::optional<LoadedJob> take_in(LoadedJob loaded);
   void defer(JobId id, Event event);
   void load(JobId id);
 
   // Jobs that stay out of memory (engine_quarantine.cpp)
   void set_unreadable_aside(const LoadedJob& loaded);
+  /// Returns whether the verb writes the job off (D10).
+  bool write_off(LoadedJob loaded, const VerbRequested& asked);
+  void answer_for_unreadable(const LoadedJob& loaded, const VerbRequested& asked);
+  [[nodiscard]] bool gives_up_recording(const LoadedJob& loaded);
   /// False: the job is not quarantined, or a verb that waits for it ends the quarantine.
   [[nodiscard]] bool keep_in_quarantine(const LoadedJob& loaded, JobState& job);
   [[nodiscard]] bool is_released_by_verb(const JobState& job) const;
@@ -358,9 +364,10 @@ struct Engine::State {
   std::set<JobId> loading;
   std::size_t near_bodies_coming = 0;  // started in memory, and not committed yet
   std::set<JobId> refused_records;
-  std::set<JobId> outdated;    // loads on their way that may have looked before the last commit
-  std::set<JobId> held;        // parked beside a call that goes on
-  std::deque<Duration> moves;  // leaps of the clock that waits in the store do not heed yet
+  std::map<JobId, int> refusals;  // how often in a row the store has refused a job's record
+  std::set<JobId> outdated;       // loads on their way that may have looked before the last commit
+  std::set<JobId> held;           // parked beside a call that goes on
+  std::deque<Duration> moves;     // leaps of the clock that waits in the store do not heed yet
 
   // The store as far as is known
   bool store_has_more = true;

@@ -8,6 +8,7 @@
 #include "host/model/assertion.hpp"
 #include "host/model/permit.hpp"
 #include "host/model/rare.hpp"
+#include "host/model/record.hpp"
 
 namespace stepd::engine {
 
@@ -45,6 +46,7 @@ class JobPermits {
     if (found == known_.end() || found->second.permit.ticket != news.ticket) return false;
     auto& [permit, is_answered] = found->second;
     is_answered = true;
+    permit.key = news.key;  // The store may have chosen another spelling.
     permit.cancelled = permit.cancelled || news.cancelled;
     // A use may be on its way to the store, which refuses it if this news contradicts it.
     if (permit.state != PermitState::used) permit.state = news.state;
@@ -60,21 +62,24 @@ class JobPermits {
     assert_that(permit.state == PermitState::granted, permit.job,
                 "a job uses only a permit that it was granted");
     permit.state = PermitState::used;
-    changes_.ensure().updates.push_back({PermitUpdate::Kind::use, slot, permit.ticket});
+    changes_.ensure().updates.push_back(update_of(permit, PermitUpdate::Kind::use));
   }
-  void reorder(PermitSlot slot, TimePoint turn) {
+  void reorder(PermitSlot slot, std::int32_t priority) {
     Permit& permit = known_.at(slot).permit;
-    permit.turn = turn;
-    changes_.ensure().updates.push_back(
-        {.kind = PermitUpdate::Kind::reorder, .slot = slot, .ticket = permit.ticket, .turn = turn});
+    permit.turn = turn_of(permit.since, priority);
+    PermitUpdate update = update_of(permit, PermitUpdate::Kind::reorder);
+    update.priority = priority;
+    changes_.ensure().updates.push_back(std::move(update));
   }
   void release(PermitSlot slot, CallHealth health) {
-    const std::int64_t ticket = known_.at(slot).permit.ticket;
+    PermitUpdate update = update_of(known_.at(slot).permit, PermitUpdate::Kind::release);
+    update.health = health;
+    const std::int64_t ticket = update.ticket;
     known_.erase(slot);
     PermitChanges& changes = changes_.ensure();
     const auto is_it = [ticket](const PermitRequest& one) { return one.permit.ticket == ticket; };
     if (std::erase_if(changes.requests, is_it) != 0) return;
-    changes.updates.push_back({PermitUpdate::Kind::release, slot, ticket, health});
+    changes.updates.push_back(std::move(update));
   }
 
   /// Ends the turn; see Change::permits.
@@ -88,6 +93,14 @@ class JobPermits {
   }
 
  private:
+  [[nodiscard]] static PermitUpdate update_of(const Permit& permit, PermitUpdate::Kind kind) {
+    return {.kind = kind,
+            .slot = permit.slot,
+            .ticket = permit.ticket,
+            .owner = permit.owner,
+            .key = permit.key};
+  }
+
   std::map<PermitSlot, Known> known_;
   Rare<PermitChanges> changes_;
 };

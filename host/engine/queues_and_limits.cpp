@@ -2,7 +2,8 @@
 
 #include <algorithm>
 #include <stdexcept>
-#include <tuple>
+
+#include "host/definition/limit_order.hpp"
 
 namespace stepd::engine {
 
@@ -12,12 +13,16 @@ std::optional<PolicyEdit> QueuesAndLimits::put(const StoredDefinition& row, Time
   if (!is_queue && key.kind != DefinitionKind::limit) return std::nullopt;
   if (is_queue) {
     queues_.erase({key.tenant, key.name});
+    damaged_queues_.erase({key.tenant, key.name});
   } else {
     std::erase_if(limits_, [&key](const Limit& limit) { return limit.name == key.name; });
   }
   PolicyEdit edit{.owner = {key.tenant, key.kind, key.name}, .at = now};
   if (row.deleted_at) return edit;
   ParsedSemaphore parsed = parse_semaphore(key.kind, row.content.view());
+  if (row.damaged && is_queue) damaged_queues_.emplace(key.tenant, key.name);
+  // The store keeps its numbers apart from its text, and the daemon reports the damage (D10).
+  if (row.damaged && !parsed.problems.empty()) return std::nullopt;
   if (!parsed.problems.empty()) {
     // Running without it would break the limit.
     throw std::runtime_error("the stored " + std::string(kind_name(key.kind)) + " " + key.name +
@@ -25,18 +30,14 @@ std::optional<PolicyEdit> QueuesAndLimits::put(const StoredDefinition& row, Time
                              parsed.problems.front().message + "); put back a backup");
   }
   edit.policy = parsed.definition.policy;
-  edit.policy->paused = row.paused;
+  edit.policy->paused = row.paused || row.damaged;
   if (is_queue) {
     queues_.emplace(std::pair(key.tenant, key.name), std::move(parsed.definition));
     return edit;
   }
   limits_.push_back({key.name, std::move(parsed.definition)});
-  std::ranges::sort(limits_, {}, [](const Limit& limit) {
-    const std::string& step = limit.definition.step;
-    const bool is_prefix = step.ends_with('*');
-    return std::tuple(-(std::ssize(step) - (is_prefix ? 1 : 0)), is_prefix,
-                      !limit.definition.condition, std::string_view(limit.name));
-  });
+  std::ranges::sort(limits_, {},
+                    [](const Limit& limit) { return limit_rank(limit.definition, limit.name); });
   return edit;
 }
 
@@ -58,9 +59,10 @@ std::optional<QueuesAndLimits::Match> QueuesAndLimits::limit_for(
     const SemaphoreInput input{tenant, known->view()};
     if (!condition_holds(limit, input)) continue;
     if (!limit.key) return Match{name, std::nullopt};
-    auto key = semaphore_key(*limit.key, input);
-    auto* text = std::get_if<std::string>(&key);
-    return Match{name, text != nullptr ? std::move(*text) : std::string()};
+    auto key = spelled_semaphore_key(*limit.key, input);
+    auto* found = std::get_if<text::ValueName>(&key);
+    if (found == nullptr) return Match{name, std::string()};
+    return Match{name, std::move(found->text), std::move(found->spellings)};
   }
   return std::nullopt;
 }

@@ -3,6 +3,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -27,9 +28,14 @@ class QueuesAndLimits {
   [[nodiscard]] const SemaphoreDefinition* queue(const std::string& tenant,
                                                  const std::string& name) const;
 
+  [[nodiscard]] bool is_damaged(const std::string& tenant, const std::string& queue) const {
+    return damaged_queues_.contains({tenant, queue});
+  }
+
   struct Match {
     std::string name;
     std::optional<std::string> key;
+    std::vector<std::string> spellings{};  // see PermitRequest
   };
   /// The one limit that applies to a call (L1). `args` is asked at most once, and only if needed;
   /// if it has no answer there will be no call.
@@ -44,6 +50,7 @@ class QueuesAndLimits {
   };
   std::map<std::pair<std::string, std::string>, SemaphoreDefinition> queues_;  // by tenant and name
   std::vector<Limit> limits_;                                                  // by precedence
+  std::set<std::pair<std::string, std::string>> damaged_queues_;
 };
 
 }  // namespace stepd::engine

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/shared_catalogue.hpp"
 
@@ -47,8 +48,10 @@ std::vector<Hears> heard_by(const StepType& loaded, const Catalogue& catalogue) 
 void Subscribers::put(const Subscription& subscription) {
   std::vector<Subscriber>& all = by_type_[subscription.hears.type];
   std::erase_if(all, [&](const Subscriber& one) { return is_same(one.as, subscription); });
-  Subscriber added{subscription, {}};
-  if (!subscription.workflow.empty()) added.workflow = decode_definition(subscription.workflow);
+  Subscriber added{subscription, {}, is_damaged(subscription.workflow)};
+  if (!subscription.workflow.empty() && !added.is_damaged) {
+    added.workflow = decode_definition(subscription.workflow);
+  }
   all.push_back(std::move(added));
 }
 

@@ -16,6 +16,7 @@ namespace stepd::engine {
 struct Subscriber {
   Subscription as{};
   std::optional<JobDefinition> workflow{};
+  bool is_damaged = false;  // Its job cannot be read, so its messages become dead letters (D10).
 };
 
 /// Who hears of which type of messages, as it is on record or on its way there (M3, M17).

@@ -71,6 +71,7 @@ std::string to_json(const Problem& problem) {
   json.member("detail", problem.detail);
   json.member("code", problem.code);
   if (!problem.id.empty()) json.member("id", problem.id);
+  if (!problem.tenant.empty()) json.member("tenant", problem.tenant);
   if (!problem.errors.empty()) {
     json.key("errors");
     write_problems(json, problem.errors);

@@ -17,6 +17,7 @@ struct Problem {
   std::vector<text::Problem> errors{};
   std::string id{};                  // the job that is in the way, where there is one
   std::vector<std::string> hints{};  // where to go on; `detail` has them as commands
+  std::string tenant{};              // of a job that was asked for under another tenant
 };
 
 /// Ends a request wherever its trouble is noticed; answered by the connection that reads it.

@@ -1,5 +1,7 @@
 #include "host/model/codec_bytes.hpp"
 
+#include "host/model/checksum.hpp"
+
 namespace stepd::engine::codec {
 
 void Writer::grow(std::size_t bytes) {
@@ -15,6 +17,7 @@ void Reader::refuse(std::string_view why) const {
 }
 
 std::uint64_t Reader::version(std::uint64_t newest) {
+  if (is_damaged(bytes_)) refuse("its checksum does not match");
   const std::uint64_t version = unsigned_number();
   if (version == 0 || version > newest) {
     refuse("it is of format " + std::to_string(version) + ", and this stepd knows formats 1 to " +

@@ -3,6 +3,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/codec_bytes.hpp"
 #include "host/model/codec_fields.hpp"
+#include "host/model/dtm_key.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -25,10 +26,31 @@ bool needs_version_8(const JobDefinition& job) {
          !job.scope.empty() || !job.args_template.empty() || !job.message_body.empty();
 }
 
+/// Versions before 12 have no `dtm` field. They imply it for a job that has the name, the key, the
+/// tenant and the step types that DTM's interface gives to a transaction.
+DtmType implied_dtm_type(const JobDefinition& job) {
+  if (!job.name.starts_with("dtm.") || job.tenant != "default") return DtmType::none;
+  if (!job.key.starts_with(dtm_key_prefix) && !job.origin) return DtmType::none;
+  const auto has = [&job](std::string_view type) {
+    return std::ranges::count(job.steps, type, &StepDefinition::type) > 0;
+  };
+  // Release a7f0a74 has given a delayed transaction without branches only its delay.
+  const bool only_waits = has("wait.sleep") && job.steps.front().id == "delay" &&
+                          job.steps.size() == (has("dtm.committed") ? 2U : 1U);
+  const bool is_empty = only_waits || (has("dtm.void") && job.steps.front().id == "none");
+  if (job.name == "dtm.msg" && (has("dtm.message") || is_empty)) return DtmType::msg;
+  if (job.name == "dtm.saga" && (has("dtm.branch") || is_empty)) return DtmType::saga;
+  if (job.name == "dtm.workflow" && has("dtm.workflow")) return DtmType::workflow;
+  if (!has("dtm.two_phase") && !has("dtm.decide")) return DtmType::none;
+  if (job.name == "dtm.tcc") return DtmType::tcc;
+  return job.name == "dtm.xa" ? DtmType::xa : DtmType::none;
+}
+
 std::uint64_t lowest_version_for(const JobDefinition& job) {
   const auto declares_read_only = [](const StepDefinition& step) {
     return step.snapshot && step.snapshot->read_only;
   };
+  if (job.is_own || job.dtm != implied_dtm_type(job)) return 12;
   if (job.shares_values) return 11;
   if (std::ranges::any_of(job.steps, declares_read_only)) return 10;
   if (job.admission) return 9;
@@ -60,6 +82,7 @@ std::string encode(const JobDefinition& definition) {
                definition.enclosure, definition.args_template, definition.message_body);
   writer.since(9, definition.admission);
   writer.since(11, definition.shares_values);
+  writer.since(12, definition.dtm, definition.is_own);
   return writer.take();
 }
 
@@ -78,6 +101,8 @@ JobDefinition decode_definition(std::string_view bytes) {
                definition.enclosure, definition.args_template, definition.message_body);
   reader.since(9, definition.admission);
   reader.since(11, definition.shares_values);
+  definition.dtm = implied_dtm_type(definition);
+  reader.since(12, definition.dtm, definition.is_own);
   reader.end();
   check_predecessors(definition, reader);
   return definition;

@@ -90,7 +90,8 @@ void fields(A& archive, typename A::template Field<JobDefinition> job) {
   // What later versions add stands behind the rest, where decode_definition looks for it.
   auto& [name, tenant, key, args, output, deadline, steps, priority, origin, parent, pin, message,
          transaction, submitter, trace, secrets, key_root, from_outbox, expressions, workflow, tags,
-         scope, enclosure, args_template, message_body, admission, shares_values] = job;
+         scope, enclosure, args_template, message_body, admission, shares_values, dtm, is_own] =
+      job;
   archive(name, tenant, key, args, output, deadline, steps);
 }
 
@@ -154,7 +155,7 @@ void fields(A& archive, typename A::template Field<EventNumber> number) {
 
 template <class A>
 void fields(A& archive, typename A::template Field<TakenEvent> event) {
-  auto& [number, id, key, data, at] = event;
+  auto& [number, id, key, data, at, damaged] = event;
   archive(number, id, key, data, at);
 }
 

@@ -111,6 +111,10 @@ struct Enclosure {
   friend bool operator==(const Enclosure&, const Enclosure&) = default;
 };
 
+/// The `trans_type` of a DTM client's transaction (Y1 to Y4). The order is part of the stored
+/// format.
+enum class DtmType : std::uint8_t { none, saga, msg, tcc, xa, workflow };
+
 /// What a job is made of; a snapshot that never changes once the job is accepted.
 struct JobDefinition {
   std::string name{};
@@ -143,6 +147,8 @@ struct JobDefinition {
   // The stored form of this body lacks `args` and part of `scope`, which its parent's step keeps
   // for all iterations. `fold` puts them back (B5).
   bool shares_values = false;
+  DtmType dtm = DtmType::none;  // Only DTM's interface sets this, and an undo inherits it.
+  bool is_own = false;  // stepd runs the job for itself, so no limit applies to its calls (L1).
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 

@@ -69,11 +69,16 @@ struct Permit {
   SemaphoreOwner owner{};
   std::optional<std::string> key{};  // absent: the owner has no `per_key`
   PermitState state = PermitState::waiting;
-  TimePoint since{};  // a grant makes the job due from then on (Q3)
-  TimePoint turn{};
+  TimePoint since{};     // a grant makes the job due from then on (Q3)
+  TimePoint turn{};      // `turn_of(since, priority)`, so the two times also record the priority
   bool first = false;    // for a compensation or undo: it goes first, and ignores rates and overlap
   bool patient = false;  // it ignores overlap and does not count for that of others (K4)
   bool cancelled = false;  // it is used, and a newer job asks its holder to cancel (Q6)
+  /// The round in which its key has a turn at the overall semaphore (Q9). The store sets it. It is
+  /// 0 without a key and before the key is passed, and -1 after a grant was taken back (Q7).
+  std::int64_t round = 0;
+  TimePoint passed_at{};       // when it joined that round; the earliest goes first within it
+  std::uint32_t attempts = 0;  // the attempts that its step has been charged so far (Q5)
   friend bool operator==(const Permit&, const Permit&) = default;
 };
 
@@ -81,6 +86,8 @@ struct Permit {
 struct PermitRequest {
   Permit permit{};
   Overlap overlap = Overlap::queue_all;
+  /// If the key is made from a number, the first of these keys that is in use replaces it.
+  std::vector<std::string> spellings{};
 };
 
 /// What the end of a call tells a circuit breaker (Q5). One that was not made costs no rate (L1).
@@ -93,8 +100,11 @@ struct PermitUpdate {
   PermitSlot slot = 0;
   std::int64_t ticket = 0;
   CallHealth health = CallHealth::unknown;  // of a release
-  TimePoint turn{};                         // of a reorder
+  std::int32_t priority = 0;                // of a reorder
   bool is_forced = false;  // a release that first repairs the semaphore's counts (D8)
+  // These two name the permit's semaphores, so that a store can read ahead. They decide nothing.
+  SemaphoreOwner owner{};
+  std::optional<std::string> key{};
 };
 
 /// What one turn does to the permits of one job. The updates come before the requests.

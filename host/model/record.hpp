@@ -89,6 +89,8 @@ struct SubmitKey {
   // How long a key stands for a job that has settled; without end unless said.
   Duration kept_after_success = Duration::max();
   Duration kept_otherwise = Duration::max();
+  // A discarded job keeps the key too, so an aborted DTM message is not submitted again (Y4).
+  bool taken_by_discarded = false;
   friend bool operator==(const SubmitKey&, const SubmitKey&) = default;
 };
 
@@ -121,6 +123,7 @@ struct StepBlob {
   Phase phase = Phase::execute;
   std::string key{};
   std::string bytes{};
+  bool damaged = false;  // The stored row fails its checksum (D10).
   friend bool operator==(const StepBlob&, const StepBlob&) = default;
 };
 
@@ -152,6 +155,7 @@ struct SentEvent {
   TimePoint at{};
   TimePoint since{};          // an id that was taken before is free again
   std::optional<JobId> by{};  // the job that sent it: until that settles the id stays taken (E11)
+  bool is_of_dtm = false;     // an earlier event with this id counts, however old it is (Y4)
 };
 
 /// An event that has been given to a wait of a job and does not stand in its journal yet. Of an
@@ -202,6 +206,7 @@ struct ChildLine {
   std::uint32_t number = 0;  // which of the step's children to settle it was, from 1; 0: it has not
   std::optional<ChildOutcome> outcome;
   std::optional<JobWord> word;  // in a list of children, as a JobLine's head reads
+  bool damaged = false;         // The stored outcome fails its checksum (D10).
   friend bool operator==(const ChildLine&, const ChildLine&) = default;
 };
 
@@ -243,6 +248,8 @@ struct Delivery {
   std::optional<NewJob> job{};  // that handles it, or the instance that it may begin; absent, and
                                 // for no instance: there is no such subscriber
   std::shared_ptr<const BadArguments> bad_arguments{};  // why there is no job; owned by all copies
+  /// If `name` is made from a number, these are the names to look up, in order.
+  std::vector<std::string> spellings{};
 };
 
 /// A message on its way to the store, with all who are to get it.
@@ -322,7 +329,7 @@ struct DefinitionEdit {
   std::uint64_t revision = 0;
   std::vector<StoredDefinition> rows{};  // at least one; each replaces the row with its key
   std::vector<SubscriptionEdit> subscriptions{};
-  std::vector<PolicyEdit> policies{};  // the engine makes them from the rows
+  std::vector<PolicyEdit> policies{};  // the engine adds those of queues and limits
 };
 
 /// The jobs of a schedule's due instants and its new progress, stored together or not at all (S1).
@@ -371,6 +378,12 @@ struct Observations {
   std::vector<Observed> values{};
 };
 
+/// The record that takes the place of a damaged job's when an operator writes the job off (D10).
+struct ReplacementRecord {
+  std::string definition{};
+  std::string first_row{};
+};
+
 /// What one turn adds to one job.
 struct Change {
   JobId job{};
@@ -404,6 +417,8 @@ struct Change {
   // with every head of a job that has permits, because a grant's due time is replaced (E9).
   Rare<PermitChanges> permits{};
   Rare<RaisedTags> raised_tags{};
+  // The store drops the job's journal and waits before it adds `row`.
+  Rare<ReplacementRecord> replacement{};
 
   /// From when the jobs are due that this change wakes.
   [[nodiscard]] TimePoint now() const { return clock.value_or(at); }

@@ -40,7 +40,8 @@ enum class ParkReason : std::uint8_t {
   losses,              // its host ended too often while it ran (A4)
   time_out_failed,     // a saga has given up what it does when a time-out comes (M14)
   chain_limit,         // it failed on a message that ends the longest chain allowed (M18)
-  state_unreadable     // a saga cannot read its saved state (M12)
+  state_unreadable,    // a saga cannot read its saved state (M12)
+  record_damaged       // a stored record that it needs fails its checksum (D10)
 };
 
 /// Why a step was given up.

@@ -28,8 +28,8 @@ struct DefinitionKey {
   friend auto operator<=>(const DefinitionKey&, const DefinitionKey&) = default;
 };
 
-/// How far a schedule has fired (S1). A `DefinitionEdit` sets only `due`: the store keeps the rest,
-/// so an edit that races with a firing loses nothing.
+/// How far a schedule has fired (S1). A `DefinitionEdit` sets only `due` and `is_retimed`: the
+/// store keeps the rest, so an edit that races with a firing loses nothing.
 struct ScheduleProgress {
   std::uint64_t writes = 0;            // grows with every edit and firing of the row
   std::optional<TimePoint> due{};      // the next instant; absent: paused, deleted or past its end
@@ -37,16 +37,21 @@ struct ScheduleProgress {
   std::optional<JobId> last_job{};
   /// Every instant from this one to `last_at` has fired. It matters when the clock is set back.
   std::optional<TimePoint> unbroken_since{};
-  std::uint64_t missed = 0;  // instants that were dropped or refused
-  std::string error{};       // why the last firing was refused; if set, it asks for attention
+  std::uint64_t missed = 0;   // instants that were dropped or refused
+  std::string error{};        // why the last firing was refused; if set, it asks for attention
+  std::uint64_t skipped = 0;  // firings that the overlap policy dropped; only the store counts them
+  /// An edit has changed the instants since the last firing, so `last_at` is the next
+  /// `previous_at`.
+  bool is_retimed = false;
   friend bool operator==(const ScheduleProgress&, const ScheduleProgress&) = default;
 };
 
-/// A schedule that is not deleted, and has missed a firing or had its last one refused.
+/// A schedule that is not deleted, and has missed or skipped a firing or had its last one refused.
 struct ScheduleTrouble {
   DefinitionKey schedule{};
   std::uint64_t missed = 0;
   bool refused = false;
+  std::uint64_t skipped = 0;
   friend bool operator==(const ScheduleTrouble&, const ScheduleTrouble&) = default;
 };
 
@@ -60,6 +65,7 @@ struct StoredDefinition {
   std::optional<TimePoint> deleted_at{};
   bool paused = false;          // of a queue, limit or schedule
   ScheduleProgress progress{};  // of a schedule
+  bool damaged = false;  // The content fails its checksum, also after the row is rewritten (D10).
   friend bool operator==(const StoredDefinition&, const StoredDefinition&) = default;
 };
 

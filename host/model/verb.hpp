@@ -44,11 +44,16 @@ struct Verb {
   std::int32_t priority = 0;  // priority: priority_min to priority_max
   ContentHash content{};      // under one request id nothing else is asked
   bool latest = false;        // rerun: with the latest version of the job's workflow (V4)
-  std::shared_ptr<const JobDefinition> replacement{};  // that version, validated; owned by copies
+  // That version, validated, and owned by all copies. A cancel that has one writes a damaged job
+  // off, and this is the definition that the job gets (D10).
+  std::shared_ptr<const JobDefinition> replacement{};
   bool reaches_bodies = false;  // retry: a body below has a step to retry, so it is accepted (B1)
   bool from_ancestor = false;   // retry: only parked steps and those in a backoff are meant
   bool lends_permit = false;  // retry: an undo starts with the permit of a job that awaits it (Q1)
   std::optional<JobId> newest_rerun_seen{};  // rerun: see Derivation::newest_rerun_seen
+  bool asks_database = false;   // submit: the job starts only if a check-back finds its row (P3)
+  bool force_stops = false;     // DTM's forceStop leaves the branches as they are (Y2)
+  bool keeps_attempts = false;  // retry: the next attempt is due now, and the count goes on (Y3)
 };
 
 struct Accepted {

@@ -42,7 +42,8 @@ struct TakenEvent {
   std::string id{};
   std::string key{};
   text::JsonText data{};
-  TimePoint at{};  // when it arrived
+  TimePoint at{};        // when it arrived
+  bool damaged = false;  // The stored event fails its checksum, and no journal takes it (D10).
   friend bool operator==(const TakenEvent&, const TakenEvent&) = default;
 };
 

@@ -136,10 +136,10 @@ std::string too_many_notes() {
 std::variant<SharedLibrary, NotLoadable> read_shared_library(std::string_view bytes) {
   if (!bytes.starts_with(std::string_view(ELFMAG, SELFMAG))) return NotLoadable{not_elf(bytes)};
   const auto header = header_at<Elf64_Ehdr>(bytes, 0);
-  if (!header) return NotLoadable{cut_short(bytes, sizeof(Elf64_Ehdr))};
+  if (!header) return NotLoadable{cut_short(bytes, sizeof(Elf64_Ehdr)), true};
   if (auto fact = wrong_kind(*header)) return NotLoadable{std::move(*fact)};
   const Offset end = end_by_headers(bytes, *header);
-  if (end > bytes.size()) return NotLoadable{cut_short(bytes, end)};
+  if (end > bytes.size()) return NotLoadable{cut_short(bytes, end), true};
 
   SharedLibrary library;
   bool loads = false;

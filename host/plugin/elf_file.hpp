@@ -22,6 +22,7 @@ struct SharedLibrary {
 /// What is wrong with the bytes, to be read after the file's name: "is a static library: …".
 struct NotLoadable {
   std::string fact;
+  bool is_truncated = false;
 };
 
 /// Judges a file by its ELF headers (System V gABI, chapters 4 and 5) and runs nothing of it.

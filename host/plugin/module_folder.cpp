@@ -11,6 +11,7 @@
 #include <system_error>
 #include <utility>
 
+#include "host/system/durable_files.hpp"
 #include "host/system/file_descriptor.hpp"
 #include "host/system/hexadecimal.hpp"
 #include "host/system/sha256.hpp"
@@ -49,6 +50,8 @@ void write_through(const std::filesystem::path& path, std::string_view bytes) {
 ModuleFolder::ModuleFolder(std::filesystem::path folder) : folder_(std::move(folder)) {
   std::filesystem::create_directories(folder_);
   if (::chmod(folder_.c_str(), 0700) != 0) fail(folder_, "be made private");
+  // An earlier process may have been killed before it synced a name.
+  system::sync_with_parents(folder_);
 }
 
 Module ModuleFolder::module_of(std::string_view bytes) const {
@@ -98,12 +101,15 @@ std::optional<std::string> bytes_in(const std::filesystem::path& file) {
 }
 
 void write_whole(const std::filesystem::path& file, std::string_view bytes) {
-  if (bytes_in(file) == bytes) return;
-  auto unfinished = file;
-  unfinished.replace_extension(".unfinished");
-  std::filesystem::remove(unfinished);
-  write_through(unfinished, bytes);
-  std::filesystem::rename(unfinished, file);
+  if (bytes_in(file) != bytes) {
+    auto unfinished = file;
+    unfinished.replace_extension(".unfinished");
+    std::filesystem::remove(unfinished);
+    write_through(unfinished, bytes);
+    std::filesystem::rename(unfinished, file);
+  }
+  // If the file was there, the last sync of its name may have failed.
+  system::sync_to_disk(file.parent_path());
 }
 
 }  // namespace stepd::plugin

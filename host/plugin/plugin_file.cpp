@@ -79,8 +79,7 @@ std::variant<PluginNote, Refusal> judge_note(const std::filesystem::path& path,
 std::variant<PluginNote, Refusal> judge(const std::filesystem::path& path, std::string_view bytes) {
   const auto read = read_shared_library(bytes);
   if (const auto* problem = std::get_if<NotLoadable>(&read)) {
-    return refused(path, problem->fact,
-                   problem->fact.starts_with("is cut short") ? copy_cure : build_cure);
+    return refused(path, problem->fact, problem->is_truncated ? copy_cure : build_cure);
   }
   const auto& notes = std::get<SharedLibrary>(read).notes;
   const auto is_ours = [](const ElfNote& note) {

@@ -55,6 +55,8 @@ struct RegistrySettings {
   std::function<engine::TimePoint()> now = [] { return engine::TimePoint{}; };  // any thread
   // Asks that load() be called with this file again, on any thread but the caller's.
   std::function<void(const std::filesystem::path& file)> look_again;
+  /// The configured plugin folders. If it is empty, every folder counts as configured.
+  std::vector<std::filesystem::path> folders{};
 
   /// What a catalogue has before any plugin is loaded.
   [[nodiscard]] engine::Catalogue configured() const {

@@ -131,9 +131,15 @@ const ModuleRecord* PluginRegistry::last_record(const std::string& id) const {
   return last;
 }
 
-/// A folder that is out of sight takes no plugin away; another plugin in its place does.
+/// A configured folder that is unreachable removes no plugin. Another plugin in the file's place
+/// does, and so does dropping the folder from the configuration.
 bool PluginRegistry::has_file(const ModuleRecord& record) const {
   if (!candidates_of(record.id).empty()) return true;
+  const auto holds_it = [&record](const std::filesystem::path& folder) {
+    return (folder / record.file.filename()).lexically_normal() == record.file.lexically_normal();
+  };
+  const auto& folders = settings_->folders;
+  if (!folders.empty() && std::ranges::none_of(folders, holds_it)) return false;
   return !files_.contains(record.file) && !is_gone(record.file);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/model/damage.hpp"
 #include "host/rules/rules.hpp"
 
 namespace stepd::engine {
@@ -56,6 +57,9 @@ Rare<Admission> admission_of_derived(const JobDefinition& origin) {
 }
 
 Entries refuse_at_gate(const JobState& job, StepIndex step, Error error) {
+  if (error.code == record_damaged_code) {
+    return {moved(job, step, Parked{ParkReason::record_damaged, std::move(error)})};
+  }
   Entries entries;
   give_up(entries, job,
           {step, moved(job, step, Ready{}), AbandonReason::bad_arguments, std::move(error)});

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <string>
 
+#include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/rules/rules.hpp"
 
@@ -185,7 +186,8 @@ class CallEnd {
 
   void end_unasked() {
     if (makes_no_sense(outcome_, step_.phase)) {
-      park(ParkReason::bad_answer);
+      const bool is_damage = outcome_.error.code == record_damaged_code;
+      park(is_damage ? ParkReason::record_damaged : ParkReason::bad_answer);
     } else if (is_flow() && step_.phase == Phase::compensate &&
                outcome_.error.code == effect_left_code) {
       entries_.push_back(after(Left{}));

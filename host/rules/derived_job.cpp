@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
@@ -53,6 +54,12 @@ class Deriving {
     if (used != job_.request_ids.end()) {
       if (old_.origin && used->second.verb == name_of(verb_.kind)) return refuse_own_maker();
       return request_taken(job_, used->second, verb_);
+    }
+    if (is_written_off(old_)) {
+      return refuse(
+          "was written off, and its steps are not known any more: do what is needed by hand, "
+          "or submit the work with a new key",
+          see());
     }
     if (is_instance(job_)) {
       return refuse(
@@ -134,7 +141,8 @@ class Deriving {
   }
 
   Made undo() {
-    made_.definition.message.reset();  // it was heard, and stays so
+    // Compensations publish with the message's correlation id, in a new chain (M4).
+    if (made_.definition.message) made_.definition.message->chain = 0;
     if (job_.settled != SettledState::succeeded) {
       return refuse("did not succeed (it is " + std::string(name_of(*job_.settled)) +
                         "), and only a job that succeeded can be undone",

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string_view>
 
-#include "host/model/dtm_key.hpp"
 #include "host/model/verb.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/text/json_cursor.hpp"
@@ -11,22 +10,17 @@
 /// The verbs that would break a promise of DTM's protocol (Y2).
 namespace stepd::engine {
 
-/// The reason of the verbs by which `forceStop` deliberately leaves branches as they are.
-inline constexpr std::string_view dtm_force_stop = "stopped by forceStop";
-
-/// The reason of a `retry` that only makes the next attempt due, and keeps the count of attempts.
-inline constexpr std::string_view dtm_due_now = "made due by a DTM request";
-
 inline constexpr std::string_view dtm_must_confirm =
     "is a submitted TCC or XA transaction, so all its branches must be confirmed; resume or retry "
     "it, or use DTM's forceStop to give up";
 
+/// The undo of a transaction has its type too, but is no transaction itself.
 [[nodiscard]] inline bool is_dtm_transaction(const JobDefinition& job) {
-  return is_dtm_key(job.key) && job.name.starts_with("dtm.");
+  return job.dtm != DtmType::none && !undone_job(job);
 }
 
-[[nodiscard]] inline bool is_dtm_two_phase(std::string_view job_name) {
-  return job_name == "dtm.tcc" || job_name == "dtm.xa";
+[[nodiscard]] inline bool is_dtm_two_phase(const JobDefinition& job) {
+  return job.dtm == DtmType::tcc || job.dtm == DtmType::xa;
 }
 
 /// Why the verb is refused, as the predicate of a sentence about the job; empty if it is not.
@@ -38,13 +32,13 @@ inline constexpr std::string_view dtm_must_confirm =
     return "is a DTM transaction, whose participants ignore a repeated gid; submit it under a "
            "new gid";
   }
-  if (!is_dtm_two_phase(definition.name)) return {};
+  if (!is_dtm_two_phase(definition)) return {};
   if (verb.kind == Kind::undo) return "is a TCC or XA transaction, whose decision is final";
   if (verb.kind == Kind::resolve && !job.settled) {
     return "is a TCC or XA transaction whose branches would not be called; retry it, or call them "
            "yourself and use DTM's forceStop";
   }
-  if (job.settled || job.backward || verb.reason == dtm_force_stop) return {};
+  if (job.settled || job.backward || verb.force_stops) return {};
   const StepState& step = job.steps.front();
   const auto has_decision = [&step](std::string_view forward) {
     return std::ranges::any_of(step.ended_waits, [forward](const EndedWait& wait) {

@@ -3,8 +3,8 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
-#include "host/model/dtm_key.hpp"
 #include "host/rules/body_rules.hpp"
+#include "host/rules/dtm_verbs.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
 
@@ -159,14 +159,19 @@ std::vector<EarlierOutput> earlier_outputs(const JobState& job, StepIndex step) 
   return outputs;
 }
 
-std::vector<EndedWait> ended_waits_of(const StepState& step) {
+/// A TCC or XA transaction collects its branches while its first step executes. The call that tells
+/// them may be that step's compensation or, for release a7f0a74, a second step (Y2).
+std::vector<EndedWait> ended_waits_of(const JobState& job, StepIndex index) {
+  const StepState& step = job.steps[index];
   std::vector<EndedWait> ended;
   for (const EndedWait& wait : step.ended_waits) {
-    if (wait.phase == step.phase) {
-      ended.push_back(wait);
-    } else if (wait.phase == Phase::execute && is_dtm_key(wait.key)) {  // for its compensation (Y2)
-      ended.push_back({wait.phase, "execute:" + wait.key, wait.event});
-    }
+    if (wait.phase == step.phase) ended.push_back(wait);
+  }
+  const bool collects = index == 0 && step.phase == Phase::execute;
+  if (collects || !is_dtm_two_phase(*job.definition)) return ended;
+  for (const EndedWait& wait : job.steps.front().ended_waits) {
+    if (wait.phase != Phase::execute) continue;
+    ended.push_back({wait.phase, index == 0 ? "execute:" + wait.key : "decision", wait.event});
   }
   return ended;
 }
@@ -299,7 +304,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
                       .args = args_of(job, step),
                       .own_output = state.phase == Phase::execute ? text::JsonText{} : state.output,
                       .earlier_outputs = earlier_outputs(job, step),
-                      .ended_waits = ended_waits_of(state),
+                      .ended_waits = ended_waits_of(job, step),
                       .letter = letter_of(job, step),
                       .handles_letters = is_instance(job),
                       .has_children = state.children.spawned_in_row != 0 || undone,

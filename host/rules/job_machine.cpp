@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "host/definition/step_snapshot.hpp"
+#include "host/model/damage.hpp"
 #include "host/rules/rules.hpp"
 
 namespace stepd::engine {
@@ -140,6 +141,10 @@ struct Decide {
     const auto* suspended = std::get_if<Suspended>(&state.condition);
     if (!suspended || !suspended->wait.takes_event || state.last_call != arrived.given.call) {
       return Ignored{Ignored::Why::late_report};
+    }
+    if (event.damaged) {
+      const Parked parked{ParkReason::record_damaged, damage_of_event(event.id).error()};
+      return Entries{moved(job, step, parked)};
     }
     return Entries{WaitEnded{step, {state.phase, suspended->wait.key, event}},
                    moved(job, step, Ready{})};

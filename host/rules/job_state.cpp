@@ -6,6 +6,7 @@
 
 #include "host/definition/step_graph.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/rules/admission_rules.hpp"
 
@@ -378,6 +379,7 @@ void apply(JobState& job, const JournalRow& row) {
 }
 
 JobState fold(const LoadedJob& loaded, const RowObserver& after_row) {
+  if (auto damage = damage_of(loaded)) throw DamagedRecord(*std::move(damage));
   auto definition = std::make_shared<JobDefinition>(decode_definition(loaded.definition));
   if (!loaded.key.empty()) definition->key = loaded.key;  // a rerun has that of its origin
   if (definition->shares_values && !loaded.shared_values.empty()) {

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "host/model/cause_digest.hpp"
+#include "host/model/damage.hpp"
 #include "host/rules/rules.hpp"
 
 /// What an instance of a saga does between its calls: it waits for the next letter or time-out and
@@ -16,6 +17,17 @@ std::vector<Timeout>::const_iterator first_due(const std::vector<Timeout>& timeo
 void take(Entries& entries, const JobState& job, StepIndex step, Letter letter) {
   entries.push_back(LetterTaken{step, job.steps[step].last_call, std::move(letter)});
   entries.push_back(moved(job, step, Ready{}));
+}
+
+/// The instance has just taken a damaged message. That becomes a dead letter without a call (D10).
+void refuse_damaged(Entries& entries, JobState job, const GivenEvent& given) {
+  for (const Entry& entry : entries) apply(job, entry);
+  StepMoved entry = moved(job, given.step, Ready{});
+  Error error = damage_of_message(given.event.id).error();
+  if (goes_on_without(job, given.step)) {
+    return drop_letter(entries, job, std::move(entry), std::move(error));
+  }
+  give_up(entries, job, {given.step, std::move(entry), AbandonReason::refused, std::move(error)});
 }
 
 }  // namespace
@@ -98,6 +110,7 @@ Decision letter_came(const JobState& job, const GivenEvent& given) {
         .headers = given.headers,
         .keyed_by_id = given.keyed_by_id,
         .replayed = given.replayed});
+  if (event.damaged) refuse_damaged(entries, job, given);
   return entries;
 }
 

@@ -6,11 +6,16 @@
 #include "host/text/json_children.hpp"
 
 /// A job that belongs to an application's transaction: it runs if and only if that is committed,
-/// and nothing but the database, or who has committed it, says so (P1 to P11).
+/// and only the database, or a client that saw the row commit, can report that (P1 to P11).
 namespace stepd::engine {
 namespace {
 
 const text::JsonText no_output{"null"};
+
+/// A submitted job asks for attention after this many check-backs without an answer (P7).
+constexpr std::uint32_t submitted_attention_after = 3;
+/// The error code of a check-back that finds a row whose function has not finished (P17).
+constexpr std::string_view committed_early_code = "committed_early";
 
 Refused refuse(const JobState& job, const std::string& fact) {
   return {Refused::Why::wrong_state, "job " + to_text(job.id) + " " + fact,
@@ -69,6 +74,13 @@ CheckedBack learned_from(const Outcome& outcome) {
           .output = output.empty() ? no_output : text::JsonText(std::string(output))};
 }
 
+/// The step of a prepared job has an output once a submit has arrived.
+bool needs_attention(const StepState& state, const Outcome& outcome, std::uint32_t attempts,
+                     const Rulebook& rules) {
+  if (outcome.error.code == committed_early_code || attempts >= rules.attention_after) return true;
+  return !state.output.empty() && attempts >= submitted_attention_after;
+}
+
 class TransactionVerb {
  public:
   TransactionVerb(const JobState& job, const Verb& verb, StepIndex step)
@@ -78,7 +90,12 @@ class TransactionVerb {
     const auto* running = std::get_if<Running>(&condition_);
     if (is_submitted()) return Ignored{};
     act();
-    if (running || std::holds_alternative<Stopping>(condition_)) {
+    if (verb_.asks_database) {
+      // The step keeps the output, in case the row has none. A check-back under way decides, too.
+      StepMoved entry = moved(job_, step_, waits() ? Ready{} : condition_);
+      if (job_.steps[step_].output.empty()) entry.output = output();
+      entries_.push_back(std::move(entry));
+    } else if (running || std::holds_alternative<Stopping>(condition_)) {
       // Its answer is known; what comes after it waits until that call is over (A8).
       const std::uint64_t call = job_.steps[step_].last_call;
       StepMoved entry = moved(job_, step_, Stopping{call, StopCause::submitted});
@@ -154,8 +171,10 @@ class TransactionVerb {
     const auto* stopping = std::get_if<Stopping>(&condition_);
     return stopping && stopping->cause == StopCause::submitted;
   }
+  /// A verb without an output keeps that of an earlier submit.
   [[nodiscard]] text::JsonText output() const {
-    return verb_.output.empty() ? no_output : verb_.output;
+    if (!verb_.output.empty()) return verb_.output;
+    return job_.steps[step_].output.empty() ? no_output : job_.steps[step_].output;
   }
   void act() {
     entries_.push_back(
@@ -193,7 +212,8 @@ Entries check_back_over(const JobState& job, StepIndex step, const Outcome& outc
   if (stopping && stopping->cause == StopCause::submitted) {
     commit_transaction(entries, job, std::move(as), state.output);
   } else if (said.committed) {
-    commit_transaction(entries, job, std::move(as), std::move(said.output));
+    const bool uses_submitted = said.output == no_output && !state.output.empty();
+    commit_transaction(entries, job, std::move(as), uses_submitted ? state.output : said.output);
   } else if (said.is_answer) {
     discard(entries, job, std::move(as));
   } else if (stopping && stopping->cause == StopCause::shutdown) {
@@ -203,7 +223,7 @@ Entries check_back_over(const JobState& job, StepIndex step, const Outcome& outc
     const std::uint32_t attempts = std::max(as.attempts, 1U);
     const Duration wait = std::max(backoff(policy, attempts, {job.id, step}),
                                    outcome.retry_after.value_or(Duration::zero()));
-    const bool raise = !state.attention && attempts >= rules.attention_after;
+    const bool raise = !state.attention && needs_attention(state, outcome, attempts, rules);
     as.to = Retrying{{rules.now + wait, wait}};
     entries.push_back(std::move(as));
     if (raise) entries.push_back(AttentionRaised{step});

@@ -201,7 +201,7 @@ class VerbRules {
     if (waits_for_letter(job_, step) && !parked) {
       return refuse_step(step, "is waiting for the next message of its saga; publish that message");
     }
-    if (!parked && verb_.reason == dtm_due_now && is_dtm_transaction(*job_.definition)) {
+    if (!parked && verb_.keeps_attempts) {
       entries_.push_back(moved(job_, step, Ready{}));
     } else {
       begin_again(step);

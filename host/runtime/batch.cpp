@@ -11,6 +11,7 @@
 #include "host/text/json_value.hpp"
 #include "storage/bundle.hpp"
 #include "storage/exchange.hpp"
+#include "storage/record_size.hpp"
 
 namespace stepd::runtime {
 
@@ -204,8 +205,21 @@ void Batch::add(engine::Turn turn, std::vector<engine::JobId> lost) {
   parts_.push_back(std::move(part));
 }
 
-void Batch::commit(storage::Store& store, engine::Epoch epoch) {
-  if (open() != 0) commit_range(store, epoch, size());
+void Batch::commit(storage::Store& store, engine::Epoch epoch, bool is_shared) {
+  while (open() != 0) commit_range(store, epoch, is_shared ? end_of_shared_commit() : size());
+}
+
+std::size_t Batch::end_of_shared_commit() const {
+  constexpr std::size_t bytes_max = std::size_t{1} << 20U;
+  const std::size_t first_posting = submits_.size() + changes_.size();
+  std::size_t bytes = 0;
+  for (std::size_t at = next_; at < size(); ++at) {
+    bytes += at < submits_.size() ? storage::bytes_in(submits_[at])
+             : at < first_posting ? storage::bytes_in(changes_[at - submits_.size()])
+                                  : storage::bytes_in(postings_[at - first_posting]);
+    if (bytes > bytes_max && at != next_) return at;
+  }
+  return size();
 }
 
 void Batch::commit_range(storage::Store& store, engine::Epoch epoch, std::size_t end) {

@@ -80,11 +80,15 @@ void Committer::run() {
     }
     if (at_.log != nullptr) progress_at_ = at_.clock.steady();
     absorb(turns);
+    serve_removals();
+    if (blocked_) expire_while_held();
     if (last && blocked_) retry_at_.reset();
     work(last);
     // Bundles are on disk, and can be left to the next host.
     if (last && (lost_ || blocked_ || (turns_.empty() && requests_.empty()))) break;
   }
+  removals_.close();
+  serve_removals();
   answer_publishers();
   if (at_.log != nullptr && leaves_ && !lost_ && !blocked_) leave();
   ended_.set_value();
@@ -105,7 +109,9 @@ bool Committer::busy() const { return !lost_ && !blocked_ && has_work(); }
 
 std::optional<engine::SteadyPoint> Committer::wake_at() const {
   if (lost_) return std::nullopt;
-  if (blocked_ && at_.log == nullptr) return retry_at_;
+  if (blocked_ && at_.log == nullptr) {
+    return std::min(retry_at_.value_or(expiry_.due()), expiry_.due());
+  }
   if (blocked_) {
     // It must not look hung while it waits for room.
     const engine::SteadyPoint soon = at_.clock.steady() + std::chrono::seconds(1);
@@ -198,7 +204,7 @@ void Committer::commit_next() {
   }
   if (batch_.empty()) return;
   const std::size_t recorded = batch_.open();
-  batch_.commit(at_.store, settings_.epoch);
+  batch_.commit(at_.store, settings_.epoch, at_.log != nullptr);
   engine::assert_that(batch_.open() == 0, {}, "nothing is answered or started before its commit");
   if (recorded != 0) {
     expiry_.recorded(recorded);
@@ -259,7 +265,8 @@ bool Committer::serve(const engine::StoreRequest& request) {
     put_event(engine::JobsClaimed{
         .jobs = std::move(claimed.jobs),
         .next_due = claimed.next_due,
-        .fencing_token = at_.log != nullptr ? at_.log->store().fencing_token() : engine::Epoch{}});
+        .fencing_token = at_.log != nullptr ? at_.log->store().fencing_token() : engine::Epoch{},
+        .is_cut_short = claimed.is_cut_short});
   } else if (const auto* wanted = std::get_if<engine::LoadJob>(&request)) {
     load(wanted->id);
   } else if (const auto* confirm = std::get_if<engine::ConfirmSettings>(&request)) {
@@ -338,17 +345,8 @@ void Committer::keep_house() {
   leaps_.look(now);
   const bool idle = !has_work() && !mailbox_.stirred();
   if (expiry_.is_due(now.steady)) {
-    const auto ago = [&](engine::Duration age) { return leaps_.ago(age, now.wall); };
-    const storage::Expiry expiry{.succeeded_before = ago(settings_.retention.succeeded),
-                                 .unsuccessful_before = ago(settings_.retention.unsuccessful),
-                                 .events_before = ago(settings_.retention.events),
-                                 .messages_before = ago(settings_.retention.messages),
-                                 .letters_before = ago(settings_.retention.dead_letters),
-                                 .keys_before = ago(settings_.retention.keys)};
-    const auto removed = at_.store.expire(settings_.epoch, expiry, expiry_.limit());
-    expiry_.removed(
-        {.count = removed, .began = now.steady, .over = at_.clock.now().steady, .is_alone = idle});
-    if (removed != 0) tidy_soon();
+    if (at_.log == nullptr) return make_room([&] { return expire(idle) != 0; });
+    if (expire(idle) != 0) tidy_soon();
     return;
   }
   if (!idle || !tidy_at_) return;
@@ -438,7 +436,7 @@ void Committer::hold(const std::string& message) {
   if (blocked_) give_up_waiters(message);
   // With nothing held the next submit tries by itself; until one does, this is all that is known.
   retry_at_ = at_.clock.now().steady + (blocked_ ? pause_ : settings_.pause_max);
-  expiry_.wait_until(*retry_at_);
+  if (at_.log != nullptr) expiry_.wait_until(*retry_at_);
   if (!lacks_room_to_tidy_) tidy_at_.reset();
   pause_ = std::min(pause_ * 2, settings_.pause_max);
 }

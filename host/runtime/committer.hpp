@@ -93,6 +93,10 @@ class Committer {
   /// The engine's thread. Always taken: the engine's window bounds what can be on its way.
   void post(engine::Turn turn);
 
+  /// Any thread. Records a turn that only removes settled jobs, ahead of those that a full disk
+  /// holds (D12). It waits and returns the turn's replies, or none if nothing was recorded.
+  [[nodiscard]] std::vector<ReplyDesk::Delivery> remove_ahead(engine::Turn turn);
+
   /// Records what has been posted and ends. Nobody posts any more; may be called twice. It gives up
   /// on a shared database that does not answer.
   void stop();
@@ -122,7 +126,17 @@ class Committer {
     std::vector<engine::JobId> lost;  // see Batch::add
   };
 
+  struct Removal {
+    engine::Turn turn;
+    std::promise<std::vector<ReplyDesk::Delivery>> replies;
+  };
+
   void run();
+  void serve_removals();
+  void expire_while_held();
+  /// Held changes are tried again at once if `remove` returns true.
+  void make_room(const std::function<bool()>& remove);
+  std::size_t expire(bool is_alone);
   void absorb(std::vector<engine::Turn>& turns);
   void refuse_submits(Waiting& waiting);
   void work(bool last);
@@ -161,6 +175,7 @@ class Committer {
   const Listeners listeners_;
 
   Mailbox<std::vector<engine::Turn>> mailbox_;
+  Mailbox<std::vector<Removal>> removals_{64};
 
   // The committer's thread alone:
   std::deque<Waiting> turns_;

@@ -5,15 +5,18 @@
 #include <mutex>
 #include <utility>
 
+#include "host/model/damage.hpp"
 #include "host/runtime/flow_step.hpp"
 
 namespace stepd::runtime {
 
 namespace {
 
-engine::Outcome run_phase(const FlowCall& call) {
+engine::Outcome run_phase(const FlowCall& call) try {
   return call.request.phase == engine::Phase::compensate ? compensate_flow(call)
                                                          : execute_flow(call);
+} catch (const engine::DamagedRecord& damage) {
+  return engine::outcome_of_damage(damage, call.request.phase);
 }
 
 engine::Outcome unreadable_records(const std::exception& error) {

@@ -2,7 +2,9 @@
 
 #include <utility>
 
+#include "host/model/checksum.hpp"
 #include "host/model/codec_bytes.hpp"
+#include "host/model/damage.hpp"
 
 namespace stepd::runtime {
 namespace {
@@ -41,22 +43,26 @@ std::string encoded(const FlowProgress& progress) {
 std::optional<FlowProgress> load_progress(const FlowCall& call, engine::Phase phase) {
   if (!call.request.has_blobs) return std::nullopt;
   if (const auto& given = call.request.flow_records; given && phase == engine::Phase::execute) {
+    if (engine::is_damaged(given->checkpoint)) throw engine::damage_of(call.parent(), {});
     return given->checkpoint.empty() ? std::nullopt : std::optional(decoded(given->checkpoint));
   }
   const engine::JobId job = phase == engine::Phase::execute ? call.parent() : call.request.id.job;
   for (const engine::StepBlob& blob : call.reader.blobs(job, call.request.step_index)) {
-    if (blob.phase == phase && blob.kind == engine::StepBlob::Kind::checkpoint)
-      return decoded(blob.bytes);
+    if (blob.phase != phase || blob.kind != engine::StepBlob::Kind::checkpoint) continue;
+    if (blob.damaged) throw engine::damage_of(job, blob);
+    return decoded(blob.bytes);
   }
   return std::nullopt;
 }
 
 std::optional<FlowProgress> stored_progress(storage::Reader& reader, storage::StepOfJob step,
-                                            engine::Phase phase) {
+                                            engine::Phase phase) try {
   const engine::CallRequest request{
       .id = {step.job, 0}, .step_index = step.step, .has_blobs = true};
   const engine::Limits limits;
   return load_progress({request, reader, limits}, phase);
+} catch (const engine::DamagedRecord&) {
+  return std::nullopt;  // The step's own call reports the damage.
 }
 
 engine::Outcome suspend_flow(const FlowProgress& progress, engine::Wait wait,

@@ -1,6 +1,6 @@
 #include "host/runtime/flow_residue.hpp"
 
-#include <charconv>
+#include "host/runtime/flow_progress.hpp"
 
 namespace stepd::runtime {
 namespace {
@@ -43,16 +43,37 @@ Residue residue_of(storage::Reader& reader, engine::JobId job) {
   return residue;
 }
 
-std::optional<std::uint32_t> failed_iteration(const engine::JobState& job, engine::StepIndex step) {
-  constexpr std::string_view prefix = "iteration ";
+std::optional<std::uint32_t> failed_iteration(storage::Reader& reader, const engine::JobState& job,
+                                              engine::StepIndex step) {
+  constexpr std::size_t page = 16;
+  constexpr std::uint32_t children_max = 1024;
   const std::optional<engine::Cause>& cause = job.cause;
   const bool is_cause =
       cause && cause->kind == engine::Cause::Kind::step_abandoned && cause->step == step;
-  const std::string& text = (is_cause ? cause->error : job.steps[step].last_error).message;
-  if (!text.starts_with(prefix)) return std::nullopt;
-  std::uint32_t index = 0;
-  const auto read = std::from_chars(text.data() + prefix.size(), text.data() + text.size(), index);
-  return read.ec == std::errc{} ? std::optional(index) : std::nullopt;
+  const std::string& code = (is_cause ? cause->error : job.steps[step].last_error).code;
+  if (code.empty()) return std::nullopt;
+  const engine::Branch& branch =
+      job.definition->steps[step].flow->branches[engine::branch_of(job, step)];
+  // An imported job has no checkpoint.
+  const auto progress = stored_progress(reader, {job.id, step}, engine::Phase::execute);
+  if (progress && branch.until) return progress->index;
+  const std::uint32_t seen = progress ? progress->seen : 0;
+  for (std::uint32_t after = seen; after - seen < children_max;) {
+    const auto children = reader.settled_children(job.id, step, after, page);
+    for (const storage::ChildLine& child : children) {
+      after = child.number;
+      if (engine::is_name_of_undo(child.key)) continue;
+      if (!child.outcome || child.outcome->word == engine::JobWord::cancelled) continue;
+      if (child.outcome->error.code != code) continue;
+      const auto index = static_cast<std::uint32_t>(std::stoul(child.key));
+      const std::string handler = handler_key(branch, index);
+      if (child.key == handler || !reader.child(job.id, {step, handler})) return index;
+    }
+    if (children.size() < page) break;
+  }
+  // The error is not a child's own, as when an iteration's `output` cannot be evaluated.
+  if (!progress || progress->open.size() != 1) return std::nullopt;
+  return progress->open.begin()->first;
 }
 
 std::string failed_type_in(storage::Reader& reader, engine::JobId job) {
@@ -64,7 +85,8 @@ std::string failed_type_in(storage::Reader& reader, engine::JobId job) {
   const engine::StepDefinition& step = state.definition->steps.at(cause.step);
   if (!step.flow) return step.type;
   const engine::Branch& branch = step.flow->branches[engine::branch_of(state, cause.step)];
-  const auto index = branch.is_loop() ? failed_iteration(state, cause.step) : std::optional(0U);
+  const auto index =
+      branch.is_loop() ? failed_iteration(reader, state, cause.step) : std::optional(0U);
   if (!index) return {};
   for (const std::string& key : {handler_key(branch, *index), body_key(branch, *index)}) {
     const auto child = reader.child(job, {cause.step, key});

@@ -18,8 +18,10 @@ struct Residue {
 /// A job that has been removed counts as having both. Throws UnreadableRecord.
 [[nodiscard]] Residue residue_of(storage::Reader& reader, engine::JobId job);
 
-/// The iteration that a loop's error names. A search of the children would read all of them.
-[[nodiscard]] std::optional<std::uint32_t> failed_iteration(const engine::JobState& job,
+/// The iteration whose failure has ended a loop. It is among the children that have settled since
+/// the loop's last checkpoint. Throws UnreadableRecord.
+[[nodiscard]] std::optional<std::uint32_t> failed_iteration(storage::Reader& reader,
+                                                            const engine::JobState& job,
                                                             engine::StepIndex step);
 
 /// The type of the innermost step whose error has made the job roll back (B2). It is empty if no

@@ -251,7 +251,7 @@ std::vector<engine::Verdict> LiveHost::act_on_each(std::vector<engine::JobId> jo
   return act_on_trees(reader(), ask_jobs(), std::move(jobs), verb);
 }
 
-std::vector<engine::Verdict> LiveHost::act_here(std::vector<engine::VerbRequested> verbs) {
+std::vector<engine::Verdict> LiveHost::ask_engine(std::vector<engine::VerbRequested> verbs) {
   const auto refused = [&verbs](Why why, const std::string& message) {
     return std::vector<engine::Verdict>(verbs.size(), engine::Refused{why, message});
   };
@@ -398,6 +398,9 @@ HostHealth LiveHost::health() const {
   if (auto reason = damaged_.load() ? std::nullopt : outage()) {
     health.storage_trouble = *std::move(reason);
     health.store_away = true;
+  } else if (peers_ != nullptr && health.storage_trouble.empty()) {
+    health.storage_trouble = peers_->link_trouble();
+    health.store_away = !health.storage_trouble.empty();
   }
   return health;
 }

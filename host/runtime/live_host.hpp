@@ -50,6 +50,8 @@ class Peers {
   [[nodiscard]] virtual bool shares_work() const = 0;
   /// See HostHealth.
   [[nodiscard]] virtual std::string clock_trouble() const = 0;
+  /// Why the host's heartbeats or reads have been failing for seconds; empty if they work (N16).
+  [[nodiscard]] virtual std::string link_trouble() const = 0;
 
   /// Carries out each verb on the host that holds its job (N7). One verdict for each, in order.
   [[nodiscard]] virtual std::vector<engine::Verdict> act(
@@ -123,11 +125,18 @@ class LiveHost final : public Host, public AttemptSink {
   void hosts_changed(const engine::HostsChanged& change);
   /// How long the engine or the committer has done nothing, if it is asked regularly (N3).
   [[nodiscard]] engine::Duration stuck_for();
+  /// How long the committer's current operation has taken; zero while it transfers data.
+  [[nodiscard]] engine::Duration blocked_for() const;
+  /// Why the committer's last try has not reached the database; empty if it has.
+  [[nodiscard]] std::string write_failure() const;
   /// To be called regularly. Once a store operation has blocked for 5 s, those who wait are told to
   /// ask again (N12). If `calls_must_end`, calls stop waiting for their records as well (N4).
   void release_waiters(bool calls_must_end);
   /// The host's epoch has ended (N2).
   void fence(const std::string& message) { lose(HostLoss::fenced, message); }
+
+  /// See Store::lineage. It is known after `start`.
+  [[nodiscard]] engine::StoreName lineage() const { return settings_.engine.lineage; }
 
   [[nodiscard]] engine::Duration keys_kept() const override {
     return settings_.committer.retention.keys;
@@ -195,6 +204,7 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] std::string damage() const;
   /// Why no request can be recorded: the store is damaged or away, or the start waits for room.
   [[nodiscard]] std::optional<std::string> write_obstacle() const;
+  [[nodiscard]] std::vector<engine::Verdict> ask_engine(std::vector<engine::VerbRequested> verbs);
   [[nodiscard]] bool is_up() const { return committer_ != nullptr; }
 
   const Surroundings at_;

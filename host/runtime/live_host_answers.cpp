@@ -4,6 +4,7 @@
 #include "host/call/call_limits.hpp"
 #include "host/definition/job_parser.hpp"
 #include "host/definition/validate.hpp"
+#include "host/model/damage.hpp"
 #include "host/runtime/child_undo.hpp"
 #include "host/runtime/live_host.hpp"
 #include "host/runtime/sent_event.hpp"
@@ -23,6 +24,7 @@ std::string told(const std::vector<text::Problem>& problems) {
 }
 
 plugin::ChildNow now_of(const storage::ChildLine& line) {
+  if (line.damaged) throw engine::damage_of(line);
   return {.key = line.key, .job = line.job, .number = line.number, .outcome = line.outcome};
 }
 
@@ -43,10 +45,10 @@ class LiveHost::Answers final {
   }
 
   std::vector<engine::StepBlob> operator()(const plugin::TellRecords&) const {
-    auto blobs = reader_.blobs(call_.id.job, call_.step_index);
+    auto blobs = intact_blobs(call_.id.job);
     if (!call_.executed_in) return blobs;
     // What execute left stands in the job that ran it.
-    for (auto& blob : reader_.blobs(*call_.executed_in, call_.step_index)) {
+    for (auto& blob : intact_blobs(*call_.executed_in)) {
       if (blob.phase == engine::Phase::execute) blobs.push_back(std::move(blob));
     }
     return blobs;
@@ -108,6 +110,14 @@ class LiveHost::Answers final {
   }
 
  private:
+  [[nodiscard]] std::vector<engine::StepBlob> intact_blobs(engine::JobId job) const {
+    auto blobs = reader_.blobs(job, call_.step_index);
+    for (const engine::StepBlob& blob : blobs) {
+      if (blob.damaged) throw engine::damage_of(job, blob);
+    }
+    return blobs;
+  }
+
   /// The job whose step started the jobs that the call may ask about.
   [[nodiscard]] engine::JobId starter() const { return call_.executed_in.value_or(call_.id.job); }
 

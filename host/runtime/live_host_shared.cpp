@@ -42,23 +42,27 @@ void LiveHost::hosts_changed(const engine::HostsChanged& change) {
   if (listeners_.on_definitions) listeners_.on_definitions();
 }
 
-engine::Duration LiveHost::stuck_for() {
-  return std::max(engine_->silent_for(), committer_->blocked_for());
+engine::Duration LiveHost::stuck_for() { return std::max(engine_->silent_for(), blocked_for()); }
+
+engine::Duration LiveHost::blocked_for() const {
+  const bool is_transferring = shared_ != nullptr && shared_->is_transferring();
+  return is_transferring ? engine::Duration{} : committer_->blocked_for();
+}
+
+std::string LiveHost::write_failure() const {
+  return committer_->is_away() ? committer_->trouble() : std::string();
 }
 
 std::optional<std::string> LiveHost::outage() const {
   if (!log_ || closed_.load()) return std::nullopt;
-  if (committer_->is_away()) {
-    std::string reason = committer_->trouble();
-    if (!reason.empty()) return reason;
-  }
-  if (committer_->blocked_for() > blocked_max) return not_answering;
+  if (std::string reason = write_failure(); !reason.empty()) return reason;
+  if (blocked_for() > blocked_max) return not_answering;
   return std::nullopt;
 }
 
 void LiveHost::release_waiters(bool calls_must_end) {
   if (calls_must_end) desk_.give_up(Question::blob, {});
-  const bool is_blocked = committer_->blocked_for() > blocked_max;
+  const bool is_blocked = blocked_for() > blocked_max;
   if (!is_blocked && !calls_must_end) return;
   const std::string unknown =
       std::string(is_blocked ? not_answering : "this host's heartbeats are not answered") +

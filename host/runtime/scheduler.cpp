@@ -16,9 +16,10 @@ namespace {
 constexpr std::size_t schedules_per_commit = 1000;
 constexpr std::size_t firings_per_commit = 1000;
 constexpr engine::Duration recheck_clock_after = std::chrono::seconds(60);
+constexpr engine::Duration left_to_others_for = std::chrono::seconds(60);
 constexpr engine::Duration retry_after_min = std::chrono::seconds(1);
-// Longer than `CommitterSettings::pause_max`: each commit that finds no room puts off retention by
-// that much, and retention may be what makes room.
+// Longer than `CommitterSettings::pause_max`: on a shared store, each commit that finds no room
+// puts off retention by that much, and retention may be what makes room.
 constexpr engine::Duration retry_after_max = std::chrono::seconds(20);
 
 /// Reads each workflow once for the firings of one commit.
@@ -108,14 +109,19 @@ std::optional<engine::Duration> Scheduler::look() {
   const engine::Now now = host_.now();
   if (leaps_.look(now) < engine::Duration::zero()) doubts_due_times_ = true;
   storage::Reader& reader = host_.reader();
+  const std::size_t rows_max = schedules_per_commit + std::exchange(unreadable_, {}).size();
   if (!fire(doubts_due_times_ ? reader.definitions_of_kind(engine::DefinitionKind::schedule)
-                              : reader.due_schedules(now.wall, schedules_per_commit))) {
+                              : reader.due_schedules(now.wall, rows_max))) {
     return back_off();
   }
   doubts_due_times_ = false;
   backoff_ = {};
-  const auto earliest = reader.due_schedules(engine::TimePoint::max(), 1);
+  auto earliest = reader.due_schedules(engine::TimePoint::max(), unreadable_.size() + 1);
   if (earliest.empty()) return std::nullopt;
+  std::erase_if(earliest, [this](const engine::StoredDefinition& row) {
+    return unreadable_.contains(row.key);
+  });
+  if (earliest.empty()) return recheck_clock_after;
   const engine::TimePoint due = earliest.front().progress.due.value_or(now.wall);
   return std::clamp(due - host_.now().wall, engine::Duration::zero(), recheck_clock_after);
 }
@@ -139,7 +145,8 @@ bool Scheduler::fire(std::span<const engine::StoredDefinition> rows) {
       auto asked = schedule::fire(
           row, now,
           {*catalogue, settings_.defaults, settings_.limits, workflows.of(row.key.tenant)}, share);
-      if (!asked) continue;
+      const bool has_jobs = asked && !asked->jobs.empty();
+      if ((!has_jobs && leaves_to_others(row, now)) || !asked) continue;
       const std::size_t jobs = asked->jobs.size();
       if (jobs != 0) commit.bytes += jobs * engine::encode(asked->jobs.front().definition).size();
       commit.sent.push_back({row, asked->progress, jobs});
@@ -148,6 +155,13 @@ bool Scheduler::fire(std::span<const engine::StoredDefinition> rows) {
     if (!store(std::move(commit))) return false;
   }
   return true;
+}
+
+bool Scheduler::leaves_to_others(const engine::StoredDefinition& row, engine::TimePoint now) {
+  if (!row.damaged && schedule::parse_schedule(row.content.view()).problems.empty()) return false;
+  unreadable_.insert(row.key);
+  if (row.damaged) return false;  // No other host can read it either.
+  return settings_.has_other_hosts && now - row.progress.due.value_or(now) < left_to_others_for;
 }
 
 bool Scheduler::store(Commit commit) {

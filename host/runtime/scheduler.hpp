@@ -4,6 +4,7 @@
 #include <functional>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <thread>
@@ -16,6 +17,7 @@ namespace stepd::runtime {
 struct SchedulerSettings {
   engine::Limits limits{};
   engine::PolicyDefaults defaults{};
+  bool has_other_hosts = false;  // which may fire a schedule that this one cannot read
   // Both are called from the scheduler's thread. A schedule has missed so many more instants, or
   // has a new error; the row is as it was stored.
   std::function<void(const engine::StoredDefinition&, std::uint64_t missed)> on_missed =
@@ -45,6 +47,8 @@ class Scheduler {
   [[nodiscard]] std::optional<engine::Duration> look();
   /// False: the store takes nothing now.
   [[nodiscard]] bool fire(std::span<const engine::StoredDefinition> rows);
+  /// Notes a schedule that this host cannot read. True: another host may yet fire it.
+  [[nodiscard]] bool leaves_to_others(const engine::StoredDefinition& row, engine::TimePoint now);
   struct Commit;
   /// Likewise.
   [[nodiscard]] bool store(Commit commit);
@@ -55,6 +59,7 @@ class Scheduler {
   const SchedulerSettings settings_;
   engine::ClockLeaps leaps_;
   bool doubts_due_times_ = true;  // the clock may have been set back, also before the start
+  std::set<engine::DefinitionKey> unreadable_;  // of the last look; they stay due
   bool had_trouble_ = false;
   engine::Duration backoff_{};  // the last pause; zero after a success
 

@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include "host/model/damage.hpp"
+
 namespace stepd::runtime {
 namespace {
 
@@ -41,7 +43,7 @@ std::optional<engine::WorkflowText> find_workflow(storage::Reader& reader,
                                                   const engine::WorkflowName& name) {
   auto row = reader.definition({tenant, engine::DefinitionKind::workflow, name.name, name.version});
   if (!row || row->deleted_at) return std::nullopt;
-  return engine::WorkflowText{row->key.version, std::move(row->content)};
+  return engine::WorkflowText{row->key.version, std::move(row->content), row->damaged};
 }
 
 engine::ParsedJob parse_with_workflows(std::string_view text, const engine::Limits& limits,
@@ -58,6 +60,7 @@ engine::ParsedJob parse_with_workflows(std::string_view text, const engine::Limi
 engine::QueueLookup stored_queues(storage::Reader& reader, const std::string& tenant) {
   return engine::QueueLookup([&reader, &tenant](const std::string& name) {
     auto row = reader.definition({tenant, engine::DefinitionKind::queue, name});
+    if (row && row->damaged) throw engine::damage_of(row->key);
     return row ? std::optional(std::move(row->content)) : std::nullopt;
   });
 }

@@ -3,8 +3,10 @@
 #include <pthread.h>
 
 #include <algorithm>
+#include <mutex>
 #include <utility>
 
+#include "host/model/damage.hpp"
 #include "host/system/cpu_meter.hpp"
 #include "host/system/thread_clock.hpp"
 
@@ -22,7 +24,20 @@ class SinkPorts final : public plugin::CallPorts {
 
   plugin::HostAnswer answer(plugin::CallQuestion question) override {
     heartbeat();
-    return floor_.sink.answer(request_, std::move(question));
+    try {
+      return floor_.sink.answer(request_, std::move(question));
+    } catch (const engine::DamagedRecord& damage) {
+      std::call_once(damage_met_,
+                     [&] { damage_ = engine::outcome_of_damage(damage, request_.phase); });
+      throw;
+    }
+  }
+
+  /// A call that has met a damaged record parks its step, whatever it has answered (D10).
+  void correct(engine::Outcome& outcome) {
+    if (!damage_) return;
+    damage_->used = outcome.used;
+    outcome = *std::move(damage_);
   }
 
   void heartbeat() override { slot_.sign_of_life(floor_.clock.steady()); }
@@ -47,6 +62,8 @@ class SinkPorts final : public plugin::CallPorts {
   WorkFloor& floor_;
   const engine::CallRequest& request_;
   CallSlot& slot_;
+  std::once_flag damage_met_;  // A call may ask from several threads.
+  std::optional<engine::Outcome> damage_;
 };
 
 engine::SteadyPoint first_look(const engine::CallRequest& request, engine::SteadyPoint now,
@@ -146,6 +163,7 @@ engine::CallReported WorkPlace::run(const engine::CallRequest& request, plugin::
   // Without the way to its process and back, which is long under load: a type that had lost the
   // quick lane by it would never get back there.
   const auto in_its_code = std::min(took, outcome->used.ran.value_or(took));
+  ports.correct(*outcome);
   complete(*outcome, request, took);
   return {.call = request.id, .outcome = *std::move(outcome), .took = in_its_code};
 }

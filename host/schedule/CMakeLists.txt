@@ -1,1 +1,1 @@
-stepd_add_room(stepd_schedule LIBRARIES stepd_engine ${cctz_library})
+stepd_add_room(stepd_schedule LIBRARIES stepd_engine absl::time)

@@ -155,6 +155,10 @@ class FieldReader {
   std::string problem_;
 };
 
+constexpr const char* quartz_hint =
+    "; if the line comes from Quartz or EventBridge, write its days of the week as names, because "
+    "1 is Sunday there and Monday here";
+
 std::string wrong_field_count(std::size_t count) {
   const bool has_seconds = count == 6 || count == 7;
   return "has " + std::to_string(count) + (count == 1 ? " field" : " fields") +
@@ -182,7 +186,11 @@ std::variant<Cron, std::string> Cron::parse(std::string_view text) {
   if (plain.find("tz=") != std::string::npos)
     return "names a time zone: put that in the field zone";
   if (plain.find(", ") != std::string::npos) return "has a blank after a comma: write lists as 1,2";
-  if (fields.size() != 5) return wrong_field_count(fields.size());
+  // Only Quartz and its relatives have "?", and most of their lines begin with seconds.
+  const bool may_be_quartz =
+      plain.find('?') != std::string::npos || fields.size() == 6 || fields.size() == 7;
+  const std::string hint = may_be_quartz ? quartz_hint : "";
+  if (fields.size() != 5) return wrong_field_count(fields.size()) + hint;
   FieldReader reader;
   Cron cron;
   cron.minutes_ = reader.read(minute_field, fields[0]).plain;
@@ -190,7 +198,7 @@ std::variant<Cron, std::string> Cron::parse(std::string_view text) {
   const FieldReader::Values days = reader.read(day_field, fields[2]);
   cron.months_ = reader.read(month_field, fields[3]).plain;
   const FieldReader::Values weekdays = reader.read(weekday_field, fields[4]);
-  if (!reader.problem().empty()) return reader.problem();
+  if (!reader.problem().empty()) return reader.problem() + hint;
   cron.days_ = days.plain;
   cron.last_day_ = days.last != 0;
   cron.weekdays_ = (weekdays.plain | weekdays.plain >> 7U) & (bit(7) - 1);

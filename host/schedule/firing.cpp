@@ -6,6 +6,7 @@
 
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 
 namespace stepd::schedule {
 namespace {
@@ -80,6 +81,11 @@ FiringPlan plan_firings(const Schedule& schedule, const engine::ScheduleProgress
     const bool is_overtaken = plan.due && *plan.due <= now;
     plan.firings.push_back({instant, is_overtaken || now - instant >= late_after});
   }
+  // The periods of two timetables meet at the last firing, without a gap or an overlap (K2).
+  if (progress.is_retimed && plan.missed == 0 && !plan.firings.empty() &&
+      progress.last_at < plan.firings.front().scheduled_at) {
+    plan.firings.front().previous_at = progress.last_at;
+  }
   return plan;
 }
 
@@ -89,11 +95,14 @@ std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, Tim
   engine::FiringAsked asked{.schedule = row.key, .progress = row.progress};
   engine::ScheduleProgress& progress = asked.progress;
   const ParsedSchedule parsed = parse_schedule(row.content.view());
-  if (parsed.problems.empty()) {
+  if (row.damaged) {
+    progress.error = engine::damage_of(row.key).what();
+  } else if (parsed.problems.empty()) {
     const FiringPlan plan = plan_firings(parsed.schedule, progress, now, firings_max);
     progress.due = plan.due;
     progress.missed += plan.missed;
     if (plan.missed != 0) progress.unbroken_since.reset();
+    if (plan.missed != 0 || !plan.firings.empty()) progress.is_retimed = false;
     std::size_t job_bytes = 0;  // the jobs of one schedule have about the same size
     for (const Firing& firing : plan.firings) {
       if (job_bytes == 0 && !asked.jobs.empty()) {
@@ -106,9 +115,7 @@ std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, Tim
       add_firing(asked, parsed.schedule, firing, context);
     }
   } else {
-    // Its zone is missing on this machine. The next start tries again.
-    progress.due.reset();
-    progress.unbroken_since.reset();
+    // Its zone is missing on this machine. The instants stay due for a host that has it.
     progress.error = in_words(parsed.problems.front());
   }
   if (asked.jobs.empty() && progress == row.progress) return std::nullopt;

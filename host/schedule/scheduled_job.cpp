@@ -27,16 +27,20 @@ void append_member(std::string& object, std::string_view quoted_name, std::strin
   object.append(object.size() > 1 ? "," : "").append(quoted_name).append(":").append(json);
 }
 
+TimePoint previous_of(const Firing& firing, const Timetable& timetable) {
+  if (firing.previous_at) return *firing.previous_at;
+  return timetable.previous(firing.scheduled_at).value_or(firing.scheduled_at);
+}
+
 /// Writes the job of one instant as a user would submit it.
 class JobText {
  public:
-  JobText(const engine::DefinitionKey& key, const Timetable& timetable, TimePoint instant,
+  JobText(const engine::DefinitionKey& key, const Timetable& timetable, const Firing& firing,
           const engine::Limits& limits)
       : name_(key.name),
         limits_(limits),
-        scheduled_at_(text::in_quotes(timetable.zone.to_text(instant))),
-        previous_at_(
-            text::in_quotes(timetable.zone.to_text(timetable.previous(instant).value_or(instant)))),
+        scheduled_at_(text::in_quotes(timetable.zone.to_text(firing.scheduled_at))),
+        previous_at_(text::in_quotes(timetable.zone.to_text(previous_of(firing, timetable)))),
         scope_{.tenant = key.tenant, .expressions = true} {}
 
   std::string of(std::string_view job) {
@@ -152,7 +156,7 @@ engine::SubmitKey key_within(std::string_view schedule, std::string_view part) {
 
 engine::Validated job_of(const engine::DefinitionKey& key, const Schedule& schedule,
                          const Firing& firing, const JobContext& context) {
-  JobText writer(key, schedule.timetable, firing.scheduled_at, context.limits);
+  JobText writer(key, schedule.timetable, firing, context.limits);
   const std::string json = writer.of(schedule.job.view());
   if (!writer.problems.empty()) return placed_under_job({.problems = std::move(writer.problems)});
   engine::ParsedJob parsed = engine::parse_job(json, context.limits, context.workflows);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -12,7 +13,8 @@ namespace stepd::schedule {
 
 struct Firing {
   TimePoint scheduled_at{};
-  bool patient = false;  // caught up or backfilled (K4)
+  bool patient = false;                    // caught up or backfilled (K4)
+  std::optional<TimePoint> previous_at{};  // absent: the timetable's instant before this one
   friend bool operator==(const Firing&, const Firing&) = default;
 };
 

@@ -1,12 +1,17 @@
 #include "host/schedule/timetable.hpp"
 
-#include <cctz/civil_time.h>
-#include <cctz/time_zone.h>
+#include <absl/time/civil_time.h>
+#include <absl/time/time.h>
 
 #include <algorithm>
 #include <array>
 
 namespace stepd::schedule {
+
+struct Zone::Rules {
+  absl::TimeZone zone;
+};
+
 namespace {
 
 using std::chrono::ceil;
@@ -15,14 +20,19 @@ using std::chrono::minutes;
 using std::chrono::seconds;
 using Second = std::chrono::sys_seconds;
 using LocalSecond = std::chrono::local_seconds;
-using Lookup = cctz::time_zone::civil_lookup;
+using Lookup = absl::TimeZone::TimeInfo;
 
 constexpr Second end_of_time{std::chrono::sys_days(std::chrono::year(9999) / 1 / 1)};
+
+absl::Time time_of(Second instant) {
+  return absl::FromUnixSeconds(instant.time_since_epoch().count());
+}
+Second second_of(absl::Time time) { return Second(seconds(absl::ToUnixSeconds(time))); }
 
 /// A cron expression on the clock of a zone (K3).
 class ZonedCron {
  public:
-  ZonedCron(const Cron& cron, const Zone& zone) : cron_(cron), zone_(zone.rules()) {}
+  ZonedCron(const Cron& cron, const Zone& zone) : cron_(cron), zone_(zone.rules().zone) {}
 
   [[nodiscard]] std::optional<Second> first_from(Second from) const {
     // The second before a gap's end is the last whose local time lies before the gap.
@@ -70,27 +80,29 @@ class ZonedCron {
 
  private:
   [[nodiscard]] LocalSecond local(Second instant) const {
-    return LocalSecond(instant.time_since_epoch() + seconds(zone_.lookup(instant).offset));
+    return LocalSecond(instant.time_since_epoch() + seconds(zone_.At(time_of(instant)).offset));
   }
 
   [[nodiscard]] Lookup look_up(LocalSecond time) const {
-    return zone_.lookup(cctz::civil_second(1970, 1, 1) + time.time_since_epoch().count());
+    return zone_.At(absl::CivilSecond(1970, 1, 1) + time.time_since_epoch().count());
   }
 
   /// How much later the local time comes again; zero if it comes only once.
   [[nodiscard]] seconds repeated_for(LocalSecond time) const {
     const Lookup found = look_up(time);
-    return found.kind == Lookup::REPEATED ? found.post - found.pre : seconds(0);
+    return found.kind == Lookup::REPEATED ? second_of(found.post) - second_of(found.pre)
+                                          : seconds(0);
   }
 
   /// The first and the last firing of a local time, which mostly are the same.
   [[nodiscard]] std::optional<std::array<Second, 2>> instants_of(LocalMinute time) const {
     const Lookup found = look_up(time);
     if (found.kind != Lookup::SKIPPED) {
-      return std::array{found.pre, cron_.follows_clock() ? found.post : found.pre};
+      return std::array{second_of(found.pre),
+                        second_of(cron_.follows_clock() ? found.post : found.pre)};
     }
     if (cron_.follows_clock()) return std::nullopt;
-    return std::array{found.trans, found.trans};
+    return std::array{second_of(found.trans), second_of(found.trans)};
   }
 
   [[nodiscard]] std::uint64_t matches_before(seconds time_of_day) const {
@@ -99,7 +111,7 @@ class ZonedCron {
   }
 
   const Cron& cron_;
-  cctz::time_zone zone_;
+  absl::TimeZone zone_;
 };
 
 /// The last instant of an interval at or before `until`.
@@ -115,10 +127,11 @@ Second final_second(const Timetable& table) {
 }  // namespace
 
 std::optional<TimePoint> parse_time(const std::string& text) {
-  TimePoint time;
-  const bool is_read = cctz::parse("%E4Y-%m-%dT%H:%M:%E*S%Ez", text, cctz::utc_time_zone(), &time);
+  absl::Time time;
+  const bool is_read = absl::ParseTime("%E4Y-%m-%dT%H:%M:%E*S%Ez", text, &time, nullptr);
   if (!is_read || text.find('\0') != std::string::npos) return std::nullopt;
-  return time >= TimePoint() && time < end_of_time ? std::optional(time) : std::nullopt;
+  if (time < absl::UnixEpoch() || time >= time_of(end_of_time)) return std::nullopt;
+  return TimePoint(std::chrono::microseconds(absl::ToUnixMicros(time)));
 }
 
 /// Each part of an IANA name begins with a capital, unlike `localtime`, `right/…` and `file:…`.
@@ -136,17 +149,17 @@ bool Zone::is_name(std::string_view name) {
 }
 
 std::optional<Zone> Zone::named(const std::string& name) {
-  cctz::time_zone rules;
-  if (!is_name(name) || !cctz::load_time_zone(name, &rules)) return std::nullopt;
+  Rules rules;
+  if (!is_name(name) || !absl::LoadTimeZone(name, &rules.zone)) return std::nullopt;
   Zone zone;
-  zone.rules_ = std::make_shared<const cctz::time_zone>(rules);
+  zone.rules_ = std::make_shared<const Rules>(rules);
   return zone;
 }
 
-cctz::time_zone Zone::rules() const { return rules_ ? *rules_ : cctz::utc_time_zone(); }
+Zone::Rules Zone::rules() const { return rules_ ? *rules_ : Rules{absl::UTCTimeZone()}; }
 
 std::string Zone::to_text(TimePoint instant) const {
-  return cctz::format("%E4Y-%m-%dT%H:%M:%S%Ez", floor<seconds>(instant), rules());
+  return absl::FormatTime("%E4Y-%m-%dT%H:%M:%S%Ez", time_of(floor<seconds>(instant)), rules().zone);
 }
 
 std::optional<TimePoint> Timetable::next(TimePoint after) const {

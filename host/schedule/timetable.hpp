@@ -10,10 +10,6 @@
 #include "host/model/time.hpp"
 #include "host/schedule/cron.hpp"
 
-namespace cctz {
-class time_zone;  // NOLINT(readability-identifier-naming)
-}
-
 namespace stepd::schedule {
 
 using engine::TimePoint;
@@ -33,10 +29,11 @@ class Zone {
 
   /// RFC 3339 in whole seconds, with the zone's offset.
   [[nodiscard]] std::string to_text(TimePoint instant) const;
-  [[nodiscard]] cctz::time_zone rules() const;
+  struct Rules;
+  [[nodiscard]] Rules rules() const;
 
  private:
-  std::shared_ptr<const cctz::time_zone> rules_;  // owned by all copies; null: UTC
+  std::shared_ptr<const Rules> rules_;  // owned by all copies; null: UTC
 };
 
 /// The instants of a schedule (K2, K3). All are whole seconds before the year 9999.

@@ -390,7 +390,54 @@ SchemaVerdict Check::tried(json::value& value, const json::value& schema, const 
   return std::exchange(verdict_, std::move(outer));
 }
 
+class DefaultsCheck {
+ public:
+  explicit DefaultsCheck(const json::value& root) : root_(root), patterns_(root) {}
+
+  void below(const json::value& schema, const Place& place) {
+    if (!schema.is_object()) return;
+    for (const auto& [keyword, content] : schema.get_object()) {
+      const Place here = place.at(view_of(keyword));
+      const std::optional<Takes> kind = takes(view_of(keyword));
+      if (kind == Takes::schema) below(content, here);
+      if (kind == Takes::schemas && content.is_array()) {
+        std::size_t index = 0;
+        for (const json::value& each : content.get_array()) below(each, here.at(index++));
+      }
+      if (kind != Takes::named_schemas || !content.is_object()) continue;
+      for (const auto& [name, each] : content.get_object()) {
+        const Place named = here.at(view_of(name));
+        if (keyword == "properties") property(each, named);
+        below(each, named);
+      }
+    }
+  }
+
+  std::vector<Problem> problems;
+
+ private:
+  void property(const json::value& schema, const Place& place) {
+    const json::value* given =
+        schema.is_object() ? schema.get_object().if_contains("default") : nullptr;
+    if (given == nullptr || problems.size() >= problems_max) return;
+    json::value value(*given);
+    Check check(root_, patterns_, {});
+    check.value(value, schema, place.at("default"));
+    SchemaVerdict verdict = std::move(check).verdict();
+    if (!verdict.problems.empty()) problems.push_back(std::move(verdict.problems.front()));
+  }
+
+  const json::value& root_;
+  const Patterns patterns_;
+};
+
 }  // namespace
+
+std::vector<Problem> unfit_defaults(const json::value& schema) {
+  DefaultsCheck check(schema);
+  check.below(schema, {});
+  return std::move(check.problems);
+}
 
 SchemaVerdict check_and_complete(json::value& value, const StepSchema& schema,
                                  const SchemaCheck& how) {

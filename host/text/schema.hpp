@@ -31,6 +31,10 @@ struct SchemaVerdict {
                                                const boost::json::value& schema,
                                                const SchemaCheck& how);
 
+/// The defaults of a schema that do not fit the property which they stand in. The pointers lead
+/// into the schema.
+[[nodiscard]] std::vector<Problem> unfit_defaults(const boost::json::value& schema);
+
 /// Some of JSON's types, a bit for each.
 using JsonTypes = std::bitset<7>;
 

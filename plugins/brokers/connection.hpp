@@ -54,8 +54,8 @@ struct Outgoing {
   std::string id;  // the same whenever the message is sent again
   std::string correlation;
   OutgoingHeaders headers{};
-  bool is_json = true;
-  bool is_retained = false;  // by MQTT, for who subscribes later
+  std::string content_type = "application/json";  // sent to RabbitMQ
+  bool is_retained = false;                       // by MQTT, for who subscribes later
 };
 
 /// Why a broker has not taken a message; nothing: it has confirmed it.

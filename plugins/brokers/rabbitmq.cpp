@@ -249,8 +249,7 @@ class RabbitmqSender final : public Sender {
     properties.delivery_mode = AMQP_DELIVERY_PERSISTENT;
     const std::string id = message_id_of(message);
     properties.message_id = bytes_of(id);
-    properties.content_type =
-        amqp_cstring_bytes(message.is_json ? "application/json" : "text/plain");
+    properties.content_type = bytes_of(message.content_type);
     if (!message.correlation.empty()) {
       properties._flags |= AMQP_BASIC_CORRELATION_ID_FLAG;
       properties.correlation_id = bytes_of(message.correlation);
@@ -410,17 +409,22 @@ struct ToRabbitmq {
   stepd::JsonText body;
   std::optional<std::string> correlation;
   std::optional<OutgoingHeaders> headers;
+  std::optional<std::string> content_type;
 };
-BOOST_DESCRIBE_STRUCT(ToRabbitmq, (), (broker, exchange, key, body, correlation, headers))
+BOOST_DESCRIBE_STRUCT(ToRabbitmq, (),
+                      (broker, exchange, key, body, correlation, headers, content_type))
 
 [[nodiscard]] Outgoing outgoing_of(const ToRabbitmq& target) {
   Outgoing message = outgoing(target.body, target.correlation, target.headers);
   message.exchange = target.exchange;
   message.to = target.key;
-  for (const std::string* text : {&message.exchange, &message.to, &message.correlation}) {
+  if (target.content_type) message.content_type = *target.content_type;
+  for (const std::string* text :
+       {&message.exchange, &message.to, &message.correlation, &message.content_type}) {
     if (text->size() <= 255) continue;
-    throw stepd::Refused{"too_long",
-                         "exchange, key and correlation have 255 bytes at most in RabbitMQ"};
+    throw stepd::Refused{
+        "too_long",
+        "exchange, key, correlation and content_type have 255 bytes at most in RabbitMQ"};
   }
   std::size_t bytes = 0;  // all have to fit into one frame
   for (const auto& [name, text] : message.headers) {

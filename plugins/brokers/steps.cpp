@@ -109,7 +109,7 @@ Outgoing outgoing(const stepd::JsonText& body, const std::optional<std::string>&
   return {.body = is_text ? std::string{body.value().get_string()} : json,
           .correlation = correlation.value_or(""),
           .headers = headers.value_or(OutgoingHeaders{}),
-          .is_json = !is_text};
+          .content_type = is_text ? "text/plain" : "application/json"};
 }
 
 void refuse_header(const std::string& name, std::string_view rule) {

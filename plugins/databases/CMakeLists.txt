@@ -17,7 +17,7 @@ endfunction()
 stepd_add_database(sqlite LIBRARY SQLite::SQLite3 sqlite.cpp)
 stepd_add_database(postgres LIBRARY PkgConfig::libpq postgres.cpp)
 stepd_add_database(mariadb LIBRARY PkgConfig::mariadb mariadb.cpp mariadb_errors.cpp
-  mariadb_url.cpp)
+  mariadb_url.cpp offset_times.cpp)
 
 # All but the entry points, so that tests reach it without loading a module.
 add_library(stepd_databases INTERFACE)

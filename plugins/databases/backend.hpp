@@ -68,6 +68,8 @@ class Backend {
   /// Writes a check-back's row durably. If it returns false, `insert` finds out why it did not.
   [[nodiscard]] virtual bool write_void(Pool& pool, const Address& address,
                                         const stepd::OnceRow& row) = 0;
+  /// Whether a check-back calls `find` before it writes, and so needs no lock if the row is there.
+  [[nodiscard]] virtual bool reads_first() const { return true; }
   /// Returns only what is committed durably.
   [[nodiscard]] virtual std::optional<StoredRow> find(Session& session,
                                                       const std::string& key) const = 0;

@@ -51,8 +51,24 @@ constexpr std::string_view stepd_message_type(std::type_identity<Written<type>>)
 }
 
 [[nodiscard]] std::string json_in(const OutboxRow& row) {
-  if (row.content.starts_with('{')) return row.content;
+  const std::size_t first = row.content.find_first_not_of(" \t\r\n");
+  if (first != std::string::npos && row.content[first] == '{') return row.content;
   return stepd::once_output(row.content).value_or("");
+}
+
+/// Writes bytes beyond ASCII as \xNN. A refusal quotes the row, which need not be UTF-8.
+[[nodiscard]] std::string in_ascii(std::string_view text) {
+  constexpr std::string_view digits = "0123456789abcdef";
+  std::string ascii;
+  for (const char letter : text) {
+    const auto byte = static_cast<unsigned char>(letter);
+    if (byte < 0x80U) {
+      ascii += letter;
+    } else {
+      ascii += {'\\', 'x', digits[byte >> 4U], digits[byte & 0xfU]};
+    }
+  }
+  return ascii;
 }
 
 /// Publishes the rows of one database.
@@ -75,7 +91,7 @@ class Publisher {
     } catch (const stepd::BadValue&) {
       problem = "its content is no JSON, or more than a row may have";
     } catch (const stepd::Failed& refused) {
-      problem = refused.message;
+      problem = in_ascii(refused.message);
     }
     const bool is_base64 = stepd::once_output(row.content).has_value();
     publish({.label = row.label, .message_id = row.message_id}, job_type_,

@@ -5,11 +5,13 @@
 #include <charconv>
 #include <csignal>
 #include <deque>
+#include <iterator>
 
 #include "plugins/databases/connection.hpp"
 #include "plugins/databases/keywords.hpp"
 #include "plugins/databases/mariadb_errors.hpp"
 #include "plugins/databases/mariadb_url.hpp"
+#include "plugins/databases/offset_times.hpp"
 
 namespace databases {
 namespace {
@@ -52,6 +54,18 @@ void start_library() {
     return result;
   }();
   if (started != 0) throw SqlError{Trouble::failed, "the library of MariaDB does not start"};
+}
+
+[[nodiscard]] ServerKind kind_of(MYSQL* connection) {
+  // mariadb_connection reads the server's version, which is null after a failed connect.
+  const bool is_mysql =
+      mysql_get_server_info(connection) != nullptr && mariadb_connection(connection) == 0;
+  return is_mysql ? ServerKind::mysql : ServerKind::mariadb;
+}
+
+[[nodiscard]] SqlError last_error(MYSQL* connection) {
+  return mariadb_error(kind_of(connection), mysql_errno(connection), mysql_sqlstate(connection),
+                       mysql_error(connection));
 }
 
 /// A parameter, or a column's value, where the library reads and writes it.
@@ -136,12 +150,9 @@ class Statement {
 
   [[noreturn]] void throw_error() {
     // The library records an error that arrives between the rows only on the connection.
-    if (mysql_stmt_errno(statement_.get()) == 0) {
-      throw mariadb_error(mysql_errno(connection_), mysql_sqlstate(connection_),
-                          mysql_error(connection_));
-    }
-    throw mariadb_error(mysql_stmt_errno(statement_.get()), mysql_stmt_sqlstate(statement_.get()),
-                        mysql_stmt_error(statement_.get()));
+    if (mysql_stmt_errno(statement_.get()) == 0) throw last_error(connection_);
+    throw mariadb_error(kind_of(connection_), mysql_stmt_errno(statement_.get()),
+                        mysql_stmt_sqlstate(statement_.get()), mysql_stmt_error(statement_.get()));
   }
   template <class Result>
   void check(Result result) {
@@ -297,7 +308,12 @@ class MariadbConnection final : public Connection {
       run_alone("SAVEPOINT stepd_step");
       has_savepoint_ = true;
     }
-    return run_prepared(sql, parameters);
+    Answer answer = run_prepared(sql, parameters);
+    // The library does not count the warnings that arise while it streams a result's rows.
+    const bool may_have_warned =
+        mysql_warning_count(connection_.get()) != 0 || mysql_field_count(connection_.get()) != 0;
+    if (may_have_warned) refuse_ignored_offsets(sql, parameters);
+    return answer;
   }
   [[nodiscard]] bool finish_job_statements() override {
     if (!has_savepoint_) return true;
@@ -341,10 +357,7 @@ class MariadbConnection final : public Connection {
   }
   [[nodiscard]] bool is_mariadb() const { return mariadb_connection(connection_.get()) != 0; }
 
-  [[nodiscard]] SqlError error() const {
-    return mariadb_error(mysql_errno(connection_.get()), mysql_sqlstate(connection_.get()),
-                         mysql_error(connection_.get()));
-  }
+  [[nodiscard]] SqlError error() const { return last_error(connection_.get()); }
   void run_alone(const std::string& sql) {
     if (mysql_real_query(connection_.get(), sql.data(), sql.size()) != 0) throw_noted(error());
   }
@@ -362,6 +375,50 @@ class MariadbConnection final : public Connection {
     is_broken_ = is_broken_ || failure.trouble() == Trouble::lost;
     was_denied_ = was_denied_ || failure.trouble() == Trouble::read_only;
     throw SqlError{failure};
+  }
+
+  /// The server takes a time whose offset it cannot read for a time in the session's zone, and only
+  /// warns. That is the right instant only if the zone has the same offset.
+  void refuse_ignored_offsets(const std::string& sql,
+                              const std::vector<stepd::JsonText>& parameters) {
+    std::vector<OffsetTime> times = offset_times_in(sql);
+    for (const stepd::JsonText& parameter : parameters) {
+      std::ranges::move(offset_times_in(parameter.text()), std::back_inserter(times));
+    }
+    if (times.empty()) return;
+    const std::vector<std::string> warnings = truncation_warnings();
+    for (const OffsetTime& time : times) {
+      // A warning about a column quotes no value, so it may be about any of the times.
+      const auto warning = std::ranges::find_if(warnings, [&time](const std::string& message) {
+        return message.empty() || message.find(time.text) != std::string::npos;
+      });
+      if (warning == warnings.end() || is_in_session_zone(time)) continue;
+      throw SqlError{Trouble::refused,
+                     "the server ignores the offset of the time " + time.text +
+                         ": pass the time without it, and convert it with CONVERT_TZ(time, "
+                         "offset, @@time_zone)"};
+    }
+  }
+  /// The last statement's warnings about cut values. One that names only a column is empty.
+  [[nodiscard]] std::vector<std::string> truncation_warnings() {
+    run_alone("SHOW WARNINGS");  // MySQL cannot prepare it.
+    const std::unique_ptr<MYSQL_RES, decltype(&mysql_free_result)> rows{
+        mysql_store_result(connection_.get()), &mysql_free_result};
+    if (!rows) throw_noted(error());
+    std::vector<std::string> warnings;
+    while (char* const* row = mysql_fetch_row(rows.get())) {
+      const std::string_view level{row[0]};
+      const std::string_view code{row[1]};
+      if (code == "1292") warnings.emplace_back(row[2]);
+      if (code == "1265" && level != "Note") warnings.emplace_back();
+    }
+    return warnings;
+  }
+  [[nodiscard]] bool is_in_session_zone(const OffsetTime& time) {
+    const Answer offset =
+        run("SELECT timestampdiff(MINUTE, convert_tz(?, @@time_zone, '+00:00'), ?) AS minutes",
+            {value(time.local), value(time.local)});
+    return text_in(offset.rows.at(0), "minutes") == std::to_string(time.offset_minutes);
   }
 
   [[nodiscard]] bool release_savepoint() {

@@ -1,6 +1,7 @@
 #include "plugins/databases/once_table.hpp"
 
 #include <stepd/outcome.hpp>
+#include <utility>
 
 namespace databases {
 
@@ -26,12 +27,15 @@ bool OnceTable::insert(std::string_view state) {
 }
 
 OnceTable::Row OnceTable::existing() {
+  if (auto row = find()) return *std::move(row);
+  throw stepd::Retry{"row_removed",
+                     "the row of this step in the table stepd_once of the database " +
+                         session_.address().name + " was removed while it was looked at"};
+}
+
+std::optional<OnceTable::Row> OnceTable::find() {
   const auto stored = backend_.find(session_, std::string{context_.execute_key()});
-  if (!stored) {
-    throw stepd::Retry{"row_removed",
-                       "the row of this step in the table stepd_once of the database " +
-                           session_.address().name + " was removed while it was looked at"};
-  }
+  if (!stored) return std::nullopt;
   Row row{stored->state};
   if (!stored->output) return row;
   try {

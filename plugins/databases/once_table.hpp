@@ -29,6 +29,8 @@ class OnceTable {
   [[nodiscard]] bool insert(std::string_view state);
   /// The row under that key, as a transaction of its own sees it.
   [[nodiscard]] Row existing();
+  /// Reads the committed row, if there is one. No transaction may be open.
+  [[nodiscard]] std::optional<Row> find();
   /// The next two are for the transaction that is open.
   void set_output(const std::string& json);
   /// False: there is nothing to undo, or no more.

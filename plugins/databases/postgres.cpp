@@ -32,6 +32,7 @@ using Result = std::unique_ptr<PGresult, Free>;
   if (state == "23505") return Trouble::duplicate;
   if (state == "42P01") return Trouble::no_table;
   if (is_one_of({"25006", "42501"})) return Trouble::read_only;
+  if (is_one_of({"40002", "55P02", "55P04"})) return Trouble::refused;
   if (is_one_of({"55P03", "40"})) return Trouble::locked;
   if (is_one_of({"08", "25P03", "25P04", "57P"})) return Trouble::lost;
   if (is_one_of({"09", "0A", "0B", "0F", "0L", "0P", "0Z", "20", "21", "22",
@@ -54,10 +55,14 @@ using Result = std::unique_ptr<PGresult, Free>;
   if (state == nullptr) return {Trouble::lost, first_line(PQresultErrorMessage(result))};
   // The server reports a wrong number of parameters as 08P01. A connection pooler uses the same
   // code for its own temporary errors, but names no source function.
-  const bool is_bad_request = std::string_view{state} == "08P01" &&
-                              PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION) != nullptr;
-  return {is_bad_request ? Trouble::refused : trouble_of(state),
-          first_line(message) + " (" + state + ")"};
+  const std::string function = first_line(PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION));
+  Trouble trouble = trouble_of(state);
+  if (std::string_view{state} == "08P01" && !function.empty()) trouble = Trouble::refused;
+  // Wraparound protection stops all writes until a VACUUM, with the code of an exceeded limit.
+  if (function == "GetNewTransactionId" || function == "GetNewMultiXactId") {
+    trouble = Trouble::failed;
+  }
+  return {trouble, first_line(message) + " (" + state + ")"};
 }
 
 void require_distinct_columns(const PGresult* result) {
@@ -120,10 +125,12 @@ class PostgresConnection final : public Connection {
   }
 
   /// The time-outs end with the transaction, so that a pool of connections in between (pgbouncer)
-  /// hands them to nobody else. What is committed is to outlive the server.
+  /// hands them to nobody else. What is committed is to outlive the server. Results have ISO dates
+  /// and every digit of a float, whatever the server's defaults are.
   void begin() override {
     run_alone("BEGIN; SET LOCAL lock_timeout = " + std::to_string(patience_.lock.count()) +
               "; SET LOCAL statement_timeout = " + std::to_string(patience_.answer.count()) +
+              "; SET LOCAL DateStyle = ISO; SET LOCAL extra_float_digits = 3"
               "; SELECT set_config('synchronous_commit', 'on', true)"
               " WHERE current_setting('synchronous_commit') = 'off'");
   }

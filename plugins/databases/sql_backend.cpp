@@ -44,9 +44,10 @@ constexpr std::int64_t table_version = 1;
   return read;
 }
 
-/// The numbers of the first rows, with commas between them; empty: there is none.
-[[nodiscard]] std::string numbers_of_first(Connection& connection, const Driver& driver,
-                                           const Address& address, const std::string& tenant) {
+[[nodiscard]] std::vector<std::string> numbers_of_first(Connection& connection,
+                                                        const Driver& driver,
+                                                        const Address& address,
+                                                        const std::string& tenant) {
   const std::string unnamed = tenant == address.first_tenant ? " OR tenant IS NULL" : "";
   Answer found =
       connection.run("SELECT number, " + size_in(driver) +
@@ -54,11 +55,48 @@ constexpr std::int64_t table_version = 1;
                          unnamed + " ORDER BY number LIMIT " + std::to_string(outbox_rows_max),
                      {value(tenant)});
   found.rows.resize(rows_that_fit(found));
-  std::string numbers;
-  for (const auto& row : found.rows) {
-    numbers.append(numbers.empty() ? "" : ", ").append(text_in(row, "number"));
-  }
+  std::vector<std::string> numbers;
+  numbers.reserve(found.rows.size());
+  for (const auto& row : found.rows) numbers.push_back(text_in(row, "number"));
   return numbers;
+}
+
+[[nodiscard]] std::vector<OutboxRow> rows_numbered(Connection& connection, const Driver& driver,
+                                                   const std::vector<std::string>& numbers) {
+  std::string columns = "number, substr(id, 1, " + std::to_string(outbox_id_max + 1) + ") AS id";
+  const std::string fits = size_in(driver) + " <= " + std::to_string(outbox_row_bytes_max);
+  for (const std::string_view column : outbox_texts) {
+    columns.append(", CASE WHEN ").append(fits).append(" THEN ").append(column);
+    columns.append(" END AS ").append(column);
+  }
+  std::string list;
+  for (const std::string& number : numbers) list.append(list.empty() ? "" : ", ").append(number);
+  const Answer found = connection.run("SELECT " + columns + " FROM stepd_outbox WHERE number IN (" +
+                                      list + ") ORDER BY number");
+  std::vector<OutboxRow> rows;
+  rows.reserve(found.rows.size());
+  for (const auto& row : found.rows) rows.push_back(row_in(row));
+  return rows;
+}
+
+/// Reads a row of PostgreSQL in UTF-8, or else as its bytes are stored. It ends any transaction.
+[[nodiscard]] std::vector<OutboxRow> row_in_any_encoding(Connection& connection,
+                                                         const Driver& driver,
+                                                         const std::string& number) {
+  const auto read = [&](const std::string& encoding) {
+    connection.roll_back();
+    connection.begin_reading();
+    connection.run("SET LOCAL client_encoding = " + encoding);
+    auto rows = rows_numbered(connection, driver, {number});
+    connection.roll_back();
+    return rows;
+  };
+  try {
+    return read("UTF8");
+  } catch (const SqlError& error) {
+    if (error.trouble() != Trouble::refused) throw;
+    return read("SQL_ASCII");
+  }
 }
 
 }  // namespace
@@ -100,8 +138,12 @@ bool SqlBackend::write_void(Pool& pool, const Address& address, const stepd::Onc
 }
 
 std::optional<StoredRow> SqlBackend::find(Session& session, const std::string& key) const {
-  session.begin();
-  const Answer answer = session->run(stepd::once_select(key, {}));
+  // A server that is set to READ UNCOMMITTED would show a plain read the row of an open
+  // transaction.
+  const bool needs_lock = driver_.dialect == stepd::SqlDialect::mariadb;
+  session.begin_reading();
+  const Answer answer =
+      session->run(stepd::once_select(key, {}) + (needs_lock ? " LOCK IN SHARE MODE" : ""));
   session->roll_back();
   if (answer.rows.empty()) return std::nullopt;
   StoredRow row{text_in(answer.rows.front(), "state")};
@@ -167,19 +209,21 @@ std::int64_t SqlBackend::delete_batch(Session& session, const TidyBatch& batch) 
 
 std::vector<OutboxRow> SqlBackend::first_rows(Connection& connection, const Address& address,
                                               const std::string& tenant) const {
-  const std::string numbers = numbers_of_first(connection, driver_, address, tenant);
+  const auto numbers = numbers_of_first(connection, driver_, address, tenant);
   if (numbers.empty()) return {};
-  std::string columns = "number, substr(id, 1, " + std::to_string(outbox_id_max + 1) + ") AS id";
-  const std::string fits = size_in(driver_) + " <= " + std::to_string(outbox_row_bytes_max);
-  for (const std::string_view column : outbox_texts) {
-    columns.append(", CASE WHEN ").append(fits).append(" THEN ").append(column);
-    columns.append(" END AS ").append(column);
+  try {
+    return rows_numbered(connection, driver_, numbers);
+  } catch (const SqlError& error) {
+    if (driver_.dialect != stepd::SqlDialect::postgres || error.trouble() != Trouble::refused)
+      throw;
   }
-  const Answer found = connection.run("SELECT " + columns + " FROM stepd_outbox WHERE number IN (" +
-                                      numbers + ") ORDER BY number");
+  // PostgreSQL refuses the whole query for one row that it cannot convert to UTF-8.
   std::vector<OutboxRow> rows;
-  rows.reserve(found.rows.size());
-  for (const auto& row : found.rows) rows.push_back(row_in(row));
+  for (const std::string& number : numbers) {
+    for (OutboxRow& row : row_in_any_encoding(connection, driver_, number)) {
+      rows.push_back(std::move(row));
+    }
+  }
   return rows;
 }
 

@@ -12,8 +12,34 @@ namespace {
 
 using namespace std::chrono_literals;
 
+[[nodiscard]] Decision decision_of(const OnceTable::Row& row, const std::string& database) {
+  if (row.state == "void") return {.committed = false};
+  if (row.state == "done") return {.committed = true, .output = row.output};
+  if (row.state == "undone") {
+    throw stepd::Retry{"committed_early",
+                       "the application's function committed on " + database +
+                           " by itself, and then died or is still running; if it died, look at "
+                           "its data and resolve the step transaction as done or as none"};
+  }
+  throw stepd::Retry{"bad_state", "the row of the transaction in the table stepd_once of " +
+                                      database + " is in the state " + row.state +
+                                      ", and only done and void decide: put it right there"};
+}
+
+[[nodiscard]] std::optional<OnceTable::Row> read_row(Databases& databases, const Address& address,
+                                                     const stepd::Context& context) {
+  if (!databases.backend->reads_first()) return std::nullopt;
+  Session session = databases.pool.session(address);
+  return OnceTable{*databases.backend, session, context}.find();
+}
+
 [[nodiscard]] Decision decide(Databases& databases, stepd::Context& context, const Asked& asked) {
   const Address address = address_of(databases.settings, context, asked.database);
+  // After a submit the row is there, and a read needs no write lock. A void row counts only where
+  // the table has its key and its name, which the inserts below check.
+  if (const auto row = read_row(databases, address, context); row && row->state != "void") {
+    return decision_of(*row, asked.database);
+  }
   if (databases.backend->write_void(databases.pool, address, row_of(context, "void"))) {
     return {.committed = false};
   }
@@ -23,12 +49,7 @@ using namespace std::chrono_literals;
     session->commit();
     return {.committed = false};
   }
-  const OnceTable::Row row = table.existing();
-  if (row.state == "void") return {.committed = false};
-  if (row.state == "done") return {.committed = true, .output = row.output};
-  throw stepd::Retry{"bad_state", "the row of the transaction in the table stepd_once of " +
-                                      asked.database + " is in the state " + row.state +
-                                      ", and only done and void decide: put it right there"};
+  return decision_of(table.existing(), asked.database);
 }
 
 /// What is wrong with the two tables; nothing: both can be written.

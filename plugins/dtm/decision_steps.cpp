@@ -31,8 +31,10 @@ struct Word {
   std::optional<std::string> reason{};  // of a rollback
   std::optional<std::string> result{};  // of a workflow, in base64
   std::optional<Manner> manner{};       // if the submit has changed the options
+  // An operator's cancel or abandon has made the decision, and should reach the job by then.
+  std::optional<std::int64_t> verb_until_unix_ms{};
 };
-BOOST_DESCRIBE_STRUCT(Word, (), (branch, forward, reason, result, manner))
+BOOST_DESCRIBE_STRUCT(Word, (), (branch, forward, reason, result, manner, verb_until_unix_ms))
 
 /// The events that a step has taken.
 struct Taken {
@@ -165,12 +167,14 @@ class TwoPhase : public stepd::SagaStep<Open> {
                          "Timeout after " + std::to_string(open.timeout_to_fail) + " seconds");
     }
     if (taken.decision->forward != true) {
+      const milliseconds left = time_until(context, taken.decision->verb_until_unix_ms.value_or(0));
+      if (left > 0ms) context.suspend_until(context.now() + left);
       throw stepd::Failed{"aborted", taken.decision->reason.value_or("the client has aborted")};
     }
     tell(context, open, *taken.decision, std::move(taken.branches));
   }
 
-  /// If a submit has won the race against a cancel, this confirms the branches.
+  /// This confirms the branches if release 16cae557 has accepted a cancel after a submit.
   void compensate(stepd::Context& context, const Open& open, const std::optional<stepd::Nothing>&) {
     const std::string key = events_of(context);
     Taken taken = with_events(with_events({}, context, "execute:" + key), context, key);
@@ -193,13 +197,23 @@ struct Undecided {
 };
 BOOST_DESCRIBE_STRUCT(Undecided, (), (event, until_unix_ms))
 
-/// The first of the two steps that TCC and XA had before plugin version 1.1.
+/// The first of the two steps that TCC and XA had before plugin version 1.1. Its output omits the
+/// branches, which may exceed the limit of an output.
 Decided decide(stepd::Context& context, const Undecided& undecided) {
-  Taken taken = with_events({}, context, undecided.event);
-  if (taken.decision) return {taken.decision->forward.value_or(false), std::move(taken.branches)};
+  const Taken taken = with_events({}, context, undecided.event);
+  if (taken.decision) return {taken.decision->forward.value_or(false), {}};
   const milliseconds left = time_until(context, undecided.until_unix_ms);
   if (left > 0ms) await_event(context, undecided.event, left);
   close_registration(context, undecided.event, std::nullopt);
+}
+
+/// The second of those steps. The host gives it the events of the first (Y2), and an earlier
+/// release has passed the branches as arguments.
+void finish_decided(stepd::Context& context, const Second& given) {
+  Second second = given;
+  std::vector<Registered>& branches = second.decided.branches;
+  if (branches.empty()) branches = with_events({}, context, "decision").branches;
+  finish(context, second);
 }
 
 struct Workflow {
@@ -275,7 +289,7 @@ void describe_decisions(stepd::Plugin& plugin) {
       .version(step_version, 1);
   plugin.step<decide>("dtm.decide")
       .title("Wait for the decision on a TCC or XA transaction of an earlier release");
-  plugin.step<finish>("dtm.finish")
+  plugin.step<finish_decided>("dtm.finish")
       .title("Confirm or cancel the branches of a TCC or XA transaction of an earlier release")
       .retry(least_wait);
 }

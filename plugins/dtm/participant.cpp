@@ -15,6 +15,7 @@
 #include <string_view>
 #include <utility>
 
+#include "plugins/dtm/content_coding.hpp"
 #include "plugins/dtm/grpc_participant.hpp"
 #include "plugins/http/exchange.hpp"
 
@@ -43,7 +44,26 @@ constexpr int redirects_max = 10;
 }
 
 [[nodiscard]] bool is_web(const std::string& url) {
-  return url.starts_with("http://") || url.starts_with("https://");
+  const std::string start = Poco::toLower(url.substr(0, 8));
+  return start.starts_with("http://") || start.starts_with("https://");
+}
+
+/// Escapes the bytes that a request line cannot hold, and keeps existing escapes.
+[[nodiscard]] std::string escaped_target(std::string_view target) {
+  constexpr std::string_view digits = "0123456789ABCDEF";
+  constexpr std::string_view not_in_path = "\"<>\\^`{|}";
+  const std::size_t query = target.find('?');
+  std::string escaped;
+  for (std::size_t at = 0; at < target.size(); ++at) {
+    const auto byte = static_cast<unsigned char>(target[at]);
+    if (byte <= ' ' || byte >= 0x7f ||
+        (at < query && not_in_path.find(target[at]) != std::string_view::npos)) {
+      escaped += {'%', digits[byte >> 4U], digits[byte & 0xfU]};
+    } else {
+      escaped += target[at];
+    }
+  }
+  return escaped;
 }
 
 /// Unless the request has a header of this name, in whatever case.
@@ -67,7 +87,7 @@ void take_credentials(http::Outgoing& outgoing) {
   outgoing.url.setUserInfo("");
 }
 
-/// Path and query are sent as they came: Poco::URI would decode them.
+/// Path and query keep their escapes: Poco::URI would decode them.
 [[nodiscard]] http::Outgoing outgoing_of(const Sent& sent, const stepd::Context& context) {
   const auto path = sent.url.find_first_of("/?", sent.url.find("://") + 3);
   std::string target = path == std::string::npos ? "" : sent.url.substr(path);
@@ -75,11 +95,18 @@ void take_credentials(http::Outgoing& outgoing) {
   const bool posts = sent.is_posted || !sent.body.empty();
   http::Outgoing outgoing{.method = posts ? "POST" : "GET",
                           .url = Poco::URI{sent.url},
-                          .target = std::move(target),
+                          .target = escaped_target(target.substr(0, target.find('#'))),
                           .headers = sent.headers,
                           .body = sent.body};
   take_credentials(outgoing);
   add_header(outgoing, "Content-Type", "application/json");
+  add_header(outgoing, "Accept", "application/json");
+  add_header(outgoing, "User-Agent", "stepd-dtm");
+  // A branch header must not ask for a coding in which FAILURE could not be read.
+  std::erase_if(outgoing.headers, [](const auto& header) {
+    return Poco::icompare(header.first, "Accept-Encoding") == 0;
+  });
+  add_header(outgoing, "Accept-Encoding", "gzip");
   add_header(outgoing, "Idempotency-Key",
              sent.idempotency_key.empty() ? context.idempotency_key() : sent.idempotency_key);
   context.facts().add_traceparent(outgoing.headers);
@@ -268,6 +295,14 @@ Heard send(const stepd::Context& context, const Sent& sent) {
     if (head.status == 200 && (is_cut || head.cut)) {
       return silent(head.cut ? "the response's headers are too large: send at most 256 KiB"
                              : "the response is too large to be read: answer with at most 16 MiB");
+    }
+    if (const auto coding = head.headers.find("content-encoding"); coding != head.headers.end()) {
+      auto plain = decompressed(std::move(body), coding->second, body_bytes_max);
+      if (!plain && head.status == 200) {
+        return silent("the response cannot be decompressed (Content-Encoding: " + coding->second +
+                      "): answer with at most 16 MiB, uncompressed or in gzip");
+      }
+      body = std::move(plain).value_or("");
     }
     std::string words = subject_of(sent.url) + " answered " + std::to_string(head.status) + " " +
                         showable(body, shown_bytes_max, sent.headers);

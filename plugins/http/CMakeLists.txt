@@ -7,7 +7,7 @@ target_link_libraries(stepd_http_exchange PUBLIC stepd_build_options
 
 # All but the entry point, so that tests reach it without loading a module.
 stepd_add_plugin_library(stepd_http_request
-  client.cpp request.cpp retry_after.cpp signature.cpp)
+  client.cpp request.cpp retry_after.cpp signature.cpp storable_json.cpp)
 target_link_libraries(stepd_http_request PUBLIC stepd_http_exchange stepd::sdk Boost::headers
   PRIVATE OpenSSL::Crypto)
 

@@ -15,6 +15,7 @@
 #include "plugins/http/retry_after.hpp"
 #include "plugins/http/signature.hpp"
 #include "plugins/http/statuses.hpp"
+#include "plugins/http/storable_json.hpp"
 #include "plugins/http/url.hpp"
 
 namespace http {
@@ -52,10 +53,6 @@ void judge_header(const std::string& name, const std::string& value) {
   if (std::any_of(value.begin(), value.end(),
                   [](char c) { return c == '\r' || c == '\n' || !c; })) {
     refuse("bad_header", "/headers/" + name + ": must be one line");
-  }
-  if (value != Poco::trim(value)) {
-    refuse("bad_header", "/headers/" + name +
-                             ": must not begin or end with a space, which the server would remove");
   }
   const auto lower = Poco::toLower(name);
   if (std::find(framing.begin(), framing.end(), lower) != framing.end()) {
@@ -105,6 +102,8 @@ void judge_charset(const Outgoing& outgoing) {
                     .headers = arguments.headers};
   for (const auto& [name, value] : arguments.headers) {
     judge_header(name, value);
+    // Surrounding blanks are no part of a value (RFC 9110, 5.5), and must not be signed.
+    Poco::trimInPlace(outgoing.headers.at(name));
     if (header_in(arguments.headers, name)->first != name) {
       refuse("bad_header",
              "/headers/" + name +
@@ -180,7 +179,7 @@ void sign(Outgoing& outgoing, const std::string& secret, const Client& client, I
   return type == "application/json" || type.ends_with("+json");
 }
 
-/// Nothing also for JSON that says more than can be kept, such as a number of twenty digits.
+/// Nothing also for JSON that stepd cannot store as it is, such as an integer beyond 64 bits.
 [[nodiscard]] std::optional<stepd::JsonText> json_in(const Incoming& incoming) {
   if (!says_json(incoming)) return std::nullopt;
   try {
@@ -243,6 +242,9 @@ void sign(Outgoing& outgoing, const std::string& secret, const Client& client, I
                         " bytes allowed: raise body_bytes_max of the http plugin");
   }
   auto response = response_of(incoming, json_in(incoming));
+  if (!response.json && response.body && says_json(incoming)) {
+    response.json = storable_json(incoming.body);
+  }
   if (context.takes_output(response)) return response;
   // JSON that nests deeper than the host keeps it is text to it.
   response = response_of(incoming, std::nullopt);
@@ -280,14 +282,17 @@ void sign(Outgoing& outgoing, const std::string& secret, const Client& client, I
 }
 
 [[noreturn]] void throw_unsuccessful(const Incoming& incoming, const std::string& request,
-                                     Method method, Instant now) {
+                                     const RequestArguments& arguments, Instant now) {
   const auto& [status, reason, headers, cut, closes] = incoming.head;
   const auto code = "http_" + std::to_string(status);
   auto message = request + " was answered " + std::to_string(status);
   if (is_utf8(reason) && !reason.empty()) message += " " + reason;
+  // Standard Webhooks retries every failed delivery, unless the endpoint is gone for good.
+  const bool is_webhook_retry = arguments.webhook.value_or(false) && status != 410;
   if (status / 100 == 3) {
+    message += redirection(incoming);
     // A server that sends one elsewhere may have acted before: 303 says just that.
-    throw stepd::Failed{code, message + redirection(incoming), details_of(incoming)};
+    if (!is_webhook_retry) throw stepd::Failed{code, message, details_of(incoming)};
   }
   // A 429 rejects the request before it is processed. A proxy may send 503 after forwarding it.
   const bool no_effect = status == 429;
@@ -298,9 +303,12 @@ void sign(Outgoing& outgoing, const std::string& secret, const Client& client, I
       throw stepd::RetryAfter{*delay, code, message, details_of(incoming), no_effect};
     }
   }
-  if (is_permanent_error(status)) throw stepd::Refused{code, message, details_of(incoming)};
+  if (is_permanent_error(status)) {
+    if (is_webhook_retry) throw stepd::Retry{code, message, details_of(incoming), true};
+    throw stepd::Refused{code, message, details_of(incoming)};
+  }
   if (leaves_effect_unknown(status))
-    throw_response_lost(method, code, message, details_of(incoming));
+    throw_response_lost(arguments.method, code, message, details_of(incoming));
   throw stepd::Retry{code, message, details_of(incoming), no_effect};
 }
 
@@ -351,7 +359,7 @@ Response Request::execute(stepd::Context& context, const RequestArguments& argum
     throw_failed(failed, request, arguments.method);
   }
   if (incoming.head.status / 100 != 2) {
-    throw_unsuccessful(incoming, request, arguments.method, context.now());
+    throw_unsuccessful(incoming, request, arguments, context.now());
   }
   return kept(context, incoming, request);
 }
@@ -363,7 +371,8 @@ void describe(stepd::Plugin& plugin, const SharedClient& client) {
       .description(
           "2xx succeeds. 3xx fails, because redirects are not followed. 4xx (except 407, 408, 421, "
           "423, 425 and 429), 501 and 505 are refused unless they have Retry-After. Everything "
-          "else is retried. The idempotency key is sent as Idempotency-Key.")
+          "else is retried. With webhook, so is every failure but 410. The idempotency key is sent "
+          "as Idempotency-Key.")
       .default_value(&RequestArguments::method, Method::GET)
       .default_value(&RequestArguments::headers, {})
       .read_only_if("method", {"GET"});

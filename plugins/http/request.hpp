@@ -22,10 +22,13 @@ struct RequestArguments {
   std::optional<std::string> body;
   std::optional<std::chrono::milliseconds> timeout;
   std::optional<std::string> sign;  // the name of a secret of the configuration
+  std::optional<bool> webhook;      // every status but 2xx and 410 is retried
 };
-BOOST_DESCRIBE_STRUCT(RequestArguments, (), (method, url, headers, json, body, timeout, sign))
+BOOST_DESCRIBE_STRUCT(RequestArguments, (),
+                      (method, url, headers, json, body, timeout, sign, webhook))
 
-/// Exactly one of the last three is there, unless the answer has no body.
+/// One of the last three is there, unless the answer has no body. If `json` had to be changed to be
+/// stored, `body` has the exact text as well.
 struct Response {
   int status = 0;
   std::map<std::string, std::string> headers;  // names in lower case

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "plugins/mongodb/bson.hpp"
+#include "plugins/mongodb/extended_json.hpp"
 
 namespace mongodb {
 namespace {
@@ -153,26 +154,6 @@ void require_outbox_flag(Connection& connection) {
   return filter;
 }
 
-/// Throws SqlError for a fraction that would change as a BSON double.
-void require_exact_numbers(const stepd::detail::JsonView& json) {
-  if (json.is_array()) json.each_element(require_exact_numbers);
-  if (json.is_object()) {
-    json.each_member([](const std::string&, const stepd::detail::JsonView& member) {
-      require_exact_numbers(member);
-    });
-  }
-  if (!json.is_number() || json.text().find_first_of(".eE") == std::string_view::npos) return;
-  const stepd::JsonText number{json};
-  try {
-    databases::require_exact_double(number);
-  } catch (const SqlError&) {
-    throw SqlError{Trouble::refused, "the number " + number.text() +
-                                         " would lose digits as a double: round it, or write "
-                                         "{\"$numberDecimal\": \"" +
-                                         number.text() + "\"}"};
-  }
-}
-
 void check_command(const std::string& text) {
   constexpr std::array<std::string_view, 6> allowed{"insert",        "update", "delete",
                                                     "findAndModify", "find",   "aggregate"};
@@ -192,7 +173,7 @@ void check_command(const std::string& text) {
     throw SqlError{Trouble::refused,
                    "the field " + std::string{name} + " is reserved for stepd: remove it"};
   }
-  require_exact_numbers(stepd::detail::JsonView{text});
+  require_exact_values(text);
   static_cast<void>(bson_of(text));
 }
 
@@ -249,6 +230,9 @@ class MongoBackend final : public databases::Backend {
       throw;
     }
   }
+
+  /// A linearizable read waits for a majority much longer than a write does.
+  [[nodiscard]] bool reads_first() const override { return false; }
 
   std::optional<databases::StoredRow> find(Session& session,
                                            const std::string& key) const override {

@@ -4,7 +4,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <string>
+#include <string_view>
 
 #include "plugins/mongodb/bson.hpp"
 #include "plugins/mongodb/errors.hpp"
@@ -34,6 +37,34 @@ using Uri = Owned<mongoc_uri_t, &mongoc_uri_destroy>;
                      "characters percent-encoded (@ as %40, / as %2F)"};
 }
 
+[[nodiscard]] bool is_known_option(const std::string& option) {
+  const char* const name = option.c_str();
+  if (mongoc_uri_option_is_bool(name) || mongoc_uri_option_is_int32(name) ||
+      mongoc_uri_option_is_int64(name) || mongoc_uri_option_is_utf8(name)) {
+    return true;
+  }
+  constexpr auto others = std::to_array<const char*>(
+      {MONGOC_URI_AUTHMECHANISM, MONGOC_URI_AUTHMECHANISMPROPERTIES, MONGOC_URI_AUTHSOURCE,
+       MONGOC_URI_COMPRESSORS, MONGOC_URI_GSSAPISERVICENAME, MONGOC_URI_READCONCERNLEVEL,
+       MONGOC_URI_READPREFERENCE, MONGOC_URI_READPREFERENCETAGS, MONGOC_URI_W,
+       // These tune other drivers that may share the URL, and are safe to ignore.
+       "maxConnecting", "maxIdleTimeMS", "maxLifeTimeMS", "minPoolSize", "serverMonitoringMode",
+       "timeoutMS", "slaveOk", "uuidRepresentation", "waitQueueMultiple", "wtimeout"});
+  return std::ranges::any_of(
+      others, [name](const char* other) { return bson_strcasecmp(name, other) == 0; });
+}
+
+/// libmongoc ignores an unknown option, so `tsl=true` would connect without TLS.
+void require_known_options(std::string_view url) {
+  for (std::size_t at = url.find('?'); at != url.npos; at = url.find('&', at + 1)) {
+    const std::string_view rest = url.substr(at + 1);
+    const std::string name{rest.substr(0, rest.find_first_of("=&"))};
+    if (name.empty() || is_known_option(name)) continue;
+    throw SqlError{Trouble::unreachable,
+                   "its url has the unknown option " + name + ": correct or remove it"};
+  }
+}
+
 [[nodiscard]] Uri parsed_url(const std::string& url) {
   // A password with / or ? would otherwise be taken for a host, and appear in error messages.
   const std::size_t hosts_end = url.find_first_of("/?", url.find("://") + 3);
@@ -41,6 +72,7 @@ using Uri = Owned<mongoc_uri_t, &mongoc_uri_destroy>;
   Uri uri{mongoc_uri_new_with_error(url.c_str(), nullptr)};
   if (!uri) refuse_url("is not valid");
   if (mongoc_uri_get_database(uri.get()) == nullptr) refuse_url("names no database");
+  require_known_options(url);
   return uri;
 }
 

@@ -21,21 +21,29 @@ constexpr auto permanent_codes = std::to_array<std::int64_t>({
     15,     // Overflow
     16,     // InvalidLength
     20,     // IllegalOperation
+    22,     // InvalidBSON
     27,     // IndexNotFound
     28,     // PathNotViable
     40,     // ConflictingUpdateOperators
     52,     // DollarPrefixedFieldName
     53,     // InvalidIdField
+    54,     // NotSingleValueField
+    55,     // InvalidDBRef
     56,     // EmptyFieldName
     57,     // DottedFieldName
+    61,     // ShardKeyNotFound
     66,     // ImmutableField
     72,     // InvalidOptions
     73,     // InvalidNamespace
+    115,    // CommandNotSupported
     121,    // DocumentValidationFailure
     166,    // CommandNotSupportedOnView
     168,    // InvalidPipelineOperator
     171,    // CannotIndexParallelArrays
+    224,    // QueryFeatureNotAllowed
+    238,    // NotImplemented
     241,    // ConversionFailure
+    257,    // TransactionTooLarge
     263,    // OperationNotSupportedInTransaction
     291,    // NoQueryExecutionPlans
     10065,  // a field must be an object

@@ -20,6 +20,7 @@ void add_facts(std::map<std::string, std::string>& environment, const stepd::Con
   environment["STEPD_JOB"] = context.job_id();
   environment["STEPD_STEP"] = context.step_id();
   environment["STEPD_ATTEMPT"] = std::to_string(context.attempt());
+  environment["STEPD_FENCING_TOKEN"] = std::to_string(context.facts().fencing_token());
   if (!context.facts().traceparent().empty())
     environment["TRACEPARENT"] = context.facts().traceparent();
   if (!context.facts().tracestate().empty())

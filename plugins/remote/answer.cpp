@@ -50,14 +50,10 @@ constexpr std::array<std::pair<std::string_view, Outcome>, 7> outcomes{
   return status / 100 == 4 && is_at_fault ? Outcome::refused : Outcome::retry;
 }
 
-/// Null when the body is empty or no JSON that can be kept.
-[[nodiscard]] std::optional<json::value> value_of(const std::string& body) {
-  try {
-    if (body.empty()) return json::value{};
-    return stepd::JsonText{body}.value();
-  } catch (const stepd::BadValue&) {
-    return std::nullopt;
-  }
+[[nodiscard]] std::string unstorable(const std::string& request, const std::string& what,
+                                     const stepd::BadValue& error) {
+  return request + " was answered with " + what + " that stepd cannot store (" + error.what() +
+         "): return whole Unicode characters, finite numbers and integers of at most 64 bits";
 }
 
 /// The members of an answer, each of its type.
@@ -93,10 +89,6 @@ class Members {
     }
     return std::chrono::milliseconds{*number};
   }
-  [[nodiscard]] std::optional<json::value> any(std::string_view name) const {
-    const auto* value = members_.if_contains(name);
-    return value == nullptr ? std::nullopt : std::optional{*value};
-  }
   [[nodiscard]] std::optional<Outcome> outcome() const {
     if (!members_.contains("outcome")) return std::nullopt;
     const auto word = text("outcome");
@@ -131,17 +123,27 @@ class Members {
 
 }  // namespace
 
-Answer answer_in(const json::object& members, Outcome otherwise, const std::string& request) {
-  const Members said{members, request};
+Answer answer_in(const AnswerFields& fields, Outcome otherwise, const std::string& request) {
+  const Members said{fields.others, request};
   const Outcome outcome = said.outcome().value_or(otherwise);
-  return {.outcome = outcome,
-          .output = said.any("output").value_or(nullptr),
-          .code = said.text("code"),
-          .message = said.text("message"),
-          .details = said.object("details"),
-          .after = said.span("after_ms"),
-          .checkpoint = said.any("checkpoint"),
-          .no_effect = outcome == Outcome::retry && said.flag("no_effect")};
+  Answer answer{.outcome = outcome,
+                .code = said.text("code"),
+                .message = said.text("message"),
+                .details = said.object("details"),
+                .after = said.span("after_ms"),
+                .no_effect = outcome == Outcome::retry && said.flag("no_effect")};
+  try {
+    if (fields.output) answer.output = stepd::JsonText{std::string_view{*fields.output}};
+  } catch (const stepd::BadValue& error) {
+    answer.output_problem = unstorable(request, "an output", error);
+  }
+  if (outcome != Outcome::suspended || !fields.checkpoint) return answer;
+  try {
+    answer.checkpoint = stepd::JsonText{std::string_view{*fields.checkpoint}};
+  } catch (const stepd::BadValue& error) {
+    throw stepd::Failed{"bad_output", unstorable(request, "a checkpoint", error)};
+  }
+  return answer;
 }
 
 Answer answer_of(const http::Incoming& incoming, const std::string& request, http::Instant now) {
@@ -154,16 +156,18 @@ Answer answer_of(const http::Incoming& incoming, const std::string& request, htt
                             std::to_string(incoming.body.size()) +
                             " bytes allowed: raise body_bytes_max of the remote plugin"};
   }
-  const auto body = is_cut ? std::nullopt : value_of(incoming.body);
+  const std::string_view text = incoming.body.empty() ? "null" : std::string_view{incoming.body};
+  const auto body = is_cut ? std::nullopt : fields_of(text);
   if (is_success && !body) {
     throw_bad(request, "was answered " + status_line(head) +
                            " with what is no JSON: is this the address of the step's server?");
   }
-  const auto* object = body ? body->if_object() : nullptr;
-  const bool says_outcome = object && object->contains("outcome");
+  const bool says_outcome = body && body->others.contains("outcome");
   const auto by_status = outcome_of_status(head.status);
-  if (!says_outcome && by_status == Outcome::succeeded) return {.output = *body};
-  auto answer = answer_in(object ? *object : json::object{}, by_status, request);
+  if (!says_outcome && by_status == Outcome::succeeded) {
+    return answer_in({.output = std::string{text}}, by_status, request);
+  }
+  auto answer = answer_in(body.value_or(AnswerFields{}), by_status, request);
   if (answer.outcome == Outcome::succeeded) return answer;
   if (answer.code.empty()) answer.code = "http_" + std::to_string(head.status);
   if (answer.message.empty()) answer.message = request + " was answered " + status_line(head);

@@ -1,13 +1,14 @@
 #pragma once
 
 #include <boost/json/object.hpp>
-#include <boost/json/value.hpp>
 #include <chrono>
 #include <optional>
+#include <stepd/json_text.hpp>
 #include <string>
 
 #include "plugins/http/exchange.hpp"
 #include "plugins/http/retry_after.hpp"
+#include "plugins/remote/answer_text.hpp"
 
 namespace remote {
 
@@ -16,19 +17,20 @@ enum class Outcome { succeeded, retry, refused, failed, suspended, effect_unknow
 
 struct Answer {
   Outcome outcome = Outcome::succeeded;
-  boost::json::value output;                       // of a success
+  stepd::JsonText output;                          // of a success
+  std::string output_problem;                      // why stepd cannot store that output
   std::string code;                                // of anything else, likewise below
   std::string message;                             // never empty then
   boost::json::object details;                     // anything that helps
   std::optional<std::chrono::milliseconds> after;  // the next call comes no sooner
-  std::optional<boost::json::value> checkpoint;    // handed back with the next call
+  std::optional<stepd::JsonText> checkpoint;       // handed back with the next call
   bool no_effect = false;                          // of a retry: this call took no effect
 };
 
 /// What the members of an answer say; `otherwise` where they name no outcome. What they leave out
-/// stays empty. Throws stepd::EffectUnknown when one is wrong; `request` names the call in
-/// messages.
-[[nodiscard]] Answer answer_in(const boost::json::object& members, Outcome otherwise,
+/// stays empty. Throws stepd::EffectUnknown when one is wrong, and stepd::Failed for a checkpoint
+/// that stepd cannot store; `request` names the call in messages.
+[[nodiscard]] Answer answer_in(const AnswerFields& fields, Outcome otherwise,
                                const std::string& request);
 
 /// What an HTTP server says, or what its status means where it says nothing. Throws

@@ -36,14 +36,15 @@ constexpr const char* method = "stepd.remote.v1.Steps/Call";
 [[nodiscard]] std::string message_of(Question question) {
   auto& message = question.facts;
   message["args_json"] = question.arguments.text();
-  if (question.output) message["output_json"] = json::serialize(*question.output);
-  if (question.checkpoint) message["checkpoint_json"] = json::serialize(*question.checkpoint);
+  if (question.output) message["output_json"] = question.output->text();
+  if (question.checkpoint) message["checkpoint_json"] = question.checkpoint->text();
   return json::serialize(message);
 }
 
 /// As the members of an answer by HTTP: what is not set is not there.
-[[nodiscard]] json::object members_of(const std::string& answer, const std::string& name) {
-  json::object members;
+[[nodiscard]] AnswerFields members_of(const std::string& answer, const std::string& name) {
+  AnswerFields fields;
+  json::object& members = fields.others;
   const auto all = stepd::JsonText{answer}.value();
   for (const auto& [key, value] : all.as_object()) {
     if (value == "" || value == 0) continue;
@@ -53,18 +54,21 @@ constexpr const char* method = "stepd.remote.v1.Steps/Call";
     } else if (word == "noEffect") {
       members["no_effect"] = value;
     } else if (word.ends_with("Json")) {
-      try {
-        members[word.substr(0, word.size() - 4)] =
-            stepd::JsonText{std::string_view{value.as_string()}}.value();
-      } catch (const stepd::BadValue& error) {
+      const std::string text{value.as_string()};
+      if (!fields_of(text)) {
         throw stepd::EffectUnknown{"bad_answer", name + " was answered with a wrong " +
-                                                     std::string{word} + ": " + error.what()};
+                                                     std::string{word} + ": it is not JSON"};
       }
+      if (word == "outputJson") fields.output = text;
+      if (word == "checkpointJson") fields.checkpoint = text;
+      if (word != "detailsJson") continue;
+      auto wrapped = fields_of(R"({"details":)" + text + "}");
+      if (wrapped) members["details"] = std::move(wrapped->others["details"]);
     } else {
       members[word] = value;
     }
   }
-  return members;
+  return fields;
 }
 
 /// What a status means where there is no answer; as grpc.call has it, but that a wrong token is not
@@ -98,7 +102,7 @@ class GrpcServer final : public Server {
   }
 
   Answer ask(stepd::Context& context, const stepd::JsonText& arguments,
-             const std::optional<json::value>& output) const override {
+             const std::optional<stepd::JsonText>& output) const override {
     auto question = question_of(context, arguments, output, timeout_);
     rpc::Call call{.method = method,
                    .message = {},

@@ -38,12 +38,12 @@ constexpr std::string_view unix_scheme = "unix:";
   return "POST " + url.substr(0, url.find_first_of("?#"));
 }
 
-/// The arguments go out as the job has them, to the last digit.
-[[nodiscard]] std::string body_of(Question question) {
-  if (question.output) question.facts["output"] = *std::move(question.output);
-  if (question.checkpoint) question.facts["checkpoint"] = *std::move(question.checkpoint);
+/// Arguments, output and checkpoint go out as the job has them, to the last digit.
+[[nodiscard]] std::string body_of(const Question& question) {
   std::string text = json::serialize(question.facts);
   text.pop_back();
+  if (question.output) text += ",\"output\":" + question.output->text();
+  if (question.checkpoint) text += ",\"checkpoint\":" + question.checkpoint->text();
   return text + ",\"args\":" + question.arguments.text() + "}";
 }
 
@@ -81,15 +81,15 @@ class HttpServer final : public Server {
   }
 
   Answer ask(stepd::Context& context, const stepd::JsonText& arguments,
-             const std::optional<json::value>& output) const override {
-    auto question = question_of(context, arguments, output, timeout_);
+             const std::optional<stepd::JsonText>& output) const override {
+    const auto question = question_of(context, arguments, output, timeout_);
     const auto left = question.time_left;
     auto outgoing = to_;
     if (question.facts.contains("idempotency_key")) {
       outgoing.headers["Idempotency-Key"] = context.idempotency_key();
     }
     context.facts().add_traceparent(outgoing.headers);
-    outgoing.body = body_of(std::move(question));
+    outgoing.body = body_of(question);
     context.throw_if_stop_requested();
     http::Incoming incoming;
     try {

@@ -5,8 +5,6 @@
 namespace remote {
 namespace {
 
-using boost::json::value;
-
 [[nodiscard]] std::string_view word_of(stepd::Phase phase) {
   switch (phase) {
     case stepd::Phase::execute:
@@ -22,7 +20,8 @@ using boost::json::value;
 }  // namespace
 
 Question question_of(const stepd::Context& context, const stepd::JsonText& arguments,
-                     const std::optional<value>& output, std::chrono::milliseconds timeout) {
+                     const std::optional<stepd::JsonText>& output,
+                     std::chrono::milliseconds timeout) {
   const auto facts = context.facts();
   const auto left = context.time_left().value_or(timeout);
   if (facts.step_type() == describe_type) {
@@ -32,8 +31,8 @@ Question question_of(const stepd::Context& context, const stepd::JsonText& argum
             .checkpoint = std::nullopt,
             .time_left = left};
   }
-  auto checkpoint = context.checkpoint<value>();
-  if (!checkpoint) checkpoint = context.checkpoint<value>(stepd::Phase::execute);
+  auto checkpoint = context.checkpoint<stepd::JsonText>();
+  if (!checkpoint) checkpoint = context.checkpoint<stepd::JsonText>(stepd::Phase::execute);
   return {.facts = {{"phase", word_of(facts.phase())},
                     {"step_type", facts.step_type()},
                     {"tenant", facts.tenant()},
@@ -41,6 +40,7 @@ Question question_of(const stepd::Context& context, const stepd::JsonText& argum
                     {"step", facts.step_id()},
                     {"attempt", facts.attempt()},
                     {"outcome_unknown", facts.outcome_unknown()},
+                    {"fencing_token", facts.fencing_token()},
                     {"idempotency_key", facts.idempotency_key()},
                     {"execute_key", facts.execute_key()},
                     {"time_left_ms", left.count()}},

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <boost/json/object.hpp>
-#include <boost/json/value.hpp>
 #include <chrono>
 #include <optional>
 #include <stepd/plugin.hpp>
@@ -21,14 +20,14 @@ inline constexpr std::string_view unavailable_code = "step_unavailable";
 struct Question {
   boost::json::object facts;  // who asks for what: all but the members below
   stepd::JsonText arguments;
-  std::optional<boost::json::value> output;      // of execute, as far as it is known
-  std::optional<boost::json::value> checkpoint;  // of the last answer that had one
+  std::optional<stepd::JsonText> output;      // of execute, as far as it is known
+  std::optional<stepd::JsonText> checkpoint;  // of the last answer that had one
   std::chrono::milliseconds time_left{};
 };
 
 /// `timeout` counts where the host sets none.
 [[nodiscard]] Question question_of(const stepd::Context& context, const stepd::JsonText& arguments,
-                                   const std::optional<boost::json::value>& output,
+                                   const std::optional<stepd::JsonText>& output,
                                    std::chrono::milliseconds timeout);
 
 }  // namespace remote

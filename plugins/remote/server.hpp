@@ -1,6 +1,5 @@
 #pragma once
 
-#include <boost/json/value.hpp>
 #include <memory>
 #include <optional>
 #include <stepd/plugin.hpp>
@@ -19,7 +18,7 @@ class Server {
   /// One call of a step, in any phase. `output` is that of execute, as far as it is known. Throws
   /// what the step is to answer where the server has not.
   [[nodiscard]] virtual Answer ask(stepd::Context& context, const stepd::JsonText& arguments,
-                                   const std::optional<boost::json::value>& output) const = 0;
+                                   const std::optional<stepd::JsonText>& output) const = 0;
 };
 using SharedServer = std::shared_ptr<const Server>;  // owned by the objects of its calls
 

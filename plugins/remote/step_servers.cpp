@@ -49,7 +49,7 @@ StepServers::StepServers(const Settings& settings, const http::SharedClient& cli
 }
 
 Answer StepServers::ask(stepd::Context& context, const stepd::JsonText& arguments,
-                        const std::optional<boost::json::value>& output) const {
+                        const std::optional<stepd::JsonText>& output) const {
   const Server& server = *servers_.at(server_of(context.facts().step_type())).server;
   Answer answer;
   try {
@@ -70,9 +70,11 @@ boost::json::value StepServers::description(stepd::Context& context,
   const Entry& entry = servers_.at(name);
   Answer answer = entry.server->ask(context, stepd::JsonText{std::string_view{"{}"}}, std::nullopt);
   if (answer.outcome != Outcome::succeeded) throw stepd::Failed{answer.code, answer.message};
-  auto* fields = answer.output.if_object();
+  if (!answer.output_problem.empty()) throw stepd::Failed{"bad_output", answer.output_problem};
+  boost::json::value output = answer.output.value();
+  auto* fields = output.if_object();
   auto* steps = fields != nullptr ? fields->if_contains("steps") : nullptr;
-  if (steps == nullptr || !steps->is_object()) return std::move(answer.output);
+  if (steps == nullptr || !steps->is_object()) return output;
   // One address may be configured under several names. Each name then gets its own types.
   boost::json::object own;
   for (auto& step : steps->get_object()) {

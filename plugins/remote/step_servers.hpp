@@ -20,7 +20,7 @@ class StepServers final : public Server {
 
   /// Throws stepd::RetryAfter with `unavailable_code` if the call did not reach its step.
   [[nodiscard]] Answer ask(stepd::Context& context, const stepd::JsonText& arguments,
-                           const std::optional<boost::json::value>& output) const override;
+                           const std::optional<stepd::JsonText>& output) const override;
 
   /// The server's answer to `describe`, which the daemon validates. Throws if there is none.
   [[nodiscard]] boost::json::value description(stepd::Context& context,

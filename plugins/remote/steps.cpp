@@ -23,8 +23,9 @@ using stepd::JsonText;
 constexpr std::chrono::seconds asked_again_after{1};
 
 /// Goes on with the answers that execute and compensate have in common: returns a success.
-[[nodiscard]] value taken(Context& context, Answer answer) {
-  auto& [outcome, output, code, message, details, after, checkpoint, no_effect] = answer;
+[[nodiscard]] JsonText taken(Context& context, Answer answer) {
+  auto& [outcome, output, output_problem, code, message, details, after, checkpoint, no_effect] =
+      answer;
   switch (outcome) {
     case Outcome::succeeded:
       return output;
@@ -48,9 +49,10 @@ constexpr std::chrono::seconds asked_again_after{1};
                              "is answered; \"retry\" has the step called again"};
 }
 
-[[nodiscard]] stepd::ProbeAnswer<value> found_out(Answer answer) {
+[[nodiscard]] stepd::ProbeAnswer<JsonText> found_out(Answer answer) {
   if (answer.outcome == Outcome::succeeded) {
-    return stepd::TookEffect<value>{std::move(answer.output)};
+    if (!answer.output_problem.empty()) return stepd::StillUnknown{answer.output_problem};
+    return stepd::TookEffect<JsonText>{std::move(answer.output)};
   }
   if (answer.outcome == Outcome::no_effect) return stepd::TookNoEffect{};
   if (answer.after) {
@@ -59,18 +61,23 @@ constexpr std::chrono::seconds asked_again_after{1};
   return stepd::StillUnknown{answer.message};
 }
 
-[[nodiscard]] value executed(Context& context, const Server& server, const JsonText& arguments) {
-  auto output = taken(context, server.ask(context, arguments, std::nullopt));
+[[nodiscard]] JsonText executed(Context& context, const Server& server, const JsonText& arguments) {
+  Answer answer = server.ask(context, arguments, std::nullopt);
+  // The step has run, and another call would return the same.
+  if (answer.outcome == Outcome::succeeded && !answer.output_problem.empty()) {
+    throw stepd::Failed{"bad_output", answer.output_problem};
+  }
+  auto output = taken(context, std::move(answer));
   if (context.takes_output(output)) return output;
   throw stepd::Failed{"output_too_large",
                       "the server has succeeded with an output that is larger than stepd keeps: "
                       "raise its output_bytes_max"};
 }
 
-class Plain : public stepd::Step<JsonText, value> {
+class Plain : public stepd::Step<JsonText, JsonText> {
  public:
   explicit Plain(SharedServer server) : server_{std::move(server)} {}
-  value execute(Context& context, const JsonText& arguments) {
+  JsonText execute(Context& context, const JsonText& arguments) {
     return executed(context, *server_, arguments);
   }
 
@@ -78,13 +85,14 @@ class Plain : public stepd::Step<JsonText, value> {
   SharedServer server_;
 };
 
-class Saga : public stepd::SagaStep<JsonText, value> {
+class Saga : public stepd::SagaStep<JsonText, JsonText> {
  public:
   explicit Saga(SharedServer server) : server_{std::move(server)} {}
-  value execute(Context& context, const JsonText& arguments) {
+  JsonText execute(Context& context, const JsonText& arguments) {
     return executed(context, *server_, arguments);
   }
-  void compensate(Context& context, const JsonText& arguments, const std::optional<value>& output) {
+  void compensate(Context& context, const JsonText& arguments,
+                  const std::optional<JsonText>& output) {
     static_cast<void>(taken(context, server_->ask(context, arguments, output)));
   }
 
@@ -97,7 +105,7 @@ template <class Call>
 class Probed : public Call {
  public:
   using Call::Call;
-  stepd::ProbeAnswer<value> probe(Context& context, const JsonText& arguments) {
+  stepd::ProbeAnswer<JsonText> probe(Context& context, const JsonText& arguments) {
     return found_out(this->server_->ask(context, arguments, std::nullopt));
   }
 };

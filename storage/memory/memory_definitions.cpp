@@ -45,8 +45,9 @@ std::vector<engine::ScheduleTrouble> MemoryStore::schedule_troubles() {
   const std::scoped_lock lock{mutex_};
   std::vector<engine::ScheduleTrouble> found;
   for (const auto& [key, row] : record_.definitions) {
-    if ((row.progress.missed == 0 && row.progress.error.empty()) || row.deleted_at) continue;
-    found.push_back({key, row.progress.missed, !row.progress.error.empty()});
+    const engine::ScheduleTrouble trouble{key, row.progress.missed, !row.progress.error.empty(),
+                                          row.progress.skipped};
+    if (trouble != engine::ScheduleTrouble{key} && !row.deleted_at) found.push_back(trouble);
   }
   return found;
 }

@@ -159,6 +159,12 @@ ChangeResult MemoryEdit::apply(const Change& change, Exchange& exchange) {
 
   auto job = std::make_shared<Job>(*found->second);
   auto& rows = job->kept.rows;
+  if (change.replacement) {
+    job->kept.definition = change.replacement->definition;
+    rows = {{1, rows.front().at, change.replacement->first_row}};
+    std::erase_if(record_.waits,
+                  [&change](const auto& wait) { return std::get<0>(wait.first) == change.job; });
+  }
   if (change.row != 0) rows.push_back({change.row, change.at, change.entries});
   for (const std::uint64_t dropped : change.dropped_rows) {
     std::erase_if(rows, [&](const engine::StoredRow& row) { return row.number == dropped; });

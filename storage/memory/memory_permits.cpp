@@ -4,6 +4,7 @@
 
 #include "storage/memory/memory_store.hpp"
 #include "storage/permits.hpp"
+#include "storage/semaphore_rules.hpp"
 
 namespace stepd::storage {
 
@@ -89,6 +90,20 @@ std::optional<Permit> MemoryPermits::permit(JobId job, engine::PermitSlot slot) 
 
 std::vector<Permit> MemoryPermits::permits_of(JobId job) { return permits_in(record_, job); }
 
+std::vector<std::vector<Permit>> MemoryPermits::line_ends(const std::vector<LineEnd>& ends) {
+  std::vector<std::vector<Permit>> found;
+  for (const LineEnd& end : ends) {
+    std::vector<Permit>& line = found.emplace_back(
+        permits_at(record_, end.name, {end.state, end.state}, record_.permits.size()));
+    std::erase_if(line, [&end](const Permit& permit) {
+      return rank_of(permit) < end.rank_min || rank_of(permit) > end.rank_max;
+    });
+    if (end.is_back) std::ranges::reverse(line);
+    line.resize(std::min(line.size(), end.limit));
+  }
+  return found;
+}
+
 void MemoryPermits::insert(const Permit& permit) {
   record_.permits.emplace(std::pair(permit.job, permit.slot), permit);
 }
@@ -124,6 +139,12 @@ void MemoryPermits::write(const engine::PolicyEdit& edit) {
   if (edit.policy) record_.policies.emplace(edit.owner, *edit.policy);
   for (auto& [name, semaphore] : record_.semaphores) {
     if (name.owner == edit.owner && (changes_keys || !name.key)) semaphore.due = edit.at;
+  }
+  if (!changes_keys || has_keys(edit.policy)) return;
+  for (auto& [id, permit] : record_.permits) {
+    if (permit.owner != edit.owner) continue;
+    permit.round = 0;
+    permit.passed_at = {};
   }
 }
 

@@ -83,4 +83,15 @@ std::vector<engine::EventNumber> MemorySurvey::dead_letter_numbers(
   return numbers;
 }
 
+std::optional<LetterLine> MemorySurvey::letter_of_job(JobId job) {
+  const auto found = store_.find(job);
+  if (!found) return std::nullopt;
+  for (const MessageLine& message : store_.messages({found->tenant}, {}, without_limit)) {
+    for (LetterLine& letter : store_.letters(found->tenant, message.id, without_limit)) {
+      if (letter.job == job && letter.state == LetterState::taken) return std::move(letter);
+    }
+  }
+  return std::nullopt;
+}
+
 }  // namespace stepd::storage

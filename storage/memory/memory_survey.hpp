@@ -18,6 +18,7 @@ class MemorySurvey final : public Survey {
   [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
       std::size_t limit) override;
+  [[nodiscard]] std::optional<LetterLine> letter_of_job(JobId job) override;
 
  private:
   MemoryStore& store_;

@@ -2,6 +2,7 @@
 
 #include "storage/move/store_copy.hpp"
 #include "storage/postgres/schema.hpp"
+#include "storage/sqlite/disk/log_rewrite.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/sqlite/job_file.hpp"
 #include "storage/sqlite/journal_writer.hpp"
@@ -57,7 +58,7 @@ std::optional<MoveMark> mark_in(const fs::path& folder) {
 
 void set_mark(const fs::path& folder, MoveMark mark, bool is_finished) {
   mark.is_finished = is_finished;
-  Database jobs(sqlite_file(folder), Database::Access::write);
+  Database jobs(sqlite::with_rewritten_log(sqlite_file(folder)), Database::Access::write);
   sqlite::write_move_mark(jobs, mark);
 }
 
@@ -195,7 +196,7 @@ bool take_back_jobs(const fs::path& folder, const std::string& url) {
     postgres::drop_schema(target.connection());
     target.connection().query("COMMIT");
   }
-  Database jobs(sqlite_file(folder), Database::Access::write);
+  Database jobs(sqlite::with_rewritten_log(sqlite_file(folder)), Database::Access::write);
   sqlite::remove_move_mark(jobs);
   return true;
 }

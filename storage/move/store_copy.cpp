@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "host/model/checksum.hpp"
 #include "storage/move/table_copy.hpp"
 #include "storage/postgres/postgres_access.hpp"
 #include "storage/sqlite/job_columns.hpp"
@@ -33,8 +34,8 @@ static_assert(static_cast<int>(engine::PermitState::used) == 3);
 /// All but `job` and `journal`.
 constexpr std::array<TableSource, 21> table_sources{{
     {"era", "first_job name", "SELECT first_job, name FROM era"},
-    {"step_blob", "job step phase kind key$ bytes$",
-     "SELECT job, step, phase, kind, key, bytes FROM step_blob"},
+    {"step_blob", "job step phase kind key$ bytes$ checksum",
+     "SELECT job, step, phase, kind, key, bytes, checksum FROM step_blob"},
     {"job_tag", "job tenant$ tag$", "SELECT job, tenant, tag FROM job_tag"},
     {"job_key", "tenant$ key$ job content$ word settled_at",
      "SELECT tenant, key, job, content, word, settled_at FROM job_key"},
@@ -47,22 +48,23 @@ constexpr std::array<TableSource, 21> table_sources{{
      "SELECT parent, step, spawned, settled, unsuccessful, beyond, cancelled, marks FROM brood"},
     {"child",
      "parent step key$ job number word output$ error_code$ error_message$ error_details$ "
-     "settled_at",
+     "settled_at checksum",
      R"(SELECT parent, step, key, job, coalesce(number, 0), word, output, error_code, error_message,
-          error_details, settled_at
+          error_details, settled_at, checksum
         FROM child)"},
-    {"event", "number tenant$ id$ key$ data$ at addressee sender given_to step call recorded?",
+    {"event",
+     "number tenant$ id$ key$ data$ at addressee sender given_to step call recorded? checksum",
      R"(SELECT number, tenant, id, key, data, at, job, by_job, given_to, coalesce(given_step, 0),
-          coalesce(given_call, 0), recorded FROM event)"},
+          coalesce(given_call, 0), recorded, checksum FROM event)"},
     {"event_wait", "job step number tenant$ key$ call outermost",
      R"(SELECT job, step, coalesce(number, 0),
           coalesce(tenant, (SELECT tenant FROM job WHERE id = wait.job)), key, call, outermost
         FROM wait)"},
     {"message",
      "number tenant$ id$ type$ correlation$ body$ headers$ at sender recipient$ chain may_repeat? "
-     "letters keyed_by_id?",
+     "letters keyed_by_id? checksum",
      R"(SELECT number, tenant, id, type, correlation, body, headers, at, by_job, addressee, chain,
-          may_repeat, coalesce(letters, 0), keyed_by_id FROM message)"},
+          may_repeat, coalesce(letters, 0), keyed_by_id, checksum FROM message)"},
     {"letter",
      "number message subscriber$ starts? state job given_call reason awaits$ error_code$ "
      "error_message$ error_details$ died_at replayed? keys_spent? tenant$",
@@ -82,11 +84,11 @@ constexpr std::array<TableSource, 21> table_sources{{
           observed_in, workflow, saga, once, by_plugin, silenced FROM subscription)"},
     {"definition",
      "tenant$ kind name$ version content$ applied? at deleted_at paused? writes due last_at "
-     "last_job unbroken_since missed error$",
+     "last_job unbroken_since missed error$ skipped retimed? checksum",
      R"(SELECT tenant, CASE kind WHEN 'workflow' THEN 0 WHEN 'subscription' THEN 1
             WHEN 'queue' THEN 2 WHEN 'limit' THEN 3 WHEN 'schedule' THEN 4 END,
           name, version, content, applied, at, deleted_at, paused, writes, due, last_at, last_job,
-          unbroken_since, missed, error FROM definition)"},
+          unbroken_since, missed, error, skipped, retimed, checksum FROM definition)"},
     {"semaphore_policy",
      "tenant$ kind name$ paused? concurrency spacing burst breaker_failures breaker_pause "
      "key_concurrency key_spacing key_burst key_breaker_failures key_breaker_pause",
@@ -102,9 +104,10 @@ constexpr std::array<TableSource, 21> table_sources{{
           granted, used, waiting_for_keys, contending, full_at, failures, failed_at, open, trial,
           due FROM semaphore)"},
     {"permit",
-     "job slot ticket tenant$ kind name$ has_key? key$ state since turn first? patient? cancelled?",
+     "job slot ticket tenant$ kind name$ has_key? key$ state since turn first? patient? cancelled? "
+     "round passed_at attempts",
      R"(SELECT job, slot, ticket, tenant, kind, name, key IS NOT NULL, key, iif(used, 3, stage),
-          since, turn, NOT later, patient, cancelled FROM permit)"},
+          since, turn, NOT later, patient, cancelled, round, passed_at, attempts FROM permit)"},
 }};
 
 /// What a `LoadedJob` does not have.
@@ -132,11 +135,16 @@ void copy_table(Database& source, Connection& connection, const TableSource& tab
   copy.flush();
 }
 
+/// A damaged record keeps its broken seal (D10).
+std::string resealed(const std::string& record, engine::RecordPlace place) {
+  return engine::is_damaged(record) ? record : engine::sealed(record, place);
+}
+
 void copy_journal(TableCopy& journal, const LoadedJob& job) {
-  journal.add(job.id, 0, job.rows.front().at, job.definition);
+  journal.add(job.id, 0, job.rows.front().at, resealed(job.definition, {job.id, 0}));
   journal.end_row();
   for (const engine::StoredRow& row : job.rows) {
-    journal.add(job.id, row.number, row.at, row.entries);
+    journal.add(job.id, row.number, row.at, resealed(row.entries, {job.id, row.number}));
     journal.end_row();
   }
 }

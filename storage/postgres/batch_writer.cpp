@@ -60,6 +60,10 @@ ChangeResult BatchWriter::apply(const Change& change, Exchange& exchange) {
   if (!exchange.allows(change)) return Conflict{};
   require_storable(change, std::max(job->last_row, change.row));
   if (change.remove) return removal_.remove_unless_referred(change.job, change.at);
+  if (change.replacement) {
+    jobs_.replace_record(change.job, *change.replacement);
+    waits_.note_removed(change.job);
+  }
   jobs_.apply(change);
   exchange.apply(change);
   return Committed{};

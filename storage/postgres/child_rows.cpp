@@ -17,12 +17,12 @@ constexpr std::string_view write_brood_sql = R"(
 
 constexpr std::string_view write_child_sql = R"(
   INSERT INTO child (parent, step, key, job, number, word, output, error_code, error_message,
-    error_details, settled_at)
+    error_details, settled_at, checksum)
   SELECT * FROM unnest($*)
   ON CONFLICT (parent, step, short(key)) DO UPDATE SET number = excluded.number,
     word = excluded.word, output = excluded.output, error_code = excluded.error_code,
     error_message = excluded.error_message, error_details = excluded.error_details,
-    settled_at = excluded.settled_at)";
+    settled_at = excluded.settled_at, checksum = excluded.checksum)";
 
 constexpr Lookup brood_by_step{"parent, step", brood_columns,
                                "FROM brood WHERE parent = wanted.parent AND step = wanted.step"};
@@ -116,7 +116,7 @@ void ChildRows::write_child(const Name& name, const std::optional<ChildLine>& ch
   write_child_.add(name, child->job, child->number, if_settled(outcome.word),
                    if_settled(outcome.output), if_settled(outcome.error.code),
                    if_settled(outcome.error.message), if_settled(outcome.error.details),
-                   outcome.settled_at);
+                   outcome.settled_at, if_settled(checksum_of(outcome)));
 }
 
 }  // namespace stepd::storage::postgres

@@ -36,21 +36,27 @@ engine::JobHead read_head(const Row& row, int first) {
 
 EventLine read_event(const Row& row, int first) {
   EventLine line;
-  row.read(first, line.number, line.id, line.key, line.data, line.at, line.job, line.given_to);
+  const int checksum =
+      row.read(first, line.number, line.id, line.key, line.data, line.at, line.job, line.given_to);
+  verify(line, row.get<StoredChecksum>(checksum));
   return line;
 }
 
 engine::GivenEvent read_given_event(const Row& row, int first) {
   engine::GivenEvent given;
   engine::TakenEvent& event = given.event;
-  row.read(first, given.step, given.call, event.number, event.id, event.key, event.data, event.at);
+  const int checksum = row.read(first, given.step, given.call, event.number, event.id, event.key,
+                                event.data, event.at);
+  verify(event, row.get<StoredChecksum>(checksum));
   return given;
 }
 
 MessageLine read_message(const Row& row, int first) {
   MessageLine line;
+  StoredChecksum checksum;
   row.read(first, line.number, line.id, line.type, line.correlation, line.body, line.at, line.by,
-           line.to, line.headers, line.letters);
+           line.to, line.headers, checksum, line.letters);
+  verify(line, checksum);
   return line;
 }
 
@@ -66,9 +72,13 @@ LetterRow read_letter_row(const Row& row, int first) {
 engine::GivenEvent read_given_letter(const Row& row, int first) {
   engine::GivenEvent given;
   engine::TakenEvent& event = given.event;
+  StoredChecksum of_message;
+  StoredChecksum of_state;
   row.read(first, given.call, event.number, event.id, event.key, event.data, event.at,
            given.correlation, given.chain, given.headers, given.keyed_by_id, given.replayed,
-           given.state);
+           of_message, of_state, given.state);
+  verify(given, of_message);
+  given.state = verified_state(std::move(given.state), of_state);
   return given;
 }
 
@@ -93,8 +103,9 @@ ChildLine read_child(const Row& row, int first) {
   const int word = row.read(first, line.step, line.key, line.job, line.number);
   if (!row.get<std::optional<engine::JobWord>>(word)) return line;
   engine::ChildOutcome& outcome = line.outcome.emplace();
-  row.read(word, outcome.word, outcome.output, outcome.error.code, outcome.error.message,
-           outcome.error.details, outcome.settled_at);
+  const int checksum = row.read(word, outcome.word, outcome.output, outcome.error.code,
+                                outcome.error.message, outcome.error.details, outcome.settled_at);
+  verify(line, row.get<StoredChecksum>(checksum));
   return line;
 }
 
@@ -103,7 +114,7 @@ engine::Permit read_permit(const Row& row, int first) {
   int next = row.read(first, permit.job, permit.slot, permit.ticket);
   next = read_owner_and_key(row, next, permit.owner, permit.key);
   row.read(next, permit.state, permit.since, permit.turn, permit.first, permit.patient,
-           permit.cancelled);
+           permit.cancelled, permit.round, permit.passed_at, permit.attempts);
   return permit;
 }
 
@@ -132,10 +143,12 @@ engine::StoredDefinition read_definition(const Row& row, int first) {
   engine::StoredDefinition stored;
   engine::DefinitionKey& key = stored.key;
   engine::ScheduleProgress& progress = stored.progress;
+  StoredChecksum checksum;
   row.read(first, key.tenant, key.kind, key.name, key.version, stored.applied, stored.at,
            stored.deleted_at, stored.paused, progress.writes, progress.due, progress.last_at,
            progress.last_job, progress.unbroken_since, progress.missed, progress.error,
-           stored.content);
+           progress.skipped, progress.is_retimed, checksum, stored.content);
+  verify(stored, checksum);
   return stored;
 }
 

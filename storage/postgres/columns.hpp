@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "storage/checksums.hpp"
 #include "storage/exchange.hpp"
 #include "storage/postgres/connection.hpp"
 
@@ -46,17 +47,19 @@ inline constexpr std::string_view head_columns =
 [[nodiscard]] engine::JobHead read_head(const Row& row, int first = 0);
 
 inline constexpr std::string_view event_columns =
-    "event.number, event.id, event.key, event.data, event.at, event.addressee, event.given_to";
+    "event.number, event.id, event.key, event.data, event.at, event.addressee, event.given_to, "
+    "event.checksum";
 [[nodiscard]] EventLine read_event(const Row& row, int first = 0);
 
 inline constexpr std::string_view given_event_columns =
-    "event.step, event.call, event.number, event.id, event.key, event.data, event.at";
+    "event.step, event.call, event.number, event.id, event.key, event.data, event.at, "
+    "event.checksum";
 [[nodiscard]] engine::GivenEvent read_given_event(const Row& row, int first = 0);
 
 /// It counts the message's letters, which takes as long as they are many.
 inline constexpr std::string_view message_columns = R"(
   message.number, message.id, message.type, message.correlation, message.body, message.at,
-  message.sender, message.recipient, message.headers,
+  message.sender, message.recipient, message.headers, message.checksum,
   CASE WHEN message.body = '' THEN message.letters
     ELSE (SELECT count(*) FROM letter AS sent WHERE sent.message = message.number) +
       (SELECT coalesce(sum(letters), 0)::bigint FROM bundle WHERE bundle.message = message.number)
@@ -73,6 +76,9 @@ inline constexpr std::string_view letter_row_columns = R"(
 inline constexpr std::string_view given_letter_columns = R"(
   letter.given_call, letter.number, message.id, message.type, message.body, message.at,
   message.correlation, message.chain, message.headers, message.keyed_by_id, letter.replayed,
+  message.checksum,
+  (SELECT checksum FROM step_blob WHERE step_blob.job = letter.job AND step = 0 AND phase = 0
+     AND kind = 0 AND short(key) = ''),
   (SELECT bytes FROM step_blob WHERE step_blob.job = letter.job AND step = 0 AND phase = 0
      AND kind = 0 AND short(key) = '' AND length(bytes) <= 2048))";
 static_assert(engine::GivenEvent::state_bytes_max == 2048);
@@ -90,7 +96,7 @@ inline constexpr std::string_view brood_columns =
 
 inline constexpr std::string_view child_columns = R"(
   child.step, child.key, child.job, child.number, child.word, child.output, child.error_code,
-  child.error_message, child.error_details, child.settled_at)";
+  child.error_message, child.error_details, child.settled_at, child.checksum)";
 [[nodiscard]] ChildLine read_child(const Row& row, int first = 0);
 inline constexpr std::string_view unsettled_children_sql =
     "SELECT job FROM child WHERE parent = $1 AND step = $2 AND word IS NULL ORDER BY key";
@@ -98,7 +104,7 @@ inline constexpr std::string_view unsettled_children_sql =
 inline constexpr std::string_view permit_columns = R"(
   permit.job, permit.slot, permit.ticket, permit.tenant, permit.kind, permit.name, permit.has_key,
   permit.key, permit.state, permit.since, permit.turn, permit.first, permit.patient,
-  permit.cancelled)";
+  permit.cancelled, permit.round, permit.passed_at, permit.attempts)";
 [[nodiscard]] engine::Permit read_permit(const Row& row, int first = 0);
 
 inline constexpr std::string_view semaphore_columns = R"(
@@ -121,7 +127,8 @@ inline constexpr std::string_view definition_columns = R"(
   definition.tenant, definition.kind, definition.name, definition.version, definition.applied,
   definition.at, definition.deleted_at, definition.paused, definition.writes, definition.due,
   definition.last_at, definition.last_job, definition.unbroken_since, definition.missed,
-  definition.error, definition.content)";
+  definition.error, definition.skipped, definition.retimed, definition.checksum,
+  definition.content)";
 [[nodiscard]] engine::StoredDefinition read_definition(const Row& row, int first = 0);
 
 }  // namespace stepd::storage::postgres

@@ -6,6 +6,8 @@
 #include <utility>
 
 #include "host/model/assertion.hpp"
+#include "storage/postgres/failures/lock_holders.hpp"
+#include "storage/postgres/failures/sqlstates.hpp"
 #include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage::postgres {
@@ -13,6 +15,7 @@ namespace {
 
 constexpr int attempts_max = 6;
 constexpr std::int64_t gap_after_restart = 1'000'000'000;
+constexpr std::int64_t clock_lead_min = 100'000;
 constexpr std::chrono::milliseconds pause_before_asking_again{100};
 
 /// The connection has ended, and the server has not said that a statement failed.
@@ -43,7 +46,15 @@ Totals read_totals(Connection& connection) {
 CommitLog::Transaction::Transaction(CommitLog& log, Epoch epoch) : log_(log), epoch_(epoch) {
   begin_transaction(log.connection_, Snapshot::per_statement, Plans::generic);
   unread_ = log.send_read("begin_write", epoch);
-  server_ = log.connection_.send(std::string("SELECT ") + server_start);
+  server_ = log.connection_.send(
+      std::string("SELECT ") + server_start + ", " + database_now + lock_holder_settings, epoch,
+      log.silence_max_ms_);
+  log.connection_.set_holds_lock(true);
+}
+
+CommitLog::Transaction::~Transaction() {
+  log_.connection_.roll_back();
+  log_.connection_.set_holds_lock(false);
 }
 
 LogRow& CommitLog::Transaction::row() {
@@ -65,14 +76,55 @@ LogRow& CommitLog::Transaction::row() {
   return row_;
 }
 
+/// A restored backup knows nothing of later restarts, but the clock does: the log has fewer than
+/// one row for each microsecond. The fixed gap is for a clock that is behind.
 void CommitLog::Transaction::raise_numbers() {
   LogRow& raised = row();
   if (std::exchange(is_raised_, true)) return;
-  raised.place.number += gap_after_restart;
+  const auto clock = server_.front().get<std::int64_t>(1);
+  std::int64_t& last = raised.place.number;
+  last = clock > last + clock_lead_min ? clock : last + gap_after_restart;
   raised.totals.last_number += gap_after_restart;
 }
 
-void CommitLog::write(Epoch epoch, const Work& work) {
+void CommitLog::limit_silence(engine::Duration limit) {
+  using std::chrono::milliseconds;
+  const auto bounded = std::clamp<milliseconds>(std::chrono::ceil<milliseconds>(limit),
+                                                std::chrono::seconds(3), std::chrono::hours(1));
+  silence_max_ms_ = std::to_string(bounded.count());
+}
+
+/// The content is to blame if it fails twice, and the server takes a trial write after each time.
+void CommitLog::write(Epoch epoch, const Work& work) try {
+  for (bool is_repeated = false;; is_repeated = true) {
+    try {
+      return write_or_fail(epoch, work);
+    } catch (const DatabaseError& error) {
+      if (epoch == Epoch{} || !may_concern_one_record(error.state)) throw;
+      require_writable(epoch);
+      if (is_repeated) throw DatabaseError(StoreError::Kind::refused, error.what(), error.state);
+    }
+  }
+} catch (const StoreError& error) {
+  if (error.kind == StoreError::Kind::away) is_writing_in_doubt_ = true;
+  throw;
+}
+
+/// Writes rows that belong to no job, and rolls them back.
+void CommitLog::require_writable(Epoch epoch) try {
+  write_or_fail(epoch, [this](Transaction& trial) {
+    insert_log_row(connection_, trial.row());
+    connection_.query("INSERT INTO journal (job, number, at, bytes) VALUES (0, 0, 0, '')");
+    trial.discard();
+  });
+  is_writing_in_doubt_ = false;
+} catch (const DatabaseError& error) {
+  if (error.kind == StoreError::Kind::full) is_writing_in_doubt_ = false;
+  if (error.kind != StoreError::Kind::refused) throw;
+  throw DatabaseError(StoreError::Kind::away, error.what(), error.state);
+}
+
+void CommitLog::write_or_fail(Epoch epoch, const Work& work) {
   for (int attempt = 1;; ++attempt) {
     const bool is_last = attempt == attempts_max;
     Transaction transaction(*this, epoch);
@@ -82,7 +134,7 @@ void CommitLog::write(Epoch epoch, const Work& work) {
       if (is_last) give_up_writing(connection_, "the connection is lost at every commit");
     } catch (const DatabaseError& error) {
       if (is_lock_timeout(error)) {
-        end_frozen_sessions(connection_);
+        end_frozen_sessions(connection_, epoch);
         if (!is_last) continue;
         give_up_writing(connection_,
                         "another session holds a lock on the store for seconds. Look at "
@@ -92,6 +144,7 @@ void CommitLog::write(Epoch epoch, const Work& work) {
       // to COMMIT, which only `write_as_nobody` lets through, the work may not be repeated.
       const bool is_session_lost = is_unanswered(error) && !transaction.server_.empty();
       if (!is_session_lost || epoch == Epoch{} || is_last) throw;
+      connection_.warn(std::string("a write lost its session and is repeated: ") + error.what());
     }
   }
 }
@@ -106,6 +159,7 @@ bool CommitLog::commit(Transaction& transaction) {
     append(std::move(row));
   } catch (const DatabaseError& error) {
     if (!is_unanswered(error) || place.epoch == Epoch{}) throw;
+    connection_.warn(std::string("a commit lost its session and is checked: ") + error.what());
     return is_committed(place);
   }
   return true;
@@ -141,16 +195,17 @@ bool CommitLog::is_committed(const LogPlace& place) {
         return !std::exchange(unanswered_, std::nullopt).has_value();
       } catch (const DatabaseError& error) {
         if (!is_lock_timeout(error)) throw;
-        end_frozen_sessions(connection_);
+        end_frozen_sessions(connection_, place.epoch);
       }
     } catch (const StoreError& error) {
-      if (error.kind != StoreError::Kind::away && error.kind != StoreError::Kind::full) throw;
+      if (error.is_for_good() || error.kind == StoreError::Kind::fenced) throw;
       std::this_thread::sleep_for(pause_before_asking_again);
     }
   }
 }
 
 void CommitLog::read(Epoch epoch) {
+  if (is_writing_in_doubt_) require_writable(epoch);
   const Rows unread = send_read("read_log", epoch);
   connection_.sync();
   for (const Row& each : unread) take(read_log_row(each));

@@ -30,14 +30,18 @@ class CommitLog {
 
   /// Commits the work with a log row, unless the work discards it. If the answer to the commit is
   /// lost, it blocks until it knows the result (N12); should that end with `fenced` or `broken`,
-  /// the commit may stand.
+  /// the commit may stand. It throws `refused` only if the server takes other writes (N18).
   void write(Epoch epoch, const Work& work);
   /// The same for work that belongs to no epoch, and reads no news. After `away` the commit may
   /// stand. If it commits, reading goes on from its row.
   void write_as_nobody(const Work& work) { write(Epoch{}, work); }
 
-  /// Reads the rows that are new, without the lock. Throws `fenced` like `write`.
+  /// Reads the rows that are new, without the lock. Throws `fenced` like `write`. After a write has
+  /// thrown `away`, it throws that too until the server takes writes again.
   void read(Epoch epoch);
+
+  /// The server ends the session if the host holds the lock and is silent for so long (N17).
+  void limit_silence(engine::Duration limit);
 
   /// As of the last row that was read or written.
   [[nodiscard]] const Totals& totals() const { return last_.totals; }
@@ -46,6 +50,8 @@ class CommitLog {
  private:
   [[nodiscard]] Rows send_read(const char* function, Epoch epoch);
   void take(LogRow row);
+  void write_or_fail(Epoch epoch, const Work& work);
+  void require_writable(Epoch epoch);
   [[nodiscard]] bool commit(Transaction& transaction);
   void append(LogRow row);
   [[nodiscard]] bool is_committed(const LogPlace& place);
@@ -56,6 +62,8 @@ class CommitLog {
   LogRow last_;
   std::int64_t last_written_ = 0;
   std::optional<LogPlace> unanswered_;  // a commit whose answer was lost, until its row is read
+  std::string silence_max_ms_ = "6000";
+  bool is_writing_in_doubt_ = false;
 };
 
 class CommitLog::Transaction final : public WriteTransaction {
@@ -63,7 +71,7 @@ class CommitLog::Transaction final : public WriteTransaction {
   Transaction(CommitLog& log, Epoch epoch);
   Transaction(const Transaction&) = delete;
   Transaction& operator=(const Transaction&) = delete;
-  ~Transaction() override { connection().roll_back(); }
+  ~Transaction() override;
 
   [[nodiscard]] Connection& connection() override { return log_.connection_; }
   [[nodiscard]] Epoch epoch() const override { return epoch_; }
@@ -75,7 +83,7 @@ class CommitLog::Transaction final : public WriteTransaction {
   void await_lock() { static_cast<void>(row()); }
   /// Of the log row that it will write.
   [[nodiscard]] std::int64_t number() { return row().place.number; }
-  /// Leaves a gap that is wider than any run of lost commits (N13).
+  /// Raises the numbers above all that a lost history of this store may have used (N13).
   void raise_numbers();
 
  private:

@@ -2,27 +2,24 @@
 
 #include <libpq-fe.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 
 #include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <utility>
 
+#include "storage/postgres/failures/sqlstates.hpp"
+
 namespace stepd::storage::postgres {
 namespace {
 
 using Kind = StoreError::Kind;
 
-/// SD001 and SD002 are raised by `begin_write`.
-Kind kind_of(std::string_view state) {
-  const std::string_view group = state.substr(0, 2);
-  if (state == "53100") return Kind::full;
-  if (group == "SD") return Kind::fenced;
-  if (group == "22" || group == "23" || group == "54") return Kind::refused;
-  if (group == "XX") return Kind::damaged;
-  constexpr std::array passing{"08", "28", "40", "53", "55", "57", "58"};
-  const bool may_pass = state == "25006" || std::ranges::find(passing, group) != passing.end();
-  return may_pass ? Kind::away : Kind::broken;
+/// How many bytes the kernel has not delivered yet.
+int unsent_bytes(int socket) {
+  int bytes = 0;
+  return ::ioctl(socket, TIOCOUTQ, &bytes) == 0 ? bytes : 0;
 }
 
 std::string on_one_line(const char* message) {
@@ -81,13 +78,30 @@ void Connection::sync() {
   connect();
   ++round_trips_;
   try {
+    note_round_trip(true);
     run(statements);
   } catch (const DatabaseError& error) {
-    // A server that has become a standby stays reachable: look for the primary again.
-    if (error.state == "25006") close();
+    // A server that has become a standby stays reachable: look for the primary again. A new
+    // session also replaces prepared statements that have become invalid.
+    if (error.state == "25006" || error.state == "0A000") close();
     roll_back();
+    note_round_trip(false);
     throw;
   }
+  note_round_trip(false);
+}
+
+void Connection::note_round_trip(bool is_under_way) const {
+  const auto& listener = options_.listeners.on_locked_round_trip;
+  if (holds_lock_ && listener) listener(is_under_way);
+}
+
+void Connection::warn(const std::string& sentence) const {
+  if (options_.listeners.on_warning) options_.listeners.on_warning(sentence);
+}
+
+bool Connection::is_transferring() const {
+  return std::chrono::steady_clock::now() - transferred_at_.load() < std::chrono::seconds(2);
 }
 
 void Connection::roll_back() noexcept {
@@ -98,11 +112,13 @@ void Connection::roll_back() noexcept {
   } catch (const std::exception&) {
     close();
   }
+  note_round_trip(false);
 }
 
 void Connection::close() noexcept {
   PQfinish(std::exchange(connection_, nullptr));
   prepared_.end_session();
+  note_round_trip(false);
 }
 
 /// A server that was restarted has closed the idle connection. One in a transaction is never
@@ -219,7 +235,8 @@ PreparedStatements::Use Connection::write(const Statement& statement) {
 
 /// Reads while it writes, or a long pipeline would block both sides.
 Connection::Result Connection::next_result() {
-  while (PQisBusy(connection_) != 0) {
+  constexpr int waits_of_small_result = 3;
+  for (int waits = 1; PQisBusy(connection_) != 0; ++waits) {
     const int unsent = PQflush(connection_);
     if (unsent < 0) fail(on_one_line(PQerrorMessage(connection_)));
     if (PQisBusy(connection_) == 0) break;
@@ -227,6 +244,7 @@ Connection::Result Connection::next_result() {
     if (ready != POLLOUT && PQconsumeInput(connection_) != 1) {
       fail(on_one_line(PQerrorMessage(connection_)));
     }
+    if (unsent != 0 || waits > waits_of_small_result) note_transfer();
   }
   PGresult* result = PQgetResult(connection_);
   return result != nullptr ? Result(result, PQclear) : nullptr;
@@ -235,8 +253,12 @@ Connection::Result Connection::next_result() {
 short Connection::wait_for(short events) {
   constexpr std::chrono::milliseconds slice{100};
   pollfd socket{.fd = PQsocket(connection_), .events = events};
+  int unsent = 0;
   for (std::chrono::milliseconds waited{}; waited < options_.silence_max; waited += slice) {
+    note_round_trip(true);
     if (::poll(&socket, 1, static_cast<int>(slice.count())) > 0) return socket.revents;
+    const int unsent_before = std::exchange(unsent, unsent_bytes(socket.fd));
+    if (unsent < unsent_before) note_transfer();
     if (options_.interrupted != nullptr && options_.interrupted->load()) fail("stepd is ending");
   }
   fail("no answer for " + std::to_string(options_.silence_max.count()) + " ms");

@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <ranges>
 #include <string>
@@ -75,11 +76,21 @@ class Rows {
   std::shared_ptr<Answer> answer_ = std::make_shared<Answer>();  // also the connection's, till sync
 };
 
+/// What a connection reports to its owner, on the thread that uses it. Each may be absent.
+struct ConnectionListeners {
+  /// Gets a sentence for the log.
+  std::function<void(const std::string&)> on_warning{};
+  /// During a round trip under the store's lock it is called with true, at least every 100 ms, and
+  /// then with false. If the calls stop before that, the process is frozen (N17).
+  std::function<void(bool)> on_locked_round_trip{};
+};
+
 struct ConnectionOptions {
   std::string url{};  // a libpq connection string
   /// With no byte from or to the server for so long, the connection counts as lost.
   std::chrono::milliseconds silence_max = std::chrono::seconds(30);
   const std::atomic<bool>* interrupted = nullptr;  // once true, every wait ends with `broken`
+  ConnectionListeners listeners{};
 };
 
 /// The server and database of a connection string, without its password: "db1:5432/stepd". Throws
@@ -126,6 +137,13 @@ class Connection {
   /// How often `sync` has sent something.
   [[nodiscard]] std::uint64_t round_trips() const { return round_trips_; }
   [[nodiscard]] const std::string& url() const { return options_.url; }
+  /// It is connected, and the server has not closed the connection.
+  [[nodiscard]] bool is_usable();
+  /// Any thread. A large request or result has moved within the last two seconds.
+  [[nodiscard]] bool is_transferring() const;
+  /// See `ConnectionListeners`, as for the next.
+  void set_holds_lock(bool holds_lock) { holds_lock_ = holds_lock; }
+  void warn(const std::string& sentence) const;
 
  private:
   struct Statement {
@@ -136,7 +154,8 @@ class Connection {
   using Result = std::shared_ptr<pg_result>;
 
   void close() noexcept;
-  [[nodiscard]] bool is_usable();
+  void note_round_trip(bool is_under_way) const;
+  void note_transfer() { transferred_at_ = std::chrono::steady_clock::now(); }
   void run(const std::vector<Statement>& statements);
   [[nodiscard]] bool is_direct();
   [[nodiscard]] PreparedStatements::Use write(const Statement& statement);
@@ -150,6 +169,8 @@ class Connection {
   std::vector<Statement> queued_;
   PreparedStatements prepared_;
   std::uint64_t round_trips_ = 0;
+  bool holds_lock_ = false;
+  std::atomic<std::chrono::steady_clock::time_point> transferred_at_{};
 };
 
 }  // namespace stepd::storage::postgres

@@ -3,26 +3,64 @@
 namespace stepd::storage::postgres {
 
 ConnectionPool::Borrowed ConnectionPool::borrow() {
+  const auto deadline = std::chrono::steady_clock::now() + options_.silence_max;
   std::unique_lock lock(mutex_);
-  const auto has_one = [this] { return !idle_.empty() || unmade_ != 0; };
-  if (!returned_.wait_for(lock, options_.silence_max, has_one)) {
-    throw StoreError(StoreError::Kind::away, "all connections to PostgreSQL at " +
-                                                 describe(options_.url) +
-                                                 " wait for an answer; try again later");
-  }
-  if (idle_.empty()) {
-    idle_.push_back(std::make_unique<Connection>(options_));
-    --unmade_;
+  while (true) {
+    while (!idle_.empty() && !idle_.back()->is_usable()) idle_.pop_back();
+    if (!idle_.empty()) break;
+    if (borrowed_ + opening_ < size_max_) {
+      if (auto opened = open(lock)) {
+        idle_.push_back(std::move(opened));
+        break;
+      }
+      if (!idle_.empty()) continue;
+    }
+    if (returned_.wait_until(lock, deadline) == std::cv_status::timeout) {
+      throw StoreError(StoreError::Kind::away, "all connections to PostgreSQL at " +
+                                                   describe(options_.url) +
+                                                   " wait for an answer; try again later");
+    }
   }
   Borrowed borrowed(idle_.back().release(), Return{this});
   idle_.pop_back();
+  ++borrowed_;
   return borrowed;
+}
+
+/// It connects without the mutex. If that fails, it returns null while the pool has other
+/// connections, and throws otherwise.
+std::unique_ptr<Connection> ConnectionPool::open(std::unique_lock<std::mutex>& lock) {
+  auto connection = std::make_unique<Connection>(options_);
+  std::optional<StoreError> failure;
+  ++opening_;
+  lock.unlock();
+  try {
+    connection->connect();
+  } catch (const StoreError& error) {
+    failure = error;
+  }
+  lock.lock();
+  --opening_;
+  refusal_ = failure ? failure->what() : "";
+  if (!failure) return connection;
+  refused_at_ = std::chrono::steady_clock::now();
+  if (borrowed_ != 0 || !idle_.empty()) return nullptr;
+  returned_.notify_one();
+  throw DatabaseError(failure->kind, refusal_, {});
+}
+
+std::string ConnectionPool::trouble() const {
+  const std::scoped_lock lock(mutex_);
+  const bool is_recent =
+      opening_ != 0 || std::chrono::steady_clock::now() - refused_at_ < std::chrono::seconds(2);
+  return is_recent && borrowed_ == 0 && idle_.empty() ? refusal_ : std::string();
 }
 
 void ConnectionPool::Return::operator()(Connection* connection) const noexcept {
   connection->roll_back();
   const std::scoped_lock lock(pool->mutex_);
   pool->idle_.emplace_back(connection);
+  --pool->borrowed_;
   pool->returned_.notify_one();
 }
 

@@ -13,7 +13,7 @@ namespace stepd::storage::postgres {
 class ConnectionPool {
  public:
   ConnectionPool(ConnectionOptions options, std::size_t size_max)
-      : options_(std::move(options)), unmade_(size_max) {}
+      : options_(std::move(options)), size_max_(size_max) {}
 
   struct Return {
     ConnectionPool* pool = nullptr;
@@ -22,15 +22,25 @@ class ConnectionPool {
   /// Goes back to the pool, which outlives it, with no transaction open.
   using Borrowed = std::unique_ptr<Connection, Return>;
 
-  /// Waits while all are in use; throws `away` after `silence_max`. Do not borrow two at a time.
+  /// Returns an open connection. It waits while all are in use, also if the server refuses one
+  /// more; it throws `away` after `silence_max`. Do not borrow two at a time.
   [[nodiscard]] Borrowed borrow();
 
+  /// Why the pool has no connection, if it has just tried to open one; otherwise empty.
+  [[nodiscard]] std::string trouble() const;
+
  private:
+  [[nodiscard]] std::unique_ptr<Connection> open(std::unique_lock<std::mutex>& lock);
+
   const ConnectionOptions options_;
-  std::mutex mutex_;  // guards the rest
+  const std::size_t size_max_;
+  mutable std::mutex mutex_;  // guards the rest
   std::condition_variable returned_;
-  std::size_t unmade_;
   std::vector<std::unique_ptr<Connection>> idle_;
+  std::size_t borrowed_ = 0;
+  std::size_t opening_ = 0;
+  std::string refusal_;  // of the last attempt to connect
+  std::chrono::steady_clock::time_point refused_at_{};
 };
 
 }  // namespace stepd::storage::postgres

@@ -24,11 +24,11 @@ std::vector<engine::Permit> permits_in_states(ReadSource& source, const Semaphor
   constexpr std::string_view overall = R"(
     FROM permit WHERE tenant = $1 AND kind = $2 AND name = $3 AND state > 0
       AND state BETWEEN $5 AND $6
-    ORDER BY state, (NOT first), turn, ticket LIMIT $7)";
+    ORDER BY state, rank, round, passed_at, turn, ticket LIMIT $7)";
   constexpr std::string_view of_key = R"(
     FROM permit WHERE tenant = $1 AND kind = $2 AND name = $3 AND has_key
       AND short(key) = short($4) AND state BETWEEN $5 AND $6
-    ORDER BY state, (NOT first), turn, ticket LIMIT $7)";
+    ORDER BY state, rank, round, passed_at, turn, ticket LIMIT $7)";
   const engine::SemaphoreOwner& owner = name.owner;
   return read_all(
       source.query(select_sql(permit_columns, name.key ? of_key : overall), owner.tenant,
@@ -75,10 +75,10 @@ std::vector<engine::StoredDefinition> PostgresReader::due_schedules(TimePoint un
 std::vector<engine::ScheduleTrouble> PostgresReader::schedule_troubles() {
   std::vector<engine::ScheduleTrouble> troubles;
   for (const postgres::Row& row : source_.query(R"(
-    SELECT tenant, kind, name, version, missed, error <> '' FROM definition
-    WHERE (missed > 0 OR error <> '') AND deleted_at IS NULL)")) {
-    auto& [key, missed, refused] = troubles.emplace_back();
-    row.read(0, key.tenant, key.kind, key.name, key.version, missed, refused);
+    SELECT tenant, kind, name, version, missed, error <> '', skipped FROM definition
+    WHERE (missed > 0 OR skipped > 0 OR error <> '') AND deleted_at IS NULL)")) {
+    auto& [key, missed, refused, skipped] = troubles.emplace_back();
+    row.read(0, key.tenant, key.kind, key.name, key.version, missed, refused, skipped);
   }
   std::ranges::sort(troubles, {}, &engine::ScheduleTrouble::schedule);
   return troubles;

@@ -12,8 +12,8 @@ constexpr std::string_view insert_reliance_sql =
     "INSERT INTO reliance (origin, job) SELECT * FROM unnest($*) ON CONFLICT DO NOTHING";
 
 constexpr std::string_view copy_compensation_blobs_sql = R"(
-  INSERT INTO step_blob (job, step, phase, kind, key, bytes)
-  SELECT $2, step, phase, kind, key, bytes FROM step_blob WHERE job = $1 AND phase = $3)";
+  INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum)
+  SELECT $2, step, phase, kind, key, bytes, checksum FROM step_blob WHERE job = $1 AND phase = $3)";
 
 constexpr Lookup derived_by_origin{"origin", "request, kind, job, content",
                                    "FROM derived WHERE origin = wanted.origin"};

@@ -191,6 +191,13 @@ DueJobs::Choice DueJobs::choose(Connection& connection, const engine::ClaimJobs&
   return choice;
 }
 
+void DueJobs::Choice::pass_over() {
+  for (auto& [group, first] : rest) {
+    if (first && first->id == jobs.front()) ++first->id.value;
+  }
+  jobs.clear();
+}
+
 void DueJobs::keep(Choice choice) {
   order_ = std::move(choice.order);
   for (const auto& [group, first] : choice.rest) groups_[group].due = first;

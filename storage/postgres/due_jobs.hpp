@@ -22,6 +22,9 @@ class DueJobs {
     std::vector<JobId> jobs{};
     ClaimOrder order{};
     std::vector<std::pair<ClaimGroup, std::optional<DueJob>>> rest{};  // the first that is left
+    /// Its only job cannot be claimed. Later claims begin behind that job, until news say that an
+    /// earlier one is due.
+    void pass_over();
   };
 
   /// Takes in the news of a log row.

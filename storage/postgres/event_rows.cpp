@@ -34,7 +34,7 @@ constexpr Lookup oldest_wait{"tenant, key, job", "job, step, call, number, tenan
 
 constexpr std::string_view insert_event_sql = R"(
   INSERT INTO event (number, given_to, step, call, recorded, tenant, id, key, data, at, addressee,
-    sender)
+    sender, checksum)
   SELECT * FROM unnest($*))";
 
 constexpr std::string_view update_event_sql = R"(
@@ -44,7 +44,8 @@ constexpr std::string_view update_event_sql = R"(
   WHERE event.number = ANY(ARRAY[new.number]))";
 
 constexpr std::string_view whole_event_columns =
-    "tenant, sender, step, call, recorded, number, id, key, data, at, addressee, given_to";
+    "tenant, sender, step, call, recorded, number, id, key, data, at, addressee, given_to, "
+    "checksum";
 
 constexpr Lookup event_by_number{"number", whole_event_columns,
                                  "FROM event WHERE number = wanted.number"};
@@ -65,7 +66,7 @@ constexpr Lookup oldest_kept_event{"tenant, key, job, outermost", whole_event_co
   ORDER BY number LIMIT 1)"};
 
 engine::TakenEvent as_taken(const EventLine& line) {
-  return {line.number, line.id, line.key, line.data, line.at};
+  return {line.number, line.id, line.key, line.data, line.at, line.damaged};
 }
 
 /// Matches the keys of a cache that begin with this tenant and event key.
@@ -170,7 +171,8 @@ void EventRows::write(Number number, std::optional<Event>& event) {
   const auto changing = std::tie(number, line.given_to, event->step, event->call, event->recorded);
   if (std::exchange(event->is_inserted, true)) return update_.add(changing);
   insert_.add(changing, event->tenant, line.id, line.key, line.data, line.at, line.job,
-              event->sender);
+              event->sender,
+              checksum_of(SentEvent{.id = line.id, .key = line.key, .data = line.data}));
 }
 
 void EventRows::want_first(JobId job, const std::string& key) {

@@ -43,11 +43,11 @@ std::string select_ancestors() {
 
 /// The memo of each step with bodies among the jobs, with the ids of those bodies.
 constexpr const char* select_shared_values = R"(
-  SELECT bodies, bytes FROM (
+  SELECT bodies, parent_step, memo.* FROM (
     SELECT parent, parent_step, array_agg(asked.id) AS bodies FROM unnest($1) AS asked (id),
       LATERAL (SELECT parent, parent_step, outermost FROM job WHERE id = asked.id OFFSET 0) AS body
     WHERE outermost IS NOT NULL GROUP BY parent, parent_step) AS above,
-  LATERAL (SELECT bytes FROM step_blob
+  LATERAL (SELECT key, bytes, checksum FROM step_blob
            WHERE job = parent AND step = parent_step AND phase = 0 AND kind = 1 LIMIT 1) AS memo)";
 
 std::size_t asked_position(const Row& row) { return row.get<std::size_t>(0); }
@@ -134,10 +134,13 @@ std::vector<LoadedJob> JobLoading::jobs() const {
   }
   std::map<JobId, text::JsonText> shared;
   for (const Row& row : shared_values_) {
-    const auto values = row.get<text::JsonText>(1);
+    engine::StepBlob memo{.kind = engine::StepBlob::Kind::memo};
+    const auto checksum = row.get<StoredChecksum>(row.read(1, memo.step, memo.key, memo.bytes));
+    const text::JsonText values(verified_bytes(std::move(memo), checksum));
     for (const JobId body : row.get<std::vector<JobId>>(0)) shared[body] = values;
   }
   for (LoadedJob& job : jobs) {
+    unseal(job);
     if (const auto found = shared.find(job.id); found != shared.end())
       job.shared_values = found->second;
   }
@@ -171,7 +174,7 @@ std::vector<engine::StepRecords> load_step_records(Connection& connection,
       "place), LATERAL (";
   begin_transaction(connection, Snapshot::one, Plans::generic);
   const Rows checkpoints = connection.send(for_each_step + R"(
-    SELECT bytes FROM step_blob
+    SELECT step, bytes, checksum FROM step_blob
     WHERE job = asked.job AND step = asked.step AND phase = 0 AND kind = 0 OFFSET 0) AS found)",
                                            jobs, indexes);
   const Rows children = connection.send(for_each_step + select_sql(child_columns, R"(
@@ -181,7 +184,11 @@ std::vector<engine::StepRecords> load_step_records(Connection& connection,
                                         jobs, indexes, engine::StepRecords::output_bytes_max);
   connection.query("COMMIT");
   std::vector<engine::StepRecords> all(steps.size());
-  for (const Row& row : checkpoints) row.read(1, all.at(asked_position(row)).checkpoint);
+  for (const Row& row : checkpoints) {
+    engine::StepBlob blob;
+    const auto checksum = row.get<StoredChecksum>(row.read(1, blob.step, blob.bytes));
+    all.at(asked_position(row)).checkpoint = verified_bytes(std::move(blob), checksum);
+  }
   for (const Row& row : children)
     all.at(asked_position(row)).children.push_back(read_child(row, 1));
   for (engine::StepRecords& one : all) std::ranges::sort(one.children, {}, &ChildLine::number);

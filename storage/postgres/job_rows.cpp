@@ -34,11 +34,13 @@ constexpr std::string_view delete_row_sql = R"(
   WHERE journal.job = ANY(ARRAY[gone.job]) AND journal.number = ANY(ARRAY[gone.number]))";
 
 constexpr std::string_view write_checkpoint_sql = R"(
-  INSERT INTO step_blob (job, step, phase, bytes, kind, key) SELECT *, 0, '' FROM unnest($*)
-  ON CONFLICT (job, step, phase, kind, short(key)) DO UPDATE SET bytes = excluded.bytes)";
+  INSERT INTO step_blob (job, step, phase, bytes, checksum, kind, key)
+  SELECT *, 0, '' FROM unnest($*)
+  ON CONFLICT (job, step, phase, kind, short(key))
+  DO UPDATE SET bytes = excluded.bytes, checksum = excluded.checksum)";
 
 constexpr std::string_view insert_memo_sql = R"(
-  INSERT INTO step_blob (job, step, phase, key, bytes, kind) SELECT *, 1 FROM unnest($*)
+  INSERT INTO step_blob (job, step, phase, key, bytes, checksum, kind) SELECT *, 1 FROM unnest($*)
   ON CONFLICT DO NOTHING)";
 
 constexpr std::string_view insert_tag_sql =
@@ -74,7 +76,7 @@ constexpr Lookup newest_job_of_key{
 
 static_assert(engine::GivenEvent::state_bytes_max == 2048);
 constexpr Lookup short_checkpoint{
-    "job, step, phase", "bytes",
+    "job, step, phase", "bytes, checksum",
     R"(FROM step_blob WHERE job = wanted.job AND step = wanted.step AND phase = wanted.phase
          AND kind = 0 AND length(bytes) <= 2048)"};
 
@@ -132,10 +134,17 @@ JobRows::JobRows(RowBuffer& buffer)
       jobs_(buffer, job_by_id, read_by(read_job_row),
             [this](JobId id, std::optional<JobRow>& row) { write(id, row); }),
       keys_(buffer, newest_job_of_key, read_by(read_newest_of_key)),
-      checkpoints_(buffer, short_checkpoint, read_column,
-                   [this](const CheckpointPlace& place, const std::string& bytes) {
-                     write_checkpoint_.add(place, bytes);
-                   }) {}
+      checkpoints_(
+          buffer, short_checkpoint,
+          [](const CheckpointPlace&, std::string& state, const Row& row) {
+            state = verified_state(row.get<std::string>(1), row.get<StoredChecksum>(2));
+          },
+          [this](const CheckpointPlace& place, const std::string& bytes) {
+            const engine::StepBlob blob{.step = std::get<engine::StepIndex>(place),
+                                        .phase = std::get<engine::Phase>(place),
+                                        .bytes = bytes};
+            write_checkpoint_.add(place, bytes, checksum_of(blob));
+          }) {}
 
 const JobRow* JobRows::find(JobId id) {
   const std::optional<JobRow>& job = jobs_.get(id);
@@ -210,7 +219,7 @@ void JobRows::insert(const engine::ImportedJob& job, TimePoint now) {
   row.last_row = job.rows.back().number;
   insert(made, std::move(row), job.definition);
   for (const engine::StoredRow& later : std::span(job.rows).subspan(1)) {
-    insert_row_.add(job.id, later.number, later.at, later.entries);
+    add_row({job.id, later.number}, later.at, later.entries);
   }
 }
 
@@ -221,9 +230,24 @@ void JobRows::insert(const NewJob& job, JobRow row, const std::string& definitio
   ++count_of(row.shown);
   buffer_.totals().highest_id = std::max(buffer_.totals().highest_id, job.id);
   jobs_.put(job.id, std::move(row));
-  insert_row_.add(job.id, 0, job.at, definition);
-  insert_row_.add(job.id, 1, job.at, job.first_row);
+  add_row({job.id, 0}, job.at, definition);
+  add_row({job.id, 1}, job.at, job.first_row);
   for (const std::string& tag : job.tags) insert_tag_.add(job.id, job.tenant, tag);
+}
+
+void JobRows::add_row(engine::RecordPlace place, TimePoint at, std::string_view bytes) {
+  insert_row_.add(place.job, place.row, at, engine::sealed(bytes, place));
+}
+
+void JobRows::replace_record(JobId id, const engine::ReplacementRecord& record) {
+  Connection& connection = buffer_.flush();
+  connection.send(R"(
+    WITH later AS (DELETE FROM journal WHERE job = $1 AND number > 1),
+      waits AS (DELETE FROM event_wait WHERE job = $1)
+    UPDATE journal SET bytes = CASE number WHEN 0 THEN $2 ELSE $3 END
+    WHERE job = $1 AND number <= 1)",
+                  id, engine::sealed(record.definition, {id, 0}),
+                  engine::sealed(record.first_row, {id, 1}));
 }
 
 void JobRows::share_key(JobId origin, JobId rerun) {
@@ -243,7 +267,7 @@ void JobRows::apply(const Change& change) {
   if (!job) return;
   if (change.row != 0) {
     job->last_row = change.row;
-    insert_row_.add(change.job, change.row, change.at, change.entries);
+    add_row({change.job, change.row}, change.at, change.entries);
     buffer_.news().rows.emplace_back(change.job, change.row);
   }
   for (const std::uint64_t number : change.dropped_rows) delete_row_.add(change.job, number);
@@ -252,7 +276,7 @@ void JobRows::apply(const Change& change) {
     if (blob.kind == engine::StepBlob::Kind::checkpoint) {
       checkpoints_.put({change.job, blob.step, blob.phase}, blob.bytes);
     } else {
-      insert_memo_.add(change.job, blob.step, blob.phase, blob.key, blob.bytes);
+      insert_memo_.add(change.job, blob.step, blob.phase, blob.key, blob.bytes, checksum_of(blob));
     }
   }
   const bool has_new_head = change.head && *change.head != job->head;

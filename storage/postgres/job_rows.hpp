@@ -6,6 +6,7 @@
 #include <string>
 #include <tuple>
 
+#include "host/model/checksum.hpp"
 #include "storage/key_holder.hpp"
 #include "storage/postgres/row_cache.hpp"
 
@@ -60,6 +61,8 @@ class JobRows {
   void insert(const engine::ImportedJob& job, TimePoint now);
   /// Gives a rerun that has just been inserted the key of its origin.
   void share_key(JobId origin, JobId rerun);
+  /// See `Change::replacement`.
+  void replace_record(JobId id, const engine::ReplacementRecord& record);
   /// Its row, head, tags and blobs. The caller has checked that it fits the job.
   void apply(const Change& change);
   /// See `ExchangeRows::wake`.
@@ -77,6 +80,7 @@ class JobRows {
 
   [[nodiscard]] JobRow row_of(const NewJob& job) const;
   void insert(const NewJob& job, JobRow row, const std::string& definition);
+  void add_row(engine::RecordPlace place, TimePoint at, std::string_view bytes);
   /// Brings `shown` up to date; whether it has changed.
   bool recount(JobRow& job);
   [[nodiscard]] std::int64_t& count_of(engine::JobWord word);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "storage/delivery_names.hpp"
 #include "storage/postgres/letter_statements.hpp"
 
 namespace stepd::storage::postgres {
@@ -65,8 +66,10 @@ CachedLetters::CachedLetters(RowBuffer& buffer, JobRows& jobs, WaitRows& waits,
 CachedLetters::Content CachedLetters::read_content(const Row& row, int first) {
   Content content;
   engine::GivenEvent& heard = content.heard;
-  row.read(first, content.tenant, heard.event.id, heard.event.key, heard.event.data, heard.event.at,
-           heard.correlation, heard.chain, heard.headers, heard.keyed_by_id);
+  const int checksum =
+      row.read(first, content.tenant, heard.event.id, heard.event.key, heard.event.data,
+               heard.event.at, heard.correlation, heard.chain, heard.headers, heard.keyed_by_id);
+  verify(heard, row.get<StoredChecksum>(checksum));
   return content;
 }
 
@@ -94,11 +97,13 @@ void CachedLetters::want_instance(JobId instance) {
 }
 
 void CachedLetters::want(const std::string& tenant, const engine::Delivery& to) {
-  if (!to.hears.observed_in.empty()) {
-    observers_.want({tenant, to.subscriber, to.hears.type, to.name});
-  } else if (to.to_instance) {
-    instances_.want({tenant, to.subscriber, to.name});
-    if (to.hears.starts) early_.want({tenant, to.subscriber, to.name});
+  for (const std::string& name : names_of(to)) {
+    if (!to.hears.observed_in.empty()) {
+      observers_.want({tenant, to.subscriber, to.hears.type, name});
+    } else if (to.to_instance) {
+      instances_.want({tenant, to.subscriber, name});
+      if (to.hears.starts) early_.want({tenant, to.subscriber, name});
+    }
   }
 }
 
@@ -144,7 +149,7 @@ engine::EventNumber CachedLetters::insert(const SentMessage& message, bool keyed
   const Number number = buffer_.next_number();
   insert_message_.add(number, message.tenant, message.id, message.type, message.correlation,
                       message.body, message.headers, message.at, message.by, message.to,
-                      message.chain, message.may_repeat, keyed_by_id);
+                      message.chain, message.may_repeat, keyed_by_id, checksum_of(message));
   numbers_.put({message.tenant, message.id}, number);
   contents_.put(number, {message.tenant,
                          {.event = {{}, message.id, message.type, message.body, message.at},
@@ -158,8 +163,8 @@ engine::EventNumber CachedLetters::insert(const SentMessage& message, bool keyed
 engine::EventNumber CachedLetters::restore(const engine::GivenUp& given_up) {
   const engine::Letter& letter = given_up.letter;
   if (const std::optional<Number> known = numbers_.get({given_up.tenant, letter.id})) {
-    buffer_.flush().send(std::string(letter_sql::restore_body), *known, letter.body,
-                         letter.headers);
+    buffer_.flush().send(std::string(letter_sql::restore_body), *known, letter.body, letter.headers,
+                         letter.type, letter.correlation, checksum_of(letter));
     lines_.forget(*known);
     contents_.forget(*known);
     return *known;

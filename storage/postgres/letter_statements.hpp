@@ -14,11 +14,13 @@ static_assert(static_cast<int>(LetterState::waiting) == 0 &&
 
 inline constexpr std::string_view insert_message = R"(
   INSERT INTO message (number, tenant, id, type, correlation, body, headers, at, sender, recipient,
-    chain, may_repeat, keyed_by_id, letters)
+    chain, may_repeat, keyed_by_id, checksum, letters)
   SELECT *, 0 FROM unnest($*))";
 
-inline constexpr std::string_view restore_body =
-    "UPDATE message SET body = $2, headers = $3, letters = 0 WHERE number = $1";
+inline constexpr std::string_view restore_body = R"(
+  UPDATE message SET body = $2, headers = $3, type = $4, correlation = $5, checksum = $6,
+    letters = 0
+  WHERE number = $1)";
 
 inline constexpr std::string_view write_letter = R"(
   INSERT INTO letter (number, message, state, subscriber, starts, job, given_call, reason, awaits,
@@ -61,7 +63,7 @@ inline constexpr Lookup message_line{"number", message_columns,
                                      "FROM message WHERE number = wanted.number"};
 
 inline constexpr Lookup message_content{
-    "number", "tenant, id, type, body, at, correlation, chain, headers, keyed_by_id",
+    "number", "tenant, id, type, body, at, correlation, chain, headers, keyed_by_id, checksum",
     "FROM message WHERE number = wanted.number"};
 
 inline constexpr Lookup by_number{"number", letter_row_columns,

@@ -46,6 +46,7 @@ engine::Subscription read_subscription_line(const Row& row, int first) {
   row.read(first, line.tenant, line.subscriber, hears.type, hears.starts, hears.joins,
            hears.restarts, hears.only_there, hears.named_by, hears.observed_in, line.workflow,
            line.saga, line.once, line.by_plugin, line.silenced);
+  engine::unseal(line.workflow);
   return line;
 }
 
@@ -177,6 +178,20 @@ std::optional<InstanceLine> PostgresReader::instance(const std::string& tenant,
   return read_first(source_.query(select_sql(postgres::instance_columns, named), tenant, place.saga,
                                   place.correlation),
                     postgres::read_instance);
+}
+
+std::optional<LetterLine> PostgresReader::letter_of_job(JobId job) {
+  const postgres::Rows found = source_.query(R"(
+    SELECT tenant, id FROM message
+    WHERE number = (SELECT max(message + 0) FROM letter WHERE job = $1 AND state = $2))",
+                                             job, LetterState::taken);
+  if (found.empty()) return std::nullopt;
+  const postgres::Row& message = found.front();
+  for (LetterLine& letter :
+       letters(message.get<std::string>(0), message.get<std::string>(1), postgres::above_all)) {
+    if (letter.job == job && letter.state == LetterState::taken) return std::move(letter);
+  }
+  return std::nullopt;
 }
 
 std::vector<engine::Subscription> PostgresReader::subscriptions() {

@@ -68,6 +68,7 @@ void migrate_store(Connection& connection) {
                            running.front().get<std::string>(0) +
                            " still runs an older stepd. Stop all hosts of the older version");
     }
+    set_replica_identities(connection);
     end_all_hosts(transaction);
     migrate_schema(connection, store->version);
   });
@@ -79,6 +80,7 @@ void take_over_copy(Connection& connection, bool is_moved) {
     const auto store = find_store(connection);
     if (!store || !store->is_copy) return transaction.discard();
     if (!is_moved) require_all_settled(connection);
+    if (store->version < schema_version) set_replica_identities(connection);
     transaction.raise_numbers();
     renew_mark(connection);
     end_all_hosts(transaction);

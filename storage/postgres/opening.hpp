@@ -11,6 +11,7 @@ struct PostgresOptions {
   bool is_moved = false;    // of a copied store: the original is idle for good (D7)
   bool needs_fsync = true;  // tests do without
   std::int64_t log_rows_kept = postgres::CommitLog::rows_kept_default;
+  postgres::ConnectionListeners listeners{};
 };
 
 namespace postgres {

@@ -6,6 +6,7 @@
 #include "storage/permits.hpp"
 #include "storage/postgres/columns.hpp"
 #include "storage/postgres/postgres_reader.hpp"
+#include "storage/semaphore_rules.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
@@ -15,12 +16,13 @@ constexpr std::size_t waiters_ahead_max = 16;
 
 constexpr std::string_view write_permit_sql = R"(
   INSERT INTO permit (job, slot, ticket, tenant, kind, name, has_key, key, state, since, turn,
-    first, patient, cancelled)
+    first, patient, cancelled, round, passed_at, attempts)
   SELECT * FROM unnest($*)
   ON CONFLICT (job, slot) DO UPDATE SET ticket = excluded.ticket, tenant = excluded.tenant,
     kind = excluded.kind, name = excluded.name, has_key = excluded.has_key, key = excluded.key,
     state = excluded.state, since = excluded.since, turn = excluded.turn, first = excluded.first,
-    patient = excluded.patient, cancelled = excluded.cancelled)";
+    patient = excluded.patient, cancelled = excluded.cancelled, round = excluded.round,
+    passed_at = excluded.passed_at, attempts = excluded.attempts)";
 
 constexpr std::string_view delete_permit_sql = R"(
   DELETE FROM permit USING unnest($*) AS gone (job, slot)
@@ -70,11 +72,41 @@ constexpr Lookup first_waiters{"tenant, kind, name, has_key, key, count", permit
   FROM (
     (SELECT * FROM permit WHERE wanted.has_key AND tenant = wanted.tenant AND kind = wanted.kind
        AND name = wanted.name AND has_key AND short(key) = short(wanted.key) AND state = 0
-     ORDER BY NOT first, turn, ticket LIMIT wanted.count)
+     ORDER BY rank, round, passed_at, turn, ticket LIMIT wanted.count)
     UNION ALL
     (SELECT * FROM permit WHERE NOT wanted.has_key AND tenant = wanted.tenant
        AND kind = wanted.kind AND name = wanted.name AND state = 1
-     ORDER BY NOT first, turn, ticket LIMIT wanted.count)) AS permit)"};
+     ORDER BY rank, round, passed_at, turn, ticket LIMIT wanted.count)) AS permit)"};
+
+static_assert(rank_of_later == 10'000'000'000'000, "the column `rank` repeats it");
+constexpr Lookup ends_of_lines{
+    "tenant, kind, name, has_key, key, state, rank_min, rank_max, is_back, count", permit_columns,
+    R"(
+  FROM (
+    (SELECT * FROM permit WHERE wanted.has_key AND tenant = wanted.tenant AND kind = wanted.kind
+       AND name = wanted.name AND has_key AND short(key) = short(wanted.key)
+       AND state = wanted.state AND rank BETWEEN wanted.rank_min AND wanted.rank_max
+     ORDER BY rank DESC, round DESC, passed_at DESC, turn DESC, ticket DESC LIMIT wanted.count)
+    UNION ALL
+    (SELECT * FROM permit WHERE NOT wanted.has_key AND wanted.is_back AND tenant = wanted.tenant
+       AND kind = wanted.kind AND name = wanted.name AND state = 1
+       AND rank BETWEEN wanted.rank_min AND wanted.rank_max
+     ORDER BY rank DESC, round DESC, passed_at DESC, turn DESC, ticket DESC LIMIT wanted.count)
+    UNION ALL
+    (SELECT * FROM permit WHERE NOT wanted.has_key AND NOT wanted.is_back AND tenant = wanted.tenant
+       AND kind = wanted.kind AND name = wanted.name AND state = 1
+       AND rank BETWEEN wanted.rank_min AND wanted.rank_max
+     ORDER BY rank, round, passed_at, turn, ticket LIMIT wanted.count)) AS permit)"};
+
+/// `next_admission` needs no query of its own if one of so many is not touched by the commit.
+constexpr std::size_t soonest_read_ahead = 8;
+constexpr Lookup soonest_semaphores{
+    "count", semaphore_columns,
+    "FROM semaphore WHERE due IS NOT NULL ORDER BY due LIMIT wanted.count"};
+
+constexpr std::string_view end_rounds_sql = R"(
+  UPDATE permit SET round = 0, passed_at = 0
+  WHERE tenant = $1 AND kind = $2 AND name = $3 AND has_key AND round <> 0)";
 
 constexpr std::string_view earliest_due_semaphores =
     "FROM semaphore WHERE due <= $1 ORDER BY due, tenant, kind, name, has_key, key LIMIT $2";
@@ -110,6 +142,10 @@ CachedPermits::CachedPermits(RowBuffer& buffer, JobRows& jobs)
       waiters_(buffer, first_waiters,
                [this](const QueueKey&, std::vector<Permit>& waiters, const Row& row) {
                  want_semaphores(waiters.emplace_back(read_permit(row, 1)));
+               }),
+      soonest_(buffer, soonest_semaphores,
+               [](std::size_t /*count*/, std::vector<Semaphore>& soonest, const Row& row) {
+                 soonest.push_back(read_semaphore(row, 1));
                }) {}
 
 CachedPermits::OwnerKey CachedPermits::key_of(const engine::SemaphoreOwner& owner) {
@@ -124,6 +160,13 @@ CachedPermits::NameKey CachedPermits::key_of(const SemaphoreName& name) {
 void CachedPermits::want(JobId job, const engine::PermitChanges& changes) {
   slots_.want(job);
   for (const engine::PermitRequest& request : changes.requests) want_semaphores(request.permit);
+  for (const engine::PermitUpdate& update : changes.updates) {
+    if (update.owner.name.empty()) continue;
+    want_semaphores({.owner = update.owner, .key = update.key});
+    if (update.kind != engine::PermitUpdate::Kind::release) continue;
+    want_waiters(key_of(SemaphoreName{update.owner, update.key}), 1);
+  }
+  soonest_.want(soonest_read_ahead);
 }
 
 void CachedPermits::want_semaphores(const Permit& permit) {
@@ -187,6 +230,20 @@ CachedPermits::QueueKey CachedPermits::want_waiters(const NameKey& name, std::si
 }
 
 std::optional<TimePoint> CachedPermits::next_admission() {
+  if (const std::vector<Semaphore>* soonest = soonest_.peek(soonest_read_ahead)) {
+    // The cache has all semaphores that have changed since `soonest` was read.
+    std::vector<TimePoint> times;
+    for (const Semaphore& semaphore : *soonest) {
+      const bool is_cached = semaphores_.peek(key_of(semaphore.name)) != nullptr;
+      if (!is_cached && semaphore.due) times.push_back(*semaphore.due);
+    }
+    if (!times.empty() || soonest->size() < soonest_read_ahead) {
+      for (const auto& [name, semaphore] : semaphores_.known()) {
+        if (semaphore && semaphore->due) times.push_back(*semaphore->due);
+      }
+      return times.empty() ? std::nullopt : std::optional(std::ranges::min(times));
+    }
+  }
   return buffer_.query("SELECT min(due) FROM semaphore").front().get<std::optional<TimePoint>>(0);
 }
 
@@ -202,22 +259,45 @@ std::vector<engine::Permit> CachedPermits::permits_of(JobId job) {
   return permits;
 }
 
+std::vector<std::vector<engine::Permit>> CachedPermits::line_ends(
+    const std::vector<LineEnd>& ends) {
+  std::vector<std::vector<Permit>> found(ends.size());
+  if (ends.empty()) return found;
+  ColumnArrays wanted;
+  for (std::size_t at = 0; at < ends.size(); ++at) {
+    const auto& [name, state, rank_min, rank_max, is_back, limit] = ends[at];
+    wanted.add(at, name.owner.tenant, name.owner.kind, name.owner.name, name.key.has_value(),
+               name.key.value_or(std::string()), state, rank_min, rank_max, is_back, limit);
+  }
+  const std::vector<Rows> answers = wanted.send(buffer_.flush(), ends_of_lines.sql());
+  buffer_.fetch();
+  for (const Rows& rows : answers) {
+    for (const Row& row : rows) found.at(row.get<std::size_t>(0)).push_back(read_permit(row, 1));
+  }
+  for (std::size_t at = 0; at < ends.size(); ++at) {
+    std::ranges::sort(found[at], goes_before);
+    if (ends[at].is_back) std::ranges::reverse(found[at]);
+  }
+  return found;
+}
+
 void CachedPermits::insert(const Permit& permit) {
   store(permit, permit);
   if (auto* slots = slots_.peek(permit.job)) slots->insert(permit.slot);
 }
 
 /// A job whose permit no longer waits is woken.
-void CachedPermits::update(const Permit& /*before*/, const Permit& after) {
-  store(after, after);
+void CachedPermits::update(const Permit& before, const Permit& after) {
+  store(before, after);
   if (!is_waiting(after.state)) jobs_.want(after.job);
 }
 
 void CachedPermits::remove(const Permit& permit) { store(permit, std::nullopt); }
 
 void CachedPermits::store(const Permit& permit, std::optional<Permit> row) {
+  const bool changes_line = is_waiting(permit.state) || (row && is_waiting(row->state));
   permits_.put({permit.job, permit.slot}, std::move(row));
-  if (waiters_asked_.empty()) return;
+  if (!changes_line || waiters_asked_.empty()) return;
   waiters_asked_.erase(key_of(SemaphoreName{permit.owner}));
   waiters_asked_.erase(key_of(SemaphoreName{permit.owner, permit.key}));
 }
@@ -249,6 +329,11 @@ void CachedPermits::write(const engine::PolicyEdit& edit) {
   buffer_.flush().send(std::string(make_owner_due_sql), edit.at, owner.tenant, owner.kind,
                        owner.name, changes_keys);
   semaphores_.refresh();
+  soonest_.forget(soonest_read_ahead);
+  if (!changes_keys || has_keys(edit.policy)) return;
+  buffer_.flush().send(std::string(end_rounds_sql), owner.tenant, owner.kind, owner.name);
+  permits_.refresh();
+  waiters_asked_.clear();
 }
 
 void CachedPermits::hurry_semaphores(TimePoint now) {
@@ -259,6 +344,7 @@ void CachedPermits::hurry_semaphores(TimePoint now) {
       now);
   connection.send("UPDATE permit SET turn = turn - (since - $1), since = $1 WHERE since > $1", now);
   semaphores_.refresh();
+  soonest_.forget(soonest_read_ahead);
   permits_.refresh();
   waiters_asked_.clear();
 }
@@ -268,7 +354,8 @@ void CachedPermits::write_permit(const Place& place, const std::optional<Permit>
   const engine::SemaphoreOwner& owner = permit->owner;
   write_permit_.add(place, permit->ticket, owner.tenant, owner.kind, owner.name,
                     permit->key.has_value(), permit->key.value_or(std::string()), permit->state,
-                    permit->since, permit->turn, permit->first, permit->patient, permit->cancelled);
+                    permit->since, permit->turn, permit->first, permit->patient, permit->cancelled,
+                    permit->round, permit->passed_at, permit->attempts);
 }
 
 void CachedPermits::write_semaphore(const NameKey& name,

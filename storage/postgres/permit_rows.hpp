@@ -33,6 +33,7 @@ class CachedPermits final : public PermitRows {
 
   std::optional<engine::Permit> permit(JobId job, engine::PermitSlot slot) override;
   std::vector<engine::Permit> permits_of(JobId job) override;
+  std::vector<std::vector<engine::Permit>> line_ends(const std::vector<LineEnd>& ends) override;
   void insert(const engine::Permit& permit) override;
   void update(const engine::Permit& before, const engine::Permit& after) override;
   void remove(const engine::Permit& permit) override;
@@ -74,7 +75,8 @@ class CachedPermits final : public PermitRows {
   Cache<NameKey, std::optional<Semaphore>> semaphores_;
   Cache<OwnerKey, std::optional<engine::SemaphorePolicy>> policies_;
   Cache<QueueKey, std::vector<Permit>> waiters_;
-  std::map<NameKey, std::size_t> waiters_asked_;  // the valid entries of `waiters_`
+  std::map<NameKey, std::size_t> waiters_asked_;        // the valid entries of `waiters_`
+  Cache<std::size_t, std::vector<Semaphore>> soonest_;  // by due time, as the commit found them
 };
 
 }  // namespace stepd::storage::postgres

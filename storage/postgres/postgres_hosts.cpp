@@ -8,12 +8,13 @@ namespace stepd::storage {
 namespace {
 
 /// One statement, for one snapshot. Without hosts it has one row, whose epoch is NULL.
-std::string select_hosts(const char* jobs_held) {
+std::string select_hosts(const std::string& jobs_held,
+                         const char* trouble = ", write_trouble, gives_way") {
   return std::string(
              "SELECT last.*, epoch, name, place, version, configuration, lease, workers, "
              "number, started_at, beat_at, beat, schema_known, draining, "
              "host.settings_revision, catalogue_revision, calls_running, ") +
-         jobs_held + " FROM (SELECT " + postgres::database_now +
+         jobs_held + trouble + " FROM (SELECT " + postgres::database_now +
          ", settings_revision FROM commit_log ORDER BY number DESC LIMIT 1) last "
          "LEFT JOIN host ON true ORDER BY epoch";
 }
@@ -27,7 +28,7 @@ HostList host_list_of(const postgres::Rows& rows) {
              identity.version, identity.configuration, identity.lease, identity.workers,
              host.number, host.started_at, host.beat_at, host.beat, host.schema_known,
              host.draining, host.settings_revision, host.catalogue_revision, host.calls_running,
-             host.jobs_held);
+             host.jobs_held, host.write_trouble, host.gives_way);
     if (host.epoch != Epoch{}) list.hosts.push_back(std::move(host));
   }
   return list;
@@ -35,17 +36,27 @@ HostList host_list_of(const postgres::Rows& rows) {
 
 }  // namespace
 
-PostgresHosts::PostgresHosts(const std::string& url)
-    : pool_({.url = url, .silence_max = std::chrono::seconds(5)}, 3),
-      beat_connection_({.url = url, .silence_max = std::chrono::seconds(2)}) {}
+PostgresHosts::PostgresHosts(const std::string& url, const postgres::ConnectionListeners& listeners)
+    : pool_({.url = url, .silence_max = std::chrono::seconds(5), .listeners = listeners}, 3),
+      beat_connection_(
+          {.url = url, .silence_max = std::chrono::seconds(2), .listeners = listeners}) {}
 
 HostList PostgresHosts::beat(Epoch epoch, std::uint64_t calls_running) {
+  return beat_in_trouble(epoch, calls_running, {});
+}
+
+HostList PostgresHosts::beat_in_trouble(Epoch epoch, std::uint64_t calls_running,
+                                        const std::string& reason) {
   const std::scoped_lock lock(beat_mutex_);
   postgres::begin_transaction(beat_connection_);
-  const postgres::Rows renewed = beat_connection_.send(
-      std::string("UPDATE host SET beat = beat + 1, calls_running = $2, beat_at = ") +
-          postgres::database_now + " WHERE epoch = $1",
-      epoch, calls_running);
+  const postgres::Rows renewed =
+      beat_connection_.send(std::string(R"sql(
+UPDATE host SET calls_running = $2, write_trouble = nullif($3, ''),
+  gives_way = gives_way AND $3 <> '',
+  beat = CASE WHEN gives_way AND $3 <> '' THEN beat ELSE beat + 1 END,
+  beat_at = CASE WHEN gives_way AND $3 <> '' THEN beat_at ELSE )sql") +
+                                postgres::database_now + " END WHERE epoch = $1",
+                            epoch, calls_running, reason);
   const postgres::Rows hosts = beat_connection_.send(select_hosts("0"));
   postgres::commit_without_lock(beat_connection_);
   if (renewed.affected() == 0) throw postgres::buried_error(epoch);
@@ -53,8 +64,40 @@ HostList PostgresHosts::beat(Epoch epoch, std::uint64_t calls_running) {
 }
 
 HostList PostgresHosts::list() {
-  return host_list_of(postgres::run_without_lock(
-      *pool_.borrow(), select_hosts("(SELECT count(*) FROM job WHERE holder = host.epoch)")));
+  constexpr const char* jobs_held = "(SELECT count(*) FROM job WHERE holder = host.epoch)";
+  const auto connection = pool_.borrow();
+  try {
+    return host_list_of(postgres::run_without_lock(*connection, select_hosts(jobs_held)));
+  } catch (const postgres::DatabaseError& error) {
+    // The doctor also reads a store that has not been migrated yet, and lacks two columns.
+    if (error.state != "42703") throw;
+    return host_list_of(
+        postgres::run_without_lock(*connection, select_hosts(jobs_held, ", NULL, false")));
+  }
+}
+
+/// It waits for all locks that the other host may be waiting for, and writes a journal row.
+bool PostgresHosts::ask_to_give_way(Epoch epoch) {
+  const auto connection = pool_.borrow();
+  bool is_asked = false;
+  postgres::CommitLog(*connection).write_as_nobody([&](postgres::WriteTransaction& transaction) {
+    connection->send(R"sql(
+DO $$ BEGIN EXECUTE (
+  SELECT 'LOCK TABLE ' || string_agg(oid::regclass::text, ', ') || ' IN ROW EXCLUSIVE MODE'
+  FROM pg_class WHERE relkind = 'r' AND has_table_privilege(oid, 'UPDATE')
+    AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'commit_log'::regclass));
+END $$)sql");
+    connection->send("UPDATE job SET holder = holder WHERE holder = $1", epoch);
+    connection->send("INSERT INTO journal (job, number, at, bytes) VALUES (0, 0, 0, '')");
+    connection->send("DELETE FROM journal WHERE job = 0");
+    const postgres::Rows asked = connection->query(R"sql(
+UPDATE host SET gives_way = true
+WHERE epoch = $1 AND write_trouble IS NOT NULL AND NOT gives_way)sql",
+                                                   epoch);
+    is_asked = asked.affected() != 0;
+    if (!is_asked) transaction.discard();
+  });
+  return is_asked;
 }
 
 bool PostgresHosts::bury(Epoch epoch, std::int64_t beat) {

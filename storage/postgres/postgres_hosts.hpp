@@ -12,9 +12,13 @@ namespace stepd::storage {
 /// for heartbeats, and up to three times for the rest. After `away`, a write may have been stored.
 class PostgresHosts final : public Hosts {
  public:
-  explicit PostgresHosts(const std::string& url);
+  explicit PostgresHosts(const std::string& url,
+                         const postgres::ConnectionListeners& listeners = {});
 
   [[nodiscard]] HostList beat(Epoch epoch, std::uint64_t calls_running) override;
+  [[nodiscard]] HostList beat_in_trouble(Epoch epoch, std::uint64_t calls_running,
+                                         const std::string& reason) override;
+  bool ask_to_give_way(Epoch epoch) override;
   [[nodiscard]] HostList list() override;
   bool bury(Epoch epoch, std::int64_t beat) override;
   bool set_draining(Epoch epoch, bool draining) override;

@@ -91,19 +91,21 @@ std::vector<engine::StoredRow> PostgresReader::journal(JobId id, std::uint64_t a
   for (const postgres::Row& row : source_.query(select, id, clamped(after), clamped(limit))) {
     engine::StoredRow& stored = rows.emplace_back();
     row.read(0, stored.number, stored.at, stored.entries);
+    engine::unseal(stored.entries, {id, stored.number});
   }
   return rows;
 }
 
 std::vector<engine::StepBlob> PostgresReader::blobs(JobId id, engine::StepIndex step) {
   constexpr const char* select = R"(
-    SELECT step, phase, kind, key, bytes FROM step_blob
+    SELECT step, phase, kind, key, bytes, checksum FROM step_blob
     WHERE job = $1 AND step = $2 AND EXISTS (SELECT FROM job WHERE id = $1)
     ORDER BY phase, kind, key)";
   std::vector<engine::StepBlob> blobs;
   for (const postgres::Row& row : source_.look_up(select, id, step)) {
     engine::StepBlob& blob = blobs.emplace_back();
-    row.read(0, blob.step, blob.phase, blob.kind, blob.key, blob.bytes);
+    const int checksum = row.read(0, blob.step, blob.phase, blob.kind, blob.key, blob.bytes);
+    verify(blob, row.get<StoredChecksum>(checksum));
   }
   return blobs;
 }

@@ -21,6 +21,9 @@ class PostgresReader final : public Reader, public Survey {
   /// Reads within the transaction that is open on this connection, which it borrows. One thread.
   explicit PostgresReader(postgres::Connection& open) : source_(open) {}
 
+  /// Why it cannot connect at present; empty if it can, or has not tried.
+  [[nodiscard]] std::string trouble() const { return source_.trouble(); }
+
   [[nodiscard]] std::vector<JobLine> page(const JobFilter& filter, std::optional<JobId> before,
                                           std::size_t limit) override;
   [[nodiscard]] FoundJobs search(const JobSearch& search) override;
@@ -99,6 +102,7 @@ class PostgresReader final : public Reader, public Survey {
   [[nodiscard]] std::vector<ChildLine> numbered_children(JobId parent, const ChildFilter& filter,
                                                          const std::optional<ChildPlace>& after,
                                                          std::size_t limit) override;
+  [[nodiscard]] std::optional<LetterLine> letter_of_job(JobId job) override;
   [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
       std::size_t limit) override;

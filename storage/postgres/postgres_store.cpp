@@ -1,5 +1,7 @@
 #include "storage/postgres/postgres_store.hpp"
 
+#include "host/model/checksum.hpp"
+#include "storage/postgres/failures/claimed_jobs.hpp"
 #include "storage/postgres/job_loading.hpp"
 #include "storage/postgres/membership.hpp"
 #include "storage/postgres/transaction.hpp"
@@ -10,7 +12,8 @@ namespace stepd::storage {
 using LogTransaction = postgres::CommitLog::Transaction;
 
 PostgresStore::PostgresStore(std::string url, const PostgresOptions& options)
-    : connection_({.url = std::move(url), .interrupted = &interrupted_}),
+    : connection_(
+          {.url = std::move(url), .interrupted = &interrupted_, .listeners = options.listeners}),
       was_copy_(postgres::open_store(connection_, options)),
       log_(
           connection_,
@@ -32,6 +35,7 @@ Epoch PostgresStore::acquire(engine::StoreName name) {
 
 Membership PostgresStore::join(const HostIdentity& identity, engine::StoreName name) {
   Membership membership;
+  log_.limit_silence(identity.lease / 2);
   log_.write_as_nobody([&](LogTransaction& transaction) {
     membership = postgres::add_host(transaction, identity, name);
   });
@@ -42,6 +46,7 @@ Membership PostgresStore::join(const HostIdentity& identity, engine::StoreName n
 void PostgresStore::begin_epoch(const Membership& membership) {
   epoch_ = membership.epoch;
   due_.forget();
+  taken_.reset();
   held_.clear();
   unreported_ = {};
   settings_reported_ = membership.settings_revision;
@@ -121,23 +126,65 @@ bool PostgresStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
   return found;
 }
 
+/// If the jobs cannot be loaded, they stay taken, and the next call loads them.
 Claim PostgresStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) {
   require_own(epoch);
-  if (!due_.prepare(connection_, now, ask)) return {.next_due = due_.next_due(ask)};
-  postgres::DueJobs::Choice choice;
-  std::vector<LoadedJob> jobs;
-  log_.write(epoch, [&](LogTransaction& transaction) {
-    transaction.await_lock();
-    choice = due_.choose(connection_, ask);
-    jobs.clear();
-    if (choice.jobs.empty()) return transaction.discard();
-    connection_.send("UPDATE job SET holder = $1, target = 0 WHERE id = ANY ($2)", epoch,
-                     choice.jobs);
-    jobs = postgres::load_jobs(connection_, choice.jobs);
-  });
+  if (!taken_) {
+    if (!due_.prepare(connection_, now, ask)) return {.next_due = due_.next_due(ask)};
+    taken_ = take_due_jobs(epoch, ask);
+  }
+  Taken& taken = *taken_;
+  const std::vector<JobId> ids = ids_of(taken);
+  Claim claim{.jobs = postgres::load_each_readable(connection_, ids), .next_due = {}};
+  postgres::DueJobs::Choice& choice = taken.choice;
+  const bool is_partial = ids.size() < choice.jobs.size();
+  if (is_partial) choice.rest.clear();
+  claim.is_cut_short = is_partial || taken.leaves_jobs;
   due_.keep(std::move(choice));
-  for (const LoadedJob& job : jobs) held_.insert(job.id.value);
-  return {.jobs = std::move(jobs), .next_due = due_.next_due(ask)};
+  taken_.reset();
+  for (const JobId id : ids) held_.insert(id.value);
+  claim.next_due = due_.next_due(ask);
+  return claim;
+}
+
+/// If the server refuses the claim, it is halved. A single job that is refused is passed over.
+PostgresStore::Taken PostgresStore::take_due_jobs(Epoch epoch, engine::ClaimJobs ask) {
+  Taken taken;
+  while (true) {
+    try {
+      log_.write(epoch, [&](LogTransaction& transaction) {
+        transaction.await_lock();
+        taken.choice = {};
+        taken.choice = due_.choose(connection_, ask);
+        if (taken.choice.jobs.empty()) return transaction.discard();
+        taken.ids = postgres::send_take(connection_, epoch, taken.choice.jobs);
+      });
+      return taken;
+    } catch (const StoreError& error) {
+      std::vector<JobId>& jobs = taken.choice.jobs;
+      if (error.kind != StoreError::Kind::refused || jobs.empty()) throw;
+      taken.leaves_jobs = true;
+      ask.limit = jobs.size() / 2;
+      if (ask.limit != 0) continue;
+      connection_.warn("job " + engine::to_text(jobs.front()) +
+                       " cannot be claimed, and is passed over: " + error.what());
+      taken.choice.pass_over();
+      return taken;
+    }
+  }
+}
+
+/// In the order of the choice.
+std::vector<JobId> PostgresStore::ids_of(const Taken& taken) {
+  std::vector<JobId> ids = taken.choice.jobs;
+  if (ids.empty()) return ids;
+  const postgres::Rows held =
+      !taken.ids.empty()
+          ? taken.ids
+          : postgres::run_without_lock(
+                connection_, "SELECT id FROM job WHERE id = ANY ($1) AND holder = $2", ids, epoch_);
+  ids.resize(held.size());
+  return ids;
 }
 
 std::optional<LoadedJob> PostgresStore::load(Epoch epoch, JobId id) {
@@ -146,6 +193,7 @@ std::optional<LoadedJob> PostgresStore::load(Epoch epoch, JobId id) {
 
 SharedLoad PostgresStore::load_shared(Epoch epoch, JobId id) {
   SharedLoad loaded;
+  bool exists = false;
   std::optional<postgres::ClaimGroup> taken_from;
   write(epoch, [&](LogTransaction& transaction) {
     const postgres::Rows found = connection_.query(
@@ -153,7 +201,8 @@ SharedLoad PostgresStore::load_shared(Epoch epoch, JobId id) {
         id);
     loaded = {};
     taken_from.reset();
-    if (found.empty()) return transaction.discard();
+    exists = !found.empty();
+    if (!exists) return transaction.discard();
     std::optional<Epoch> holder;
     bool is_settled = false;
     postgres::ClaimGroup group;
@@ -165,12 +214,14 @@ SharedLoad PostgresStore::load_shared(Epoch epoch, JobId id) {
       taken_from = std::move(group);
     }
     loaded.held_elsewhere = holder && holder != epoch;
-    if (loaded.held_elsewhere) return;
-    for (LoadedJob& job : postgres::load_jobs(connection_, {&id, 1})) loaded.job = std::move(job);
   });
   if (taken_from) {
     held_.insert(id.value);
     due_.doubt(*taken_from);
+  }
+  if (!exists || loaded.held_elsewhere) return loaded;
+  for (LoadedJob& job : postgres::load_each_readable(connection_, {&id, 1})) {
+    loaded.job = std::move(job);
   }
   return loaded;
 }
@@ -193,7 +244,7 @@ std::size_t PostgresStore::offer(Epoch epoch, const std::set<std::string>& types
   return found;
 }
 
-std::size_t PostgresStore::expire(Epoch epoch, const Expiry& expiry, std::size_t limit) {
+std::size_t PostgresStore::expire(Epoch epoch, const Expiry& expiry, std::size_t limit) try {
   require_own(epoch);
   const auto candidates = postgres::find_expired(connection_, expiry, limit);
   std::size_t removed = 0;
@@ -201,6 +252,10 @@ std::size_t PostgresStore::expire(Epoch epoch, const Expiry& expiry, std::size_t
     removed = postgres::expire(transaction, expiry, candidates, limit);
   });
   return removed;
+} catch (const postgres::DatabaseError& error) {
+  if (error.kind != StoreError::Kind::refused) throw;
+  connection_.warn(std::string("expired records are not removed: ") + error.what());
+  return 0;
 }
 
 void PostgresStore::confirm_settings(Epoch epoch, std::uint64_t revision) {
@@ -278,6 +333,7 @@ ORDER BY n)sql",
   for (const postgres::Row& row : found) {
     JournalNews& each = rows.emplace_back();
     row.read(0, each.job, each.row.number, each.row.at, each.row.entries);
+    engine::unseal(each.row.entries, {each.job, each.row.number});
   }
   return rows;
 }

@@ -57,6 +57,7 @@ class PostgresStore final : public SharedStore {
   [[nodiscard]] Epoch fencing_token() const override { return {log_.last_written()}; }
   void confirm_settings(Epoch epoch, std::uint64_t revision) override;
   void interrupt() override { interrupted_.store(true); }
+  [[nodiscard]] bool is_transferring() const override { return connection_.is_transferring(); }
 
  private:
   /// What the log has told since the last call of `news`.
@@ -67,6 +68,15 @@ class PostgresStore final : public SharedStore {
     bool has_due_jobs = false;
   };
 
+  /// A claim that is committed, until its jobs have been loaded.
+  struct Taken {
+    postgres::DueJobs::Choice choice{};
+    postgres::Rows ids{};  // empty if the answer to the commit was lost
+    bool leaves_jobs = false;
+  };
+
+  [[nodiscard]] Taken take_due_jobs(Epoch epoch, engine::ClaimJobs ask);
+  [[nodiscard]] std::vector<JobId> ids_of(const Taken& taken);
   void require_own(Epoch epoch) const;
   void write(Epoch epoch, const postgres::CommitLog::Work& work);
   void begin_epoch(const Membership& membership);
@@ -83,6 +93,7 @@ class PostgresStore final : public SharedStore {
   postgres::CommitLog log_;
   Epoch epoch_{};  // 0: it has not joined, or has left
   postgres::DueJobs due_;
+  std::optional<Taken> taken_;
   std::unordered_set<std::int64_t> held_;  // the ids of this host's jobs
   Unreported unreported_;
   std::uint64_t settings_reported_ = 0;

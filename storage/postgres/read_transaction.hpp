@@ -59,6 +59,8 @@ class ReadSource {
   [[nodiscard]] Rows look_up(std::string sql, const Values&... values) {
     return begin(Plans::generic).finish_with(std::move(sql), values...);
   }
+  /// See `ConnectionPool::trouble`.
+  [[nodiscard]] std::string trouble() const { return pool_ ? pool_->trouble() : std::string(); }
 
  private:
   std::unique_ptr<ConnectionPool> pool_;

@@ -6,6 +6,7 @@
 #include "storage/postgres/access_schema.hpp"
 #include "storage/postgres/log_row.hpp"
 #include "storage/postgres/migrations/schema_3.hpp"
+#include "storage/postgres/migrations/schema_4.hpp"
 #include "storage/postgres/schema_1.hpp"
 #include "storage/postgres/schema_2.hpp"
 
@@ -33,6 +34,13 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 WHERE nspname = current_schema() AND relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT EXISTS (
   SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
 ORDER BY relname)sql";
+
+// A schema with the role's name comes first in the default search path.
+constexpr const char* select_hidden_store = R"sql(
+SELECT relnamespace::regnamespace::text FROM pg_class
+WHERE oid = to_regclass('commit_log') AND pg_get_userbyid(relowner) = current_user
+  AND current_schema() = current_user AND to_regproc('begin_write') IS NOT NULL
+  AND relnamespace::regnamespace::text <> quote_ident(current_schema()))sql";
 
 struct SchemaFacts {
   std::optional<std::string> name{};
@@ -86,6 +94,15 @@ void require_empty(const Connection& connection, const SchemaFacts& schema, cons
                                 name + ". " + own_schema_remedy(schema));
 }
 
+void require_no_hidden_store(Connection& connection, const SchemaFacts& schema) {
+  const Rows hidden = connection.query(select_hidden_store);
+  if (hidden.empty()) return;
+  const auto other = hidden.front().get<std::string>(0);
+  refuse_schema(connection, "the schema " + schema.role + " hides the store in the schema " +
+                                other + ". Drop the first, or run: ALTER ROLE " + schema.role +
+                                " SET search_path = " + other);
+}
+
 void require_rights(const Connection& connection, const SchemaFacts& schema, const Rows& tables) {
   const std::vector<std::string_view> ours = table_names();
   const auto denied = std::ranges::find_if(tables, [&ours](const Row& table) {
@@ -112,6 +129,7 @@ std::optional<StoreRow> find_store(Connection& connection) {
                                   "). " + own_schema_remedy(schema));
   }
   if (!schema.has_store) {
+    require_no_hidden_store(connection, schema);
     require_empty(connection, schema, tables);
     return std::nullopt;
   }
@@ -129,9 +147,10 @@ std::optional<StoreRow> find_store(Connection& connection) {
                                   std::to_string(schema_version) + ". Install the newer stepd");
   }
   connection
-      .query(std::string("SELECT mark <> ") + current_mark + ", moved_from, was_joined FROM store")
+      .query(std::string("SELECT mark <> ") + current_mark +
+             ", moved_from, was_joined, lineage FROM store")
       .front()
-      .read(0, store.is_copy, store.moved_from, store.was_joined);
+      .read(0, store.is_copy, store.moved_from, store.was_joined, store.lineage);
   return store;
 }
 
@@ -152,12 +171,20 @@ void create_schema(Connection& connection, engine::StoreName lineage,
   migrate_schema(connection, 1);
 }
 
+void set_replica_identities(Connection& connection) {
+  for (const char* statement : replica_identities) connection.send(statement);
+}
+
 void migrate_schema(Connection& connection, std::uint32_t from) {
+  if (from < 4) set_replica_identities(connection);
   if (from < 2) {
     for (const char* statement : schema_2) connection.send(statement);
   }
   if (from < 3) {
     for (const char* statement : schema_3) connection.send(statement);
+  }
+  if (from < 4) {
+    for (const char* statement : schema_4) connection.send(statement);
   }
   connection.send("UPDATE store SET schema_version = $1", schema_version);
 }

@@ -11,7 +11,7 @@
 /// The functions that return nothing only queue statements, for the caller's open transaction.
 namespace stepd::storage::postgres {
 
-inline constexpr std::uint32_t schema_version = 3;
+inline constexpr std::uint32_t schema_version = 4;
 
 /// The row of the table `store`.
 struct StoreRow {
@@ -19,6 +19,7 @@ struct StoreRow {
   bool is_copy = false;  // it was restored from a dump, or its database was cloned (D7)
   std::optional<std::string> moved_from{};
   bool was_joined = false;
+  engine::StoreName lineage{};
 };
 
 /// Absent: the schema is empty, and a store can be created in it. Throws `broken` if there is no
@@ -31,6 +32,8 @@ void lock_store(Connection& connection);
 /// All tables and functions, and the row of `store`. `write_first_log_row` must follow.
 void create_schema(Connection& connection, engine::StoreName lineage = {},
                    const std::optional<std::string>& moved_from = {});
+/// Lets a store of an earlier version be changed while the database publishes its tables.
+void set_replica_identities(Connection& connection);
 /// Brings a store of an earlier version to `schema_version`.
 void migrate_schema(Connection& connection, std::uint32_t from);
 /// `number` is above 0; epochs and fencing tokens will be higher.

@@ -24,6 +24,8 @@ ServerCondition server_condition(Connection& connection) {
   facts.round_trip =
       std::chrono::ceil<engine::Duration>(std::chrono::steady_clock::now() - asked_at);
   server.front().read(0, facts.version, facts.has_store, facts.now);
+  // This fails under wraparound protection, like every write.
+  connection.query("SELECT pg_current_xact_id() IS NULL");
   return facts;
 }
 

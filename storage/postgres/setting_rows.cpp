@@ -18,13 +18,14 @@ constexpr std::string_view insert_subscription_sql = R"(
 
 constexpr std::string_view write_definition_sql = R"(
   INSERT INTO definition (tenant, kind, name, version, content, applied, at, deleted_at, paused,
-    writes, due, last_at, last_job, unbroken_since, missed, error)
+    writes, due, last_at, last_job, unbroken_since, missed, error, skipped, retimed, checksum)
   SELECT * FROM unnest($*)
   ON CONFLICT (kind, tenant, short(name), version) DO UPDATE SET content = excluded.content,
     applied = excluded.applied, at = excluded.at, deleted_at = excluded.deleted_at,
     paused = excluded.paused, writes = excluded.writes, due = excluded.due,
     last_at = excluded.last_at, last_job = excluded.last_job,
-    unbroken_since = excluded.unbroken_since, missed = excluded.missed, error = excluded.error)";
+    unbroken_since = excluded.unbroken_since, missed = excluded.missed, error = excluded.error,
+    skipped = excluded.skipped, retimed = excluded.retimed, checksum = excluded.checksum)";
 
 constexpr Lookup subscription_exists{"tenant, subscriber, type", "true", R"(
   FROM subscription WHERE tenant = wanted.tenant AND short(subscriber) = short(wanted.subscriber)
@@ -89,8 +90,8 @@ void SettingRows::write_subscription(const SubscriptionName& name,
   const engine::Hears& hears = subscription.hears;
   insert_subscription_.add(name, made->number, hears.starts, hears.joins, hears.restarts,
                            hears.only_there, hears.named_by, hears.observed_in,
-                           subscription.workflow, subscription.saga, subscription.once,
-                           subscription.by_plugin, subscription.silenced);
+                           engine::sealed(subscription.workflow), subscription.saga,
+                           subscription.once, subscription.by_plugin, subscription.silenced);
 }
 
 void SettingRows::write_definition(const DefinitionName& name,
@@ -99,7 +100,8 @@ void SettingRows::write_definition(const DefinitionName& name,
   write_definition_.add(name, definition.content, definition.applied, definition.at,
                         definition.deleted_at, definition.paused, progress.writes, progress.due,
                         progress.last_at, progress.last_job, progress.unbroken_since,
-                        progress.missed, progress.error);
+                        progress.missed, progress.error, progress.skipped, progress.is_retimed,
+                        checksum_of(definition));
 }
 
 }  // namespace stepd::storage::postgres

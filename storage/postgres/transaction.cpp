@@ -1,5 +1,7 @@
 #include "storage/postgres/transaction.hpp"
 
+#include "storage/postgres/failures/lock_holders.hpp"
+
 namespace stepd::storage::postgres {
 
 /// A writer needs READ COMMITTED: at a higher level, a host that was buried while it waited for the
@@ -8,25 +10,14 @@ void begin_transaction(Connection& connection, Snapshot snapshot, Plans plans) {
   connection.send(snapshot == Snapshot::one ? "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
                                             : "BEGIN ISOLATION LEVEL READ COMMITTED");
   connection.send(std::string(R"sql(
-SELECT set_config('lock_timeout', '1s', true), set_config('jit', 'off', true),
+SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '0', true),
+  set_config('jit', 'off', true),
   set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
   set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
   set_config('max_parallel_workers_per_gather', '0', true),
   CASE current_setting('synchronous_commit')
     WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END)sql") +
                   plan_setting(plans));
-}
-
-void end_frozen_sessions(Connection& connection) {
-  connection.query(R"sql(
-WITH frozen AS MATERIALIZED (
-  SELECT DISTINCT pid FROM pg_locks JOIN pg_stat_activity USING (pid)
-  WHERE granted AND datname = current_database() AND usename = session_user
-    AND wait_event_type = 'Client' AND state_change < clock_timestamp() - interval '2 s'
-    AND (locktype = 'advisory' AND classid = 1937007984 AND objsubid = 2
-           AND objid = (SELECT oid FROM pg_namespace WHERE nspname = current_schema())
-         OR mode = 'RowExclusiveLock' AND relation IN ('host'::regclass, 'host_message'::regclass)))
-SELECT pg_terminate_backend(pid) FROM frozen)sql");
 }
 
 void commit_without_lock(Connection& connection) try {

@@ -15,19 +15,15 @@ inline constexpr const char* database_now =
     "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint";
 
 /// Queues BEGIN, with settings that do not depend on the role's defaults: the commit is
-/// synchronous, a lock is awaited for one second, and plans are nested loops over indexes, because
-/// a queue's statistics are missing or out of date most of the time.
+/// synchronous, a lock is awaited for one second, statements have no time limit, and plans are
+/// nested loops over indexes, because a queue's statistics are missing or out of date most of the
+/// time.
 void begin_transaction(Connection& connection, Snapshot snapshot = Snapshot::per_statement,
                        Plans plans = Plans::custom);
 
 [[nodiscard]] inline bool is_lock_timeout(const DatabaseError& error) {
   return error.state == "55P03";
 }
-
-/// Ends the sessions that hold the store's lock, or may hold rows of hosts, and have waited for
-/// their client for two seconds. None of the server's timeouts ends a client that is frozen in the
-/// middle of a pipeline.
-void end_frozen_sessions(Connection& connection);
 
 /// Ends a transaction that has not taken the store's lock and is still queued as a whole, so that
 /// no row stays locked while the server waits for this host.

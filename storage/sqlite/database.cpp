@@ -49,12 +49,25 @@ void ask(sqlite3_context* context, int, sqlite3_value** values) {
   }
 }
 
+/// If this fails, the caller's first read says why.
+void roll_back_journal(const std::filesystem::path& file) {
+  std::error_code absent;
+  if (!std::filesystem::exists(file.string() + "-journal", absent)) return;
+  sqlite3* handle = nullptr;
+  if (sqlite3_open_v2(file.c_str(), &handle, SQLITE_OPEN_READWRITE, nullptr) == SQLITE_OK) {
+    sqlite3_db_config(handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+    sqlite3_exec(handle, "PRAGMA user_version", nullptr, nullptr, nullptr);
+  }
+  sqlite3_close(handle);
+}
+
 }  // namespace
 
 void Database::Close::operator()(sqlite3* handle) const { sqlite3_close(handle); }
 
 Database::Database(std::filesystem::path file, Access access) : file_(std::move(file)) {
   stop_counting_memory();
+  if (access == Access::read) roll_back_journal(file_);
   const int flags =
       SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE |
       (access == Access::read ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);
@@ -128,7 +141,12 @@ void Database::fail(int code) const {
   const int last_error = errno;
   if (handle() == nullptr) throw judge({SQLITE_NOMEM, 0, "out of memory"}, file_);
   const int remembered = sqlite3_system_errno(handle());
-  throw judge({code, remembered != 0 ? remembered : last_error, sqlite3_errmsg(handle())}, file_);
+  const Failure failure{code, remembered != 0 ? remembered : last_error, sqlite3_errmsg(handle())};
+  const int primary = code & 0xff;
+  if (primary == SQLITE_BUSY || primary == SQLITE_LOCKED) {
+    throw LockedFromOutside(judge(failure, file_));
+  }
+  throw judge(failure, file_);
 }
 
 Rows::~Rows() { sqlite3_reset(statement_); }

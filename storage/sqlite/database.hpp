@@ -8,18 +8,26 @@
 #include <string>
 #include <string_view>
 
+#include "storage/store.hpp"
+
 struct sqlite3;
 struct sqlite3_stmt;
 
 /// The few things stepd needs from SQLite, with ownership made visible. Failures are StoreErrors.
 namespace stepd::storage::sqlite {
 
+/// Another program holds the file. Callers wait as on a full disk, but more space would not help.
+struct LockedFromOutside : StoreError {
+  explicit LockedFromOutside(const StoreError& error) : StoreError(error) {}
+};
+
 /// One connection; one thread at a time.
 class Database {
  public:
   enum class Access { write, read };
 
-  /// Opens, and with `write` makes, the file.
+  /// Opens, and with `write` makes, the file. Even `read` rolls back a transaction that a killed
+  /// process has left in a rollback journal, because nothing can be read before that (D11).
   Database(std::filesystem::path file, Access access);
   Database(const Database&) = delete;
   Database& operator=(const Database&) = delete;

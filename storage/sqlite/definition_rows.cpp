@@ -1,5 +1,6 @@
 #include "storage/sqlite/definition_rows.hpp"
 
+#include "storage/checksums.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -14,8 +15,8 @@ std::string select_definition(std::string_view content, std::string_view rest) {
   return std::string("SELECT name, version, applied, at, deleted_at, ")
       .append(content)
       .append(
-          ", paused, tenant, writes, due, last_at, last_job, unbroken_since, missed, error "
-          "FROM definition ")
+          ", paused, tenant, writes, due, last_at, last_job, unbroken_since, missed, error, "
+          "skipped, retimed, checksum FROM definition ")
       .append(rest);
 }
 
@@ -31,20 +32,21 @@ constexpr std::string_view earliest_due = "WHERE due <= ? ORDER BY due LIMIT ?";
 
 constexpr std::string_view write_progress = R"sql(
 UPDATE definition
-SET writes = ?, due = ?, last_at = ?, last_job = ?, unbroken_since = ?, missed = ?, error = ?
+SET writes = ?, due = ?, last_at = ?, last_job = ?, unbroken_since = ?, missed = ?, error = ?,
+  skipped = ?, retimed = ?
 WHERE tenant = ? AND kind = ? AND name = ? AND version = ?)sql";
 
 constexpr std::string_view select_troubles = R"sql(
-SELECT tenant, name, missed, error <> '' FROM definition INDEXED BY definition_missed
-WHERE (missed > 0 OR error <> '') AND deleted_at IS NULL ORDER BY tenant, name)sql";
+SELECT tenant, name, missed, error <> '', skipped FROM definition INDEXED BY definition_missed
+WHERE (missed > 0 OR skipped > 0 OR error <> '') AND deleted_at IS NULL ORDER BY tenant, name)sql";
 
 constexpr std::string_view write_definition = R"sql(
 INSERT INTO definition (tenant, kind, name, version, revision, applied, at, deleted_at, content,
-  paused)
-VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+  paused, checksum)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
 ON CONFLICT DO UPDATE SET revision = excluded.revision, applied = excluded.applied,
   at = excluded.at, deleted_at = excluded.deleted_at, content = excluded.content,
-  paused = excluded.paused)sql";
+  paused = excluded.paused, checksum = excluded.checksum)sql";
 
 engine::ScheduleProgress progress_in(const Rows& found) {
   const auto last_job = found.maybe_integer(11);
@@ -54,18 +56,23 @@ engine::ScheduleProgress progress_in(const Rows& found) {
           .last_job = last_job ? std::optional(JobId{*last_job}) : std::nullopt,
           .unbroken_since = time_of(found.maybe_integer(12)),
           .missed = static_cast<std::uint64_t>(found.integer(13)),
-          .error = found.bytes(14)};
+          .error = found.bytes(14),
+          .skipped = static_cast<std::uint64_t>(found.integer(15)),
+          .is_retimed = found.integer(16) != 0};
 }
 
 StoredDefinition definition_in(const Rows& found, const std::string& tenant,
                                engine::DefinitionKind kind) {
-  return {.key = {tenant, kind, found.bytes(0), static_cast<std::uint32_t>(found.integer(1))},
-          .content = text::JsonText(found.bytes(5)),
-          .applied = found.integer(2) != 0,
-          .at = time_of(found.integer(3)),
-          .deleted_at = time_of(found.maybe_integer(4)),
-          .paused = found.integer(6) != 0,
-          .progress = progress_in(found)};
+  StoredDefinition definition{
+      .key = {tenant, kind, found.bytes(0), static_cast<std::uint32_t>(found.integer(1))},
+      .content = text::JsonText(found.bytes(5)),
+      .applied = found.integer(2) != 0,
+      .at = time_of(found.integer(3)),
+      .deleted_at = time_of(found.maybe_integer(4)),
+      .paused = found.integer(6) != 0,
+      .progress = progress_in(found)};
+  verify(definition, found.maybe_integer(17));
+  return definition;
 }
 
 }  // namespace
@@ -109,7 +116,8 @@ std::vector<engine::ScheduleTrouble> DefinitionRows::troubles() {
     rows.push_back(
         {.schedule = {found.bytes(0), engine::DefinitionKind::schedule, found.bytes(1), 1},
          .missed = static_cast<std::uint64_t>(found.integer(2)),
-         .refused = found.integer(3) != 0});
+         .refused = found.integer(3) != 0,
+         .skipped = static_cast<std::uint64_t>(found.integer(4))});
   }
   return rows;
 }
@@ -128,7 +136,7 @@ void DefinitionRows::write(const StoredDefinition& definition, std::uint64_t rev
   write_.run(key.tenant, kind_name(key.kind), key.name, std::int64_t{key.version},
              static_cast<std::int64_t>(revision), std::int64_t{definition.applied},
              sqlite::column(definition.at), sqlite::column(definition.deleted_at),
-             definition.content.view(), std::int64_t{definition.paused});
+             definition.content.view(), std::int64_t{definition.paused}, checksum_of(definition));
   if (key.kind == engine::DefinitionKind::schedule) write(key, definition.progress);
 }
 
@@ -143,11 +151,12 @@ std::vector<StoredDefinition> DefinitionRows::due(TimePoint until, std::size_t l
 void DefinitionRows::write(const engine::DefinitionKey& schedule,
                            const engine::ScheduleProgress& progress) {
   const auto last_job = progress.last_job ? std::optional(progress.last_job->value) : std::nullopt;
-  write_progress_.run(static_cast<std::int64_t>(progress.writes), sqlite::column(progress.due),
-                      sqlite::column(progress.last_at), last_job,
-                      sqlite::column(progress.unbroken_since),
-                      static_cast<std::int64_t>(progress.missed), progress.error, schedule.tenant,
-                      kind_name(schedule.kind), schedule.name, std::int64_t{schedule.version});
+  write_progress_.run(
+      static_cast<std::int64_t>(progress.writes), sqlite::column(progress.due),
+      sqlite::column(progress.last_at), last_job, sqlite::column(progress.unbroken_since),
+      static_cast<std::int64_t>(progress.missed), progress.error,
+      static_cast<std::int64_t>(progress.skipped), std::int64_t{progress.is_retimed},
+      schedule.tenant, kind_name(schedule.kind), schedule.name, std::int64_t{schedule.version});
 }
 
 }  // namespace stepd::storage::sqlite

@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "storage/body_marks.hpp"
+#include "storage/checksums.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -16,20 +17,21 @@ using engine::StepIndex;
 using engine::TakenEvent;
 
 constexpr std::string_view select_event = R"sql(
-SELECT number, id, key, data, at, job, given_to FROM event WHERE tenant = ? AND id = ?)sql";
+SELECT number, id, key, data, at, checksum, job, given_to FROM event
+WHERE tenant = ? AND id = ?)sql";
 
 constexpr std::string_view select_events = R"sql(
-SELECT number, id, key, data, at, job, given_to FROM event
+SELECT number, id, key, data, at, checksum, job, given_to FROM event
 WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5
 ORDER BY number DESC LIMIT ?4)sql";
 
 constexpr std::string_view select_events_of_key = R"sql(
-SELECT number, id, key, data, at, job, given_to FROM event
+SELECT number, id, key, data, at, checksum, job, given_to FROM event
 WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5 AND key = ?6
 ORDER BY number DESC LIMIT ?4)sql";
 
 constexpr std::string_view select_kept_events_of_key = R"sql(
-SELECT number, id, key, data, at, job, given_to FROM event WHERE number IN (
+SELECT number, id, key, data, at, checksum, job, given_to FROM event WHERE number IN (
   SELECT number FROM event INDEXED BY event_kept
   WHERE tenant = ?1 AND key = ?2 AND given_to IS NULL AND number < ?3 AND at >= ?4
   ORDER BY number DESC LIMIT ?5)
@@ -37,7 +39,7 @@ ORDER BY number DESC)sql";
 
 // Those for any job, for this one and for its outermost job, each with one look into the index.
 constexpr std::string_view select_first_event = R"sql(
-SELECT number, id, key, data, at FROM event WHERE number = (
+SELECT number, id, key, data, at, checksum FROM event WHERE number = (
   SELECT min(number) FROM (
     SELECT min(number) AS number FROM event
     WHERE tenant = (SELECT tenant FROM job WHERE job.id = ?1) AND key = ?2 AND job IS NULL
@@ -53,7 +55,7 @@ SELECT number, id, key, data, at FROM event WHERE number = (
       AND given_to IS NULL)))sql";
 
 constexpr std::string_view select_given = R"sql(
-SELECT number, id, key, data, at, given_step, given_call FROM event
+SELECT number, id, key, data, at, checksum, given_step, given_call FROM event
 WHERE given_to = ? AND given_to IS NOT NULL AND recorded = 0 ORDER BY number)sql";
 
 constexpr std::string_view select_brood = R"sql(
@@ -65,7 +67,7 @@ constexpr std::string_view select_broods =
 
 constexpr std::string_view child_columns = R"sql(
 SELECT child.step, child.key, child.job, child.number, child.word, child.output, child.error_code,
-  child.error_message, child.error_details, child.settled_at)sql";
+  child.error_message, child.error_details, child.settled_at, child.checksum)sql";
 
 std::string select_of_step(std::string_view rest) {
   return std::string(child_columns)
@@ -82,7 +84,8 @@ ORDER BY child.step, child.key LIMIT ?)sql";
 
 // Phase 0 is `execute`. Kind 0 is the checkpoint, and kind 1 a memo.
 constexpr std::string_view select_execute_blob =
-    "SELECT bytes FROM step_blob WHERE job = ? AND step = ? AND phase = 0 AND kind = ?";
+    "SELECT bytes, key, checksum FROM step_blob WHERE job = ? AND step = ? AND phase = 0 AND kind "
+    "= ?";
 
 constexpr std::string_view select_troubled_body = R"sql(
 SELECT job FROM body_job INDEXED BY body_job_flagged WHERE outermost = ? AND attention = 1
@@ -102,11 +105,13 @@ std::optional<JobId> job_in(const Rows& found, int place) {
 }
 
 TakenEvent event_in(const Rows& found) {
-  return {.number = {static_cast<std::uint64_t>(found.integer(0))},
-          .id = found.bytes(1),
-          .key = found.bytes(2),
-          .data = text::JsonText(found.bytes(3)),
-          .at = time_of(found.integer(4))};
+  TakenEvent event{.number = {static_cast<std::uint64_t>(found.integer(0))},
+                   .id = found.bytes(1),
+                   .key = found.bytes(2),
+                   .data = text::JsonText(found.bytes(3)),
+                   .at = time_of(found.integer(4))};
+  verify(event, found.maybe_integer(5));
+  return event;
 }
 
 EventLine line_in(const Rows& found) {
@@ -116,8 +121,9 @@ EventLine line_in(const Rows& found) {
           .key = std::move(event.key),
           .data = std::move(event.data),
           .at = event.at,
-          .job = job_in(found, 5),
-          .given_to = job_in(found, 6)};
+          .job = job_in(found, 6),
+          .given_to = job_in(found, 7),
+          .damaged = event.damaged};
 }
 
 ChildCounts counts_in(const Rows& found) {
@@ -139,6 +145,7 @@ ChildLine child_in(const Rows& found) {
       .output = text::JsonText(found.bytes(5)),
       .error = {found.bytes(6), found.bytes(7), text::JsonText(found.bytes(8))},
       .settled_at = time_of(found.maybe_integer(9))};
+  verify(line, found.maybe_integer(10));
   return line;
 }
 
@@ -186,8 +193,8 @@ std::vector<GivenEvent> EventLines::given(JobId job) {
   std::vector<GivenEvent> given;
   Rows found = given_.query(job.value);
   while (found.next()) {
-    given.push_back({static_cast<StepIndex>(found.integer(5)),
-                     static_cast<std::uint64_t>(found.integer(6)), event_in(found)});
+    given.push_back({static_cast<StepIndex>(found.integer(6)),
+                     static_cast<std::uint64_t>(found.integer(7)), event_in(found)});
   }
   return given;
 }
@@ -209,7 +216,8 @@ engine::StepRecords ChildLines::records(JobId parent, StepIndex step) {
   engine::StepRecords records;
   if (Rows found = execute_blob_.query(parent.value, std::int64_t{step}, std::int64_t{0});
       found.next()) {
-    records.checkpoint = found.bytes(0);
+    records.checkpoint =
+        verified_bytes({.step = step, .bytes = found.bytes(0)}, found.maybe_integer(2));
   }
   Rows found = last_settled_.query(parent.value, std::int64_t{step});
   while (records.children.size() < engine::StepRecords::children_max && found.next()) {
@@ -224,7 +232,11 @@ engine::StepRecords ChildLines::records(JobId parent, StepIndex step) {
 text::JsonText ChildLines::shared_values(JobId parent, StepIndex step, JobId child) {
   Rows found = execute_blob_.query(parent.value, std::int64_t{step}, std::int64_t{1});
   if (!found.next() || !is_body_.query(child.value).next()) return {};
-  return text::JsonText(found.bytes(0));
+  engine::StepBlob memo{.kind = engine::StepBlob::Kind::memo,
+                        .step = step,
+                        .key = found.bytes(1),
+                        .bytes = found.bytes(0)};
+  return text::JsonText(verified_bytes(std::move(memo), found.maybe_integer(2)));
 }
 
 std::optional<JobId> ChildLines::troubled_body(JobId outermost) {
@@ -286,7 +298,7 @@ std::vector<ChildLine> ChildLines::page(JobId parent, const std::optional<ChildP
   Rows found = page_.query(parent.value, step, key, row_limit(limit));
   while (found.next()) {
     ChildLine& line = lines.emplace_back(child_in(found));
-    const auto word = found.maybe_integer(10);
+    const auto word = found.maybe_integer(11);
     if (word) line.word = word_of(*word);
     if (line.outcome) line.word = line.outcome->word;
   }

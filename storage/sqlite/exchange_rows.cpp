@@ -1,6 +1,7 @@
 #include "storage/sqlite/exchange_rows.hpp"
 
 #include "storage/body_marks.hpp"
+#include "storage/checksums.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -19,7 +20,8 @@ constexpr std::string_view select_addressee =
     "SELECT settled_at IS NOT NULL FROM job WHERE id = ? AND tenant = ?";
 
 constexpr std::string_view insert_event = R"sql(
-INSERT INTO event (tenant, id, key, job, data, at, by_job) VALUES (?, ?, ?, ?, ?, ?, ?))sql";
+INSERT INTO event (tenant, id, key, job, data, at, by_job, checksum)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?))sql";
 
 constexpr std::string_view remove_event = R"sql(
 DELETE FROM event WHERE number = ? AND (given_to IS NULL OR recorded = 1)
@@ -72,7 +74,7 @@ INSERT INTO child (parent, step, key, job) VALUES (?, ?, ?, ?) ON CONFLICT DO NO
 
 constexpr std::string_view settle_child = R"sql(
 UPDATE child SET number = ?4, word = ?5, output = ?6, error_code = ?7, error_message = ?8,
-  error_details = ?9, settled_at = ?10
+  error_details = ?9, settled_at = ?10, checksum = ?11
 WHERE parent = ?1 AND step = ?2 AND key = ?3 AND number IS NULL)sql";
 
 constexpr std::string_view select_tenant_of_job = "SELECT tenant FROM job WHERE id = ?";
@@ -84,8 +86,8 @@ SELECT 1 WHERE EXISTS (SELECT 1 FROM bundle WHERE ?1 BETWEEN first_job AND last_
 
 constexpr std::string_view insert_settled_child = R"sql(
 INSERT INTO child (parent, step, key, job, number, word, output, error_code, error_message,
-  error_details, settled_at)
-VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING)sql";
+  error_details, settled_at, checksum)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING)sql";
 
 std::int64_t column(EventNumber number) { return static_cast<std::int64_t>(number.value); }
 
@@ -129,7 +131,7 @@ class Written final : public ExchangeRows {
     const auto job = event.job ? std::optional(event.job->value) : std::nullopt;
     insert_event_.run(event.tenant, event.id, event.key, job, event.data.view(),
                       sqlite::column(event.at),
-                      event.by ? std::optional(event.by->value) : std::nullopt);
+                      event.by ? std::optional(event.by->value) : std::nullopt, checksum_of(event));
     return {database_.last_row_inserted()};
   }
 
@@ -198,10 +200,10 @@ class Written final : public ExchangeRows {
 
   bool settle(const ParentLink& parent, std::uint32_t number,
               const engine::ChildOutcome& outcome) override {
-    return settle_child_.run(parent.job.value, std::int64_t{parent.step}, parent.key,
-                             std::int64_t{number}, code_of(outcome.word), outcome.output.view(),
-                             outcome.error.code, outcome.error.message,
-                             outcome.error.details.view(), sqlite::column(outcome.settled_at));
+    return settle_child_.run(
+        parent.job.value, std::int64_t{parent.step}, parent.key, std::int64_t{number},
+        code_of(outcome.word), outcome.output.view(), outcome.error.code, outcome.error.message,
+        outcome.error.details.view(), sqlite::column(outcome.settled_at), checksum_of(outcome));
   }
 
   std::vector<JobId> unsettled(JobId parent, StepIndex step) override {
@@ -227,7 +229,8 @@ class Written final : public ExchangeRows {
     insert_settled_child_.run(parent.value, std::int64_t{child.step}, child.key, child.job.value,
                               std::int64_t{child.number}, code_of(outcome.word),
                               outcome.output.view(), outcome.error.code, outcome.error.message,
-                              outcome.error.details.view(), sqlite::column(outcome.settled_at));
+                              outcome.error.details.view(), sqlite::column(outcome.settled_at),
+                              checksum_of(outcome));
   }
 
  private:

@@ -4,6 +4,8 @@
 #include <filesystem>
 
 #include "storage/sqlite/database.hpp"
+#include "storage/sqlite/disk/file_space.hpp"
+#include "storage/sqlite/disk/reserve.hpp"
 #include "storage/sqlite/lasting_locks.hpp"
 #include "storage/store.hpp"
 
@@ -14,8 +16,10 @@ struct SqliteOptions {
   // its whole table of cached pages.
   std::uint64_t cache_bytes = 8 << 20;
   std::uint64_t wal_pages_max = 4000;  // a commit beyond it checkpoints, busy or not
-  bool prewrite_wal = true;            // at start, so that no commit waits for the file to grow
-  bool is_moved = false;               // of a copied file: the original is idle for good
+  // The WAL is written at the start, so that no commit waits for the file to grow, and the reserve
+  // is kept filled.
+  bool prewrite_wal = true;
+  bool is_moved = false;  // of a copied file: the original is idle for good
 };
 
 namespace sqlite {
@@ -38,17 +42,58 @@ class JobFile {
   void checkpoint_when_idle(Lull lull);
   void checkpoint_when_large();
 
+  /// Runs a write transaction, and repeats it if a checkpoint or the reserve can make room (D12).
+  template <typename Work>
+  auto with_room(Purpose purpose, const Work& transaction) {
+    const Spending spending(*this);
+    return reserve_.spend_on(purpose, transaction, [this] {
+      may_refill_ = false;
+      checkpoint_if_there_is_room();
+    });
+  }
+  /// Call it before a commit. It throws if the file could not take the transaction's new pages.
+  void require_blocks(Purpose purpose);
+
+  /// Returns a piece of the free pages to the file system; true if there is more to do.
+  bool shrink(Lull lull);
+  /// Refills the reserve. It throws if the store has no room for new work.
+  void require_room();
+  /// Rewrites the file without its free pages, however long that takes.
+  void compact_whole();
+
  private:
+  /// A transaction that is repeated must not refill the reserve, or it would be repeated for ever.
+  class Spending {
+   public:
+    explicit Spending(JobFile& file) : file_(file) {}
+    ~Spending() { file_.may_refill_ = true; }
+    Spending(const Spending&) = delete;
+    Spending& operator=(const Spending&) = delete;
+
+   private:
+    JobFile& file_;
+  };
+
   void set_up(const SqliteOptions& options);
+  [[nodiscard]] bool has_reserve() const {
+    return !keeps_reserve_ || (may_refill_ ? reserve_.refill() : reserve_.is_whole());
+  }
+  [[noreturn]] void fail_for_room() const;
   void fill_wal();
   void checkpoint();
   bool checkpoint_if_there_is_room();
 
-  LastingLocks locks_;  // outlives the connection
+  const Reserve reserve_;
+  const bool keeps_reserve_;
+  FileBlocks blocks_;   // outlives the connection
+  LastingLocks locks_;  // likewise
   Database database_;
   const std::uint64_t wal_pages_max_;
   std::uint64_t checkpoint_at_;
   bool is_another_ = false;  // see take_over_file
+  bool may_have_free_pages_ = true;
+  bool is_shrinking_ = false;
+  bool may_refill_ = true;
 };
 
 }  // namespace sqlite

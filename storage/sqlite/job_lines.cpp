@@ -64,6 +64,19 @@ const std::string by_word = line_columns +
                             "AND job.word = ?11 AND" +
                             line_filter;
 
+// Unlike `by_word`, these two find their jobs in the order of the list.
+std::string select_by_unsettled_word() {
+  return line_columns +
+         "job INDEXED BY job_word WHERE job.word <> 1 AND job.word <> 2 AND job.word = ?11 "
+         "AND job.settled_at IS NULL AND" +
+         line_filter;
+}
+
+std::string select_by_unsuccessful_word() {
+  return line_columns +
+         "job INDEXED BY job_unsuccessful WHERE job.word > 7 AND job.word = ?11 AND" + line_filter;
+}
+
 std::string select_one_line() { return line_columns + "job WHERE job.id = ?11 AND" + line_filter; }
 
 constexpr std::string_view select_next_job =
@@ -108,6 +121,12 @@ constexpr std::uint64_t few = 10'000;
 
 /// The words a job has while all goes well; they are in no index of their own.
 bool is_common(JobWord word) { return word == JobWord::queued || word == JobWord::running; }
+
+/// Whether an index has the jobs of this word in the order of their ids.
+bool is_indexed_by_id(JobWord word) { return !is_common(word) && word != JobWord::succeeded; }
+
+// Before all jobs of a word are sorted, so many of the newest jobs are tried for each line.
+constexpr std::size_t tried_per_line = 10;
 
 constexpr std::int64_t all_words = (std::int64_t{1} << word_count) - 1;
 
@@ -168,6 +187,8 @@ JobLines::JobLines(Database& database)
       by_attention_(database, by_attention),
       by_troubled_body_(database, select_by_troubled_body()),
       by_word_(database, by_word),
+      by_unsettled_word_(database, select_by_unsettled_word()),
+      by_unsuccessful_word_(database, select_by_unsuccessful_word()),
       open_(database, select_open_jobs()),
       one_(database, select_one_line()),
       next_(database, select_next_job),
@@ -186,20 +207,29 @@ std::vector<JobLine> JobLines::page(const JobFilter& filter, std::optional<JobId
   };
 
   const std::int64_t mask = words.empty() ? all_words : mask_of(words);
+  const bool has_own_index = !filter.tenant.empty() && filter.tenant != "default";
+  const bool are_ordered = std::ranges::all_of(words, is_indexed_by_id);
   if (!filter.key.empty()) {
     collect(by_key_, mask, filter.key);
   } else if (filter.attention.value_or(false)) {
     collect(by_attention_, mask);
     collect(by_troubled_body_, mask);
     keep_newest(lines, limit);
-  } else if (words.empty() || !are_few(words)) {
-    const bool is_indexed = !filter.tenant.empty() && filter.tenant != "default";
-    collect(is_indexed ? by_tenant_ : newest_, mask);
+  } else if (words.empty() || ((has_own_index || !are_ordered) && !are_few(words))) {
+    collect(has_own_index ? by_tenant_ : newest_, mask);
   } else {
+    if (!are_ordered && limit < few / tried_per_line) {
+      FoundJobs tried =
+          scan({.filter = filter, .limit = limit, .examined_max = limit * tried_per_line}, mask,
+               before.value_or(JobId{std::numeric_limits<std::int64_t>::max()}));
+      if (tried.lines.size() == limit || !tried.looked_to) return std::move(tried.lines);
+    }
     const std::int64_t common = mask & mask_of({JobWord::queued, JobWord::running});
     if (common != 0) collect(open_, common);
     for (const JobWord word : words) {
-      if (!is_common(word)) collect(by_word_, mask, code_of(word));
+      if (is_common(word)) continue;
+      Statement& ordered = engine::is_settled(word) ? by_unsuccessful_word_ : by_unsettled_word_;
+      collect(is_indexed_by_id(word) ? ordered : by_word_, mask, code_of(word));
     }
     keep_newest(lines, limit);
   }

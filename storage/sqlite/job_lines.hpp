@@ -39,6 +39,8 @@ class JobLines {
   Statement by_attention_;
   Statement by_troubled_body_;
   Statement by_word_;
+  Statement by_unsettled_word_;
+  Statement by_unsuccessful_word_;
   Statement open_;
   Statement one_;
   Statement next_;

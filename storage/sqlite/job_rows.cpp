@@ -4,6 +4,7 @@
 #include <limits>
 #include <string>
 
+#include "storage/checksums.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -74,7 +75,8 @@ LoadedJob JobRows::complete(Found found) {
   if (ends_.may_be_filed(job.id)) {
     append_later(job.id, 1, std::numeric_limits<std::size_t>::max(), job.rows);
   }
-  append_end(job.id, job.head.settled_at.has_value(), found.last_rows, 1, job.rows);
+  append_end(job.id, job.head.settled_at.has_value(), found.last_rows, 0, job.rows);
+  unseal(job);
   if (!job.head.needs.empty()) {
     Rows types = also_needed_.query(job.id.value);
     while (types.next()) job.head.also_needs.push_back(types.bytes(0));
@@ -141,18 +143,16 @@ std::vector<engine::StoredRow> JobRows::journal(JobId id, std::uint64_t after, s
   append_later(id, after, limit, rows);
   if (rows.size() < limit) append_end(id, settled, last_rows, after, rows);
   if (rows.size() > limit) rows.resize(limit);
+  for (engine::StoredRow& row : rows) engine::unseal(row.entries, {id, row.number});
   return rows;
 }
 
 /// What lies beside the table, and comes after what is in it.
 void JobRows::append_end(JobId id, bool settled, std::string_view last_rows, std::uint64_t after,
                          std::vector<engine::StoredRow>& rows) {
+  if (settled) return unpack_last_rows(last_rows, after, rows);
   if (!rows.empty()) after = std::max(after, rows.back().number);
-  if (settled) {
-    unpack(last_rows, id, after, rows);
-  } else {
-    ends_.append(id, after, rows);
-  }
+  ends_.append(id, after, rows);
 }
 
 void JobRows::append_later(JobId id, std::uint64_t after, std::size_t limit,

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/checksums.hpp"
 #include "storage/sqlite/key_lookup.hpp"
 #include "storage/sqlite/needed_jobs.hpp"
 #include "storage/storable.hpp"
@@ -42,11 +43,11 @@ UPDATE job SET word = ?, due = ?, wait = ?, priority = ?, settled_at = ?, last_r
 WHERE id = ?)sql";
 
 constexpr std::string_view replace_checkpoint = R"sql(
-INSERT INTO step_blob (job, step, phase, kind, key, bytes) VALUES (?, ?, ?, 0, '', ?)
-ON CONFLICT DO UPDATE SET bytes = excluded.bytes)sql";
+INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum) VALUES (?, ?, ?, 0, '', ?, ?)
+ON CONFLICT DO UPDATE SET bytes = excluded.bytes, checksum = excluded.checksum)sql";
 
 constexpr std::string_view insert_memo = R"sql(
-INSERT INTO step_blob (job, step, phase, kind, key, bytes) VALUES (?, ?, ?, 1, ?, ?)
+INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum) VALUES (?, ?, ?, 1, ?, ?, ?)
 ON CONFLICT DO NOTHING)sql";
 
 constexpr std::string_view delete_job =
@@ -129,8 +130,8 @@ constexpr std::string_view insert_derived =
     "VALUES (?, ?, ?, ?, nullif(?, x''))";
 
 constexpr std::string_view copy_compensation_blobs = R"sql(
-INSERT INTO step_blob (job, step, phase, kind, key, bytes)
-SELECT ?2, step, phase, kind, key, bytes FROM step_blob WHERE job = ?1 AND phase = 2)sql";
+INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum)
+SELECT ?2, step, phase, kind, key, bytes, checksum FROM step_blob WHERE job = ?1 AND phase = 2)sql";
 
 constexpr std::string_view share_key = R"sql(
 INSERT INTO job_key (key, tenant, job, content)
@@ -234,7 +235,8 @@ void JobWriter::insert(const NewJob& job) {
   insert_job_.run(
       job.id.value, code_of(job.head.word), column(job.head.due), job.head.wait.count(),
       job.head.needs, std::int64_t{job.head.attention}, column(job.head.settled_at), job.tenant,
-      job.name, key, column(job.at), Bytes{job.first_row}, Bytes{job.definition},
+      job.name, key, column(job.at), Bytes{engine::sealed(job.first_row, {job.id, 1})},
+      Bytes{engine::sealed(job.definition, {job.id, 0})},
       job.parent ? std::optional(job.parent->job.value) : std::nullopt,
       job.parent ? std::optional<std::int64_t>(job.parent->step) : std::nullopt,
       std::int64_t{job.head.priority},
@@ -303,6 +305,7 @@ ChangeResult JobWriter::apply(const Change& change, Exchange& exchange) {
   require_storable(change, after.last_row);
   if (change.remove) return remove_unless_needed(change, *before);
 
+  if (change.replacement) replace_record(change.job, *change.replacement);
   write_record(change, *before);
   if (change.head) {
     after.word = change.head->word;
@@ -322,6 +325,15 @@ ChangeResult JobWriter::apply(const Change& change, Exchange& exchange) {
   if (is_left_open) due_.note(change.job);
   exchange.apply(change);
   return Committed{};
+}
+
+void JobWriter::replace_record(JobId id, const engine::ReplacementRecord& record) {
+  journal_.remove(id);
+  Statement(database_, "DELETE FROM wait WHERE job = ?").run(id.value);
+  Statement(database_,
+            "UPDATE job SET definition = ?, first_row = ?, last_rows = NULL WHERE id = ?")
+      .run(Bytes{engine::sealed(record.definition, {id, 0})},
+           Bytes{engine::sealed(record.first_row, {id, 1})}, id.value);
 }
 
 /// The row and the head: the last rows of a job that settles with nothing of note go into its own.
@@ -368,10 +380,10 @@ void JobWriter::write_blob(JobId id, const StepBlob& blob) {
   const auto phase = static_cast<std::int64_t>(blob.phase);
   switch (blob.kind) {
     case StepBlob::Kind::checkpoint:
-      replace_checkpoint_.run(id.value, step, phase, Bytes{blob.bytes});
+      replace_checkpoint_.run(id.value, step, phase, Bytes{blob.bytes}, checksum_of(blob));
       break;
     case StepBlob::Kind::memo:
-      insert_memo_.run(id.value, step, phase, blob.key, Bytes{blob.bytes});
+      insert_memo_.run(id.value, step, phase, blob.key, Bytes{blob.bytes}, checksum_of(blob));
       break;
   }
 }

@@ -58,6 +58,7 @@ class JobWriter final : public DerivationRows, public RemovalRows {
   void make_ordinary(JobId id) override { kept_.release(id); }
   [[nodiscard]] bool has_room() const override { return database_.rows_changed() < rows_max_; }
 
+  void replace_record(JobId id, const engine::ReplacementRecord& record);
   void write_record(const Change& change, const Standing& before);
   void write_head(JobId id, const engine::JobHead& head, const Standing& before);
   void write_settled_head(JobId id, const engine::JobHead& head, const std::string& last_rows);

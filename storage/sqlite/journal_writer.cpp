@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "host/model/checksum.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -30,6 +31,16 @@ constexpr std::size_t row_bytes_max = 1024;
 // With it a job's own row stays within a page.
 constexpr std::size_t last_rows_bytes_max = 2048;
 
+/// If the job's id is the damaged part of the row, the seal fits another unsettled job (D10).
+JobId owner_of_damaged(Database& database, const PackedRow& row) {
+  Statement unsettled(database, "SELECT id FROM job WHERE settled_at IS NULL");
+  for (Rows found = unsettled.query(); found.next();) {
+    const JobId job{found.integer(0)};
+    if (!engine::has_broken_seal(row.entries, {job, row.number})) return job;
+  }
+  return row.job;
+}
+
 }  // namespace
 
 JournalWriter::JournalWriter(Database& database)
@@ -44,7 +55,8 @@ JournalWriter::JournalWriter(Database& database)
 }
 
 void JournalWriter::add(const Change& change, bool may_wait) {
-  const PackedRow row{change.job, change.row, change.at, change.entries};
+  const std::string entries = engine::sealed(change.entries, {change.job, change.row});
+  const PackedRow row{change.job, change.row, change.at, entries};
   const bool waits =
       may_wait && change.dropped_rows.empty() && change.entries.size() <= row_bytes_max;
   if (waits && change.row == 0) return;
@@ -63,7 +75,8 @@ std::string JournalWriter::add_last(const Change& change) {
     return {};
   }
   std::string rows = unfiled_.take(change.job);
-  pack({change.job, change.row, change.at, change.entries}, rows);
+  const std::string entries = engine::sealed(change.entries, {change.job, change.row});
+  pack({change.job, change.row, change.at, entries}, rows);
   return rows;
 }
 
@@ -116,12 +129,19 @@ void JournalWriter::file_left() {
   Statement filed{database_, select_filed};
   for (const std::string& value : left) {
     PackedRows rows{value};
-    while (const auto row = rows.next()) {
+    while (auto row = rows.next()) {
+      if (engine::has_broken_seal(row->entries, {row->job, row->number})) {
+        row->job = owner_of_damaged(database_, *row);
+      }
       const auto last = [&]() -> std::optional<std::int64_t> {
         Rows found = filed.query(row->job.value);
         return found.next() ? std::optional(found.integer(0)) : std::nullopt;
       }();
-      if (last && row->number > static_cast<std::uint64_t>(*last)) insert(*row);
+      if (!last) continue;
+      const auto next = static_cast<std::uint64_t>(*last) + 1;
+      // If its number is the damaged part, the row would pass for one that is filed already.
+      if (engine::has_broken_seal(row->entries, {row->job, row->number})) row->number = next;
+      if (row->number >= next) insert(*row);
     }
   }
   Statement{database_, clear_left}.run();

@@ -2,6 +2,7 @@
 
 #include <limits>
 
+#include "storage/checksums.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -16,7 +17,7 @@ SELECT message.number, message.id, message.type, message.correlation, message.bo
   message.by_job, message.addressee, coalesce(message.letters,
     (SELECT count(*) FROM letter AS each WHERE each.message = message.number) +
     (SELECT coalesce(sum(letters), 0) FROM bundle WHERE bundle.message = message.number)),
-  message.headers)sql";
+  message.headers, message.checksum)sql";
 
 const std::string select_message = message_columns + " FROM message WHERE tenant = ? AND id = ?";
 
@@ -68,12 +69,15 @@ FROM subscription ORDER BY number)sql";
 
 const std::string heard_columns = R"sql(
 SELECT letter.number, message.id, message.type, message.body, message.at, letter.given_call,
-  message.correlation, message.chain, (
-    SELECT bytes FROM step_blob WHERE step_blob.job = letter.job AND step = 0 AND phase = 0
-      AND kind = 0 AND key = '' AND length(bytes) <= )sql" +
-                                  std::to_string(GivenEvent::state_bytes_max) +
-                                  "), message.headers, message.keyed_by_id, letter.replayed" +
-                                  std::string(of_letters);
+  message.correlation, message.chain, saved.bytes, message.headers, message.keyed_by_id,
+  letter.replayed, message.checksum, saved.checksum)sql" +
+                                  std::string(of_letters) + R"sql(
+LEFT JOIN step_blob AS saved ON saved.job = letter.job AND saved.step = 0 AND saved.phase = 0
+  AND saved.kind = 0 AND saved.key = '' AND length(saved.bytes) <= )sql" +
+                                  std::to_string(GivenEvent::state_bytes_max);
+
+constexpr std::string_view newest_of_job =
+    "WHERE letter.job = ? AND letter.state = 2 ORDER BY letter.number DESC LIMIT 1";
 
 // Ranges in the order of the index. Asked for one state, SQLite 3.40 goes through all letters that
 // wait for the instance, and sorts them.
@@ -100,43 +104,47 @@ std::int64_t below(std::optional<EventNumber> before) {
 }
 
 MessageLine message_in(const Rows& found) {
-  return {.number = number_in(found, 0),
-          .id = found.bytes(1),
-          .type = found.bytes(2),
-          .correlation = found.bytes(3),
-          .body = text::JsonText(found.bytes(4)),
-          .at = time_of(found.integer(5)),
-          .by = job_in(found, 6),
-          .to = found.bytes(7),
-          .letters = static_cast<std::uint32_t>(found.integer(8)),
-          .headers = text::JsonText(found.bytes(9))};
+  MessageLine message{.number = number_in(found, 0),
+                      .id = found.bytes(1),
+                      .type = found.bytes(2),
+                      .correlation = found.bytes(3),
+                      .body = text::JsonText(found.bytes(4)),
+                      .at = time_of(found.integer(5)),
+                      .by = job_in(found, 6),
+                      .to = found.bytes(7),
+                      .letters = static_cast<std::uint32_t>(found.integer(8)),
+                      .headers = text::JsonText(found.bytes(9))};
+  verify(message, found.maybe_integer(10));
+  return message;
 }
 
 LetterLine letter_in(const Rows& found) {
-  return {.number = number_in(found, 10),
+  return {.number = number_in(found, 11),
           .message = message_in(found),
-          .subscriber = found.bytes(11),
-          .state = static_cast<LetterState>(found.integer(12)),
-          .job = job_in(found, 13),
-          .reason = static_cast<DeadReason>(found.integer(14)),
-          .error = {found.bytes(15), found.bytes(16), {}},
-          .died_at = time_of(found.maybe_integer(17)),
-          .keys_spent = found.integer(18) != 0};
+          .subscriber = found.bytes(12),
+          .state = static_cast<LetterState>(found.integer(13)),
+          .job = job_in(found, 14),
+          .reason = static_cast<DeadReason>(found.integer(15)),
+          .error = {found.bytes(16), found.bytes(17), {}},
+          .died_at = time_of(found.maybe_integer(18)),
+          .keys_spent = found.integer(19) != 0};
 }
 
 GivenEvent heard_in(const Rows& found) {
-  return {.call = static_cast<std::uint64_t>(found.maybe_integer(5).value_or(0)),
-          .event = {.number = number_in(found, 0),
-                    .id = found.bytes(1),
-                    .key = found.bytes(2),
-                    .data = text::JsonText(found.bytes(3)),
-                    .at = time_of(found.integer(4))},
-          .correlation = found.bytes(6),
-          .chain = static_cast<std::uint32_t>(found.integer(7)),
-          .state = found.bytes(8),
-          .headers = text::JsonText(found.bytes(9)),
-          .keyed_by_id = found.integer(10) != 0,
-          .replayed = found.integer(11) != 0};
+  GivenEvent heard{.call = static_cast<std::uint64_t>(found.maybe_integer(5).value_or(0)),
+                   .event = {.number = number_in(found, 0),
+                             .id = found.bytes(1),
+                             .key = found.bytes(2),
+                             .data = text::JsonText(found.bytes(3)),
+                             .at = time_of(found.integer(4))},
+                   .correlation = found.bytes(6),
+                   .chain = static_cast<std::uint32_t>(found.integer(7)),
+                   .state = verified_state(found.bytes(8), found.maybe_integer(13)),
+                   .headers = text::JsonText(found.bytes(9)),
+                   .keyed_by_id = found.integer(10) != 0,
+                   .replayed = found.integer(11) != 0};
+  verify(heard, found.maybe_integer(12));
+  return heard;
 }
 
 InstanceLine instance_in(const Rows& found) {
@@ -160,6 +168,8 @@ std::optional<Line> one_of(Rows found, Line (*line_in)(const Rows&)) {
 
 Subscription subscription_in(const Rows& found) {
   const auto flag = [&found](int place) { return found.integer(place) != 0; };
+  std::string workflow = found.bytes(11);
+  engine::unseal(workflow);
   return {.tenant = found.bytes(2),
           .subscriber = found.bytes(1),
           .hears = {.type = found.bytes(0),
@@ -169,7 +179,7 @@ Subscription subscription_in(const Rows& found) {
                     .only_there = flag(6),
                     .named_by = found.bytes(12),
                     .observed_in = found.bytes(13)},
-          .workflow = found.bytes(11),
+          .workflow = std::move(workflow),
           .saga = flag(7),
           .once = flag(8),
           .by_plugin = flag(9),
@@ -185,6 +195,7 @@ LetterLines::LetterLines(Database& database)
       dead_(database, select_dead),
       dead_one_(database, select_dead_one),
       open_(database, select_open),
+      of_job_(database, std::string(letter_columns).append(of_letters).append(newest_of_job)),
       instances_(database, select_instances),
       instance_(database, select_instance),
       subscriptions_(database, select_subscriptions),
@@ -221,6 +232,10 @@ std::optional<LetterLine> LetterLines::dead(const std::string& tenant, EventNumb
 
 std::vector<LetterLine> LetterLines::open(JobId instance, std::size_t limit) {
   return all_of(open_.query(instance.value, row_limit(limit)), letter_in);
+}
+
+std::optional<LetterLine> LetterLines::of_job(JobId job) {
+  return one_of(of_job_.query(job.value), letter_in);
 }
 
 std::vector<InstanceLine> LetterLines::instances(const InstanceFilter& filter,

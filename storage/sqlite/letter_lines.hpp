@@ -28,6 +28,7 @@ class LetterLines {
                                                engine::EventNumber number);
   /// See Reader::open_letters.
   [[nodiscard]] std::vector<LetterLine> open(JobId instance, std::size_t limit);
+  [[nodiscard]] std::optional<LetterLine> of_job(JobId job);
   [[nodiscard]] std::vector<InstanceLine> instances(const InstanceFilter& filter,
                                                     const std::optional<InstancePlace>& after,
                                                     std::size_t limit);
@@ -46,6 +47,7 @@ class LetterLines {
   Statement dead_;
   Statement dead_one_;
   Statement open_;
+  Statement of_job_;
   Statement instances_;
   Statement instance_;
   Statement subscriptions_;

@@ -1,5 +1,6 @@
 #include "storage/sqlite/letter_rows.hpp"
 
+#include "storage/checksums.hpp"
 #include "storage/sqlite/definition_rows.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
@@ -11,14 +12,16 @@ using engine::Subscription;
 
 constexpr std::string_view insert_message = R"sql(
 INSERT INTO message (tenant, id, type, correlation, addressee, body, at, chain, by_job, headers,
-  may_repeat, keyed_by_id)
-VALUES (?, ?, ?, ?, nullif(?, ''), ?, ?, ?, ?, nullif(?, ''), ?, 1) ON CONFLICT DO NOTHING)sql";
+  may_repeat, keyed_by_id, checksum)
+VALUES (?, ?, ?, ?, nullif(?, ''), ?, ?, ?, ?, nullif(?, ''), ?, 1, ?) ON CONFLICT DO NOTHING)sql";
 
 constexpr std::string_view restore_message = R"sql(
-INSERT INTO message (tenant, id, type, correlation, body, at, chain, headers, keyed_by_id)
-VALUES (?, ?, ?, ?, ?, ?, ?, nullif(?, ''), ?)
+INSERT INTO message (tenant, id, type, correlation, body, at, chain, headers, keyed_by_id, checksum)
+VALUES (?, ?, ?, ?, ?, ?, ?, nullif(?, ''), ?, ?)
 ON CONFLICT (tenant, id) DO UPDATE
-SET body = excluded.body, headers = excluded.headers, letters = NULL RETURNING number)sql";
+SET body = excluded.body, headers = excluded.headers, letters = NULL, type = excluded.type,
+  correlation = excluded.correlation, checksum = excluded.checksum
+RETURNING number)sql";
 
 constexpr std::string_view select_published_at = "SELECT at FROM message WHERE number = ?";
 
@@ -146,10 +149,11 @@ class Written final : public LetterRows {
   }
 
   std::optional<EventNumber> insert(const SentMessage& message) override {
-    const bool is_new = insert_message_.run(
-        message.tenant, message.id, message.type, message.correlation, message.to,
-        message.body.view(), sqlite::column(message.at), std::int64_t{message.chain},
-        column(message.by), message.headers.view(), std::int64_t{message.may_repeat});
+    const bool is_new =
+        insert_message_.run(message.tenant, message.id, message.type, message.correlation,
+                            message.to, message.body.view(), sqlite::column(message.at),
+                            std::int64_t{message.chain}, column(message.by), message.headers.view(),
+                            std::int64_t{message.may_repeat}, checksum_of(message));
     if (!is_new) return std::nullopt;
     return EventNumber{database_.last_row_inserted()};
   }
@@ -159,7 +163,7 @@ class Written final : public LetterRows {
     Rows there = restore_message_.query(given_up.tenant, letter.id, letter.type, letter.correlation,
                                         letter.body.view(), sqlite::column(letter.at),
                                         std::int64_t{letter.chain}, letter.headers.view(),
-                                        std::int64_t{letter.keyed_by_id});
+                                        std::int64_t{letter.keyed_by_id}, checksum_of(letter));
     return {there.next() ? static_cast<std::uint64_t>(there.integer(0)) : 0};
   }
 
@@ -263,12 +267,12 @@ class Written final : public LetterRows {
 
   void write(const Subscription& subscription) override {
     const engine::Hears& hears = subscription.hears;
-    write_subscription_.run(hears.type, subscription.subscriber, subscription.tenant,
-                            std::int64_t{hears.starts}, std::int64_t{hears.joins},
-                            std::int64_t{hears.restarts}, std::int64_t{hears.only_there},
-                            hears.named_by, hears.observed_in, std::int64_t{subscription.saga},
-                            std::int64_t{subscription.once}, std::int64_t{subscription.by_plugin},
-                            std::int64_t{subscription.silenced}, Bytes{subscription.workflow});
+    write_subscription_.run(
+        hears.type, subscription.subscriber, subscription.tenant, std::int64_t{hears.starts},
+        std::int64_t{hears.joins}, std::int64_t{hears.restarts}, std::int64_t{hears.only_there},
+        hears.named_by, hears.observed_in, std::int64_t{subscription.saga},
+        std::int64_t{subscription.once}, std::int64_t{subscription.by_plugin},
+        std::int64_t{subscription.silenced}, Bytes{engine::sealed(subscription.workflow)});
   }
 
   bool remove(const Subscription& subscription) override {

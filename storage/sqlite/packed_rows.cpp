@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "host/model/checksum.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -61,10 +62,21 @@ std::optional<PackedRow> PackedRows::next() {
 }
 
 std::uint64_t last_in(std::string_view value) {
-  std::uint64_t last = 0;
+  std::vector<engine::StoredRow> rows;
+  unpack_last_rows(value, 0, rows);
+  return rows.empty() ? 0 : rows.back().number;
+}
+
+void unpack_last_rows(std::string_view value, std::uint64_t after,
+                      std::vector<engine::StoredRow>& rows) try {
   PackedRows packed{value};
-  while (const auto row = packed.next()) last = row->number;
-  return last;
+  while (const auto row = packed.next()) {
+    if (after != 0 && row->number <= after) continue;
+    rows.push_back({row->number, row->at, std::string(row->entries)});
+  }
+} catch (const StoreError&) {
+  const std::uint64_t last = rows.empty() ? after : rows.back().number;
+  rows.push_back({last + 1, {}, std::string(engine::seal_mark)});
 }
 
 void unpack(std::string_view value, JobId job, std::uint64_t after,

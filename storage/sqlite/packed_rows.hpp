@@ -36,6 +36,11 @@ class PackedRows {
 /// The number of the last row; 0: there is none.
 [[nodiscard]] std::uint64_t last_in(std::string_view value);
 
+/// Appends a settled job's last rows that come after this one. Where the value ends in the middle
+/// of a row, a damaged row stands for the rest, so that only this job is affected (D10).
+void unpack_last_rows(std::string_view value, std::uint64_t after,
+                      std::vector<engine::StoredRow>& rows);
+
 /// Appends those of the job that come after this one.
 void unpack(std::string_view value, JobId job, std::uint64_t after,
             std::vector<engine::StoredRow>& rows);

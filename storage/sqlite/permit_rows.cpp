@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "storage/semaphore_rules.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -15,6 +16,7 @@ static_assert(static_cast<int>(engine::DefinitionKind::queue) == 2 &&
               static_cast<int>(engine::DefinitionKind::schedule) == 4 &&
               static_cast<int>(PermitState::granted) == 2 &&
               static_cast<int>(PermitState::dropped) == 4);
+static_assert(rank_of_later == 10'000'000'000'000, "the migration to version 18 repeats it");
 
 constexpr std::string_view select_policy = R"sql(
 SELECT per_key, paused, concurrency, interval, burst, breaker_failures, breaker_pause
@@ -32,7 +34,7 @@ std::string select_semaphores(const std::string& rest) {
 
 std::string select_permits(const std::string& rest) {
   return "SELECT tenant, kind, name, key, job, slot, ticket, stage, used, since, turn, later, "
-         "patient, cancelled FROM permit " +
+         "patient, cancelled, round, passed_at, attempts FROM permit " +
          rest;
 }
 
@@ -44,6 +46,12 @@ std::string select_at_key(const std::string& rest) {
 std::string select_overall(const std::string& rest) {
   return select_permits("INDEXED BY permit_overall " +
                         of_owner("AND stage > 0 AND " + rest + " LIMIT ?"));
+}
+
+std::string within_ranks(bool from_back) {
+  return std::string("stage = ? AND rank BETWEEN ? AND ? ORDER BY ") +
+         (from_back ? "rank DESC, round DESC, passed_at DESC, turn DESC, ticket DESC"
+                    : "rank, round, passed_at, turn, ticket");
 }
 
 std::int64_t kind_column(const SemaphoreOwner& owner) {
@@ -93,7 +101,10 @@ std::vector<Permit> permits_found(Rows found) {
                        .turn = time_of(found.integer(10)),
                        .first = found.integer(11) == 0,
                        .patient = found.integer(12) != 0,
-                       .cancelled = found.integer(13) != 0});
+                       .cancelled = found.integer(13) != 0,
+                       .round = found.integer(14),
+                       .passed_at = time_of(found.integer(15)),
+                       .attempts = static_cast<std::uint32_t>(found.integer(16))});
   }
   return permits;
 }
@@ -113,19 +124,26 @@ SqlitePermits::SqlitePermits(Database& database)
           database,
           select_semaphores(
               "INDEXED BY semaphore_open WHERE open = 1 ORDER BY tenant, kind, name, key LIMIT ?")),
-      key_waiters_(database, select_at_key("stage = 0 ORDER BY later, turn, ticket")),
-      waiters_(database, select_overall("stage = 1 ORDER BY later, turn, ticket")),
+      key_waiters_(database,
+                   select_at_key("stage = 0 ORDER BY rank, round, passed_at, turn, ticket")),
+      waiters_(database, select_overall("stage = 1 ORDER BY rank, round, passed_at, turn, ticket")),
+      key_back_(database, select_at_key(within_ranks(true))),
+      front_(database, select_overall(within_ranks(false))),
+      back_(database, select_overall(within_ranks(true))),
       key_holders_(database, select_at_key("stage IN (1, 2)")),
       holders_(database, select_overall("stage = 2")),
       next_admission_(database, "SELECT min(due) FROM semaphore WHERE due IS NOT NULL"),
       any_permit_(database, "SELECT 1 FROM permit LIMIT 1"),
       permit_(database, select_permits("WHERE job = ? AND slot = ?")),
       permits_of_(database, select_permits("WHERE job = ? ORDER BY slot")),
-      insert_permit_(database,
-                     "INSERT INTO permit VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
+      insert_permit_(
+          database,
+          "INSERT INTO permit VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
       mark_permit_(database,
                    "UPDATE permit SET used = ?, cancelled = ? WHERE job = ? AND slot = ?"),
-      move_permit_(database, "UPDATE permit SET stage = ?, turn = ? WHERE job = ? AND slot = ?"),
+      move_permit_(database,
+                   "UPDATE permit SET stage = ?, turn = ?, round = ?, passed_at = ?, rank = ? "
+                   "WHERE job = ? AND slot = ?"),
       delete_permit_(database, "DELETE FROM permit WHERE job = ? AND slot = ?"),
       write_semaphore_(
           database,
@@ -138,6 +156,8 @@ SqlitePermits::SqlitePermits(Database& database)
       insert_policy_(database,
                      "INSERT INTO semaphore_policy VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
       make_owner_due_(database, "UPDATE semaphore SET due = ? " + of_owner("AND key <= ?")),
+      end_rounds_(database, "UPDATE permit SET round = 0, passed_at = 0 " +
+                                of_owner("AND key IS NOT NULL AND round <> 0")),
       hurry_(database,
              "UPDATE semaphore SET due = ?1 "
              "WHERE due > ?1 OR (due IS NULL AND (full_at > ?1 OR failed_at > ?1))"),
@@ -208,13 +228,30 @@ std::vector<Permit> SqlitePermits::permits_of(JobId job) {
   return permits_found(permits_of_.query(job.value));
 }
 
+std::vector<std::vector<Permit>> SqlitePermits::line_ends(const std::vector<LineEnd>& ends) {
+  std::vector<std::vector<Permit>> found;
+  found.reserve(ends.size());
+  for (const LineEnd& end : ends) {
+    const SemaphoreOwner& owner = end.name.owner;
+    const auto read = [&](Statement& query, const auto&... key) {
+      return permits_found(query.query(owner.tenant, kind_column(owner), owner.name, key...,
+                                       stage_column(end.state), end.rank_min, end.rank_max,
+                                       row_limit(end.limit)));
+    };
+    found.push_back(end.name.key ? read(key_back_, *end.name.key)
+                                 : read(end.is_back ? back_ : front_));
+  }
+  return found;
+}
+
 void SqlitePermits::insert(const Permit& permit) {
   const auto key = permit.key ? std::optional<std::string_view>(*permit.key) : std::nullopt;
   insert_permit_.run(permit.job.value, std::int64_t{permit.slot}, permit.ticket,
                      permit.owner.tenant, kind_column(permit.owner), permit.owner.name, key,
                      stage_column(permit.state), std::int64_t{permit.state == PermitState::used},
                      column(permit.since), column(permit.turn), std::int64_t{!permit.first},
-                     std::int64_t{permit.patient}, std::int64_t{permit.cancelled});
+                     std::int64_t{permit.patient}, std::int64_t{permit.cancelled}, permit.round,
+                     column(permit.passed_at), std::int64_t{permit.attempts}, rank_of(permit));
 }
 
 void SqlitePermits::update(const Permit& before, const Permit& after) {
@@ -222,8 +259,10 @@ void SqlitePermits::update(const Permit& before, const Permit& after) {
   if (after.state == PermitState::used) {
     mark_permit_.run(std::int64_t{1}, std::int64_t{after.cancelled}, after.job.value, slot);
   }
-  if (stage_column(before.state) != stage_column(after.state) || before.turn != after.turn) {
-    move_permit_.run(stage_column(after.state), column(after.turn), after.job.value, slot);
+  if (stage_column(before.state) != stage_column(after.state) || before.turn != after.turn ||
+      before.round != after.round || before.passed_at != after.passed_at) {
+    move_permit_.run(stage_column(after.state), column(after.turn), after.round,
+                     column(after.passed_at), rank_of(after), after.job.value, slot);
   }
 }
 
@@ -258,6 +297,7 @@ void SqlitePermits::write(const engine::PolicyEdit& edit) {
   const std::string_view last_key = changes_keys ? ">" : "";  // every key column begins with '='
   delete_policy_.run(owner.tenant, kind, owner.name);
   make_owner_due_.run(column(edit.at), owner.tenant, kind, owner.name, last_key);
+  if (changes_keys && !has_keys(edit.policy)) end_rounds_.run(owner.tenant, kind, owner.name);
   if (!edit.policy) return;
   for (const bool per_key : {false, true}) {
     const engine::SemaphoreLevel& level = per_key ? edit.policy->per_key : edit.policy->overall;

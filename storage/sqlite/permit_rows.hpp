@@ -25,6 +25,7 @@ class SqlitePermits final : public PermitRows {
 
   std::optional<engine::Permit> permit(JobId job, engine::PermitSlot slot) override;
   std::vector<engine::Permit> permits_of(JobId job) override;
+  std::vector<std::vector<engine::Permit>> line_ends(const std::vector<LineEnd>& ends) override;
   void insert(const engine::Permit& permit) override;
   void update(const engine::Permit& before, const engine::Permit& after) override;
   void remove(const engine::Permit& permit) override;
@@ -45,6 +46,9 @@ class SqlitePermits final : public PermitRows {
   Statement open_breakers_;
   Statement key_waiters_;
   Statement waiters_;
+  Statement key_back_;
+  Statement front_;
+  Statement back_;
   Statement key_holders_;
   Statement holders_;
   Statement next_admission_;
@@ -61,6 +65,7 @@ class SqlitePermits final : public PermitRows {
   Statement delete_policy_;
   Statement insert_policy_;
   Statement make_owner_due_;
+  Statement end_rounds_;
   Statement hurry_;
   Statement hurry_permits_;
 };

@@ -4,6 +4,8 @@
 #include <limits>
 #include <sstream>
 
+#include "storage/sqlite/disk/log_rewrite.hpp"
+#include "storage/sqlite/disk/reserve.hpp"
 #include "storage/sqlite/job_columns.hpp"
 #include "storage/sqlite/schema.hpp"
 
@@ -84,6 +86,17 @@ std::vector<AuditRow> audit_rows_in(Rows found) {
   return rows;
 }
 
+template <typename Work>
+auto with_reserve_of(const std::filesystem::path& file, const Work& work) {
+  return sqlite::Reserve(file.parent_path()).spend_on(sqlite::Purpose::audit, work);
+}
+
+std::filesystem::path ready_for(sqlite::Database::Access access,
+                                const std::filesystem::path& file) {
+  if (access == sqlite::Database::Access::read) return file;
+  return with_reserve_of(file, [&] { return sqlite::with_rewritten_log(file); });
+}
+
 }  // namespace
 
 std::filesystem::path access_file(const std::filesystem::path& folder) {
@@ -91,13 +104,18 @@ std::filesystem::path access_file(const std::filesystem::path& folder) {
 }
 
 SqliteAccess::SqliteAccess(const std::filesystem::path& folder, sqlite::Database::Access access)
-    : database_(access_file(folder), access) {
-  sqlite::require_ours(database_, access_migrations);
-  if (access == sqlite::Database::Access::read) return;
-  sqlite::use_wal(database_);
-  database_.run("PRAGMA synchronous = FULL");
-  database_.run("PRAGMA wal_autocheckpoint = 100");
-  sqlite::migrate(database_, access_migrations);
+    : database_(ready_for(access, access_file(folder)), access) {
+  if (access == sqlite::Database::Access::read) {
+    sqlite::require_ours(database_, access_migrations);
+    return;
+  }
+  with_reserve_of(database_.file(), [this] {
+    sqlite::require_ours(database_, access_migrations);
+    sqlite::use_wal(database_);
+    database_.run("PRAGMA synchronous = FULL");
+    database_.run("PRAGMA wal_autocheckpoint = 100");
+    sqlite::migrate(database_, access_migrations);
+  });
   locks_.take(database_.file());
 }
 
@@ -133,10 +151,12 @@ void SqliteAccess::keep(const TokenRow& token) {
 void SqliteAccess::append(const AuditRow& row) {
   const Deed& deed = row.deed;
   const std::scoped_lock lock(mutex_);
-  Statement(database_, "INSERT INTO audit VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)")
-      .run(row.number, sqlite::column(row.at), deed.actor, deed.on_behalf_of, deed.door,
-           deed.tenant, deed.verb, deed.object, deed.details, deed.request, deed.reason,
-           deed.outcome, row.answers, row.previous, row.hash);
+  with_reserve_of(database_.file(), [&] {
+    Statement(database_, "INSERT INTO audit VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)")
+        .run(row.number, sqlite::column(row.at), deed.actor, deed.on_behalf_of, deed.door,
+             deed.tenant, deed.verb, deed.object, deed.details, deed.request, deed.reason,
+             deed.outcome, row.answers, row.previous, row.hash);
+  });
 }
 
 std::optional<AuditRow> SqliteAccess::last() {

@@ -6,6 +6,7 @@
 #include <system_error>
 #include <utility>
 
+#include "storage/checksums.hpp"
 #include "storage/derivations.hpp"
 #include "storage/sqlite/definition_rows.hpp"
 #include "storage/sqlite/job_columns.hpp"
@@ -26,7 +27,7 @@ using sqlite::Statement;
 using sqlite::Transaction;
 
 constexpr std::string_view select_blobs = R"sql(
-SELECT kind, phase, key, bytes FROM step_blob WHERE job = ? AND step = ?
+SELECT kind, phase, key, bytes, checksum FROM step_blob WHERE job = ? AND step = ?
 ORDER BY phase, kind, key)sql";
 
 constexpr std::string_view select_derived =
@@ -159,6 +160,7 @@ std::vector<StepBlob> SqliteReader::blobs(JobId id, engine::StepIndex step) {
                      .phase = static_cast<engine::Phase>(found.integer(1)),
                      .key = found.bytes(2),
                      .bytes = found.bytes(3)});
+    verify(blobs.back(), found.maybe_integer(4));
   }
   return blobs;
 }
@@ -360,6 +362,10 @@ std::vector<ChildLine> SqliteReader::numbered_children(JobId parent, const Child
 std::vector<engine::EventNumber> SqliteReader::dead_letter_numbers(
     const DeadLetterFilter& filter, std::optional<engine::EventNumber> before, std::size_t limit) {
   return Borrowed { *this } -> survey.dead_letter_numbers(filter, before, limit);
+}
+
+std::optional<LetterLine> SqliteReader::letter_of_job(JobId job) {
+  return Borrowed { *this } -> rows.letters().of_job(job);
 }
 
 }  // namespace stepd::storage

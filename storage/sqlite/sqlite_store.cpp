@@ -1,5 +1,8 @@
 #include "storage/sqlite/sqlite_store.hpp"
 
+#include <sqlite3.h>
+
+#include <algorithm>
 #include <system_error>
 #include <utility>
 
@@ -12,6 +15,7 @@
 namespace stepd::storage {
 namespace {
 
+using sqlite::Purpose;
 using sqlite::Rows;
 using sqlite::Transaction;
 
@@ -53,6 +57,18 @@ class UndoUnlessKept {
   sqlite::JobWriter& jobs_;
 };
 
+Purpose purpose_of(std::span<const NewJob> submits, std::span<const Change> changes,
+                   std::span<const Posting> postings) {
+  const auto is_new = [](const Posting& each) {
+    return !std::holds_alternative<engine::AdmissionsDue>(each);
+  };
+  // A posting stays in a held batch, and must not keep the jobs beside it from their share.
+  const bool has_only_news = changes.empty() && std::ranges::any_of(postings, is_new);
+  if (!submits.empty() || has_only_news) return Purpose::new_work;
+  return postings.empty() && std::ranges::all_of(changes, &Change::remove) ? Purpose::upkeep
+                                                                           : Purpose::progress;
+}
+
 }  // namespace
 
 std::filesystem::path sqlite_file(const std::filesystem::path& folder) {
@@ -74,6 +90,7 @@ void require_usable(const std::filesystem::path& folder, bool is_moved) {
 SqliteStore::SqliteStore(const std::filesystem::path& folder, const SqliteOptions& options)
     : lock_(folder),
       file_(sqlite_file(folder), options),
+      commits_(file_.database()),
       transactions_(file_.database()),
       jobs_(file_.database()),
       rows_(file_.database(), jobs_.journal().unfiled()),
@@ -108,15 +125,25 @@ auto SqliteStore::read(Epoch epoch, const Work& work) {
 }
 
 template <typename Work>
-auto SqliteStore::write(Epoch epoch, const Work& work) {
-  auto result = unless_broken([&] {
+auto SqliteStore::with_room(Purpose purpose, const Work& work) {
+  return unless_broken([&] { return file_.with_room(purpose, work); });
+}
+
+template <typename Work>
+auto SqliteStore::write(Epoch epoch, Purpose purpose, const Work& work) {
+  auto result = with_room(purpose, [&] {
     const UndoUnlessKept undo{jobs_};
     Transaction transaction{transactions_, Transaction::Kind::write};
     require_current(epoch);
+    const std::int64_t changes = sqlite3_total_changes64(file_.database().handle());
     auto written = work();
     jobs_.write_rest();
+    const bool has_written = sqlite3_total_changes64(file_.database().handle()) != changes;
+    if (has_written) commits_.count();
+    file_.require_blocks(purpose);
     transaction.commit();
     jobs_.keep();
+    if (has_written) commits_.acknowledge();
     return written;
   });
   checkpoint_after_commit();
@@ -143,7 +170,7 @@ void SqliteStore::checkpoint_after_commit() {
 }
 
 Epoch SqliteStore::acquire(engine::StoreName name) {
-  return unless_broken([&] {
+  return with_room(Purpose::upkeep, [&] {
     const UndoUnlessKept undo{jobs_};
     Transaction transaction{transactions_, Transaction::Kind::write};
     Epoch epoch;
@@ -156,8 +183,11 @@ Epoch SqliteStore::acquire(engine::StoreName name) {
     sqlite::Statement{file_.database(), drop_eras}.run();
     sqlite::Statement{file_.database(), begin_lineage}.run(static_cast<std::int64_t>(name.value));
     jobs_.journal().file_all();
+    commits_.count();
+    file_.require_blocks(Purpose::upkeep);
     transaction.commit();
     jobs_.keep();
+    commits_.acknowledge();
     jobs_.claimed().clear();
     jobs_.due().forget();
     return epoch;
@@ -184,7 +214,7 @@ engine::StoreName SqliteStore::lineage() {
 BatchResult SqliteStore::commit(Epoch epoch, std::span<const NewJob> submits,
                                 std::span<const Change> changes,
                                 std::span<const Posting> postings) {
-  return write(epoch, [&] {
+  return write(epoch, purpose_of(submits, changes, postings), [&] {
     BatchResult result;
     Exchange exchange{*exchange_, *letters_};
     result.submits.reserve(submits.size());
@@ -203,7 +233,9 @@ BatchResult SqliteStore::commit(Epoch epoch, std::span<const NewJob> submits,
 }
 
 bool SqliteStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
-  return write(epoch, [&] { return Exchange{*exchange_, *letters_}.open_bundle(up_to); });
+  return write(epoch, Purpose::new_work, [&] {
+    return Exchange{*exchange_, *letters_}.open_bundle(up_to);
+  });
 }
 
 std::optional<engine::EventNumber> SqliteStore::last_bundled() {
@@ -249,7 +281,7 @@ std::vector<engine::StepRecords> SqliteStore::step_records(std::span<const StepO
 }
 
 void SqliteStore::move_waits(Epoch epoch, TimePoint now, engine::Duration leap) {
-  write(epoch, [&] {
+  write(epoch, Purpose::upkeep, [&] {
     jobs_.move_waits(now, leap);
     return true;
   });
@@ -257,7 +289,7 @@ void SqliteStore::move_waits(Epoch epoch, TimePoint now, engine::Duration leap) 
 
 std::size_t SqliteStore::offer(Epoch epoch, const std::set<std::string>& types, TimePoint now,
                                std::size_t limit) {
-  return write(epoch, [&] {
+  return write(epoch, Purpose::progress, [&] {
     std::size_t found = 0;
     for (const std::string& type : types) found += jobs_.offer(type, now, limit - found);
     return found;
@@ -265,12 +297,14 @@ std::size_t SqliteStore::offer(Epoch epoch, const std::set<std::string>& types, 
 }
 
 std::size_t SqliteStore::expire(Epoch epoch, const Expiry& expiry, std::size_t limit) {
-  return write(epoch, [&] { return jobs_.expire(expiry, limit); });
+  return write(epoch, Purpose::upkeep, [&] { return jobs_.expire(expiry, limit); });
 }
 
 bool SqliteStore::tidy(Lull lull) {
   return unless_broken([&] {
+    if (file_.shrink(lull)) return true;
     file_.checkpoint_when_idle(lull);
+    if (lull == Lull::quiet) file_.require_room();
     return false;
   });
 }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "storage/sqlite/database.hpp"
+#include "storage/sqlite/disk/commit_count.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/sqlite/job_file.hpp"
 #include "storage/sqlite/job_rows.hpp"
@@ -52,6 +53,8 @@ class SqliteStore final : public Store {
 
   /// The file is a copy of the one that was used last, or was moved from another file system.
   [[nodiscard]] bool is_another_file() const { return file_.is_another(); }
+  /// The number of acknowledged commits that were missing when the store was opened (D10).
+  [[nodiscard]] std::int64_t missing_commits() const { return commits_.missing(); }
 
  private:
   template <typename Work>
@@ -59,7 +62,9 @@ class SqliteStore final : public Store {
   template <typename Work>
   auto read(Epoch epoch, const Work& work);
   template <typename Work>
-  auto write(Epoch epoch, const Work& work);
+  auto with_room(sqlite::Purpose purpose, const Work& work);
+  template <typename Work>
+  auto write(Epoch epoch, sqlite::Purpose purpose, const Work& work);
 
   void require_current(Epoch epoch);
   void checkpoint_after_commit();
@@ -67,6 +72,7 @@ class SqliteStore final : public Store {
 
   const sqlite::FolderLock lock_;
   sqlite::JobFile file_;
+  sqlite::CommitCount commits_;
   sqlite::TransactionWords transactions_;
   sqlite::JobWriter jobs_;
   sqlite::JobRows rows_;

@@ -172,13 +172,16 @@ void unpack_backup(const fs::path& folder) {
   backup.run(become_a_copy);
 }
 
-Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on) {
+Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on, bool is_deep) {
   LongRead jobs(sqlite_file(folder), goes_on);
   sqlite::require_ours(jobs.database(), sqlite::migrations());
-  Examined examined{.damage = jobs.texts("PRAGMA quick_check(5)")};
+  Examined examined{
+      .damage = jobs.texts(is_deep ? "PRAGMA integrity_check(5)" : "PRAGMA quick_check(5)")};
   std::erase(examined.damage, "ok");
   if (!examined.damage.empty()) return examined;
   examined.damage = jobs.texts(select_miscounted());
+  examined.missing = sqlite::missing_commits(jobs.database());
+  examined.space = sqlite::space_of(jobs.database());
   examined.awaited_types = jobs.texts(select_awaited);
   const auto newest =
       jobs.database().number("SELECT accepted_at FROM job ORDER BY id DESC LIMIT 1");

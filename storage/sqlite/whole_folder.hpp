@@ -9,6 +9,8 @@
 #include <vector>
 
 #include "host/model/time.hpp"
+#include "storage/sqlite/disk/commit_count.hpp"
+#include "storage/sqlite/disk/file_space.hpp"
 
 /// What is done with a state folder as a whole. Those that read it do so on connections of their
 /// own, beside a host that runs. Any thread; failures are StoreErrors.
@@ -39,8 +41,12 @@ struct Examined {
   std::vector<std::string> damage{};
   std::vector<std::string> awaited_types{};  // of steps, that no plugin offered
   std::optional<engine::TimePoint> newest_job{};
+  std::optional<sqlite::FileSpace> space{};
+  sqlite::MissingCommits missing{};
 };
-/// Reads every page of the jobs' file.
-[[nodiscard]] Examined examine_jobs(const std::filesystem::path& folder, const GoesOn& goes_on);
+/// Reads every page of the jobs' file. A deep examination also compares the indexes with their
+/// tables.
+[[nodiscard]] Examined examine_jobs(const std::filesystem::path& folder, const GoesOn& goes_on,
+                                    bool is_deep = false);
 
 }  // namespace stepd::storage

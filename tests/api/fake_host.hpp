@@ -92,7 +92,7 @@ class FakeHost final : public runtime::Host, private ReaderWithoutDefinitions {
   /// What is recorded of the job is no record any more.
   void damage(engine::JobId id) {
     const std::lock_guard lock(mutex_);
-    jobs_.at(id).definition = "\xFF damaged";
+    jobs_.at(id).definition = "~ of an unknown format";
   }
 
   void tell(const runtime::JobNews& news) {

@@ -166,6 +166,7 @@ class FakeSurvey final : public storage::Survey {
     }
     return numbers;
   }
+  std::optional<storage::LetterLine> letter_of_job(engine::JobId) override { return {}; }
 
  private:
   storage::Reader& reader_;
@@ -179,7 +180,7 @@ class Behind final : public Upkeep, public runtime::Clock {
     std::ofstream(folder.path() / "backup") << "abc";
     return {std::ifstream(folder.path() / "backup"), 3, [](engine::Duration) { return true; }};
   }
-  std::vector<Finding> examine() override {
+  std::vector<Finding> examine(bool /*is_deep*/) override {
     return {{"disk", Finding::State::warning, "is full", "empty it"}};
   }
   Figures figures() override { return {}; }

@@ -101,7 +101,7 @@ TEST_CASE("M17: an address is posted the whole message under the message's own i
   CHECK(boost::json::parse(job.steps[0].args.view()) == boost::json::parse(R"({
       "method":"POST","url":"https://partner.example:8443/in?a=b",
       "headers":{"Idempotency-Key":{"$ref":"/args/id"}},"json":{"$ref":"/args"},
-      "sign":"partner"})"));
+      "webhook":true,"sign":"partner"})"));
 }
 
 TEST_CASE("a subscription is refused by the member at fault") {

@@ -132,6 +132,7 @@ Said Shop::answer(const Heard& heard) {
     if (verb == ":submit") {
       job.shown.state = "queued";
       const boost::json::object body = heard.json();
+      demand(!body.contains("verified"), "a daemon that tells no json_depth_max refuses this");
       if (const auto* output = body.if_contains("output")) job.shown.output = *output;
     }
     return shown(job.shown, true);

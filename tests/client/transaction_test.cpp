@@ -45,6 +45,32 @@ class Ending final : public Database {
   const std::function<bool()> commit_;
 };
 
+/// Another library's database, whose `insert` knows only the state `done`.
+class OwnInsert final : public Database {
+ public:
+  OwnInsert(const Database& database, bool runs_sql) : database_(database), runs_sql_(runs_sql) {}
+
+  [[nodiscard]] const std::string& name() const override { return database_.name(); }
+  [[nodiscard]] bool in_transaction() const override { return database_.in_transaction(); }
+  void begin() const override { database_.begin(); }
+  std::int64_t run(const std::string& sql) const override {
+    if (!runs_sql_) throw std::logic_error("this database has no SQL");
+    return database_.run(sql);
+  }
+  std::int64_t insert(const stepd::OnceRow& row) const override {
+    return database_.insert({row.execute_key, "", "done", "", row.job, 0, row.at_unix_ms});
+  }
+  std::int64_t set_output(const std::string& key, const std::string& json) const override {
+    return database_.set_output(key, json);
+  }
+  [[nodiscard]] bool commit() const override { return database_.commit(); }
+  void roll_back() const noexcept override { database_.roll_back(); }
+
+ private:
+  const Database& database_;
+  const bool runs_sql_;
+};
+
 /// The answer to COMMIT is lost on the way.
 Ending losing_the_answer(const Database& database) {
   return {database, [&database] {
@@ -180,6 +206,34 @@ TEST_CASE("a body that ends the transaction is found out") {
   database.begin();
   CHECK_THROWS_AS(client.transaction(database, mails(), [] {}), DatabaseFailed);
   CHECK(database.in_transaction());
+}
+
+TEST_CASE("P17: a body that commits and throws starts no job on a class with its own insert") {
+  Shop shop(Kind::sqlite);
+  Client client(shop.address());
+  const auto connection = shop.connect();
+  const OwnInsert database(connection->database(), true);
+  const auto commits_and_throws = [&] {
+    CHECK(database.commit());
+    throw std::out_of_range("sold out");
+  };
+
+  CHECK_THROWS_AS(client.transaction(database, mails(), commits_and_throws), std::out_of_range);
+
+  CHECK(database.run("SELECT 1 FROM stepd_once WHERE state = 'void'") == 1);
+  CHECK(shop.jobs().back().state == "discarded");
+}
+
+TEST_CASE("a class with its own insert commits its row with or without SQL") {
+  Shop shop(Kind::sqlite);
+  Client client(shop.address());
+  const auto connection = shop.connect();
+  const OwnInsert database(connection->database(), GENERATE(true, false));
+
+  CHECK(client.transaction(database, mails(), [] { return 7; }).confirmed);
+
+  CHECK(connection->database().run(
+            "SELECT 1 FROM stepd_once WHERE state = 'done' AND output = 'Nw=='") == 1);
 }
 
 TEST_CASE("a lost answer to COMMIT is asked for and never guessed") {

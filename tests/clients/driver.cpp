@@ -196,8 +196,11 @@ class Application {
     pause_at("row", command);
     shop_->insert(text_at(command, "cart"));
     pause_at("order", command);
-    if (text_at(command, "then") == "fail") throw Declined();
-    if (text_at(command, "then") == "commit") commit();
+    if (text_at(command, "then").starts_with("commit")) {
+      commit();
+      pause_at("own commit", command);
+    }
+    if (text_at(command, "then").ends_with("fail")) throw Declined();
     return command.at("output");
   }
 
@@ -215,7 +218,11 @@ class Application {
       throw;
     }
     pause_at("written", command);
-    commit();
+    if (command.contains("lost")) {
+      database->roll_back();
+    } else {
+      commit();
+    }
     pause_at("committed", command);
   }
 

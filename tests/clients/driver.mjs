@@ -55,8 +55,11 @@ async function insertOrder(connection, c) {
   await pauseAt("row", c);
   await shop.insert(connection, c.cart);
   await pauseAt("order", c);
-  if (c.then === "fail") throw new Declined();
-  if (c.then === "commit") await shop.end(true, connection);
+  if (c.then?.startsWith("commit")) {
+    await shop.end(true, connection);
+    await pauseAt("own commit", c);
+  }
+  if (c.then?.endsWith("fail")) throw new Declined();
   return c.output;
 }
 
@@ -69,7 +72,7 @@ async function inTransaction(c, write) {
     throw error;
   }
   await pauseAt("written", c);
-  await shop.end(true);
+  await shop.end(!c.lost);
   await pauseAt("committed", c);
 }
 

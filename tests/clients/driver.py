@@ -175,10 +175,11 @@ class Application:
         pause_at("row", c)
         self.shop.insert(connection, c["cart"])
         pause_at("order", c)
-        if c.get("then") == "fail":
-            raise Declined
-        if c.get("then") == "commit":
+        if c.get("then") in ("commit", "commit and fail"):
             self.shop.end(commit=True)
+            pause_at("own commit", c)
+        if c.get("then") in ("fail", "commit and fail"):
+            raise Declined
         return c["output"]
 
     def simple(self, c):
@@ -195,7 +196,7 @@ class Application:
                 self.shop.end(commit=False)
             raise
         pause_at("written", c)
-        self.shop.end(commit=True)
+        self.shop.end(commit="lost" not in c)
         pause_at("committed", c)
 
     def manual(self, c):

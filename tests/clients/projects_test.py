@@ -102,6 +102,7 @@ def _(daemon):
     project.follow("python.md", {"/srv/shop": str(project.folder)}, from_git)
     record, = project.folder.glob("venv/**/stepd-*.dist-info/RECORD")
     require_in(["stepd/py.typed", "LICENSE"], record.read_text("utf-8"))
+    require_in("start_stepd", project.shell("python3 -m pytest --fixtures"))
     require_in(".whl", record.with_name("direct_url.json").read_text("utf-8"))
 
 

@@ -11,7 +11,7 @@ import sys
 
 sys.dont_write_bytecode = True
 from applications import EXACT, Application  # noqa: E402
-from case import SETTLED, case, main, require, shown, step, wait_for  # noqa: E402
+from case import SETTLED, case, main, require, shown, step, wait_for, wait_for_state  # noqa: E402
 from database_servers import Mariadb, Mongodb, Mysql  # noqa: E402
 from mongodb_wire import MongoError  # noqa: E402
 from postgres import PASSWORD, Postgres  # noqa: E402
@@ -47,6 +47,7 @@ class Shop:
         self.abort_abandoned = lambda: None  # SQL servers notice that a client is gone
         self.urls = urls
         self.carts = 0
+        self.without_job = set()  # carts that a failing function has committed by itself
         self.committed, self.published, self.without_output = set(), set(), set()
 
     def tables(self):
@@ -87,7 +88,7 @@ class Shop:
 
     def audit(self):
         wanted = sorted(self.committed)
-        orders = sorted(self.read_orders())
+        orders = sorted(cart for cart in self.read_orders() if cart not in self.without_job)
         require(orders == wanted, f"the orders are {orders}, not {wanted}")
 
         def messages():
@@ -162,8 +163,7 @@ def bad_input(shop, seller):
     app.fails("Refused", "output_too_large", **shop.order(output="x" * 65536))
     # JSON that stepd would refuse after the commit
     if seller.language == "c++":
-        sys.setrecursionlimit(5000)
-        app.fails("Refused", "not_json", **shop.order(output=json.loads("[" * 1000 + "]" * 1000)))
+        app.fails("Refused", "not_json", **shop.order(output=json.loads("[" * 100 + "]" * 100)))
     else:
         for output in (2**64, "\ud800", json.loads("[" * 91 + "]" * 91)):
             app.fails("Refused", "not_json", **shop.order(output=output))
@@ -182,7 +182,6 @@ def bad_input(shop, seller):
         app.fails("DatabaseFailed", "transaction_ended", **order)
         shop.check_back(order)
         shop.expect(order)
-        shop.without_output.add(order["cart"])
 
     if shop.driver == "postgres":  # COMMIT itself is refused
         app.fails("DatabaseFailed", "23P01", **shop.order(cart="taken"))
@@ -205,6 +204,17 @@ def bad_input(shop, seller):
         app.fails("Declined", None, **shop.order(then="fail"))
         seller.place(shop.order())
     seller.open()
+
+
+def false_commits(shop, seller):
+    """P3: the row is gone when the application submits. P17: the function commits, then fails."""
+    if not seller.is_pool:
+        job = seller.app.ask(**shop.order("manual", lost=True))["job"]
+        wait_for_state(shop.daemon, job, "discarded")
+    order = shop.order(then="commit and fail")
+    seller.app.fails("Declined", None, **order)
+    require(shop.check_back(order)[1] == "discarded", f"{seller.app}: the job is not discarded")
+    shop.without_job.add(order["cart"])
 
 
 def early_check_back(shop, seller):
@@ -324,6 +334,7 @@ def scenarios(shop, drivers, more_drivers=()):
             sellers.append(seller := Seller(shop, language, driver))
             commits_and_rollbacks(shop, seller)
             bad_input(shop, seller)
+            false_commits(shop, seller)
             early_check_back(shop, seller)
             if shop.to_database:
                 lost_commit(shop, seller)

@@ -42,5 +42,8 @@ export async function use(client: stepd.Client, postgres: pg.Pool, single: pg.Cl
   // @ts-expect-error: the callback's parameter is typed
   await client.transaction(postgres, "shop", job, (it) => it.qeury("SELECT 1"));
   for (const it of [single, connection, { session, db }]) await new stepd.Outbox(it).submit(job);
+  await new stepd.Outbox(async (sql) => (await single.query(sql)).rowCount).submit(job);
+  // @ts-expect-error: the function returns the number of rows
+  await new stepd.Outbox((sql) => single.query(sql)).submit(job);
   return done.output?.text.length;
 }

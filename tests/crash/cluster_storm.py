@@ -2,7 +2,9 @@
 """Transfers run on four hosts while hosts, connections and the PostgreSQL server fail.
 
 Each round deals every kind of failure once, in random order and to a random host. That host always
-runs a call at the time, which lasts until the failure is over unless stepd ends it.
+runs a call at the time, which lasts until the failure is over unless stepd ends it. After a
+half failure, which leaves a part of the host's connections working, work must go on within two
+leases. Each host has a login of its own, so none may end another's sessions.
 
 Afterwards `oracle.py` judges the journals and ledgers as after the kill storm, and
 `witness_plugin.py` demands that no two calls of a step overlapped and that no fencing token fell.
@@ -28,10 +30,11 @@ from case import Daemon, Trouble, require, wait_for  # noqa: E402
 from daemon import Unreachable  # noqa: E402
 from kill_storm import ACCOUNTS, OPENED_WITH, Storm  # noqa: E402
 from oracle import judge  # noqa: E402
-from postgres import Cluster, Proxy, new_folder  # noqa: E402
+from postgres import LEASE, PASSWORD, Cluster, new_folder, submit_large_jobs  # noqa: E402
 from witness_plugin import Witness, judge_calls  # noqa: E402
 
 HOSTS = 4
+SLACK = 3  # seconds that a busy machine may add to a promised time
 PAUSE = 0.1  # seconds between two submits
 CONFIG = """workers = 8
 kill_after = "20s"  # longer than the lease, so that it is not what keeps calls apart
@@ -109,14 +112,12 @@ class ClusterStorm:
         self.chance = random.Random(seed)
         self.ledgers = place / "ledgers"
         self.witness = Witness(place / "witness")
-        for _ in range(HOSTS):
-            proxy = cluster.enter(Proxy(cluster.server))
-            host = cluster.add(proxy.url)
-            host.proxy = proxy
-            self.witness.install(host)
+        for number in range(1, HOSTS + 1):
+            self.witness.install(cluster.add_behind_proxy(cluster.server.new_login(number)))
         self.customers = Customers(cluster.hosts, seed)
         self.sending = None
         self.left_down = None
+        self.other_jobs = 1  # those that are no transfers; the first opens the accounts
 
     def wait(self, what, fact, patience=60):
         """Meanwhile restarts the hosts that end, as a supervisor would."""
@@ -223,10 +224,75 @@ class ClusterStorm:
         self.pass_time(0.1, 4)
         self.cluster.server.start()
 
+    def wait_for_prompt_takeover(self, host, held):
+        began = time.monotonic()
+        self.wait_for_takeover(host, held)
+        took = time.monotonic() - began
+        require(took < 2 * LEASE + SLACK, f"the job of {host.name} went on after {took:.1f} s")
+
+    @contextlib.contextmanager
+    def altered(self, hosts, change, undo):
+        """Alters the logins of these hosts; their sessions stay as they are."""
+        def alter(how):
+            self.cluster.server.sql("".join(f"ALTER ROLE {each.proxy.login} {how};"
+                                            for each in hosts))
+
+        alter(change)
+        yield
+        alter(undo)
+
+    def silence_writer(self, host, held):
+        """The silent connection holds the store's lock."""
+        self.customers.favourite = host
+        self.wait("the writer is silent", host.proxy.silence_writer().is_set)
+        self.customers.favourite = None
+        self.wait_for_prompt_takeover(host, held)
+        host.proxy.restore()
+
+    def change_password(self, host, held):
+        with self.altered([host], "PASSWORD 'changed'", f"PASSWORD '{PASSWORD}'"):
+            host.proxy.cut_writer()
+            self.wait_for_prompt_takeover(host, held)
+
+    def exhaust_connections(self, host, held):
+        with self.altered([host], "CONNECTION LIMIT 0", "CONNECTION LIMIT -1"):
+            host.proxy.cut_writer()
+            self.wait_for_prompt_takeover(host, held)
+
+    def limit_statements(self, host, held):
+        """The limit is shorter than a wait for the lock, which a vanished host holds."""
+        others = [each for each in self.cluster.hosts if each is not host]
+        with self.altered(others, "SET statement_timeout = '500ms'", "RESET statement_timeout"):
+            for each in others:
+                each.proxy.cut_writer()
+            self.customers.favourite = host
+            self.wait("the writer is silent", host.proxy.silence_writer().is_set)
+            self.customers.favourite = None
+            host.proxy.silence()
+            self.wait_for_prompt_takeover(host, held)
+        host.proxy.restore()
+
+    def slow_links(self, host, _):
+        def count(condition):
+            return int(self.cluster.server.sql(
+                f"SELECT count(*) FROM job WHERE name = '{name}' AND {condition}"))
+
+        self.witness.release(host)
+        for each in self.cluster.hosts:
+            each.proxy.slow_down(20e6 / 8)
+        name = submit_large_jobs(host, 12)
+        self.wait("the large jobs are done", lambda: count("settled_at IS NULL") == 0,
+                  2 * LEASE + SLACK)
+        self.other_jobs += count("true")
+        for each in self.cluster.hosts:
+            each.proxy.restore()
+
     def run_round(self):
         failures = [self.kill, self.kill_and_restart, self.freeze, self.freeze_briefly, self.drain,
                     self.silence, self.cut_connections, self.lose_commits, self.end_sessions,
-                    self.restart_server, self.crash_server]
+                    self.restart_server, self.crash_server, self.silence_writer,
+                    self.change_password, self.exhaust_connections, self.limit_statements,
+                    self.slow_links]
         self.chance.shuffle(failures)
         for failure in failures:
             host = self.chance.choice(self.cluster.hosts)
@@ -255,7 +321,8 @@ class ClusterStorm:
         customers.settle()
         records = list(customers.records())
         jobs = sum(customers.daemon.get("/v1/status")["jobs"].values())
-        require(jobs == len(records) + 1, f"{len(records)} transfers made {jobs - 1} jobs")
+        jobs -= self.other_jobs
+        require(jobs == len(records), f"{len(records)} transfers made {jobs} jobs")
         for host in self.cluster.hosts:
             require(host.stop() == 0, f"{host.name} did not end in order")
             defect = DEFECT.search(host.log.read_text(encoding="utf-8", errors="replace"))

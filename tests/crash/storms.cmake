@@ -3,7 +3,8 @@
 # stepd_add_storm(<name> <script> <argument>...): a name that begins with `long/` is for long runs.
 function(stepd_add_storm name script)
   set(options LABELS storm PROPERTIES TIMEOUT 1200 COST 1000 PROCESSORS 2)
-  if(name MATCHES "^crash/P2")  # Their time goes into the databases, which are not sanitized.
+  # The time of these goes into databases or a model of the disk, which are not sanitized.
+  if(name MATCHES "^crash/(P2|D11)")
     list(INSERT options 1 long_in_dev)
   elseif(name MATCHES "^long/")
     set(options LABELS long PROPERTIES TIMEOUT 7200 PROCESSORS 2)
@@ -14,6 +15,19 @@ endfunction()
 stepd_add_storm("crash/D2: what was acknowledged outlives sixty kills" kill_storm.py --kills 60)
 stepd_add_storm("long/D2: what was acknowledged outlives a thousand kills"
   kill_storm.py --kills 1000)
+
+# The library is preloaded, so it can depend on no sanitizer's runtime.
+add_library(file_journal MODULE ${CMAKE_CURRENT_LIST_DIR}/file_journal.c)
+target_compile_options(file_journal PRIVATE -fno-sanitize=all -U_FORTIFY_SOURCE)
+target_link_options(file_journal PRIVATE -fno-sanitize=all)
+target_link_libraries(file_journal PRIVATE ${CMAKE_DL_LIBS})
+set_target_properties(file_journal PROPERTIES
+  PREFIX "" C_VISIBILITY_PRESET default INTERPROCEDURAL_OPTIMIZATION OFF
+  LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+stepd_add_storm("crash/D11: what was acknowledged outlives power cuts and failed syncs"
+  power_cuts.py)
+stepd_add_storm("long/D11: what was acknowledged outlives a power cut at every sync"
+  power_cuts.py --long)
 
 stepd_add_storm("crash/J2: no job is lost over forty replacements of its plugin"
   replacement_storm.py --replacements 40)

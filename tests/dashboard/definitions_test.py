@@ -112,6 +112,15 @@ def _(daemon):
         page.click("#its-jobs")
         page.wait("document.querySelectorAll('#jobs .row').length === 3")
 
+        page.open(at(daemon, "/queues?name=accounts"))
+        page.click("#verbs button", "Delete")
+        page.click("dialog .confirm")
+        page.wait_for_text("dialog", "its waiting jobs (1) start at once")
+        page.click("dialog #field-even_if_busy")
+        page.wait_for_text("dialog .typed", "queue delete accounts --force")
+        confirm(page)
+        page.wait_for_text("#queues", "No queues")
+
         page.open(at(daemon, "/limits?name=partner"))
         page.click("#verbs button", "Delete")
         confirm(page)
@@ -134,7 +143,9 @@ def _(daemon):
         require(("Hosts" in page.text("nav")) == daemon.get("/v1/hosts")["shared"], "hosts")
         page.press("8")
         page.wait("location.pathname === '/jobs'")
-        require_calm(page)
+        # The browser logs the refusal that asked for force.
+        troubles = [each for each in page.troubles() if "409 (Conflict)" not in str(each)]
+        require(troubles == [], f"the console shows {troubles}")
 
 
 if __name__ == "__main__":

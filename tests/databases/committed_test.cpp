@@ -444,7 +444,7 @@ TEST_CASE("P7: a row that nobody understands is no answer") {
   CHECK(no_output.code == "bad_output");
   CHECK(trailing.output == R"({"committed":true,"output":{}})");
   CHECK(no_json.code == "bad_output");
-  CHECK(undone.code == "bad_state");
+  CHECK(undone.code == "committed_early");
   CHECK(undone.outcome == Outcome::retry);
 }
 

@@ -134,7 +134,7 @@ def _(daemon):
     require(warnings.count("warning:") == 4, warnings)
 
     apply(daemon, QUEUE, flags=["--tenant", "acme"])
-    pruned = apply(daemon, "kind: queue\nname: other\n", flags=["--prune"])
+    pruned = apply(daemon, "kind: queue\nname: other\n", flags=["--prune", "--force"])
     require(pruned.count("deleted") == 4 and names(daemon, "limits") == ["greetings"], pruned)
     require(names(daemon, "queues") == ["other"] and names(daemon, "schedules") == [], pruned)
     require_in("accounts", daemon.stepctl("--tenant", "acme", "queue", "list").stdout)

@@ -144,7 +144,8 @@ def _(daemon):
 
     for number, (file, sql, says) in enumerate((
             ("stepd.db", "DELETE FROM job WHERE word = 7", "counted as succeeded, and 0 are"),
-            ("stepd.db", "UPDATE job SET first_row = x'ff' WHERE word < 7", "cannot be read"),
+            ("stepd.db", "UPDATE job SET first_row = x'ff' WHERE word < 7", "is damaged"),
+            ("stepd.db", "UPDATE job SET first_row = x'7e' WHERE word < 7", "cannot be read"),
             ("stepd.db", "UPDATE job SET accepted_at = accepted_at + 3600000000", "NTP"),
             ("access.db", "UPDATE audit SET actor = 'bob'", "has been changed"),
             ("stepd.db", None, "stepd --restore"))):

@@ -32,6 +32,8 @@ def break_store(daemon):
 def _(daemon):
     require_sqlite("the SQLite file")
     daemon.start()
+    daemon.stop()  # The first start has then reached the file, and is not lost with the log.
+    daemon.start()
 
     break_store(daemon)
 

@@ -195,6 +195,26 @@ def _(daemon):
         wait_for_retry(daemon, job, "not_taken")
 
 
+@case("rabbitmq.publish sends the content type that it is given or that of its body", ("rabbitmq",))
+def _(daemon):
+    envelope = "application/vnd.masstransit+json"
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}")
+        peer = None
+        for number, (args, sent) in enumerate((
+                ({"content_type": envelope}, envelope), ({}, "application/json"),
+                ({"body": "a"}, "text/plain")), start=1):
+            job = publish(daemon, "rabbitmq", key="orders", **args)
+            peer = peer or AmqpPeer(server)
+            peer.serve_until(60, 40)
+            header = peer.line.read(struct.unpack(">BHI", peer.line.read(7))[2] + 1)
+            peer.socket.sendall(amqp_method(1, 60, 80, struct.pack(">QB", number, 0)))
+
+            require_outcome(daemon, job, "succeeded")
+            # The content type is the first property, after 14 bytes of class, size and flags.
+            require(header[15:15 + header[14]] == sent.encode(), header)
+
+
 @case("RabbitMQ's refusal of one message fails no other for the same exchange", ("rabbitmq",))
 def _(daemon):
     with socket.create_server(("127.0.0.1", 0)) as server:

@@ -80,7 +80,7 @@ def saga_busy_or_broken(scene):
         scene.answers = {"In": [kind]}
         saga = scene.transaction("saga", kind, "Out", "In", wait_result=True, retry_interval=HOUR)
 
-        scene.expect("failure", "submit", saga)
+        scene.expect("ongoing", "submit", saga)
 
         same(scene.facts(saga)["status"], "submitted")
         scene.expect("failure", "abort", saga)
@@ -112,7 +112,7 @@ def saga_concurrent(scene):
     scene.answers = {"Busy": "ongoing", "No": ["error", "failure"]}
     saga = scene.transaction("saga", "b", "Busy", "No", wait_result=True, retry_interval=HOUR,
                              custom_data='{"concurrent": true}')
-    scene.expect("failure", "submit", saga)
+    scene.expect("ongoing", "submit", saga)
     hurry(scene, saga, "failed")
     same([status for _, op, status in scene.rows(saga) if op == "action"], ["prepared", "failed"])
 
@@ -137,10 +137,21 @@ def saga_limits(scene):
     scene.answers = {"Down": "error"}
     again = scene.transaction("saga", "again", "Down", retry_limit=2, retry_interval=60)
     for seconds in (120, 240):
-        scene.expect("failure", "submit", again, wait_result=True)
+        scene.expect("ongoing", "submit", again, wait_result=True)
         same(scene.facts(again)["next_cron_interval"], seconds)
     hurry(scene, again, "failed")
     same(scene.heard(again), ["01 action"] * 3 + ["01 compensate"])
+
+
+@check
+def saga_recovers_within_its_limit(scene):
+    scene.answers = {"Flaky": ["error"]}
+    saga = scene.transaction("saga", "a", "Flaky", retry_limit=3, retry_interval=1,
+                             request_timeout=60)
+
+    scene.expect("success", "submit", saga, wait_result=True)
+
+    same(scene.heard(saga), ["01 action"] * 2)
 
 
 @check
@@ -161,7 +172,7 @@ def backoff(scene):
     scene.answers = {"In": "error", "Busy": "ongoing"}
     for name, seconds in (("In", 20), ("Busy", 10)):
         saga = scene.transaction("saga", name, name, wait_result=True)
-        scene.expect("failure", "submit", saga)
+        scene.expect("ongoing", "submit", saga)
         same(scene.facts(saga)["next_cron_interval"], seconds)
 
 
@@ -214,7 +225,7 @@ def message_options_at_submit(scene):
          ("msg", b'{"step": 0}', "1", "2"))
     require(scene.times[0] - start > 1.9, "it has come early")
     delayed = scene.transaction("msg", "b", "Mail", custom_data='{"delay": 3600}', concurrent=True)
-    scene.expect("failure", "submit", delayed, wait_result=True)
+    scene.expect("ongoing", "submit", delayed, wait_result=True)
     same((scene.facts(delayed)["status"], scene.heard(delayed)), ("submitted", []))
 
 
@@ -254,7 +265,7 @@ def message_back_check(scene):
 
 @check
 def message_results(scene):
-    for kind, answer in (("ongoing", "failure"), ("failure", "failure"), ("error", "error")):
+    for kind, answer in (("ongoing", "ongoing"), ("failure", "ongoing"), ("error", "error")):
         scene.answers = {"Mail": [kind]}
         message = scene.transaction("msg", kind, "Mail", "Stock", wait_result=True,
                                     retry_interval=HOUR, retry_limit=1)
@@ -309,8 +320,8 @@ def force_stop(scene):
     flow = scene.transaction("workflow", "flow", query_prepared=scene.url("Resume"), **options)
     same(scene.operate("forceStop", forward), 500)
     same(scene.operate("resetNextCronTime", forward), 500)
-    for saga in (forward, back):
-        scene.expect("failure", "submit", saga)
+    scene.expect("ongoing", "submit", forward)
+    scene.expect("failure", "submit", back)
     for each in (message, open_tcc, submitted, flow):
         scene.expect("success", "prepare", each)
     for tcc in (open_tcc, submitted):

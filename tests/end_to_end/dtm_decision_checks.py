@@ -54,7 +54,8 @@ def tcc_results(scene):
         scene.expect("success", "prepare", tcc)
         scene.register(tcc, "01")
 
-        scene.expect(kind, "submit", tcc, wait_result=True, branch_headers={"Late": "yes"})
+        scene.expect("error" if kind == "error" else "ongoing", "submit", tcc, wait_result=True,
+                     branch_headers={"Late": "yes"})
 
         scene.expect("failure", "abort", tcc)
         scene.register(tcc, "02", "failure")

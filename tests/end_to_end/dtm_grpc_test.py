@@ -112,7 +112,7 @@ def raw_payloads(scene):
 
 
 def statuses(scene):
-    """A TCC's result tells success, ongoing, failure and error apart."""
+    """A TCC's job tells ongoing, failure and error apart, and its client never gets failure."""
     cases = [(Code.FAILED_PRECONDITION, "FAILURE", "ongoing"), (Code.ABORTED, "ONGOING", "ongoing"),
              (Code.ABORTED, "ONGOING ", "failure"), (Code.ABORTED, "余额不足 100%", "failure"),
              (Code.UNKNOWN, "FAILURE", "error"), (Code.UNAVAILABLE, "ONGOING", "error")]
@@ -126,9 +126,13 @@ def statuses(scene):
                                     wait_result=True, request_timeout=60)
             scene.expect("success", "prepare", tcc)
             scene.register(tcc, "01", confirm=f"{address}/a.B/C", data=bytes([number]))
-            answer = scene.expect(kind, "submit", tcc)
-            if kind != "ongoing":
-                require_in(f"{code.name} {text}", answer.message)
+            told = "error" if kind == "error" and text != "FAILURE" else "ongoing"
+            answer = scene.expect(told, "submit", tcc)
+            error = scene.daemon.get(f"/v1/jobs/{scene.job(tcc)}")["steps"][0]["error"]
+            same(error and error["code"], {"failure": "refused", "error": "not_done"}.get(kind))
+            if error:
+                require_in(f"{code.name} {text}",
+                           answer.message if told == "error" else error["message"])
 
 
 def unusable_participants(scene):

@@ -9,7 +9,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from case import case, deeds, listen_on_port, main, require, require_in, wait_for, wait_for_state
+from case import (SETTLED, case, deeds, listen_on_port, main, require, require_in, wait_for,
+                  wait_for_state)
 from dtm_checks import CHECKS, HOUR, hurry
 from dtm_client import (BASE, HttpWire, Participant, ask, branch, run_checks, saga, same, status_of,
                         wait_for_status)
@@ -41,12 +42,12 @@ def http_participants(scene):
                             "op": "action"})
     same(bank.headers[4]["Authorization"], "Basic " + base64.b64encode(b"ann:p@ss").decode())
     same(ask(daemon, "GET", "query?gid=a+b%26c")[1]["transaction"]["payloads"][3], "old")
-    for path, kind in (("/loop", "error"), ("/204", "error"), ("/busy", "failure")):
+    for path, kind in (("/loop", "error"), ("/204", "error"), ("/busy", "ongoing")):
         scene.expect(kind, "submit", saga(bank, path, path, trans_type="msg", wait_result=True))
     same(sum(path == "/loop" for path, *_ in bank.calls), 10)
     refused = scene.expect("failure", "submit", saga(bank, "no", "/no", wait_result=True))
     same(refused.message, f"url:{bank.at('/no')} return failed: 余额不足 FAILURE")
-    for megabytes, kind in ((2, "failure"), (17, "error")):
+    for megabytes, kind in ((2, "ongoing"), (17, "error")):
         bank.answers["/long"] = [(200, "x" * (megabytes << 20) + "FAILURE")]
         scene.expect(kind, "submit", saga(bank, f"long-{kind}", "/long", trans_type="msg",
                                           wait_result=True, request_timeout=60))
@@ -145,16 +146,26 @@ def cancel_after_submit(scene):
 
 
 def cancel_races_submit(scene):
-    """The cancel does not notice a decision under another id, like one that is stored just then."""
-    tcc, job = paused_tcc(scene, "a")
-    scene.daemon.stepctl("event", "send", f"dtm/{job}", "--data", '{"forward": true}')
+    """Exactly one of the two is accepted, and the job and its branches end as that one says."""
+    for number in range(12):
+        tcc = scene.transaction("tcc", number, timeout_to_fail=HOUR)
+        scene.expect("success", "prepare", tcc)
+        job = scene.job(tcc)
+        wait_for_state(scene.daemon, job, "waiting")
+        scene.register(tcc, "01")
+        verb, body, end = (("cancel", "{}", "cancelled") if number % 2 else
+                           ("abandon", '{"step": "branches", "reason": "why"}', "compensated"))
 
-    scene.daemon.stepctl("job", "cancel", job)
+        with ThreadPoolExecutor(1) as pool:
+            asked = pool.submit(scene.daemon.ask, "POST", f"/v1/jobs/{job}:{verb}", body)
+            for _ in range(number // 2):  # The submit comes a little later in each round.
+                scene.daemon.ask("GET", "/v1/health")
+            submitted = scene.wire.call("submit", **tcc).kind == "success"
 
-    wait_for_state(scene.daemon, job, "cancelled")
-    facts = scene.facts(tcc)
-    same((scene.heard(tcc), facts["status"], facts.get("rollback_reason")),
-         (["01 confirm"], "succeed", None))
+        same(asked.result()[0], 409 if submitted else 200)
+        same(wait_for_state(scene.daemon, job, *SETTLED)["state"],
+             "succeeded" if submitted else end)
+        same(set(scene.heard(tcc)), {"01 confirm" if submitted else "01 cancel"})
 
 
 def stray_events(scene):
@@ -300,15 +311,18 @@ def _(daemon):
     check_alerts(daemon, bank)
 
 
-@case("Y1: the values of DTM's branch headers are never shown", plugins=("dtm",),
+@case("Y1: DTM's branch headers and URL credentials are never shown", plugins=("dtm",),
       config="[audit]\nsubmits = true\n")
 def _(daemon):
     secret = "s3cr3t-t0k3n"
     early, late = ({"branch_headers": {name: f"Bearer {secret}-{name}"}} for name in ("A", "B"))
     bank = Participant({"/in": [(409, f"bad token {secret}-A")]})
+    address = bank.at("").replace("//", f"//ann:{secret}@")
+    bank.at = lambda path: address + path
     daemon.start()
     tcc = {"gid": "t", "trans_type": "tcc", "wait_result": True, "timeout_to_fail": HOUR}
-    message = saga(bank, "m", "/mail", trans_type="msg", wait_result=True, timeout_to_fail=HOUR)
+    message = saga(bank, "m", "/mail", trans_type="msg", wait_result=True, timeout_to_fail=HOUR,
+                   query_prepared=bank.at("/asked"))
     flow = {"gid": "w", "trans_type": "workflow", "retry_interval": HOUR}
     seen = [ask(daemon, "POST", name, body) for name, body in (
         ("submit", saga(bank, "s", "/in", wait_result=True) | early), ("prepare", tcc | early),
@@ -331,7 +345,7 @@ def _(daemon):
 
     everything = str([seen, export, records, daemon.log.read_text(encoding="utf-8")])
     require(secret not in everything, re.findall(f".{{0,200}}{secret}", everything)[:3])
-    require_in(["bad token (hidden)", "'A': '(hidden)'"], everything)
+    require_in(["bad token (hidden)", "'A': '(hidden)'", "http://(hidden)@127.0.0.1"], everything)
     for job in jobs:
         daemon.ask("DELETE", f"/v1/jobs/{job}")
     daemon.stepctl("job", "import", "-", given=export)

@@ -7,27 +7,11 @@ import sys
 import tarfile
 from pathlib import Path
 
-from case import case, main, require, require_in, require_sqlite, wait_for, wait_for_state
+from case import case, main, require, require_in, require_sqlite, wait_for
 from dtm_client import Participant, ask, branch, saga, same, status_of, wait_for_status
 
 RELEASED = Path(__file__).resolve().parents[1] / "released/upgrade"
-KEEP_ALL = '[retention]\nevents = "36500d"\n'
-
-
-def check_old_large_tcc(daemon, bank):
-    """Its branches pass as one output, so it needs higher limits."""
-    job = daemon.get("/v1/jobs?key=dtm/large")["jobs"][0]["id"]
-    same(ask(daemon, "POST", "submit", {"gid": "large", "trans_type": "tcc"})[0], 200)
-    wait_for_state(daemon, job, "parked")
-    require_in("output_too_big", str(daemon.get(f"/v1/jobs/{job}")))
-    daemon.stop()
-    with (daemon.place / "stepd.toml").open("a", encoding="utf-8") as file:
-        file.write("[limits]\nargs_bytes_max = 2097152\noutput_bytes_max = 2097152\n")
-    daemon.start()
-    daemon.stepctl("job", "retry", job)
-    wait_for_status(daemon, "large", "succeed")
-    same([(asked["branch_id"], len(body)) for _, asked, _, body in bank.calls
-          if asked["gid"] == "large"], [("02", 600_000), ("01", 600_000)])
+SHORT_EVENTS = '[retention]\nevents = "1s"\n'  # Y4 keeps those of an open transaction
 
 
 def finish_released(daemon, commit, topic_branches):
@@ -75,11 +59,11 @@ def finish_released(daemon, commit, topic_branches):
     same(status_of(daemon, "flow"), "succeed")
     same([row["status"] for row in ask(daemon, "GET", "query?gid=half")[1]["branches"]],
          ["prepared", "succeed"] * 2)
-    if commit == "a7f0a74":
-        check_old_large_tcc(daemon, bank)
-    else:
-        same(ask(daemon, "POST", "submit", {"gid": "large", "trans_type": "tcc"})[0], 200)
-        wait_for_status(daemon, "large", "succeed")
+    same(ask(daemon, "POST", "submit", {"gid": "large", "trans_type": "tcc"})[0], 200)
+    wait_for_status(daemon, "large", "succeed")
+    same([(asked["branch_id"], len(body)) for _, asked, _, body in bank.calls
+          if asked["gid"] == "large"], [("02", 600_000), ("01", 600_000)])
+    require_in("new gid", daemon.stepctl("job", "rerun", job, check=False).stderr)
     same({asked["gid"] for (_, asked, _, _), headers in zip(bank.calls, bank.headers)
           if headers["Token"] == "old-secret"}, {"saga", "tcc", "half", "xa"})
     export = daemon.stepctl("job", "export").stdout
@@ -88,13 +72,13 @@ def finish_released(daemon, commit, topic_branches):
 
 
 @case("DTM transactions that release a7f0a74 has begun finish with their branch ids",
-      plugins=("dtm",), config=KEEP_ALL)
+      plugins=("dtm",), config=SHORT_EVENTS)
 def _(daemon):
     finish_released(daemon, "a7f0a74", ["01", "02", "03"])
 
 
 @case("DTM transactions that release 16cae557 has begun finish with their branch ids",
-      plugins=("dtm",), config=KEEP_ALL)
+      plugins=("dtm",), config=SHORT_EVENTS)
 def _(daemon):
     finish_released(daemon, "16cae557", ["01-01", "01-02", "02"])
 

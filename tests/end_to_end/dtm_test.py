@@ -76,7 +76,7 @@ def json_rpc_branches(daemon):
     answer = ask(daemon, "POST", "submit", saga(
         bank, "g", "/rpc", steps=steps, protocol="json-rpc", wait_result=True, retry_interval=1))
 
-    require(answer[0] == 409, answer)
+    require(answer[0] == 425, answer)
     wait_for_status(daemon, "g", "failed")
     calls = [json.loads(body) for _, _, _, body in bank.calls]
     require([call["method"] for call in calls] == ["In", "In", "In", "Undo"], calls)

@@ -9,8 +9,9 @@ import sqlite3
 import subprocess
 import sys
 
-from case import (SETTLED, Skip, case, main, require, require_in, shown, small_disk, step, submit,
-                  wait_for, wait_for_state, wait_for_step)
+from case import (SETTLED, Skip, case, main, require, require_in, require_sqlite, run_stepd, shown,
+                  small_disk, step, submit, wait_for, wait_for_state, wait_for_step)
+from stores import count_in_store, edit_store
 
 BALLAST = "A" * 900_000
 
@@ -27,11 +28,11 @@ def fill(file):
 
 
 def use_up_room_in_store(daemon):
-    """Fills the disk and the write-ahead log of a stopped daemon, as a busy daemon does."""
+    """Fills the disk, the reserve and the write-ahead log of a stopped daemon."""
     script = """if True:
         import os, sqlite3, sys
         store = sqlite3.connect(sys.argv[1], isolation_level=None)
-        store.execute("CREATE TABLE ballast AS SELECT zeroblob(100000)")
+        store.execute("CREATE TABLE ballast AS SELECT zeroblob(3000000)")
         version, = store.execute("PRAGMA user_version").fetchone()
         store.execute("PRAGMA wal_autocheckpoint = 0")
         print(flush=True)
@@ -44,6 +45,7 @@ def use_up_room_in_store(daemon):
     with subprocess.Popen([sys.executable, "-c", script, daemon.state / "stepd.db"],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as writer:
         writer.stdout.readline()
+        (daemon.state / "reserve").unlink()
         fill(daemon.state / "filler")
     require(writer.returncode == 0, "the log was not filled")
 
@@ -99,6 +101,84 @@ def _(daemon):
             shown(daemon, job)["state"] in SETTLED for job in acknowledged.values()))
         for job in acknowledged.values():
             require(shown(daemon, job)["state"] == "succeeded", f"{job} did not succeed")
+
+
+def fill_with_jobs(daemon):
+    """Runs jobs until the store has filled its disk."""
+    daemon.start()
+    acknowledged = {}
+    for number in range(200):
+        status, text = submit_ballast(daemon, number, acknowledged)
+        if number not in acknowledged:
+            break
+    require(status == 507, f"submits into a full disk end with {status}: {text}")
+
+
+def require_room_again(daemon):
+    file = daemon.state / "stepd.db"
+    wait_for("the file shrinks", lambda: file.stat().st_size < 4 * len(BALLAST))
+    wait_for("submits are accepted again", lambda: submit_ballast(daemon, 999, {})[0] in (200, 201))
+
+
+@case("D12: deleting jobs ends the outage of a disk that they have filled")
+def _(daemon):
+    with small_disk(daemon, daemon.state, "24m"):
+        fill_with_jobs(daemon)
+
+        def is_empty():
+            daemon.stepctl("job", "delete", "--state", "succeeded", "--yes", check=False)
+            return not daemon.get("/v1/jobs")["jobs"]
+
+        wait_for("all jobs are deleted", is_empty)
+
+        require_room_again(daemon)
+
+
+@case("D12: a step's output that needs several pieces of the reserve is stored", ("wait",))
+def _(daemon):
+    with small_disk(daemon, daemon.state):
+        daemon.start()
+        large = {"output": {"$ref": "/args/ballast"}, "after": ["it"]}
+        job = submit(daemon, {"args": {"ballast": BALLAST}, "steps": [
+            step("it", "wait.event", {"key": "go"}), *(large | {"id": name} for name in "abc")]})
+        wait_for_step(daemon, job, "it", "suspended")
+        filler = daemon.state / "filler"
+        fill(filler)
+        os.truncate(filler, filler.stat().st_size - 700_000)
+
+        daemon.stepctl("event", "send", "go")
+
+        wait_for_step(daemon, job, "c", "succeeded")
+
+
+@case("D12: a shorter retention ends the outage of a disk that jobs have filled")
+def _(daemon):
+    with small_disk(daemon, daemon.state, "24m"):
+        fill_with_jobs(daemon)
+        fill(daemon.state / "filler")
+        daemon.kill()
+        config = daemon.place / "stepd.toml"
+        config.write_text('[retention]\nsucceeded = "1s"\n', encoding="utf-8")
+
+        daemon.start()
+
+        require_room_again(daemon)
+
+
+@case("D12: a file of an older version shrinks by itself after it is compacted")
+def _(daemon):
+    require_sqlite("the SQLite file")
+    daemon.start()
+    job = submit(daemon, {"delay": "1d", "steps": [step("it", "demo.noop")]})
+    require_in("is in use", run_stepd(daemon, "--compact").stderr)
+    daemon.stop()
+    edit_store(daemon, "PRAGMA auto_vacuum = NONE; VACUUM")
+
+    require_in("shrinks by itself", run_stepd(daemon, "--compact").stdout)
+
+    require(count_in_store(daemon, "pragma_auto_vacuum WHERE auto_vacuum = 2"), "it cannot shrink")
+    daemon.start()
+    require(shown(daemon, job)["id"] == job, "the job is lost")
 
 
 @case("D4: a start on a full disk waits for room and then goes on by itself")
@@ -179,6 +259,7 @@ def _(daemon):
                        json.dumps({"type": "site.news", "workflow": workflow}))
         filler = daemon.state / "filler"
         fill(filler)
+        os.truncate(filler, filler.stat().st_size - 2_000_000)  # The message itself fits.
         status, text = daemon.ask("POST", "/v1/messages", json.dumps(
             {"type": "site.news", "id": "news", "body": {"ballast": BALLAST[:300_000]}}))
         require(status == 201, f"{status}: {text}")

@@ -9,7 +9,7 @@ import sys
 import time
 import urllib.parse
 
-from case import case, main, require, wait_for
+from case import case, main, require, step, submit, wait_for, wait_for_state
 from connector import output_of, require_in_doubt, require_refused, start_with
 from recorder import Recorder
 
@@ -85,16 +85,55 @@ def _(daemon):
     post = {"method": "POST", "url": server.url}
     latin = {"Content-Type": 'text/plain; Charset="ISO-8859-1"'}
 
-    for wrong in ({"headers": {"A": "1", "a": "2"}}, {"headers": {"A": " 1"}},
-                  {"headers": {"A": "1\0"}}, {"headers": latin, "body": "Müller"}):
+    for wrong in ({"headers": {"A": "1", "a": "2"}}, {"headers": {"A": "1\0"}},
+                  {"headers": {"A": "1\n"}}, {"headers": latin, "body": "Müller"}):
         require_refused(daemon, "http.request", post | wrong, "bad_header", "/headers/")
     cut = server.url.replace("127.0.0.1", "localhost\0x")
     require_refused(daemon, "http.request", {"url": cut}, "bad_url")
     text = "\ufeffa\0b\r\nŁ\r"
-    output_of(daemon, "http.request", post | {"url": f"{server.url}/{text}", "body": text})
+    output_of(daemon, "http.request", post | {"url": f"{server.url}/{text}", "body": text,
+                                              "headers": {"A": " Ann Lee\t "}})
 
     (request,) = server.requests
     require((urllib.parse.unquote(request.path), request.body) == (f"/{text}", text), request)
+    require(request.fields["A"] == "Ann Lee", dict(request.fields))
+
+
+@case("a JSON response that stepd cannot store as it is reaches the next step", ("http",))
+def _(daemon):
+    server = Recorder()
+    daemon.start()
+    answer = '{"id": 98765432109876543210, "a": 1, "list": [1e400, 12.50, {}, "["], "a": 2}'
+    server.script = [(200, {}, answer.encode())]
+    post = {"method": "POST", "url": server.url}
+
+    wait_for_state(daemon, submit(daemon, {"steps": [
+        step("ask", "http.request", {"url": server.url}),
+        step("json", "http.request", post | {"json": {"$ref": "/steps/ask/output/json"}}),
+        step("text", "http.request", post | {"body": {"$ref": "/steps/ask/output/body"}}),
+    ]}), "succeeded")
+
+    bodies = [each.body for each in server.requests[1:]]
+    require(bodies == ['{"id":"98765432109876543210","a":2,"list":["1e400",12.50,{},"["]}', answer],
+            bodies)
+
+
+@case("a webhook is retried after every status but 410", ("http",))
+def _(daemon):
+    partner = Recorder()
+    daemon.start()
+    webhook = {"method": "POST", "url": partner.url, "webhook": True}
+    partner.script = [(status, {}, b"") for status in (302, 400, 401, 403, 404, 422, 501)]
+    output_of(daemon, "http.request", webhook)
+    partner.script = [(410, {}, b"")]
+    require_refused(daemon, "http.request", webhook, "http_410")
+    daemon.stepctl("subscription", "add", "shop.paid", "--post", partner.url)
+    partner.script = [(404, {}, b"")]
+
+    daemon.stepctl("message", "publish", "shop.paid", "{}")
+
+    wait_for("the message is delivered", lambda: len(partner.taken) == 2)
+    require(len(partner.requests) == 11, partner.requests)
 
 
 def start_with_gateway(daemon, gateway, more=""):

@@ -56,10 +56,10 @@ def _(daemon):
 
 @case("M16: what an address refuses is dead with the reason until it is replayed", ("http",), SIGNS)
 def _(daemon):
-    partner = subscribed_partner(daemon, 403)
+    partner = subscribed_partner(daemon, 410)
     publish_order(daemon)
     letter = dead_letter(daemon)
-    require_in(["partner", "403"], daemon.stepctl("message", "dead").stdout)
+    require_in(["partner", "410"], daemon.stepctl("message", "dead").stdout)
     partner.status = 200
 
     daemon.stepctl("message", "replay", letter)
@@ -72,7 +72,7 @@ def _(daemon):
 @case("M16: what an address refuses twice is no longer dead when its first job is rerun",
       ("http",), SIGNS)
 def _(daemon):
-    partner = subscribed_partner(daemon, 403)
+    partner = subscribed_partner(daemon, 410)
     publish_order(daemon)
     dead_letter(daemon)
     first = daemon.get("/v1/dead-letters")["letters"][0]["job"]
@@ -87,9 +87,7 @@ def _(daemon):
     require(daemon.get("/v1/status")["dead_letters"] == 0, "it still counts as dead")
 
 
-@case("A11 M16: the first job's rerun gets new keys after a later job has compensated",
-      ("http", "demo"))
-def _(daemon):
+def check_rerun_after_compensation(daemon, discards):
     def apply(*between):
         steps = [step("post", "http.request", {"method": "POST", "url": partner.url}), *between,
                  step("refuse", "demo.refuse")]
@@ -108,11 +106,26 @@ def _(daemon):
     apply(step("reserve", "demo.undoable", {"note": "stock"}))
     daemon.stepctl("message", "replay", letter, "--latest")
     wait_for("it is compensated", lambda: daemon.get("/v1/jobs?state=compensated")["jobs"])
+    if discards:
+        daemon.stepctl("message", "discard", dead_letter(daemon))
+        require(daemon.get("/v1/status")["dead_letters"] == 0, "it still counts as dead")
 
     daemon.stepctl("job", "rerun", first, "--wait", check=False)
 
     original, replayed, rerun = (fields["Idempotency-Key"] for _, fields, _ in partner.taken)
     require(original == replayed != rerun, [original, replayed, rerun])
+
+
+@case("A11 M16: the first job's rerun gets new keys after a later job has compensated",
+      ("http", "demo"))
+def _(daemon):
+    check_rerun_after_compensation(daemon, discards=False)
+
+
+@case("A11: keys that a later job has spent stay spent after the letter is discarded",
+      ("http", "demo"))
+def _(daemon):
+    check_rerun_after_compensation(daemon, discards=True)
 
 
 @case("M16: a letter whose subscriber is gone stays dead and its replay says what to do")

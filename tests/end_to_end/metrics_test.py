@@ -171,7 +171,8 @@ def _(daemon):
                            given=json.dumps(job | {"run_at": "2091-01-01T00:00:00Z"}))
     require_in("leave out --run-at", twice.stderr)
 
-    skipping = re.compile(r"\(cancelled\)\nreason .*overlap.*\n\nUNSETTLED JOBS\n\S+ waiting")
+    skipping = re.compile(r"\(cancelled\)\nreason .*overlap.*\nskipped \d+ firings?\n\n"
+                          r"UNSETTLED JOBS\n\S+ waiting")
     wait_for("a dropped firing and its cause are shown",
              lambda: skipping.search(said(daemon, "schedule", "show", "busy")))
     wait_for("a firing is refused", lambda: "stepd_schedules_failing 1\n" in metrics(daemon))

@@ -233,12 +233,36 @@ def check_values(daemon):
             == [[], [document], [{"_id": 7, "cups": 10}], [], many[1:], []], results)
 
 
+# libbson turns each of these into another value.
+MALFORMED = [
+    ("$numberDecimal", "19,99"), ("$numberDecimal", ""), ("$numberDecimal", "1e4294967297"),
+    ("$numberDecimal", "1." + "2" * 40), ("$numberDecimal", "1\0002"), ("$numberDouble", "19,99"),
+    ("$numberDouble", "1e-999"), ("$numberLong", ""), ("$oid", "65f00000000000000000000g"),
+    ("$date", "2026-02-30T00:00:00Z"), ("$uuid", "0000000z-0000-0000-0000-000000000000"),
+    ("$timestamp", {"t": 2**32, "i": 1}), ("$binary", {"base64": "AA==", "subType": "100"}),
+    ("$regularExpression", {"pattern": "a", "options": "I"})]
+
+
+def check_well_formed_values(daemon):
+    """Each of these passes the checks against malformed values."""
+    values = [{"$numberDecimal": text} for text in ("NaN", "-Infinity", "1.5E+3", "+.5")] + [
+        {"$numberDouble": text} for text in ("NaN", "-Infinity", "1.5E+3", "+1")] + [
+        {"$numberLong": "-9223372036854775808"}, {"$date": "2028-02-29T00:00:00+0200"},
+        {"$date": {"$numberLong": "-1"}}, {"$uuid": "0000000A-0000-0000-0000-00000000000f"},
+        {"$timestamp": {"t": 2**32 - 1, "i": 0}}, {"$binary": {"base64": "AA==", "subType": "0"}},
+        {"$regex": "a", "$options": "gi"}, {"t": -1, "options": "any", "subType": "any"}]
+    results_of(daemon, submit(daemon, {"steps": [
+        run_step({"insert": "forms", "documents": [{"values": values}]})]}))
+
+
 def check_refusals(daemon, server):
     for words, command in (
             ("first field", {"drop": "shelf"}), ("first field", []),
             ("writeConcern", {**take(1), "writeConcern": {"w": 0}}),
             ("$db", {**take(1), "$db": "other"}),
-            ("Extended JSON", {"find": "shelf", "filter": {"_id": {"$oid": "short"}}}),
+            ("Extended JSON", {"find": "shelf", "filter": {"_id": {"$oid": 5}}}),
+            *((name, {"insert": "shelf", "documents": [{"value": {name: text}}]})
+              for name, text in MALFORMED),
             ("$numberDecimal", {"find": "shelf", "filter": {"cups": "PRECISE"}}),
             ("11000", {"insert": "shelf", "documents": [{"_id": 7}]}),
             ("$nonsense", {"aggregate": "shelf", "pipeline": [{"$nonsense": 1}]}),
@@ -295,6 +319,7 @@ def _(daemon):
         set_up(daemon, server, "shop", "shop")
         server.command("shop", {"insert": "shelf", "documents": [{"_id": 7, "cups": 0}]})
         check_values(daemon)
+        check_well_formed_values(daemon)
         check_refusals(daemon, server)
         check_once(daemon, server)
 
@@ -377,6 +402,12 @@ def _(daemon):
                      "says nothing that could be done") == 3, interval=0.2)
 
 
+KNOWN_OPTIONS = ("ssl=false&w=majority&retryWrites=true&appName=a&maxPoolSize=5&minPoolSize=1&"
+                 "readPreference=primary&wTimeoutMS=5&uuidRepresentation=standard&"
+                 "authMechanism=SCRAM-SHA-256&journal=true&waitQueueTimeoutMS=5&"
+                 "readConcernLevel=majority&directConnection=true&maxIdleTimeMS=5")
+
+
 @case("a standalone MongoDB and bad URLs are reported without their passwords", PLUGINS)
 def _(daemon):
     with Mongodb(standalone=True) as server:
@@ -386,6 +417,8 @@ def _(daemon):
                 "unnamed": (f"mongodb://stepd:hunter2@{host}", "names no database"),
                 "escape": (f"mongodb://stepd:hunter2%zz@{host}/shop", "percent-encoded"),
                 "option": (f"mongodb://stepd:hunter2@{host}/shop?w", "percent-encoded"),
+                "typo": (server.new_database("shop") + "&tsl=true", "unknown option tsl"),
+                "shared": (server.new_database("shop") + "&" + KNOWN_OPTIONS, "standalone"),
                 "sql": (f"mysql://stepd:hunter2@{host}/shop", "mongodb://")}
         start(daemon, **{name: f'url = "{url}"' for name, (url, *_) in urls.items()})
         said = [require_not_ready(daemon, name, *words) for name, (_, *words) in urls.items()]

@@ -2,10 +2,15 @@
 
 import contextlib
 import sqlite3
+import struct
 
 from stores import edit_store, on_postgres
 
+# A record's checksum covers its job's id, so the original first loses its seals.
 SQLITE = """
+UPDATE job SET first_row = unsealed(first_row), definition = unsealed(definition),
+  last_rows = unsealed_rows(last_rows) WHERE id = (SELECT original FROM copies);
+UPDATE journal SET entries = unsealed(entries) WHERE job = (SELECT original FROM copies);
 INSERT INTO job (id, word, wait, needs, attention, settled_at, tenant, name, accepted_at, first_row,
                  definition, last_rows)
 SELECT new_id, word, wait, needs, attention, ended, tenant, name, accepted_at, first_row,
@@ -14,6 +19,8 @@ INSERT INTO journal SELECT new_id, row, at, entries FROM copies JOIN journal ON 
 UPDATE word SET jobs = (SELECT count(*) FROM job WHERE job.word = code) WHERE code >= 7;
 """
 POSTGRES = """
+UPDATE journal SET bytes = substr(bytes, 6)
+WHERE job = (SELECT min(original) FROM copies) AND get_byte(bytes, 0) = 255;
 INSERT INTO job (id, tenant, name, key, word, shown, wait, attention, settled_at, priority, target)
 SELECT new_id, tenant, name, '', word, shown, wait, attention, ended, priority, target
 FROM copies JOIN job ON job.id = original;
@@ -22,6 +29,19 @@ UPDATE commit_log SET job_counts = ARRAY(
   SELECT (SELECT count(*) FROM job WHERE shown = code) FROM generate_series(0, 11) AS code
   ORDER BY code) WHERE number = (SELECT max(number) FROM commit_log);
 """
+
+
+def unsealed(record):
+    return record[5:] if record.startswith(b"\xff") else record
+
+
+def unsealed_rows(packed):
+    """Each packed row has four numbers, the last of which is its size, and then its record."""
+    if not packed:
+        return packed
+    *place, size = struct.unpack_from("<4q", packed)
+    record = unsealed(packed[32:32 + size])
+    return struct.pack("<4q", *place, len(record)) + record + unsealed_rows(packed[32 + size:])
 
 
 def with_id(packed_rows, old, new):
@@ -48,4 +68,6 @@ def copy_job(daemon, name, count, first_ms, every_ms=1, latency_ms=5, ordinal=0)
         return
     with contextlib.closing(sqlite3.connect(daemon.state / "stepd.db")) as store:
         store.create_function("with_id", 3, with_id)
+        store.create_function("unsealed", 1, unsealed)
+        store.create_function("unsealed_rows", 1, unsealed_rows)
         store.executescript(copies + SQLITE)

@@ -13,6 +13,7 @@ the main thread: they end with the thread that started them.
 """
 
 import contextlib
+import json
 import os
 import shutil
 import socket
@@ -85,8 +86,14 @@ class Postgres(PrivatePostgres):
         return self.url_of(name)
 
     def end_connections(self):
-        """Terminates every session of the role `stepd`."""
-        self.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'stepd'")
+        """Terminates every session of the role `stepd`, and of the logins from `new_login`."""
+        self.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename ~ '^stepd'")
+
+    def new_login(self, name):
+        """Creates the login stepd_NAME, which acts as the role `stepd`, and returns its name."""
+        self.sql(f"CREATE ROLE stepd_{name} LOGIN PASSWORD '{PASSWORD}' IN ROLE stepd;"
+                 f"ALTER ROLE stepd_{name} SET role = stepd")
+        return f"stepd_{name}"
 
 
 class Standby(Postgres):
@@ -143,12 +150,16 @@ class Proxy:
     New connections go to `proxy.server`, which may be replaced.
     """
 
-    def __init__(self, server):
+    def __init__(self, server, login="stepd"):
         self.server = server
+        self.login = login
         self._listener = socket.create_server(("127.0.0.1", 0), backlog=128)
         self.port = self._listener.getsockname()[1]
-        self.url = f"postgresql://stepd:{PASSWORD}@127.0.0.1:{self.port}/stepd"
-        self._flows = {"requests": threading.Event(), "answers": threading.Event()}
+        self.url = f"postgresql://{login}:{PASSWORD}@127.0.0.1:{self.port}/stepd"
+        self._flows = {name: threading.Event()
+                       for name in ("requests", "answers", "writer", "full speed")}
+        self._rate = float("inf")
+        self._writer = self._deaf = None
         self._lock = threading.Lock()
         self._sockets = set()
         self._trap = None
@@ -175,6 +186,24 @@ class Proxy:
         for direction, silent in (("requests", requests), ("answers", answers)):
             if silent:
                 self._flows[direction].clear()
+
+    def slow_down(self, rate):
+        """Limits each direction of each connection to `rate` bytes a second, until `restore`."""
+        self._rate = rate
+        self._flows["full speed"].clear()
+
+    def cut_writer(self):
+        """Closes only the connection on which the host writes."""
+        self._shut(self._writer)
+
+    def silence_writer(self, answers=True):
+        """Silences only that connection, from the next time that it holds the store's lock until
+        `restore`. Returns an Event that says when that has begun. Without `answers`, the host
+        learns when the server ends the session, and its next one is silenced in turn."""
+        self._writer_silenced = threading.Event()
+        self._silences_answers = answers
+        self._flows["writer"].clear()
+        return self._writer_silenced
 
     def restore(self):
         self._refuses = False
@@ -233,10 +262,24 @@ class Proxy:
                 return trap
         return None
 
+    def _pace(self, data):
+        """Holds the data back for as long as the slow link needs, or until `restore`."""
+        self._flows["full speed"].wait(len(data) / self._rate)
+
     def _pass_requests(self, client, server):
-        trap, tail = None, b""
+        trap, tail, holds_lock = None, b"", False
         while data := client.recv(1 << 16):
             self._flows["requests"].wait()
+            self._pace(data)
+            # A new connection for writing may take the lock before it has read the log.
+            succeeds_silenced = b"FROM begin_write(" in data and not self._flows["writer"].is_set()
+            if b"FROM read_log(" in data or succeeds_silenced:
+                self._writer = client
+            if holds_lock and client is self._writer and not self._flows["writer"].is_set():
+                self._deaf = client if self._silences_answers else None
+                self._writer_silenced.set()
+                self._flows["writer"].wait()
+            holds_lock = b"READ COMMITTED" in data and b"COMMIT\0" not in data
             seen = tail + data
             tail = seen[-256:]
             if not trap and (trap := self._take_trap(seen)):
@@ -254,6 +297,9 @@ class Proxy:
             # Reads on after the client is gone, so that the server completes what it has received.
             while data := server.recv(1 << 16):
                 self._flows["answers"].wait()
+                if client is self._deaf:
+                    self._flows["writer"].wait()
+                self._pace(data)
                 with contextlib.suppress(OSError):
                     client.sendall(data)
         self._flows["answers"].wait()
@@ -352,6 +398,13 @@ class Cluster:
         self.hosts.append(host)
         return host
 
+    def add_behind_proxy(self, login="stepd", **more):
+        """Like `add`; the host reaches the server through `host.proxy`."""
+        proxy = self.enter(Proxy(self.server, login))
+        host = self.add(proxy.url, **more)
+        host.proxy = proxy
+        return host
+
     def start(self):
         """Starts all hosts, waits until each lists all the others, and returns them."""
         for host in self.hosts:
@@ -365,3 +418,16 @@ class Cluster:
 def host_states(host):
     """What this host says of each: {name: state}."""
     return {line["name"]: line["state"] for line in host.get("/v1/hosts")["hosts"]}
+
+
+def submit_large_jobs(host, count):
+    """Submits jobs of 500 kB in one batch, and returns the name that they have in common."""
+    name = f"large-{os.urandom(4).hex()}"
+    lines = "".join(json.dumps({"name": name, "key": f"{name}-{number}",
+                                "args": {"text": os.urandom(250_000).hex()},
+                                "steps": [{"id": "it", "step": "demo.noop"}]}) + "\n"
+                    for number in range(count))
+    status, text = host.ask("POST", "/v1/jobs:batch", lines, "application/x-ndjson", timeout=60)
+    if status != 200 or text.count('"id":') < count:
+        raise Trouble(f"{host.name} answered large jobs with {status}: {text}")
+    return name

@@ -132,7 +132,7 @@ def _(daemon):
     wait_for_counts(daemon, "queues/accounts", running=2, waiting=3)
     service.release("e1")
     service.wait_for_active("e2", "e3")
-    daemon.stepctl("queue", "delete", "accounts")
+    daemon.stepctl("queue", "delete", "accounts", "--force")
     service.wait_for_active("e2", "e3", "e4", "e5")
     service.release()
     wait_for_all(daemon, last.values())
@@ -306,7 +306,7 @@ def _(daemon):
     wait_for_all(daemon, done.values())  # a prepared job does not hold its key
     holder = submit(daemon, queued("a", gate("go")))
     wait_for_step(daemon, holder, "gate", "suspended")
-    daemon.stepctl("job", "committed", prepared)
+    daemon.ask("POST", f"/v1/jobs/{prepared}:submit", '{"verified": true}')
     wait_for_counts(daemon, "queues/accounts", running=1, waiting=1)
     rerun, undo = (daemon.stepctl("-q", "job", verb, done[name]).stdout.strip()
                    for verb, name in (("rerun", "a0"), ("undo", "a1")))

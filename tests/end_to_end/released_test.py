@@ -6,6 +6,7 @@ import lzma
 import platform
 import re
 import shutil
+import sqlite3
 import subprocess
 import sys
 from pathlib import Path
@@ -121,6 +122,15 @@ def check_messages(daemon):
 def check_transactions(daemon, jobs):
     """A job that was prepared waits for its transaction, and runs with what that made."""
     require(shown(daemon, jobs["prepared"])["state"] == "prepared", "it is not prepared any more")
+    job = {"name": "mails", "key": "prepared",
+           "transaction": {"database": "shop", "check_after": "100d"},
+           "steps": [{"id": "greet", "step": "demo.greet",
+                      "args": {"name": {"$ref": "/steps/transaction/output/who"}}}]}
+    key = json.loads(daemon.ask("POST", "/v1/jobs", json.dumps(job))[1])["execute_key"]
+    with sqlite3.connect(daemon.place / "shop.db", timeout=60) as shop:
+        shop.executescript(daemon.stepctl("database", "table", "shop").stdout)
+        shop.execute("INSERT INTO stepd_once VALUES (?, '', 'done', NULL, ?, 0, 0)",
+                     (key, jobs["prepared"]))
     daemon.stepctl("job", "committed", jobs["prepared"], "--output", '{"who":"ann"}')
     greeted = wait_for_state(daemon, jobs["prepared"], "succeeded")
     require("ann" in greeted["output"]["text"], f"it greeted {greeted['output']}")
@@ -286,6 +296,11 @@ def _(daemon):
 @case("a state folder of schema version 17 opens whole and what was open goes on", **WITH)
 def _(daemon):
     open_whole(daemon, 17)
+
+
+@case("a state folder of schema version 18 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 18)
 
 
 @case("a program written for the routes of the released stepd works", plugins=("demo", "wait"))

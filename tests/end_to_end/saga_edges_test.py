@@ -142,8 +142,8 @@ def _(daemon):
 
 
 def replace_state(daemon, text):
-    edit_store(daemon, f"UPDATE step_blob SET bytes = CAST('{text}' AS BLOB)",
-               postgres=f"UPDATE step_blob SET bytes = '{text}'")
+    edit_store(daemon, f"UPDATE step_blob SET checksum = NULL, bytes = CAST('{text}' AS BLOB)",
+               postgres=f"UPDATE step_blob SET checksum = NULL, bytes = '{text}'")
 
 
 @case("M12: a saga whose state cannot be read parks and loses no message", (), CONFIG)
@@ -229,7 +229,7 @@ def _(daemon):
     wait_for_state(daemon, submit(daemon, failing), "failed")
     job = submit(daemon, failing | {"transaction": {"database": "shop", "check_after": "1h"}})
 
-    daemon.stepctl("job", "committed", job)
+    daemon.ask("POST", f"/v1/jobs/{job}:submit", '{"verified": true}')
     shop.execute("INSERT INTO stepd_outbox (id, kind, content) VALUES ('row', 'job', ?)",
                  [json.dumps(failing)])
 

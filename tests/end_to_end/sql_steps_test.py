@@ -10,6 +10,7 @@ from pathlib import Path
 
 import database_servers
 from case import SETTLED, Skip, case, main, require, require_in, step, wait_for, wait_for_state
+from sql_value_checks import check_mariadb_times, check_permanent_errors, check_postgres_formats
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "sdk/example/shop"))
 import servers  # noqa: E402
@@ -17,6 +18,7 @@ import servers  # noqa: E402
 TABLES = """
 CREATE TABLE people (id integer PRIMARY KEY, name varchar(40));
 CREATE TABLE books (amount decimal(38, 18));
+CREATE TABLE sale (at timestamp NULL);
 INSERT INTO people VALUES (1, 'ada');
 """
 DEFERRED = """
@@ -296,6 +298,7 @@ def postgres_steps(daemon):
         check_decimals(shop)
         check_tidy(shop, old.execute)
         check_postgres_settings(shop, old)
+        check_postgres_formats(shop, old)
 
         shop.fails(["$1", "zero byte"], ("DELETE FROM people WHERE name = $1", r'["ada\u0000m"]'))
         shop.fails("23503", INSERT_BOB, "INSERT INTO pets VALUES (9)")
@@ -376,6 +379,8 @@ def mariadb_steps(daemon):
         check_decimals(shop)
         check_tidy(shop, old.execute)
         check_mariadb_transactions(shop)
+        check_mariadb_times(shop, reads_offsets=False)
+        check_permanent_errors(shop, is_mysql=False)
         shop.gives([1, "ada"], "ANALYZE SELECT * FROM people", "SELECT * FROM people")
 
         shop.fails("1265", ("INSERT INTO shirts (size) VALUES (?)", '["XL"]'))
@@ -432,6 +437,8 @@ def mysql_steps(daemon):
         check_decimals(shop)
         check_tidy(shop, lambda sql: server.sql(sql, "shop"))
         check_mariadb_transactions(shop, check_violated="3819")
+        check_mariadb_times(shop, reads_offsets=True)
+        check_permanent_errors(shop, is_mysql=True)
 
         shop.fails("1265", ("INSERT INTO shirts (size) VALUES (?)", '["XL"]'))
         shop.fails("3636", "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c) "

@@ -88,7 +88,7 @@ def _(daemon):
     daemon.start()
     job = submit(daemon, {"steps": [step("a", "demo.refuse")],
                           "transaction": {"database": "shop", "check_after": "1h"}})
-    daemon.stepctl("job", "committed", job)
+    daemon.ask("POST", f"/v1/jobs/{job}:submit", '{"verified": true}')
     wait_for_state(daemon, job, "failed")
 
     line, = json_of(daemon, "job", "list", "--attention")["jobs"]

@@ -198,7 +198,9 @@ void Judge::check_settled(const Job& job) {
     ++seen[job.state.gate ? "dropped jobs" : "replaced jobs"];
     const auto queue = definitions_.find(queue_named(admission.queue, definition.tenant));
     const bool by_queue = queue != definitions_.end() && queue->second.has_dropped;
-    if (!by_queue && (!admission.schedule || admission.schedule->patient)) {
+    // A caught-up job is never dropped, but may be replaced once it has started (K4).
+    if (!by_queue && (!admission.schedule ||
+                      (admission.schedule->patient && job.state.gate == engine::Gate::schedule))) {
       throw Breach("Q6: " + job_text(job) + " is cancelled, but no overlap policy applies to it");
     }
   } else if (code == "deadline" && admission.delay && !disturbed_.contains(job.state.id)) {

@@ -42,7 +42,7 @@ void add_queue_scenarios(std::vector<Scenario>& all) {
                           {0, queued("a2")},
                           {0, queued("b1", "b")},
                           {0, queued("c1", "c")}},
-                 .timeline = "a1@0 b1@0 a2@1000 c1@1000"});
+                 .timeline = "a1@0 b1@0 c1@1000 a2@1000"});
   all.push_back({.name = "Q2: a raised priority goes first, and a paused job gives way",
                  .acts = {{0, serial_queue()},
                           {0, queued("a")},
@@ -163,7 +163,7 @@ void add_limit_scenarios(std::vector<Scenario>& all) {
                           {20, caller("b", 50)},
                           {90, caller("c", 50)}},
                  .outage_ms = 8000,
-                 .timeline = "a@0 b@20 c@5070 a@10120 b@10170 c@10170"});
+                 .timeline = "a@0 b@20 c@5070 c@10120 a@10170 b@10170"});
 }
 
 void add_change_scenarios(std::vector<Scenario>& all) {

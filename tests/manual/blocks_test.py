@@ -27,6 +27,9 @@ from postgres import Postgres  # noqa: E402
 
 # These tests run all of a page.
 PAGE_RUN_BY = {
+    "guides/asyncio.md": "tests/clients/python_async_test.py",
+    "guides/testing-applications.md": "tests/clients/testing_test.py",
+    "guides/django.md": "tests/clients/python_django_test.py",
     "guides/node.md": "tests/clients/projects_test.py",
     "guides/python.md": "tests/clients/projects_test.py",
     "guides/step-servers.md": "tests/end_to_end/step_servers_test.py",
@@ -52,6 +55,7 @@ NOT_RUN = {
     ("guides/cluster-demo.md", "tools/"): "builds; tests/end_to_end/cluster_work_test.py runs it",
     ("guides/control-flow.md", "yaml"): "run by tests/end_to_end/control_flow_test.py",
     ("guides/definitions.md", "yaml"): "the file that the page's shell block applies",
+    ("guides/definitions.md", "text"): "output; see tests/end_to_end/change_effects_test.py",
     ("guides/limits.md", "yaml"): "the file that the page's shell block applies",
     ("guides/schedules.md", "yaml"): "the file that the page's shell block applies",
     ("guides/transactions.md", "cpp"): "fragments",

@@ -315,3 +315,34 @@ TEST_CASE("K1 Q1: only records with a gate are of format 9") {
   CHECK(encode(row).front() == 9);
   CHECK(decode_entries(encode(row)) == row);
 }
+
+TEST_CASE("Y1 Y2: the DTM jobs of releases keep their format and only a look-alike needs 12") {
+  struct Shape {
+    DtmType type;
+    std::string name;
+    std::vector<StepDefinition> steps;
+  };
+  const StepDefinition delay{.id = "delay", .type = "wait.sleep"};
+  const StepDefinition check{.id = "transaction", .type = "dtm.committed"};
+  const std::vector<Shape> shapes{
+      {DtmType::saga, "dtm.saga", {{.id = "01", .type = "dtm.branch"}}},
+      {DtmType::saga, "dtm.saga", {{.id = "none", .type = "dtm.void"}}},
+      {DtmType::msg, "dtm.msg", {delay, {.id = "01", .type = "dtm.message"}, check}},
+      {DtmType::msg, "dtm.msg", {delay}},
+      {DtmType::msg, "dtm.msg", {delay, check}},
+      {DtmType::tcc, "dtm.tcc", {{.id = "branches", .type = "dtm.two_phase"}}},
+      {DtmType::xa, "dtm.xa", {{.id = "decision", .type = "dtm.decide"}}},
+      {DtmType::workflow, "dtm.workflow", {{.id = "decision", .type = "dtm.workflow"}}}};
+
+  for (const Shape& shape : shapes) {
+    const JobDefinition ordinary{.name = shape.name, .key = "dtm/1", .steps = shape.steps};
+    JobDefinition transaction = ordinary;
+    transaction.dtm = shape.type;
+    CAPTURE(shape.name, shape.steps.size());
+
+    CHECK(encode(transaction).front() == 1);
+    CHECK(decode_definition(encode(transaction)) == transaction);
+    CHECK(encode(ordinary).front() == 12);
+    CHECK(decode_definition(encode(ordinary)) == ordinary);
+  }
+}

@@ -253,8 +253,8 @@ void undo_all(Entries& entries, const JobState& job) {
         ("  const bool is_live = there && !there->ended_at;\n",
          "  const bool is_live = there && !there->ended_at &&\n"
          "                       !engine::planted(engine::PlantedBug::starts_second_instance);\n"),
-        ("  for (LetterRow& early : letters_.early_letters(name)) {\n", """\
-  for (LetterRow& early : letters_.early_letters(name)) {
+        ("  for (LetterRow& early : letters.early_letters(awaited)) {\n", """\
+  for (LetterRow& early : letters.early_letters(awaited)) {
     if (engine::planted(engine::PlantedBug::forgets_early_letters)) break;
 """),
         ("  if (end.has_begun) {\n    letters_.write(name,", """\
@@ -327,10 +327,6 @@ std::optional(as_heard(
                          planted(engine::PlantedBug::loses_release);
     const bool takes_any = planted(engine::PlantedBug::accepts_stale_ticket);
     if (permit && !is_lost && (takes_any || permit->ticket == wish.ticket)) update("""),
-        ("  std::ranges::sort(waiters, goes_before);\n", """\
-  std::ranges::sort(waiters, goes_before);
-  if (planted(engine::PlantedBug::grants_newest_first)) std::ranges::reverse(waiters);
-"""),
         ("  std::vector<Permit> permits = rows_.permits_of(job);\n", """\
   if (planted(engine::PlantedBug::forgets_reminder)) return;
   std::vector<Permit> permits = rows_.permits_of(job);
@@ -339,16 +335,13 @@ std::optional(as_heard(
     if (after.cancelled && planted(engine::PlantedBug::ignores_replacement)) continue;
     news_.insert_or_assign({after.job, after.slot}, after);
 """),
-        ("!policy(permit->owner).paused;",
+        ("!policy(permit->owner).paused ||",
          "!policy(permit->owner).paused ||\n"
-         "                      planted(engine::PlantedBug::uses_permit_while_paused);"),
-        ("std::min(budget, grantable(state, numbers, now_));",
-         "planted(engine::PlantedBug::ignores_concurrency) ? state.counts.waiting\n"
-         "      : std::min(budget, grantable(state, numbers, now_));"),
+         "                      planted(engine::PlantedBug::uses_permit_while_paused) ||"),
         ("    if (is_allowed) continue;",
          "    if (is_allowed || planted(engine::PlantedBug::ignores_concurrency)) continue;"),
-        ("  return policies_.emplace(owner, numbers).first->second;\n", """\
-  engine::SemaphorePolicy& kept = policies_.emplace(owner, numbers).first->second;
+        ("  return policies_.emplace(owner, policy_in_force(rows_, owner)).first->second;\n", """\
+  auto& kept = policies_.emplace(owner, policy_in_force(rows_, owner)).first->second;
   if (planted(engine::PlantedBug::exceeds_concurrency) && kept.per_key.concurrency != 0) {
     ++kept.per_key.concurrency;
   }
@@ -361,6 +354,15 @@ std::optional(as_heard(
     for_semaphores(permit, [](Semaphore& one, const SemaphoreLevel&) { one.trial = 0; });
   }
   is_use ? change(permit,"""),
+    ),
+    "storage/permit_order.cpp": (
+        ("  waiters.resize(std::min(waiters.size(), count));\n", """\
+  if (planted(engine::PlantedBug::grants_newest_first)) std::ranges::reverse(waiters);
+  waiters.resize(std::min(waiters.size(), count));
+"""),
+        ("std::min(std::max(budget, grants_least), grantable(state, numbers, now_));",
+         "planted(engine::PlantedBug::ignores_concurrency) ? state.counts.waiting\n"
+         "      : std::min(std::max(budget, grants_least), grantable(state, numbers, now_));"),
     ),
     "host/schedule/firing.cpp": (
         ("    progress.due = plan.due;\n",

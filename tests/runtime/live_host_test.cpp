@@ -436,9 +436,9 @@ TEST_CASE("D4: a disk that fills up while jobs run holds them and they go on by 
 }
 
 TEST_CASE("D4: a verb on a full disk is told that nothing is recorded and when to ask again") {
-  Fixture at({"demo.a"}, std::chrono::hours(4));
-  std::latch go_on(1);
+  std::latch go_on(1);  // The call may still use both while the fixture ends.
   tests::Watched<bool> begun;
+  Fixture at({"demo.a"}, std::chrono::hours(4));
   at.caller.script("demo.a", [&](const auto&) {
     begun.change([](bool& value) { value = true; });
     go_on.wait();

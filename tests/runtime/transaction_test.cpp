@@ -95,6 +95,37 @@ TEST_CASE("P4: without a submit the database is asked again and again") {
   CHECK_FALSE(run.reader().find(run.job)->head.attention);
 }
 
+TEST_CASE("P4: transactions that were submitted do not put off the check of a later one") {
+  Prepared run;
+  for (int count = 0; count < 200; ++count) {
+    Verb submit = asks(Verb::Kind::submit);
+    submit.asks_database = true;
+    REQUIRE(run.ask_and_settle(submit) == "accepted");
+    REQUIRE(run.calls() == "transaction");
+    run.answer(says(R"({"committed":false})"));
+    run.job = run.prepare();
+  }
+
+  run.pass(10'200ms);
+
+  CHECK(run.calls() == "transaction");
+}
+
+TEST_CASE("P10: a resolved transaction keeps the output of its submit") {
+  Prepared run;
+  Verb submit = asks(Verb::Kind::submit, R"({"order":7})");
+  submit.asks_database = true;
+  REQUIRE(run.ask_and_settle(submit) == "accepted");
+  REQUIRE(run.calls() == "transaction");
+  run.answer(no_answer);
+  Verb resolve = asks(Verb::Kind::resolve);
+  resolve.step = "transaction";
+
+  REQUIRE(run.ask_and_settle(resolve) == "accepted");
+
+  CHECK(run.on_disk(run.job).steps[transaction].output.view() == R"({"order":7})");
+}
+
 TEST_CASE("P5: a job whose transaction was not committed is discarded") {
   Prepared run;
   run.pass(11s);

@@ -30,7 +30,7 @@ bool has_sound_instants(const schedule::Cron& cron, std::size_t variant) {
 bool is_sound_cron(std::string_view input) {
   const auto parsed = schedule::Cron::parse(input);
   if (const auto* message = std::get_if<std::string>(&parsed)) {
-    return !message->empty() && message->size() < 300 &&
+    return !message->empty() && message->size() < 450 &&
            text::utf8_prefix(*message) == message->size();
   }
   return has_sound_instants(std::get<schedule::Cron>(parsed), input.size());

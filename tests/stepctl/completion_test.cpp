@@ -49,7 +49,8 @@ TEST_CASE("the command tree holds every command of the command line") {
   CHECK(paths ==
         "job submit\njob plan\njob test\njob list\njob show\njob watch\njob children\n"
         "job why\njob cancel\njob pause\njob resume\njob retry\njob abandon\njob skip\n"
-        "job resolve\njob rerun\njob undo\njob priority\njob committed\njob check\n"
+        "job resolve\njob rerun\njob undo\njob write-off\n"
+        "job priority\njob committed\njob check\n"
         "job delete\njob export\njob import\njob count\njob history\njob failures\n"
         "job message\n"
         "event send\nevent list\nmessage publish\nmessage list\nmessage show\n"

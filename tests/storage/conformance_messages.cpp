@@ -402,12 +402,17 @@ STORE_TEST_CASE("M2 M5 M16: letters in bundles count as letters and hold up no s
   CHECK_FALSE(store.open_bundle(epoch, {}));
 }
 
-TEST_CASE("a bundle that is cut short is damage", "[storage]") {
+TEST_CASE("a bundle that is cut short gives dead letters", "[storage]") {
   const SentMessage sent = to_crowd();
   Bundle bundle = bundle_of({1}, sent, std::vector{sent.deliveries.data()});
   bundle.bytes.pop_back();
 
-  CHECK_THROWS_AS(deliveries_in(bundle), StoreError);
+  const auto deliveries = deliveries_in(bundle);
+
+  REQUIRE(deliveries.size() == 1);
+  CHECK(deliveries.front().subscriber == sent.deliveries.front().subscriber);
+  CHECK_FALSE(deliveries.front().job);
+  CHECK(deliveries.front().bad_arguments->error.code == "record_damaged");
 }
 
 STORE_TEST_CASE("M16: dead letters are counted by tenant as they come and go") {

@@ -1,9 +1,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
-#include <string_view>
 
-#include "tests/storage/backends.hpp"
-#include "tests/storage/permit_builders.hpp"
+#include "tests/storage/queue_in_store.hpp"
 #include "tests/support/chance.hpp"
 
 namespace stepd::storage::testing {
@@ -14,84 +12,11 @@ using engine::Overlap;
 using engine::Permit;
 using engine::SemaphorePolicy;
 
-/// A store with the queue `q`.
-template <class Backend>
-class QueueInStore {
- public:
-  explicit QueueInStore(const SemaphorePolicy& policy) : epoch(backend.store().acquire()) {
-    define(policy);
-  }
-
-  BatchResult commit(const std::vector<NewJob>& jobs, const std::vector<Change>& changes = {},
-                     const std::vector<Posting>& postings = {}) {
-    return backend.store().commit(epoch, jobs, changes, postings);
-  }
-  BatchResult define(std::optional<SemaphorePolicy> policy, TimePoint now = noon) {
-    return commit({}, {}, {policy_edit(backend.reader().definitions_revision(), policy, now)});
-  }
-  BatchResult ask(const std::vector<Permit>& permits, Overlap overlap = Overlap::queue_all) {
-    std::vector<NewJob> jobs;
-    jobs.reserve(permits.size());
-    for (const Permit& permit : permits) jobs.push_back(job_asking({permit, overlap}));
-    return commit(jobs);
-  }
-  /// For the jobs from 1 to `count`.
-  BatchResult ask_many(std::int64_t count, const std::optional<std::string>& key = {}) {
-    std::vector<Permit> permits;
-    for (std::int64_t number = 1; number <= count; ++number) {
-      permits.push_back(permit_of(number, key));
-    }
-    return ask(permits);
-  }
-  BatchResult apply(const std::vector<Change>& changes) { return commit({}, changes); }
-  BatchResult admit(TimePoint now, bool clock_set_back = false) {
-    return commit({}, {}, {engine::AdmissionsDue{now, clock_set_back}});
-  }
-  void restart() {
-    backend.restart();
-    epoch = backend.store().acquire();
-  }
-
-  /// A letter for each job from 1 on: it waits for its Key, Waits, is Granted, Used, Dropped, or
-  /// asked to Cancel; or it has no permit (-).
-  std::string states() {
-    std::string letters;
-    while (const auto job = backend.reader().find(id_of(std::ssize(letters) + 1))) {
-      const std::vector<Permit>& permits = job->mail.permits;
-      if (permits.empty() || permits[0].cancelled) {
-        letters += permits.empty() ? '-' : 'C';
-      } else {
-        letters += std::string_view("KWGUD").at(static_cast<std::size_t>(permits[0].state));
-      }
-    }
-    return letters;
-  }
-  std::optional<Semaphore> semaphore(std::optional<std::string> key = {}) {
-    return backend.reader().semaphore({the_queue(), std::move(key)});
-  }
-  PermitCounts counts(std::optional<std::string> key = {}) {
-    return semaphore(std::move(key)).value_or(Semaphore{}).counts;
-  }
-  std::vector<std::int64_t> claim(TimePoint now = noon) {
-    return numbers_of(backend.store().claim(epoch, now, 10).jobs);
-  }
-
-  Backend backend;
-  Epoch epoch;
-};
-
-Permit going_first(Permit permit) {
-  permit.first = true;
-  return permit;
-}
-
-constexpr SemaphorePolicy serial{.overall = {.concurrency = 1}};
-constexpr SemaphorePolicy serial_by_key{.per_key = {.concurrency = 1}};
-
-STORE_TEST_CASE("Q2: permits are granted to undos first and then by turn and by request") {
+STORE_TEST_CASE("Q2: permits are granted to undos first and then by priority and by request") {
   QueueInStore<TestType> queue(serial);
   Permit urgent = permit_of(4);
-  urgent.turn -= 10s;
+  urgent.since = noon;  // The others have waited for an hour.
+  urgent = with_priority(urgent, 1);
   queue.ask({permit_of(1)});
   queue.ask({permit_of(2), permit_of(3), urgent, going_first(permit_of(5))});
   CHECK(queue.states() == "GWWWW");
@@ -102,11 +27,7 @@ STORE_TEST_CASE("Q2: permits are granted to undos first and then by turn and by 
   CHECK(queue.states() == "-WWWG");
   queue.apply({permit_release(5)});
   CHECK(queue.states() == "-WWG-");
-  const engine::PermitUpdate earlier{.kind = engine::PermitUpdate::Kind::reorder,
-                                     .slot = engine::queue_slot,
-                                     .ticket = 3,
-                                     .turn = noon - 2h};
-  queue.apply({permit_change(3, {noon, {earlier}}), permit_release(4)});
+  queue.apply({permit_reorder(3, 100), permit_release(4)});
   CHECK(queue.states() == "-WG--");
   queue.apply({permit_release(2), permit_release(3)});
   CHECK_FALSE(queue.semaphore());
@@ -399,6 +320,7 @@ class RandomPermitCommits {
     if (below(4) != 0) permit.key = std::string(below(3), 'k');
     permit.since = now;
     permit.turn = now - below(3) * 1s;
+    permit.attempts = below(3);
     permit.first = below(8) == 0;
     permit.patient = below(8) == 0;
     jobs.push_back(job_asking({permit, static_cast<Overlap>(chance_.coin() ? 0 : below(4))}, now));
@@ -409,6 +331,7 @@ class RandomPermitCommits {
     const std::int64_t number = std::max<std::int64_t>(1, count_ - below(12));
     changes.push_back(below(3) != 0 ? permit_use(number, now)
                                     : permit_release(number, now, CallHealth(below(4))));
+    if (below(8) == 0) changes.back() = permit_reorder(number, chance_.coin() ? 1 : 0, now);
     if (below(4) != 0) return;
     changes.back().head = waiting(std::nullopt);
     changes.back().release = true;

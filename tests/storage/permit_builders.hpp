@@ -46,6 +46,13 @@ inline Change permit_release(std::int64_t number, TimePoint now = noon,
   return permit_change(
       number, {now, {{engine::PermitUpdate::Kind::release, engine::queue_slot, number, health}}});
 }
+inline Change permit_reorder(std::int64_t number, std::int32_t priority, TimePoint now = noon) {
+  const engine::PermitUpdate update{.kind = engine::PermitUpdate::Kind::reorder,
+                                    .slot = engine::queue_slot,
+                                    .ticket = number,
+                                    .priority = priority};
+  return permit_change(number, {now, {update}});
+}
 
 /// Without a policy it deletes the queue.
 inline Posting policy_edit(std::uint64_t revision, std::optional<engine::SemaphorePolicy> policy,

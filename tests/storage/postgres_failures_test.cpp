@@ -172,3 +172,36 @@ TEST_CASE("D4: a server that is full or read-only stores nothing and works again
   host.submit({job(2)});
   CHECK(host.claim() == JobNumbers{2});
 }
+
+TEST_CASE("N17: a claim stays within its bytes and the next one takes the rest", "[postgres]") {
+  const PostgresSchema schema;
+  JoinedHost host(schema.url());
+  std::vector<NewJob> jobs{job(1), job(2), job(3), job(4)};
+  for (NewJob& each : jobs) each.definition.assign(900'000, 'x');
+  jobs.front().definition.assign(3'000'000, 'x');
+  host.submit(jobs);
+
+  const Claim first = host.store.claim(host.epoch, noon, 10);
+
+  CHECK(numbers_of(first.jobs) == JobNumbers{1});
+  CHECK(first.is_cut_short);
+  CHECK(host.claim() == JobNumbers{2, 3});
+  CHECK_FALSE(host.store.claim(host.epoch, noon, 10).is_cut_short);
+  CHECK(host.hosts.holder(id_of(4)) == host.epoch);
+}
+
+TEST_CASE("N16: a pool hands out its live connection and not one that has failed", "[postgres]") {
+  const PostgresSchema schema;
+  postgres::ConnectionPool pool({.url = schema.url()}, 2);
+  const auto process_of = [](postgres::Connection& connection) {
+    return connection.query("SELECT pg_backend_pid()").front().get<std::int64_t>(0);
+  };
+  std::int64_t live = 0;
+  {
+    const auto returned_last = pool.borrow();
+    live = process_of(*pool.borrow());
+    CHECK_THROWS(returned_last->query("SELECT pg_terminate_backend(pg_backend_pid())"));
+  }
+
+  CHECK(process_of(*pool.borrow()) == live);
+}

@@ -11,7 +11,7 @@
 
 namespace stepd::storage::testing {
 
-inline constexpr PostgresOptions without_fsync{.needs_fsync = false};
+inline const PostgresOptions without_fsync{.needs_fsync = false};
 
 /// Of the shared server's database `stores`, for an ordinary role that owns it.
 [[nodiscard]] inline const std::string& stores_url() {

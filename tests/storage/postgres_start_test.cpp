@@ -128,6 +128,15 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   run_at(url, "ALTER TABLE brood DROP COLUMN marks");
   run_at(url, "ALTER TABLE child DROP COLUMN settled_at");
   run_at(url, "DROP INDEX job_flagged_body");
+  run_at(url, "ALTER TABLE host DROP write_trouble, DROP gives_way");
+  run_at(url, "ALTER TABLE definition DROP skipped CASCADE, DROP retimed");
+  run_at(url, "CREATE INDEX definition_troubled ON definition (kind)");
+  run_at(url, "ALTER TABLE permit DROP round CASCADE, DROP passed_at, DROP attempts, DROP rank");
+  run_at(url, "CREATE INDEX permit_overall ON permit (turn)");
+  run_at(url, "CREATE INDEX permit_key ON permit (turn)");
+  for (const std::string table : {"event", "message", "step_blob", "child", "definition"}) {
+    run_at(url, "ALTER TABLE " + table + " DROP checksum");
+  }
   run_at(url, "UPDATE store SET schema_version = 1");
 
   const std::string refusal =

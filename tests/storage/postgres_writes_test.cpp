@@ -143,10 +143,10 @@ TEST_CASE("a full batch of permits of as many keys takes few round trips", "[pos
   BusyStore busy;
   busy.commit({policy_edit(0, stepd::engine::SemaphorePolicy{.per_key = {.concurrency = 1}})});
 
-  CHECK(busy.round_trips(0, [](auto number) { return asking_at_key(number, number); }) == 3);
-  CHECK(busy.round_trips(1000, [](auto n) { return asking_at_key(n, n - 1000); }) == 3);
-  CHECK(busy.round_trips(0, [](auto number) { return permit_use(number); }) == 4);
-  CHECK(busy.round_trips(0, [](auto number) { return permit_release(number); }) == 6);
+  CHECK(busy.round_trips(0, [](auto number) { return asking_at_key(number, number); }) == 2);
+  CHECK(busy.round_trips(1000, [](auto n) { return asking_at_key(n, n - 1000); }) == 2);
+  CHECK(busy.round_trips(0, [](auto number) { return permit_use(number); }) == 3);
+  CHECK(busy.round_trips(0, [](auto number) { return permit_release(number); }) == 5);
   CHECK(busy.last.mail.size() == full_batch);
 }
 

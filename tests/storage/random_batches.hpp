@@ -188,7 +188,12 @@ class RandomBatches {
     for (const engine::Permit& permit : permits) {
       const bool is_granted = permit.state == engine::PermitState::granted;
       const Kind kind = is_granted ? Kind::use : one_in(4) ? Kind::reorder : Kind::release;
-      changes.updates.push_back({kind, permit.slot, permit.ticket, {}, now_});
+      changes.updates.push_back({.kind = kind,
+                                 .slot = permit.slot,
+                                 .ticket = permit.ticket,
+                                 .priority = static_cast<std::int32_t>(below(2)),
+                                 .owner = permit.owner,
+                                 .key = permit.key});
     }
     if (one_in(3)) changes.requests = {request(change.job)};
   }

@@ -78,6 +78,29 @@ TEST_CASE("F7 R2: neither expiry nor a search by tags reads the jobs that it lea
   CHECK(interruptions == 0);
 }
 
+TEST_CASE("R2: the first page of a state is found without sorting all of its jobs") {
+  using testing::JobWord;
+  const JobWord word = GENERATE(JobWord::succeeded, JobWord::failed, JobWord::parked);
+  sqlite::Database database(":memory:", sqlite::Database::Access::write);
+  sqlite::migrate(database, sqlite::migrations());
+  sqlite::JobWriter jobs(database);
+  database.define("has_unfiled_rows", [](std::int64_t) { return false; });
+  sqlite::JobLines lines(database);
+  for (std::int64_t number = 1; number <= 1000; ++number) {
+    stepd::engine::JobHead head{.word = word};
+    if (is_settled(word)) head = testing::settled(word);
+    jobs.insert(testing::job(number, number % 2 == 0 ? head : testing::queued()));
+  }
+  constexpr int instructions_max = 3000;  // a statement that takes more is broken off
+  sqlite3_progress_handler(
+      database.handle(), instructions_max, [](void*) { return 1; }, nullptr);
+
+  const auto page = lines.page({.words = {word}}, testing::id_of(1000), 5);
+  REQUIRE(page.size() == 5);
+  CHECK(page.front().id == testing::id_of(998));
+  CHECK(page.back().id == testing::id_of(990));
+}
+
 TEST_CASE("Q8: a claim reads neither all tenants nor the jobs that have no due time") {
   sqlite::Database database(":memory:", sqlite::Database::Access::write);
   sqlite::migrate(database, sqlite::migrations());

@@ -65,7 +65,8 @@ MessageRates measure_same_writes(const std::filesystem::path& folder, std::size_
   auto* const take = file.prepare("UPDATE letter SET state = 2 WHERE number = ?");
   auto* const journal = file.prepare("INSERT INTO journal VALUES (?, ?, ?, zeroblob(56))");
   auto* const state = file.prepare(R"sql(
-    INSERT INTO step_blob VALUES (?, 0, 0, 0, '', CAST(? AS BLOB))
+    INSERT INTO step_blob (job, step, phase, kind, key, bytes)
+    VALUES (?, 0, 0, 0, '', CAST(? AS BLOB))
     ON CONFLICT DO UPDATE SET bytes = excluded.bytes)sql");
   auto* const wait = file.prepare("INSERT INTO wait (job, step, call) VALUES (?, 0, 1)");
   constexpr std::int64_t far = std::int64_t{1} << 60U;  // as ids and times are

@@ -61,6 +61,7 @@ ScheduleFigures schedule_figures(storage::Reader& reader) {
     const bool is_listed =
         figures.missed.size() < figure_names_max || figures.missed.contains(name);
     figures.missed[is_listed ? name : other_names] += trouble.missed;
+    figures.skipped[is_listed ? name : other_names] += trouble.skipped;
     if (trouble.refused) figures.failing.push_back(std::move(trouble.schedule));
   }
   return figures;

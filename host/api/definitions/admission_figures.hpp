@@ -29,8 +29,10 @@ struct SemaphoreFigures {
 [[nodiscard]] std::size_t count_open_breakers(storage::Reader& reader);
 
 struct ScheduleFigures {
-  std::map<std::string, std::uint64_t> missed{};  // by name; only those that have missed any
-  std::vector<engine::DefinitionKey> failing{};   // their last firing was refused
+  // Both are by name, and have the schedules that have missed, skipped or refused a firing.
+  std::map<std::string, std::uint64_t> missed{};
+  std::map<std::string, std::uint64_t> skipped{};
+  std::vector<engine::DefinitionKey> failing{};  // their last firing was refused
 };
 [[nodiscard]] ScheduleFigures schedule_figures(storage::Reader& reader);
 

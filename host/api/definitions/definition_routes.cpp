@@ -59,11 +59,26 @@ void write_definition_change(JsonWriter& json, const DefinitionChange& change) {
   json.begin_array();
   for (const std::string& name : change.follows) json.text(name);
   json.end_array();
+  json.key("effects");
+  json.begin_array();
+  for (const ChangeEffect& effect : change.effects) {
+    json.begin_object();
+    json.member("code", effect.code);
+    json.member("message", effect.message);
+    json.member("needs_force", effect.needs_force);
+    json.end_object();
+  }
+  json.end_array();
   json.end_object();
 }
 
 Reply plan_reply(const Scope& scope, const DeploymentPlan& plan, Storing storing,
                  const std::string& asked_by) {
+  if (storing == Storing::store && !plan.unforced.empty()) {
+    Problem problem = job_refused(plan.unforced);
+    problem.status = 409;
+    throw Refusal(std::move(problem));
+  }
   const std::string summary = summary_of(plan.changes);
   if (storing == Storing::store && !summary.empty()) {
     scope.settings.note("definitions changed changes=" + text::in_quotes(summary) + asked_by);
@@ -72,6 +87,7 @@ Reply plan_reply(const Scope& scope, const DeploymentPlan& plan, Storing storing
   JsonWriter json(reply.body);
   json.begin_object();
   json.member("carried_out", storing == Storing::store);
+  json.member("lacks_force", !plan.unforced.empty());
   json.member("summary", summary);
   json.key("changes");
   json.begin_array();
@@ -144,7 +160,10 @@ std::string asker_of(const Request& request, const std::string& actor) {
 Reply deletion_reply(const Scope& scope, Request& request,
                      const std::function<void(Deployment&)>& remove) {
   const std::string asked_by = asker_of(request, actor_of(scope, request));
-  DeploymentPlan plan = deploy(scope, request.tenant, Storing::store, remove);
+  DeploymentPlan plan = deploy(scope, request.tenant, Storing::store, [&](Deployment& deployment) {
+    if (request.query.one("force") == "true") deployment.force();
+    remove(deployment);
+  });
   if (plan.problems.empty()) return plan_reply(scope, plan, Storing::store, asked_by);
   Problem problem = job_refused(std::move(plan.problems));
   problem.status = 409;
@@ -236,6 +255,7 @@ Answer apply_definitions(const Scope& scope, Request& request) {
   DeploymentPlan plan = deploy(scope, request.tenant, storing, [&](Deployment& deployment) {
     for (const std::string_view document : documents) deployment.add(document);
     if (body.member("prune") == "true") deployment.prune();
+    if (body.member("force") == "true") deployment.force();
   });
   if (!plan.problems.empty()) throw Refusal(job_refused(std::move(plan.problems)));
   return plan_reply(scope, plan, storing, asked_by);

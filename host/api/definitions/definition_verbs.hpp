@@ -23,7 +23,7 @@ enum class DefinitionVerb : std::uint8_t { pause, resume, remove };
 
 /// The whole route: reads `actor` from the body (pause, resume) or the query (remove), stores the
 /// change, logs it and answers. Refuses with 404, or with 409 if another definition uses the one to
-/// delete.
+/// delete or the deletion needs `force` (V7).
 [[nodiscard]] Reply act_on_definition(const Scope& scope, Request& request,
                                       engine::DefinitionKind kind, DefinitionVerb verb);
 

@@ -5,10 +5,12 @@
 #include <limits>
 #include <utility>
 
+#include "host/api/definitions/definition_warnings.hpp"
 #include "host/api/definitions/workflow_calls.hpp"
 #include "host/api/posting.hpp"
 #include "host/definition/validate.hpp"
 #include "host/http/problem.hpp"
+#include "host/text/canonical.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::http {
@@ -110,7 +112,7 @@ void Deployment::add_workflow(Wanted& wanted) {
   Row& row = wanted.row;
   engine::DefinitionKey& key = row.key;
   const auto is_same = [&row](const std::optional<Row>& other) {
-    return other && differences(other->content, row.content).empty();
+    return other && !other->damaged && differences(other->content, row.content).empty();
   };
   const std::optional<Row> latest = stored(key.kind, key.name);
   const auto& versions = workflows_[key.name];
@@ -121,8 +123,18 @@ void Deployment::add_workflow(Wanted& wanted) {
     const bool is_last = highest == std::numeric_limits<std::uint32_t>::max();
     key.version = is_last || is_same(stored(key.kind, key.name, highest)) ? highest : highest + 1;
   }
-  const std::optional<Row> existing = stored(key.kind, key.name, key.version);
-  if (existing && !is_same(existing)) {
+  std::optional<Row> existing = stored(key.kind, key.name, key.version);
+  if (existing && existing->damaged) existing.reset();  // The document replaces it (D10).
+  const auto value_of = [](const Row& each) {
+    return text::canonical(without_members(each.content.view(), {"version"}));
+  };
+  if (existing && !is_same(existing) && value_of(*existing) == value_of(row)) {
+    plan_.warnings.push_back(
+        {"number_spelling",
+         wanted.pointer + differences(existing->content, row.content).front().pointer,
+         "is written with other digits in " + key.name + "@" + std::to_string(key.version) +
+             ", which never changes: state a new version, or none, to pass these digits on"});
+  } else if (existing && !is_same(existing)) {
     plan_.problems.push_back(
         {"version_exists", wanted.pointer + "/version",
          key.name + "@" + std::to_string(key.version) +
@@ -137,6 +149,22 @@ void Deployment::add_workflow(Wanted& wanted) {
     write_workflow(existing ? Row{.key = key, .content = existing->content, .at = now_} : row);
   }
   plan_.changes.push_back(std::move(change));
+}
+
+/// A file that is reverted to an earlier stated version does not change what the name means (V2).
+void Deployment::warn_of_later_versions() {
+  for (const auto& [name, places] : places_) {
+    if (name.first != DefinitionKind::workflow) continue;
+    const Wanted& highest = wanted_[std::ranges::max(
+        places, {}, [this](std::size_t place) { return wanted_[place].row.key.version; })];
+    const Row* latest = latest_of(workflows_[name.second]);
+    if (latest == nullptr || latest->key.version <= highest.row.key.version) continue;
+    const std::string later = name.second + "@" + std::to_string(latest->key.version);
+    std::string message = "is not the latest version, so new jobs still run " + later;
+    message.append(": leave out version to store this content as a new one, or delete ")
+        .append(later);
+    plan_.warnings.push_back({"later_version", highest.pointer + "/version", std::move(message)});
+  }
 }
 
 void Deployment::write_workflow(Row row) {
@@ -190,10 +218,11 @@ engine::WorkflowLookup Deployment::lookup(Names& uses) const {
     const auto pinned = versions->second.find(name.version);
     if (pinned != versions->second.end()) row = &pinned->second;
     if (row == nullptr || row->deleted_at) return std::nullopt;
-    if (!row->content.empty()) return engine::WorkflowText{row->key.version, row->content};
+    if (!row->content.empty())
+      return engine::WorkflowText{row->key.version, row->content, row->damaged};
     auto whole = reader_.definition(row->key);
     if (!whole) return std::nullopt;
-    return engine::WorkflowText{row->key.version, std::move(whole->content)};
+    return engine::WorkflowText{row->key.version, std::move(whole->content), whole->damaged};
   };
 }
 
@@ -217,6 +246,10 @@ void Deployment::check_workflow(Wanted& wanted) {
   engine::QueueLookup queues = queue_lookup(wanted.queues);
   if (wanted.problems.empty()) wanted.problems = engine::check_queues(validated.definition, queues);
   warn(wanted, validated.warnings);
+  const engine::JobDefinition& job = validated.definition;
+  if (wanted.pointer.empty() || !wanted.problems.empty() || !job.workflow) return;
+  warn(wanted, warnings_of_schema(*job.workflow,
+                                  job.admission ? queues.queue(job.admission->queue) : nullptr));
 }
 
 void Deployment::warn(const Wanted& wanted, const std::vector<text::Problem>& warnings) {
@@ -272,6 +305,13 @@ void Deployment::check_stored() {
     Wanted user{.row = *std::move(row), .pointer = {}};
     check(user);
     if (!user.problems.empty()) report_breakage(user);
+    // `plan_effects` keeps it in the list if it runs another version of a workflow from now on.
+    const bool is_listed = key.kind == DefinitionKind::subscription ||
+                           places_.contains({key.kind, key.name}) ||
+                           deleted_.contains({key.kind, key.name});
+    if (is_listed || !user.problems.empty() || changed_among(user.uses).empty()) continue;
+    plan_.changes.push_back(
+        {key.kind, key.name, key.kind == DefinitionKind::workflow ? key.version : 0});
   }
 }
 
@@ -334,7 +374,13 @@ DeploymentPlan Deployment::plan() && {
   }
   const bool may_break = !changed_workflows_.empty() || !changed_queues_.empty();
   if (plan_.problems.empty() && may_break) check_stored();
-  for (auto* list : {&plan_.problems, &plan_.warnings}) {
+  if (plan_.problems.empty()) {
+    warn_of_later_versions();
+    warn_of_hidden_limits();
+    plan_effects();
+  }
+  if (is_forced_) plan_.unforced.clear();
+  for (auto* list : {&plan_.problems, &plan_.warnings, &plan_.unforced}) {
     list->resize(std::min(list->size(), text::problems_max));
   }
   return std::move(plan_);
@@ -347,7 +393,8 @@ DeploymentPlan deploy(const Scope& scope, const std::string& tenant, Storing sto
     Deployment deployment(scope, tenant);
     describe(deployment);
     DeploymentPlan plan = std::move(deployment).plan();
-    if (storing == Storing::dry_run || !plan.problems.empty() || plan.edit.rows.empty()) {
+    const bool is_refused = !plan.problems.empty() || !plan.unforced.empty();
+    if (storing == Storing::dry_run || is_refused || plan.edit.rows.empty()) {
       if (scope.host.reader().definitions_revision() == plan.edit.revision) return plan;
       continue;
     }

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "host/api/api.hpp"
+#include "host/api/definitions/change_effects.hpp"
 #include "host/api/definitions/documents.hpp"
 #include "host/definition/job_parser.hpp"
 #include "host/definition/queue_check.hpp"
@@ -25,7 +26,9 @@ struct DefinitionChange {
   std::uint32_t version = 0;  // 0: a kind without versions, or all versions of a workflow
   Action action = Action::unchanged;
   std::vector<Difference> differences{};
-  std::vector<std::string> follows{};  // of a subscription: the changed workflows that it runs
+  std::vector<std::string> follows{};  // the changed workflows that it runs
+  std::vector<ChangeEffect> effects{};
+  std::string row_name{};  // A subscription's row may have another name than its subscriber.
 };
 
 struct DeploymentPlan {
@@ -34,6 +37,8 @@ struct DeploymentPlan {
   // Their pointers start with /documents/N, or are empty for a stored definition.
   std::vector<text::Problem> problems{};
   std::vector<text::Problem> warnings{};
+  /// The effects that need force, unless it was given. They keep the plan from being stored.
+  std::vector<text::Problem> unforced{};
 };
 
 /// A limit belongs to the host, whichever tenant asks.
@@ -53,6 +58,8 @@ class Deployment {
   /// Deletes what `apply` has stored and no document names, but no limit. Call it after the last
   /// `add`.
   void prune();
+  /// Allows the effects that need force (V7).
+  void force() { is_forced_ = true; }
   /// Deletes one version, or all for version 0. False: there is none.
   bool remove_workflow(const engine::WorkflowName& name);
   /// Deletes a queue, limit or schedule. False: there is none.
@@ -88,6 +95,7 @@ class Deployment {
                                           std::uint32_t version = 0) const;
   [[nodiscard]] const Wanted* wanted_as(engine::DefinitionKind kind, const std::string& name) const;
   void write_workflow(Row row);
+  void warn_of_later_versions();
 
   /// Finds the workflows as they will be, and notes their names in `uses`.
   [[nodiscard]] engine::WorkflowLookup lookup(Names& uses) const;
@@ -101,7 +109,9 @@ class Deployment {
 
   // deployment_subscriptions.cpp
   void check_subscription(Wanted& wanted);
-  void plan_subscription(const Wanted& wanted, const engine::Subscription& subscription);
+  /// With `has_all_types`, every step type of the subscription's job is loaded.
+  void plan_subscription(const Wanted& wanted, const engine::Subscription& subscription,
+                         bool has_all_types);
   void end_subscription(Row row);
 
   // deployment_admission.cpp
@@ -110,12 +120,22 @@ class Deployment {
   void check_semaphore(Wanted& wanted);
   void check_schedule_job(Wanted& wanted);
   void plan_replacement(Row row);
+  void warn_of_hidden_limits();
+
+  // deployment_effects.cpp
+  void plan_effects();
+  [[nodiscard]] Transition transition_of(const DefinitionChange& change) const;
+  [[nodiscard]] text::JsonText last_content(engine::DefinitionKind kind,
+                                            const std::string& name) const;
+  [[nodiscard]] bool uses_changed_workflow(engine::DefinitionKind kind,
+                                           const std::string& name) const;
 
   const Scope& scope_;
   storage::Reader& reader_;
   std::string tenant_;
   engine::TimePoint now_;
   DeploymentPlan plan_;
+  bool is_forced_ = false;
   std::size_t documents_ = 0;
   std::vector<Wanted> wanted_;
   std::map<Name, std::vector<std::size_t>> places_;  // in `wanted_`; several for stated versions
@@ -130,8 +150,9 @@ class Deployment {
 
 enum class Storing : std::uint8_t { store, dry_run };
 
-/// Plans what `describe` asks for and stores it, unless it has problems. If another request stores
-/// definitions first, `describe` is called again on a new deployment. Throws Refusal.
+/// Plans what `describe` asks for and stores it, unless it has problems or lacks force. If another
+/// request stores definitions first, `describe` is called again on a new deployment. Throws
+/// Refusal.
 [[nodiscard]] DeploymentPlan deploy(const Scope& scope, const std::string& tenant, Storing storing,
                                     const std::function<void(Deployment&)>& describe);
 

@@ -2,6 +2,7 @@
 #include <array>
 #include <utility>
 
+#include "host/api/definitions/definition_warnings.hpp"
 #include "host/api/definitions/deployment.hpp"
 #include "host/api/schedules/schedule_documents.hpp"
 #include "host/text/json_cursor.hpp"
@@ -63,6 +64,15 @@ std::vector<text::Problem> warnings_of_limit(const engine::SemaphoreDefinition& 
   return warnings;
 }
 
+/// Starts or ends the hold on the jobs that wait for a schedule's permit (K4).
+engine::PolicyEdit hold_of(const engine::StoredDefinition& schedule, bool holds,
+                           engine::TimePoint now) {
+  engine::PolicyEdit edit{.owner = {schedule.key.tenant, schedule.key.kind, schedule.key.name},
+                          .at = now};
+  if (holds) edit.policy = engine::SemaphorePolicy{.paused = true};
+  return edit;
+}
+
 bool changes_instants(const engine::StoredDefinition& before,
                       const engine::StoredDefinition& after) {
   constexpr std::array<std::string_view, 5> fields{"cron", "every", "zone", "start", "end"};
@@ -96,6 +106,36 @@ void Deployment::check_semaphore(Wanted& wanted) {
   plan_replacement(wanted.row);
 }
 
+/// Only the limits that change get a warning, so that a deliberate exception is reported once.
+void Deployment::warn_of_hidden_limits() {
+  std::map<std::string, NamedLimit> limits;
+  const auto put = [&limits](const Row& row) {
+    NamedLimit limit{row.key.name,
+                     engine::parse_semaphore(row.key.kind, row.content.view()).definition};
+    limit.definition.policy.paused = row.paused;
+    limits.insert_or_assign(row.key.name, std::move(limit));
+  };
+  std::vector<const Wanted*> changed;
+  for (const Row& row : plan_.edit.rows) {
+    const Wanted* wanted = wanted_as(row.key.kind, row.key.name);
+    if (row.key.kind != DefinitionKind::limit || wanted == nullptr) continue;
+    if (changed.empty()) std::ranges::for_each(reader_.definitions_of_kind(row.key.kind), put);
+    put(row);
+    changed.push_back(wanted);
+  }
+  const auto catalogue = scope_.host.catalogue();
+  std::set<std::string> told;
+  for (const Wanted* wanted : changed) {
+    const NamedLimit& own = limits.at(wanted->row.key.name);
+    for (const auto& [name, other] : limits) {
+      if (plan_.warnings.size() >= text::problems_max) return;
+      std::string message = hiding_of(own, other, *catalogue) + hiding_of(other, own, *catalogue);
+      if (message.empty() || !told.insert(message).second) continue;
+      warn(*wanted, {{"limit_hidden", "/step", std::move(message)}});
+    }
+  }
+}
+
 void Deployment::check_schedule_job(Wanted& wanted) {
   CheckedSchedule checked = check_schedule(scope_, wanted.row, lookup(wanted.uses));
   wanted.problems = std::move(checked.problems);
@@ -114,10 +154,11 @@ void Deployment::plan_replacement(Row row) {
   DefinitionChange& change = plan_.changes.emplace_back(DefinitionChange{kind, row.key.name});
   if (old) {
     change.differences = differences(old->content, row.content);
-    if (change.differences.empty()) return;
+    if (change.differences.empty() && !old->damaged) return;
     if (kind == DefinitionKind::queue) changed_queues_.insert(row.key.name);
     row.paused = old->paused;
     row.progress = old->progress;  // an instant that is due and has not fired yet stays due
+    row.progress.is_retimed = kind == DefinitionKind::schedule && changes_instants(*old, row);
   }
   change.action = old ? Action::updated : Action::created;
   if (!row.paused && (!old || changes_instants(*old, row))) set_next_due(row, now_);
@@ -131,13 +172,17 @@ bool Deployment::remove(DefinitionKind kind, const std::string& name) {
   deleted_.emplace(Name(kind, name), 0);
   row->deleted_at = now_;
   row->progress.due.reset();
+  if (kind == DefinitionKind::schedule) plan_.edit.policies.push_back(hold_of(*row, false, now_));
   plan_.changes.push_back({.kind = kind, .name = name, .action = Action::deleted});
   plan_.edit.rows.push_back(*std::move(row));
   return true;
 }
 
 void Deployment::set_paused(Row row, bool paused) {
-  if (row.paused == paused) return;
+  // A repeated pause of a schedule holds the backlog that it has gained since the first one.
+  const bool is_schedule = row.key.kind == DefinitionKind::schedule;
+  if (row.paused == paused && !(is_schedule && paused)) return;
+  if (is_schedule) plan_.edit.policies.push_back(hold_of(row, paused, now_));
   row.paused = paused;
   row.progress.due.reset();
   if (!paused) set_next_due(row, now_);

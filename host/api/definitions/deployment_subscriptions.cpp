@@ -1,10 +1,15 @@
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <utility>
 
 #include "host/api/definitions/deployment.hpp"
 #include "host/api/subscription_body.hpp"
+#include "host/definition/validate.hpp"
 #include "host/http/problem.hpp"
+#include "host/model/checksum.hpp"
+#include "host/model/codec.hpp"
+#include "host/model/flow.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_place.hpp"
 #include "host/text/spelling.hpp"
@@ -17,9 +22,8 @@ using engine::DefinitionKind;
 using engine::StoredDefinition;
 using engine::Subscription;
 
-/// Only an applied subscription has a name that is unique without its type.
 std::string posted_name(const Subscription& subscription) {
-  return subscription.hears.type + " " + subscription.subscriber;
+  return posted_subscription_name(subscription.hears.type, subscription.subscriber);
 }
 
 /// The subscription that a row has made, as far as it is needed to find it.
@@ -35,6 +39,24 @@ const Subscription* find_active(const std::vector<Subscription>& all, const Subs
            each.hears.type == wanted.hears.type;
   });
   return found == all.end() ? nullptr : &*found;
+}
+
+using Snapshots = std::vector<std::optional<engine::StepTypeSnapshot>>;
+
+Snapshots step_types_of(const engine::JobDefinition& job) {
+  Snapshots all;
+  for (const engine::StepDefinition& step : job.steps) {
+    all.push_back(step.snapshot);
+    if (!step.flow) continue;
+    for (const engine::JobDefinition* body : engine::body_jobs(*step.flow)) {
+      std::ranges::copy(step_types_of(*body), std::back_inserter(all));
+    }
+  }
+  return all;
+}
+
+Snapshots step_types_of(const std::string& encoded) {
+  return step_types_of(engine::decode_definition(encoded));
 }
 
 std::vector<text::Problem> subscription_form_problems(std::string_view document) {
@@ -70,8 +92,10 @@ void Deployment::end_subscription(Row row) {
   const Subscription ended = identity_of(row);
   subscriptions_.erase(row.key.name);
   plan_.edit.subscriptions.push_back({ended, true});
-  plan_.changes.push_back(
-      {.kind = row.key.kind, .name = ended.subscriber, .action = Action::deleted});
+  plan_.changes.push_back({.kind = row.key.kind,
+                           .name = ended.subscriber,
+                           .action = Action::deleted,
+                           .row_name = row.key.name});
   row.deleted_at = now_;
   plan_.edit.rows.push_back(std::move(row));
 }
@@ -126,19 +150,34 @@ void Deployment::check_subscription(Wanted& wanted) {
     return;
   }
   if (wanted.pointer.empty() && changed_among(wanted.uses).empty()) return;
-  plan_subscription(wanted, made.subscription);
+  plan_subscription(
+      wanted, made.subscription,
+      std::ranges::count(made.warnings, engine::unknown_step_type_code, &text::Problem::code) == 0);
   warn(wanted, made.warnings);
 }
 
-void Deployment::plan_subscription(const Wanted& wanted, const Subscription& subscription) {
+void Deployment::plan_subscription(const Wanted& wanted, const Subscription& subscription,
+                                   bool has_all_types) {
   const std::optional<Row> old = stored(DefinitionKind::subscription, wanted.row.key.name);
   const Subscription* active = find_active(active_, subscription);
-  DefinitionChange change{.kind = DefinitionKind::subscription, .name = subscription.subscriber};
+  DefinitionChange change{.kind = DefinitionKind::subscription,
+                          .name = subscription.subscriber,
+                          .row_name = wanted.row.key.name};
   if (old) change.differences = differences(old->content, wanted.row.content);
   if (active != nullptr && active->workflow != subscription.workflow) {
     change.follows = changed_among(wanted.uses);
   }
-  if (old && active != nullptr && change.differences.empty() && change.follows.empty()) {
+  const bool has_same_text = old && !old->damaged && active != nullptr &&
+                             !engine::is_damaged(active->workflow) && change.differences.empty() &&
+                             change.follows.empty();
+  // The subscription has recorded the versions and defaults of its step types (M20).
+  const bool is_outdated = has_same_text && has_all_types && !active->workflow.empty() &&
+                           step_types_of(active->workflow) != step_types_of(subscription.workflow);
+  if (is_outdated) {
+    change.effects.push_back(
+        {"new_step_types",
+         "new jobs get the versions and defaults of the step types that are loaded now"});
+  } else if (has_same_text) {
     if (!wanted.pointer.empty()) plan_.changes.push_back(std::move(change));
     return;
   }

@@ -5,7 +5,6 @@
 #include <map>
 
 #include "host/model/name_check.hpp"
-#include "host/text/canonical.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_place.hpp"
 #include "host/text/spelling.hpp"
@@ -34,9 +33,19 @@ std::vector<std::string_view> elements_of(std::string_view array) {
   return elements;
 }
 
+/// Numbers are compared as written, because steps receive their digits: 1.0 is not 1 for everyone.
 bool is_same_value(std::string_view one, std::string_view other) {
-  return one == other ||
-         (!one.empty() && !other.empty() && text::canonical(one) == text::canonical(other));
+  if (one == other) return true;
+  if (one.empty() || other.empty() || one.front() != other.front()) return false;
+  if (one.starts_with('"')) return text::unquoted(one) == text::unquoted(other);
+  if (one.starts_with('[')) {
+    return std::ranges::equal(elements_of(one), elements_of(other), is_same_value);
+  }
+  return one.starts_with('{') &&
+         std::ranges::equal(
+             members_of(one), members_of(other), [](const auto& left, const auto& right) {
+               return left.first == right.first && is_same_value(left.second, right.second);
+             });
 }
 
 class Comparison {

@@ -35,13 +35,20 @@ struct DefinitionDocument {
 /// The value of a member that is a string; otherwise empty.
 [[nodiscard]] std::string string_member(std::string_view object, std::string_view name);
 
+/// The name of the row of a subscription that was not applied. Only an applied subscription has a
+/// name that is unique without its type.
+[[nodiscard]] inline std::string posted_subscription_name(const std::string& type,
+                                                          const std::string& subscriber) {
+  return type + " " + subscriber;
+}
+
 struct Difference {
   std::string pointer{};
   text::JsonText before{};  // empty: it is added
   text::JsonText after{};   // empty: it is removed
 };
 
-/// The first 100. The order of members, the spelling of numbers and `version` make no difference.
+/// The first 100. The order of members and `version` make no difference.
 [[nodiscard]] std::vector<Difference> differences(const text::JsonText& before,
                                                   const text::JsonText& after);
 

@@ -10,6 +10,7 @@
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
+#include "host/model/damage.hpp"
 #include "host/runtime/child_undo.hpp"
 #include "host/runtime/flow_progress.hpp"
 #include "host/runtime/verbs/step_path.hpp"
@@ -175,6 +176,9 @@ class BlockerSearch {
     ++reads_;
     const auto loaded = reader_.find(id);
     if (!loaded) return std::nullopt;
+    if (const auto damage = engine::damage_of(*loaded)) {
+      return Blocker{{}, {.code = "parked", .message = damage->what(), .child = id}, {}, {}};
+    }
     const engine::JobState job = engine::fold(*loaded);
     const engine::Mail& mail = loaded->mail;
     std::optional<Blocker> best;

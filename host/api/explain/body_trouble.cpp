@@ -6,6 +6,7 @@
 #include "host/api/explain/body_paths.hpp"
 #include "host/api/render.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/names.hpp"
 
 namespace stepd::http {
@@ -25,7 +26,7 @@ std::vector<BodyPlace> places_above(storage::Reader& reader, const engine::JobSt
   std::vector<BodyPlace> places;
   while (link) {
     const bool is_top = link->job == outermost.id;
-    const auto loaded = is_top ? std::nullopt : reader.find(link->job);
+    const auto loaded = is_top ? std::nullopt : engine::unless_damaged(reader.find(link->job));
     if (!is_top && !loaded) break;
     const auto above =
         loaded ? std::optional(engine::decode_definition(loaded->definition)) : std::nullopt;
@@ -88,7 +89,7 @@ std::optional<BodyTrouble> body_trouble(storage::Reader& reader, const engine::J
 
 std::vector<BodyPlace> places_of_trouble(storage::Reader& reader, const engine::JobState& job) {
   const auto id = job.progress.broods_open == 0 ? std::nullopt : reader.troubled_body(job.id);
-  const auto loaded = id ? reader.find(*id) : std::nullopt;
+  const auto loaded = id ? engine::unless_damaged(reader.find(*id)) : std::nullopt;
   if (!loaded) return {};
   return places_above(reader, job, engine::decode_definition(loaded->definition).parent);
 }

@@ -12,6 +12,7 @@
 #include "host/api/explain/body_paths.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/model/damage.hpp"
 #include "host/runtime/flow_residue.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -165,7 +166,7 @@ class TreeWriter {
     for (const std::string& path : wanted_) {
       if (const auto index = number_behind(path, prefix)) iterations.insert(*index);
     }
-    if (const auto index = runtime::failed_iteration(job.state, step.index))
+    if (const auto index = runtime::failed_iteration(reader_, job.state, step.index))
       iterations.insert(*index);
     const auto count = loop_count(reader_, job.state, step.index, job.loaded.mail.children);
     if (!count) return {};
@@ -218,7 +219,7 @@ class TreeWriter {
   /// Null if the job is gone. After an import, its id may belong to another tenant's job.
   SharedTreeJob load(engine::JobId id) {
     ++jobs_read_;
-    auto loaded = reader_.find(id);
+    auto loaded = engine::unless_damaged(reader_.find(id));
     if (!loaded || loaded->tenant != tenant_) return nullptr;
     bytes_read_ += loaded->definition.size() + loaded->shared_values.view().size();
     for (const engine::StoredRow& row : loaded->rows) bytes_read_ += row.entries.size();

@@ -26,10 +26,7 @@ class PermitFacts {
         owner_(permit.owner),
         tenant_(tenant),
         now_(scope.host.now().wall) {
-    const engine::SemaphorePolicy policy =
-        owner_.kind == DefinitionKind::schedule
-            ? engine::SemaphorePolicy{.overall = {.concurrency = 1}}
-            : reader_.policy(owner_).value_or(engine::SemaphorePolicy{});
+    const engine::SemaphorePolicy policy = storage::policy_in_force(reader_, owner_);
     is_paused = policy.paused;
     if (is_paused) add("the " + std::string(kind_name(owner_.kind)) + " is paused");
     const Semaphore overall = read({owner_});
@@ -43,6 +40,7 @@ class PermitFacts {
     const std::int64_t waiting = awaited.counts.waiting + awaited.counts.waiting_for_keys;
     add(std::to_string(std::max<std::int64_t>(waiting, 1)) + " waiting" +
         (is_at_key ? " for this key" : ""));
+    order(permit, awaited);
     if (is_paused || is_full_) until.reset();
     if (until) add(overall.open || awaited.open ? "next trial call" : "next permit");
   }
@@ -78,6 +76,19 @@ class PermitFacts {
     add("concurrency " + std::to_string(level.concurrency) +
         (semaphore.name.key ? " per key" : "") + ", " + std::to_string(held) + " held" +
         holders(semaphore.name, held));
+  }
+
+  /// Names what lets later requests pass this one (Q2, Q9).
+  void order(const engine::Permit& permit, const Semaphore& semaphore) {
+    if (semaphore.counts.waiting < 2) return;
+    const std::vector<engine::Permit> first = reader_.waiters(semaphore.name, 1);
+    if (first.empty()) return;
+    if (storage::rank_of(first.front()) < storage::rank_of(permit)) {
+      add(first.front().first && !permit.first ? "compensations and undos go first"
+                                               : "a higher priority goes first");
+    } else if (first.front().key != permit.key) {
+      add("keys take turns");
+    }
   }
 
   /// " by job A, job B and 3 more"; empty if none can be named.
@@ -124,7 +135,9 @@ class PermitFacts {
 
 engine::Hints hints_for(const engine::SemaphoreOwner& owner, bool is_paused,
                         const access::Caller& caller) {
-  if (owner.kind == DefinitionKind::schedule) return {{"show_schedule", owner.name}};
+  if (owner.kind == DefinitionKind::schedule) {
+    return {{is_paused ? "resume_schedule" : "show_schedule", owner.name}};
+  }
   if (owner.kind == DefinitionKind::queue) {
     return {{is_paused ? "resume_queue" : "show_queue", owner.name}};
   }

@@ -1,9 +1,13 @@
 #include "host/api/schedules/schedule_documents.hpp"
 
+#include <boost/json/value.hpp>
 #include <utility>
 
 #include "host/api/definitions/workflow_calls.hpp"
+#include "host/definition/reference.hpp"
 #include "host/schedule/scheduled_job.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/json_value.hpp"
 
 namespace stepd::http {
 
@@ -20,6 +24,14 @@ CheckedSchedule check_schedule(const Scope& scope, const engine::StoredDefinitio
   if (sample.problems.empty()) {
     sample.problems = check_workflow_calls(sample.definition);
     for (text::Problem& problem : sample.problems) problem.pointer.insert(0, "/job");
+  }
+  for (const std::string field : {"args", "tags"}) {
+    const std::string_view json = text::child(parsed.schedule.job.view(), field);
+    if (json.empty()) continue;
+    for (const engine::Reference& each : engine::references_in(text::value_of(json)).placeholders) {
+      if (each.target != "scheduled_at" && each.target != "previous_at") continue;
+      sample.warnings.push_back(engine::placeholder_warning(each, "/job/" + field, true));
+    }
   }
   if (!next) {
     sample.warnings.push_back(

@@ -11,6 +11,7 @@
 #include "host/api/routes.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/runtime/stored_workflows.hpp"
 #include "host/schedule/firing.hpp"
 #include "host/text/span.hpp"
@@ -33,6 +34,7 @@ void write_schedule_fields(JsonWriter& json, const engine::StoredDefinition& row
   write_time(json, "last_at", progress.last_at);
   write_job_id(json, "last_job", progress.last_job);
   json.member("missed", progress.missed);
+  json.member("skipped", progress.skipped);
   json.member_or_null("error", progress.error);
   json.member("attention", !progress.error.empty());
 }
@@ -45,6 +47,7 @@ class ManualFirings {
         row_(find_definition(scope, request, schedule_kind)),
         parsed_(schedule::parse_schedule(row_.content.view())),
         catalogue_(scope.host.catalogue()) {
+    if (row_.damaged) throw engine::damage_of(row_.key);
     if (!parsed_.problems.empty()) throw Refusal(job_refused(std::move(parsed_.problems)));
   }
 
@@ -123,7 +126,7 @@ std::vector<engine::TimePoint> backfill_instants(const Scope& scope, const JsonB
     invalid("beyond_retention", "/from",
             "is more than " + text::to_text(kept) +
                 " ago (retention.keys), so stepd cannot know which instants have run: choose a "
-                "later time, or add force, which may run some again");
+                "later time, or force the backfill, which may run some again");
   }
   return instants;
 }

@@ -8,10 +8,11 @@
 #include <sstream>
 
 #include "host/api/render.hpp"
-#include "host/api/search/branch_headers.hpp"
+#include "host/api/search/dtm_secrets.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/codec_bytes.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/tags.hpp"
 #include "host/system/sha256.hpp"
 #include "host/text/json_check.hpp"
@@ -198,8 +199,8 @@ SkippedLine broken_line(const std::string& fact) {
 std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
                         const engine::Limits& limits, ParentSteps& parents) {
   const engine::JobState state = engine::fold(job);
-  const auto hidden =
-      job.name.starts_with("dtm.") ? std::optional(without_branch_headers(job)) : std::nullopt;
+  const bool is_dtm = state.definition->dtm != engine::DtmType::none;
+  const auto hidden = is_dtm ? std::optional(without_dtm_secrets(job)) : std::nullopt;
   const engine::LoadedJob& stored = hidden ? *hidden : job;
   ExportRecord record{.id = job.id, .definition = stored.definition};
   if (state.definition->shares_values) {  // A line must be importable without its parent's (B5).
@@ -213,6 +214,7 @@ std::string export_line(storage::Reader& reader, const engine::LoadedJob& job,
   }
   const auto& parent = state.definition->parent;
   auto listed = parent ? reader.child(parent->job, {parent->step, parent->key}) : std::nullopt;
+  if (listed && listed->damaged) throw engine::damage_of(*listed);
   if (listed && listed->outcome) {
     record.number = listed->number;
     record.output = std::move(listed->outcome->output);

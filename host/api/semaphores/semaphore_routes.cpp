@@ -6,6 +6,7 @@
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 
 namespace stepd::http {
 namespace {
@@ -100,10 +101,11 @@ class SemaphoreJson {
     json_.begin_object();
     write_job_id(json_, "job", permit.job);
     if (permit.key) json_.member("key", *permit.key);
-    if (const auto job =
-            permit.slot < engine::schedule_slot ? reader_.find(permit.job) : std::nullopt) {
+    if (const auto job = permit.slot < engine::schedule_slot
+                             ? engine::unless_damaged(reader_.find(permit.job))
+                             : std::nullopt) {
       const StepIds steps = step_ids(engine::decode_definition(job->definition));
-      if (permit.slot < steps.size()) json_.member("step", steps[permit.slot]);
+      if (permit.slot < steps.ids.size()) json_.member("step", steps.id_of(permit.slot));
     }
     json_.end_object();
   }

@@ -3,12 +3,18 @@
 #include <memory>
 #include <utility>
 
+#include "host/model/damage.hpp"
+
 namespace stepd::runtime {
 namespace {
 
 constexpr std::size_t page_size = 64;
 /// An iteration that has settled long after its neighbours is read by itself.
 constexpr std::size_t read_ahead_max = 1024;
+
+void require_intact(const storage::ChildLine& child) {
+  if (child.damaged) throw engine::damage_of(child);
+}
 
 }  // namespace
 
@@ -51,6 +57,7 @@ std::vector<storage::ChildLine> StepChildren::settled(std::uint32_t after, std::
     children =
         call_.reader.settled_children(call_.parent(), call_.request.step_index, after, limit);
   }
+  for (const storage::ChildLine& child : children) require_intact(child);
   keep(children);
   return children;
 }
@@ -67,8 +74,12 @@ std::optional<storage::ChildLine> StepChildren::take(const std::string& key) {
     keep(page);
     read_up_to_ = page.size() == page_size ? std::optional(page.back().number) : std::nullopt;
   }
-  if (auto found = known_.extract(key)) return std::move(found.mapped());
-  return call_.reader.child(call_.parent(), {call_.request.step_index, key});
+  auto found = known_.extract(key);
+  std::optional<storage::ChildLine> child =
+      found ? std::move(found.mapped())
+            : call_.reader.child(call_.parent(), {call_.request.step_index, key});
+  if (child) require_intact(*child);
+  return child;
 }
 
 }  // namespace stepd::runtime

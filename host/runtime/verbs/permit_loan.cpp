@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/runtime/flow_progress.hpp"
 
@@ -21,7 +22,7 @@ std::optional<JobState> unsettled_job(storage::Reader& reader, std::optional<Job
 }
 
 std::optional<JobId> parent_of(storage::Reader& reader, JobId id) {
-  const auto loaded = reader.find(id);
+  const auto loaded = engine::unless_damaged(reader.find(id));
   const auto link = loaded ? engine::decode_definition(loaded->definition).parent : std::nullopt;
   return link ? std::optional(link->job) : std::nullopt;
 }

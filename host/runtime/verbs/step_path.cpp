@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -111,7 +112,7 @@ class PathSearch {
     for (const std::string& key :
          {body, handler, engine::name_of_undo(handler), engine::name_of_undo(body)}) {
       const auto child = reader_.child(job.id, {step, key});
-      const auto loaded = child ? reader_.find(child->job) : std::nullopt;
+      const auto loaded = child ? engine::unless_damaged(reader_.find(child->job)) : std::nullopt;
       if (loaded) started.push_back(engine::fold(*loaded));
     }
     if (started.empty()) return false;

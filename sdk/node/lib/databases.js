@@ -1,13 +1,24 @@
 "use strict";
 // The application's connection behind one interface. No driver is loaded here.
 
+const { randomUUID } = require("node:crypto");
+
 const { DatabaseFailed, Refused, RowTaken, StepdError } = require("./errors.js");
 const { messageOf } = require("./transport.js");
 
 /**
  * Methods throw the driver's own errors; `translating` converts them.
- * @typedef {Postgres | Mysql | Mongo} Database
+ * @typedef {Postgres | Mysql | Mongo} Driver
+ * @typedef {Driver | SqlFunction} Database
  */
+
+/** The state of a row while the transaction's callback runs (rule P17). */
+const PENDING = "undone";
+/** Errors for a duplicate key, a serialization failure and a deadlock. */
+const POSTGRES_CONFLICTS = ["23505", "40001", "40P01"];
+const MYSQL_CONFLICTS = [1062, 1213];
+/** Errors for a missing privilege on a table or a column. */
+const MYSQL_DENIED = [1142, 1143];
 
 /**
  * SQL that reads the same in every database and setting.
@@ -22,6 +33,18 @@ function literal(value) {
   return `'${value}'`;
 }
 
+/**
+ * Like `literal`, for any text without NUL. MySQL may read a backslash as an escape.
+ * @param {string | null} value
+ */
+function textLiteral(value) {
+  if (value === null) return "NULL";
+  const mark = `<${randomUUID()}>`;
+  const quoted = `'${value.replaceAll("'", "''").replaceAll("\\", mark)}'`;
+  // Two backslashes are one character or two, and either way the first is a backslash.
+  return value.includes("\\") ? `replace(${quoted}, '${mark}', substr('\\\\', 1, 1))` : quoted;
+}
+
 /** @param {string | null} json */
 function base64Literal(json) {
   return json === null ? "NULL" : `'${Buffer.from(json).toString("base64")}'`;
@@ -29,14 +52,9 @@ function base64Literal(json) {
 
 /** The statements are those of <stepd/once.hpp> and <stepd/outbox.hpp>. */
 class Sql {
-  /**
-   * @param {any} connection
-   * @param {(result: any) => number} countRows the rows that a query has found or changed
-   */
-  constructor(connection, countRows) {
-    this.connection = connection;
-    /** @param {string} sql */
-    this.run = async (sql) => countRows(await connection.query(sql));
+  /** @param {(sql: string) => Promise<number>} run resolves to the rows found or changed */
+  constructor(run) {
+    this.run = run;
   }
 
   async rollback() {
@@ -56,11 +74,11 @@ class Sql {
   /**
    * Resolves to false if the database does not have this name.
    * @param {string} name
-   * @param {{key: string, job: string, output: string | null}} row
+   * @param {{key: string, job: string, state: string, output: string | null}} row
    */
-  async insertBarrier(name, { key, job, output }) {
+  async insertBarrier(name, { key, job, state, output }) {
     return 1 === await this.insertOwnRow(
-      `INSERT INTO stepd_once SELECT ${literal(key)}, '', 'done', ${base64Literal(output)}, `
+      `INSERT INTO stepd_once SELECT ${literal(key)}, '', '${state}', ${base64Literal(output)}, `
       + `${literal(job)}, 0, ${Date.now()} FROM stepd_once WHERE execute_key = 'database' `
       + `AND part = ${literal(name)} AND call_number = 1`);
   }
@@ -78,12 +96,24 @@ class Sql {
   }
 
   /**
+   * Resolves to false if there is no pending row that has `token` as its output.
+   * @param {{key: string, token: string, state: "done" | "void", output: string | null}} decision
+   */
+  async decideRow({ key, token, state, output }) {
+    return 1 === await this.runOnOwnRow(
+      `UPDATE stepd_once SET state = '${state}', output = ${base64Literal(output)} `
+      + `WHERE execute_key = ${literal(key)} AND part = '' AND state = '${PENDING}' `
+      + `AND output = ${base64Literal(token)}`);
+  }
+
+  /**
    * @param {string} id
    * @param {Record<string, string | null>} fields
    * @param {string} content
    */
   async insertOutbox(id, fields, content) {
-    const values = [id, ...Object.values(fields)].map(literal);
+    const values = [literal(id), ...Object.entries(fields).map(
+      ([name, value]) => (name === "correlation" ? textLiteral : literal)(value))];
     return 1 === await this.run(`INSERT INTO stepd_outbox (id, ${Object.keys(fields)}, content) `
       + `VALUES (${values}, ${base64Literal(content)})`);
   }
@@ -91,9 +121,19 @@ class Sql {
 
 /** A client of `pg`. */
 class Postgres extends Sql {
+  /** Whether a commit that throws nothing has committed what the last statement saw. */
+  provesCommit = true;
+
   /** @param {any} connection */
   constructor(connection) {
-    super(connection, (result) => result.rowCount);
+    super(async (sql) => (await connection.query(sql)).rowCount);
+    this.connection = connection;
+  }
+
+  /** A role that may only select and insert cannot decide a pending row. */
+  async mayUpdate() {
+    return 1 === await this.run(
+      "SELECT 1 WHERE has_column_privilege('stepd_once', 'state', 'UPDATE')");
   }
 
   /** Older versions of `pg` do not tell. The two times are equal only in a first statement. */
@@ -134,16 +174,33 @@ class Postgres extends Sql {
   /** @param {any} error */
   classify(error) {
     const code = String(error.code ?? "");
-    const conflict = ["23505", "40001", "40P01"].includes(code);
+    const conflict = POSTGRES_CONFLICTS.includes(code);
     return { code, conflict, provesRollback: conflict || /^(23|P0)/.test(code) };
   }
 }
 
 /** A connection of `mysql2/promise`, to MySQL or MariaDB. */
 class Mysql extends Sql {
+  /** COMMIT also succeeds after a query that nobody awaited has lost a deadlock. */
+  provesCommit = false;
+
   /** @param {any} connection */
   constructor(connection) {
-    super(connection, ([result]) => result.affectedRows ?? result.length);
+    super(async (sql) => {
+      const [result] = await connection.query(sql);
+      return result.affectedRows ?? result.length;
+    });
+    this.connection = connection;
+  }
+
+  async mayUpdate() {
+    try {
+      await this.run("UPDATE stepd_once SET state = state WHERE 1 = 0");
+      return true;
+    } catch (error) {
+      if (MYSQL_DENIED.includes(Object(error).errno)) return false;
+      throw error;
+    }
   }
 
   /** Bit 0: in a transaction. Bit 1: autocommit. */
@@ -169,13 +226,52 @@ class Mysql extends Sql {
 
   /** @param {any} error */
   classify(error) {
-    const conflict = [1062, 1213].includes(error.errno);
+    const conflict = MYSQL_CONFLICTS.includes(error.errno);
     return { code: String(error.errno ?? ""), conflict, provesRollback: conflict };
+  }
+}
+
+/** The application's function that runs SQL in a transaction of any driver and SQL database. */
+class SqlFunction extends Sql {
+  /** @param {(sql: string) => unknown} run */
+  constructor(run) {
+    super(async (sql) => {
+      const rows = await run(sql);
+      if (typeof rows === "number" || typeof rows === "bigint") return Number(rows);
+      throw new DatabaseFailed("the function that runs SQL must return the number of changed rows, "
+        + `such as result.rowCount, but it returned a value of type ${typeof rows}`,
+      "no_row_count");
+    });
+  }
+
+  /** No statement tells this in every dialect, so the application is trusted. */
+  async commitsEach() {
+    return false;
+  }
+
+  /**
+   * The function counts only changed rows, so it cannot look for the row; stepd does on submit.
+   * @type {Sql["setOutput"]}
+   */
+  async setOutput(key, output) {
+    return output === null || super.setOutput(key, output);
+  }
+
+  /** @param {any} error */
+  classify(error) {
+    const original = Object(error?.cause ?? error); // Drizzle wraps the driver's error
+    const code = String(original.sqlState ? original.errno : original.code ?? "");
+    const conflict = POSTGRES_CONFLICTS.includes(code) || MYSQL_CONFLICTS.includes(Number(code))
+      || /UNIQUE constraint failed/.test(original.message); // SQLite
+    // Knex puts the statement, which may have a large payload, before the driver's message.
+    const message = messageOf(error?.cause ?? error).replace(/^(INSERT|UPDATE) .*? - /s, "");
+    return { code, conflict, message };
   }
 }
 
 /** A session of `mongodb`, and the database that has stepd's collections. */
 class Mongo {
+  provesCommit = true;
   #db;
   #options;
 
@@ -192,6 +288,10 @@ class Mongo {
 
   async commitsEach() {
     return !this.connection.inTransaction();
+  }
+
+  async mayUpdate() {
+    return true;
   }
 
   async begin() {
@@ -233,11 +333,11 @@ class Mongo {
   }
 
   /** @type {Sql["insertBarrier"]} */
-  async insertBarrier(name, { key, job, output }) {
+  async insertBarrier(name, { key, job, state, output }) {
     const found = await this.#nameDocument("stepd_once", name);
     if (found.name !== name || Number(found.version) !== 1) return false;
     await this.#once.insertOne(
-      { _id: key, state: "done", output, job, call_number: 0, at_unix_ms: Date.now() },
+      { _id: key, state, output, job, call_number: 0, at_unix_ms: Date.now() },
       this.#options);
     return true;
   }
@@ -247,6 +347,13 @@ class Mongo {
     const row = { _id: key, state: "done" };
     if (output === null) return await this.#once.findOne(row, this.#options) !== null;
     return (await this.#once.updateOne(row, { $set: { output } }, this.#options)).matchedCount > 0;
+  }
+
+  /** @type {Sql["decideRow"]} */
+  async decideRow({ key, token, state, output }) {
+    const { matchedCount } = await this.#once.updateOne({ _id: key, state: PENDING, output: token },
+      { $set: { state, output } }, this.#options);
+    return matchedCount > 0;
   }
 
   /** @type {Sql["insertOutbox"]} */
@@ -278,8 +385,8 @@ class Mongo {
  */
 function failureOf(database, cause, name) {
   if (cause instanceof StepdError) return cause;
-  const { code, conflict } = database.classify(cause);
-  let message = messageOf(cause);
+  const { code, conflict, ...more } = database.classify(cause);
+  let message = "message" in more ? more.message : messageOf(cause);
   if (conflict) return new RowTaken(message, code, { cause });
   if (/Transaction numbers are only allowed|does not support retryable writes/.test(message)) {
     return new DatabaseFailed("this MongoDB is a standalone server, which has no transactions: "
@@ -320,9 +427,9 @@ function acquirerOf(pool) {
 
 /**
  * @param {any} connection
- * @returns {Database}
+ * @returns {Driver}
  */
-function databaseOf(connection) {
+function driverOf(connection) {
   if (acquirerOf(connection)) {
     throw new DatabaseFailed("a pool has no transaction: pass the connection on which yours is "
       + "open", "no_transaction");
@@ -333,7 +440,20 @@ function databaseOf(connection) {
     return new Mongo(connection);
   }
   throw new Refused("this connection is not supported: pass one of pg or mysql2/promise, or "
-    + "{ session, db } of mongodb", "unsupported_connection");
+    + "{ session, db } of mongodb; with another library, call prepare(), and give writeRow() or "
+    + "Outbox a function that runs SQL", "unsupported_connection");
 }
 
-module.exports = { acquirerOf, databaseOf, failureOf, requireTransaction, translating };
+/**
+ * @param {any} connection a driver's connection, or a function that runs SQL
+ * @returns {Database}
+ */
+function databaseOf(connection) {
+  // The handles of Knex and Postgres.js are functions too, but they do not run a string of SQL.
+  const runsSql = typeof connection === "function" && !connection.raw && !connection.unsafe;
+  return runsSql ? new SqlFunction(connection) : driverOf(connection);
+}
+
+module.exports = {
+  PENDING, acquirerOf, databaseOf, driverOf, failureOf, literal, requireTransaction, translating,
+};

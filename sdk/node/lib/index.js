@@ -5,10 +5,11 @@ const {
   StepdError, Refused, NotAllowed, NotFound, KeyTaken, WrongState, NotStored, Unreachable, Unsure,
   WaitTimeout, DatabaseFailed, RowTaken, CommitUnknown,
 } = require("./errors.js");
-const { Outbox } = require("./transactions.js");
+const { Outbox } = require("./outbox.js");
+const { tableStatements } = require("./tables.js");
 
 // A literal, from which Node.js finds the names for `import`.
 module.exports = {
   Client, Outbox, StepdError, Refused, NotAllowed, NotFound, KeyTaken, WrongState, NotStored,
-  Unreachable, Unsure, WaitTimeout, DatabaseFailed, RowTaken, CommitUnknown,
+  Unreachable, Unsure, WaitTimeout, DatabaseFailed, RowTaken, CommitUnknown, tableStatements,
 };

@@ -5,7 +5,7 @@
 const { randomUUID } = require("node:crypto");
 
 const MARK = `bigint-${randomUUID()}:`;
-const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
+const MARKED = new RegExp(`"${MARK}(-?\\d[\\d.e+]*)"`, "g");
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const LONG_INTEGER = /^-?[1-9]\d{15,}$/;
 
@@ -23,8 +23,17 @@ function parse(text) {
 }
 
 /**
- * Like JSON.stringify, but writes a bigint as a number and `undefined` as null. Throws a TypeError
- * for NaN and Infinity, which JSON.stringify would silently turn into null.
+ * @param {Map<unknown, unknown>} map
+ * @param {string} name
+ */
+function objectOf(map, name) {
+  if ([...map.keys()].every((key) => typeof key === "string")) return Object.fromEntries(map);
+  throw new TypeError(`the value of "${name}" is a Map with a key that is not a string`);
+}
+
+/**
+ * Like JSON.stringify, but writes a bigint as a number, `undefined` as null, a Map as an object and
+ * a Set as an array. Throws a TypeError for NaN and Infinity, which would silently become null.
  * @param {unknown} value
  * @returns {string}
  */
@@ -36,9 +45,13 @@ function stringify(value) {
     if (typeof item === "number" && !Number.isFinite(item)) {
       throw new TypeError(`the value of "${name}" is ${item}, which JSON cannot represent`);
     }
-    if (typeof item !== "bigint") return item;
+    if (item instanceof Set) return [...item];
+    if (item instanceof Map) return objectOf(item, name);
+    // Written as digits alone, 1e20 would be an integer beyond 64 bits, which stepd refuses.
+    const needsExponent = typeof item === "number" && (item >= 2 ** 64 || item <= -(2 ** 63));
+    if (typeof item !== "bigint" && !needsExponent) return item;
     marked = true;
-    return MARK + item;
+    return MARK + (needsExponent ? item.toExponential() : item);
   }) ?? "null";
   return marked ? text.replace(MARKED, "$1") : text;
 }

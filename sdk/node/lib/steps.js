@@ -5,6 +5,7 @@ const { createHash, timingSafeEqual } = require("node:crypto");
 const { once } = require("node:events");
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
+const errors = require("./errors.js");
 const { parse, stringify } = require("./json.js");
 const { checkOptions } = require("./options.js");
 
@@ -20,6 +21,7 @@ const QUIET_MS = 1500;
 const LINGER_MS_MAX = 10_000;
 const LOOK_EVERY_MS = 200;
 const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
+const ERROR_CODE = /^[a-z][a-z0-9_]{0,63}$/;
 const LOOPBACK = /^(localhost|::1|127(\.\d+){3})$/;
 const FUNCTIONS = ["execute", "compensate", "probe"];
 const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
@@ -78,6 +80,12 @@ function wholeMs(ms) {
  * @returns {Answer}
  */
 function thrown(error) {
+  if (error instanceof errors.Refused) {
+    // A retry cannot help, and the step may have had an effect before this request.
+    console.error("stepd: a step threw the client's Refused:", error);
+    const code = [error.code, error.message].find((word) => ERROR_CODE.test(word)) ?? "refused";
+    return thrown(new Failed(code, error.message));
+  }
   if (!(error instanceof Outcome)) {
     console.error("stepd: a step threw an exception:", error);
     return { outcome: "retry", code: "exception", message: String(error) };
@@ -145,17 +153,43 @@ function described(step) {
 function callOf(question) {
   return {
     stepType: question.step_type,
+    phase: question.phase,
     tenant: question.tenant,
     job: question.job,
     step: question.step,
     attempt: question.attempt,
     outcomeUnknown: question.outcome_unknown,
+    fencingToken: question.fencing_token ?? 0,
     idempotencyKey: question.idempotency_key,
     executeKey: question.execute_key,
     timeLeftMs: question.time_left_ms,
     output: question.output,
     checkpoint: question.checkpoint,
   };
+}
+
+/**
+ * The function decides the outcome. A hook can replace its exception, but cannot suppress it.
+ * @param {import("../types/steps.js").Hook[]} hooks
+ * @param {import("../types/steps.js").Call} call
+ * @param {() => unknown} run
+ * @returns {Promise<unknown>}
+ */
+async function hooked([hook, ...inner], call, run) {
+  if (!hook) return run();
+  /** @type {Promise<unknown> | undefined} */
+  let result;
+  try {
+    await hook(call, () => {
+      result ??= hooked(inner, call, run);
+      result.catch(() => {}); // A hook that does not await it must not end the process.
+      return result;
+    });
+  } finally {
+    await result?.catch(() => {}); // No answer may overtake the function.
+  }
+  if (!result) throw new TypeError("a hook has returned without calling next()");
+  return result;
 }
 
 /** @param {string} text */
@@ -242,6 +276,8 @@ class Steps {
   /** @type {Buffer | undefined} */
   #authorization;
   #loggedUnauthorized = false;
+  /** @type {import("../types/steps.js").Hook[]} */
+  #hooks = [];
 
   /** @param {{ token?: string }} [options] */
   constructor(options = {}) {
@@ -286,12 +322,27 @@ class Steps {
     return this;
   }
 
+  /** @param {import("../types/steps.js").Hook} hook */
+  around(hook) {
+    if (typeof hook !== "function") throw new TypeError("a hook is a function of (call, next)");
+    this.#hooks.push(hook);
+    return this;
+  }
+
+  /** The step types, in the order of their definition. */
+  get types() {
+    return [...this.#steps.keys()];
+  }
+
   /**
    * @param {any} request an http.IncomingMessage
    * @param {any} response an http.ServerResponse
    * @returns {Promise<void>}
    */
   handler = async (request, response) => {
+    if (request.method === "GET" && /\/health(\?|$)/.test(request.url)) {
+      return respond(response, 200, { status: "ok" });
+    }
     const rejection = this.#check(request);
     if (rejection) {
       const [status, code, message] = rejection;
@@ -382,7 +433,9 @@ class Steps {
       throw new Retry("phase_not_offered", `${question.step_type} has no ${phase} function, `
         + "but the job was accepted with one; deploy it again");
     }
-    return returned(phase, await run.call(step, question.args, callOf(question)));
+    const call = callOf(question);
+    const result = await hooked(this.#hooks, call, () => run.call(step, question.args, call));
+    return returned(phase, result);
   }
 }
 

@@ -1,13 +1,14 @@
 "use strict";
-// Jobs that start if and only if the application's transaction commits (rules P1 to P15).
+// Jobs that start if and only if the application's transaction commits (rules P1 to P17).
 
 const { randomUUID } = require("node:crypto");
 
 const {
-  acquirerOf, databaseOf, failureOf, requireTransaction, translating,
+  PENDING, databaseOf, failureOf, requireTransaction, translating,
 } = require("./databases.js");
 const errors = require("./errors.js");
 const { parse } = require("./json.js");
+const { Loan } = require("./loan.js");
 const { encode, jobPath, messageOf } = require("./transport.js");
 
 /**
@@ -21,11 +22,13 @@ const { encode, jobPath, messageOf } = require("./transport.js");
 const ATTEMPTS_MAX = 3;
 const DEPTH_MAX = 90; // stepd's default limit is 100, and it adds levels around the value
 const OUTPUT_BYTES_MAX = 64 * 1024;
-const OUTBOX_BYTES_MAX = 512 * 1024;
 const PREPARED_MILLISECONDS_MAX = 24 * 3600 * 1000;
 
-/** Connections inside `transact`. Two calls on one connection would share a transaction. */
-const busy = new WeakSet();
+/**
+ * For each client, the check-backs that failed writes have requested without waiting.
+ * @type {WeakMap<Transport, Promise<unknown>>}
+ */
+const requestedChecks = new WeakMap();
 
 /** @param {unknown} value */
 function isObject(value) {
@@ -57,7 +60,7 @@ function warnOfUnknownTypes({ id, warnings = [] }) {
  * Like `encode`, but also finds valid JSON that stepd would refuse only after the commit.
  * @param {unknown} value
  */
-function encodeAcceptable(value) {
+function encodeAcceptable(value, depthMax = DEPTH_MAX) {
   const text = encode(value);
   /** @type {(item: unknown, depth: number) => void} */
   const visit = (item, depth) => {
@@ -66,8 +69,8 @@ function encodeAcceptable(value) {
         "not_json");
     }
     if (typeof item !== "object" || item === null) return;
-    if (depth === DEPTH_MAX) {
-      throw new errors.Refused(`the value nests deeper than ${DEPTH_MAX} levels`, "not_json");
+    if (depth === depthMax) {
+      throw new errors.Refused(`the value nests deeper than ${depthMax} levels`, "not_json");
     }
     for (const inner of Object.values(item)) visit(inner, depth + 1);
   };
@@ -75,9 +78,12 @@ function encodeAcceptable(value) {
   return text;
 }
 
-/** @param {unknown} output */
-function outputText(output) {
-  const text = encodeAcceptable(output);
+/**
+ * @param {unknown} output
+ * @param {number} depthMax
+ */
+function outputText(output, depthMax) {
+  const text = encodeAcceptable(output, depthMax);
   const bytes = Buffer.byteLength(text);
   if (bytes <= OUTPUT_BYTES_MAX) return text === "null" ? null : text;
   throw new errors.Refused(`the output of the transaction has ${bytes} bytes: at most `
@@ -104,14 +110,19 @@ class PreparedJob {
   #transport;
   #name;
   #key;
+  #depthMax;
+  #daemonChecks;
   #written = false;
+  /** The output of this run's pending row. A concurrent run with the same key has another. */
+  #token = JSON.stringify(randomUUID());
   /** @type {string | null} */
   #output = null;
 
   /**
    * @param {Transport} transport
    * @param {string} name
-   * @param {{id: string, state: string | null, execute_key: string}} answer
+   * @param {{id: string, state: string | null, execute_key: string,
+   *   json_depth_max?: number}} answer
    */
   constructor(transport, name, answer) {
     this.id = answer.id;
@@ -119,6 +130,9 @@ class PreparedJob {
     this.#transport = transport;
     this.#name = name;
     this.#key = answer.execute_key;
+    // An older daemon tells no limit, and takes a submit at its word.
+    this.#daemonChecks = answer.json_depth_max !== undefined;
+    this.#depthMax = Math.min(DEPTH_MAX, (answer.json_depth_max ?? 100) - 1);
   }
 
   /**
@@ -137,14 +151,29 @@ class PreparedJob {
     return this.#write(connection, (database) => this.update(database, output));
   }
 
-  async submit({ confirm = true } = {}) {
+  submit({ confirm = true } = {}) {
+    return this.report(confirm, false);
+  }
+
+  /**
+   * @param {boolean} confirm
+   * @param {boolean} verified whether this client saw the row commit
+   */
+  async report(confirm, verified) {
     if (!this.#written || this.committed) return this.committed;
-    const body = { confirm, output: this.#output === null ? undefined : parse(this.#output) };
-    this.committed = await this.#transport
+    // The daemon reads the output from the row, which knows of savepoints that were rolled back.
+    const isChecked = this.#daemonChecks && !verified;
+    const body = {
+      confirm,
+      output: isChecked || this.#output === null ? undefined : parse(this.#output),
+      verified: (this.#daemonChecks && verified) || undefined,
+    };
+    const answer = await this.#transport
       .call("POST", `${jobPath(this.id)}:submit`, body,
         { key: this.id, timeout: Math.min(this.#transport.timeout, 5000) })
-      .then(() => true, () => false);
-    return this.committed;
+      .catch(() => null);
+    if (answer) this.committed = !isChecked || answer.accepted === true;
+    return answer !== null;
   }
 
   async check({ wait = 5000 } = {}) {
@@ -167,7 +196,9 @@ class PreparedJob {
     } catch (error) {
       this.#written = false;
       // Otherwise the next run would find this job still prepared, until `check_after`.
-      await check(this.#transport, this.id, 0);
+      // The caller still holds its connection, so the next `prepare` waits for the answer instead.
+      const earlier = requestedChecks.get(this.#transport);
+      requestedChecks.set(this.#transport, check(this.#transport, this.id, 0).then(() => earlier));
       if (error instanceof errors.StepdError) error.job = this.id;
       throw error;
     }
@@ -177,7 +208,7 @@ class PreparedJob {
    * @param {Database} database
    * @param {unknown} [output]
    */
-  async insert(database, output) {
+  async insert(database, output, state = "done") {
     if (this.committed) {
       throw new errors.WrongState("an earlier run has committed: write nothing if `committed` is "
         + "true", "committed");
@@ -187,8 +218,9 @@ class PreparedJob {
       throw new errors.WrongState("the job was prepared more than a day ago: prepare it again",
         "prepared_too_long_ago");
     }
-    const text = outputText(output);
-    if (!await database.insertBarrier(this.#name, { key: this.#key, job: this.id, output: text })) {
+    const text = state === PENDING ? this.#token : outputText(output, this.#depthMax);
+    const row = { key: this.#key, job: this.id, state, output: text };
+    if (!await database.insertBarrier(this.#name, row)) {
       throw new errors.DatabaseFailed("stepd_once does not say that this database is "
         + `"${this.#name}": connect to that database, or correct the name`, "wrong_database");
     }
@@ -201,13 +233,26 @@ class PreparedJob {
    * @param {unknown} output
    */
   async update(database, output) {
-    const text = outputText(output);
-    if (!await database.setOutput(this.#key, text)) {
-      throw new errors.DatabaseFailed("the transaction does not hold the job's row: write the row "
-        + "first, and do not commit or roll back in between", "no_row");
-    }
+    const text = outputText(output, this.#depthMax);
+    if (!await database.setOutput(this.#key, text)) throw noRow();
     this.#output = text ?? this.#output;
   }
+
+  /**
+   * Resolves to false if the row is not pending, or belongs to another run.
+   * @param {Database} database
+   * @param {"done" | "void"} state
+   * @param {unknown} [output]
+   */
+  async decide(database, state, output) {
+    this.#output = outputText(output, this.#depthMax);
+    return database.decideRow({ key: this.#key, token: this.#token, state, output: this.#output });
+  }
+}
+
+function noRow() {
+  return new errors.DatabaseFailed("the transaction does not hold the job's row: write the row "
+    + "first, and do not commit or roll back in between", "no_row");
 }
 
 /**
@@ -217,6 +262,7 @@ class PreparedJob {
  */
 async function prepare(transport, name, job) {
   const body = { ...withKey(job), transaction: { ...job.transaction, database: name } };
+  await requestedChecks.get(transport);
   // A job left by an earlier run may be discarded while stepd answers, which frees its key.
   for (let attempt = 1; ; attempt++) {
     const answer = await transport.call("POST", "/v1/jobs", body, { key: body.key });
@@ -227,23 +273,26 @@ async function prepare(transport, name, job) {
   }
 }
 
-/** One call of `Client.transaction`. */
+/** One call of `Client.transaction`. It gives a pool's connection back before it asks stepd. */
 class Transaction {
   #transport;
-  #database;
+  #loan;
   #name;
-  /** Whether the connection may still be inside the transaction. */
-  broken = false;
+  #hasPendingRow = false;
 
   /**
    * @param {Transport} transport
-   * @param {Database} database
+   * @param {Loan} loan
    * @param {string} name
    */
-  constructor(transport, database, name) {
+  constructor(transport, loan, name) {
     this.#transport = transport;
-    this.#database = database;
+    this.#loan = loan;
     this.#name = name;
+  }
+
+  get #database() {
+    return this.#loan.database;
   }
 
   /**
@@ -252,18 +301,17 @@ class Transaction {
    * @returns {Promise<Transacted>}
    */
   async run(job, callback) {
-    const { connection } = this.#database;
-    if (busy.has(connection)) throw alreadyOpen();
-    busy.add(connection);
-    try {
-      if (await this.#translating(() => this.#database.inTransaction())) throw alreadyOpen();
-      const start = await this.#begin(withKey(job));
-      if (start.committed) return { job: start.id, repeated: true, confirmed: true };
-      await this.#rollingBack(start, async () => this.#finish(start, await callback(connection)));
-      return { job: start.id, repeated: false, confirmed: await start.submit({ confirm: false }) };
-    } finally {
-      busy.delete(connection);
-    }
+    if (!this.#loan.isPooled) await this.#loan.take();
+    const start = await this.#begin(withKey(job));
+    if (start.committed) return { job: start.id, repeated: true, confirmed: true };
+    const { connection, provesCommit } = this.#database;
+    const lost = await this.#rollingBack(start, async () => {
+      await this.#finishRow(start, await callback(connection));
+      return this.#commit();
+    });
+    if (lost) await this.#resolveLostCommit(start, lost.cause);
+    this.#loan.giveBack();
+    return { job: start.id, repeated: false, confirmed: await start.report(false, provesCommit) };
   }
 
   /**
@@ -275,10 +323,7 @@ class Transaction {
       const start = await this.#prepare(job);
       if (start.committed) return start;
       try {
-        await this.#rollingBack(start, () => this.#translating(async () => {
-          await this.#database.begin();
-          await start.insert(this.#database);
-        }));
+        await this.#rollingBack(start, () => this.#insertRow(start));
         return start;
       } catch (error) {
         if (!(error instanceof errors.RowTaken)) throw error;
@@ -287,7 +332,21 @@ class Transaction {
         if (decision === "committed") return start;
         if (decision === "open" || attempt === ATTEMPTS_MAX) throw error;
       }
+      // If the wait for a busy pool outlasts `check_after`, every job prepared before it would be
+      // discarded. So a repeat takes its connection first.
+      await this.#loan.take();
     }
+  }
+
+  /** @param {PreparedJob} start */
+  async #insertRow(start) {
+    await this.#loan.take();
+    await this.#translating(async () => {
+      await this.#database.begin();
+      const mayUpdate = await this.#database.mayUpdate();
+      await start.insert(this.#database, null, mayUpdate ? PENDING : "done");
+      this.#hasPendingRow = mayUpdate;
+    });
   }
 
   /**
@@ -308,49 +367,94 @@ class Transaction {
    * @param {PreparedJob} start
    * @param {unknown} output
    */
-  async #finish(start, output) {
-    await this.#translating(async () => {
+  #finishRow(start, output) {
+    return this.#translating(async () => {
       if (!await this.#database.inTransaction()) {
+        // The callback has returned, so the job runs if the callback has committed the row.
+        if (this.#hasPendingRow) {
+          await this.#database.begin();
+          if (await start.decide(this.#database, "done", output)) await this.#database.commit();
+        }
         throw new errors.DatabaseFailed("the callback has ended the transaction, and the job runs "
           + "if it committed: remove COMMIT, ROLLBACK and statements that commit implicitly",
         "transaction_ended", { job: start.id });
       }
-      await start.update(this.#database, output);
+      if (!this.#hasPendingRow) await start.update(this.#database, output);
+      else if (!await start.decide(this.#database, "done", output)) throw noRow();
     });
+  }
+
+  /** Resolves to the driver's error if the outcome is unknown, and to null after a commit. */
+  async #commit() {
     try {
       await this.#database.commit();
+      return null;
     } catch (cause) {
-      if (this.#database.classify(cause).provesRollback) {
-        throw failureOf(this.#database, cause, this.#name);
-      }
-      await this.#rollback();
-      const decision = await start.check();
-      if (decision === "committed") return;
-      const details = { job: start.id, cause };
-      throw decision === "discarded"
-        ? new errors.DatabaseFailed(`COMMIT failed, and nothing is committed: ${messageOf(cause)}`,
-          "commit_lost", details)
-        : new errors.CommitUnknown(`the outcome of COMMIT is unknown (${messageOf(cause)}); if it `
-          + `succeeded, job ${start.id} will run`, "commit_unknown", details);
+      if (!this.#database.classify(cause).provesRollback) return { cause };
+      throw failureOf(this.#database, cause, this.#name);
     }
   }
 
   /**
+   * Throws unless stepd finds that the transaction has committed.
    * @param {PreparedJob} start
-   * @param {() => Promise<void>} action
+   * @param {unknown} cause
+   */
+  async #resolveLostCommit(start, cause) {
+    await this.#abort(start);
+    const decision = await start.check();
+    if (decision === "committed") return;
+    const details = { job: start.id, cause };
+    throw decision === "discarded"
+      ? new errors.DatabaseFailed(`COMMIT failed, and nothing is committed: ${messageOf(cause)}`,
+        "commit_lost", details)
+      : new errors.CommitUnknown(`the outcome of COMMIT is unknown (${messageOf(cause)}); if it `
+        + `succeeded, job ${start.id} will run`, "commit_unknown", details);
+  }
+
+  /**
+   * @template T
+   * @param {PreparedJob} start
+   * @param {() => Promise<T>} action
    */
   async #rollingBack(start, action) {
     try {
-      await action();
+      return await action();
     } catch (error) {
-      await this.#rollback();
+      await this.#abort(start);
       await start.check({ wait: 0 });
       throw error;
     }
   }
 
+  /** @param {PreparedJob} start */
+  async #abort(start) {
+    if (this.#loan.isUsable) await this.#rollback();
+    if (this.#loan.isUsable && this.#hasPendingRow) await this.#voidPendingRow(start);
+    this.#loan.giveBack();
+  }
+
+  /**
+   * Discards the job if the callback committed the row before it failed.
+   * @param {PreparedJob} start
+   */
+  async #voidPendingRow(start) {
+    try {
+      await this.#database.begin();
+      if (!await start.decide(this.#database, "void")) return;
+      await this.#database.commit();
+      process.emitWarning(`job ${start.id}: the callback committed by itself and then failed; the `
+        + "job is discarded, but what the callback committed stays",
+      { type: "StepdWarning", code: "committed_early" });
+    } catch {
+      // The caller gets the callback's error. A row that stays pending gets attention.
+    } finally {
+      await this.#rollback();
+    }
+  }
+
   #rollback() {
-    return this.#database.rollback().catch(() => (this.broken = true));
+    return this.#database.rollback().catch(() => this.#loan.markBroken());
   }
 
   /**
@@ -362,11 +466,6 @@ class Transaction {
   }
 }
 
-function alreadyOpen() {
-  return new errors.DatabaseFailed("the connection is already in a transaction: pass a pool, end "
-    + "that transaction first, or use prepare(), writeRow() and submit()", "transaction_open");
-}
-
 /**
  * @param {Transport} transport
  * @param {unknown} source a connection or a pool
@@ -375,90 +474,12 @@ function alreadyOpen() {
  * @param {Callback} callback
  */
 async function transact(transport, source, name, job, callback) {
-  const acquire = acquirerOf(source);
-  if (!acquire) return new Transaction(transport, databaseOf(source), name).run(job, callback);
-  const connection = await acquire().catch((cause) => Promise.reject(new errors.DatabaseFailed(
-    `cannot connect to the database: ${messageOf(cause)}`, "cannot_connect", { cause })));
-  const transaction = new Transaction(transport, databaseOf(connection), name);
-  // Without a listener, a lost connection of pg's pool would end the process.
-  const noteBroken = () => (transaction.broken = true);
-  connection.on("error", noteBroken);
+  const loan = new Loan(source, name);
   try {
-    return await transaction.run(job, callback);
+    return await new Transaction(transport, loan, name).run(job, callback);
   } finally {
-    if (!transaction.broken) {
-      connection.off("error", noteBroken);
-      connection.release();
-    } else if (connection.destroy) {
-      connection.destroy(); // mysql2
-    } else {
-      connection.release(true); // pg
-    }
+    loan.end();
   }
 }
 
-class Outbox {
-  #database;
-  #tenant;
-
-  /**
-   * @param {unknown} connection
-   * @param {{tenant?: string}} [options]
-   */
-  constructor(connection, { tenant } = {}) {
-    this.#database = databaseOf(connection);
-    this.#tenant = tenant || null;
-  }
-
-  /** @param {Omit<JobToSubmit, "key" | "on_settled" | "transaction">} job */
-  async submit(job) {
-    for (const field of ["key", "on_settled", "transaction"]) {
-      if (Object(job)[field] === undefined) continue;
-      throw new errors.Refused(`a job in an outbox cannot have \`${field}\`: remove it`,
-        "not_in_outbox");
-    }
-    return this.#write({ tenant: this.#tenant, kind: "job", type: null, correlation: null }, job);
-  }
-
-  /**
-   * @param {string} type
-   * @param {object} [body]
-   * @param {{correlation?: string}} [options]
-   */
-  async publish(type, body = {}, { correlation } = {}) {
-    if (!type) throw new errors.Refused("a message needs a type", "not_in_outbox");
-    return this.#write(
-      { tenant: this.#tenant, kind: "message", type, correlation: correlation || null }, body);
-  }
-
-  /**
-   * @param {Record<string, string | null>} fields
-   * @param {object} content
-   * @returns {Promise<string>}
-   */
-  async #write(fields, content) {
-    for (const [name, value] of Object.entries(fields)) {
-      if (typeof value === "string" ? Buffer.byteLength(value) <= 200 : value === null) continue;
-      throw new errors.Refused(`the ${name} must be a string of at most 200 bytes`,
-        "not_in_outbox");
-    }
-    if (!isObject(content)) {
-      throw new errors.Refused("a job or a message's body must be an object", "not_in_outbox");
-    }
-    const text = encodeAcceptable(content);
-    if (Buffer.byteLength(text) > OUTBOX_BYTES_MAX) {
-      throw new errors.Refused(`the ${fields.kind} has ${Buffer.byteLength(text)} bytes: an outbox `
-        + `takes at most ${OUTBOX_BYTES_MAX}`, "not_in_outbox");
-    }
-    const id = randomUUID();
-    await translating(this.#database, "NAME", async () => {
-      await requireTransaction(this.#database);
-      if (await this.#database.insertOutbox(id, fields, text)) return;
-      throw new errors.DatabaseFailed("stepd_outbox did not take the row: check its triggers and "
-        + "rules", "not_written");
-    });
-    return id;
-  }
-}
-
-module.exports = { Outbox, prepare, transact, warnOfUnknownTypes, withKey };
+module.exports = { encodeAcceptable, isObject, prepare, transact, warnOfUnknownTypes, withKey };

@@ -48,7 +48,14 @@ export interface MongoConnection<Session = object> {
   db: { databaseName: string };
 }
 
-export type Connection = SqlConnection | MongoConnection;
+/**
+ * Runs one statement, which has no parameters, in your open transaction, and returns the number of
+ * changed rows. It connects any driver or ORM for PostgreSQL, MySQL, MariaDB or SQLite. The client
+ * cannot check that a transaction is open.
+ */
+export type RunSql = (sql: string) => number | bigint | null | PromiseLike<number | bigint | null>;
+
+export type Connection = SqlConnection | MongoConnection | RunSql;
 
 /** A pool of `pg` or of `mysql2/promise`. */
 export type Pool<C> =
@@ -79,8 +86,8 @@ export interface PreparedJob {
   /** Adds the output to a row that this transaction wrote without one. */
   writeOutput(connection: Connection, output: unknown): Promise<void>;
   /**
-   * Starts the job. Call it only after the commit has succeeded. Resolves to false if stepd did not
-   * confirm; its check-back then starts the job.
+   * Has stepd start the job if the database has its row. Call it after the commit. Resolves to false
+   * if the row was rolled back, or if stepd did not answer and will check later; `check` tells which.
    */
   submit(): Promise<boolean>;
   /**
@@ -153,6 +160,7 @@ export class Client {
    * The callback's result is at /steps/transaction/output in the job. The callback must write
    * through the connection that it is given, and must not commit or roll back. If it throws, the
    * transaction is rolled back. It is not called if a run with the same job key has committed.
+   * A pool's connection is taken after stepd has stored the job, and returned before the submit.
    */
   transaction<C>(source: Pool<C> | MongoConnection<C>, database: string, job: JobToSubmit,
     callback: (connection: C) => unknown): Promise<Transacted>;
@@ -223,3 +231,10 @@ export class RowTaken extends DatabaseFailed {}
  * committed. Run it again with the same key to find out.
  */
 export class CommitUnknown extends StepdError {}
+
+/**
+ * The statements that `stepctl database table` prints, without a daemon. `driver` and `database` are
+ * as in stepd's configuration; "mariadb" also serves MySQL. Running them again changes nothing.
+ */
+export function tableStatements(driver: "sqlite" | "postgres" | "mariadb", database: string,
+  options?: { outbox?: boolean }): string[];

@@ -3,6 +3,7 @@
 /** One call of a step. */
 export interface Call<Output = unknown> {
   readonly stepType: string;
+  readonly phase: "execute" | "compensate" | "probe";
   readonly tenant: string;
   readonly job: string;
   /** The step's id within the job. */
@@ -11,6 +12,8 @@ export interface Call<Output = unknown> {
   readonly attempt: number;
   /** The previous call may or may not have taken effect. */
   readonly outcomeUnknown: boolean;
+  /** It never falls within a job. A call with a lower one than the job's last call is outdated. */
+  readonly fencingToken: number;
   /** The same for all calls of one phase (execute, compensate, probe) of this step. */
   readonly idempotencyKey: string;
   /** The idempotency key of execute, in every phase. */
@@ -56,6 +59,9 @@ export interface StepDefinition<Args, Output> {
   readOnly?: boolean | Record<string, readonly string[]>;
 }
 
+/** Runs around each call, which it starts with `next`. It cannot suppress the call's exception. */
+export type Hook = (call: Call, next: () => Promise<unknown>) => unknown;
+
 export interface ListenOptions {
   port?: number;
   host?: string;
@@ -77,6 +83,10 @@ export class Steps {
     stepType: string,
     definition: StepDefinition<Args, Output> | StepDefinition<Args, Output>["execute"],
   ): this;
+  /** Adds a hook. The first one is the outermost. */
+  around(hook: Hook): this;
+  /** The step types, in the order of their definition. */
+  readonly types: string[];
   /**
    * The steps as a request listener of `node:http`, or a route of Express, for any path. It must
    * come before any middleware that reads the body.

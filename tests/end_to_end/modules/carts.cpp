@@ -1,4 +1,6 @@
-// A message saga whose instances are found by fields of its messages.
+// Message sagas whose instances are found by fields of their messages, and a step whose
+// compensation publishes.
+#include <optional>
 #include <stepd/messages.hpp>
 #include <string>
 
@@ -24,6 +26,41 @@ struct Cart {
 BOOST_DESCRIBE_STRUCT(Cart, (), (email, payments, bounces))
 using Saga = stepd::SagaCall<Cart>;
 
+struct TabOpened {
+  double table = 0;
+};
+STEPD_MESSAGE(TabOpened, "tabs.opened", table)
+struct TabNamed {};
+STEPD_MESSAGE(TabNamed, "tabs.named")
+struct Served {
+  double table = 0;
+};
+STEPD_MESSAGE(Served, "tabs.served", table)
+struct Rung {
+  double table = 0;
+};
+STEPD_MESSAGE(Rung, "tabs.rung", table)
+
+struct Tab {
+  double table = 0;
+  int served = 0;
+  int rung = 0;
+};
+BOOST_DESCRIBE_STRUCT(Tab, (), (table, served, rung))
+using TabSaga = stepd::SagaCall<Tab>;
+
+struct Released {};
+STEPD_MESSAGE(Released, "carts.released")
+
+class Reserve : public stepd::SagaStep<Released> {
+ public:
+  void execute(stepd::Context&, const Released&) {}
+  void compensate(stepd::Context& context, const Released& released,
+                  const std::optional<stepd::Nothing>&) {
+    context.publish(released);
+  }
+};
+
 STEPD_PLUGIN("carts", "1.0.0", plugin) {
   plugin.message_saga<Cart>("carts.cart")
       .initiated_by<Opened>(
@@ -31,4 +68,14 @@ STEPD_PLUGIN("carts", "1.0.0", plugin) {
       .orchestrates<Paid>(&Paid::cart, [](Saga& saga, const Paid&) { ++saga.state.payments; })
       .observes<Bounced>(&Bounced::email, &Cart::email,
                          [](Saga& saga, const Bounced&) { ++saga.state.bounces; });
+  plugin.message_saga<Tab>("carts.tab")
+      .initiated_by<TabOpened>(
+          &TabOpened::table,
+          [](TabSaga& saga, const TabOpened& opened) { saga.state.table = opened.table; })
+      .initiated_by<TabNamed>([](TabSaga&, const TabNamed&) {})
+      .orchestrates<Served>(&Served::table,
+                            [](TabSaga& saga, const Served&) { ++saga.state.served; })
+      .observes<Rung>(&Rung::table, &Tab::table,
+                      [](TabSaga& saga, const Rung&) { ++saga.state.rung; });
+  plugin.saga<Reserve>("carts.reserve");
 }

@@ -140,7 +140,7 @@ void JobReader::read_as_yaml(std::string start) {
     throw NotOneJob(file_ + " has more than 16 MiB of YAML: split it, or use JSON Lines");
   }
   bytes_ = start.size();
-  std::ranges::move(read_yaml(start, file_), std::back_inserter(documents_));
+  std::ranges::move(read_yaml(start, file_, warn_), std::back_inserter(documents_));
 }
 
 std::optional<JobText> JobReader::next_document() {

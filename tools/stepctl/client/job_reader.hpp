@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <istream>
 #include <optional>
 #include <stdexcept>
@@ -19,13 +20,17 @@ struct JobText {
   std::string trouble{};  // why it cannot be sent; empty: it can
 };
 
+/// Receives a warning about a file; `place` is FILE:LINE:COLUMN.
+using FileWarnings = std::function<void(const std::string& place, const std::string& message)>;
+
 /// Reads jobs one after the other: JSON Lines, one object over many lines, or any sequence of
 /// both. A malformed job ends where the next line begins with '{', so that one bad line never
 /// takes its neighbours with it. YAML is recognised by the file's name or by the first line, and
 /// is read as a whole: each document is a job, and a fault in any throws NotOneJob.
 class JobReader final {
  public:
-  explicit JobReader(std::istream& in, std::string file = {}) : in_(in), file_(std::move(file)) {}
+  explicit JobReader(std::istream& in, std::string file = {}, FileWarnings warn = {})
+      : in_(in), file_(std::move(file)), warn_(std::move(warn)) {}
 
   /// Absent at the end of the input, and behind what is in trouble because it has more than 64 MiB
   /// or cannot be read.
@@ -49,6 +54,7 @@ class JobReader final {
 
   std::istream& in_;
   std::string file_;
+  FileWarnings warn_;
   bool is_yaml_ = false;
   std::deque<JobText> documents_;     // of YAML
   std::deque<std::string> returned_;  // read too far, to be read again

@@ -33,6 +33,13 @@ bool is_json_literal(std::string_view plain) {
          !text::find_syntax_fault(plain, 1);
 }
 
+/// Returns JSON's spelling of a boolean or null of YAML 1.2's core schema, or an empty string.
+std::string_view json_spelling(std::string_view plain) {
+  if (plain == "True" || plain == "TRUE") return "true";
+  if (plain == "False" || plain == "FALSE") return "false";
+  return plain == "~" || plain == "Null" || plain == "NULL" ? "null" : "";
+}
+
 std::string_view scalar_text(const yaml_event_t& event) {
   return {reinterpret_cast<const char*>(event.data.scalar.value), event.data.scalar.length};
 }
@@ -45,7 +52,8 @@ const yaml_char_t* tag_of(const yaml_event_t& event) {
 
 class YamlReader final {
  public:
-  YamlReader(std::string_view yaml, const std::string& file) : yaml_(yaml), file_(file) {
+  YamlReader(std::string_view yaml, const std::string& file, const FileWarnings& warn)
+      : yaml_(yaml), file_(file), warn_(warn) {
     if (yaml_parser_initialize(&parser_) == 0) throw std::bad_alloc();
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(yaml.data()),
                                  yaml.size());
@@ -135,8 +143,22 @@ class YamlReader final {
     } else if (is_plain && is_json_literal(value)) {
       document_.text += value;
     } else {
+      if (is_plain) warn_of_spelling(event.start_mark, value);
       text::append_quoted(document_.text, value);
     }
+  }
+
+  void warn_of_spelling(const yaml_mark_t& mark, std::string_view plain) {
+    constexpr std::size_t warnings_max = 10;
+    const std::string_view meant = json_spelling(plain);
+    if (meant.empty() || !warn_ || warnings_ == warnings_max) return;
+    ++warnings_;
+    warn_(place_of(mark), std::string(plain) + " is read as the string " + text::in_quotes(plain) +
+                              ": write " + std::string(meant) + ", or quote it to keep the string");
+  }
+
+  [[nodiscard]] std::string place_of(const yaml_mark_t& mark) const {
+    return file_ + ":" + std::to_string(mark.line + 1) + ":" + std::to_string(mark.column + 1);
   }
 
   [[noreturn]] void refuse_syntax() const {
@@ -172,12 +194,13 @@ class YamlReader final {
   }
 
   [[noreturn]] void refuse(const yaml_mark_t& mark, const std::string& message) const {
-    throw NotOneJob(file_ + ":" + std::to_string(mark.line + 1) + ":" +
-                    std::to_string(mark.column + 1) + ": " + message);
+    throw NotOneJob(place_of(mark) + ": " + message);
   }
 
   std::string_view yaml_;
   const std::string& file_;
+  const FileWarnings& warn_;
+  std::size_t warnings_ = 0;
   yaml_parser_t parser_{};
   JobText document_;
   std::size_t line_ = 0;  // of the end of the document's text
@@ -186,8 +209,9 @@ class YamlReader final {
 
 }  // namespace
 
-std::vector<JobText> read_yaml(std::string_view yaml, const std::string& file) {
-  return yaml.empty() ? std::vector<JobText>{} : YamlReader(yaml, file).documents();
+std::vector<JobText> read_yaml(std::string_view yaml, const std::string& file,
+                               const FileWarnings& warn) {
+  return yaml.empty() ? std::vector<JobText>{} : YamlReader(yaml, file, warn).documents();
 }
 
 bool has_yaml_name(std::string_view file) {

@@ -66,7 +66,7 @@ class DefinitionFiles {
  private:
   void read_file(const std::string& file) {
     JobInput input(file, output_, {.content = "definitions"});
-    JobReader reader(input.stream(), input.name());
+    JobReader reader(input.stream(), input.name(), warnings_to(output_));
     while (std::optional<JobText> document = reader.next()) {
       if (!document->trouble.empty()) throw NotOneJob(input.name() + ": " + document->trouble);
       bytes_ += document->text.size();

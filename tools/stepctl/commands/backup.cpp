@@ -63,8 +63,10 @@ class WholeFile {
     }
     if (::rename(part_.c_str(), file_.c_str()) != 0) fail();
     const int folder = ::open(file_.parent_path().c_str(), O_RDONLY | O_CLOEXEC);
-    ::fsync(folder);  // not every file system can
+    const int error = folder < 0 || ::fsync(folder) == 0 ? 0 : errno;
     ::close(folder);
+    errno = error;
+    if (error != 0 && error != EINVAL) fail();  // Not every file system can sync a folder.
   }
 
  private:

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/terminal/output.hpp"
 
 namespace stepd::stepctl {
@@ -37,5 +38,8 @@ class JobInput final {
   std::ifstream file_;
   std::uint64_t bytes_total_ = 0;
 };
+
+/// Prints warnings even with --quiet, because nothing else shows that a value was misread.
+[[nodiscard]] FileWarnings warnings_to(Output& output);
 
 }  // namespace stepd::stepctl

@@ -17,7 +17,7 @@ std::string arguments_of(const WorkflowChoice& workflow, Output& output) {
     return compact(workflow.args);
   }
   JobInput input(workflow.args, output, {.flag = "--args", .content = "the arguments"});
-  JobReader reader(input.stream(), input.name());
+  JobReader reader(input.stream(), input.name(), warnings_to(output));
   const std::optional<JobText> first = reader.next();
   if (!first) throw NotOneJob("--args: " + input.name() + " is empty: give an object, such as {}");
   return compact(only_job(reader, first, input.name()).text);
@@ -51,7 +51,7 @@ JobSource named_job(const WorkflowChoice& workflow, Output& output) {
 JobSource draft_job(const std::string& file, const WorkflowChoice& workflow, Output& output) {
   if (file.empty()) return named_job(workflow, output);
   JobInput input(file, output);
-  JobReader reader(input.stream(), input.name());
+  JobReader reader(input.stream(), input.name(), warnings_to(output));
   const std::optional<JobText> first = reader.next();
   const bool has_definitions =
       !workflow.name.empty() || (first && !text::child(first->text, "kind").empty());

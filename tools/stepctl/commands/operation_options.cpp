@@ -126,6 +126,8 @@ void add_options(CLI::App* app, ActOnJob& act) {
   for (const Flag& flag : act.asked.operation->command.flags) {
     if (is_place(flag)) app->get_option(flag.words)->required(false);
   }
+  const std::string& id = act.asked.operation->id;
+  if (id == "write_off_job") return;  // Each job needs its own look.
   app->get_option("ID")->description("The job's id; omit it to use a filter");
   const json::object& filter =
       operations::operation("act_on_jobs").find("filter")->schema.at("properties").as_object();
@@ -133,7 +135,6 @@ void add_options(CLI::App* app, ActOnJob& act) {
     if (filter.contains(flag.member)) add_option(app, flag, act.selection);
   }
   app->add_flag("-y,--yes", act.yes, "With a filter: do not ask for confirmation");
-  const std::string& id = act.asked.operation->id;
   if (id == "rerun_job") {
     app->add_flag("--even-if-rerun", act.even_if_rerun,
                   "With a filter: include jobs that were already rerun");

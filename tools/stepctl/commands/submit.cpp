@@ -303,7 +303,7 @@ ExitCode submit_many(const Session& session, const SubmitJobs& command, JobReade
 
 ExitCode submit_from(const Session& session, const SubmitJobs& command, std::istream& in,
                      std::uint64_t bytes_total) {
-  JobReader reader(in, name_of(command));
+  JobReader reader(in, name_of(command), warnings_to(session.output));
   std::optional<JobText> first = reader.next();
   if (!first) {
     session.output.say(error_line("there is no job in " + name_of(command) +

@@ -78,10 +78,6 @@ std::string in_shell_quotes(const std::string& text) {
 }
 
 std::string with_commands(std::string text) {
-  constexpr std::string_view tenant_header = "(use X-Stepd-Tenant: ";
-  if (const auto at = text.find(tenant_header); at != std::string::npos) {
-    text.replace(at, tenant_header.size(), "(use --tenant ");
-  }
   for (std::size_t at = 0; at < text.size(); ++at) {
     if (text[at] < 'A' || text[at] > 'Z') continue;
     for (const operations::Operation& operation : operations::all()) {
@@ -110,6 +106,8 @@ std::string problem_text(const json::object& problem, const std::string& place,
   std::string headline = with_commands(text_at(problem, "detail"));
   if (headline.empty()) headline = text_at(problem, "title");
   if (headline.empty()) headline = "refused with status " + text_at(problem, "status");
+  const std::string owner = text_at(problem, "tenant");
+  if (!owner.empty()) headline += " (use --tenant " + owner + ")";
   const std::size_t errors = list_at(problem, "errors").size();
   if (says_only_its_errors(problem, headline)) {
     headline = errors == 1 ? "refused"

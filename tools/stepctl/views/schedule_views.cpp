@@ -96,6 +96,9 @@ Table facts_of(const Session& session, const json::object& schedule, std::option
   if (const std::int64_t missed = number_at(schedule, "missed"); missed > 0) {
     add_line(table, "missed", counted(missed, "firing"), Tone::warn);
   }
+  if (const std::int64_t skipped = number_at(schedule, "skipped"); skipped > 0) {
+    add_line(table, "skipped", counted(skipped, "firing"), Tone::warn);
+  }
   return table;
 }
 
@@ -157,7 +160,7 @@ ExitCode refuse_backfill(const Session& session, const Answer& answer) {
   const std::string pointer = text_at(error, "pointer");
   if (pointer != "/from" && pointer != "/to") return refuse(session, answer);
   std::string message = "--" + pointer.substr(1) + " " + text_at(error, "message");
-  if (const auto at = message.find(" force"); at != std::string::npos) message.insert(at + 1, "--");
+  if (text_at(error, "code") == "beyond_retention") message += " (add --force)";
   session.output.say(error_line(message, session.output.err()));
   return ExitCode::refused;
 }

@@ -40,6 +40,7 @@ std::string reason_text(const std::string& reason) {
       {"compensation_ended", "its compensation failed permanently"},
       {"chain_limit", "it failed at the limit of 1000 chained messages"},
       {"state_unreadable", "the saga cannot read its saved state"},
+      {"record_damaged", "a record that it needs is damaged"},
       {"time_out_failed", "the saga failed to handle a time-out"},
       {"losses", "stepd stopped too often while it ran"},
       {"not_stored", "the store refused its record"},
@@ -281,7 +282,7 @@ void Timeline::step_moved(Row& row, const json::object& entry) {
     return;
   }
   TimelineLine& line = row.lines[ended->second];
-  if (state == "succeeded" && line.text.find(" succeeded") != line.text.npos) return;
+  if (state == "succeeded" && line.tone == Tone::good) return;
   line.text += "; " + text;
   if (line.tone != Tone::bad) line.tone = tone_of_state(state);
 }

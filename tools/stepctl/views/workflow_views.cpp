@@ -32,6 +32,14 @@ std::string change_details(const json::object& change, const Screen& screen) {
         .append(printable(std::string_view(name.get_string())))
         .append("\n");
   }
+  for (const json::value& entry : list_at(change, "effects")) {
+    if (!entry.is_object()) continue;
+    const json::object& effect = entry.get_object();
+    const bool needs_force = true_at(effect, "needs_force");
+    lines.append(needs_force ? "  ! " : "  * ").append(printable(text_at(effect, "message")));
+    if (needs_force) lines.append(" ").append(paint("(needs --force)", Tone::warn, screen));
+    lines += '\n';
+  }
   return lines;
 }
 
@@ -57,6 +65,9 @@ ExitCode view_definition_changes(const Session& session, const Answered& answere
   session.output.print(lines);
   if (!true_at(answered.document, "carried_out"))
     session.output.note("dry run: nothing was stored\n");
+  if (true_at(answered.document, "lacks_force")) {
+    session.output.say("without --force, these changes would be refused now\n");
+  }
   return ExitCode::done;
 }
 

@@ -13,7 +13,21 @@ namespace detail {
   return json.empty() ? once_select(execute_key, "") : once_set_output(execute_key, "", json);
 }
 
+[[nodiscard]] inline std::string output_literal(const std::string& json) {
+  return json.empty() ? "NULL" : "'" + stepd::detail::base64_of(json) + "'";
+}
+
 }  // namespace detail
+
+/// Ends the pending state, `undone`, in which `Client::transaction` keeps its row while the body
+/// runs. A body that commits by itself therefore starts no job.
+struct RowDecision {
+  std::string execute_key;  ///< of the row
+  std::string state;        ///< "done" or "void"
+  std::string output;       ///< JSON; empty: none
+  /// The output that the pending row must have. It tells apart concurrent runs with one key.
+  std::string pending_output;
+};
 
 /// A connection to the application's own database, and what stepd's configuration calls that.
 /// `Postgres`, `MariaDb`, `MongoDb` and `Sqlite` are ready to use; derive from it to give
@@ -45,8 +59,21 @@ class Database {
   virtual std::int64_t set_output(const std::string& execute_key, const std::string& json) const {
     return run_on_own_row(detail::output_statement(execute_key, json));
   }
-  /// The same for a job in `stepd_outbox`. Throws `std::invalid_argument` if it is beyond the
-  /// limits.
+  /// The same for deciding a pending row.
+  virtual std::int64_t decide_row(const RowDecision& decision) const {
+    return run_on_own_row(
+        "UPDATE stepd_once SET state = '" + decision.state +
+        "', output = " + detail::output_literal(decision.output) +
+        stepd::detail::where_row(decision.execute_key, "") +
+        " AND state = 'undone' AND output = " + detail::output_literal(decision.pending_output));
+  }
+  /// Whether the connection has the privilege that `decide_row` needs. A transaction is open.
+  [[nodiscard]] virtual bool may_decide_rows() const { return true; }
+  /// True for the classes of this SDK: `insert` writes the state that it is given, and `commit`
+  /// cannot mistake a rollback for a commit. Otherwise stepd asks the database after each commit.
+  [[nodiscard]] virtual bool is_bundled() const { return false; }
+  /// The same as `run` for a job in `stepd_outbox`. Throws `std::invalid_argument` if it is beyond
+  /// the limits.
   virtual std::int64_t insert_job(const OutboxJob& job) const { return run(outbox_job(job)); }
   /// The same for a message.
   virtual std::int64_t insert_message(const OutboxMessage& message) const {

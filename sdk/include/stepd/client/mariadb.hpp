@@ -17,6 +17,7 @@ class MariaDb final : public Database {
   MariaDb(MYSQL* connection, std::string name) : connection_(connection), name_(std::move(name)) {}
 
   [[nodiscard]] const std::string& name() const override { return name_; }
+  [[nodiscard]] bool is_bundled() const override { return true; }
   [[nodiscard]] bool in_transaction() const override {
     return (connection_->server_status & SERVER_STATUS_IN_TRANS) != 0 && !has_ended();
   }
@@ -33,6 +34,14 @@ class MariaDb final : public Database {
     if (found != nullptr) mysql_free_result(found);
     return static_cast<std::int64_t>(rows);
   }
+  [[nodiscard]] bool may_decide_rows() const override {
+    if (mysql_query(connection_, "UPDATE stepd_once SET state = state WHERE 1 = 0") == 0)
+      return true;
+    const unsigned int code = mysql_errno(connection_);
+    if (code == table_missing) return true;  // The insert's error names the remedy.
+    if (code != table_denied && code != column_denied) throw_failure();
+    return false;
+  }
   [[nodiscard]] bool commit() const override {
     if (mysql_real_query(connection_, "COMMIT", 6) == 0) return true;
     // All but a lost deadlock, by which Galera refuses, leaves open what has happened.
@@ -43,6 +52,9 @@ class MariaDb final : public Database {
 
  private:
   static constexpr unsigned int duplicate = 1062;
+  static constexpr unsigned int table_denied = 1142;
+  static constexpr unsigned int column_denied = 1143;
+  static constexpr unsigned int table_missing = 1146;
   static constexpr unsigned int deadlock = 1213;
   static constexpr unsigned int gone = 2006;
   static constexpr unsigned int lost = 2013;

@@ -76,6 +76,7 @@ class MongoDb final : public Database {
       : MongoDb(session, database_in_url(session), std::move(name)) {}
 
   [[nodiscard]] const std::string& name() const override { return name_; }
+  [[nodiscard]] bool is_bundled() const override { return true; }
   [[nodiscard]] bool in_transaction() const override {
     return mongoc_client_session_in_transaction(session_);
   }
@@ -92,6 +93,7 @@ class MongoDb final : public Database {
   }
   std::int64_t insert(const OnceRow& row) const override;
   std::int64_t set_output(const std::string& execute_key, const std::string& json) const override;
+  std::int64_t decide_row(const RowDecision& decision) const override;
   std::int64_t insert_job(const OutboxJob& job) const override {
     static_cast<void>(outbox_job(job));  // checks the limits, which are those of SQL
     return insert_into_outbox({job.id, job.tenant, "job", {}, {}, job.job});
@@ -201,6 +203,16 @@ inline std::int64_t MongoDb::set_output(const std::string& execute_key,
   if (json.empty()) return run(R"({"find":"stepd_once","filter":)" + filter + "}");
   return run(R"({"update":"stepd_once","updates":[{"q":)" + filter + R"(,"u":{"$set":{"output":)" +
              detail::text_of(boost::json::value(json)) + "}}}]}");
+}
+
+inline std::int64_t MongoDb::decide_row(const RowDecision& decision) const {
+  if (!in_transaction()) return 0;
+  const std::string filter = detail::text_of(
+      {{"_id", decision.execute_key}, {"state", "undone"}, {"output", decision.pending_output}});
+  const std::string fields =
+      detail::text_of({{"state", decision.state}, {"output", text_or_null(decision.output)}});
+  return run(R"({"update":"stepd_once","updates":[{"q":)" + filter + R"(,"u":{"$set":)" + fields +
+             "}}]}");
 }
 
 inline std::int64_t MongoDb::insert_into_outbox(const stepd::detail::OutboxRow& row) const {

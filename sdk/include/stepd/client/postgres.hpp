@@ -20,6 +20,7 @@ class Postgres final : public Database {
       : connection_(connection), name_(std::move(name)) {}
 
   [[nodiscard]] const std::string& name() const override { return name_; }
+  [[nodiscard]] bool is_bundled() const override { return true; }
   [[nodiscard]] bool in_transaction() const override {
     return PQtransactionStatus(connection_) == PQTRANS_INTRANS;
   }
@@ -48,6 +49,11 @@ class Postgres final : public Database {
     const std::int64_t rows =
         run(sql + " AND ctid = nullif(current_setting('stepd.row', true), '')::tid");
     return rows != 0 ? rows : run(sql);
+  }
+  /// A missing table is left to the insert, whose error names the remedy.
+  [[nodiscard]] bool may_decide_rows() const override {
+    return run("SELECT 1 WHERE NOT has_column_privilege(to_regclass('stepd_once'), 'state', "
+               "'UPDATE')") == 0;
   }
   [[nodiscard]] bool commit() const override {
     const Result result(PQexec(connection_, "COMMIT"));

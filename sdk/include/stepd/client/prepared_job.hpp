@@ -24,6 +24,10 @@ enum class Decision {
   open,       ///< the database could not be asked, or the transaction has not ended
 };
 
+namespace detail {
+class Transaction;
+}  // namespace detail
+
 /// A job on stepd's disk that runs if and only if the application's transaction commits. One thread
 /// at a time; its client outlives it.
 ///
@@ -58,12 +62,13 @@ class PreparedJob {
   template <class Connection>
   void write_output(Connection&& connection, const boost::json::value& output);
 
-  /// Says that the transaction is committed, and returns whether stepd has confirmed. If not, the
-  /// job runs all the same, once stepd has asked the database.
+  /// Has stepd start the job if the database has its row. Call it after the commit. Returns false
+  /// if the row was rolled back, or if stepd did not answer and will check later; `check` tells
+  /// which.
   bool submit() noexcept;
 
-  /// Says so, too, and does not wait until that is on stepd's disk: a word that is lost there costs
-  /// the job some seconds. False: stepd does not answer at all.
+  /// The same without waiting for stepd's disk or the database: a submit that is lost delays the
+  /// job by some seconds. Returns false if stepd does not answer at all.
   bool submit_soon() noexcept;
 
   /// Has stepd ask the database now, and waits so long for the answer: for who does not know
@@ -72,6 +77,8 @@ class PreparedJob {
   [[nodiscard]] Decision check(std::chrono::milliseconds wait = std::chrono::seconds(5));
 
  private:
+  friend class detail::Transaction;
+
   struct RowOutput {
     std::string execute_key;
     std::string json;  // empty: none
@@ -94,6 +101,8 @@ class PreparedJob {
     return database.insert(row);
   }
   [[nodiscard]] OnceRow row(const boost::json::value& output) const;
+  [[nodiscard]] std::string output_text(const boost::json::value& output) const;
+  [[noreturn]] void throw_no_row() const;
   void remember(const boost::json::value& output);
   void hurry() noexcept;
 
@@ -101,6 +110,7 @@ class PreparedJob {
   std::string database_;
   std::string id_;
   std::string execute_key_;
+  std::size_t depth_max_ = 0;  // of the daemon; 0: an older one, which does not verify a submit
   boost::json::object submit_;
   bool committed_ = false;
   bool written_ = false;
@@ -116,17 +126,18 @@ inline constexpr std::size_t transaction_output_max = std::size_t{64} << 10U;
   return std::chrono::milliseconds(std::strtoll(digits.c_str(), nullptr, 16));
 }
 
-[[nodiscard]] inline std::string output_text(const boost::json::value& output) {
+[[nodiscard]] inline std::string output_text(const boost::json::value& output,
+                                             std::size_t depth_max) {
   std::string text = text_of(output);
   // stepd would refuse these only after the commit. The request adds one level.
   boost::json::parse_options options;
-  options.max_depth = configurable_depth_max - 1;
+  options.max_depth = depth_max - 1;
   boost::system::error_code error;
   static_cast<void>(boost::json::parse(text, error, {}, options));
   if (error) {
-    throw Refused(Refusal::own("not_json",
-                               "the output of a transaction nests deeper than 999 levels, or has a "
-                               "string that is not UTF-8"));
+    throw Refused(Refusal::own("not_json", "the output of a transaction nests deeper than " +
+                                               std::to_string(depth_max - 1) +
+                                               " levels, or has a string that is not UTF-8"));
   }
   if (text.size() <= transaction_output_max) return text;
   throw Refused(Refusal::own(
@@ -160,6 +171,7 @@ inline PreparedJob::PreparedJob(detail::Requests& requests, const std::string& d
     id_ = detail::text_at(answer, "id");
     execute_key_ = detail::text_at(answer, "execute_key");
     state = detail::text_at(answer, "state");
+    depth_max_ = static_cast<std::size_t>(detail::number_at(answer, "json_depth_max"));
   }
   // The row of one that is still discarded does not go in.
   committed_ = state != "prepared" && state != "discarded";
@@ -183,13 +195,8 @@ void PreparedJob::write_row(Connection&& connection, const boost::json::value& o
 template <class Connection>
 void PreparedJob::write_output(Connection&& connection, const boost::json::value& output) {
   try {
-    const RowOutput text{execute_key_, output.is_null() ? "" : detail::output_text(output)};
-    if (run(connection, text) != 1) {
-      throw DatabaseFailed(Refusal::own("no_row",
-                                        "the transaction does not hold the job's row: write that "
-                                        "first, and neither commit nor roll back in between",
-                                        id_));
-    }
+    const RowOutput text{execute_key_, output_text(output)};
+    if (run(connection, text) != 1) throw_no_row();
     remember(output);
   } catch (...) {
     hurry();
@@ -240,10 +247,22 @@ inline OnceRow PreparedJob::row(const boost::json::value& output) const {
   OnceRow row;
   row.execute_key = execute_key_;
   row.state = "done";
-  if (!output.is_null()) row.output = detail::output_text(output);
+  row.output = output_text(output);
   row.job = id_;
   row.at_unix_ms = now.count();
   return row;
+}
+
+inline std::string PreparedJob::output_text(const boost::json::value& output) const {
+  if (output.is_null()) return {};
+  return detail::output_text(output, depth_max_ == 0 ? detail::configurable_depth_max : depth_max_);
+}
+
+inline void PreparedJob::throw_no_row() const {
+  throw DatabaseFailed(Refusal::own("no_row",
+                                    "the transaction does not hold the job's row: write that "
+                                    "first, and neither commit nor roll back in between",
+                                    id_));
 }
 
 inline void PreparedJob::remember(const boost::json::value& output) {
@@ -261,9 +280,12 @@ inline bool PreparedJob::submit() noexcept {
   if (committed_ || !written_) return committed_;
   try {
     const std::string path = "/v1/jobs/" + detail::encoded(id_) + ":submit";
-    requests_->call(detail::Requests::posted(path, submit_, id_),
-                    std::min(at_most, requests_->timeout()));
-    committed_ = true;
+    // The daemon reads the output from the row, which knows of savepoints that were rolled back.
+    const bool is_checked = depth_max_ != 0 && !submit_.contains("verified");
+    if (is_checked) submit_.erase("output");
+    const boost::json::object answer = requests_->call(detail::Requests::posted(path, submit_, id_),
+                                                       std::min(at_most, requests_->timeout()));
+    committed_ = !is_checked || detail::truth_at(answer, "accepted");
   } catch (const std::exception&) {
     return false;
   }

@@ -18,6 +18,7 @@ class Sqlite final : public Database {
   Sqlite(sqlite3* connection, std::string name) : connection_(connection), name_(std::move(name)) {}
 
   [[nodiscard]] const std::string& name() const override { return name_; }
+  [[nodiscard]] bool is_bundled() const override { return true; }
   [[nodiscard]] bool in_transaction() const override {
     return sqlite3_get_autocommit(connection_) == 0;
   }

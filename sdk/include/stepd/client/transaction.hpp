@@ -1,5 +1,7 @@
 #pragma once
 
+#include <cstdint>
+#include <exception>
 #include <functional>
 #include <stepd/client/prepared_job.hpp>
 #include <string>
@@ -41,21 +43,86 @@ class Transaction {
   Transacted run(const TransactionBody& body) {
     bool known = false;
     try {
-      database_.begin();
-      job_.write_row(database_);
-      job_.write_output(database_, body());
-      if (!database_.in_transaction()) throw_ended();
+      begin();
+      const boost::json::value output = body();
+      if (!database_.in_transaction()) finish_ended(output);
+      if (!mark_done(output)) job_.throw_no_row();
       known = database_.commit();
     } catch (...) {
       database_.roll_back();
+      void_pending_row();
       static_cast<void>(job_.check(std::chrono::milliseconds(0)));
       throw;
     }
     if (!known) find_out();
+    // The transaction held the row just before a COMMIT that succeeded.
+    if (database_.is_bundled() && job_.depth_max_ != 0) job_.submit_["verified"] = true;
     return {job_.id(), false, job_.submit_soon()};
   }
 
  private:
+  /// Begins the transaction and writes the row as pending, if the database can do that (P17).
+  void begin() {
+    database_.begin();
+    OnceRow row = job_.row({});
+    const bool inserts_pending = database_.is_bundled() && database_.may_decide_rows();
+    if (inserts_pending) {
+      row.state = "undone";
+      row.output = pending_output_;
+    }
+    require_row(job_.insert(database_, row), database_.name());
+    is_pending_ = inserts_pending;
+    if (database_.is_bundled()) return;
+    // A derived class may insert `done` whatever it is given, and may not understand this SQL.
+    try {
+      is_pending_ = database_.run_on_own_row("UPDATE stepd_once SET state = 'undone', output = " +
+                                             output_literal(pending_output_) +
+                                             stepd::detail::where_row(row.execute_key, "")) == 1;
+    } catch (const std::exception&) {
+      is_pending_ = false;
+    }
+    if (is_pending_) return;
+    database_.roll_back();
+    database_.begin();
+    job_.write_row(database_);
+  }
+
+  [[nodiscard]] bool mark_done(const boost::json::value& output) {
+    const std::string text = job_.output_text(output);
+    const std::int64_t rows =
+        is_pending_ ? database_.decide_row({job_.execute_key_, "done", text, pending_output_})
+                    : database_.set_output(job_.execute_key_, text);
+    job_.remember(output);
+    return rows == 1;
+  }
+
+  /// The body has returned, so the job runs if the body has committed the row.
+  [[noreturn]] void finish_ended(const boost::json::value& output) {
+    if (!is_pending_) throw_ended();
+    try {
+      database_.begin();
+      if (mark_done(output)) static_cast<void>(database_.commit());
+    } catch (const DatabaseFailed&) {
+      throw_ended();  // PostgreSQL refuses everything after a statement that failed
+    }
+    throw_ended();
+  }
+
+  /// Discards the job if the body committed the row before it failed. If this fails too, the job
+  /// asks for attention.
+  void void_pending_row() noexcept {
+    if (!is_pending_) return;
+    try {
+      database_.begin();
+      if (database_.decide_row({job_.execute_key_, "void", {}, pending_output_}) == 1) {
+        static_cast<void>(database_.commit());
+      }
+    } catch (const std::exception&) {
+      is_pending_ = false;
+    }
+    database_.roll_back();
+  }
+
   [[noreturn]] void throw_ended() const {
     throw DatabaseFailed(
         Refusal::own("transaction_ended",
@@ -67,6 +134,7 @@ class Transaction {
 
   void find_out() {
     database_.roll_back();
+    void_pending_row();
     switch (job_.check()) {
       case Decision::committed:
         return;
@@ -86,6 +154,8 @@ class Transaction {
 
   const Database& database_;
   PreparedJob& job_;
+  const std::string pending_output_ = '"' + random_id() + '"';
+  bool is_pending_ = false;
 };
 
 /// Prepares it, also under the key of a job of other content, once that is known to be discarded:

@@ -1,5 +1,8 @@
 """Client and step server for stepd, a durable job orchestrator."""
 
+from ._steps_schema import from_json
+from ._tables import table_statements
+from .async_client import AsyncClient, AsyncOutbox, AsyncPreparedJob
 from .client import Client
 from .errors import (
     CommitUnknown, DatabaseFailed, Error, KeyTaken, NotAllowed, NotFound, NotStored, Refused,
@@ -9,7 +12,9 @@ from .results import Job, Submitted, Transacted, Update
 from .transactions import Outbox, PreparedJob
 
 __all__ = [
+    "AsyncClient", "AsyncOutbox", "AsyncPreparedJob",
     "Client", "Job", "Outbox", "PreparedJob", "Submitted", "Transacted", "Update",
     "CommitUnknown", "DatabaseFailed", "Error", "KeyTaken", "NotAllowed", "NotFound", "NotStored",
     "Refused", "RowTaken", "Unreachable", "Unsure", "WaitTimeout", "WrongState",
+    "from_json", "table_statements",
 ]

@@ -1,18 +1,23 @@
 """The application's connection behind one interface. No driver is imported here."""
 
 import base64
-import sys
 import time
+import uuid
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 
 from .errors import DatabaseFailed, Refused, RowTaken
 
+PENDING = "undone"  # the state of a row while the transaction's function runs (rule P17)
+
 
 class Database(ABC):
     """Methods raise the driver's own errors; `translating` converts them."""
+
+    # Whether a commit that raises nothing has committed what the last statement saw.
+    proves_commit = True
 
     def __init__(self, connection: Any) -> None:
         self.connection = connection
@@ -28,6 +33,10 @@ class Database(ABC):
     def begin(self) -> None:
         """Begins a transaction whose commit survives a power failure."""
 
+    def may_update(self) -> bool:
+        """Whether the login has the privilege to change a row of stepd_once."""
+        return True
+
     def flush(self) -> None:
         """Sends the writes that an ORM has held back."""
 
@@ -38,12 +47,17 @@ class Database(ABC):
         self.connection.rollback()
 
     @abstractmethod
-    def insert_barrier(self, name: str, key: str, job: str, output: bytes | None) -> bool:
+    def insert_barrier(self, name: str, key: str, job: str, state: str,
+                       output: bytes | None) -> bool:
         """Returns False if the database does not have this name."""
 
     @abstractmethod
     def set_output(self, key: str, output: bytes | None) -> bool:
         """Returns False if the transaction does not hold the row. None only checks that."""
+
+    @abstractmethod
+    def decide_row(self, key: str, mark: bytes, state: str, output: bytes | None) -> bool:
+        """Makes the pending row whose output is `mark` "done" or "void". False if there is none."""
 
     @abstractmethod
     def insert_outbox(self, row_id: str, fields: dict[str, str | None], content: bytes) -> bool: ...
@@ -59,6 +73,10 @@ class Database(ABC):
     def proves_rollback(self, error: Exception) -> bool:
         """Whether this error from COMMIT means that nothing was committed."""
         return self.is_conflict(error)
+
+    def has_committed(self) -> bool:
+        """Whether an error from `commit` came from a framework's callback after the commit."""
+        return False
 
     def failure(self, error: Exception, name: str) -> DatabaseFailed:
         message = str(error).strip()
@@ -84,7 +102,7 @@ class Database(ABC):
                 "would be committed alone: begin a transaction", "no_transaction")
 
 
-def _literal(value: str | bytes | None) -> str:
+def literal(value: str | bytes | None) -> str:
     """SQL that reads the same in every database and setting. JSON, as bytes, becomes Base64."""
     if value is None:
         return "NULL"
@@ -96,7 +114,17 @@ def _literal(value: str | bytes | None) -> str:
     return f"'{value}'"
 
 
-def _now_ms() -> int:
+def _text(value: str | None) -> str:
+    """As `literal`, for any text without NUL. MySQL may read a backslash as an escape."""
+    if value is None:
+        return "NULL"
+    mark = f"<{uuid.uuid4().hex}>"
+    quoted = "'" + value.replace("'", "''").replace("\\", mark) + "'"
+    # Two backslashes are one character or two, and either way the first is a backslash.
+    return f"replace({quoted}, '{mark}', substr('\\\\', 1, 1))" if "\\" in value else quoted
+
+
+def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
@@ -118,22 +146,31 @@ class Sql(Database):
     def require_durability(self) -> None:
         """For a transaction that an ORM has begun."""
 
-    def insert_barrier(self, name: str, key: str, job: str, output: bytes | None) -> bool:
+    def insert_barrier(self, name: str, key: str, job: str, state: str,
+                       output: bytes | None) -> bool:
         return 1 == self.insert_own_row(
-            f"INSERT INTO stepd_once SELECT {_literal(key)}, '', 'done', {_literal(output)}, "
-            f"{_literal(job)}, 0, {_now_ms()} FROM stepd_once WHERE execute_key = 'database' "
-            f"AND part = {_literal(name)} AND call_number = 1")
+            f"INSERT INTO stepd_once SELECT {literal(key)}, '', '{state}', {literal(output)}, "
+            f"{literal(job)}, 0, {now_ms()} FROM stepd_once WHERE execute_key = 'database' "
+            f"AND part = {literal(name)} AND call_number = 1")
 
     def set_output(self, key: str, output: bytes | None) -> bool:
         action = ("SELECT 1 FROM stepd_once" if output is None
-                  else f"UPDATE stepd_once SET output = {_literal(output)}")
+                  else f"UPDATE stepd_once SET output = {literal(output)}")
         return 1 == self.run_on_own_row(
-            f"{action} WHERE execute_key = {_literal(key)} AND part = '' AND state = 'done'")
+            f"{action} WHERE execute_key = {literal(key)} AND part = '' AND state = 'done'")
+
+    def decide_row(self, key: str, mark: bytes, state: str, output: bytes | None) -> bool:
+        return 1 == self.run_on_own_row(
+            f"UPDATE stepd_once SET state = '{state}', output = {literal(output)} "
+            f"WHERE execute_key = {literal(key)} AND part = '' AND state = '{PENDING}' "
+            f"AND output = {literal(mark)}")
 
     def insert_outbox(self, row_id: str, fields: dict[str, str | None], content: bytes) -> bool:
-        row: dict[str, str | bytes | None] = {"id": row_id, **fields, "content": content}
+        row = {name: _text(value) if name == "correlation" else literal(value)
+               for name, value in fields.items()}
+        row |= {"id": literal(row_id), "content": literal(content)}
         return 1 == self.run(f"INSERT INTO stepd_outbox ({', '.join(row)}) "
-                             f"VALUES ({', '.join(map(_literal, row.values()))})")
+                             f"VALUES ({', '.join(row.values())})")
 
 
 class Sqlite(Sql):
@@ -153,7 +190,8 @@ class Sqlite(Sql):
 
     def begin(self) -> None:
         self.require_durability()
-        self.run("BEGIN IMMEDIATE")
+        is_exclusive = self.connection.isolation_level == "EXCLUSIVE"
+        self.run("BEGIN EXCLUSIVE" if is_exclusive else "BEGIN IMMEDIATE")
 
     # The methods commit() and rollback() do nothing with Python 3.12's autocommit=True.
     def commit(self) -> None:
@@ -190,8 +228,19 @@ class Postgres(Sql):
 
     def begin(self) -> None:
         if self.connection.autocommit:
-            self.run("BEGIN")
+            self.run(self._begin_statement())
         self.require_durability()
+
+    def _begin_statement(self) -> str:
+        """With the modes that psycopg 3 would add. psycopg 2 sets them for the session."""
+        if not hasattr(self.connection, "read_only"):
+            return "BEGIN"
+        words = ["BEGIN"]
+        if level := self.connection.isolation_level:
+            words.append("ISOLATION LEVEL " + level.name.replace("_", " "))
+        if self.connection.read_only is not None:
+            words.append("READ ONLY" if self.connection.read_only else "READ WRITE")
+        return " ".join(words)
 
     # psycopg 2 ignores commit() and rollback() in autocommit mode.
     def commit(self) -> None:
@@ -200,6 +249,9 @@ class Postgres(Sql):
     def rollback(self) -> None:
         if self.in_transaction():
             self.run("ROLLBACK") if self.connection.autocommit else super().rollback()
+
+    def may_update(self) -> bool:
+        return 1 == self.run("SELECT 1 WHERE has_column_privilege('stepd_once', 'state', 'UPDATE')")
 
     def insert_own_row(self, sql: str) -> int:
         return self.run(f"WITH written AS ({sql} RETURNING ctid) "
@@ -233,6 +285,15 @@ class Mysql(Sql):
     def begin(self) -> None:
         self.connection.begin()
 
+    def may_update(self) -> bool:
+        try:
+            self.run("UPDATE stepd_once SET state = state WHERE 1 = 0")
+        except Exception as error:
+            if self.code_of(error) in ("1142", "1143"):  # denied for the table, or for a column
+                return False
+            raise
+        return True
+
     def code_of(self, error: Exception) -> str:
         return str(error.args[0]) if error.args and isinstance(error.args[0], int) else ""
 
@@ -240,198 +301,67 @@ class Mysql(Sql):
         return self.code_of(error) in ("1062", "1213")
 
 
-class SqlAlchemy(Database):
-    """A Session or Connection. It begins and commits; stepd's rows go through its driver."""
-
-    def __init__(self, connection: Any) -> None:
-        super().__init__(connection)
-        self._is_session = hasattr(connection, "flush")
-        self._driver: Sql | None = None
-
-    def _open(self) -> Sql:
-        connection = self.connection.connection() if self._is_session else self.connection
-        self._driver = _sql_database(connection.connection.dbapi_connection)
-        return self._driver
-
-    def in_transaction(self) -> bool:
-        # A session's commit does not end a transaction that its connection had before.
-        bind: Any = getattr(self.connection, "bind", None)
-        return bool(self.connection.in_transaction()
-                    or hasattr(bind, "in_transaction") and bind.in_transaction())
-
-    def commits_each(self) -> bool:
-        begins_itself = self._is_session and not getattr(self.connection, "autocommit", False)
-        return not (begins_itself or self.in_transaction()) or self._open().commits_each()
-
-    def begin(self) -> None:
-        self._transaction = self.connection.begin()
-        self.require_transaction()
-        driver = self._open()
-        driver.require_durability() if driver.in_transaction() else driver.begin()
-
-    def flush(self) -> None:
-        if self._is_session:
-            self.connection.flush()
-
-    def commit(self) -> None:
-        self._transaction.commit()
-
-    def rollback(self) -> None:
-        # Connection.rollback() does not exist before SQLAlchemy 2.0.
-        if transaction := self.connection.get_transaction():
-            transaction.rollback()
-        # After a failed COMMIT, a Connection leaves SQLite's transaction open.
-        if self._driver and not self._is_session:
-            self._driver.rollback()
-
-    def insert_barrier(self, name: str, key: str, job: str, output: bytes | None) -> bool:
-        return self._open().insert_barrier(name, key, job, output)
-
-    def set_output(self, key: str, output: bytes | None) -> bool:
-        return self._open().set_output(key, output)
-
-    def insert_outbox(self, row_id: str, fields: dict[str, str | None], content: bytes) -> bool:
-        return self._open().insert_outbox(row_id, fields, content)
-
-    def code_of(self, error: Exception) -> str:
-        return self._driver.code_of(getattr(error, "orig", error)) if self._driver else ""
-
-    def is_conflict(self, error: Exception) -> bool:
-        return bool(self._driver and self._driver.is_conflict(getattr(error, "orig", error)))
-
-    def proves_rollback(self, error: Exception) -> bool:
-        return bool(self._driver and self._driver.proves_rollback(getattr(error, "orig", error)))
+def _causes(error: BaseException | None) -> Iterator[Exception]:
+    """The error, and the errors that it wraps."""
+    for _ in range(8):
+        if isinstance(error, Exception):
+            yield error
+            error = getattr(error, "orig", None) or error.__cause__
 
 
-class Mongo(Database):
-    """A PyMongo session, and the database that has stepd's collections."""
+class SqlFunction(Sql):
+    """A function that runs a statement in a transaction that its caller owns."""
 
-    def __init__(self, session: Any, database: Any) -> None:
-        super().__init__(session)
-        self._database = database
+    _DIALECTS = (Sqlite(None), Postgres(None), Mysql(None))
+    connection: Callable[[str], Any]
 
     def in_transaction(self) -> bool:
-        return bool(self.connection.in_transaction)
+        return True
 
     def begin(self) -> None:
-        pymongo = sys.modules["pymongo"]
-        self.connection.start_transaction(
-            pymongo.read_concern.ReadConcern("snapshot"),
-            pymongo.WriteConcern("majority", wtimeout=30_000), pymongo.ReadPreference.PRIMARY)
+        raise AssertionError("the function's caller begins the transaction")
 
-    def commit(self) -> None:
-        self.connection.commit_transaction()
-
-    def rollback(self) -> None:
-        if self.in_transaction():
-            self.connection.abort_transaction()
-
-    def require_transaction(self) -> None:
-        super().require_transaction()
-        # PyMongo has no public way to ask for the options of the open transaction.
-        options = getattr(getattr(self.connection, "_transaction", None), "opts", None)
-        concern = getattr(options, "write_concern", None) or self.connection.client.write_concern
-        if concern.document.get("w", "majority") != "majority":
-            raise DatabaseFailed("a failover may undo this transaction: start it with the write "
-                                 'concern "majority"', "not_majority")
-
-    def _name_document(self, collection: str, name: str, **fields: Any) -> Any:
-        """MongoDB would silently create a collection that is missing."""
-        found = self._database.stepd_once.find_one({"_id": "database", **fields},
-                                                   session=self.connection)
-        if found is None:
-            raise DatabaseFailed(f'the database "{self._database.name}" has no collection '
-                                 f"{collection} (to create it, see: stepctl database table {name})",
-                                 "table_missing")
-        return found
-
-    def insert_barrier(self, name: str, key: str, job: str, output: bytes | None) -> bool:
-        found = self._name_document("stepd_once", name)
-        if (found.get("name"), found.get("version")) != (name, 1):
-            return False
-        self._database.stepd_once.insert_one(
-            {"_id": key, "state": "done", "output": output and output.decode(), "job": job,
-             "call_number": 0, "at_unix_ms": _now_ms()}, session=self.connection)
-        return True
+    def run(self, sql: str) -> int:
+        count = self.connection(sql)
+        if type(count) is not int or count < 0:
+            raise DatabaseFailed("the function that runs SQL must return the number of changed "
+                                 f"rows, such as cursor.rowcount, not {count!r}", "no_row_count")
+        return count
 
     def set_output(self, key: str, output: bytes | None) -> bool:
-        row = {"_id": key, "state": "done"}
-        once = self._database.stepd_once
-        if output is None:
-            return once.find_one(row, session=self.connection) is not None
-        change = {"$set": {"output": output.decode()}}
-        return bool(once.update_one(row, change, session=self.connection).matched_count)
-
-    def insert_outbox(self, row_id: str, fields: dict[str, str | None], content: bytes) -> bool:
-        self._name_document("stepd_outbox", "NAME", outbox=True)
-        self._database.stepd_outbox.update_one(
-            {"_id": row_id}, {"$setOnInsert": dict(fields, content=content.decode()),
-                              "$currentDate": {"number": {"$type": "timestamp"}}},
-            upsert=True, session=self.connection)
-        return True
+        # Drivers do not agree on the row count of a SELECT. stepd reads the row after the commit.
+        return output is None or super().set_output(key, output)
 
     def code_of(self, error: Exception) -> str:
-        return str(getattr(error, "code", None) or "")
+        return next((code for cause in _causes(error) for dialect in self._DIALECTS
+                     if (code := dialect.code_of(cause))), "")
 
     def is_conflict(self, error: Exception) -> bool:
-        return self.code_of(error) in ("11000", "112")  # DuplicateKey, WriteConflict
-
-    def proves_rollback(self, error: Exception) -> bool:
-        has_label = getattr(error, "has_error_label", lambda _: False)
-        return (has_label("TransientTransactionError")
-                and not has_label("UnknownTransactionCommitResult"))
-
-    def failure(self, error: Exception, name: str) -> DatabaseFailed:
-        signs = ("Transaction numbers are only allowed", "does not support retryable writes")
-        if any(sign in str(error) for sign in signs):
-            return DatabaseFailed("this MongoDB is a standalone server, which has no transactions: "
-                                  "run it as a replica set (one member is enough)",
-                                  "no_transactions")
-        return super().failure(error, name)
+        return any(dialect.is_conflict(cause) for cause in _causes(error)
+                   for dialect in self._DIALECTS)
 
 
-def _classes_of(value: object) -> set[str]:
+def classes_of(value: object) -> set[str]:
     """Such as "psycopg.Connection", for the value's class and each of its bases."""
     return {f"{base.__module__.partition('.')[0]}.{base.__name__}" for base in type(value).__mro__}
 
 
-def _sql_database(connection: Any) -> Sql:
-    classes = _classes_of(connection)
+def sql_database(connection: Any) -> Sql:
+    classes = classes_of(connection)
     if "sqlite3.Connection" in classes:
         return Sqlite(connection)
     if classes & {"psycopg.Connection", "psycopg2.connection"}:
         return Postgres(connection)
     if "pymysql.Connection" in classes:
         return Mysql(connection)
+    raise unsupported(connection)
+
+
+def unsupported(connection: Any) -> Refused:
     kind = type(connection)
-    raise Refused(
-        f"{kind.__module__}.{kind.__name__} is not supported: pass a synchronous connection of "
-        "sqlite3, psycopg or PyMySQL, a SQLAlchemy Session or Connection, or the pair (session, "
-        "database) of PyMongo", "unsupported_connection")
-
-
-def _refuse_misshapen_mongo(connection: Any) -> None:
-    is_sequence = isinstance(connection, (tuple, list))
-    parts = connection if is_sequence else [connection]
-    if not any(name.startswith("pymongo.") for part in parts for name in _classes_of(part)):
-        return
-    given = type(connection).__name__
-    if is_sequence:
-        given += " of " + ", ".join(type(part).__name__ for part in parts)
-    raise Refused(
-        "for PyMongo, pass the tuple (session, database) of a synchronous client, such as "
-        f'(mongo.start_session(), mongo["shop"]), not a {given}', "unsupported_connection")
-
-
-def database_of(connection: Any) -> Database:
-    if isinstance(connection, tuple) and [
-            _classes_of(part) & {"pymongo.ClientSession", "pymongo.Database"}
-            for part in connection] == [{"pymongo.ClientSession"}, {"pymongo.Database"}]:
-        return Mongo(*connection)
-    _refuse_misshapen_mongo(connection)
-    classes = _classes_of(connection)
-    if "sqlalchemy.scoped_session" in classes:
-        return SqlAlchemy(connection())
-    if classes & {"sqlalchemy.Session", "sqlalchemy.Connection"}:
-        return SqlAlchemy(connection)
-    return _sql_database(connection)
+    return Refused(
+        f"{kind.__module__}.{kind.__name__} is not supported: pass a connection of sqlite3, "
+        "psycopg, PyMySQL or Django, a SQLAlchemy Session or Connection, or the pair (session, "
+        "database) of PyMongo; write_row and Outbox also take a function that runs SQL; for "
+        "an asynchronous driver or function, use AsyncClient or AsyncOutbox",
+        "unsupported_connection")

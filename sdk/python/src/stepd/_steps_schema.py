@@ -6,11 +6,19 @@ import datetime
 import decimal
 import enum
 import inspect
+import re
 import types
 import typing
 import uuid
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar, overload
+
+from ._steps_models import dump_model, is_model, load_model, model_schema
+
+_T = TypeVar("_T")
+_DURATION_PART = r"(\d+(?:\.\d+)?)(us|ms|s|m|h|d) *"
+_UNITS = {"us": "microseconds", "ms": "milliseconds", "s": "seconds", "m": "minutes", "h": "hours",
+          "d": "days"}
 
 
 class Form(NamedTuple):
@@ -47,6 +55,17 @@ def _decimal(text: str) -> decimal.Decimal:
         raise ValueError("expected a decimal number") from None
 
 
+def _duration(text: str) -> datetime.timedelta:
+    if not re.fullmatch(f"-?(?:{_DURATION_PART})+", text):
+        raise ValueError('expected a duration, such as "1h 30m"')
+    try:
+        total = sum((datetime.timedelta(**{_UNITS[unit]: float(number)})
+                     for number, unit in re.findall(_DURATION_PART, text)), datetime.timedelta())
+    except OverflowError:
+        raise ValueError("the duration is too long") from None
+    return -total if text.startswith("-") else total
+
+
 def _string(parse: Callable[[str], Any], **keywords: str) -> Form:
     return Form({"type": "string", **keywords}, lambda value: parse(_expect(value, "string", str)))
 
@@ -60,10 +79,12 @@ _SCALARS: dict[Any, Form] = {
     int: Form({"type": "integer"}, _integer),
     float: _plain("number", float, int),
     str: _plain("string", str),
-    decimal.Decimal: _string(_decimal, pattern=r"^-?[0-9]+(\.[0-9]+)?$"),
+    decimal.Decimal: _string(_decimal, pattern=r"^-?[0-9]+(\.[0-9]+)?([eE][-+]?[0-9]{1,3})?$"),
     uuid.UUID: _string(uuid.UUID, format="uuid"),
     datetime.datetime: _string(datetime.datetime.fromisoformat, format="date-time"),
     datetime.date: _string(datetime.date.fromisoformat, format="date"),
+    datetime.time: _string(datetime.time.fromisoformat, format="time"),
+    datetime.timedelta: _string(_duration),
 }
 
 
@@ -145,6 +166,17 @@ def _record(kind: Any, outer: tuple[Any, ...]) -> Form:
     return Form(form.schema, lambda value: kind(**form.load(value)))
 
 
+def _model(kind: Any, outer: tuple[Any, ...]) -> Form:
+    def schema_of(annotation: Any) -> dict[str, Any]:
+        try:
+            return form_of(annotation, (*outer, kind)).schema
+        except (TypeError, NameError):  # a type that only Pydantic knows
+            return {}
+
+    return Form({} if kind in outer else model_schema(kind, schema_of),
+                lambda value: load_model(kind, value))
+
+
 def form_of(annotation: Any, outer: tuple[Any, ...] = ()) -> Form:
     """Raises TypeError if the type has no JSON form. `outer` has the records that contain it."""
     origin = typing.get_origin(annotation) or annotation
@@ -168,14 +200,36 @@ def form_of(annotation: Any, outer: tuple[Any, ...] = ()) -> Form:
         return form_of(getattr(annotation, "__supertype__"), outer)
     if isinstance(annotation, enum.EnumMeta):
         return _choice(list(annotation))
+    if is_model(annotation):
+        return _model(annotation, outer)
     if typing.is_typeddict(annotation) or dataclasses.is_dataclass(annotation):
         return _record(annotation, outer)
     raise TypeError(f"{annotation!r} has no JSON form")
 
 
+@overload
+def from_json(kind: type[_T], value: Any) -> _T:
+    ...
+
+
+@overload
+def from_json(kind: Any, value: Any) -> Any:
+    ...
+
+
+def from_json(kind: Any, value: Any) -> Any:
+    """Converts JSON, such as a job's output, to any type that a step's parameter may have.
+
+    Raises ValueError if the value does not fit, and TypeError if the type has no JSON form.
+    """
+    return form_of(kind).load(value)
+
+
 def to_json(value: Any) -> Any:
     """The `default` of json.dumps for the types that form_of knows."""
-    if dataclasses.is_dataclass(value):
+    if is_model(type(value)):
+        return dump_model(value)
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if isinstance(value, enum.Enum):
         return value.value
@@ -183,6 +237,9 @@ def to_json(value: Any) -> Any:
         return format(value, "f")
     if isinstance(value, uuid.UUID):
         return str(value)
-    if isinstance(value, datetime.date):
+    if isinstance(value, (datetime.date, datetime.time)):
         return value.isoformat()
+    if isinstance(value, datetime.timedelta):
+        microseconds = value // datetime.timedelta(microseconds=1)
+        return f"{microseconds}us" if microseconds % 1000 else f"{microseconds // 1000}ms"
     raise TypeError(f"{type(value).__name__} has no JSON form")

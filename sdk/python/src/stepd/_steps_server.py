@@ -43,6 +43,12 @@ class Rejection(NamedTuple):
 
 _CLOSING = Rejection(HTTPStatus.SERVICE_UNAVAILABLE, "step_unavailable",
                      "the step server is shutting down")
+HEALTHY = b'{"status":"ok"}'
+
+
+def is_health_check(method: str, path: str) -> bool:
+    """The path may begin with the prefix under which an application has mounted the steps."""
+    return method == "GET" and path.partition("?")[0].endswith("/health")
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -66,7 +72,14 @@ class _Handler(BaseHTTPRequestHandler):
         else:
             self._reject(_CLOSING, head)
 
-    do_GET = do_POST
+    def do_GET(self) -> None:
+        if not is_health_check(self.command, self.path):
+            return self.do_POST()
+        self.close_connection = True  # a body, if there is one, stays unread
+        if self.server.closing:
+            self._respond(_CLOSING.status, _CLOSING.body())
+        else:
+            self._respond(HTTPStatus.OK, HEALTHY)
 
     def _reject(self, rejection: Rejection, head: Head) -> None:
         # Closing with unread input would reset the connection, and the response could be lost.
@@ -152,6 +165,10 @@ class StepServer:
     def close(self) -> None:
         """Finishes the running calls, and turns new ones away until stepd stops sending them."""
         self._listener.drain()
+        self.abort()
+
+    def abort(self) -> None:
+        """Closes the port without waiting for calls."""
         self._listener.shutdown()
         self._listener.server_close()
 

@@ -11,10 +11,11 @@ import time
 import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Any
+from typing import Any, Protocol
 from urllib.parse import quote
 
 from . import errors
+from ._steps_schema import to_json
 
 Json = dict[str, Any]
 
@@ -29,9 +30,9 @@ ERROR_TYPES: dict[int, type[errors.Error]] = {
 
 def encode(value: Any) -> bytes:
     try:
-        return json.dumps(value, ensure_ascii=False, allow_nan=False,
+        return json.dumps(value, ensure_ascii=False, allow_nan=False, default=to_json,
                           separators=(",", ":")).encode()
-    except (TypeError, ValueError) as error:
+    except (TypeError, ValueError, RecursionError) as error:
         raise errors.Refused(f"the value cannot be sent as JSON: {error}", "not_json") from error
 
 
@@ -95,13 +96,12 @@ class Backoff:
     def remaining(self) -> float:
         return max(self.deadline - time.monotonic(), 0.001)
 
-    def wait(self) -> bool:
-        """Returns False at once if the pause would pass the deadline."""
+    def next_pause(self) -> float | None:
+        """Returns None if the pause would pass the deadline."""
         if self._pause >= self.remaining():
-            return False
-        time.sleep(self._pause)
-        self._pause = min(2 * self._pause, 1.0)
-        return True
+            return None
+        pause, self._pause = self._pause, min(2 * self._pause, 1.0)
+        return pause
 
 
 class _UnixConnection(http.client.HTTPConnection):
@@ -135,6 +135,51 @@ def _unsure(error: errors.Error, key: str | None) -> errors.Unsure:
     return failure
 
 
+class Attempts:
+    """Decides whether a request is repeated. See `Transport.call` for the arguments."""
+
+    def __init__(self, method: str, key: str | None, timeout: float, hold: float) -> None:
+        self._method, self._key, self._hold = method, key, hold
+        self._backoff = Backoff(timeout)
+        self._last_deadline = self._backoff.deadline + hold
+        self._unsure = False
+        self._began = 0.0
+
+    def begin(self) -> float:
+        """Returns the seconds that this attempt may take."""
+        self._began = time.monotonic()
+        return self._backoff.remaining() + self._hold
+
+    def is_deleted(self, error: errors.Error) -> bool:
+        """Whether an earlier attempt has deleted what this one did not find."""
+        return isinstance(error, errors.NotFound) and self._unsure and self._method == "DELETE"
+
+    def pause_after(self, error: errors.Error) -> float:
+        """Raises the request's error if there is no further attempt."""
+        if not isinstance(error, errors.Unreachable):
+            # These refusals come before stepd looks for the key.
+            if self._unsure and (error.status >= 500 or error.status in (401, 403)):
+                raise _unsure(error, self._key) from error
+            raise error
+        self._unsure |= self._method != "GET" and error.code in ("connection_lost", "unsure")
+        self._backoff.deadline = min(self._backoff.deadline + time.monotonic() - self._began,
+                                     self._last_deadline)
+        if (self._key or not self._unsure) and (pause := self._backoff.next_pause()) is not None:
+            return pause
+        if self._unsure:
+            raise _unsure(error, self._key) from error
+        raise error
+
+
+class Caller(Protocol):
+    """What a transaction needs of a transport."""
+
+    timeout: float
+
+    def call(self, method: str, path: str, body: Any = None, *, key: str | None = None,
+             timeout: float | None = None, hold: float = 0) -> Json: ...
+
+
 class Transport:
     """The connections to one stepd. Thread-safe; a forked process opens its own."""
 
@@ -143,17 +188,17 @@ class Transport:
         self.timeout = timeout
         self.socket_path = server.removeprefix("unix:") if re.match("/|unix:.", server) else None
         self.headers: dict[str, str] = {}
-        self._tls = None
+        self.tls = None
         if self.socket_path is None:
             parts = NETWORK_ADDRESS.fullmatch(server)
             if not parts or not (parts[3] or "//" in parts[1]) or int(parts[3] or 0) > 65535:
                 raise errors.Refused(f'"{server}" is not an address of stepd: use unix:PATH, '
                                      "tcp:HOST:PORT or tls:HOST:PORT", "bad_address")
             secure = parts[1] in ("tls:", "https://")
-            self._host = parts[2].strip("[]")
-            self._port = int(parts[3] or (443 if secure else 80))
+            self.host = parts[2].strip("[]")
+            self.port = int(parts[3] or (443 if secure else 80))
             try:
-                self._tls = ssl.create_default_context(cafile=ca_file) if secure else None
+                self.tls = ssl.create_default_context(cafile=ca_file) if secure else None
             except OSError as error:
                 raise errors.Refused(f"cannot read the certificates in {ca_file}: {error}",
                                      "bad_ca_file") from error
@@ -172,32 +217,15 @@ class Transport:
         response was lost. `hold` is how long stepd may delay its response on purpose.
         """
         content = body if body is None or isinstance(body, bytes) else encode(body)
-        backoff = Backoff(self.timeout if timeout is None else timeout)
-        last_deadline = backoff.deadline + hold
-        unsure = False
+        attempts = Attempts(method, key, self.timeout if timeout is None else timeout, hold)
         while True:
-            began = time.monotonic()
             try:
-                limit = backoff.remaining() + hold
-                with self.exchange(method, path, content, limit) as (response, _):
-                    return self._parse(response.read())
-            except errors.NotFound:
-                if unsure and method == "DELETE":  # an earlier attempt has deleted it
-                    return {}
-                raise
-            except errors.Unreachable as error:
-                unsure |= method != "GET" and error.code in ("connection_lost", "unsure")
-                backoff.deadline = min(backoff.deadline + time.monotonic() - began, last_deadline)
-                if (key or not unsure) and backoff.wait():
-                    continue
-                if not unsure:
-                    raise
-                raise _unsure(error, key) from error
+                with self.exchange(method, path, content, attempts.begin()) as (response, _):
+                    return self.parse(response.read())
             except errors.Error as error:
-                # These refusals come before stepd looks for the key.
-                if unsure and (error.status >= 500 or error.status in (401, 403)):
-                    raise _unsure(error, key) from error
-                raise
+                if attempts.is_deleted(error):
+                    return {}
+                time.sleep(attempts.pause_after(error))
 
     @contextmanager
     def exchange(self, method: str, path: str, content: bytes | None,
@@ -217,15 +245,14 @@ class Transport:
                 yield response, sock
                 reusable = response.isclosed() and connection.sock is not None
         except (OSError, http.client.HTTPException) as error:
-            raise errors.Unreachable(f"no response from stepd at {self.server}: {error}",
-                                     "connection_lost") from error
+            raise self.lost(error) from error
         finally:
             if reusable:
                 self._idle.append(connection)
             else:
                 connection.close()
 
-    def _parse(self, body: bytes) -> Json:
+    def parse(self, body: bytes) -> Json:
         try:
             return dict(json.loads(body))
         except (TypeError, ValueError):
@@ -243,18 +270,25 @@ class Transport:
             return connection
         if self.socket_path:
             connection = _UnixConnection(self.socket_path)
-        elif self._tls:
-            connection = http.client.HTTPSConnection(self._host, self._port, context=self._tls)
+        elif self.tls:
+            connection = http.client.HTTPSConnection(self.host, self.port, context=self.tls)
         else:
-            connection = http.client.HTTPConnection(self._host, self._port)
+            connection = http.client.HTTPConnection(self.host, self.port)
         connection.timeout = timeout
         try:
             connection.connect()
         except OSError as error:
             connection.close()
-            message = f"cannot connect to stepd at {self.server}: {error}"
-            if isinstance(error, (PermissionError, ssl.SSLCertVerificationError)):
-                raise errors.NotAllowed(message, "cannot_connect") from error
-            raise errors.Unreachable(message + " (start stepd, or set STEPD_SERVER)",
-                                     "unreachable") from error
+            raise self.not_connected(error) from error
         return connection
+
+    def lost(self, cause: Exception) -> errors.Unreachable:
+        return errors.Unreachable(
+            f"no response from stepd at {self.server}: {str(cause) or 'timed out'}",
+            "connection_lost")
+
+    def not_connected(self, cause: OSError) -> errors.Error:
+        message = f"cannot connect to stepd at {self.server}: {str(cause) or 'timed out'}"
+        if isinstance(cause, (PermissionError, ssl.SSLCertVerificationError)):
+            return errors.NotAllowed(message, "cannot_connect")
+        return errors.Unreachable(message + " (start stepd, or set STEPD_SERVER)", "unreachable")

@@ -3,7 +3,7 @@
 import json
 import math
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
@@ -15,58 +15,82 @@ AFTER_LAST_ROW = "999999999"
 SILENCE_MAX = 45.0  # stepd sends a comment every 15 s
 
 
-def _events(lines: Iterable[bytes]) -> Iterator[dict[str, Any]]:
-    """The fields of each complete event (HTML standard, 9.2), and {} for each comment."""
-    fields: dict[str, Any] = {}
-    for line in lines:
+class Watch:
+    """The state of one watch across its connections. It does no input or output."""
+
+    def __init__(self, transport: Transport, job_id: str, after: str,
+                 timeout: float | None) -> None:
+        self.path = job_path(job_id)
+        self._transport, self._job_id, self._after = transport, job_id, after
+        self._deadline = math.inf if timeout is None else time.monotonic() + timeout
+        self._backoff = Backoff(transport.timeout)
+        self._fields: dict[str, Any] = {}
+        self._was_connected = False
+
+    def patience(self) -> float:
+        """Returns the seconds to wait for the next line, or raises WaitTimeout."""
+        if (left := self._deadline - time.monotonic()) <= 0:
+            raise errors.WaitTimeout(f"job {self._job_id} has not settled in time (see: stepctl "
+                                     f"job why {self._job_id})", "wait_timeout", job=self._job_id)
+        return min(left, SILENCE_MAX)
+
+    def target(self) -> str:
+        return f"{self.path}:watch?after={self._after}"
+
+    def connected(self) -> None:
+        self._was_connected, self._fields = True, {}
+
+    def read(self, line: bytes) -> Update | None:
+        """Returns the update that this line completes (HTML standard, 9.2)."""
         if not line.endswith(b"\n"):  # the connection was cut
-            return
+            return None
         name, _, value = line.decode().rstrip("\r\n").partition(":")
         if name:
-            fields[name] = value.removeprefix(" ")
-        elif line.strip():
-            yield {}
-        else:
-            yield fields
-            fields = {}
+            self._fields[name] = value.removeprefix(" ")
+        if line.strip():
+            return None
+        event, self._fields = self._fields, {}
+        if "data" not in event:
+            return None
+        self._after = event.get("id", self._after)
+        data = json.loads(event["data"])
+        return Update(event["event"], Job(data) if event["event"] == "settled" else data)
+
+    def pause_after(self, failure: errors.Unreachable | None) -> float:
+        """Raises the failure if stepd has been away for too long."""
+        if self._was_connected:
+            self._backoff, self._was_connected = Backoff(self._transport.timeout), False
+        self.patience()
+        if (pause := self._backoff.next_pause()) is not None:
+            return pause
+        failure = failure or errors.Unreachable(
+            f"stepd at {self._transport.server} ended the event stream", "connection_lost")
+        failure.job = self._job_id
+        raise failure
 
 
 def watch(transport: Transport, job_id: str, after: str, timeout: float | None) -> Iterator[Update]:
     """Yields the journal rows after the row `after`, progress notes, and last the settled job."""
-    path = job_path(job_id)
-    deadline = math.inf if timeout is None else time.monotonic() + timeout
-    backoff = Backoff(transport.timeout)
-    while (left := deadline - time.monotonic()) > 0:
-        connected = False
-        failure = errors.Unreachable(f"stepd at {transport.server} ended the event stream",
-                                     "connection_lost")
+    state = Watch(transport, job_id, after, timeout)
+    while True:
+        failure = None
         try:
-            with transport.exchange("GET", f"{path}:watch?after={after}", None,
-                                    min(left, SILENCE_MAX)) as (response, connection):
-                connected = True
+            with transport.exchange("GET", state.target(), None,
+                                    state.patience()) as (response, connection):
+                state.connected()
                 if response.status == 204:
-                    yield Update("settled", Job(transport.call("GET", path)))
+                    yield Update("settled", Job(transport.call("GET", state.path)))
                     return
-                for event in _events(response):
-                    if event.get("event") == "settled":
-                        yield Update("settled", Job(json.loads(event["data"])))
-                        return
-                    if "data" in event:
-                        after = event.get("id", after)
-                        yield Update(event["event"], json.loads(event["data"]))
-                    if (left := deadline - time.monotonic()) <= 0:
-                        break
+                for line in response:
+                    if update := state.read(line):
+                        yield update
+                        if update.kind == "settled":
+                            return
                     if not response.isclosed():
-                        connection.settimeout(min(left, SILENCE_MAX))
+                        connection.settimeout(state.patience())
         except errors.Unreachable as error:
             failure = error
-        if connected:
-            backoff = Backoff(transport.timeout)
-        if time.monotonic() < deadline and not backoff.wait():
-            failure.job = job_id
-            raise failure
-    raise errors.WaitTimeout(f"job {job_id} has not settled in time (see: stepctl job why "
-                             f"{job_id})", "wait_timeout", job=job_id)
+        time.sleep(state.pause_after(failure))
 
 
 def wait(transport: Transport, job_id: str, timeout: float | None) -> Job:

@@ -13,6 +13,7 @@ stepd's configuration needs only `plugin.remote.servers.shop.url = "http://127.0
 
 import asyncio
 import contextlib
+import contextvars
 import functools
 import hmac
 import inspect
@@ -23,14 +24,23 @@ import re
 import signal
 import sys
 import threading
+import traceback
 import typing
 from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, fields
 from http import HTTPStatus
 from typing import Any, Generic, ParamSpec, TypeVar
 
+from . import errors
+from ._steps_hooks import Hooks
+from ._steps_outcomes import (
+    EffectUnknown, Failed, Outcome, Refused, Retry, Suspend, TookEffect, TookNoEffect,
+)
 from ._steps_schema import ANY, Form, form_of, load_field, object_form, to_json
-from ._steps_server import BODY_BYTES_MAX, Head, Rejection, StepServer, body_length
+from ._steps_server import (
+    BODY_BYTES_MAX, HEALTHY, Head, Rejection, StepServer, body_length, is_health_check,
+)
 
 __all__ = ["Call", "EffectUnknown", "Failed", "Outcome", "Refused", "Retry", "Step", "StepServer",
            "Steps", "Suspend", "TookEffect", "TookNoEffect"]
@@ -41,6 +51,7 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 _Message = MutableMapping[str, Any]
 _Receive = Callable[[], Awaitable[_Message]]
 _Send = Callable[[_Message], Awaitable[None]]
+_ASGI_THREADS_MAX = 256
 _RETRY_FIELDS = ("attempts_max", "initial_ms", "max_ms", "multiplier", "jitter")
 _log = logging.getLogger(__name__)
 
@@ -68,82 +79,13 @@ class Call:
     output: Any = None
     #: From the last Suspend that had one.
     checkpoint: Any = None
+    #: It never falls within a job. A call with a lower one than the job's last call is outdated.
+    fencing_token: int = 0
+    #: "execute", "compensate" or "probe".
+    phase: str = "execute"
 
 
 _CALL_FIELDS = [field.name for field in fields(Call)]
-
-
-class Outcome(Exception):
-    """The base of what a step raises instead of returning. Any other exception counts as Retry.
-
-    `code` is for programs, `message` for people; both go into the job's journal with `details`.
-    """
-
-    _outcome = "retry"
-
-    def __init__(self, code: str, message: str = "", *,
-                 details: Mapping[str, Any] | None = None) -> None:
-        super().__init__(message or code)
-        self.code = code
-        self._answer: dict[str, Any] = {"outcome": self._outcome, "code": code,
-                                        "message": message or code, "details": dict(details or {})}
-
-
-class Retry(Outcome):
-    """A temporary failure. The next attempt follows the retry policy, at least `after` seconds.
-
-    `no_effect` declares that this call certainly took no effect.
-    """
-
-    def __init__(self, code: str, message: str = "", *, after: float | None = None,
-                 details: Mapping[str, Any] | None = None, no_effect: bool = False) -> None:
-        super().__init__(code, message, details=details)
-        if no_effect:
-            self._answer["no_effect"] = True
-        if after is not None:
-            self._answer["after_ms"] = max(0, round(after * 1000))
-
-
-class Refused(Outcome):
-    """A permanent failure of a call that had no effect."""
-
-    _outcome = "refused"
-
-
-class Failed(Outcome):
-    """A permanent failure that may have had an effect, so the step is compensated."""
-
-    _outcome = "failed"
-
-
-class EffectUnknown(Outcome):
-    """The call may or may not have taken effect. stepd asks the probe, if there is one."""
-
-    _outcome = "effect_unknown"
-
-
-class Suspend(Outcome):
-    """Not finished: call again in `after` seconds, with this checkpoint. Uses no attempt."""
-
-    _outcome = "suspended"
-
-    def __init__(self, after: float = 1.0, checkpoint: Any = None) -> None:
-        super().__init__("suspended")
-        self._answer["after_ms"] = max(0, round(after * 1000))
-        if checkpoint is not None:
-            self._answer["checkpoint"] = checkpoint
-
-
-@dataclass(frozen=True)
-class TookEffect:
-    """What a probe returns if the step took effect, with the output that the step would have."""
-
-    output: Any = None
-
-
-@dataclass(frozen=True)
-class TookNoEffect:
-    """What a probe returns if the step took no effect, and so may run again."""
 
 
 class _Signature:
@@ -170,7 +112,7 @@ class _Signature:
         try:
             return form_of(self.hints.get(name, Any))
         except TypeError as error:
-            raise TypeError(f"{self.name}: parameter {name}: {error}; use a dataclass, a "
+            raise TypeError(f"{self.name}: parameter {name}: {error}; use a dataclass, a model, a "
                             "TypedDict, a JSON type or Any") from None
 
 
@@ -223,7 +165,7 @@ class Step(Generic[_P, _R]):
         return self._description | {phase: phase in self._phases
                                     for phase in ("compensate", "probe")}
 
-    def _bind(self, question: dict[str, Any]) -> Callable[[], Any]:
+    def _bind(self, question: dict[str, Any]) -> tuple[Call, Callable[[], Any]]:
         phase = question["phase"]
         signature = self._phases.get(phase)
         if signature is None:
@@ -237,7 +179,7 @@ class Step(Generic[_P, _R]):
                           f"the arguments do not fit {signature.name}: {error}") from None
         call = Call(**{name: question[name] for name in _CALL_FIELDS if name in question})
         arguments.update(dict.fromkeys(signature.call_names, call))
-        return functools.partial(signature.function, **arguments)
+        return call, functools.partial(signature.function, **arguments)
 
     def _arguments_for(self, signature: _Signature, given: dict[str, Any]) -> dict[str, Any]:
         """Only those that it takes: the step's other parameters may have changed since it ran."""
@@ -270,7 +212,20 @@ def _returned(phase: str, result: Any) -> bytes:
     return _encode({"outcome": "succeeded", "output": None if phase == "compensate" else result})
 
 
+def _outcome_of(error: errors.Refused) -> Outcome:
+    """The step raised the client's Refused, or made a request that will never be accepted."""
+    *_, (origin, _) = traceback.walk_tb(error.__traceback__)
+    code = next((word for word in (error.code, str(error))
+                 if re.fullmatch(r"[a-z][a-z0-9_]{0,63}", str(word))), "refused")
+    if origin.f_globals.get("__package__") != __package__:
+        return Refused(code, str(error.code or error) if code == str(error) else str(error))
+    _log.error("a step made an invalid request", exc_info=error)
+    return Failed(code, str(error))  # the step may have had an effect before that request
+
+
 def _raised(error: Exception) -> bytes:
+    if isinstance(error, errors.Refused):
+        error = _outcome_of(error)
     if not isinstance(error, Outcome):
         _log.error("a step raised an exception", exc_info=error)
         return _raised(Retry("exception", f"{type(error).__name__}: {error}"))
@@ -310,6 +265,9 @@ class Steps:
         self._authorization = None if token is None else f"Bearer {token}".encode()
         self._logged_unauthorized = False
         self._steps: dict[str, Step[Any, Any]] = {}
+        self._hooks = Hooks()
+        # The loop's default executor may be full of callers that wait for these very steps.
+        self._threads = ThreadPoolExecutor(_ASGI_THREADS_MAX, "stepd-step")
         self._lock = threading.Lock()  # guards _loop
         self._loop: asyncio.AbstractEventLoop | None = None
 
@@ -348,6 +306,15 @@ class Steps:
 
         return register
 
+    def around(self, hook: _F) -> _F:
+        """Decorates a generator function that takes the Call and yields once, while the call runs.
+
+        The hook runs in the function's thread or task, and its exceptions count as the function's.
+        An `async` hook surrounds only `async` functions. The first hook is the outermost.
+        """
+        self._hooks.add(hook)
+        return hook
+
     def start(self, port: int = 7070, host: str = "127.0.0.1") -> StepServer:
         """Serves in background threads. Port 0 takes a free one; see the server's `url`."""
         if self._authorization is None and not _is_loopback(host):
@@ -374,7 +341,9 @@ class Steps:
         """The steps as a WSGI application, for any path."""
         head = Head(*(environ.get(name, "") for name in (
             "REQUEST_METHOD", "HTTP_AUTHORIZATION", "CONTENT_TYPE", "CONTENT_LENGTH")))
-        if rejection := self._check(head):
+        if is_health_check(head.method, environ.get("PATH_INFO", "")):
+            status, body = HTTPStatus.OK, HEALTHY
+        elif rejection := self._check(head):
             status, body = rejection.status, rejection.body()
         else:
             status = HTTPStatus.OK
@@ -394,7 +363,9 @@ class Steps:
         headers = dict(scope["headers"])
         head = Head(scope["method"], *(headers.get(name, b"").decode("latin-1") for name in (
             b"authorization", b"content-type", b"content-length")))
-        if rejection := self._check(head):
+        if is_health_check(head.method, scope.get("path", "")):
+            status, body = HTTPStatus.OK, HEALTHY
+        elif rejection := self._check(head):
             status, body = rejection.status, rejection.body()
         else:
             pieces = [await receive()]
@@ -426,38 +397,46 @@ class Steps:
             _log.warning("a request was refused, and later ones are not logged; %s", message)
         return Rejection(HTTPStatus.UNAUTHORIZED, "unauthorized", message)
 
-    def _bind(self, body: bytes) -> tuple[str, Callable[[], Any]]:
-        """The phase, and the function that answers the request."""
+    def _bind(self, body: bytes) -> tuple[Call, Callable[[], Any]]:
+        """The call, and the function that answers it."""
         try:
             question = json.loads(body)
-            phase = question["phase"]
-            if phase == "describe":
-                return phase, lambda: {
+            if question["phase"] == "describe":
+                return Call(phase="describe"), lambda: {
                     "steps": {name: step._describe() for name, step in self._steps.items()}}
             step = self._steps.get(question["step_type"])
         except (ValueError, KeyError, TypeError):
             raise Retry("bad_request", "the body is not a call of the remote protocol") from None
         if step is None:
             raise Retry("step_unavailable", f"this server has no step {question['step_type']}")
-        return phase, step._bind(question)
+        return step._bind(question)
 
     def _answer(self, body: bytes) -> bytes:
         try:
-            phase, function = self._bind(body)
-            result = function()
-            if asyncio.iscoroutine(result):
-                result = asyncio.run_coroutine_threadsafe(result, self._event_loop()).result()
-            return _returned(phase, result)
+            call, function = self._bind(body)
+            if call.phase == "describe":
+                result = function()
+            elif inspect.iscoroutinefunction(function):
+                result = asyncio.run_coroutine_threadsafe(self._hooks.run_async(call, function),
+                                                          self._event_loop()).result()
+            else:
+                result = self._hooks.run(call, function, self._event_loop)
+            return _returned(call.phase, result)
         except Exception as error:
             return _raised(error)
 
     async def _answer_async(self, body: bytes) -> bytes:
         try:
-            phase, function = self._bind(body)
-            # Only plain steps need a thread; a description must not queue behind them.
-            is_quick = phase == "describe" or inspect.iscoroutinefunction(function)
-            result = function() if is_quick else await asyncio.to_thread(function)
-            return _returned(phase, await result if asyncio.iscoroutine(result) else result)
+            call, function = self._bind(body)
+            if call.phase == "describe":
+                result = function()
+            elif inspect.iscoroutinefunction(function):
+                result = await self._hooks.run_async(call, function)
+            else:
+                loop = asyncio.get_running_loop()
+                result = await loop.run_in_executor(self._threads, contextvars.copy_context().run,
+                                                    self._hooks.run, call, function, lambda: loop)
+            return _returned(call.phase, result)
         except Exception as error:
             return _raised(error)
 

@@ -1,4 +1,4 @@
-"""Jobs that start if and only if the application's transaction commits (rules P1 to P15)."""
+"""Jobs that start if and only if the application's transaction commits (rules P1 to P17)."""
 
 import json
 import logging
@@ -9,8 +9,9 @@ from contextlib import contextmanager, suppress
 from typing import Any, Literal
 
 from . import errors
-from ._databases import Database, database_of
-from ._transport import Transport, duration, encode, job_path
+from ._databases import PENDING, Database, SqlFunction
+from ._frameworks import database_of
+from ._transport import Caller, duration, encode, job_path
 from .results import Transacted
 
 Decision = Literal["committed", "discarded", "open"]
@@ -38,24 +39,26 @@ def warn_of_unknown_types(answer: Mapping[str, Any]) -> None:
                 answer["id"], warning["message"])
 
 
-def _require_acceptable(value: Any, depth: int = 0) -> None:
+def _require_acceptable(value: Any, depth_max: int = DEPTH_MAX, depth: int = 0) -> None:
     """Finds valid JSON that stepd would refuse only after the commit."""
     problem = None
+    if not isinstance(value, (str, int, float, dict, list, tuple, type(None))):
+        value = json.loads(encode(value))
     if isinstance(value, int) and not -2**63 <= value < 2**64:
         problem = f"the integer {value} exceeds 64 bits: send it as a string"
-    elif isinstance(value, (dict, list, tuple)) and depth == DEPTH_MAX:
-        problem = f"the value nests deeper than {DEPTH_MAX} levels"
+    elif isinstance(value, (dict, list, tuple)) and depth == depth_max:
+        problem = f"the value nests deeper than {depth_max} levels"
     elif isinstance(value, dict) and len(json.loads(encode(dict.fromkeys(value)))) < len(value):
         problem = "two keys of a dict are the same in JSON: use only strings as keys"
     elif isinstance(value, (dict, list, tuple)):
         for item in value.values() if isinstance(value, dict) else value:
-            _require_acceptable(item, depth + 1)
+            _require_acceptable(item, depth_max, depth + 1)
     if problem:
         raise errors.Refused(problem, "not_json")
 
 
-def _output_text(output: Any) -> bytes | None:
-    _require_acceptable(output)
+def _output_text(output: Any, depth_max: int) -> bytes | None:
+    _require_acceptable(output, depth_max)
     text = None if output is None else encode(output)
     if text and len(text) > OUTPUT_BYTES_MAX:
         raise errors.Refused(f"the output of the transaction has {len(text)} bytes: at most "
@@ -63,7 +66,7 @@ def _output_text(output: Any) -> bytes | None:
     return text
 
 
-def _check(transport: Transport, job_id: str, wait: float) -> Decision:
+def _check(transport: Caller, job_id: str, wait: float) -> Decision:
     wait = min(max(wait, 0), 60)
     try:
         state = transport.call("POST", job_path(job_id) + ":check", {"wait": duration(wait)},
@@ -80,7 +83,7 @@ class PreparedJob:
     and there is nothing left to do.
     """
 
-    def __init__(self, transport: Transport, database: str, job: Mapping[str, Any]) -> None:
+    def __init__(self, transport: Caller, database: str, job: Mapping[str, Any]) -> None:
         body = with_key(job)
         body["transaction"] = {**body.get("transaction", {}), "database": database}
         # A job left by an earlier run may be discarded while stepd answers, which frees its key.
@@ -95,11 +98,18 @@ class PreparedJob:
         self._transport = transport
         self._database = database
         self._execute_key = answer.get("execute_key", "")
+        # An older daemon tells no limit, and takes a submit at its word.
+        self._daemon_checks = "json_depth_max" in answer
+        self._depth_max = min(DEPTH_MAX, answer.get("json_depth_max", 100) - 1)
         self._written = False
         self._output: bytes | None = None
+        self._mark: bytes | None = None  # tells this run's pending row from another run's
 
     def write_row(self, connection: Any, output: Any = None) -> None:
         """Writes the job's row in the open transaction. If this raises, you must roll back.
+
+        `connection` is as for `Client.transaction`, or a function that runs a statement without
+        parameters in that transaction and returns the number of changed rows.
 
         The job's steps find `output`, up to 64 KiB of JSON, at /steps/transaction/output.
         """
@@ -112,9 +122,10 @@ class PreparedJob:
             self._update(database, output)
 
     def submit(self) -> bool:
-        """Starts the job. Call it only after the commit has succeeded.
+        """Makes stepd start the job if the database has its row. Call it after the commit.
 
-        Returns False if stepd did not confirm; its check-back then starts the job.
+        Returns False if the row was rolled back, or if stepd did not answer and will check later.
+        `check` tells which.
         """
         return self._submit(confirm=True)
 
@@ -140,7 +151,7 @@ class PreparedJob:
             _check(self._transport, self.id, 0)
             raise
 
-    def _insert(self, database: Database, output: Any) -> None:
+    def _insert(self, database: Database, output: Any, state: str = "done") -> None:
         if self.committed:
             raise errors.WrongState("an earlier run has committed: write nothing if `committed` "
                                     "is true", "committed")
@@ -148,8 +159,8 @@ class PreparedJob:
         if time.time() - created > PREPARED_SECONDS_MAX:
             raise errors.WrongState("the job was prepared more than a day ago: prepare it again",
                                     "prepared_too_long_ago")
-        text = _output_text(output)
-        if not database.insert_barrier(self._database, self._execute_key, self.id, text):
+        text = _output_text(output, self._depth_max)
+        if not database.insert_barrier(self._database, self._execute_key, self.id, state, text):
             raise errors.DatabaseFailed(
                 f'stepd_once does not say that this database is "{self._database}": connect to '
                 "that database, or correct the name", "wrong_database")
@@ -157,25 +168,48 @@ class PreparedJob:
         self._output = text
 
     def _update(self, database: Database, output: Any) -> None:
-        text = _output_text(output)
+        text = _output_text(output, self._depth_max)
         if not database.set_output(self._execute_key, text):
-            raise errors.DatabaseFailed(
-                "the transaction does not hold the job's row: write the row first, and do not "
-                "commit or roll back in between", "no_row")
+            raise _no_row()
         self._output = text or self._output
 
-    def _submit(self, confirm: bool) -> bool:
-        if self._written and not self.committed:
-            output = b',"output":' + self._output if self._output else b""
-            with suppress(errors.Error):
-                self._transport.call("POST", job_path(self.id) + ":submit",
-                                     b'{"confirm":%b%b}' % (encode(confirm), output), key=self.id,
-                                     timeout=min(self._transport.timeout, 5))
-                self.committed = True
-        return self.committed
+    def _insert_pending(self, database: Database) -> None:
+        """A login that could not decide a pending row writes the row as done."""
+        if not database.may_update():
+            return self._insert(database, None)
+        self._insert(database, uuid.uuid4().hex, PENDING)
+        self._mark = self._output
+
+    def _mark_done(self, database: Database, output: Any) -> bool:
+        self._output = _output_text(output, self._depth_max)
+        if self._mark is None:
+            return database.set_output(self._execute_key, self._output)
+        return database.decide_row(self._execute_key, self._mark, "done", self._output)
+
+    def _submit(self, confirm: bool, verified: bool = False) -> bool:
+        if self.committed or not self._written:
+            return self.committed
+        # The daemon reads the output from the row, which knows of savepoints that were rolled back.
+        is_checked = self._daemon_checks and not verified
+        fields = b',"output":' + self._output if self._output and not is_checked else b""
+        if self._daemon_checks and verified:
+            fields += b',"verified":true'
+        try:
+            answer = self._transport.call("POST", job_path(self.id) + ":submit",
+                                          b'{"confirm":%b%b}' % (encode(confirm), fields),
+                                          key=self.id, timeout=min(self._transport.timeout, 5))
+        except errors.Error:
+            return False
+        self.committed = not is_checked or "accepted" in answer
+        return True
 
 
-def _prepare(transport: Transport, name: str, job: Mapping[str, Any]) -> PreparedJob:
+def _no_row() -> errors.DatabaseFailed:
+    return errors.DatabaseFailed("the transaction does not hold the job's row: write the row "
+                                 "first, and do not commit or roll back in between", "no_row")
+
+
+def _prepare(transport: Caller, name: str, job: Mapping[str, Any]) -> PreparedJob:
     """Also takes over the key of a job with other content, if its transaction did not commit."""
     try:
         return PreparedJob(transport, name, job)
@@ -185,13 +219,29 @@ def _prepare(transport: Transport, name: str, job: Mapping[str, Any]) -> Prepare
     return PreparedJob(transport, name, job)
 
 
+def _void_pending_row(database: Database, start: PreparedJob, mark: bytes) -> None:
+    """Discards the job if the function committed the row before it failed."""
+    try:
+        database.begin()
+        if database.decide_row(start._execute_key, mark, "void", None):
+            database.commit()
+            logging.getLogger("stepd").warning(
+                "job %s: the function committed by itself and then failed; the job is discarded, "
+                "but what the function committed stays", start.id)
+    finally:
+        database.rollback()
+
+
 @contextmanager
 def _rolling_back(database: Database, start: PreparedJob) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        with suppress(Exception):  # a broken connection has rolled back by itself
+        # A broken connection has rolled back by itself. A row that stays pending gets attention.
+        with suppress(Exception):
             database.rollback()
+            if start._mark:
+                _void_pending_row(database, start, start._mark)
         start.check(0)
         raise
 
@@ -200,6 +250,8 @@ def _commit(database: Database, start: PreparedJob) -> None:
     try:
         database.commit()
     except Exception as error:
+        if database.has_committed():
+            raise
         if database.proves_rollback(error):
             raise database.failure(error, start._database) from error
         with suppress(Exception):
@@ -218,17 +270,25 @@ def _finish(database: Database, start: PreparedJob, output: Any) -> None:
     database.flush()
     with database.translating(start._database):
         if not database.in_transaction():
+            # The function has returned, so the job runs if the function has committed the row.
+            database.begin()
+            if start._mark_done(database, output):
+                database.commit()
             raise errors.DatabaseFailed(
                 "the function has ended the transaction, and the job runs if it committed: remove "
                 "COMMIT, ROLLBACK and statements that commit implicitly", "transaction_ended",
                 job=start.id)
-        start._update(database, output)
+        if not start._mark_done(database, output):
+            raise _no_row()
     _commit(database, start)
 
 
-def transact(transport: Transport, connection: Any, name: str, job: Mapping[str, Any],
+def transact(transport: Caller, connection: Any, name: str, job: Mapping[str, Any],
              function: Callable[[Any], Any]) -> Transacted:
     database = database_of(connection)
+    if isinstance(database, SqlFunction):
+        raise errors.Refused("a function that runs SQL cannot begin a transaction: use prepare(), "
+                             "write_row() and submit()", "unsupported_connection")
     with database.translating(name):
         if database.in_transaction():
             raise errors.DatabaseFailed(
@@ -241,7 +301,7 @@ def transact(transport: Transport, connection: Any, name: str, job: Mapping[str,
         try:
             with _rolling_back(database, start), database.translating(name):
                 database.begin()
-                start._insert(database, None)
+                start._insert_pending(database)
         except errors.RowTaken:
             # Another run or a check-back was faster. The next prepare tells which.
             decision = start.check()
@@ -253,12 +313,15 @@ def transact(transport: Transport, connection: Any, name: str, job: Mapping[str,
         with _rolling_back(database, start):
             output = function(connection[0] if isinstance(connection, tuple) else connection)
             _finish(database, start, output)
-        return Transacted(start.id, repeated=False, confirmed=start._submit(confirm=False))
+        confirmed = start._submit(confirm=False, verified=database.proves_commit)
+        return Transacted(start.id, repeated=False, confirmed=confirmed)
     return Transacted(start.id, repeated=True, confirmed=True)
 
 
 class Outbox:
     """Writes jobs and messages to `stepd_outbox` in the open transaction; stepd may be down.
+
+    `connection` is as for `PreparedJob.write_row`.
 
     stepd later fetches each committed row once. If several tenants share the database, `tenant`
     names the owner; the default is the first in stepd's configuration.
@@ -276,7 +339,7 @@ class Outbox:
                                      "not_in_outbox")
         return self._write(job, kind="job", type=None, correlation=None)
 
-    def publish(self, type: str, body: Mapping[str, Any] | None = None, *,
+    def publish(self, type: str, body: Any = None, *,
                 correlation: str | None = None) -> str:
         """Returns the message's id."""
         if not type:
@@ -284,14 +347,20 @@ class Outbox:
         return self._write({} if body is None else body, kind="message", type=type,
                            correlation=correlation)
 
-    def _write(self, content: Mapping[str, Any], **fields: str | None) -> str:
+    def _write(self, content: Any, **fields: str | None) -> str:
         fields = {name: value or None for name, value in {"tenant": self._tenant, **fields}.items()}
         for name, value in fields.items():
             if value and (not isinstance(value, str) or len(value.encode()) > 200):
                 raise errors.Refused(f"the {name} must be a string of at most 200 bytes",
                                      "not_in_outbox")
+            if value and "\0" in value:
+                raise errors.Refused(f"the {name} has a NUL character, which a database cannot "
+                                     "store: remove it", "not_in_outbox")
         if not isinstance(content, Mapping):
-            raise errors.Refused("a job or a message's body must be a dict", "not_in_outbox")
+            content = json.loads(encode(content))
+        if not isinstance(content, Mapping):
+            raise errors.Refused("a job or a message's body must be a dict, a dataclass or a "
+                                 "model", "not_in_outbox")
         _require_acceptable(dict(content))
         text = encode(dict(content))
         if len(text) > OUTBOX_BYTES_MAX:

@@ -1,0 +1,82 @@
+"use strict";
+// Jobs and messages that the application commits in the table stepd_outbox (rule P15).
+
+const { randomUUID } = require("node:crypto");
+
+const { databaseOf, requireTransaction, translating } = require("./databases.js");
+const errors = require("./errors.js");
+const { encodeAcceptable, isObject } = require("./transactions.js");
+
+/** @typedef {import("../types/index.js").JobToSubmit} JobToSubmit */
+
+const OUTBOX_BYTES_MAX = 512 * 1024;
+
+class Outbox {
+  #database;
+  #tenant;
+
+  /**
+   * @param {unknown} connection
+   * @param {{tenant?: string}} [options]
+   */
+  constructor(connection, { tenant } = {}) {
+    this.#database = databaseOf(connection);
+    this.#tenant = tenant || null;
+  }
+
+  /** @param {Omit<JobToSubmit, "key" | "on_settled" | "transaction">} job */
+  async submit(job) {
+    for (const field of ["key", "on_settled", "transaction"]) {
+      if (Object(job)[field] === undefined) continue;
+      throw new errors.Refused(`a job in an outbox cannot have \`${field}\`: remove it`,
+        "not_in_outbox");
+    }
+    return this.#write({ tenant: this.#tenant, kind: "job", type: null, correlation: null }, job);
+  }
+
+  /**
+   * @param {string} type
+   * @param {object} [body]
+   * @param {{correlation?: string}} [options]
+   */
+  async publish(type, body = {}, { correlation } = {}) {
+    if (!type) throw new errors.Refused("a message needs a type", "not_in_outbox");
+    return this.#write(
+      { tenant: this.#tenant, kind: "message", type, correlation: correlation || null }, body);
+  }
+
+  /**
+   * @param {Record<string, string | null>} fields
+   * @param {object} content
+   * @returns {Promise<string>}
+   */
+  async #write(fields, content) {
+    for (const [name, value] of Object.entries(fields)) {
+      if (typeof value === "string" && value.includes("\0")) {
+        throw new errors.Refused(`the ${name} has a NUL character, which a database cannot store: `
+          + "remove it", "not_in_outbox");
+      }
+      if (typeof value === "string" ? Buffer.byteLength(value) <= 200 : value === null) continue;
+      throw new errors.Refused(`the ${name} must be a string of at most 200 bytes`,
+        "not_in_outbox");
+    }
+    if (!isObject(content)) {
+      throw new errors.Refused("a job or a message's body must be an object", "not_in_outbox");
+    }
+    const text = encodeAcceptable(content);
+    if (Buffer.byteLength(text) > OUTBOX_BYTES_MAX) {
+      throw new errors.Refused(`the ${fields.kind} has ${Buffer.byteLength(text)} bytes: an outbox `
+        + `takes at most ${OUTBOX_BYTES_MAX}`, "not_in_outbox");
+    }
+    const id = randomUUID();
+    await translating(this.#database, "NAME", async () => {
+      await requireTransaction(this.#database);
+      if (await this.#database.insertOutbox(id, fields, text)) return;
+      throw new errors.DatabaseFailed("stepd_outbox did not take the row: check its triggers and "
+        + "rules", "not_written");
+    });
+    return id;
+  }
+}
+
+module.exports = { Outbox };

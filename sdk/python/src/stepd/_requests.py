@@ -1,0 +1,157 @@
+"""What the synchronous and the asynchronous client have in common."""
+
+import os
+import uuid
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from datetime import UTC, date, datetime, timedelta
+from typing import Any, Generic, Literal, TypeVar
+from urllib.parse import quote, urlencode
+
+from . import errors
+from ._transport import Json, Transport, default_server, duration, job_path, read_token
+
+Answer = TypeVar("Answer")  # the response, or a coroutine that returns it
+Summaries = TypeVar("Summaries")  # an iterator of jobs, or an asynchronous one
+
+HOLD_SECONDS = 1.0  # short, because the job's warnings arrive only with the response
+
+
+def _present(fields: Mapping[str, Any]) -> Json:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def _time_text(moment: str | date | timedelta | None) -> str | None:
+    if isinstance(moment, datetime):
+        return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")
+    if isinstance(moment, timedelta):
+        return duration(moment.total_seconds())
+    return None if moment is None else str(moment)
+
+
+def hold_of_run(job: Mapping[str, Any], timeout: float | None) -> float:
+    """How long the submit of `run` waits for the job."""
+    if job.get("on_settled") == "rerun_unsuccessful":
+        return 0  # repeating an interrupted wait could start another rerun
+    return HOLD_SECONDS if timeout is None else min(max(timeout, 0), HOLD_SECONDS)
+
+
+def search_path(query: Mapping[str, Any]) -> str:
+    return "/v1/jobs?" + urlencode(query, doseq=True, quote_via=quote)
+
+
+class Requests(ABC, Generic[Answer, Summaries]):
+    def __init__(self, server: str | None = None, *, tenant: str | None = None,
+                 token: str | None = None, token_file: str | os.PathLike[str] | None = None,
+                 ca_file: str | None = None, timeout: float = 30) -> None:
+        self._transport = Transport(server or default_server(),
+                                    ca_file or os.environ.get("STEPD_CA_FILE") or None, timeout)
+        token_file = token_file or os.environ.get("STEPD_TOKEN_FILE")
+        if not token and token_file and not self._transport.socket_path:
+            token = read_token(token_file)
+        for name, value in (("tenant", tenant), ("token", token)):
+            if value and not (value.isascii() and value.isprintable()):
+                raise errors.Refused(f"the {name} may contain only printable ASCII characters",
+                                     "bad_" + name)
+        if tenant:
+            self._transport.headers["X-Stepd-Tenant"] = tenant
+        if token:
+            self._transport.headers["Authorization"] = "Bearer " + token
+
+    @abstractmethod
+    def _call(self, method: str, path: str, body: Any, key: str | None) -> Answer: ...
+
+    @abstractmethod
+    def _pages(self, query: Json) -> Summaries: ...
+
+    def search(self, *, state: str | Sequence[str] | None = None, name: str | None = None,
+               key: str | None = None, tags: Mapping[str, object] | None = None,
+               since: str | date | timedelta | None = None,
+               until: str | date | timedelta | None = None, error: str | None = None,
+               workflow: str | None = None, step: str | None = None,
+               attention: bool | None = None, child: bool | None = None) -> Summaries:
+        """Yields a summary of each matching job, newest first. Pages are fetched as needed.
+
+        `since` and `until` are a datetime (local time if naive), a date (in UTC), a timedelta back
+        from now, or a string such as "2d".
+        """
+        return self._pages(_present({
+            "state": state, "name": name, "key": key,
+            "since": _time_text(since), "until": _time_text(until),
+            "error": error, "workflow": workflow, "step": step, "limit": 200,
+            "tag": [f"{tag}={value}" for tag, value in (tags or {}).items()],
+            "attention": None if attention is None else str(attention).lower(),
+            "child": None if child is None else str(child).lower()}))
+
+    def send_event(self, key: str, data: Any = None, *, job: str | None = None,
+                   id: str | None = None) -> Answer:
+        """Sends an event to the step that waits for `key`, now or later.
+
+        With `job`, only that job can take it. Returns `id`, `given_to` and `repeated`.
+        """
+        return self._post("/v1/events", "id", {"id": id, "key": key, "data": data, "job": job})
+
+    def publish(self, type: str, body: Any = None, *,
+                correlation: str | None = None, to: str | None = None,
+                headers: Mapping[str, str] | None = None, id: str | None = None) -> Answer:
+        """Publishes a message. Returns `id`, `repeated` and `letters`, the number of deliveries."""
+        return self._post("/v1/messages", "id", {"id": id, "type": type, "body": body, "to": to,
+                                                 "correlation": correlation, "headers": headers})
+
+    def cancel(self, job_id: str, **request: str) -> Answer:
+        """Stops the job and compensates what it did."""
+        return self._act(job_id, "cancel", request)
+
+    def pause(self, job_id: str, **request: str) -> Answer:
+        """Starts no more steps of the job."""
+        return self._act(job_id, "pause", request)
+
+    def resume(self, job_id: str, **request: str) -> Answer:
+        return self._act(job_id, "resume", request)
+
+    def retry(self, job_id: str, step: str | None = None, **request: str) -> Answer:
+        """Retries waiting or parked steps now."""
+        return self._act(job_id, "retry", {"step": step, **request})
+
+    def abandon(self, job_id: str, step: str, *, reason: str, **request: str) -> Answer:
+        """Fails the step permanently, so that the job rolls back."""
+        return self._act(job_id, "abandon", {"step": step, "reason": reason, **request})
+
+    def skip(self, job_id: str, step: str, *, reason: str, output: Any = None,
+             **request: str) -> Answer:
+        """Skips the step or its compensation. Later steps see `output`."""
+        return self._act(job_id, "skip",
+                         {"step": step, "reason": reason, "output": output, **request})
+
+    def resolve(self, job_id: str, step: str, truth: Literal["done", "none", "undone"], *,
+                reason: str, output: Any = None, **request: str) -> Answer:
+        """States the effect of a step whose outcome stepd does not know."""
+        return self._act(job_id, "resolve", {"step": step, "truth": truth, "reason": reason,
+                                             "output": output, **request})
+
+    def set_priority(self, job_id: str, priority: int, **request: str) -> Answer:
+        """From -100 to 100."""
+        return self._act(job_id, "priority", {"priority": priority, **request})
+
+    def rerun(self, job_id: str, *, from_step: str | None = None, latest: bool | None = None,
+              **request: str) -> Answer:
+        """Runs a settled job again. `job` in the result is the new job's id."""
+        return self._act(job_id, "rerun", {"from": from_step, "latest": latest, **request})
+
+    def undo(self, job_id: str, **request: str) -> Answer:
+        """Compensates a job that succeeded. `job` in the result is the new job's id."""
+        return self._act(job_id, "undo", request)
+
+    def request(self, method: str, path: str, body: Any = None) -> Answer:
+        """Calls any route of the HTTP API that answers with a JSON object.
+
+        If the response to a change is lost, this raises Unsure and does not repeat the request.
+        """
+        return self._call(method, path, body, None)
+
+    def _act(self, job_id: str, verb: str, fields: Mapping[str, Any]) -> Answer:
+        return self._post(f"{job_path(job_id)}:{verb}", "request_id", fields)
+
+    def _post(self, path: str, id_field: str, fields: Mapping[str, Any]) -> Answer:
+        body = {id_field: uuid.uuid4().hex} | _present(fields)
+        return self._call("POST", path, body, body[id_field])

@@ -1,0 +1,74 @@
+"""Runs a step's function inside the hooks of `Steps.around`."""
+
+import asyncio
+import importlib
+import inspect
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from typing import Any
+
+Hook = Callable[[Any], Any]  # returns a context manager for a call
+
+
+def _framework_hooks(is_async: bool) -> list[tuple[Hook, bool]]:
+    """Django recycles connections around its own requests only, which calls of steps are not."""
+    settings = getattr(sys.modules.get("django.conf"), "settings", None)
+    if settings is None or not settings.configured:
+        return []
+    django = importlib.import_module(".django", __package__)
+    return [(django._own_connections if is_async else django._recycled_connections, is_async)]
+
+
+@contextmanager
+def _noting(errors: list[BaseException]) -> Iterator[None]:
+    try:
+        yield
+    except BaseException as error:
+        errors.append(error)
+        raise
+
+
+class Hooks:
+    """Thread-safe. A hook can replace an exception with another, but cannot suppress it."""
+
+    def __init__(self) -> None:
+        self._hooks: list[tuple[Hook, bool]] = []  # each with whether it is async
+
+    def add(self, hook: Callable[..., Any]) -> None:
+        is_async = inspect.isasyncgenfunction(hook)
+        if not is_async and not inspect.isgeneratorfunction(hook):
+            raise TypeError(f"{getattr(hook, '__name__', hook)} is not a generator function: a "
+                            "hook takes the call, and has one `yield` where the call runs")
+        manager: Hook = asynccontextmanager(hook) if is_async else contextmanager(hook)
+        self._hooks = [*self._hooks, (manager, is_async)]
+
+    def run(self, call: object, function: Callable[[], Any],
+            loop: Callable[[], asyncio.AbstractEventLoop]) -> Any:
+        """Blocks. A coroutine, such as a decorated `async` function returns, runs in `loop()`."""
+        errors: list[BaseException] = []
+        with ExitStack() as stack:
+            for hook, is_async in _framework_hooks(is_async=False) + self._hooks:
+                if not is_async:
+                    stack.enter_context(hook(call))
+                    stack.enter_context(_noting(errors))
+            result = function()
+            if asyncio.iscoroutine(result):
+                result = asyncio.run_coroutine_threadsafe(result, loop()).result()
+        if errors:
+            raise errors[-1]
+        return result
+
+    async def run_async(self, call: object, function: Callable[[], Any]) -> Any:
+        errors: list[BaseException] = []
+        async with AsyncExitStack() as stack:
+            for hook, is_async in _framework_hooks(is_async=True) + self._hooks:
+                if is_async:
+                    await stack.enter_async_context(hook(call))
+                else:
+                    stack.enter_context(hook(call))
+                stack.enter_context(_noting(errors))
+            result = await function()
+        if errors:
+            raise errors[-1]
+        return result

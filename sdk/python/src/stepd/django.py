@@ -1,0 +1,92 @@
+"""stepd for Django: jobs that commit with `transaction.atomic`, and a migration for the tables.
+
+`Client.transaction`, `PreparedJob.write_row` and `Outbox` also take `django.db.connection`.
+"""
+
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
+from typing import Any
+
+from asgiref.sync import ThreadSensitiveContext, sync_to_async
+from django.db import DEFAULT_DB_ALIAS, connections  # type: ignore[import]
+from django.db.migrations.operations.base import Operation  # type: ignore[import]
+
+from ._tables import Driver, table_statements
+from .transactions import Outbox
+
+__all__ = ["CreateTables", "enqueue", "publish"]
+
+_DRIVERS: dict[str, Driver] = {"sqlite": "sqlite", "postgresql": "postgres", "mysql": "mariadb"}
+
+
+def enqueue(job: Mapping[str, Any], *, using: str = DEFAULT_DB_ALIAS,
+            tenant: str | None = None) -> str:
+    """Starts the job if the enclosing `atomic` blocks commit. See `Outbox.submit`.
+
+    It writes one row and sends no request, so stepd may be down. stepd's configuration of the
+    database needs `outbox = true`.
+    """
+    return Outbox(connections[using], tenant=tenant).submit(job)
+
+
+def publish(type: str, body: Any = None, *, correlation: str | None = None,
+            using: str = DEFAULT_DB_ALIAS, tenant: str | None = None) -> str:
+    """Publishes the message if the enclosing `atomic` blocks commit. Returns its id."""
+    return Outbox(connections[using], tenant=tenant).publish(type, body, correlation=correlation)
+
+
+class CreateTables(Operation):  # type: ignore[misc]
+    """A migration operation that creates `stepd_once` and `stepd_outbox`.
+
+    `database` is the name in stepd's configuration, and `using` the alias in Django's. Reversing
+    the migration keeps the tables, because stepd may still need their rows.
+    """
+
+    def __init__(self, database: str, *, using: str = DEFAULT_DB_ALIAS) -> None:
+        self.database = database
+        self.using = using
+
+    def describe(self) -> str:
+        return f"Create stepd's tables for the database {self.database}"
+
+    def state_forwards(self, app_label: str, state: Any) -> None:
+        """The tables have no models."""
+
+    def database_forwards(self, app_label: str, schema_editor: Any, from_state: Any,
+                          to_state: Any) -> None:
+        connection = schema_editor.connection
+        if connection.alias == connections[self.using].alias:
+            driver = _DRIVERS.get(connection.vendor, connection.vendor)
+            for statement in table_statements(driver, self.database):
+                schema_editor.execute(statement, params=None)
+
+    def database_backwards(self, app_label: str, schema_editor: Any, from_state: Any,
+                           to_state: Any) -> None:
+        """The tables stay."""
+
+
+def _close_old_connections() -> None:
+    for connection in connections.all():
+        # A test, or a request that calls the steps, owns a transaction that is open here.
+        if not connection.in_atomic_block:
+            connection.close_if_unusable_or_obsolete()
+
+
+@contextmanager
+def _recycled_connections(call: object) -> Iterator[None]:
+    """The hook around a plain function. It does what Django does around a request."""
+    _close_old_connections()
+    try:
+        yield
+    finally:
+        _close_old_connections()
+
+
+@asynccontextmanager
+async def _own_connections(call: object) -> AsyncIterator[None]:
+    """The hook around an `async` function. Its queries get a thread, as an ASGI request's do."""
+    async with ThreadSensitiveContext():  # type: ignore[no-untyped-call]
+        try:
+            yield
+        finally:
+            await sync_to_async(connections.close_all, thread_sensitive=True)()

@@ -1,0 +1,77 @@
+#include "storage/postgres/failures/claimed_jobs.hpp"
+
+#include <algorithm>
+#include <iterator>
+
+#include "storage/postgres/columns.hpp"
+#include "storage/postgres/failures/sqlstates.hpp"
+#include "storage/postgres/job_loading.hpp"
+#include "storage/postgres/transaction.hpp"
+
+namespace stepd::storage::postgres {
+namespace {
+
+// `length` reads the size of a large value without fetching it.
+constexpr const char* take_within_limit = R"sql(
+UPDATE job SET holder = $1, target = 0 WHERE id = ANY (ARRAY(
+  SELECT id FROM (
+    SELECT id, place, sum(size) OVER (ORDER BY place) AS total
+    FROM unnest($2) WITH ORDINALITY AS asked (id, place), LATERAL (
+      SELECT coalesce(sum(length(bytes)), 0) AS size FROM journal WHERE job = asked.id) AS record
+  ) AS sizes WHERE place = 1 OR total <= 2097152))
+RETURNING id)sql";
+
+bool may_be_one_job(const DatabaseError& error) {
+  return error.kind == StoreError::Kind::damaged || may_concern_one_record(error.state);
+}
+
+std::vector<LoadedJob> load_from_snapshot(Connection& connection, std::span<const JobId> ids) {
+  begin_transaction(connection, Snapshot::one, Plans::generic);
+  const JobLoading loading(connection, ids);
+  connection.query("COMMIT");
+  return loading.jobs();
+}
+
+/// It also looks up a job that does not exist, and so throws if no job at all can be read.
+std::vector<LoadedJob> load_head(Connection& connection, JobId id) {
+  const JobId nobody{};
+  static_cast<void>(load_from_snapshot(connection, {&nobody, 1}));
+  std::vector<LoadedJob> jobs;
+  for (const Row& row : connection.query(
+           select_sql(head_columns, ", id, tenant, name FROM job WHERE id = $1"), id)) {
+    LoadedJob& job = jobs.emplace_back();
+    job.head = read_head(row, 0);
+    row.read(count_columns(head_columns), job.id, job.tenant, job.name);
+  }
+  return jobs;
+}
+
+std::vector<LoadedJob> load_alone(Connection& connection, JobId id) try {
+  return load_from_snapshot(connection, {&id, 1});
+} catch (const DatabaseError& error) {
+  if (!may_be_one_job(error)) throw;
+  std::vector<LoadedJob> head = load_head(connection, id);
+  connection.warn("job " + engine::to_text(id) + " cannot be read: " + error.what());
+  return head;
+}
+
+}  // namespace
+
+Rows send_take(Connection& connection, Epoch epoch, std::span<const JobId> ids) {
+  if (ids.size() > 1) return connection.send(take_within_limit, epoch, ids);
+  return connection.send("UPDATE job SET holder = $1, target = 0 WHERE id = $2 RETURNING id", epoch,
+                         ids.front());
+}
+
+std::vector<LoadedJob> load_each_readable(Connection& connection, std::span<const JobId> ids) try {
+  if (ids.empty()) return {};
+  return load_from_snapshot(connection, ids);
+} catch (const DatabaseError& error) {
+  if (!may_be_one_job(error)) throw;
+  std::vector<LoadedJob> jobs;
+  for (const JobId id : ids)
+    std::ranges::move(load_alone(connection, id), std::back_inserter(jobs));
+  return jobs;
+}
+
+}  // namespace stepd::storage::postgres

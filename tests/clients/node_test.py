@@ -1,0 +1,55 @@
+"""What only the Node.js package has. Each case runs a script of this folder, which asserts."""
+
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+from applications import HERE, environment_of, install_node_modules  # noqa: E402
+from case import case, main, require  # noqa: E402
+from database_servers import Mariadb  # noqa: E402
+from postgres import Postgres  # noqa: E402
+
+
+def run_script(daemon, name, **variables):
+    ran = subprocess.run(["node", HERE / name], cwd=daemon.place, stdin=subprocess.DEVNULL,
+                         env=environment_of(daemon) | variables, capture_output=True, text=True,
+                         check=False, timeout=200)
+    require(ran.returncode == 0, ran.stdout + ran.stderr)
+
+
+def check_frameworks(daemon, dialect, url, sql):
+    install_node_modules()
+    (daemon.place / "stepd.toml").write_text(
+        f'[database.shop]\ndriver = "{dialect}"\nurl = "{url}"\noutbox = true\n', "utf-8")
+    daemon.start()
+    tables = daemon.stepctl("database", "table", "shop").stdout
+    sql("CREATE TABLE orders (cart text);" + tables)
+
+    run_script(daemon, "node_frameworks.mjs", DATABASE_URL=url, DIALECT=dialect, TABLES=tables)
+
+    carts = sql("SELECT cart FROM orders ORDER BY cart").split()
+    require(carts == ["drizzle", "knex", "late", "pooled"], carts)
+
+
+@case("the Node step server has hooks and health and keeps a Map", ("remote",))
+def _(daemon):
+    run_script(daemon, "node_steps.mjs", STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
+               PLUGINS=str(daemon.place / "plugins"))
+
+
+@case("P3: Knex and Drizzle own the transaction on PostgreSQL", ("demo", "postgres"))
+def _(daemon):
+    with Postgres(daemon.build, fsync="off") as server:
+        check_frameworks(daemon, "postgres", server.new_database("shop"),
+                         lambda text: server.sql(text, "shop", role="stepd"))
+
+
+@case("P3: Knex and Drizzle own the transaction on MariaDB", ("demo", "mariadb"))
+def _(daemon):
+    with Mariadb() as server:
+        check_frameworks(daemon, "mariadb", server.new_database("shop"),
+                         lambda text: server.sql(text, "shop"))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

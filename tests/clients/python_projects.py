@@ -1,0 +1,79 @@
+"""A new Python project outside the source tree, which follows a guide or runs a test's program.
+
+In a guide, a Python block is saved under the name in its first line, a shell block is run, and a
+text block is the output of the shell block before it.
+"""
+
+import contextlib
+import os
+import re
+import subprocess
+import textwrap
+
+from applications import PYTHON, TREE, environment_of
+from case import require, wait_for
+from step_server_support import listens, reserved_port
+
+SERVERS = ("python3 shop_steps.py", "python3 -m uvicorn")
+
+
+class Project(contextlib.ExitStack):
+    """Its `python3` has the package and the frameworks. `port` is free for its server."""
+
+    def __init__(self, daemon, **variables):
+        super().__init__()
+        self.daemon = daemon
+        self.folder = daemon.place / "shop"
+        (self.folder / "bin").mkdir(parents=True)
+        (self.folder / "bin/python3").symlink_to(PYTHON)
+        self.port = self.enter_context(reserved_port())
+        self.environment = environment_of(daemon) | variables | {
+            "PYTHONPATH": str(TREE / "sdk/python/src"), "PYTHONDONTWRITEBYTECODE": "1",
+            "PATH": f"{self.folder}/bin:{daemon.build}/bin:{os.environ['PATH']}"}
+
+    def write(self, name, text):
+        (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.folder / name).write_text(textwrap.dedent(text), "utf-8")
+
+    def shell(self, commands, status=0):
+        done = subprocess.run(["bash", "-euo", "pipefail", "-c", commands], cwd=self.folder,
+                              env=self.environment, stdin=subprocess.DEVNULL, capture_output=True,
+                              text=True, check=False, timeout=200)
+        require(done.returncode == status, f"{commands}\n{done.stdout}{done.stderr}")
+        return done.stdout
+
+    def python(self, program):
+        """Runs a program, whose assertions must hold."""
+        self.write("program.py", program)
+        return self.shell("python3 program.py")
+
+    def serve(self, command):
+        log = self.folder / "served"
+        with log.open("wb") as output:
+            server = subprocess.Popen(["bash", "-c", "exec " + command], cwd=self.folder,
+                                      env=self.environment, stdout=output, stderr=output)
+        self.callback(server.wait)
+        self.callback(server.kill)
+        wait_for("the server listens", lambda: listens(self.port) or server.poll() is not None)
+        require(server.poll() is None, log.read_text("utf-8"))
+        wait_for("stepd knows the server's steps", lambda: any(
+            each["plugin"].startswith("remote ")
+            for each in self.daemon.get("/v1/step-types")["step_types"]), interval=0.1)
+
+    def follow(self, page, replacements):
+        """The daemon starts at the guide's TOML block."""
+        text = (TREE / "docs/guides" / page).read_text("utf-8").replace("7070", str(self.port))
+        for old, new in replacements.items():
+            text = text.replace(old, new)
+        for language, block in re.findall(r"(?ms)^```(\w+)\n(.*?)^```", text):
+            if language == "toml":
+                (self.daemon.place / "stepd.toml").write_text(block, "utf-8")
+                self.daemon.start()
+            elif language == "sh" and block.startswith(SERVERS):
+                self.serve(block)
+            elif language == "sh":
+                output = self.shell(block)
+            elif language == "text":
+                require(output == block, f"the guide has:\n{block}the output is:\n{output}")
+            else:
+                self.write(block.split()[1], block)

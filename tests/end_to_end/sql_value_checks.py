@@ -1,0 +1,58 @@
+"""Checks of times, floats and error classes that sql_steps_test.py runs on each of its servers."""
+
+AT = "2026-07-01T02:30:00+02:00"
+AT_SECONDS = 1782865800
+
+
+def check_postgres_formats(shop, server):
+    """The server's defaults do not change a result, but still decide how input is read."""
+    server.execute("ALTER ROLE stepd SET datestyle = 'SQL, DMY';"
+                   "ALTER ROLE stepd SET extra_float_digits = -3;"
+                   "ALTER ROLE stepd SET timezone = 'Asia/Kolkata';"
+                   "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity"
+                   " WHERE application_name = 'stepd'")
+    shop.gives(["2026-07-01 06:00:00+05:30", "2026-02-01", 0.1 + 0.2], (
+        "SELECT $1::timestamptz AS at, '01/02/2026'::date AS day, 0.1::float8 + 0.2 AS sum",
+        f'["{AT}"]'))
+    shop.fails("55P02", "SET shared_buffers = 1000")
+    shop.fails("55P04", "CREATE TYPE mood AS ENUM ('a')", "ALTER TYPE mood ADD VALUE 'b'",
+               "SELECT 'b'::mood")
+
+
+def check_mariadb_times(shop, reads_offsets):
+    """A time with an offset means that instant, or is refused."""
+    zone = "SET time_zone = '+05:30'"
+    shop.gives([], f"INSERT INTO sale VALUES (from_unixtime({AT_SECONDS}))")
+    compare = "SELECT count(*) AS n FROM sale WHERE at = "
+    until = "SELECT count(*) AS n FROM sale WHERE at <= ?"
+    for statement in ((compare + "?", f'["{AT}"]'), f"{compare}'{AT}'", (until, f'["{AT}"]')):
+        if reads_offsets:
+            shop.gives([1], zone, statement)
+        else:
+            shop.fails([AT, "CONVERT_TZ"], zone, statement)
+    if not reads_offsets:
+        in_utc = "2026-07-01T00:30:00.000Z"
+        utc = (compare + "?", f'["{in_utc}"]')
+        shop.fails(in_utc, zone, utc)
+        shop.gives([1], "SET time_zone = '+00:00'", utc)
+        shop.gives([1], "SET time_zone = '-03:30'",
+                   (compare + "?", '["2026-06-30T21:00:00-03:30"]'))
+        shop.fails(AT, zone, ("INSERT IGNORE INTO sale VALUES (?)", f'["{AT}"]'))
+    # Another warning refuses nothing.
+    shop.gives([AT, 12], zone, ("SELECT ? AS said, CAST('12x' AS SIGNED) AS n", f'["{AT}"]'))
+
+
+def check_permanent_errors(shop, is_mysql):
+    """These have the SQLSTATE HY000, as most temporary errors do."""
+    for in_mysql, in_mariadb, sql in (
+            (1096, 1096, "SELECT *"),
+            (1221, 1221, "SELECT ALL DISTINCT 1"),
+            (1273, 1273, "SELECT 'a' COLLATE nonsense"),
+            (1298, 1298, "SET time_zone = 'Nowhere'"),
+            (3065, None, "SELECT DISTINCT name FROM people ORDER BY id + rand()"),
+            (3579, 4009, "SELECT sum(id) OVER w FROM people"),
+            (3593, 4015, "SELECT id FROM people WHERE row_number() OVER () = 1"),
+            (3691, 1139, "SELECT 'a' REGEXP '('"),
+            (None, 4078, "SELECT ROW(1, 2) + 1")):
+        if number := in_mysql if is_mysql else in_mariadb:
+            shop.fails(f"({number})", sql)
