@@ -61,8 +61,7 @@ class TurnByTurn {
 
   /// Adds a journal row that nobody can read.
   void damage(JobId job) {
-    const Change change{
-        .job = job, .row = memory_.find(job)->rows.back().number + 1, .entries = "~"};
+    const Change change{.job = job, .row = rows_on_disk(job).back().number + 1, .entries = "~"};
     static_cast<void>(memory_.commit(epoch_, {}, {&change, 1}));
   }
 
