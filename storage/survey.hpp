@@ -58,6 +58,14 @@ struct DeadLetterFilter {
   std::optional<bool> early{};  // whether it waits for its saga instance
 };
 
+/// The jobs that wait on disk for a step type or for one of its workers (J8, U3).
+struct BacklogLine {
+  std::string type{};
+  std::uint64_t jobs = 0;
+  JobId oldest{};
+  friend bool operator==(const BacklogLine&, const BacklogLine&) = default;
+};
+
 /// Reads that only operators need: for figures, and for lists with filters that have no index.
 /// Committed data only, any thread.
 class Survey {
@@ -79,6 +87,9 @@ class Survey {
       std::size_t limit) = 0;
   /// The last delivery that the job has taken. This may read all letters.
   [[nodiscard]] virtual std::optional<LetterLine> letter_of_job(JobId job) = 0;
+
+  /// Counts the jobs by each name in their `JobHead::needs` and `also_needs`, in order of name.
+  [[nodiscard]] virtual std::vector<BacklogLine> backlogs() = 0;
 };
 
 }  // namespace stepd::storage

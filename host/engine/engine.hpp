@@ -22,6 +22,7 @@
 #include "host/model/step_state.hpp"
 #include "host/model/time.hpp"
 #include "host/model/verb.hpp"
+#include "host/model/worker_pool.hpp"
 #include "host/rules/step_trouble.hpp"
 #include "host/rules/trace_span.hpp"
 
@@ -126,6 +127,7 @@ struct JobsClaimed {
   std::optional<TimePoint> next_due{};
   Epoch fencing_token{};      // of a shared store: calls are told at least this from here on (N5)
   bool is_cut_short = false;  // the store has left due jobs, to stay within a limit in bytes
+  bool is_of_backlogs = false;  // The claim had `ClaimJobs::backlogs`.
 };
 struct JobLoaded {
   JobId id{};
@@ -163,11 +165,27 @@ struct HostsChanged {
   bool some_ended = false;   // what they were to do at a later time falls to the others
 };
 
+/// What the workers of one pool on this host can take (U3).
+struct PoolSlots {
+  ModuleHash pool{};
+  std::size_t workers = 0;  // These are connected and do not drain.
+  std::size_t slots = 0;    // This is the sum over those workers.
+  // The pool's other workers hold these calls, which occupy none of `slots`.
+  std::size_t detached_calls = 0;
+  std::size_t detached_quick_calls = 0;
+  friend bool operator==(const PoolSlots&, const PoolSlots&) = default;
+};
+
+/// Replaces all that the engine knew of slots. A pool that is absent has none.
+struct SlotsChanged {
+  std::vector<PoolSlots> pools{};
+};
+
 using Event =
     std::variant<Submission, VerbRequested, CallReported, CallOverran, BlobOffered, JobsClaimed,
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
                  Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
-                 SettingsChanged, HostsChanged, BodiesStarted>;
+                 SettingsChanged, HostsChanged, BodiesStarted, SlotsChanged>;
 
 // Effects -----------------------------------------------------------------------------------------
 
@@ -297,6 +315,7 @@ struct EngineSettings {
   std::set<CallId> crashed{};
   std::vector<Suspect> suspects{};      // see D8
   std::optional<double> trace_ratio{};  // see JobTrace; none: traces are off
+  Duration worker_lease = engine::worker_lease;
 };
 
 class Engine {

@@ -66,6 +66,8 @@ struct CallRequest {
   std::shared_ptr<const JobDefinition> flow_job{};
   std::uint32_t flow_branch = 0;
   std::shared_ptr<const StepRecords> flow_records{};  // owned by all copies; null: not read yet
+  // The call is for a worker of the pool `module`. If it is `quick`, it may be sent ahead (U3).
+  bool on_worker = false;
 };
 
 /// `<root>/<step>/<phase>`, one word without blanks: the same for every call of one phase of one

@@ -29,6 +29,9 @@ struct ReadOnly {
   friend bool operator==(const ReadOnly&, const ReadOnly&) = default;
 };
 
+/// Says whether a build is a pool of workers, and whether one of them takes calls (U2).
+enum class PoolState : std::uint8_t { none, serving, vacant };
+
 /// A step type as a value: what a plugin says of it, without a pointer into the plugin.
 struct StepType {
   std::string name{};  // "bank.transfer_out"
@@ -52,7 +55,10 @@ struct StepType {
   std::vector<Hears> hears{};  // it is a subscriber: a consumer, or a saga
   bool elsewhere = false;      // only other hosts have this build (N8)
   std::optional<ReadOnly> read_only{};
+  PoolState pool = PoolState::none;
+  TimePoint pool_since{};  // The pool's oldest worker started then.
 
+  [[nodiscard]] bool is_of_workers() const { return pool != PoolState::none; }
   [[nodiscard]] bool subscribes_to(std::string_view message_type) const {
     return std::ranges::find(hears, message_type, &Hears::type) != hears.end();
   }

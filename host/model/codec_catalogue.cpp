@@ -31,7 +31,7 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
                   typename A::template Field<EncodedParts> parts) {
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
-         plugin, module, message_saga, hears, elsewhere, read_only] = type;
+         plugin, module, message_saga, hears, elsewhere, read_only, pool, pool_since] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
   archive.flags(offers_probe, not_repeatable, message_saga);
@@ -48,7 +48,8 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   codec::Writer writer;
   writer.flags(is_loaded, withdrawn);
   build_fields(writer, type, parts);
-  writer(type.read_only);
+  writer(type.read_only, type.pool_since);
+  writer.flags(type.is_of_workers(), type.pool == PoolState::serving);
   return writer.take();
 }
 
@@ -67,7 +68,11 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   EncodedParts parts;
   reader.flags(is_loaded, build.withdrawn);
   build_fields(reader, build.type, parts);
-  reader(build.type.read_only);
+  reader(build.type.read_only, build.type.pool_since);
+  bool is_of_workers = false;
+  bool is_serving = false;
+  reader.flags(is_of_workers, is_serving);
+  if (is_of_workers) build.type.pool = is_serving ? PoolState::serving : PoolState::vacant;
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));
   build.type.output_schema = checked_schema(reader, std::move(parts.output_schema));
   for (const std::string& each : parts.hears) {

@@ -182,6 +182,7 @@ struct StepState {
   std::optional<Letter> letter{};   // the one in its hand
   std::vector<Timeout> timeouts{};  // by name
   bool has_begun = false;           // its first letter is handled, and it has another
+  std::optional<TimePoint> unfit_since{};  // Since then, no pool could run its calls (U4).
   friend bool operator==(const StepState&, const StepState&) = default;
 };
 

@@ -266,7 +266,8 @@ bool Committer::serve(const engine::StoreRequest& request) {
         .jobs = std::move(claimed.jobs),
         .next_due = claimed.next_due,
         .fencing_token = at_.log != nullptr ? at_.log->store().fencing_token() : engine::Epoch{},
-        .is_cut_short = claimed.is_cut_short});
+        .is_cut_short = claimed.is_cut_short,
+        .is_of_backlogs = !claim->backlogs.empty()});
   } else if (const auto* wanted = std::get_if<engine::LoadJob>(&request)) {
     load(wanted->id);
   } else if (const auto* confirm = std::get_if<engine::ConfirmSettings>(&request)) {
