@@ -1,5 +1,6 @@
-"""Client and step server for stepd, a durable job orchestrator."""
+"""Worker, client and step server for stepd, a durable job orchestrator."""
 
+from ._steps_call import Call, Cancelled
 from ._steps_schema import from_json
 from ._tables import table_statements
 from .async_client import AsyncClient, AsyncOutbox, AsyncPreparedJob
@@ -10,9 +11,10 @@ from .errors import (
 )
 from .results import Job, Submitted, Transacted, Update
 from .transactions import Outbox, PreparedJob
+from .worker import Worker
 
 __all__ = [
-    "AsyncClient", "AsyncOutbox", "AsyncPreparedJob",
+    "AsyncClient", "AsyncOutbox", "AsyncPreparedJob", "Call", "Cancelled", "Worker",
     "Client", "Job", "Outbox", "PreparedJob", "Submitted", "Transacted", "Update",
     "CommitUnknown", "DatabaseFailed", "Error", "KeyTaken", "NotAllowed", "NotFound", "NotStored",
     "Refused", "RowTaken", "Unreachable", "Unsure", "WaitTimeout", "WrongState",

@@ -40,23 +40,32 @@ def search_path(query: Mapping[str, Any]) -> str:
     return "/v1/jobs?" + urlencode(query, doseq=True, quote_via=quote)
 
 
+def transport_for(server: str | None, *, token: str | None, ca_file: str | None,
+                  token_file: str | os.PathLike[str] | None, tenant: str | None = None,
+                  timeout: float = 30) -> Transport:
+    """Takes what is not given from the environment, as stepctl does."""
+    transport = Transport(server or default_server(),
+                          ca_file or os.environ.get("STEPD_CA_FILE") or None, timeout)
+    token_file = token_file or os.environ.get("STEPD_TOKEN_FILE")
+    if not token and token_file and not transport.socket_path:
+        token = read_token(token_file)
+    for name, value in (("tenant", tenant), ("token", token)):
+        if value and not (value.isascii() and value.isprintable()):
+            raise errors.Refused(f"the {name} may contain only printable ASCII characters",
+                                 "bad_" + name)
+    if tenant:
+        transport.headers["X-Stepd-Tenant"] = tenant
+    if token:
+        transport.headers["Authorization"] = "Bearer " + token
+    return transport
+
+
 class Requests(ABC, Generic[Answer, Summaries]):
     def __init__(self, server: str | None = None, *, tenant: str | None = None,
                  token: str | None = None, token_file: str | os.PathLike[str] | None = None,
                  ca_file: str | None = None, timeout: float = 30) -> None:
-        self._transport = Transport(server or default_server(),
-                                    ca_file or os.environ.get("STEPD_CA_FILE") or None, timeout)
-        token_file = token_file or os.environ.get("STEPD_TOKEN_FILE")
-        if not token and token_file and not self._transport.socket_path:
-            token = read_token(token_file)
-        for name, value in (("tenant", tenant), ("token", token)):
-            if value and not (value.isascii() and value.isprintable()):
-                raise errors.Refused(f"the {name} may contain only printable ASCII characters",
-                                     "bad_" + name)
-        if tenant:
-            self._transport.headers["X-Stepd-Tenant"] = tenant
-        if token:
-            self._transport.headers["Authorization"] = "Bearer " + token
+        self._transport = transport_for(server, tenant=tenant, token=token, token_file=token_file,
+                                        ca_file=ca_file, timeout=timeout)
 
     @abstractmethod
     def _call(self, method: str, path: str, body: Any, key: str | None) -> Answer: ...

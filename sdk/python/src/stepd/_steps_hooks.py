@@ -1,4 +1,4 @@
-"""Runs a step's function inside the hooks of `Steps.around`."""
+"""Runs a step's function inside the hooks of `around`."""
 
 import asyncio
 import importlib
@@ -32,7 +32,8 @@ def _noting(errors: list[BaseException]) -> Iterator[None]:
 class Hooks:
     """Thread-safe. A hook can replace an exception with another, but cannot suppress it."""
 
-    def __init__(self) -> None:
+    def __init__(self, *outer: "Hooks") -> None:
+        self._outer = outer
         self._hooks: list[tuple[Hook, bool]] = []  # each with whether it is async
 
     def add(self, hook: Callable[..., Any]) -> None:
@@ -43,12 +44,15 @@ class Hooks:
         manager: Hook = asynccontextmanager(hook) if is_async else contextmanager(hook)
         self._hooks = [*self._hooks, (manager, is_async)]
 
+    def _all(self) -> list[tuple[Hook, bool]]:
+        return [hook for outer in self._outer for hook in outer._all()] + self._hooks
+
     def run(self, call: object, function: Callable[[], Any],
             loop: Callable[[], asyncio.AbstractEventLoop]) -> Any:
         """Blocks. A coroutine, such as a decorated `async` function returns, runs in `loop()`."""
         errors: list[BaseException] = []
         with ExitStack() as stack:
-            for hook, is_async in _framework_hooks(is_async=False) + self._hooks:
+            for hook, is_async in _framework_hooks(is_async=False) + self._all():
                 if not is_async:
                     stack.enter_context(hook(call))
                     stack.enter_context(_noting(errors))
@@ -62,7 +66,7 @@ class Hooks:
     async def run_async(self, call: object, function: Callable[[], Any]) -> Any:
         errors: list[BaseException] = []
         async with AsyncExitStack() as stack:
-            for hook, is_async in _framework_hooks(is_async=True) + self._hooks:
+            for hook, is_async in _framework_hooks(is_async=True) + self._all():
                 if is_async:
                     await stack.enter_async_context(hook(call))
                 else:

@@ -1,11 +1,13 @@
 """JSON Schemas from type annotations, and conversion between JSON and the annotated types."""
 
 import collections.abc
+import contextlib
 import dataclasses
 import datetime
 import decimal
 import enum
 import inspect
+import json
 import re
 import types
 import typing
@@ -117,6 +119,31 @@ def object_form(fields: Mapping[str, Form], required: list[str], rest: Form | No
                  "additionalProperties": False if rest is None else rest.schema}, load)
 
 
+class _OwnDefault(dict[str, Any]):
+    """A schema whose `default` is also the default in the Python code."""
+
+
+def mark_own_defaults(schema: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
+    """Prepares the schema of an object for `without_own_defaults`. Its JSON stays the same."""
+    marked = dict(schema)
+    for name, default in defaults.items():
+        with contextlib.suppress(KeyError, TypeError, ValueError):  # One of them has no default.
+            field = schema["properties"][name]
+            if field["default"] in (default, json.loads(json.dumps(default, default=to_json))):
+                marked["properties"] = {**marked["properties"], name: _OwnDefault(field)}
+    return marked
+
+
+def without_own_defaults(schema: Any) -> Any:
+    """stepd writes defaults into a job's arguments, where an older worker could not read them."""
+    if isinstance(schema, list):
+        return [without_own_defaults(each) for each in schema]
+    if not isinstance(schema, dict):
+        return schema
+    return {keyword: without_own_defaults(value) for keyword, value in schema.items()
+            if keyword != "default" or not isinstance(schema, _OwnDefault)}
+
+
 def _list(item: Form) -> Form:
     return Form({"type": "array", "items": item.schema}, lambda value: [
         load_field(item, index, each) for index, each in enumerate(_expect(value, "array", list))])
@@ -151,6 +178,7 @@ def _record(kind: Any, outer: tuple[Any, ...]) -> Form:
     if kind in outer:
         raise TypeError(f"{kind.__name__} contains itself")
     hints = typing.get_type_hints(kind, include_extras=True)
+    defaults = {}
     if typing.is_typeddict(kind):
         names = list(hints)
         # With postponed annotations, __required_keys__ misses Required and NotRequired.
@@ -160,10 +188,11 @@ def _record(kind: Any, outer: tuple[Any, ...]) -> Form:
     else:
         fields = [field for field in dataclasses.fields(kind) if field.init]
         names = [field.name for field in fields]
+        defaults = {field.name: field.default for field in fields}
         required = [field.name for field in fields if field.default is dataclasses.MISSING
                     and field.default_factory is dataclasses.MISSING]
     form = object_form({name: form_of(hints[name], (*outer, kind)) for name in names}, required)
-    return Form(form.schema, lambda value: kind(**form.load(value)))
+    return Form(mark_own_defaults(form.schema, defaults), lambda value: kind(**form.load(value)))
 
 
 def _model(kind: Any, outer: tuple[Any, ...]) -> Form:

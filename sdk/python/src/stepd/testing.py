@@ -14,6 +14,7 @@ from typing import Self
 from . import errors
 from .client import Client
 from .steps import Steps
+from .worker import Worker
 
 __all__ = ["Daemon"]
 
@@ -23,13 +24,15 @@ _START_SECONDS_MAX = 60
 class Daemon:
     """Starts stepd on a new state folder, and returns once it is ready. A context manager.
 
-    `config` is the text of its configuration. `steps` are served from this process. The program is
-    $STEPD_PROGRAM, or else `stepd` on the PATH; `plugins` replaces its own plugin folder.
+    `config` is the text of its configuration. The steps of `worker` run in this process, whatever
+    address it has, and `steps` in a step server here. The program is $STEPD_PROGRAM, or else
+    `stepd` on the PATH; `plugins` replaces its own plugin folder.
 
     `client` is connected to it, and `server` is its address for other clients.
     """
 
     def __init__(self, config: str = "", *, steps: Steps | None = None,
+                 worker: Worker | None = None,
                  plugins: str | os.PathLike[str] | None = None) -> None:
         program = shutil.which(os.environ.get("STEPD_PROGRAM") or "stepd")
         if program is None:
@@ -49,6 +52,8 @@ class Daemon:
                          *(["--plugins", os.fspath(plugins)] if plugins else [])], cleanup)
             self.client = cleanup.enter_context(Client(self.server))
             self._wait_until_ready(set(steps._steps) if steps is not None else set())
+            if worker is not None:
+                self._connect(worker, cleanup)
             self._cleanup = cleanup.pop_all()
 
     def log(self) -> str:
@@ -71,6 +76,14 @@ class Daemon:
                                              stderr=log)
         cleanup.callback(self._process.wait)
         cleanup.callback(self._process.kill)
+
+    def _connect(self, worker: Worker, cleanup: ExitStack) -> None:
+        """A copy connects, which neither reaches the application's stepd nor ends the tests."""
+        copy = Worker(self.server, concurrency=worker.concurrency, name=worker.name,
+                      build=worker.build, grace=0, stop_limit=worker.stop_limit, exits=False)
+        copy.include(worker)
+        cleanup.enter_context(copy).wait_connected(_START_SECONDS_MAX)
+        self._wait_until_ready(set(worker._steps))
 
     def _wait_until_ready(self, missing: set[str]) -> None:
         deadline = time.monotonic() + _START_SECONDS_MAX

@@ -1,0 +1,168 @@
+"""What a step's function knows of its call, and can do with it."""
+
+import asyncio
+import logging
+import time
+import traceback
+from collections.abc import Mapping
+from concurrent.futures import Future
+from dataclasses import dataclass, fields
+from typing import Any, ClassVar
+
+from ._steps_outcomes import Failed
+
+_log = logging.getLogger("stepd.steps")
+
+
+class Cancelled(BaseException):
+    """The call must stop. Clean up and let it propagate; `except Exception` does not catch it.
+
+    `reason` is stepd's, such as "timed_out" or "cancel". It is "interrupted" if the worker is
+    leaving or has lost its lease.
+    """
+
+    def __init__(self, reason: str = "cancel") -> None:
+        super().__init__(reason)
+        self.reason = reason
+
+
+class Channel:
+    """A call's way back to stepd. A worker overrides it; a step server has no such way."""
+
+    stop_reason: str | None = None
+
+    def heartbeat(self, progress: float | None, note: str | None, checkpoint: Any) -> None:
+        """Nobody listens."""
+
+    def log(self, level: str, message: str, values: Mapping[str, Any]) -> None:
+        """Only Python's logger gets the line."""
+
+    def sleep(self, seconds: float) -> None:
+        time.sleep(seconds)
+
+    def save(self, checkpoint: Any) -> Future[None]:
+        raise Failed("needs_worker", "call.save works only in a worker: run the step in a "
+                     "stepd.Worker, or raise Suspend with the checkpoint")
+
+    def publish(self, message: Mapping[str, Any]) -> None:
+        raise Failed("needs_worker", "call.publish works only in a worker: run the step in a "
+                     "stepd.Worker, or publish with a Client")
+
+
+class CallLog:
+    """Writes to the logger `stepd.steps`, and in a worker also to stepd's log.
+
+    Positional arguments fill the message as in `logging`. Keyword arguments become fields.
+    """
+
+    def __init__(self, call: "Call") -> None:
+        self._call = call
+
+    def debug(self, message: object, /, *arguments: object, **values: Any) -> None:
+        self._write(logging.DEBUG, message, arguments, values)
+
+    def info(self, message: object, /, *arguments: object, **values: Any) -> None:
+        self._write(logging.INFO, message, arguments, values)
+
+    def warning(self, message: object, /, *arguments: object, **values: Any) -> None:
+        self._write(logging.WARNING, message, arguments, values)
+
+    def error(self, message: object, /, *arguments: object, **values: Any) -> None:
+        self._write(logging.ERROR, message, arguments, values)
+
+    def exception(self, message: object, /, *arguments: object, **values: Any) -> None:
+        """An error, with the exception that is being handled."""
+        self.error(message, *arguments, **{"traceback": traceback.format_exc(), **values})
+
+    def _write(self, level: int, message: object, arguments: tuple[object, ...],
+               values: Mapping[str, Any]) -> None:
+        try:
+            text = str(message) % arguments if arguments else str(message)
+        except (TypeError, ValueError):  # A mistake in a log line must not fail the step.
+            text = f"{message} {arguments}"
+        if _log.isEnabledFor(level):
+            _log.log(level, "%s job=%s step=%s%s", text, self._call.job, self._call.step,
+                     "".join(f" {name}={value!r}" for name, value in values.items()))
+        self._call._channel.log(logging.getLevelName(level).lower(), text, values)
+
+
+@dataclass(frozen=True)
+class Call:
+    """One call of a step. A function receives it in a parameter annotated with this class."""
+
+    step_type: str = ""
+    tenant: str = ""
+    job: str = ""
+    #: The step's id within the job.
+    step: str = ""
+    #: Counted from 1.
+    attempt: int = 1
+    #: The previous call may or may not have taken effect.
+    outcome_unknown: bool = False
+    #: The same for all calls of one phase (execute, compensate, probe) of this step.
+    idempotency_key: str = ""
+    #: The idempotency key of execute, in every phase.
+    execute_key: str = ""
+    #: When the call began, stepd was going to wait this long. 0 if there is no timeout.
+    time_left_ms: int = 0
+    #: In a compensation: the step's output as JSON, or None if stepd has not received it.
+    output: Any = None
+    #: The last one that an earlier call gave to `heartbeat`, `save` or Suspend.
+    checkpoint: Any = None
+    #: It never falls within a job. A call with a lower one than the job's last call is outdated.
+    fencing_token: int = 0
+    #: "execute", "compensate" or "probe".
+    phase: str = "execute"
+    #: In a worker: the W3C trace context, if stepd's traces are on.
+    traceparent: str | None = None
+    tracestate: str | None = None
+    #: In a worker: the correlation id of the message that the job handles.
+    correlation: str | None = None
+
+    # A worker sets it on the instance. It is not a field, so that `asdict(call)` is plain data.
+    _channel: ClassVar[Channel] = Channel()
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether the call must stop. Raise Cancelled then, because returning means success."""
+        return self._channel.stop_reason is not None
+
+    @property
+    def log(self) -> CallLog:
+        return CallLog(self)
+
+    def heartbeat(self, progress: float | None = None, note: str | None = None,
+                  checkpoint: Any = None) -> None:
+        """Reports that the call is alive, without blocking. Raises Cancelled if it must stop.
+
+        `progress` is from 0 to 1. `checkpoint` is saved in the background, and with any outcome.
+        In a step server this does nothing.
+        """
+        self._channel.heartbeat(progress, note, checkpoint)
+
+    def sleep(self, seconds: float) -> None:
+        """Like `time.sleep`, but raises Cancelled as soon as the call must stop."""
+        self._channel.sleep(seconds)
+
+    def save(self, checkpoint: Any) -> None:
+        """Returns once the checkpoint is on disk, or raises Cancelled or stepd.NotStored."""
+        self._channel.save(checkpoint).result()
+
+    async def save_async(self, checkpoint: Any) -> None:
+        """`save` for an `async` function."""
+        await asyncio.wrap_future(self._channel.save(checkpoint))
+
+    def publish(self, type: str, body: Any = None, *, correlation: str | None = None,
+                headers: Mapping[str, str] | None = None, id: str | None = None) -> None:
+        """Publishes a message if this call succeeds, in the commit that records its result."""
+        optional = {"correlation": correlation, "headers": headers and dict(headers), "id": id}
+        self._channel.publish({"type": type, "body": body, **{
+            name: value for name, value in optional.items() if value is not None}})
+
+
+_FIELDS = frozenset(field.name for field in fields(Call))
+
+
+def call_of(request: Mapping[str, Any]) -> Call:
+    return Call(**{name: value for name, value in request.items()
+                   if name in _FIELDS and value is not None})

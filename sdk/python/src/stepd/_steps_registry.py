@@ -1,0 +1,242 @@
+"""What a worker and a step server share: steps, their arguments and their answers."""
+
+import functools
+import inspect
+import logging
+import re
+import traceback
+import typing
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Generic, ParamSpec, TypeVar
+
+from . import errors
+from ._steps_call import Call, call_of
+from ._steps_hooks import Hooks
+from ._steps_outcomes import Failed, Outcome, Refused, Retry, TookEffect, TookNoEffect
+from ._steps_schema import (
+    ANY, Form, form_of, load_field, mark_own_defaults, object_form, without_own_defaults,
+)
+
+_P = ParamSpec("_P")
+_R = TypeVar("_R")
+_F = TypeVar("_F", bound=Callable[..., Any])
+_RETRY_FIELDS = ("attempts_max", "initial_ms", "max_ms", "multiplier", "jitter")
+_log = logging.getLogger("stepd.steps")
+
+
+class _Signature:
+    """The parameters of a step's function, its compensation or its probe."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self.function = function
+        self.is_async = inspect.iscoroutinefunction(function)
+        self.name = getattr(function, "__name__", repr(function))
+        self.hints = typing.get_type_hints(function, include_extras=True)
+        self.call_names: list[str] = []
+        self.defaults: dict[str, Any] = {}  # of all other parameters; Parameter.empty: required
+        self.rest: str | None = None  # the name of **kwargs
+        for name, parameter in inspect.signature(function).parameters.items():
+            if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
+                raise TypeError(f"{self.name}: {name} is positional, but arguments come by name")
+            if parameter.kind is parameter.VAR_KEYWORD:
+                self.rest = name
+            elif self.hints.get(name) is Call:
+                self.call_names.append(name)
+            else:
+                self.defaults[name] = parameter.default
+
+    def form(self, name: str) -> Form:
+        try:
+            return form_of(self.hints.get(name, Any))
+        except TypeError as error:
+            raise TypeError(f"{self.name}: parameter {name}: {error}; use a dataclass, a model, a "
+                            "TypedDict, a JSON type or Any") from None
+
+
+class Step(Generic[_P, _R]):
+    """A function that is served as a step. Calling it calls the function."""
+
+    def __init__(self, function: Callable[_P, _R], settings: Mapping[str, Any]) -> None:
+        functools.update_wrapper(self, function)
+        self._function = function
+        execute = _Signature(function)
+        self._phases = {"execute": execute}
+        self._forms = {name: execute.form(name) for name in execute.defaults}
+        self._arguments = object_form(
+            self._forms,
+            [name for name, value in execute.defaults.items() if value is inspect.Parameter.empty],
+            execute.form(execute.rest) if execute.rest else None)
+        try:
+            output = execute.form("return")
+        except TypeError:
+            output = ANY
+        self._description: dict[str, Any] = {
+            "description": inspect.getdoc(function), "args_schema": self._arguments.schema,
+            "output_schema": output.schema,
+            **{name: value for name, value in settings.items() if value is not None}}
+        self._description["args_schema"] = mark_own_defaults(self._description["args_schema"],
+                                                             execute.defaults)
+
+    def __call__(self, *args: _P.args, **kwargs: _P.kwargs) -> _R:
+        return self._function(*args, **kwargs)
+
+    def compensate(self, function: _F) -> _F:
+        """Decorates the function that undoes the step. It takes any of the step's parameters.
+
+        It may be called although the step took no effect, and must then succeed.
+        """
+        return self._add("compensate", function)
+
+    def probe(self, function: _F) -> _F:
+        """Decorates the function that returns TookEffect or TookNoEffect for a call in doubt."""
+        return self._add("probe", function)
+
+    def _add(self, phase: str, function: _F) -> _F:
+        signature, execute = _Signature(function), self._phases["execute"]
+        for name in signature.defaults:
+            if name not in self._forms and not execute.rest:
+                raise TypeError(f"{signature.name}: {execute.name} has no parameter {name}; to "
+                                "receive the call, annotate a parameter with Call")
+        self._phases[phase] = signature
+        return function
+
+    def _describe(self, *, for_worker: bool = False) -> dict[str, Any]:
+        description = self._description | {phase: phase in self._phases
+                                           for phase in ("compensate", "probe")}
+        if for_worker:
+            description["args_schema"] = without_own_defaults(description["args_schema"])
+        else:
+            description.pop("heartbeat_ms", None)
+        return description
+
+    def _bind(self, question: dict[str, Any]) -> tuple[Call, Callable[[], Any]]:
+        phase = question["phase"]
+        signature = self._phases.get(phase)
+        if signature is None:
+            raise Retry("phase_not_offered", f"{question['step_type']} has no {phase} function, "
+                        "but the job was accepted with one; deploy it again")
+        try:
+            arguments = (self._arguments.load(question["args"]) if phase == "execute"
+                         else self._arguments_for(signature, question["args"]))
+        except ValueError as error:
+            message = f"the arguments do not fit {signature.name}: {error}"
+            if phase == "execute" and self._is_from_other_build(question["args"]):
+                raise Retry("bad_arguments", message, no_effect=True) from None
+            raise Refused("bad_arguments", message) from None
+        call = call_of(question)
+        arguments.update(dict.fromkeys(signature.call_names, call))
+        return call, functools.partial(signature.function, **arguments)
+
+    def _is_from_other_build(self, given: Any) -> bool:
+        """Whether an argument has a name that stepd would have refused under this schema."""
+        schema = self._description["args_schema"]
+        return (isinstance(given, dict) and schema.get("additionalProperties") is False
+                and any(name not in schema.get("properties", ()) for name in given))
+
+    def _arguments_for(self, signature: _Signature, given: dict[str, Any]) -> dict[str, Any]:
+        """Only those that it takes: the step's other parameters may have changed since it ran."""
+        arguments = {name: load_field(self._forms.get(name, ANY), name, value)
+                     for name, value in given.items()
+                     if name in signature.defaults or signature.rest}
+        for name, own in signature.defaults.items():
+            default = self._phases["execute"].defaults.get(name, inspect.Parameter.empty)
+            arguments.setdefault(name, own if default is inspect.Parameter.empty else default)
+            if arguments[name] is inspect.Parameter.empty:
+                raise ValueError(f"{name}: missing")
+        return arguments
+
+
+def answer_for_result(phase: str, result: Any) -> dict[str, Any]:
+    if phase == "probe" and isinstance(result, TookNoEffect):
+        return {"outcome": "no_effect"}
+    if phase == "probe":
+        if not isinstance(result, TookEffect):
+            raise TypeError("a probe must return TookEffect(output) or TookNoEffect()")
+        result = result.output
+    return {"outcome": "succeeded", "output": None if phase == "compensate" else result}
+
+
+def _outcome_of(error: errors.Refused) -> Outcome:
+    """The step raised the client's Refused, or made a request that will never be accepted."""
+    *_, (origin, _) = traceback.walk_tb(error.__traceback__)
+    code = next((word for word in (error.code, str(error))
+                 if re.fullmatch(r"[a-z][a-z0-9_]{0,63}", str(word))), "refused")
+    if origin.f_globals.get("__package__") != __package__:
+        return Refused(code, str(error.code or error) if code == str(error) else str(error))
+    _log.error("a step made an invalid request", exc_info=error)
+    return Failed(code, str(error))  # the step may have had an effect before that request
+
+
+def answer_for_error(error: BaseException) -> dict[str, Any]:
+    if isinstance(error, errors.Refused):
+        error = _outcome_of(error)
+    if isinstance(error, Outcome):
+        return error._answer
+    _log.error("a step raised an exception", exc_info=error)
+    return Retry("exception", f"{type(error).__name__}: {error}")._answer
+
+
+class Registry:
+    """Steps and their hooks: the base of `Worker` and `Steps`."""
+
+    def __init__(self) -> None:
+        self._steps: dict[str, Step[Any, Any]] = {}
+        self._hooks = Hooks()
+        self._hooks_of: dict[str, Hooks] = {}
+
+    def step(self, step_type: str, *, title: str | None = None, timeout: float | None = None,
+             retry: Mapping[str, float] | None = None, not_repeatable: bool = False,
+             read_only: bool | Mapping[str, Sequence[str]] = False,
+             args_schema: Mapping[str, Any] | None = None,
+             output_schema: Mapping[str, Any] | None = None, heartbeat: float | None = None,
+             ) -> Callable[[Callable[_P, _R]], Step[_P, _R]]:
+        """Decorates a function as the step `step_type`, such as "shop.charge".
+
+        Its parameters are the step's arguments, and its result is the output. The schemas follow
+        from the annotations unless they are given. `timeout` is in seconds (default 30). `retry`
+        may have attempts_max, initial_ms, max_ms, multiplier and jitter. A `not_repeatable` step
+        without a probe is parked, not called again, when its effect is unknown. A `read_only` step
+        leaves no effect when it fails; {"method": ["GET"]} limits that to values of one argument.
+
+        In a worker, a call is stopped after `heartbeat` seconds without `call.heartbeat()`, and
+        such a step has no default timeout. A step server ignores the option.
+        """
+        if not isinstance(step_type, str) or not re.fullmatch(
+                r"[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+", step_type):
+            raise ValueError(f'{step_type!r} is not a step type: write lowercase words with dots, '
+                             'as in @steps.step("shop.charge")')
+        if unknown := set(retry or ()) - set(_RETRY_FIELDS):
+            raise ValueError(f"{step_type}: retry has no field {min(unknown)}; use "
+                             + ", ".join(_RETRY_FIELDS))
+        settings = {"title": title, "retry": retry, "not_repeatable": not_repeatable,
+                    "read_only": None if read_only is False else read_only,
+                    "timeout_ms": None if timeout is None else round(timeout * 1000),
+                    "heartbeat_ms": None if heartbeat is None else round(heartbeat * 1000),
+                    "args_schema": args_schema, "output_schema": output_schema}
+
+        def register(function: Callable[_P, _R]) -> Step[_P, _R]:
+            step = Step(function, settings)
+            self._add(step_type, step, self._hooks)
+            return step
+
+        return register
+
+    def around(self, hook: _F) -> _F:
+        """Decorates a generator function that takes the Call and yields once, while the call runs.
+
+        The hook runs in the function's thread or task, and its exceptions count as the function's.
+        An `async` hook surrounds only `async` functions. The first hook is the outermost.
+        """
+        self._hooks.add(hook)
+        return hook
+
+    def include(self, other: "Registry") -> None:
+        """Adds the steps that a `Steps` or `Worker` has now. Its hooks run inside this one's."""
+        for step_type, step in other._steps.items():
+            self._add(step_type, step, Hooks(self._hooks, other._hooks_of[step_type]))
+
+    def _add(self, step_type: str, step: Step[Any, Any], hooks: Hooks) -> None:
+        if step_type in self._steps:
+            raise ValueError(f"the step {step_type} is defined twice")
+        self._hooks_of[step_type] = hooks
+        self._steps = self._steps | {step_type: step}  # Other threads may be reading it.

@@ -1,0 +1,268 @@
+"""One call in a worker, from its request to the line of its result."""
+
+import asyncio
+import concurrent.futures
+import contextlib
+import logging
+import threading
+from collections.abc import Awaitable, Callable, Mapping
+from concurrent.futures import Future
+from typing import Any
+
+from . import errors
+from ._steps_call import Call, Cancelled, Channel
+from ._steps_outcomes import Outcome
+from ._steps_registry import Registry, answer_for_error, answer_for_result
+from ._transport import Json
+from ._worker_link import Link, encode, now, post
+
+INTERRUPTED = "interrupted"
+RESULT = b'{"type":"result"'
+_TEXT_CHARACTERS_MAX = 8000
+_CANCELLATIONS = (Cancelled, asyncio.CancelledError, concurrent.futures.CancelledError)
+_log = logging.getLogger("stepd.worker")
+
+
+class _Unavailable(Exception):
+    """This worker cannot run the call, but one of another build may (U4)."""
+
+
+def _text(value: object) -> str:
+    """Text for people is shortened and repaired, so that it never fails a call."""
+    return str(value)[:_TEXT_CHARACTERS_MAX].encode(errors="replace").decode()
+
+
+class WorkerCall(Channel):
+    """The methods of Channel are for any thread. Those that say so need the link's lock."""
+
+    # Most calls never change these, so they are not set for each one.
+    has_slot = has_begun = has_ended = False
+    _task: asyncio.Task[Any] | None = None
+    _stopped: threading.Event | None = None
+    _beat: dict[bytes, bytes] | None = None  # the fields of the heartbeat that is not sent yet
+    _next_beat = 0.0
+    _last_ask = 0
+
+    def __init__(self, request: Json, registry: Registry, link: Link,
+                 loop: asyncio.AbstractEventLoop) -> None:
+        self.number: int = request["call"]
+        self.request = request
+        self.arrived = now()
+        self._registry = registry
+        self._link = link
+        self._loop = loop
+        self._step = registry._steps.get(request["step_type"])
+        signature = self._step._phases.get(request["phase"]) if self._step else None
+        self.is_async = signature is not None and signature.is_async
+        self._messages: list[bytes] = []
+        self._asks: dict[int, Future[None]] = {}
+
+    def __str__(self) -> str:
+        return f"{self.request['step_type']} (job {self.request.get('job')})"
+
+    def run(self) -> bytes:
+        """Runs a plain function, and returns the fields of the result."""
+        def stoppable() -> Any:
+            result = function()  # A decorator may hide an `async` function.
+            return self._await(result) if asyncio.iscoroutine(result) else result
+
+        began = now()
+        try:
+            call, function = self._bind()
+            hooks = self._registry._hooks_of[call.step_type]
+            answer = answer_for_result(call.phase, hooks.run(call, stoppable, lambda: self._loop))
+        except BaseException as error:
+            answer = self._answer_for(error)
+        return self._fields(answer, began)
+
+    async def run_async(self) -> bytes:
+        began = now()
+        self._task = asyncio.current_task()
+        try:
+            call, function = self._bind()
+            hooks = self._registry._hooks_of[call.step_type]
+            answer = answer_for_result(
+                call.phase, await hooks.run_async(call, lambda: self._await(function())))
+        except BaseException as error:
+            answer = self._answer_for(error)
+        return self._fields(answer, began)
+
+    def end(self, fields: bytes) -> None:
+        """Queues the result, with a checkpoint that was held back. It needs the lock."""
+        if self._beat and b"checkpoint" in self._beat:
+            fields += b',"checkpoint":' + self._beat[b"checkpoint"]
+        self._link.lines.append(b'%b,"call":%d,%b}' % (RESULT, self.number, fields))
+        self.has_ended = True
+        self._beat = None
+        self._refuse_asks()
+
+    def stop(self, reason: str) -> None:
+        """It needs the lock. The first reason counts."""
+        if self.stop_reason is None:
+            self.stop_reason = reason
+            post(self._loop, self._cancel)
+            if self._stopped:
+                self._stopped.set()
+        if reason == INTERRUPTED:
+            self._refuse_asks()
+
+    def answer(self, ask: int, is_saved: bool) -> None:
+        """Ends a `save`. It needs the lock."""
+        saved = self._asks.pop(ask, None)
+        if saved and is_saved:
+            saved.set_result(None)
+        elif saved:
+            saved.set_exception(
+                Cancelled(self.stop_reason) if self.stop_reason else errors.NotStored(
+                    f"stepd has not saved the checkpoint of {self}; see its log", "not_saved"))
+
+    def heartbeat(self, progress: float | None, note: str | None, checkpoint: Any) -> None:
+        link, beat = self._link, {}
+        if progress is not None:
+            beat[b"progress"] = b"%.6g" % min(1, max(0, progress))
+        if note is not None:
+            beat[b"note"] = encode(_text(note), "the note")
+        if checkpoint is not None:
+            beat[b"checkpoint"] = self._encode_checkpoint(checkpoint)
+        with link.lock:
+            is_planned = self._beat is not None
+            self._beat = (self._beat or {}) | beat
+            delay = self._next_beat - now()
+        if not is_planned and delay > 0:
+            post(link.loop, link.loop.call_later, delay, self._send_beat)
+        elif not is_planned:
+            self._send_beat()
+        self._raise_if_stopped()
+
+    def sleep(self, seconds: float) -> None:
+        with self._link.lock:
+            stopped = self._stopped = self._stopped or threading.Event()
+        if self.stop_reason is None:
+            stopped.wait(seconds)
+        self._raise_if_stopped()
+
+    def save(self, checkpoint: Any) -> Future[None]:
+        text = self._encode_checkpoint(checkpoint)
+        saved: Future[None] = Future()
+        saved.set_running_or_notify_cancel()  # A cancelled waiter then leaves it alone.
+        with self._link.lock:
+            self._last_ask += 1
+            self._asks[self._last_ask] = saved
+            self._drop_held_checkpoint()
+            if self.has_ended:
+                self._refuse_asks()
+            else:
+                self._link.lines.append(b'{"type":"ask","call":%d,"ask":%d,"checkpoint":%b}'
+                                        % (self.number, self._last_ask, text))
+        self._link.wake()
+        return saved
+
+    def publish(self, message: Mapping[str, Any]) -> None:
+        if self.has_ended:
+            raise RuntimeError(f"the call of {self} has ended: publish before the step returns")
+        self._messages.append(encode(message, "the message"))
+
+    def log(self, level: str, message: str, values: Mapping[str, Any]) -> None:
+        entry = {"type": "log", "call": self.number, "level": level, "message": _text(message)}
+        try:
+            line = encode(entry | {"fields": values}, "the line", 8 * _TEXT_CHARACTERS_MAX)
+        except ValueError:
+            line = encode(entry | {"fields": {_text(name): _text(value)
+                                              for name, value in values.items()}}, "the line")
+        with self._link.lock:
+            if not self.has_ended and len(line) <= self._link.log_bytes_left:
+                self._link.log_bytes_left -= len(line)
+                self._link.lines.append(line)
+        self._link.wake_soon()
+
+    def _bind(self) -> tuple[Call, Callable[[], Any]]:
+        if self._step is None:
+            raise _Unavailable(f"this worker has no step {self.request['step_type']}")
+        try:
+            call, function = self._step._bind(self.request)
+        except Exception as error:
+            raise _Unavailable(error) from None
+        vars(call)["_channel"] = self
+        return call, function
+
+    async def _await(self, result: Awaitable[Any]) -> Any:
+        """After the function has ended, a stop must not cancel the clean-up of its hooks."""
+        if self._task is None and self.stop_reason:
+            self._loop.call_soon(self._cancel)
+        self._task = asyncio.current_task()
+        try:
+            return await result
+        finally:
+            self._task = None
+
+    def _cancel(self) -> None:
+        task, self._task = self._task, None
+        if task:
+            task.cancel(self.stop_reason)
+
+    def _raise_if_stopped(self) -> None:
+        if self.stop_reason is None:
+            return
+        with contextlib.suppress(RuntimeError):  # This thread may have no event loop.
+            if asyncio.current_task() is self._task:
+                self._task = None  # Cancelling it as well would interrupt its clean-up.
+        raise Cancelled(self.stop_reason)
+
+    def _answer_for(self, error: BaseException) -> Json:
+        if isinstance(error, _Unavailable):
+            _log.warning("a call of %s is left to other workers: %s", self, error)
+            return {"outcome": "not_started", "code": "step_unavailable", "message": error}
+        if self.stop_reason is None or isinstance(error, (Outcome, errors.Refused)):
+            return answer_for_error(error)
+        if not isinstance(error, _CANCELLATIONS):
+            _log.warning("a call of %s raised an exception as it stopped", self, exc_info=error)
+        return {"outcome": INTERRUPTED if self.stop_reason == INTERRUPTED else "cancelled"}
+
+    def _fields(self, answer: Json, began: float) -> bytes:
+        duration = b',"duration_us":%d' % ((now() - began) * 1e6)
+        try:
+            return self._encode_answer(answer) + duration
+        except ValueError as error:
+            _log.error("the result of %s cannot be recorded: %s", self, error)
+            return self._encode_answer({"outcome": "bad_answer", "message": error}) + duration
+
+    def _encode_answer(self, answer: Json) -> bytes:
+        link = self._link
+        bytes_max = link.frame_bytes_max - min(link.checkpoint_bytes_max + 200,
+                                               link.frame_bytes_max // 2)
+        if answer["outcome"] == "succeeded":
+            fields = b'"outcome":"succeeded","output":' + encode(
+                answer["output"], "the step's output", link.output_bytes_max)
+            if self._messages:
+                fields += b',"messages":[%b]' % b",".join(self._messages)
+            if len(fields) > bytes_max:
+                raise ValueError(f"the step's output and messages have over {bytes_max} bytes")
+            return fields
+        if "checkpoint" in answer:
+            self._encode_checkpoint(answer["checkpoint"])
+            with link.lock:
+                self._drop_held_checkpoint()
+        texts = {name: _text(answer[name]) for name in ("code", "message") if name in answer}
+        return encode(answer | texts, "the step's result", bytes_max)[1:-1]
+
+    def _encode_checkpoint(self, checkpoint: Any) -> bytes:
+        return encode(checkpoint, "the checkpoint", self._link.checkpoint_bytes_max)
+
+    def _drop_held_checkpoint(self) -> None:
+        """It would overwrite a newer one."""
+        if self._beat:
+            self._beat.pop(b"checkpoint", None)
+
+    def _send_beat(self) -> None:
+        with self._link.lock:
+            if self._beat is None or self.has_ended:
+                return
+            fields = b"".join(b',"%b":%b' % field for field in self._beat.items())
+            self._link.lines.append(b'{"type":"beat","call":%d%b}' % (self.number, fields))
+            self._beat = None
+            self._next_beat = now() + min(1, (self.request.get("heartbeat_ms") or 4000) / 4000)
+        self._link.wake_soon()
+
+    def _refuse_asks(self) -> None:
+        for ask in list(self._asks):
+            self.answer(ask, is_saved=False)

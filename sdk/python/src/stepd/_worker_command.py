@@ -1,0 +1,85 @@
+"""The command behind `python -m stepd worker` and Django's `stepd_worker`."""
+
+import argparse
+import importlib
+import os
+import re
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+from . import _worker_reload
+from ._steps_registry import Registry
+from .worker import Worker, _is_importing
+
+HELP = "Run the steps of a module until SIGINT or SIGTERM."
+# Each has its flag, the attribute of Worker that it replaces, a type, a placeholder and a help.
+_OPTIONS = (
+    ("--server", "address", str, "ADDRESS",
+     "unix:PATH, tcp:HOST:PORT or tls:HOST:PORT (default: $STEPD_SERVER, then stepctl's socket)"),
+    ("--token-file", "token_file", str, "FILE",
+     "a token of the role work, for a port (default: $STEPD_TOKEN_FILE)"),
+    ("--ca-file", "ca_file", str, "FILE", "the certificates to trust (default: $STEPD_CA_FILE)"),
+    ("--concurrency", "concurrency", int, "N", "calls at a time (default: 8)"),
+    ("--name", "name", str, "NAME", "shown to operators (default: HOST:PID)"),
+    ("--build", "build", str, "LABEL", "the version of the code (default: $STEPD_BUILD)"),
+    ("--grace", "grace", float, "SECONDS",
+     "the time for running calls after a signal (default: 20, or 1 with --reload)"),
+    ("--stop-limit", "stop_limit", float, "SECONDS",
+     "exit if a call ignores a stop for this long (default: 60)"),
+)
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("target", metavar="MODULE[:NAME]",
+                        help="a stepd.Worker or Steps, such as shop:worker (default NAME: worker)")
+    parser.add_argument("--reload", action="store_true",
+                        help="restart when a Python file changes; for development")
+    group = parser.add_argument_group("options that replace the Worker's own")
+    for flag, attribute, kind, placeholder, text in _OPTIONS:
+        group.add_argument(flag, dest=attribute, type=kind, metavar=placeholder, help=text)
+
+
+def run(options: Mapping[str, Any]) -> None:
+    target = re.fullmatch(r"(\w+(?:\.\w+)*)(?<!\.py)(?::(\w+))?", options["target"])
+    if not target:
+        sys.exit(f"stepd: {options['target']} is not MODULE[:NAME]: write shop.steps:worker for "
+                 "the variable worker in shop/steps.py")
+    if options["reload"] and not _worker_reload.follow_supervisor():
+        return _worker_reload.supervise(target[1])
+    worker = _load(target[1], target[2] or "worker")
+    if options["reload"]:
+        worker.grace = min(worker.grace, 1)
+    if options["token_file"]:
+        worker.token = None
+    for _, attribute, *_ in _OPTIONS:
+        if options[attribute] is not None:
+            setattr(worker, attribute, options[attribute])
+    try:
+        worker._check_options()
+    except ValueError as error:
+        sys.exit(f"stepd: {error}")
+    worker.run()
+
+
+def _load(module_name: str, name: str) -> Worker:
+    before = _is_importing.set(True)
+    try:
+        module = importlib.import_module(module_name)
+    except ModuleNotFoundError as error:
+        if not f"{module_name}.".startswith(f"{error.name}."):
+            raise
+        sys.exit(f"stepd: there is no module {module_name} in {os.getcwd()} or on Python's path: "
+                 "run this in your project's folder")
+    finally:
+        _is_importing.reset(before)
+    found = getattr(module, name, None)
+    if isinstance(found, Worker):
+        return found
+    if not isinstance(found, Registry):
+        others = [each for each, value in vars(module).items() if isinstance(value, Registry)]
+        remedy = f"use {module_name}:{others[0]}" if others else f"add `{name} = stepd.Worker()`"
+        sys.exit(f"stepd: the module {module_name} has no Worker named {name}: {remedy}")
+    worker = Worker()
+    worker.include(found)
+    return worker

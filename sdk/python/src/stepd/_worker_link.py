@@ -1,0 +1,75 @@
+"""What the threads of a worker's steps share with the thread of its connection."""
+
+import asyncio
+import contextlib
+import functools
+import json
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+from ._steps_schema import to_json
+from ._worker_socket import FRAME_BYTES_MAX
+
+#: The lease must also run while the machine is suspended.
+now = functools.partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+_BATCH_SECONDS = 0.001
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, default=to_json,
+                            separators=(",", ":"))
+
+
+def encode(value: Any, what: str, bytes_max: int = FRAME_BYTES_MAX) -> bytes:
+    """Raises a ValueError that names `what`."""
+    try:
+        text = b"null" if value is None else _ENCODER.encode(value).encode()
+    except Exception as error:  # A model's own serializer may raise anything.
+        raise ValueError(f"{what} is not JSON: {error}") from None
+    if len(text) > bytes_max:
+        raise ValueError(f"{what} has {len(text)} bytes, but the limit is {bytes_max}: store it "
+                         "elsewhere, and pass a reference")
+    return text
+
+
+def post(loop: asyncio.AbstractEventLoop, function: Callable[..., object], *arguments: Any) -> None:
+    """Runs the function in the loop, unless that has been closed."""
+    with contextlib.suppress(RuntimeError):
+        loop.call_soon_threadsafe(function, *arguments)
+
+
+class Link:
+    """The messages that wait to be sent, and the session's limits. Thread-safe.
+
+    `flush` runs in `loop`, once for all messages that were added since it last called `take`.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, flush: Callable[[], None]) -> None:
+        self.loop = loop
+        self._flush = flush
+        self.frame_bytes_max = self.output_bytes_max = self.checkpoint_bytes_max = FRAME_BYTES_MAX
+        #: No call starts after this time, which is half of the lease.
+        self.leased_until = 0.0
+        #: It guards the members below and the state of all calls.
+        self.lock = threading.Lock()
+        self.lines: list[bytes] = []
+        self.log_bytes_left = 0
+        self._is_woken = self._is_timed = False
+
+    def wake(self) -> None:
+        """Has the messages sent at once."""
+        if not self._is_woken:
+            self._is_woken = True
+            post(self.loop, self._flush)
+
+    def wake_soon(self) -> None:
+        """Has the messages sent in a millisecond, together with those that follow."""
+        if not self._is_woken and not self._is_timed:
+            self._is_timed = True
+            post(self.loop, self.loop.call_later, _BATCH_SECONDS, self._flush)
+
+    def take(self) -> list[bytes]:
+        with self.lock:
+            self._is_woken = self._is_timed = False
+            lines, self.lines = self.lines, []
+        return lines

@@ -1,0 +1,213 @@
+"""Runs functions as steps of stepd, in a process that connects to it.
+
+    worker = stepd.Worker(concurrency=8)
+
+    @worker.step("shop.total")
+    def total(prices: list[int]) -> int:
+        return sum(prices)
+
+    worker.run()
+
+It needs no port and no entry in stepd's configuration.
+"""
+
+import asyncio
+import concurrent.futures
+import contextvars
+import logging
+import math
+import os
+import signal
+import socket
+import threading
+import time
+from typing import Any, Self
+
+from . import errors
+from ._requests import transport_for
+from ._steps_hooks import Hooks
+from ._steps_registry import Registry, Step
+from ._transport import Json
+from ._worker_connection import Connection
+from ._worker_link import encode, post
+from ._worker_socket import new_framing
+
+__all__ = ["Worker"]
+
+_SLOTS_MAX = 10_000
+#: The worker command sets it while it imports a module, which may end with `worker.run()`.
+_is_importing = contextvars.ContextVar("stepd_is_importing", default=False)
+_log = logging.getLogger(__name__)
+
+
+class Worker(Registry):
+    """Offers its steps to stepd, and runs at most `concurrency` calls at a time.
+
+    Plain functions run on threads, and `async` ones share an event loop. `address`, `token`,
+    `token_file` and `ca_file` are those of `Client`; their defaults are read at the start.
+    `name` is shown to operators (default: HOST:PID). `build` labels the code's version (default:
+    $STEPD_BUILD).
+
+    A worker that leaves gives its calls `grace` seconds, and then stops them. It leaves by itself
+    if a call ignores a stop for `stop_limit` seconds. A call that cannot be stopped ends the
+    process, because it would overlap with its retry or compensation; `exits=False` accepts that
+    overlap instead.
+    """
+
+    def __init__(self, address: str | None = None, token: str | None = None, concurrency: int = 8,
+                 *, name: str | None = None, build: str | None = None, grace: float = 20,
+                 stop_limit: float = 60, token_file: str | os.PathLike[str] | None = None,
+                 ca_file: str | None = None, exits: bool = True) -> None:
+        super().__init__()
+        self.address, self.ca_file = address, ca_file
+        self.token, self.token_file = token, token_file
+        self.concurrency = concurrency
+        self.name, self.build = name, build
+        self.grace, self.stop_limit, self.exits = grace, stop_limit, exits
+        self._connection: Connection | None = None
+        self._check_options()
+
+    @property
+    def connected(self) -> bool:
+        """Whether the worker has a connection to stepd now; for a health check."""
+        return self._connection is not None and self._connection.connected.is_set()
+
+    def run(self) -> None:
+        """Works until SIGINT or SIGTERM, and returns once it has left. Main thread only.
+
+        A second signal ends the grace period. If the worker cannot work, as with a wrong token,
+        this logs why and raises SystemExit(1). It logs to stderr unless logging is configured.
+        """
+        if _is_importing.get():
+            return
+        if threading.current_thread() is not threading.main_thread():
+            raise RuntimeError("run handles signals, so it needs the main thread: use start")
+        _log_to_stderr()
+        process, signals = os.getpid(), []
+
+        def leave(number: int, frame: object) -> None:
+            if os.getpid() != process:  # A step has forked, and the child inherited this handler.
+                signal.signal(number, signal.SIG_DFL)
+                signal.raise_signal(number)
+            signals.append(number)
+            if self._connection:
+                self._connection.leave(self.grace if len(signals) == 1 else 0)
+
+        before = {each: signal.signal(each, leave) for each in (signal.SIGINT, signal.SIGTERM)}
+        try:
+            connection = self._start(None)
+            if signals:
+                connection.leave(self.grace)
+            # A signal that another thread receives does not interrupt a wait here.
+            while not connection.ended.done():
+                concurrent.futures.wait([connection.ended], 0.2)
+        except errors.Error as error:
+            _log.error("%s", error)
+            raise SystemExit(1) from error
+        finally:
+            for number, handler in before.items():
+                signal.signal(number, handler)
+        if failure := connection.ended.result():
+            raise SystemExit(1) from failure
+
+    def start(self) -> Self:
+        """Works in background threads until `stop`. It does not wait for stepd."""
+        self._start(None)
+        return self
+
+    def wait_connected(self, timeout: float = 30) -> None:
+        """Raises the error for which stepd refused the worker, or Unreachable after `timeout`."""
+        if not (connection := self._connection):
+            raise RuntimeError("the worker has not been started: call start first")
+        deadline = time.monotonic() + timeout
+        while not connection.connected.wait(0.05):
+            if connection.ended.done():
+                raise connection.ended.result() or errors.Error("the worker has left", "stopped")
+            if time.monotonic() >= deadline:
+                raise errors.Unreachable(connection.problem or "stepd has not answered the worker",
+                                         "unreachable")
+
+    def stop(self, grace: float | None = None) -> None:
+        """Leaves as on SIGTERM, and waits for that. The worker can then be started again."""
+        if connection := self._connection:
+            connection.leave(self.grace if grace is None else grace)
+            connection.ended.result()
+
+    def __enter__(self) -> Self:
+        return self.start()
+
+    def __exit__(self, *exception: object) -> None:
+        self.stop()
+
+    async def __aenter__(self) -> Self:
+        """`async` steps run in the caller's event loop, so they can use its connection pools."""
+        self._start(asyncio.get_running_loop())
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        if connection := self._connection:
+            connection.leave(self.grace)
+            await asyncio.wrap_future(connection.ended)
+
+    def _is_running(self) -> bool:
+        return self._connection is not None and not self._connection.ended.done()
+
+    def _add(self, step_type: str, step: Step[Any, Any], hooks: Hooks) -> None:
+        if self._is_running():
+            raise RuntimeError(f"the worker is running: define {step_type} before it starts")
+        super()._add(step_type, step, hooks)
+
+    def _check_options(self) -> None:
+        if not isinstance(self.concurrency, int) or not 1 <= self.concurrency <= _SLOTS_MAX:
+            raise ValueError(f"concurrency is {self.concurrency!r}: use an integer from 1 to "
+                             f"{_SLOTS_MAX}")
+        if not self.grace >= 0:
+            raise ValueError(f"grace is {self.grace}: use 0 or more seconds")
+        if not 0 < self.stop_limit < math.inf:
+            raise ValueError(f"stop_limit is {self.stop_limit}: use a positive number of seconds")
+
+    def _hello(self) -> Json:
+        if not self._steps:
+            raise errors.Refused("the worker has no steps: define them with @worker.step, and "
+                                 "import their modules before it starts", "no_step_types")
+        steps = {name: self._steps[name]._describe(for_worker=True) for name in sorted(self._steps)}
+        for name, description in steps.items():
+            encode(description, f"the description of {name}")
+        return {"type": "hello", "protocol": 1, "slots": self.concurrency, "steps": steps,
+                "name": self.name or f"{socket.gethostname()}:{os.getpid()}",
+                "build": self.build or os.environ.get("STEPD_BUILD", ""),
+                "stop_limit_ms": math.ceil(self.stop_limit * 1000)}
+
+    def _start(self, callers_loop: asyncio.AbstractEventLoop | None) -> Connection:
+        if self._is_running():
+            raise RuntimeError("the worker is already running: stop it first")
+        hello = self._hello()
+        settings = transport_for(self.address, token=self.token, token_file=self.token_file,
+                                 ca_file=self.ca_file)
+        new_framing(settings)  # The caller learns here that `websockets` is missing.
+        loop = callers_loop or asyncio.new_event_loop()
+        self._connection = Connection(self, settings, hello, loop, grace=self.grace,
+                                      exits=self.exits)
+        if not callers_loop:
+            threading.Thread(target=_run_loop, args=(loop,), name="stepd-steps-loop",
+                             daemon=True).start()
+            self._connection.ended.add_done_callback(lambda _: post(loop, loop.stop))
+        return self._connection
+
+
+def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
+    with asyncio.Runner(loop_factory=lambda: loop):  # It cancels the tasks that steps leave behind.
+        while True:
+            try:
+                return loop.run_forever()
+            except (SystemExit, KeyboardInterrupt):
+                _log.exception("a task of a step tried to end the event loop of all steps")
+
+
+def _log_to_stderr() -> None:
+    logger = logging.getLogger("stepd")
+    if not logger.hasHandlers():
+        handler = logging.StreamHandler()
+        handler.setFormatter(logging.Formatter("%(asctime)s %(levelname)s %(message)s"))
+        logger.addHandler(handler)
+        logger.setLevel(logger.level or logging.INFO)
