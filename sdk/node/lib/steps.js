@@ -5,12 +5,14 @@ const { createHash, timingSafeEqual } = require("node:crypto");
 const { once } = require("node:events");
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
-const errors = require("./errors.js");
+const { Call } = require("./call.js");
 const { parse, stringify } = require("./json.js");
 const { checkOptions } = require("./options.js");
+const {
+  Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, returned, thrown,
+} = require("./outcomes.js");
+const { FUNCTIONS, Registry, described, invoke } = require("./registry.js");
 
-/** @typedef {import("../types/steps.js").StepDefinition<any, any>} StepDefinition */
-/** @typedef {import("../types/steps.js").OutcomeOptions} OutcomeOptions */
 /** @typedef {import("../types/steps.js").ListenOptions} ListenOptions */
 /** @typedef {Record<string, unknown>} Answer */
 
@@ -20,104 +22,7 @@ const BODY_BYTES_MAX = 64 * 1024 * 1024;
 const QUIET_MS = 1500;
 const LINGER_MS_MAX = 10_000;
 const LOOK_EVERY_MS = 200;
-const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
-const ERROR_CODE = /^[a-z][a-z0-9_]{0,63}$/;
 const LOOPBACK = /^(localhost|::1|127(\.\d+){3})$/;
-const FUNCTIONS = ["execute", "compensate", "probe"];
-const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
-  "notRepeatable", "readOnly"];
-const RETRY_SETTINGS = ["attemptsMax", "initialMs", "maxMs", "multiplier", "jitter"];
-
-class Outcome extends Error {
-  /**
-   * @param {string} code
-   * @param {string} [message]
-   * @param {OutcomeOptions} [options]
-   */
-  constructor(code, message, options = {}) {
-    super(message || code);
-    this.name = new.target.name;
-    this.code = code;
-    this.details = options.details;
-  }
-}
-
-class Retry extends Outcome {
-  /**
-   * @param {string} code
-   * @param {string} [message]
-   * @param {OutcomeOptions & { afterMs?: number, noEffect?: boolean }} [options]
-   */
-  constructor(code, message, options = {}) {
-    super(code, message, options);
-    checkOptions("Retry", options, ["afterMs", "details", "noEffect"]);
-    this.afterMs = options.afterMs;
-    this.noEffect = options.noEffect;
-  }
-}
-
-class Refused extends Outcome {}
-class Failed extends Outcome {}
-class EffectUnknown extends Outcome {}
-
-class Suspend extends Outcome {
-  /** @param {{ afterMs?: number, checkpoint?: unknown }} [options] */
-  constructor(options = {}) {
-    super("suspended");
-    checkOptions("Suspend", options, ["afterMs", "checkpoint"]);
-    this.afterMs = options.afterMs;
-    this.checkpoint = options.checkpoint;
-  }
-}
-
-/** @param {number | undefined} ms */
-function wholeMs(ms) {
-  return ms === undefined ? undefined : Math.max(0, Math.round(ms));
-}
-
-/**
- * @param {unknown} error what a step has thrown
- * @returns {Answer}
- */
-function thrown(error) {
-  if (error instanceof errors.Refused) {
-    // A retry cannot help, and the step may have had an effect before this request.
-    console.error("stepd: a step threw the client's Refused:", error);
-    const code = [error.code, error.message].find((word) => ERROR_CODE.test(word)) ?? "refused";
-    return thrown(new Failed(code, error.message));
-  }
-  if (!(error instanceof Outcome)) {
-    console.error("stepd: a step threw an exception:", error);
-    return { outcome: "retry", code: "exception", message: String(error) };
-  }
-  const answer = { code: error.code, message: error.message, details: error.details };
-  if (error instanceof Suspend) {
-    return { outcome: "suspended", after_ms: wholeMs(error.afterMs), checkpoint: error.checkpoint };
-  }
-  if (error instanceof Retry) {
-    const { afterMs, noEffect } = error;
-    return { outcome: "retry", after_ms: wholeMs(afterMs), no_effect: noEffect, ...answer };
-  }
-  if (error instanceof Refused) return { outcome: "refused", ...answer };
-  if (error instanceof Failed) return { outcome: "failed", ...answer };
-  return { outcome: error instanceof EffectUnknown ? "effect_unknown" : "retry", ...answer };
-}
-
-/**
- * @param {string} phase
- * @param {any} result what the function of this phase has returned
- * @returns {Answer}
- */
-function returned(phase, result) {
-  if (result instanceof Error) {
-    throw new Failed("bad_output", `${phase} has returned an error (${result}); throw it instead`);
-  }
-  if (phase === "execute") return { outcome: "succeeded", output: result };
-  if (phase === "compensate") return { outcome: "succeeded" };
-  if (result?.tookEffect === true) return { outcome: "succeeded", output: result.output };
-  if (result?.tookEffect === false) return { outcome: "no_effect" };
-  throw new TypeError("a probe must return { tookEffect: true, output } or { tookEffect: false }");
-}
 
 /** @param {Answer} answer */
 function encoded(answer) {
@@ -127,69 +32,6 @@ function encoded(answer) {
     // The step has run, so it must not be repeated as after other exceptions.
     return stringify(thrown(new Failed("bad_output", `the step's result is not JSON: ${error}`)));
   }
-}
-
-/** @param {StepDefinition} step */
-function described(step) {
-  const { attemptsMax, initialMs, maxMs, multiplier, jitter } = step.retry ?? {};
-  return {
-    title: step.title,
-    description: step.description,
-    compensate: step.compensate !== undefined,
-    probe: step.probe !== undefined,
-    not_repeatable: step.notRepeatable,
-    read_only: step.readOnly,
-    timeout_ms: step.timeoutMs,
-    args_schema: step.argsSchema,
-    output_schema: step.outputSchema,
-    retry: { attempts_max: attemptsMax, initial_ms: initialMs, max_ms: maxMs, multiplier, jitter },
-  };
-}
-
-/**
- * @param {any} question
- * @returns {import("../types/steps.js").Call<any>}
- */
-function callOf(question) {
-  return {
-    stepType: question.step_type,
-    phase: question.phase,
-    tenant: question.tenant,
-    job: question.job,
-    step: question.step,
-    attempt: question.attempt,
-    outcomeUnknown: question.outcome_unknown,
-    fencingToken: question.fencing_token ?? 0,
-    idempotencyKey: question.idempotency_key,
-    executeKey: question.execute_key,
-    timeLeftMs: question.time_left_ms,
-    output: question.output,
-    checkpoint: question.checkpoint,
-  };
-}
-
-/**
- * The function decides the outcome. A hook can replace its exception, but cannot suppress it.
- * @param {import("../types/steps.js").Hook[]} hooks
- * @param {import("../types/steps.js").Call} call
- * @param {() => unknown} run
- * @returns {Promise<unknown>}
- */
-async function hooked([hook, ...inner], call, run) {
-  if (!hook) return run();
-  /** @type {Promise<unknown> | undefined} */
-  let result;
-  try {
-    await hook(call, () => {
-      result ??= hooked(inner, call, run);
-      result.catch(() => {}); // A hook that does not await it must not end the process.
-      return result;
-    });
-  } finally {
-    await result?.catch(() => {}); // No answer may overtake the function.
-  }
-  if (!result) throw new TypeError("a hook has returned without calling next()");
-  return result;
 }
 
 /** @param {string} text */
@@ -270,17 +112,14 @@ async function serve(handler, port, host) {
   };
 }
 
-class Steps {
-  /** @type {Map<string, StepDefinition>} */
-  #steps = new Map();
+class Steps extends Registry {
   /** @type {Buffer | undefined} */
   #authorization;
   #loggedUnauthorized = false;
-  /** @type {import("../types/steps.js").Hook[]} */
-  #hooks = [];
 
   /** @param {{ token?: string }} [options] */
   constructor(options = {}) {
+    super();
     checkOptions("Steps", options, ["token"]);
     // An unset environment variable must not turn authentication off.
     if ("token" in options && !options.token) {
@@ -291,47 +130,6 @@ class Steps {
         + "match it: trim it");
     }
     this.#authorization = options.token ? digest(`Bearer ${options.token}`) : undefined;
-  }
-
-  /**
-   * @param {string} stepType
-   * @param {StepDefinition | StepDefinition["execute"]} definition
-   */
-  step(stepType, definition) {
-    if (!STEP_TYPE.test(stepType)) {
-      throw new TypeError(
-        `"${stepType}" is not a step type: write lowercase words with dots, as in "shop.charge"`);
-    }
-    if (this.#steps.has(stepType)) throw new TypeError(`the step ${stepType} is defined twice`);
-    const step = typeof definition === "function" ? { execute: definition } : definition;
-    if (typeof step?.execute !== "function") {
-      throw new TypeError(`the step ${stepType} needs a function, or an object with execute`);
-    }
-    for (const [name, value] of Object.entries(step)) {
-      if (SETTINGS.includes(name) || value === undefined) continue;
-      if (!FUNCTIONS.includes(name)) {
-        const known = [...FUNCTIONS, ...SETTINGS].join(", ");
-        throw new TypeError(`the step ${stepType} has the unknown field ${name}; use ${known}`);
-      }
-      if (typeof value !== "function") {
-        throw new TypeError(`${name} of the step ${stepType} is not a function`);
-      }
-    }
-    checkOptions(`the retry policy of ${stepType}`, step.retry, RETRY_SETTINGS);
-    this.#steps.set(stepType, step);
-    return this;
-  }
-
-  /** @param {import("../types/steps.js").Hook} hook */
-  around(hook) {
-    if (typeof hook !== "function") throw new TypeError("a hook is a function of (call, next)");
-    this.#hooks.push(hook);
-    return this;
-  }
-
-  /** The step types, in the order of their definition. */
-  get types() {
-    return [...this.#steps.keys()];
   }
 
   /**
@@ -420,23 +218,22 @@ class Steps {
     /** @type {"describe" | "execute" | "compensate" | "probe"} */
     const phase = question?.phase;
     if (phase === "describe") {
-      const steps = [...this.#steps].map(([name, step]) => [name, described(step)]);
+      const steps = Registry.entries(this).map(([name, { step }]) => [name, described(step)]);
       return { outcome: "succeeded", output: { steps: Object.fromEntries(steps) } };
     }
     if (!FUNCTIONS.includes(phase)) {
       throw new Retry("bad_request", "the body is not a call of the remote protocol");
     }
-    const step = this.#steps.get(question.step_type);
-    if (!step) throw new Retry("step_unavailable", `this server has no step ${question.step_type}`);
-    const run = step[phase];
-    if (!run) {
+    const entry = Registry.entry(this, question.step_type);
+    if (!entry) {
+      throw new Retry("step_unavailable", `this server has no step ${question.step_type}`);
+    }
+    if (!entry.step[phase]) {
       throw new Retry("phase_not_offered", `${question.step_type} has no ${phase} function, `
         + "but the job was accepted with one; deploy it again");
     }
-    const call = callOf(question);
-    const result = await hooked(this.#hooks, call, () => run.call(step, question.args, call));
-    return returned(phase, result);
+    return returned(phase, await invoke(entry, question.args, new Call(question)));
   }
 }
 
-module.exports = { Steps, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend };
+module.exports = { Steps, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled };

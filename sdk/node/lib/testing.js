@@ -75,8 +75,8 @@ async function launch(folder, flags) {
 
 /** @type {typeof import("../types/testing.js").startDaemon} */
 async function startDaemon(options = {}) {
-  checkOptions("startDaemon", options, ["config", "steps", "token", "plugins"]);
-  const { steps, token, plugins } = options;
+  checkOptions("startDaemon", options, ["config", "worker", "steps", "token", "plugins"]);
+  const { worker, steps, token, plugins } = options;
   // The path of a Unix socket has at most 107 bytes, which $TMPDIR may use up.
   const folder = fs.mkdtempSync("/tmp/stepd-test-");
   const server = `unix:${folder}/state/stepd.sock`;
@@ -99,9 +99,15 @@ async function startDaemon(options = {}) {
     const daemon = await launch(folder,
       ["--listen", server, ...plugins ? ["--plugins", plugins] : []]);
     cleanups.push(daemon.end);
-    if (await becomesReady(server, steps?.types ?? [], daemon.hasEnded)) {
-      return { client, server, log, close };
+    let isReady = await becomesReady(server, steps?.types ?? [], daemon.hasEnded);
+    if (isReady && worker) {
+      worker.start({ server, exits: false });
+      // The worker logs its own failure, which must not keep the daemon alive.
+      cleanups.push(() => worker.stop({ graceMs: 0 }).catch(() => {}));
+      await worker.connected();
+      isReady = await becomesReady(server, worker.types, daemon.hasEnded);
     }
+    if (isReady) return { client, server, log, close };
     const fact = daemon.hasEnded() ? "has ended" : "is not ready, or lacks a step";
     throw new StepdError(`stepd ${fact}; its log:\n${log()}`, "not_started");
   } catch (error) {

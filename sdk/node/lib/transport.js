@@ -125,6 +125,28 @@ function readCertificates(file) {
   }
 }
 
+/**
+ * Where stepd is and how to authenticate, from the options and the environment.
+ * @param {import("../types/index.js").ClientOptions} options
+ */
+function endpointOf({ server, tenant, token, tokenFile, caFile }) {
+  server ||= defaultServer();
+  const address = addressOf(server);
+  tokenFile ||= process.env.STEPD_TOKEN_FILE;
+  if (!token && tokenFile && !address.socketPath) token = readToken(tokenFile);
+  for (const [name, value] of Object.entries({ tenant, token })) {
+    if (!value || /^[ -~]*$/.test(value)) continue;
+    throw new errors.Refused(`the ${name} may contain only printable ASCII characters`,
+      `bad_${name}`);
+  }
+  /** @type {Record<string, string>} */
+  const headers = {};
+  if (tenant) headers["X-Stepd-Tenant"] = tenant;
+  if (token) headers.Authorization = `Bearer ${token}`;
+  const ca = address.secure ? readCertificates(caFile || process.env.STEPD_CA_FILE) : undefined;
+  return { server, address, headers, ca };
+}
+
 /** The pauses between attempts, which double up to a second, and their deadline. */
 class Backoff {
   #pause = 20;
@@ -151,28 +173,18 @@ class Backoff {
 class Transport {
   #address;
   #agent;
-  /** @type {Record<string, string>} */
-  #headers = {};
+  #headers;
 
   /** @param {import("../types/index.js").ClientOptions} options */
-  constructor({ server, tenant, token, tokenFile, caFile, timeout = 30_000 }) {
-    this.server = server || defaultServer();
+  constructor({ timeout = 30_000, ...options }) {
+    const { server, address, headers, ca } = endpointOf(options);
+    this.server = server;
     this.timeout = timeout;
-    this.#address = addressOf(this.server);
-    tokenFile ||= process.env.STEPD_TOKEN_FILE;
-    if (!token && tokenFile && !this.#address.socketPath) token = readToken(tokenFile);
-    for (const [name, value] of Object.entries({ tenant, token })) {
-      if (!value || /^[ -~]*$/.test(value)) continue;
-      throw new errors.Refused(`the ${name} may contain only printable ASCII characters`,
-        `bad_${name}`);
-    }
-    if (tenant) this.#headers["X-Stepd-Tenant"] = tenant;
-    if (token) this.#headers.Authorization = `Bearer ${token}`;
+    this.#address = address;
+    this.#headers = headers;
     // Idle connections are dropped before stepd closes them, which would race with a request.
     const pool = { keepAlive: true, timeout: 5000 };
-    this.#agent = this.#address.secure
-      ? new https.Agent({ ...pool, ca: readCertificates(caFile || process.env.STEPD_CA_FILE) })
-      : new http.Agent(pool);
+    this.#agent = address.secure ? new https.Agent({ ...pool, ca }) : new http.Agent(pool);
   }
 
   close() {
@@ -281,4 +293,4 @@ class Transport {
   }
 }
 
-module.exports = { Backoff, Transport, encode, jobPath, messageOf };
+module.exports = { Backoff, Transport, encode, endpointOf, errorIn, jobPath, messageOf };

@@ -1,4 +1,29 @@
-// Serves functions as steps of stepd, by the `remote` protocol.
+// Functions as steps of stepd, and the server that offers them by the `remote` protocol.
+
+/** `AbortSignal`, if the project has the types of Node.js or of the DOM. */
+export type Signal = typeof globalThis extends { AbortSignal: { prototype: infer Type } }
+  ? Type : { readonly aborted: boolean };
+
+/** `interrupted` means that the worker is leaving or has lost its lease. stepd sends the others. */
+export type StopReason =
+  "timed_out" | "silent" | "abandon" | "cancel" | "turned_back" | "shutdown" | "interrupted";
+
+export interface Heartbeat {
+  /** From 0 to 1. */
+  progress?: number;
+  note?: string;
+  /** Any JSON value. stepd saves it in the background, and gives it to the step's next call. */
+  checkpoint?: unknown;
+}
+
+export type Logger = Record<"debug" | "info" | "warn" | "error",
+  (message: string, fields?: Record<string, unknown>) => void>;
+
+export interface PublishOptions {
+  id?: string;
+  correlation?: string;
+  headers?: Record<string, string>;
+}
 
 /** One call of a step. */
 export interface Call<Output = unknown> {
@@ -18,12 +43,31 @@ export interface Call<Output = unknown> {
   readonly idempotencyKey: string;
   /** The idempotency key of execute, in every phase. */
   readonly executeKey: string;
-  /** When the call began, stepd was going to wait this long. */
+  /** When the call began, stepd was going to wait this long. Infinity if it has no timeout. */
   readonly timeLeftMs: number;
   /** In a compensation: the step's output, if stepd has received it. */
   readonly output?: Output;
-  /** From the last `Suspend` that had one. */
+  /** The last checkpoint of the earlier calls, from `heartbeat`, `save` or `Suspend`. */
   readonly checkpoint?: unknown;
+  /** The W3C trace context, on a worker and if traces are on. */
+  readonly traceparent?: string;
+  readonly tracestate?: string;
+  /** On a worker, the correlation id of the message that the job handles. */
+  readonly correlation?: string;
+  /** The call is to stop. This changes even while the event loop is blocked. Only on a worker. */
+  readonly cancelled: boolean;
+  /** Aborts with `Cancelled` when the call is to stop. */
+  readonly signal: Signal;
+  /** Writes to stepd's log, with the job and step. A step server writes to the console. */
+  readonly log: Logger;
+  /** Shows that the call is alive, or throws `Cancelled`. A step server ignores it. */
+  heartbeat(heartbeat?: Heartbeat): void;
+  /** Waits, or rejects with `Cancelled`. */
+  sleep(milliseconds: number): Promise<void>;
+  /** Resolves once the checkpoint is on disk, and rejects if it may not be. Needs a worker. */
+  save(checkpoint: unknown): Promise<void>;
+  /** Publishes a message if and when the call's success is recorded. Needs a worker. */
+  publish(type: string, body?: object, options?: PublishOptions): void;
 }
 
 export type ProbeResult<Output> = { tookEffect: true; output?: Output } | { tookEffect: false };
@@ -43,6 +87,8 @@ export interface StepDefinition<Args, Output> {
   outputSchema?: object;
   /** For one call; 30000 by default. */
   timeoutMs?: number;
+  /** On a worker, the longest time between heartbeats. The step then has no default timeout. */
+  heartbeatMs?: number;
   retry?: {
     attemptsMax?: number;
     initialMs?: number;
@@ -74,10 +120,8 @@ export interface StepServer {
   close(): Promise<void>;
 }
 
-/** A set of steps. stepd needs only its address, in `[plugin.remote.servers.NAME]`. */
-export class Steps {
-  /** With a `token`, only requests with `Authorization: Bearer TOKEN` are answered. */
-  constructor(options?: { token?: string });
+/** What `Steps` and `Worker` have in common. */
+declare class Registry {
   /** Adds the step `stepType`, such as "shop.charge". */
   step<Args = Record<string, unknown>, Output = unknown>(
     stepType: string,
@@ -87,6 +131,15 @@ export class Steps {
   around(hook: Hook): this;
   /** The step types, in the order of their definition. */
   readonly types: string[];
+  /** Adds the steps of a `Steps` or a `Worker`. They keep their hooks, inside those of this. */
+  include(other: Registry): this;
+}
+export type { Registry };
+
+/** A set of steps. stepd needs only its address, in `[plugin.remote.servers.NAME]`. */
+export class Steps extends Registry {
+  /** With a `token`, only requests with `Authorization: Bearer TOKEN` are answered. */
+  constructor(options?: { token?: string });
   /**
    * The steps as a request listener of `node:http`, or a route of Express, for any path. It must
    * come before any middleware that reads the body.
@@ -130,6 +183,12 @@ export class Failed extends Outcome {}
 
 /** The call may or may not have taken effect. stepd asks the probe, if there is one. */
 export class EffectUnknown extends Outcome {}
+
+/** The call was asked to stop. Clean up, and let it propagate. */
+export class Cancelled extends Error {
+  constructor(reason: StopReason);
+  readonly reason: StopReason;
+}
 
 /** Not finished: call again after `afterMs` (1000), with this checkpoint. Uses no attempt. */
 export class Suspend extends Outcome {

@@ -2,11 +2,14 @@
 
 import type { Client } from "./index.js";
 import type { Steps } from "./steps.js";
+import type { Worker } from "./worker.js";
 
 export interface DaemonOptions {
   /** The text of its configuration. */
   config?: string;
-  /** These are served from this process. */
+  /** It works for this daemon until `close`. */
+  worker?: Worker;
+  /** These are served from this process, by a step server. */
   steps?: Steps;
   /** The token that `steps` were made with, if any. */
   token?: string;

@@ -1,0 +1,94 @@
+"use strict";
+// The `call` that a step's function receives. types/steps.d.ts documents it.
+
+const { setTimeout: sleep } = require("node:timers/promises");
+const { checkOptions } = require("./options.js");
+const { Cancelled, Failed } = require("./outcomes.js");
+
+/** @typedef {import("../types/steps.js").Call} Declared */
+/** @typedef {keyof Declared["log"]} Level */
+
+class Call {
+  #running;
+  /** @type {AbortSignal | undefined} */
+  #signal;
+
+  /**
+   * @param {any} request
+   * @param {import("./worker/running_call.js").RunningCall} [running] A step server has none.
+   */
+  constructor(request, running) {
+    this.#running = running;
+    this.stepType = request.step_type;
+    this.phase = request.phase;
+    this.tenant = request.tenant;
+    this.job = request.job;
+    this.step = request.step;
+    this.attempt = request.attempt;
+    this.outcomeUnknown = request.outcome_unknown ?? false;
+    this.fencingToken = request.fencing_token ?? 0;
+    this.idempotencyKey = request.idempotency_key;
+    this.executeKey = request.execute_key;
+    this.timeLeftMs = request.time_left_ms ?? Infinity;
+    this.output = request.output;
+    this.checkpoint = request.checkpoint;
+    this.traceparent = request.traceparent ?? undefined;
+    this.tracestate = request.tracestate ?? undefined;
+    this.correlation = request.correlation ?? undefined;
+  }
+
+  get cancelled() {
+    return this.#running?.stopReason() !== undefined;
+  }
+
+  get signal() {
+    return this.#running?.signal() ?? (this.#signal ??= new AbortController().signal);
+  }
+
+  get log() {
+    /** @type {(level: Level) => Declared["log"][Level]} */
+    const at = (level) => (message, fields) => {
+      if (this.#running) return this.#running.log(level, message, fields);
+      console[level]("%s", message, { job: this.job, step: this.step, ...fields });
+    };
+    return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
+  }
+
+  /** @type {Declared["heartbeat"]} */
+  heartbeat(heartbeat = {}) {
+    if (typeof heartbeat !== "object") {
+      throw new TypeError("heartbeat takes an object, as in heartbeat({ progress: 0.5 })");
+    }
+    checkOptions("heartbeat", heartbeat, ["progress", "note", "checkpoint"]);
+    this.#running?.beat(heartbeat);
+    const reason = this.#running?.stopReason();
+    if (reason) throw new Cancelled(reason);
+  }
+
+  /** @type {Declared["sleep"]} */
+  sleep(milliseconds) {
+    const { signal } = this;
+    return sleep(milliseconds, undefined, { signal })
+      .catch((error) => Promise.reject(signal.reason ?? error));
+  }
+
+  /** @type {Declared["save"]} */
+  async save(checkpoint) {
+    await this.#onWorker("save").save(checkpoint);
+  }
+
+  /** @type {Declared["publish"]} */
+  publish(type, body = {}, options = {}) {
+    checkOptions("publish", options, ["id", "correlation", "headers"]);
+    this.#onWorker("publish").publish({ type, body, ...options });
+  }
+
+  /** @param {string} method */
+  #onWorker(method) {
+    if (this.#running) return this.#running;
+    throw new Failed("needs_worker",
+      `a step server has no call.${method}: run ${this.stepType} on a Worker`);
+  }
+}
+
+module.exports = { Call };

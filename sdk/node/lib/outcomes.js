@@ -1,0 +1,114 @@
+"use strict";
+// What a step returns or throws, and the answer that stepd gets for it.
+
+const errors = require("./errors.js");
+const { checkOptions } = require("./options.js");
+
+/** @typedef {import("../types/steps.js").OutcomeOptions} OutcomeOptions */
+/** @typedef {Record<string, unknown>} Answer */
+
+const ERROR_CODE = /^[a-z][a-z0-9_]{0,63}$/;
+
+class Outcome extends Error {
+  /**
+   * @param {string} code
+   * @param {string} [message]
+   * @param {OutcomeOptions} [options]
+   */
+  constructor(code, message, options = {}) {
+    super(message || code);
+    this.name = new.target.name;
+    this.code = code;
+    this.details = options.details;
+  }
+}
+
+class Retry extends Outcome {
+  /**
+   * @param {string} code
+   * @param {string} [message]
+   * @param {OutcomeOptions & { afterMs?: number, noEffect?: boolean }} [options]
+   */
+  constructor(code, message, options = {}) {
+    super(code, message, options);
+    checkOptions("Retry", options, ["afterMs", "details", "noEffect"]);
+    this.afterMs = options.afterMs;
+    this.noEffect = options.noEffect;
+  }
+}
+
+class Refused extends Outcome {}
+class Failed extends Outcome {}
+class EffectUnknown extends Outcome {}
+
+class Suspend extends Outcome {
+  /** @param {{ afterMs?: number, checkpoint?: unknown }} [options] */
+  constructor(options = {}) {
+    super("suspended");
+    checkOptions("Suspend", options, ["afterMs", "checkpoint"]);
+    this.afterMs = options.afterMs;
+    this.checkpoint = options.checkpoint;
+  }
+}
+
+class Cancelled extends Error {
+  /** @param {import("../types/steps.js").StopReason} reason */
+  constructor(reason) {
+    super(`the call was stopped: ${reason}`);
+    this.name = "Cancelled";
+    this.reason = reason;
+  }
+}
+
+/** @param {number | undefined} ms */
+function wholeMs(ms) {
+  return ms === undefined ? undefined : Math.max(0, Math.round(ms));
+}
+
+/**
+ * @param {unknown} error what a step has thrown
+ * @returns {Answer}
+ */
+function thrown(error) {
+  if (error instanceof errors.Refused) {
+    // A retry cannot help, and the step may have had an effect before this request.
+    console.error("stepd: a step threw the client's Refused:", error);
+    const code = [error.code, error.message].find((word) => ERROR_CODE.test(word)) ?? "refused";
+    return thrown(new Failed(code, error.message));
+  }
+  if (!(error instanceof Outcome)) {
+    console.error("stepd: a step threw an exception:", error);
+    return { outcome: "retry", code: "exception", message: String(error) };
+  }
+  const answer = { code: error.code, message: error.message, details: error.details };
+  if (error instanceof Suspend) {
+    return { outcome: "suspended", after_ms: wholeMs(error.afterMs), checkpoint: error.checkpoint };
+  }
+  if (error instanceof Retry) {
+    const { afterMs, noEffect } = error;
+    return { outcome: "retry", after_ms: wholeMs(afterMs), no_effect: noEffect, ...answer };
+  }
+  if (error instanceof Refused) return { outcome: "refused", ...answer };
+  if (error instanceof Failed) return { outcome: "failed", ...answer };
+  return { outcome: error instanceof EffectUnknown ? "effect_unknown" : "retry", ...answer };
+}
+
+/**
+ * @param {string} phase
+ * @param {any} result what the function of this phase has returned
+ * @returns {Answer}
+ */
+function returned(phase, result) {
+  if (result instanceof Error) {
+    throw new Failed("bad_output", `${phase} has returned an error (${result}); throw it instead`);
+  }
+  if (phase === "execute") return { outcome: "succeeded", output: result };
+  if (phase === "compensate") return { outcome: "succeeded" };
+  if (result?.tookEffect === true) return { outcome: "succeeded", output: result.output };
+  if (result?.tookEffect === false) return { outcome: "no_effect" };
+  throw new TypeError("a probe must return { tookEffect: true, output } or { tookEffect: false }");
+}
+
+module.exports = {
+  Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, returned, thrown,
+};

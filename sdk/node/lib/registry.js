@@ -1,0 +1,145 @@
+"use strict";
+// The steps and hooks of a step server or a worker.
+
+const { checkOptions } = require("./options.js");
+
+/** @typedef {import("../types/steps.js").StepDefinition<any, any>} StepDefinition */
+/** @typedef {import("../types/steps.js").Hook} Hook */
+/** @typedef {{ step: StepDefinition, hooks: Hook[] }} Entry */
+
+const STEP_TYPE = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$/;
+const FUNCTIONS = ["execute", "compensate", "probe"];
+const SETTINGS = ["title", "description", "argsSchema", "outputSchema", "timeoutMs", "retry",
+  "notRepeatable", "readOnly", "heartbeatMs"];
+const RETRY_SETTINGS = ["attemptsMax", "initialMs", "maxMs", "multiplier", "jitter"];
+
+/** @param {StepDefinition} step */
+function described(step) {
+  const { attemptsMax, initialMs, maxMs, multiplier, jitter } = step.retry ?? {};
+  return {
+    title: step.title,
+    description: step.description,
+    compensate: step.compensate !== undefined,
+    probe: step.probe !== undefined,
+    not_repeatable: step.notRepeatable,
+    read_only: step.readOnly,
+    timeout_ms: step.timeoutMs,
+    args_schema: step.argsSchema,
+    output_schema: step.outputSchema,
+    retry: { attempts_max: attemptsMax, initial_ms: initialMs, max_ms: maxMs, multiplier, jitter },
+  };
+}
+
+/**
+ * The function decides the outcome. A hook can replace its exception, but cannot suppress it.
+ * @param {Hook[]} hooks
+ * @param {import("../types/steps.js").Call} call
+ * @param {() => unknown} run
+ * @returns {Promise<unknown>}
+ */
+async function hooked([hook, ...inner], call, run) {
+  if (!hook) return run();
+  /** @type {Promise<unknown> | undefined} */
+  let result;
+  try {
+    await hook(call, () => {
+      result ??= hooked(inner, call, run);
+      result.catch(() => {}); // A hook that does not await it must not end the process.
+      return result;
+    });
+  } finally {
+    await result?.catch(() => {}); // No answer may overtake the function.
+  }
+  if (!result) throw new TypeError("a hook has returned without calling next()");
+  return result;
+}
+
+/**
+ * Calls the step's function for the phase of `call`, inside its hooks.
+ * @param {Entry} entry
+ * @param {unknown} args
+ * @param {import("../types/steps.js").Call} call
+ */
+function invoke({ step, hooks }, args, call) {
+  const run = () => step[call.phase]?.(args, call);
+  return hooks.length > 0 ? hooked(hooks, call, run) : run();
+}
+
+class Registry {
+  /** @type {Map<string, Entry>} These entries have only the hooks that `include` has brought. */
+  #steps = new Map();
+  /** @type {Hook[]} */
+  #hooks = [];
+
+  /**
+   * @param {string} stepType
+   * @param {StepDefinition | StepDefinition["execute"]} definition
+   */
+  step(stepType, definition) {
+    if (!STEP_TYPE.test(stepType)) {
+      throw new TypeError(
+        `"${stepType}" is not a step type: write lowercase words with dots, as in "shop.charge"`);
+    }
+    if (this.#steps.has(stepType)) throw new TypeError(`the step ${stepType} is defined twice`);
+    const step = typeof definition === "function" ? { execute: definition } : definition;
+    if (typeof step?.execute !== "function") {
+      throw new TypeError(`the step ${stepType} needs a function, or an object with execute`);
+    }
+    for (const [name, value] of Object.entries(step)) {
+      if (SETTINGS.includes(name) || value === undefined) continue;
+      if (!FUNCTIONS.includes(name)) {
+        const known = [...FUNCTIONS, ...SETTINGS].join(", ");
+        throw new TypeError(`the step ${stepType} has the unknown field ${name}; use ${known}`);
+      }
+      if (typeof value !== "function") {
+        throw new TypeError(`${name} of the step ${stepType} is not a function`);
+      }
+    }
+    checkOptions(`the retry policy of ${stepType}`, step.retry, RETRY_SETTINGS);
+    this.#steps.set(stepType, { step, hooks: [] });
+    return this;
+  }
+
+  /** @param {Hook} hook */
+  around(hook) {
+    if (typeof hook !== "function") throw new TypeError("a hook is a function of (call, next)");
+    this.#hooks.push(hook);
+    return this;
+  }
+
+  /** The step types, in the order of their definition. */
+  get types() {
+    return [...this.#steps.keys()];
+  }
+
+  /** @param {object} other */
+  include(other) {
+    if (!(other instanceof Registry)) throw new TypeError("include takes a Steps or a Worker");
+    for (const [type, entry] of Registry.entries(other)) {
+      this.step(type, entry.step).#steps.set(type, entry);
+    }
+    return this;
+  }
+
+  /**
+   * A step with all its hooks. This is static so that it is no method of Steps or Worker.
+   * @param {Registry} registry
+   * @param {string} type
+   * @returns {Entry | undefined}
+   */
+  static entry(registry, type) {
+    const found = registry.#steps.get(type);
+    return found && { step: found.step, hooks: [...registry.#hooks, ...found.hooks] };
+  }
+
+  /**
+   * @param {Registry} registry
+   * @returns {[string, Entry][]}
+   */
+  static entries(registry) {
+    return registry.types.map((type) =>
+      [type, /** @type {Entry} */ (Registry.entry(registry, type))]);
+  }
+}
+
+module.exports = { FUNCTIONS, Registry, described, invoke };

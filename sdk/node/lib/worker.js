@@ -1,0 +1,202 @@
+"use strict";
+// A worker: worker/thread.js talks to stepd on a thread of its own, and worker/runner.js runs the
+// calls on the main thread. types/worker.d.ts documents the API.
+
+const os = require("node:os");
+const { Worker: Thread } = require("node:worker_threads");
+const { StepdError } = require("./errors.js");
+const { checkOptions } = require("./options.js");
+const {
+  Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled,
+} = require("./outcomes.js");
+const { Registry, described } = require("./registry.js");
+const { encode, endpointOf } = require("./transport.js");
+const { Cells } = require("./worker/cells.js");
+const { Runner } = require("./worker/runner.js");
+
+/** @typedef {import("../types/worker.js").WorkerOptions} WorkerOptions */
+/** @typedef {import("./worker/thread.js").Settings} Settings */
+/** @typedef {[string, import("./registry.js").Entry][]} Entries */
+
+const OPTIONS = ["server", "token", "tokenFile", "caFile", "concurrency", "name", "build",
+  "graceMs", "stopLimitMs", "exits"];
+const DAY_MS = 86_400_000;
+const RANGES = { concurrency: [1, 10_000], graceMs: [0, DAY_MS], stopLimitMs: [1, DAY_MS] };
+const AHEAD_MAX = 256;
+const SIGNALS = ["SIGTERM", "SIGINT"];
+// npm forwards a signal that the whole process group has received, which is no second request.
+const SAME_SIGNAL_MS = 300;
+
+/**
+ * Returns the options that have a value.
+ * @param {Record<string, any>} options
+ * @returns {WorkerOptions}
+ */
+function checked(options) {
+  if (typeof options !== "object") throw new TypeError("Worker takes options, as in { server }");
+  checkOptions("Worker", options, OPTIONS);
+  for (const [name, [least, most]] of Object.entries(RANGES)) {
+    const value = options[name] ?? least;
+    if (Number.isInteger(value) && value >= least && value <= most) continue;
+    throw new TypeError(`${name} must be a whole number from ${least} to ${most}, not the `
+      + `${typeof value} ${value}`);
+  }
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value != null));
+}
+
+function findWs() {
+  try {
+    // A linked copy of this package does not lie below the project's node_modules.
+    return require.resolve("ws", { paths: [__dirname, process.cwd()] });
+  } catch {
+    throw new StepdError('a worker needs the package "ws": run `npm install ws`', "no_ws");
+  }
+}
+
+/**
+ * @param {WorkerOptions} options
+ * @param {Entries} entries
+ * @returns {Settings}
+ */
+function settingsOf(options, entries) {
+  const {
+    concurrency = 8, name = `${os.hostname()}:${process.pid}`,
+    build = process.env.STEPD_BUILD ?? "", graceMs = 20_000, stopLimitMs = 60_000, exits = true,
+  } = options;
+  const steps = entries.map(([type, { step }]) =>
+    [type, { ...described(step), heartbeat_ms: step.heartbeatMs }]);
+  return {
+    endpoint: endpointOf(options),
+    hello: { name, build, slots: concurrency, stop_limit_ms: stopLimitMs },
+    steps: encode(Object.fromEntries(steps)),
+    graceMs,
+    exits,
+    wsPath: findWs(),
+    memory: Cells.allocate(concurrency + AHEAD_MAX),
+  };
+}
+
+/**
+ * @param {Settings} settings
+ * @param {Entries} entries
+ */
+function launch(settings, entries) {
+  // The application's loaders and preloaded modules are not for this thread.
+  const thread = new Thread(require.resolve("./worker/thread.js"),
+    { workerData: settings, execArgv: [], env: { ...process.env, NODE_OPTIONS: "" } });
+  const runner = new Runner(new Map(entries), settings.hello.slots, new Cells(settings.memory),
+    (message) => thread.postMessage(message));
+  /** @type {Error | undefined} */
+  let failure;
+  let welcomed = () => {};
+  thread.on("message", (/** @type {import("./worker/thread.js").FromThread} */ message) => {
+    if (message.type === "calls") runner.offer(message.frame, message.places);
+    else if (message.type === "stop") runner.noticeStop(message.call);
+    else if (message.type === "answer") runner.answer(message);
+    else if (message.type === "welcome") {
+      runner.limits = message.limits;
+      welcomed();
+    } else if (message.mustExit) process.exit(1);
+    else {
+      failure = message.failure && new StepdError(message.failure.message, message.failure.code);
+      thread.terminate();
+    }
+  });
+  thread.on("error", (error) => {
+    console.error("stepd: the worker's connection has failed:", error);
+    if (settings.exits) process.exit(1); // Nothing guards the lease of its calls any more.
+    failure = error;
+  });
+  const ended = new Promise((resolve) => thread.on("exit", resolve)).then(() => {
+    runner.close();
+    if (failure) throw failure;
+  });
+  /** @type {Promise<void>} */
+  const connected = new Promise((resolve, reject) => {
+    welcomed = resolve;
+    ended.then(() => reject(new StepdError("the worker was stopped", "stopped")), reject);
+  });
+  connected.catch(() => {}); // The failure is logged, so nobody has to await it.
+  return { post: runner.post, connected, ended, exits: settings.exits };
+}
+
+class Worker extends Registry {
+  #options;
+  /** @type {ReturnType<typeof launch> | undefined} */
+  #launched;
+  #isRunning = false;
+
+  /** @param {WorkerOptions} [options] */
+  constructor(options = {}) {
+    super();
+    this.#options = checked(options);
+  }
+
+  /** @param {Parameters<Registry["step"]>} definition */
+  step(...definition) {
+    this.#requireStopped("define its steps before it starts");
+    return super.step(...definition);
+  }
+
+  /** @param {import("../types/steps.js").Hook} hook */
+  around(hook) {
+    this.#requireStopped("add its hooks before it starts");
+    return super.around(hook);
+  }
+
+  /** @param {WorkerOptions} [overrides] */
+  start(overrides = {}) {
+    this.#requireStopped("start it only once");
+    const entries = Registry.entries(this);
+    if (entries.length === 0) throw new TypeError("the worker has no steps: add one with step()");
+    const settings = settingsOf({ ...this.#options, ...checked(overrides) }, entries);
+    this.#launched = launch(settings, entries);
+    this.#isRunning = true;
+    const stopped = () => (this.#isRunning = false);
+    this.#launched.ended.then(stopped, stopped);
+    return this;
+  }
+
+  async connected() {
+    if (!this.#launched) throw new TypeError("the worker has not started: call start() first");
+    await this.#launched.connected;
+  }
+
+  async ended() {
+    await this.#launched?.ended;
+  }
+
+  /** @param {{ graceMs?: number }} [options] */
+  async stop(options = {}) {
+    checkOptions("stop", options, ["graceMs"]);
+    this.#launched?.post({ type: "leave", graceMs: checked(options).graceMs });
+    await this.ended();
+  }
+
+  /** @param {WorkerOptions} [overrides] */
+  async run(overrides) {
+    /** @type {number | undefined} */
+    let signalledAt;
+    const leave = () => {
+      signalledAt ??= performance.now();
+      const isSecond = performance.now() - signalledAt > SAME_SIGNAL_MS;
+      this.#launched?.post({ type: "leave", graceMs: isSecond ? 0 : undefined });
+    };
+    for (const signal of SIGNALS) process.on(signal, leave);
+    try {
+      const ended = this.start(overrides).ended();
+      // The application's pools and timers would keep the process alive.
+      if (this.#launched?.exits) process.exit(await ended.then(() => 0, () => 1));
+      await ended;
+    } finally {
+      for (const signal of SIGNALS) process.off(signal, leave);
+    }
+  }
+
+  /** @param {string} remedy */
+  #requireStopped(remedy) {
+    if (this.#isRunning) throw new TypeError(`the worker is already running: ${remedy}`);
+  }
+}
+
+module.exports = { Worker, Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled };

@@ -1,0 +1,184 @@
+"use strict";
+// One call on the main thread, from its start to the text of its result.
+
+const { inspect } = require("node:util");
+const { Cancelled, Failed, Outcome, Retry, thrown } = require("../outcomes.js");
+const { encode, messageOf } = require("../transport.js");
+
+const TEXT_LENGTH_MAX = 8192;
+const LOG_FIELDS_MAX = 64;
+
+/**
+ * Text for people is shortened and repaired, because it must never fail a call.
+ * @param {unknown} value
+ */
+function textOf(value) {
+  const text = typeof value === "string" ? value : inspect(value);
+  return text.slice(0, TEXT_LENGTH_MAX).replace(/\p{Surrogate}/gu, "\uFFFD");
+}
+
+/** @param {unknown} value */
+function logValue(value) {
+  if (typeof value === "number" && Math.abs(value) <= Number.MAX_SAFE_INTEGER) return value;
+  if (typeof value === "boolean") return value;
+  return textOf(typeof value === "bigint" ? `${value}` : value);
+}
+
+/** @param {object} given Those who are used to the console also pass an error or a string. */
+function logFields(given) {
+  const fields = typeof given !== "object" || given instanceof Error ? { detail: given } : given;
+  return Object.fromEntries(Object.entries(fields).slice(0, LOG_FIELDS_MAX)
+    .map(([name, value]) => [textOf(name), logValue(value)]));
+}
+
+/**
+ * @param {string} what
+ * @param {string} text
+ * @param {number} bytesMax
+ */
+function limited(what, text, bytesMax) {
+  if (3 * text.length <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text;
+  throw new Failed("bad_output", `${what} has ${Buffer.byteLength(text)} bytes, and the limit is `
+    + `${bytesMax}: store the data elsewhere, and pass a reference`);
+}
+
+class RunningCall {
+  #runner;
+  #place;
+  #hasEnded = false;
+  /** @type {import("../../types/steps.js").StopReason | undefined} */
+  #reason;
+  /** @type {AbortController | undefined} It is costly, and most calls never ask for it. */
+  #controller;
+  /** @type {string | undefined} */
+  #checkpoint;
+  /** @type {string[] | undefined} */
+  #messages;
+
+  /**
+   * @param {import("./runner.js").Runner} runner
+   * @param {import("./cells.js").Place} place
+   * @param {number} number
+   */
+  constructor(runner, place, number) {
+    this.#runner = runner;
+    this.#place = place;
+    this.number = number;
+  }
+
+  /** Looks for a stop, and aborts the signal when it first finds one. */
+  stopReason() {
+    if (this.#reason || this.#hasEnded) return this.#reason;
+    this.#reason = this.#runner.cells.stopReason(this.#place);
+    if (this.#reason) this.#controller?.abort(new Cancelled(this.#reason));
+    return this.#reason;
+  }
+
+  signal() {
+    const reason = this.stopReason();
+    if (!this.#controller) {
+      this.#controller = new AbortController();
+      if (reason) this.#controller.abort(new Cancelled(reason));
+    }
+    return this.#controller.signal;
+  }
+
+  /** @param {import("../../types/steps.js").Heartbeat} heartbeat */
+  beat({ progress, note, checkpoint }) {
+    if (this.#hasEnded) return;
+    /** @type {Record<string, string>} */
+    const fields = {};
+    if (Number.isFinite(progress)) fields.progress = `${Math.min(Math.max(progress ?? 0, 0), 1)}`;
+    if (note !== undefined) fields.note = JSON.stringify(textOf(note));
+    if (checkpoint !== undefined) fields.checkpoint = this.#keep(checkpoint);
+    this.#runner.post({ type: "beat", call: this.number, fields });
+  }
+
+  /** @param {unknown} checkpoint */
+  async save(checkpoint) {
+    if (!this.#hasEnded && await this.#runner.ask(this.number, this.#keep(checkpoint))) return;
+    const reason = this.stopReason();
+    throw reason ? new Cancelled(reason)
+      : new Retry("not_saved", "stepd has not saved the checkpoint; see its log");
+  }
+
+  /**
+   * @param {string} level
+   * @param {unknown} message
+   * @param {Record<string, unknown>} [given]
+   */
+  log(level, message, given) {
+    if (this.#hasEnded) return;
+    const fields = given ? logFields(given) : undefined;
+    const line = JSON.stringify({ type: "log", call: this.number,
+      level: level === "warn" ? "warning" : level, message: textOf(message), fields });
+    this.#runner.post({ type: "log", line });
+  }
+
+  /** @param {object} message */
+  publish(message) {
+    if (this.#hasEnded) throw new Error("the call has ended: publish before the step returns");
+    (this.#messages ??= []).push(encode(message));
+  }
+
+  /**
+   * Libraries wrap an abort in errors of their own, so after a stop any exception counts as it.
+   * @param {unknown} error
+   */
+  answerTo(error) {
+    const reason = this.stopReason();
+    if (!reason || error instanceof Outcome) return thrown(error);
+    return { outcome: reason === "interrupted" ? "interrupted" : "cancelled" };
+  }
+
+  /**
+   * Returns the line of the `result`.
+   * @param {Record<string, unknown>} answer
+   * @param {number} milliseconds
+   */
+  end(answer, milliseconds) {
+    this.#hasEnded = true;
+    this.#runner.cells.end(this.#place);
+    try {
+      return this.#result(this.#fields(answer), milliseconds);
+    } catch (error) {
+      const message = textOf(messageOf(error));
+      console.error(`stepd: a step's result cannot be recorded: ${message}`);
+      return this.#result(this.#fields({ outcome: "bad_answer", message }), milliseconds);
+    }
+  }
+
+  /** @param {Record<string, unknown>} answer */
+  #fields(answer) {
+    if (answer.outcome !== "succeeded") {
+      const { checkpoint, message, ...rest } = answer;
+      if (checkpoint !== undefined) this.#keep(checkpoint);
+      return encode({ ...rest, message: message && textOf(message) }).slice(1, -1);
+    }
+    const output = answer.output === undefined ? "null"
+      : limited("the output", encode(answer.output), this.#runner.limits.output);
+    const messages = this.#messages ? `,"messages":[${this.#messages.join(",")}]` : "";
+    return `"outcome":"succeeded","output":${output}${messages}`;
+  }
+
+  /**
+   * @param {string} fields
+   * @param {number} milliseconds
+   */
+  #result(fields, milliseconds) {
+    const checkpoint = this.#checkpoint ? `,"checkpoint":${this.#checkpoint}` : "";
+    return limited("the result", `{"type":"result","call":${this.number},${fields}${checkpoint},`
+      + `"duration_us":${Math.round(milliseconds * 1000)}}`, this.#runner.limits.frame);
+  }
+
+  /**
+   * Encodes a checkpoint at once, because the step may go on to change the object.
+   * @param {unknown} value
+   */
+  #keep(value) {
+    this.#checkpoint = limited("the checkpoint", encode(value), this.#runner.limits.checkpoint);
+    return this.#checkpoint;
+  }
+}
+
+module.exports = { RunningCall };

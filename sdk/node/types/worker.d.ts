@@ -1,0 +1,44 @@
+// A worker connects to stepd and runs functions as steps. It needs the package `ws`.
+
+import type { ClientOptions } from "./index.js";
+import type { Registry } from "./steps.js";
+
+export type { Call, Heartbeat, Hook, StepDefinition, StopReason } from "./steps.js";
+export { Cancelled, EffectUnknown, Failed, Outcome, Refused, Retry, Suspend } from "./steps.js";
+
+/** On a port, the token must have the role `work`. */
+export interface WorkerOptions extends Omit<ClientOptions, "tenant" | "timeout"> {
+  /** Calls at a time, from 1 to 10,000. Default: 8. */
+  concurrency?: number;
+  /** Shown to operators. Default: "HOST:PID". */
+  name?: string;
+  /** A label such as a commit. Equal labels and steps form a pool. Default: $STEPD_BUILD. */
+  build?: string;
+  /** How long calls may go on when the worker leaves. Default: 20,000. */
+  graceMs?: number;
+  /** If a call ignores a stop for this long, the worker leaves with an error. Default: 60,000. */
+  stopLimitMs?: number;
+  /**
+   * By default the worker ends the process if a call does not stop in time, so that the call cannot
+   * overlap with its retry or compensation. With `false`, it never ends the process.
+   */
+  exits?: boolean;
+}
+
+/** Define all steps and hooks before it starts. */
+export class Worker extends Registry {
+  constructor(options?: WorkerOptions);
+  /**
+   * Works until SIGTERM or SIGINT, and then ends the process: with status 1 after a failure. A
+   * second signal skips the grace period. With `exits: false`, it settles like `ended` instead.
+   */
+  run(overrides?: WorkerOptions): Promise<void>;
+  /** Works in the background, and handles no signal. It keeps trying while stepd is down. */
+  start(overrides?: WorkerOptions): this;
+  /** Resolves once stepd has first accepted the worker, and rejects if the worker ends before. */
+  connected(): Promise<void>;
+  /** Takes no more calls, interrupts those that outlast the grace, and settles like `ended`. */
+  stop(options?: { graceMs?: number }): Promise<void>;
+  /** Resolves once the worker has left. Rejects with a `StepdError`, as for a revoked token. */
+  ended(): Promise<void>;
+}
