@@ -42,7 +42,8 @@ class WebSocket:
         self.socket = socket.socket(socket.AF_INET if is_port else socket.AF_UNIX)
         self.socket.settimeout(PATIENCE)
         self.socket.connect(("127.0.0.1", address) if is_port else str(address))
-        head = ["GET /v1/workers:connect HTTP/1.1", "Host: localhost", "Connection: Upgrade",
+        host = f"localhost:{address}" if is_port else "localhost"
+        head = ["GET /v1/workers:connect HTTP/1.1", f"Host: {host}", "Connection: Upgrade",
                 "Upgrade: websocket", "Sec-WebSocket-Version: 13",
                 f"Sec-WebSocket-Key: {base64.b64encode(os.urandom(16)).decode()}"]
         head += [f"Authorization: Bearer {token}"] if token else []
