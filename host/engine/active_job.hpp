@@ -12,6 +12,7 @@
 #include "host/engine/engine.hpp"
 #include "host/engine/job_permits.hpp"
 #include "host/engine/job_timers.hpp"
+#include "host/engine/worker_slots.hpp"
 #include "host/model/origin.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/admission_rules.hpp"
@@ -57,6 +58,15 @@ struct Acceptance {
 struct HandOver {
   std::uint64_t target = 0;  // see JobHead
   IndexSet last_calls{};     // the steps that this host still calls, once each
+};
+
+/// How a job waits for the slots of workers (U3).
+struct WorkerUse {
+  std::vector<WorkerSlots::Ticket> tickets{};
+  bool keeps_place = false;        // In this turn, it is not sent to the backlog for lack of room.
+  bool must_stay = false;          // Something else keeps it in memory.
+  bool is_in_backlog = false;      // It is set aside with this turn's record.
+  bool is_outside_window = false;  // Only workers keep it in memory.
 };
 
 /// A job in memory, and what this turn has done to it so far.
@@ -229,6 +239,7 @@ class ActiveJob {
   JobPermits permits{};
   ConditionBudget condition_budget{};  // of this turn
   Rare<HandOver> hand_over{};
+  WorkerUse worker_use{};
   std::string state_on_record{};  // of an instance, as it came with its letter: for the next call
   std::optional<Acceptance> acceptance{};  // of this turn
   // Asked before with the same request id; answered once that one's record is on disk.

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "host/engine/engine.hpp"
+#include "host/engine/worker_slots.hpp"
 #include "host/model/id.hpp"
 #include "host/model/phase.hpp"
 
@@ -26,6 +27,10 @@ struct CallTrack {
   TenantLoad* tenant = nullptr;              // valid until the call is over
   std::string asks{};                        // the database, about the job's transaction
   std::unique_ptr<CallReported> reported{};  // kept until its record is on disk
+  WorkerSlots::Slot worker_slot{};
+  bool is_adopted = false;  // An earlier host gave it to a worker, so it has no slot here (U6).
+
+  [[nodiscard]] bool is_on_worker() const { return is_adopted || worker_slot.type != nullptr; }
 };
 
 /// Calls under way, or reported and not yet on disk, by job: they outlive the job's stay in memory.

@@ -9,6 +9,7 @@ namespace stepd::engine {
 
 void Engine::State::batch_settled(const BatchOutcome& outcome) {
   if (outcome.woke) note_store_grew();  // also of no batch: a bundle of letters was opened
+  if (outcome.woke && is_shared()) workers.doubt_backlogs();
   if (outcome.admit_at) note_admission(*outcome.admit_at);
   const auto open = std::ranges::find(batches, outcome.batch, &OpenBatch::id);
   if (open == batches.end()) return;
@@ -81,11 +82,13 @@ Engine::~Engine() = default;
 Turn Engine::turn(std::span<Event> events, Now now) {
   State& state = *state_;
   state.now = now;
+  if (!state.started_at) state.started_at = now.steady;
   const bool clock_leapt = state.heed_clock();
   for (Event& event : events) {
     std::visit([&state](auto& alternative) { state.on(alternative); }, event);
   }
   state.fire_timers(clock_leapt);
+  state.fire_worker_timers();
   if (state.resubscribe_at && *state.resubscribe_at <= now.steady) state.subscribe_plugins();
   for (std::size_t next = 0; next < state.touched.size(); ++next) {
     if (ActiveJob* active = state.find(state.touched[next])) state.follow_up(*active);
@@ -119,15 +122,14 @@ void Engine::settled(const BatchOutcome& outcome) { state_->batch_settled(outcom
 
 std::optional<SteadyPoint> Engine::wake_at() const {
   std::optional<SteadyPoint> earliest = state_->timers.earliest();
-  if (state_->store_due_at && (!earliest || state_->store_look_at < *earliest)) {
-    earliest = state_->store_look_at;
-  }
-  if (state_->admit_at && (!earliest || state_->admit_look_at < *earliest)) {
-    earliest = state_->admit_look_at;
-  }
-  if (state_->resubscribe_at && (!earliest || state_->resubscribe_at < earliest)) {
-    earliest = state_->resubscribe_at;
-  }
+  const auto consider = [&earliest](std::optional<SteadyPoint> at) {
+    if (at && (!earliest || at < earliest)) earliest = at;
+  };
+  if (state_->store_due_at) consider(state_->store_look_at);
+  if (state_->admit_at) consider(state_->admit_look_at);
+  consider(state_->resubscribe_at);
+  consider(state_->lines_check_at);
+  if (!state_->adopted_calls.empty()) consider(state_->adopted_calls.front().first);
   // What the end of a batch brought about goes out with the next turn.
   const bool has_more =
       !state_->touched.empty() || !state_->requests.empty() || !state_->postings.empty();
@@ -136,10 +138,12 @@ std::optional<SteadyPoint> Engine::wake_at() const {
 }
 
 bool Engine::idle() const {
-  return state_->lanes.taken() == 0 && state_->batches.empty() && state_->touched.empty();
+  return load().calls == 0 && state_->batches.empty() && state_->touched.empty();
 }
 
-Engine::Load Engine::load() const { return {state_->jobs.size(), state_->lanes.taken()}; }
+Engine::Load Engine::load() const {
+  return {state_->jobs.size(), state_->lanes.taken() + state_->workers.running()};
+}
 
 std::map<std::string, Engine::StepsNow, std::less<>> Engine::steps_now() const {
   std::map<std::string, StepsNow, std::less<>> by_type;

@@ -3,8 +3,37 @@
 #include "host/definition/step_snapshot.hpp"
 #include "host/engine/engine_state.hpp"
 
-/// Hosts with different plugins: handing a job to the host that has its build (N8).
+/// Builds that come and go (J8), and handing a job to the host that has its build (N8).
 namespace stepd::engine {
+
+void Engine::State::on(CatalogueChanged& event) {
+  const auto before = std::exchange(catalogue, std::move(event.catalogue));
+  for (const auto& [name, type] : catalogue->types) {
+    const StepType* known = before->find(name);
+    if (!known || *known != type) offer_type(name);
+  }
+  for (const auto& [name, builds] : catalogue->earlier) {
+    if (!std::ranges::equal(before->earlier_builds(name), builds)) offer_type(name);
+  }
+  workers.set_catalogue(*catalogue);
+  update_foreign_targets();
+  subscribe_plugins();
+  for (auto& [id, active] : jobs) {
+    // What leaves memory just now is made due by the offer, once it has left.
+    if (!active->leaving) touch(*active);
+  }
+}
+
+void Engine::State::offer_type(const std::string& name) {
+  const StepType* loaded = catalogue->find(name);
+  if (loaded == nullptr || !loaded->is_of_workers()) types_to_offer.insert(name);
+  types_to_offer.insert(other_build_of(name));
+}
+
+std::string Engine::State::need_of(const std::string& type) const {
+  const StepType* loaded = catalogue->find(type);
+  return loaded != nullptr && loaded->pool == PoolState::serving ? other_build_of(type) : type;
+}
 
 /// The step that has waited longest chooses the next host. Each host first calls the steps that are
 /// ready for it, so every hand-over is followed by progress. A step that waits for a permit chooses

@@ -20,10 +20,13 @@ ActiveJob& Engine::State::add_job(JobState job) {
 void Engine::State::remove_job(ActiveJob& active) {
   const JobId id = active.state().id;
   timers.set(id, active.timer_set, std::nullopt);
+  leave_worker_lines(active);
+  set_outside_window(active, false);
   tenants.remove_job(*active.tenant);
   note_body_left(active.state());
   const bool has_rivals = tenants.with_jobs() > 1;
-  may_lack_share = may_lack_share || has_rivals || active.tenant->jobs < share_beyond_window();
+  may_lack_share =
+      may_lack_share || has_rivals || active.tenant->jobs_in_window() < share_beyond_window();
   jobs.erase(id.value);
   if (loading.contains(id)) outdated.insert(id);
 }
@@ -57,16 +60,17 @@ void Engine::State::ask_store() {
     requests.emplace_back(OfferTypes{std::exchange(types_to_offer, {})});
     note_store_grew();
   }
+  claim_backlogs();
   const bool wanted = store_has_more && !claim_pending && !ending && !draining;
   if (!wanted) return;
   if (settings.shares_work) return claim_beside_others();
   // For a few that have become due a part of the room will do, and new jobs have the rest.
   const std::size_t few = std::max<std::size_t>(1, settings.window / 16);
   is_behind = is_behind || !has_room(few);
-  if (is_behind && jobs.size() * 4 >= settings.window * 3) return claim_beyond_window();
+  if (is_behind && jobs_in_window() * 4 >= settings.window * 3) return claim_beyond_window();
   claim_pending = true;
   may_lack_share = false;
-  claim_limit = is_behind ? settings.window - jobs.size() : few;
+  claim_limit = is_behind ? settings.window - jobs_in_window() : few;
   claim({.limit = claim_limit});
 }
 
@@ -79,11 +83,11 @@ void Engine::State::claim(ClaimJobs ask) {
 /// The last half window is kept for tenants that have no job in memory. A claim takes less than a
 /// window, because an ordinary one may follow before it is answered.
 void Engine::State::claim_beyond_window() {
-  if (!may_lack_share || beyond_limit != 0 || jobs.size() >= 2 * settings.window) return;
+  if (!may_lack_share || beyond_limit != 0 || jobs_in_window() >= 2 * settings.window) return;
   may_lack_share = false;
   const std::size_t shared_max = settings.window + settings.window / 2;
-  const bool is_reserve = jobs.size() >= shared_max;
-  beyond_limit = (is_reserve ? 2 * settings.window : shared_max) - jobs.size();
+  const bool is_reserve = jobs_in_window() >= shared_max;
+  beyond_limit = (is_reserve ? 2 * settings.window : shared_max) - jobs_in_window();
   claim({.limit = beyond_limit, .held_max = is_reserve ? 1 : share_beyond_window()});
 }
 
@@ -96,6 +100,7 @@ void Engine::State::raise_fencing_token(Epoch token) {
 /// Claims are answered in order, and none goes beyond the window while an ordinary one is pending.
 void Engine::State::on(JobsClaimed& event) {
   raise_fencing_token(event.fencing_token);
+  if (event.is_of_backlogs) return take_backlogs(event);
   const bool was_beyond = beyond_limit != 0;
   const std::size_t limit = was_beyond ? std::exchange(beyond_limit, 0) : claim_limit;
   assert_that(event.jobs.size() <= limit, {}, "a claim returns at most the jobs that it asks for");

@@ -67,8 +67,11 @@ void Engine::State::on(VerbRequested& event) {
 void Engine::State::on(CallReported& event) {
   CallTrack* track = calls.find(event.call);
   if (!track || std::exchange(track->over, true)) return;
+  if (track->worker_slot.type != nullptr) workers.measure(track->worker_slot, event, now.steady);
+  const bool ran_here = !track->is_on_worker();
   free_slot(*track, event.outcome.kind == OutcomeKind::succeeded);
-  if (settings.shares_work && !track->quick) turnover.call_ended(event.took, now.steady);
+  if (settings.shares_work && ran_here && !track->quick)
+    turnover.call_ended(event.took, now.steady);
   if (held.contains(event.call.job) && !has_call_alive(event.call.job)) held.erase(event.call.job);
   ActiveJob* active = find(event.call.job);
   if (!active) {
@@ -76,7 +79,7 @@ void Engine::State::on(CallReported& event) {
     return;
   }
   touch(*active);
-  lanes.measured(active->state().definition->steps[track->step].type, event.took);
+  if (ran_here) lanes.measured(active->state().definition->steps[track->step].type, event.took);
   report(*active, std::move(event));
 }
 
@@ -153,23 +156,6 @@ void Engine::State::on(WaitsMoved&) {
   }
 }
 
-void Engine::State::on(CatalogueChanged& event) {
-  for (const auto& [name, type] : event.catalogue->types) {
-    const StepType* known = catalogue->find(name);
-    if (!known || *known != type) types_to_offer.insert(name);
-  }
-  for (const auto& [name, builds] : event.catalogue->earlier) {
-    if (!std::ranges::equal(catalogue->earlier_builds(name), builds)) types_to_offer.insert(name);
-  }
-  catalogue = std::move(event.catalogue);
-  update_foreign_targets();
-  subscribe_plugins();
-  for (auto& [id, active] : jobs) {
-    // What leaves memory just now is made due by the offer, once it has left.
-    if (!active->leaving) touch(*active);
-  }
-}
-
 void Engine::State::on(ShutdownAsked&) {
   ending = true;
   for (auto& [id, active] : jobs) take(*active, HostEnding{});
@@ -237,7 +223,9 @@ void Engine::State::accept(Acceptance accepted) {
   // and the store may refuse the job. After a failed assertion, a job that a client submits again
   // must be on disk to be quarantined (D8).
   const bool is_stored_first = accepted.derivation || !settings.suspects.empty();
-  if (!has_room(1) || is_behind || ending || is_for_others || is_of_message || is_to_wait ||
+  const WorkerSlots::Type* first_type = first_worker_type(accepted);
+  const bool has_backlog = first_type != nullptr ? first_type->is_behind : is_behind;
+  if (!has_room(1) || has_backlog || ending || is_for_others || is_of_message || is_to_wait ||
       has_gate || is_stored_first) {
     submit_unclaimed(id, std::move(accepted));
     return;
@@ -262,6 +250,10 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
     JobState state = fresh(id, accepted.submission.definition);
     apply(state, JournalRow{1, now.wall, accepted.first_row});
     head.word = word_of(state);
+  } else if (first_worker_type(accepted) != nullptr) {
+    head.word = JobWord::waiting;
+    head.due.reset();
+    head.needs = accepted.submission.definition->steps.front().type;
   }
   const auto due = head.due;
   const std::size_t item = submits.size();
@@ -270,6 +262,7 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   const std::shared_ptr<const JobDefinition> definition = accepted.submission.definition;
   submits.push_back(new_job(id, std::move(accepted), std::move(first_row), std::move(head)));
   if (is_to_wait) return note_due_in_store(due);
+  if (!due) return note_backlogs(submits.back().head);
   if (hold_at_gate(submits.back(), *definition)) return;
   note_backlog(definition->tenant);
 }
@@ -471,6 +464,7 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   set_ancestors(active, std::move(loaded.mail.ancestors));
   // First of all: the store gave them before anything else could end those waits (E5).
   for (GivenEvent& post : std::exchange(loaded.mail.posts, {})) give(active, std::move(post));
+  adopt_worker_calls(active.state());
   HostGone gone;
   for (const CallTable::Call& call : calls.of(id)) gone.alive.insert(call.number);
   for (const CallId& call : settings.crashed) {

@@ -22,11 +22,12 @@ void Engine::State::on(HostsChanged& event) {
       !std::exchange(settings.shares_work, event.shares_work) && event.shares_work;
   const bool toggles_drain = std::exchange(draining, event.draining) != event.draining;
   note_store_grew();
+  workers.doubt_backlogs();
   if (event.some_ended) note_admission(now.wall);
   if (event.some_ended || toggles_drain) {
     subscribe_plugins();
     // A host that did not count this one may have set jobs aside for its types, and then ended.
-    for (const auto& [name, type] : catalogue->types) types_to_offer.insert(name);
+    for (const auto& [name, type] : catalogue->types) offer_type(name);
   }
   if (!toggles_drain && !is_joined) return;
   for (auto& [id, active] : jobs) {
@@ -59,7 +60,7 @@ std::size_t Engine::State::room_beside_others() const {
 /// Jobs whose steps are quick, or that wait at once, occupy no worker, so claims grow for them.
 /// Without room, only tenants with less than their share of the workers get jobs (Q8).
 void Engine::State::claim_beside_others() {
-  const std::size_t in_window = settings.window - std::min(settings.window, jobs.size());
+  const std::size_t in_window = settings.window - std::min(settings.window, jobs_in_window());
   const std::size_t room = room_beside_others();
   const bool has_idle_workers = room > steps_ahead() + settings.calls_max / 2;
   if (!has_idle_workers) claim_factor = 1;
@@ -72,7 +73,7 @@ void Engine::State::claim_beside_others() {
     return claim({.limit = claim_limit});
   }
   is_behind = true;
-  if (!may_lack_share || beyond_limit != 0 || jobs.size() >= 2 * settings.window) return;
+  if (!may_lack_share || beyond_limit != 0 || jobs_in_window() >= 2 * settings.window) return;
   may_lack_share = false;
   beyond_limit = settings.calls_max;
   claim({.limit = beyond_limit, .held_max = share_beyond_window()});

@@ -90,6 +90,7 @@ void Engine::State::renew_condition_budget(ActiveJob& active) {
 }
 
 void Engine::State::follow_up(ActiveJob& active) {
+  leave_worker_lines(active);
   if (active.leaving || held.contains(active.state().id)) return;
   write_what_follows(active);
   if (is_instance(active.state())) {
@@ -102,12 +103,18 @@ void Engine::State::follow_up(ActiveJob& active) {
   if (active.state().gate) pass_gates(active);
   if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);
   if (ending || draining) return;
+  boost::container::small_vector<StepIndex, 4> for_workers;
   for (const StepIndex step : active.state().progress.active) {
     const StepState& state = active.state().steps[step];
     if (!std::holds_alternative<Ready>(state.condition) || active.is_queued(step)) continue;
     if (awaits_condition(active.state(), step)) continue;
     if (obstacle(active.state(), step, *catalogue) != Obstacle::none) continue;
-    if (!is_called_here(active, step) || !may_call(active, step)) continue;
+    if (!is_called_here(active, step)) continue;
+    if (is_for_workers(active.state(), step)) {
+      if (!active.permits.waits(step)) for_workers.push_back(step);
+      continue;
+    }
+    if (!may_call(active, step)) continue;
     active.queue(step);
     const bool quick = lanes.is_quick(active.state().definition->steps[step].type);
     const Duration waits_since = now.steady.time_since_epoch();
@@ -116,10 +123,17 @@ void Engine::State::follow_up(ActiveJob& active) {
                 .since = TimePoint(waits_since),
                 .priority = active.state().priority});
   }
+  if (!for_workers.empty()) wait_for_workers(active, {for_workers.data(), for_workers.size()});
 }
 
 void Engine::State::start_calls() {
   if (ending) return;
+  // A step whose arguments fail rolls its job back, which may make a step of the other kind ready.
+  start_plugin_calls();
+  while (workers.has_waiting() && start_worker_calls()) start_plugin_calls();
+}
+
+void Engine::State::start_plugin_calls() {
   while (const auto next = lanes.next()) {
     ActiveJob* active = find(next->job);
     if (!active || !active->is_queued(next->step)) continue;
@@ -131,12 +145,17 @@ void Engine::State::start_calls() {
         !may_call(*active, next->step)) {
       continue;
     }
-    start_call(*active, next->step);
+    if (is_for_workers(active->state(), next->step)) {
+      follow_up(*active);  // Workers have replaced its plugin while it waited.
+    } else {
+      start_call(*active, next->step);
+    }
   }
 }
 
-void Engine::State::start_call(ActiveJob& active, StepIndex step) {
-  active.write(start(active.state(), step, rulebook()), now.wall);
+void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType* pool,
+                               const WorkerSlots::Slot& slot) {
+  active.write(start(active.state(), step, rulebook(), pool), now.wall);
   if (active.hand_over) active.hand_over->last_calls.erase(step);
   if (!std::holds_alternative<Running>(active.state().steps[step].condition)) {
     follow_up(active);
@@ -152,13 +171,19 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
   if (request->deadline) request->deadline = end_of_deadline(active.state());
   name_call(*request, *active.state().definition);
   request->checkpoint = std::exchange(active.state_on_record, {});
-  // Quick calls are sent ahead as they are, before anybody could put a secret in.
-  request->quick = request->secrets.empty() && lanes.is_quick(request->type);
   if (const auto trace = trace_of(active.state())) request->trace = trace->call(request->id.number);
   // The wall clock may have been set back since.
   const Duration waited = now.wall - active.state().steps[step].ready_since;
   request->ready_since = now.steady - std::max(waited, Duration::zero());
-  lanes.take(active.tenant->calls, request->quick);
+  if (pool != nullptr) {
+    request->on_worker = true;
+    request->quick = slot.is_quick;
+    workers.take(slot);
+  } else {
+    // Quick calls are sent ahead as they are, before anybody could put a secret in.
+    request->quick = request->secrets.empty() && lanes.is_quick(request->type);
+    lanes.take(active.tenant->calls, request->quick);
+  }
   if (lanes.taken() > settings.calls_max) checks.give_way(now.steady);
   const JobDefinition& definition = *active.state().definition;
   const bool checks_back = transaction_of(definition) == step;
@@ -168,12 +193,15 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step) {
                           .quick = request->quick,
                           .started_in = batch,
                           .tenant = active.tenant,
-                          .asks = checks_back ? definition.transaction->database : ""});
+                          .asks = checks_back ? definition.transaction->database : "",
+                          .worker_slot = slot});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }
 
 void Engine::State::record(ActiveJob& active) {
   active.touched = false;
+  active.worker_use.keeps_place = false;
+  if (!workers.is_unused() || !adopted_calls.empty() || jobs_on_workers != 0) update_window(active);
   renew_condition_budget(active);
   const bool is_decided = active.state().definition->transaction && !is_prepared(active.state());
   if (is_decided) checks.forget(active.state().id);
@@ -209,6 +237,7 @@ void Engine::State::record(ActiveJob& active) {
     forget_if_settled(active);
     return;
   }
+  if (release && !head.needs.empty()) note_backlogs(head);
   if (release && head.target == 0) note_due_in_store(head.due);
   active.leaving = active.leaving || release || settled || removed;
   ++active.batches_open;
@@ -322,12 +351,17 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     const bool is_outdated = hindered == Obstacle::version_unfit;  // (M20)
     head.attention = head.attention || is_undecidable || is_outdated || wants_attention(state);
     const bool waits_for_type = lacks_build || (parked && parked->reason == ParkReason::crashes);
-    const std::string& type = job.definition->steps[step].type;
-    if (waits_for_type && head.needs.empty()) head.needs = type;
-    if (waits_for_type && head.needs != type) also_needs.insert(type);
     const bool waits_for_permit = active.permits.waits(step);
+    const bool is_callable = ready && has_build && !waits_for_permit;
+    const bool waits_for_slot = is_callable && active.worker_use.is_in_backlog;
+    if (waits_for_type || waits_for_slot) {
+      const std::string& type = job.definition->steps[step].type;
+      std::string need = waits_for_slot ? type : need_of(type);
+      if (head.needs.empty()) head.needs = need;
+      if (head.needs != need) also_needs.insert(std::move(need));
+    }
     lacks_permit = lacks_permit || waits_for_permit;
-    can_go_on = can_go_on || (ready && has_build && !waits_for_permit) || is_in_call(state);
+    can_go_on = can_go_on || (is_callable && !waits_for_slot) || is_in_call(state);
   }
   const bool is_idle = head.word == JobWord::queued || head.word == JobWord::running;
   if (is_idle && !can_go_on && (!head.needs.empty() || lacks_permit)) head.word = JobWord::waiting;
@@ -362,6 +396,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   const JobState& job = active.state();
   if (active.has_queued() || !moves.empty() || held.contains(job.id)) return false;
   if (active.permits.awaits_answer()) return false;
+  if (active.worker_use.is_in_backlog) return true;
   if (!is_handed_over(active) && has_conditions_left(job)) return false;
   for (const StepIndex step : job.progress.active) {
     if (is_in_call(job.steps[step])) return false;
@@ -374,7 +409,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   const auto look_at = active.look_at();
   if (!look_at || is_handed_over(active)) return true;
   if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;
-  const bool crowded = jobs.size() * 2 > settings.window && store_has_more;
+  const bool crowded = jobs_in_window() * 2 > settings.window && store_has_more;
   return *look_at - now.steady > (crowded ? set_aside_when_crowded : settings.set_aside_after);
 }
 

@@ -47,7 +47,8 @@ struct Engine::State {
         ids(settings.highest_id, settings.host_number),
         lanes({settings.calls_max, settings.quick_calls_max, settings.quick_below}),
         checks(settings.calls_max) {
-    for (const auto& [name, type] : catalogue->types) types_to_offer.insert(name);
+    for (const auto& [name, type] : catalogue->types) offer_type(name);
+    workers.set_catalogue(*catalogue);
     foreign_targets = targets_elsewhere(*catalogue);
     for (const Subscription& each : settings.subscriptions) subscribers.put(each);
     subscribe_plugins();
@@ -77,6 +78,7 @@ struct Engine::State {
   void on(SettingsChanged& event);
   void on(HostsChanged& event);
   void on(BodiesStarted& event);
+  void on(SlotsChanged& event);
 
   // What events come down to ----------------------------------------------------------------------
   void accept(Acceptance accepted);
@@ -178,6 +180,27 @@ struct Engine::State {
   /// Zero: the store is not shared, and the token stays the epoch.
   void raise_fencing_token(Epoch token);
 
+  // Steps on workers (engine_workers.cpp)
+  [[nodiscard]] bool is_for_workers(const JobState& job, StepIndex step) const;
+  void leave_worker_lines(ActiveJob& active);
+  [[nodiscard]] bool may_join_backlog(const ActiveJob& active,
+                                      std::span<const StepIndex> steps) const;
+  /// Lets these ready steps wait in memory, or else sends their job to the backlog.
+  void wait_for_workers(ActiveJob& active, std::span<const StepIndex> steps);
+  /// Returns whether a step has had its turn.
+  bool start_worker_calls();
+  void update_window(ActiveJob& active);
+  /// Returns whether that is a change.
+  bool set_outside_window(ActiveJob& active, bool is_outside);
+  [[nodiscard]] std::size_t jobs_in_window() const { return jobs.size() - jobs_on_workers; }
+  [[nodiscard]] const WorkerSlots::Type* first_worker_type(const Acceptance& accepted);
+  void note_backlogs(const JobHead& head);
+  void claim_backlogs();
+  void take_backlogs(JobsClaimed& event);
+  /// Counts the calls that the job's last host gave to workers as running until their lease ends.
+  void adopt_worker_calls(const JobState& job);
+  void fire_worker_timers();
+
   // Several hosts (engine_hosts.cpp)
   [[nodiscard]] bool is_shared() const { return settings.host_number.has_value(); }
   /// So many more jobs it may take in and leave the others their part; of use with `shares_work`.
@@ -200,6 +223,10 @@ struct Engine::State {
   }
   void plan_hand_over(ActiveJob& active) const;
   void update_foreign_targets();
+  /// Makes the jobs due that wait for this type. Its backlog stays, if it is a type of workers.
+  void offer_type(const std::string& name);
+  /// Returns the `JobHead::needs` of a step of this type that no present build can run.
+  [[nodiscard]] std::string need_of(const std::string& type) const;
   /// Lets the job of a message be made for a build that subscribes to its type.
   void prefer_subscriber(JobDefinition& definition, std::string_view message_type) const;
   /// After the subscriptions were reloaded: another host may have edited those of our plugins.
@@ -245,7 +272,10 @@ struct Engine::State {
   void renew_condition_budget(ActiveJob& active);
   void follow_up(ActiveJob& active);
   void start_calls();
-  void start_call(ActiveJob& active, StepIndex step);
+  void start_plugin_calls();
+  /// A call on a worker comes with its pool and a free slot.
+  void start_call(ActiveJob& active, StepIndex step, const StepType* pool = nullptr,
+                  const WorkerSlots::Slot& slot = {});
   void record(ActiveJob& active);
   void record_new(ActiveJob& active, JobHead head, bool claimed);
   void record_change(ActiveJob& active, std::optional<JobHead> head, bool release);
@@ -266,7 +296,8 @@ struct Engine::State {
   void note_timer(ActiveJob& active);
 
   void free_slot(const CallTrack& track, bool has_answered) {
-    lanes.give_back(track.tenant->calls, track.quick);
+    if (track.worker_slot.type != nullptr) workers.give_back(track.worker_slot);
+    if (!track.is_on_worker()) lanes.give_back(track.tenant->calls, track.quick);
     if (!track.asks.empty()) checks.over(track.asks, has_answered);
   }
   /// Its check-back comes to its turn later.
@@ -312,13 +343,13 @@ struct Engine::State {
   [[nodiscard]] bool has_room(std::size_t more) const {
     const std::size_t half = settings.window / 2;
     const std::size_t beyond = half - std::min(half, lanes.waiting_for_slow_calls());
-    return jobs.size() + near_bodies_coming + (claim_pending ? claim_limit : 0) + more <=
+    return jobs_in_window() + near_bodies_coming + (claim_pending ? claim_limit : 0) + more <=
            settings.window + beyond;
   }
   /// Then prepared jobs stay, for most are submitted within milliseconds.
   /// Not beside other hosts: the submit may arrive at any of them.
   [[nodiscard]] bool is_nearly_empty() const {
-    return !settings.shares_work && jobs.size() * 4 < settings.window;
+    return !settings.shares_work && jobs_in_window() * 4 < settings.window;
   }
   ActiveJob* find(JobId id) {
     const auto found = jobs.find(id.value);
@@ -345,6 +376,7 @@ struct Engine::State {
   EngineSettings settings;
   std::shared_ptr<const Catalogue> catalogue;  // shared with the readers of step types
   Now now{};
+  std::optional<SteadyPoint> started_at;
   ClockLeaps leaps;
   bool ending = false;
   bool draining = false;
@@ -358,6 +390,10 @@ struct Engine::State {
   CallTable calls;
   CallLanes lanes;
   CallTurnover turnover;  // only beside other hosts
+  WorkerSlots workers;
+  std::size_t jobs_on_workers = 0;
+  std::optional<SteadyPoint> lines_check_at;  // Stalled steps then return to their backlogs.
+  std::deque<std::pair<SteadyPoint, CallId>> adopted_calls;  // Each is lost at its time.
   CheckPace checks;
   JobTimers timers;
   std::map<JobId, std::vector<Event>> deferred;  // events for jobs that are not here just now

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "host/engine/call_lanes.hpp"
+#include "host/engine/worker_slots.hpp"
 #include "host/model/claim_jobs.hpp"
 
 namespace stepd::engine {
@@ -15,6 +16,10 @@ namespace stepd::engine {
 struct TenantLoad {
   std::size_t jobs = 0;  // in memory
   CallLanes::Tenant calls{};
+  std::size_t jobs_on_workers = 0;  // These are among `jobs`, but outside the window (U3).
+  WorkerSlots::Tenant worker_calls{};
+
+  [[nodiscard]] std::size_t jobs_in_window() const { return jobs - jobs_on_workers; }
 };
 
 /// The tenants of the jobs in memory. A job looks its tenant up once, when it arrives. An entry
@@ -38,13 +43,20 @@ class TenantTable {
   [[nodiscard]] std::size_t with_jobs() const { return with_jobs_; }
   [[nodiscard]] std::size_t jobs_of(const std::string& name) const {
     const auto found = tenants_.find(name);
-    return found == tenants_.end() ? 0 : found->second.jobs;
+    return found == tenants_.end() ? 0 : found->second.jobs_in_window();
   }
   [[nodiscard]] std::vector<HeldJobs> held() const {
     std::vector<HeldJobs> held;
     held.reserve(with_jobs_);
     for (const auto& [name, tenant] : tenants_) {
-      if (tenant.jobs != 0) held.push_back({name, tenant.jobs});
+      if (tenant.jobs != 0) held.push_back({name, tenant.jobs_in_window()});
+    }
+    return held;
+  }
+  [[nodiscard]] std::vector<HeldJobs> held_on_workers() const {
+    std::vector<HeldJobs> held;
+    for (const auto& [name, tenant] : tenants_) {
+      if (tenant.jobs_on_workers != 0) held.push_back({name, tenant.jobs_on_workers});
     }
     return held;
   }
@@ -56,7 +68,8 @@ class TenantTable {
   void drop_idle_if_large() {
     if (tenants_.size() < size_max_) return;
     std::erase_if(tenants_, [](const auto& entry) {
-      return entry.second.jobs == 0 && entry.second.calls.is_idle();
+      return entry.second.jobs == 0 && entry.second.calls.is_idle() &&
+             entry.second.worker_calls.running == 0;
     });
     size_max_ = std::max(size_kept, 2 * tenants_.size());
   }

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "host/model/plugin_version.hpp"
+#include "host/model/worker_pool.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -52,7 +53,13 @@ void add_foreign_build(Catalogue& merged, EarlierBuild build) {
 
 Catalogue with_other_hosts(const Catalogue& own, std::span<const Catalogue> others) {
   std::vector<EarlierBuild> foreign;
-  for (const Catalogue& other : others) {
+  Catalogue merged = own;
+  std::vector<StepType> pool_types = extract_pools(merged);
+  for (Catalogue other : others) {
+    for (StepType& type : extract_pools(other)) {
+      type.elsewhere = true;
+      pool_types.push_back(std::move(type));
+    }
     for (const auto& [name, type] : other.types) {
       foreign.push_back({.type = type, .loaded_elsewhere = true});
     }
@@ -61,10 +68,9 @@ Catalogue with_other_hosts(const Catalogue& own, std::span<const Catalogue> othe
     }
   }
   std::ranges::sort(foreign, is_preferred);
-  Catalogue merged = own;
   merged.has_other_hosts = !others.empty();
   for (EarlierBuild& build : foreign) add_foreign_build(merged, std::move(build));
-  return merged;
+  return with_pools(std::move(merged), std::move(pool_types));
 }
 
 bool is_leading(const StepType& loaded, const Catalogue& catalogue) {
@@ -98,6 +104,7 @@ std::vector<std::uint64_t> targets_elsewhere(const Catalogue& catalogue) {
   std::set<std::uint64_t> here;
   std::set<std::uint64_t> elsewhere;
   const auto add = [&](const StepType& type, bool withdrawn) {
+    if (type.pool == PoolState::vacant) return;
     std::set<std::uint64_t>& targets = type.elsewhere ? elsewhere : here;
     targets.insert(target_of(type, false));
     if (!withdrawn) targets.insert(target_of(type, true));

@@ -3,6 +3,7 @@
 
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
+#include "host/rules/pool_rules.hpp"
 #include "host/rules/rules.hpp"
 
 namespace stepd::engine {
@@ -198,6 +199,9 @@ class CallEnd {
                                                       : AbandonReason::failed);
     } else if (outcome_.kind == OutcomeKind::suspended) {
       suspend();
+    } else if (const auto wait = wait_after_return(step_, outcome_, rules_.now);
+               wait && !job_.cancel_wanted) {
+      entries_.push_back(after(Retrying{{rules_.now + *wait, *wait}}));
     } else {
       try_again();
     }

@@ -5,6 +5,7 @@
 #include "host/definition/validate.hpp"
 #include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
+#include "host/rules/pool_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
 
@@ -61,8 +62,10 @@ const StepType* pinned_build(const JobState& job, StepIndex step, const Catalogu
   if (!recorded) return nullptr;
   const bool executes = job.steps[step].phase == Phase::execute;
   const std::string& name = job.definition->steps[step].type;
+  bool has_pools = false;
   const auto fits = [&](const StepType& type, bool withdrawn) {
-    if (withdrawn && executes) return false;
+    has_pools = has_pools || type.is_of_workers();
+    if ((withdrawn && executes) || type.is_of_workers()) return false;
     if (recorded->build) return type.module == *recorded->build;
     return job.definition->pin == Pin::latest || takes_over(type, *recorded);
   };
@@ -74,7 +77,11 @@ const StepType* pinned_build(const JobState& job, StepIndex step, const Catalogu
         });
     if (subscriber) return subscriber;
   }
-  return first_build(catalogue, name, fits);
+  const StepType* of_plugin = first_build(catalogue, name, fits);
+  if (!has_pools) return of_plugin;
+  const PoolChoice pools = choose_pools(job, step, catalogue);
+  if (!pools.here.empty()) return pools.here.front();
+  return pools.elsewhere != nullptr ? pools.elsewhere : of_plugin;
 }
 
 /// The build that executed the step, if the next call is about what that did; null: it is not, or
@@ -82,8 +89,9 @@ const StepType* pinned_build(const JobState& job, StepIndex step, const Catalogu
 const StepType* bound_build(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   const StepState& state = job.steps[step];
   if (state.phase == Phase::execute || state.bound_to == ModuleHash{}) return nullptr;
-  return first_build(catalogue, job.definition->steps[step].type,
-                     [&](const StepType& type, bool) { return type.module == state.bound_to; });
+  return first_build(catalogue, job.definition->steps[step].type, [&](const StepType& type, bool) {
+    return type.module == state.bound_to && !type.is_of_workers();
+  });
 }
 
 /// Another build releases a step that crashed too often on the one before (A7).
@@ -187,7 +195,11 @@ Resolution resolved_for(const JobState& job, StepIndex step, const StepType& typ
   // A build that takes an earlier version over makes its own arguments of those that were sent.
   const bool as_sent = type.version == known_snapshot(job, step).version;
   const text::StepSchema anything;
-  return resolve_args(job, step, as_sent ? type.args_schema : anything, rules.args_bytes_max);
+  Resolution args =
+      resolve_args(job, step, as_sent ? type.args_schema : anything, rules.args_bytes_max);
+  if (!type.is_of_workers() || !std::holds_alternative<Error>(args)) return args;
+  // Another pool may accept what this one's schema does not, so the workers decide (U4).
+  return resolve_args(job, step, anything, rules.args_bytes_max);
 }
 
 /// A build that takes a step over may write where the recorded one only read (B7).
@@ -237,8 +249,9 @@ Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogu
   }
   const StepTypeSnapshot* recorded = snapshot(job, step);
   if (recorded && recorded->build) return Obstacle::build_missing;
-  const bool is_loaded = catalogue.find(job.definition->steps[step].type) != nullptr;
-  return is_loaded && recorded ? Obstacle::version_unfit : Obstacle::type_missing;
+  const StepType* loaded = catalogue.find(job.definition->steps[step].type);
+  if (loaded == nullptr || recorded == nullptr) return Obstacle::type_missing;
+  return loaded->pool == PoolState::vacant ? Obstacle::type_missing : Obstacle::version_unfit;
 }
 
 std::optional<text::JsonText> next_args(const JobState& job, StepIndex step,
@@ -249,10 +262,10 @@ std::optional<text::JsonText> next_args(const JobState& job, StepIndex step,
   return args != nullptr ? std::optional(std::move(*args)) : std::nullopt;
 }
 
-Entries start(const JobState& job, StepIndex step, const Rulebook& rules) {
+Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const StepType* pool) {
   Entries entries;
   const StepState& state = job.steps[step];
-  const StepType* type = build_for(job, step, rules.catalogue);
+  const StepType* type = pool != nullptr ? pool : build_for(job, step, rules.catalogue);
   if (needs_resolving(job, step)) {
     Resolution resolution = resolved_for(job, step, *type, rules);
     if (auto* error = std::get_if<Error>(&resolution)) {

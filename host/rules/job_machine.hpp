@@ -127,8 +127,10 @@ enum class Obstacle : std::uint8_t {
                                                       const Rulebook& rules);
 
 /// What starting the ready step takes: its arguments (J7) and a call, or giving it up because they
-/// cannot be resolved. The step must have no obstacle.
-[[nodiscard]] Entries start(const JobState& job, StepIndex step, const Rulebook& rules);
+/// cannot be resolved. The step must have no obstacle. `pool` is the chosen one, for a worker's
+/// step.
+[[nodiscard]] Entries start(const JobState& job, StepIndex step, const Rulebook& rules,
+                            const StepType* pool = nullptr);
 
 /// The call that is now running, as a request.
 [[nodiscard]] CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch);

@@ -9,6 +9,7 @@
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/pool_rules.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -66,7 +67,12 @@ class Fold {
 
   void operator()(const CallEnded& entry) const {
     StepState& step = job_.steps[entry.step];
-    if (step.lacks_secret) step.attention = false;
+    if (step.lacks_secret || step.unfit_since) step.attention = false;
+    if (entry.outcome != OutcomeKind::not_started) {
+      step.unfit_since.reset();
+    } else if (is_pool_build(step.module) && entry.error.code == pool_unfit_code) {
+      step.unfit_since = step.unfit_since.value_or(job_.last_at);
+    }
     step.lacks_secret =
         entry.outcome == OutcomeKind::not_started && entry.error.code == secret_missing_code;
     if (entry.outcome == OutcomeKind::succeeded) {
@@ -92,6 +98,9 @@ class Fold {
     if (is_any_of<Succeeded, Compensated, Left>(entry.to)) step.attention = false;
     if (step.lacks_secret && !is_any_of<Ready>(entry.to)) {
       step.attention = is_any_of<Retrying>(entry.to);
+    } else if (step.unfit_since && !is_any_of<Ready>(entry.to)) {
+      step.attention = is_any_of<Retrying>(entry.to) &&
+                       job_.last_at - *step.unfit_since >= unfit_attention_after;
     }
     if (is_any_of<Succeeded>(entry.to) && is_prepared(job_)) job_.begun_at = job_.last_at;
     move(entry.step, entry.to);

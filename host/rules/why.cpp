@@ -5,6 +5,7 @@
 #include "host/model/flow.hpp"
 #include "host/model/names.hpp"
 #include "host/model/shared_catalogue.hpp"
+#include "host/model/worker_pool.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
@@ -73,7 +74,9 @@ class StepReason {
 
   Reason operator()(const Ready&) const {
     const std::string& type = job_.definition->steps[index_].type;
-    switch (obstacle(job_, index_, catalogue_)) {
+    const Obstacle found = obstacle(job_, index_, catalogue_);
+    if (auto about_workers = of_workers(found)) return *std::move(about_workers);
+    switch (found) {
       case Obstacle::paused:
         return reason("paused", pause_in_words(job_));
       case Obstacle::bodies:
@@ -81,9 +84,10 @@ class StepReason {
                       "waiting until the bodies of a skipped step have settled");
       case Obstacle::type_missing:
         if (!catalogue_.find(type)) {
-          return reason("waiting_for_type", "waiting for step type " + type + version() +
-                                                ": no loaded plugin provides it; add one to the "
-                                                "plugins folder, or start its step server");
+          return reason("waiting_for_type",
+                        "waiting for step type " + type + version() +
+                            ": no loaded plugin provides it; add one to the "
+                            "plugins folder, or start its step server or worker");
         }
         break;
       case Obstacle::version_unfit:
@@ -134,6 +138,12 @@ class StepReason {
     if (state_.lacks_secret) {
       return reason("waiting_for_secret",
                     state_.last_error.message + "; the lookup will be retried", retrying.due.at);
+    }
+    if (state_.unfit_since || state_.last_error.code == worker_busy_code) {
+      return reason("waiting_for_worker",
+                    "no worker could take the last call (" + in_words(state_.last_error) +
+                        "); it will be repeated, and uses no attempt",
+                    retrying.due.at);
     }
     const StepTypeSnapshot& type = known_snapshot(job_, index_);
     const RetryPolicy& policy = policy_of(type, state_.phase);
@@ -206,6 +216,32 @@ class StepReason {
   Reason operator()(const Left&) const { return nothing(); }
 
  private:
+  [[nodiscard]] std::optional<Reason> of_workers(Obstacle found) const {
+    const std::string& type = job_.definition->steps[index_].type;
+    const StepType* loaded = catalogue_.find(type);
+    if (loaded == nullptr || !loaded->is_of_workers()) return std::nullopt;
+    const auto lacks_worker = [&](const std::string& fact) {
+      return reason("waiting_for_worker", "waiting for a worker of step type " + type + fact);
+    };
+    if (found == Obstacle::type_missing && loaded->pool == PoolState::vacant) {
+      return lacks_worker(": none is connected; start one");
+    }
+    if (found == Obstacle::version_unfit) {
+      return lacks_worker(version() + " that can " + std::string(name_of(state_.phase)) +
+                          ": none of those connected can; start one that can");
+    }
+    if (found == Obstacle::build_missing) {
+      return lacks_worker(
+          " of the build that the job was accepted with (pin exact): start one, or cancel the job "
+          "and submit it again");
+    }
+    const bool can_start =
+        found == Obstacle::none || found == Obstacle::elsewhere || found == Obstacle::type_missing;
+    if (!can_start || awaited_ != nullptr) return std::nullopt;
+    return reason("waiting_for_slot",
+                  "waiting for a free slot on a worker of step type " + type +
+                      "; more workers or a higher concurrency shorten the wait");
+  }
   [[nodiscard]] static Reason nothing() { return {}; }
   [[nodiscard]] bool asks_database() const { return transaction_of(*job_.definition) == index_; }
   [[nodiscard]] const std::string& database() const {
@@ -391,7 +427,7 @@ std::optional<AwaitedHosts> awaited_hosts(const JobState& job, StepIndex step,
     const Catalogue seen = with_other_hosts(all[at], all);
     const Obstacle found = obstacle(job, step, seen);
     if (found == Obstacle::none) awaited.hosts.push_back(at);
-    if (found != Obstacle::elsewhere) continue;
+    if (found != Obstacle::elsewhere || build_for(job, step, seen)->is_of_workers()) continue;
     awaited.message = waiting_for_host(job, step, *build_for(job, step, seen));
   }
   if (awaited.message.empty()) return std::nullopt;

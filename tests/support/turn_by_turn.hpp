@@ -266,7 +266,9 @@ class TurnByTurn {
     if (const auto* claim = std::get_if<ClaimJobs>(&request)) {
       ++claims;
       auto claimed = store.claim(epoch_, now.wall, *claim);
-      events_.push_back(JobsClaimed{std::move(claimed.jobs), claimed.next_due});
+      events_.push_back(JobsClaimed{.jobs = std::move(claimed.jobs),
+                                    .next_due = claimed.next_due,
+                                    .is_of_backlogs = !claim->backlogs.empty()});
     } else if (const auto* load = std::get_if<LoadJob>(&request)) {
       events_.push_back(JobLoaded{load->id, store.load(epoch_, load->id)});
     } else if (const auto* move = std::get_if<MoveWaits>(&request)) {

@@ -1,0 +1,194 @@
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "host/engine/engine_state.hpp"
+#include "host/rules/pool_rules.hpp"
+
+/// Steps on workers: which of them wait in memory and which in a backlog (U3), and the calls that
+/// an earlier host has left with its workers (U6).
+namespace stepd::engine {
+namespace {
+
+constexpr std::uint32_t suspect_after_losses = 3;
+constexpr Duration lines_checked_every = std::chrono::seconds(1);
+
+}  // namespace
+
+void Engine::State::on(SlotsChanged& event) { workers.set_slots(event.pools); }
+
+bool Engine::State::is_for_workers(const JobState& job, StepIndex step) const {
+  const StepType* build = workers.is_unused() ? nullptr : build_for(job, step, *catalogue);
+  return build != nullptr && build->is_of_workers();
+}
+
+/// A step's place depends only on its job, so the step can leave its line and join it again.
+void Engine::State::leave_worker_lines(ActiveJob& active) {
+  WorkerUse& use = active.worker_use;
+  use.keeps_place = use.keeps_place || !use.tickets.empty();
+  for (const WorkerSlots::Ticket& ticket : use.tickets) workers.withdraw(active.state().id, ticket);
+  use.tickets.clear();
+  use.is_in_backlog = false;
+}
+
+/// A step with a permit stays, because a grant makes its job due (Q3). So does one that a host
+/// with another pool would only hand back.
+bool Engine::State::may_join_backlog(const ActiveJob& active,
+                                     std::span<const StepIndex> steps) const {
+  const JobState& job = active.state();
+  const bool is_busy = active.has_queued() || has_call_alive(job.id) || !moves.empty() ||
+                       !active.near_bodies.empty() || active.permits.awaits_answer() ||
+                       is_handed_over(active) || has_conditions_left(job);
+  return !is_busy && std::ranges::none_of(steps, [&](StepIndex step) {
+    return active.permits.find(step) != nullptr ||
+           job.steps[step].lost_in_row >= suspect_after_losses ||
+           (catalogue->has_other_hosts && choose_pools(job, step, *catalogue).passes_over_a_pool);
+  });
+}
+
+void Engine::State::wait_for_workers(ActiveJob& active, std::span<const StepIndex> steps) {
+  const JobState& job = active.state();
+  WorkerUse& use = active.worker_use;
+  const auto type_of = [&](StepIndex step) {
+    return workers.find(job.definition->steps[step].type);
+  };
+  const auto has_place = [&](StepIndex step) {
+    return use.keeps_place || workers.has_room(*type_of(step), job.calls != 0, now.steady);
+  };
+  use.must_stay = !may_join_backlog(active, steps);
+  use.is_in_backlog = !use.must_stay && std::ranges::none_of(steps, has_place);
+  if (use.is_in_backlog) return;
+
+  for (const StepIndex step : steps) {
+    if (!may_call(active, step)) continue;
+    WorkerSlots::Demand demand{.type = type_of(step),
+                               .tenant = &active.tenant->worker_calls,
+                               .priority = job.priority,
+                               .compensates = job.steps[step].phase == Phase::compensate,
+                               .is_repeatable = !snapshot(job, step)->not_repeatable,
+                               .is_suspect = job.steps[step].lost_in_row >= suspect_after_losses};
+    const PoolChoice choice = choose_pools(job, step, *catalogue);
+    for (const StepType* pool : choice.here) demand.pools.push_back(pool->module);
+    use.tickets.push_back(workers.wait(demand, job.id, step));
+  }
+}
+
+bool Engine::State::start_worker_calls() {
+  bool has_progressed = false;
+  while (const auto offer = workers.next()) {
+    has_progressed = true;
+    ActiveJob* active = find(offer->job);
+    assert_that(active != nullptr, offer->job, "a job that waits for a slot is in memory");
+    auto& tickets = active->worker_use.tickets;
+    const auto ticket = std::ranges::find(tickets, offer->step, &WorkerSlots::Ticket::step);
+    workers.withdraw(offer->job, *ticket);
+    tickets.erase(ticket);
+    touch(*active);
+    if (!may_call(*active, offer->step)) continue;
+
+    const PoolChoice choice = choose_pools(active->state(), offer->step, *catalogue);
+    const auto pool = std::ranges::find(choice.here, offer->slot.pool, &StepType::module);
+    assert_that(pool != choice.here.end(), offer->job,
+                "a step waits only for pools that can run it");
+    start_call(*active, offer->step, *pool, offer->slot);
+  }
+  if (workers.has_waiting() && !lines_check_at) lines_check_at = now.steady + lines_checked_every;
+  return has_progressed;
+}
+
+/// Slots and reserves bound these jobs, so the window need not. A parent that stays in memory for
+/// its bodies follows them.
+void Engine::State::update_window(ActiveJob& active) {
+  const WorkerUse& use = active.worker_use;
+  bool uses_workers = (!use.tickets.empty() && !use.must_stay) || !active.near_bodies.empty();
+  bool uses_host = active.has_queued();
+  for (const CallTable::Call& call : calls.of(active.state().id)) {
+    if (!call.track.over) (call.track.is_on_worker() ? uses_workers : uses_host) = true;
+  }
+  for (const JobId id : active.near_bodies) {
+    const ActiveJob* body = find(id);
+    uses_host = uses_host || body == nullptr || !body->worker_use.is_outside_window;
+  }
+  if (!set_outside_window(active, uses_workers && !uses_host)) return;
+  const std::optional<ParentLink>& link = active.state().definition->parent;
+  if (ActiveJob* parent = link ? find(link->job) : nullptr) update_window(*parent);
+}
+
+bool Engine::State::set_outside_window(ActiveJob& active, bool is_outside) {
+  if (std::exchange(active.worker_use.is_outside_window, is_outside) == is_outside) return false;
+  for (std::size_t* count : {&jobs_on_workers, &active.tenant->jobs_on_workers}) {
+    *count = is_outside ? *count + 1 : *count - 1;
+  }
+  may_lack_share = may_lack_share || is_outside;
+  return true;
+}
+
+/// Returns the type of the job's only first step, if a worker's slot is all that the job will wait
+/// for. Such a job can join the backlog without being loaded.
+const WorkerSlots::Type* Engine::State::first_worker_type(const Acceptance& accepted) {
+  if (workers.is_unused() || accepted.derivation) return nullptr;
+  const JobDefinition& job = *accepted.submission.definition;
+  if (job.admission || job.transaction || job.deadline || job.message) return nullptr;
+  const StepDefinition& first = job.steps.front();
+  const auto is_first = [](const StepDefinition& step) { return step.after.empty(); };
+  if (!is_first(first) || std::ranges::count_if(job.steps, is_first) != 1) return nullptr;
+  const StepType* loaded = catalogue->find(first.type);
+  if (loaded == nullptr || !loaded->is_of_workers() || !first.condition.empty()) return nullptr;
+  return workers.find(first.type);
+}
+
+void Engine::State::note_backlogs(const JobHead& head) {
+  workers.note_backlog(head.needs);
+  for (const std::string& type : head.also_needs) workers.note_backlog(type);
+}
+
+void Engine::State::claim_backlogs() {
+  if (workers.is_unused() || ending || draining) return;
+  ClaimJobs ask{.backlogs = workers.plan_claim(now.steady)};
+  if (ask.backlogs.empty()) return;
+  for (const BacklogRoom& room : ask.backlogs) ask.limit += room.jobs;
+  ask.held = tenants.held_on_workers();
+  requests.emplace_back(std::move(ask));
+}
+
+void Engine::State::take_backlogs(JobsClaimed& event) {
+  workers.claimed(event);
+  for (LoadedJob& job : event.jobs) {
+    const JobId id = job.id;
+    take_in(std::move(job));
+    if (ActiveJob* active = find(id)) active->worker_use.keeps_place = true;
+  }
+}
+
+/// A host that has a store to itself knows that the last pong was sent before its own start.
+void Engine::State::adopt_worker_calls(const JobState& job) {
+  const SteadyPoint lost_at =
+      (is_shared() ? now.steady : started_at.value_or(now.steady)) + settings.worker_lease;
+  for (const StepIndex step : job.progress.active) {
+    const StepState& state = job.steps[step];
+    const CallId call{job.id, state.last_call};
+    if (!is_in_call(state) || !is_pool_build(state.module) || calls.find(call) != nullptr) continue;
+    calls.add(call, {.step = step, .phase = state.phase, .is_adopted = true});
+    adopted_calls.emplace_back(lost_at, call);
+  }
+}
+
+void Engine::State::fire_worker_timers() {
+  while (!adopted_calls.empty() && adopted_calls.front().first <= now.steady) {
+    CallReported lost{adopted_calls.front().second,
+                      {.kind = OutcomeKind::lost,
+                       .error = {"lost", "the host ended while a worker had the call", {}}}};
+    adopted_calls.pop_front();
+    on(lost);
+  }
+  if (!lines_check_at || now.steady < *lines_check_at) return;
+  lines_check_at.reset();
+  for (const JobId id : workers.stalled_jobs(settings.shares_work, now.steady)) {
+    ActiveJob& active = *find(id);
+    leave_worker_lines(active);
+    active.worker_use.keeps_place = false;
+    touch(active);
+  }
+}
+
+}  // namespace stepd::engine

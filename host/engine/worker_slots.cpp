@@ -1,0 +1,236 @@
+#include "host/engine/worker_slots.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <tuple>
+#include <utility>
+
+#include "host/model/assertion.hpp"
+
+namespace stepd::engine {
+namespace {
+
+constexpr Duration sent_ahead_below = std::chrono::milliseconds(1);
+constexpr Duration counted_duration_max = 4 * sent_ahead_below;
+constexpr std::size_t reserve_max = 1024;
+constexpr std::size_t backlog_claim_max = 1024;
+
+std::size_t minus(std::size_t whole, std::size_t part) { return whole - std::min(whole, part); }
+
+bool is_quick_type(const WorkerSlots::Type& type) {
+  return type.mean && *type.mean < sent_ahead_below;
+}
+
+}  // namespace
+
+/// A quick call needs a slot that no long call occupies, but shares it with other quick calls.
+std::size_t WorkerSlots::Pool::free_slots(bool is_quick) const {
+  const std::size_t unoccupied = minus(offered.slots, minus(calls, offered.detached_calls));
+  const std::size_t quick = minus(quick_calls, offered.detached_quick_calls);
+  if (is_stalled) return minus(unoccupied, quick);
+  const std::size_t places =
+      minus(unoccupied + std::min(unoccupied, offered.workers) * calls_ahead_max, quick);
+  return is_quick ? places : std::min(unoccupied, places);
+}
+
+void WorkerSlots::set_catalogue(const Catalogue& catalogue) {
+  std::erase_if(types_, [&catalogue](const auto& entry) {
+    const StepType* loaded = catalogue.find(entry.first);
+    return entry.second.users == 0 && (loaded == nullptr || !loaded->is_of_workers());
+  });
+  for (auto& [name, type] : types_) type.pools.clear();
+  const auto add = [this](const StepType& build) {
+    if (!build.is_of_workers()) return;
+    Type& type = types_[build.name];
+    if (build.pool == PoolState::serving && !build.elsewhere) type.pools.push_back(build.module);
+  };
+  for (const auto& [name, loaded] : catalogue.types) {
+    add(loaded);
+    for (const EarlierBuild& build : catalogue.earlier_builds(name)) add(build.type);
+  }
+  doubt_backlogs();
+}
+
+void WorkerSlots::set_slots(std::span<const PoolSlots> slots) {
+  for (auto& [build, each] : pools_) each.offered = {};
+  for (const PoolSlots& each : slots) pools_[each.pool].offered = each;
+  std::erase_if(pools_, [](const auto& entry) {
+    return entry.second.offered.slots + entry.second.calls + entry.second.quick_calls == 0;
+  });
+}
+
+WorkerSlots::Type* WorkerSlots::find(std::string_view name) {
+  const auto found = types_.find(name);
+  return found == types_.end() ? nullptr : &found->second;
+}
+
+const WorkerSlots::Pool& WorkerSlots::pool(ModuleHash build) const {
+  static const Pool without_slots;
+  const auto found = pools_.find(build);
+  return found == pools_.end() ? without_slots : found->second;
+}
+
+WorkerSlots::Ticket WorkerSlots::wait(const Demand& demand, JobId job, StepIndex step) {
+  auto line = std::ranges::find(lines_, demand, &Line::demand);
+  if (line == lines_.end()) line = lines_.insert(line, {.demand = demand});
+  const bool is_new = line->steps.emplace(job, step).second;
+  assert_that(is_new, job, "a step waits for a worker once");
+  ++demand.type->users;
+  if (!demand.is_suspect) ++demand.type->waiting;
+  return {line, step};
+}
+
+void WorkerSlots::withdraw(JobId job, const Ticket& ticket) {
+  const Demand& demand = ticket.line->demand;
+  --demand.type->users;
+  if (!demand.is_suspect) --demand.type->waiting;
+  ticket.line->steps.erase({job, ticket.step});
+  if (ticket.line->steps.empty()) lines_.erase(ticket.line);
+}
+
+std::optional<WorkerSlots::Slot> WorkerSlots::free_slot(const Demand& demand) const {
+  const bool is_quick = demand.is_repeatable && !demand.is_suspect && is_quick_type(*demand.type);
+  std::optional<Slot> best;
+  std::size_t most = 0;
+  for (const ModuleHash build : demand.pools) {
+    const Pool& each = pool(build);
+    const std::size_t free = each.free_slots(is_quick);
+    if (free <= most || (demand.is_suspect && each.runs_suspect)) continue;
+    most = free;
+    best = Slot{demand.type, demand.tenant, build, is_quick, demand.is_suspect};
+  }
+  return best;
+}
+
+/// The time is linear in the number of lines, which the jobs in memory bound.
+std::optional<WorkerSlots::Offer> WorkerSlots::next() const {
+  using Candidate = std::pair<const Line*, Slot>;
+  boost::container::small_vector<Candidate, 8> candidates;
+  for (const Line& line : lines_) {
+    if (const auto slot = free_slot(line.demand)) candidates.emplace_back(&line, *slot);
+  }
+  if (candidates.empty()) return std::nullopt;
+
+  const auto turn = [](const Candidate& each) {
+    const Line& line = *each.first;
+    const JobId job = line.steps.begin()->first;
+    return std::tuple(!line.demand.compensates, turn_of(created_at(job), line.demand.priority),
+                      job);
+  };
+  const std::int32_t leading = std::ranges::min(candidates, {}, turn).first->demand.priority;
+  const auto [line, slot] = std::ranges::min(candidates, {}, [&](const Candidate& each) {
+    const Demand& demand = each.first->demand;
+    return std::tuple(demand.priority < leading && !demand.compensates, demand.tenant->running,
+                      demand.tenant->last_start, !demand.compensates, demand.type->last_start,
+                      turn(each));
+  });
+  return Offer{line->steps.begin()->first, line->steps.begin()->second, slot};
+}
+
+void WorkerSlots::take(const Slot& slot) {
+  Pool& taken = pools_.at(slot.pool);
+  ++(slot.is_quick ? taken.quick_calls : taken.calls);
+  if (slot.is_suspect) taken.runs_suspect = true;
+  ++running_;
+  ++slot.type->users;
+  ++slot.tenant->running;
+  slot.type->last_start = slot.tenant->last_start = ++starts_;
+}
+
+void WorkerSlots::measure(const Slot& slot, const CallReported& report, SteadyPoint now) {
+  Pool& used = pools_.at(slot.pool);
+  std::optional<Duration>& mean = slot.type->mean;
+  if (report.outcome.kind == OutcomeKind::not_started) {
+    if (report.outcome.error.code == worker_busy_code) used.is_stalled = true;
+    return;
+  }
+  if (report.outcome.kind == OutcomeKind::lost) return;
+  const Duration took = std::min(report.took, counted_duration_max);
+  mean = (mean.value_or(took) * 7 + took) / 8;
+  if (slot.is_quick && took < sent_ahead_below) used.is_stalled = false;
+  slot.type->turnover.call_ended(report.took, now);
+  used.turnover.call_ended(report.took, now);
+}
+
+void WorkerSlots::give_back(const Slot& slot) {
+  Pool& taken = pools_.at(slot.pool);
+  --(slot.is_quick ? taken.quick_calls : taken.calls);
+  if (slot.is_suspect) taken.runs_suspect = false;
+  if (taken.quick_calls == 0) taken.is_stalled = false;
+  --running_;
+  --slot.type->users;
+  --slot.tenant->running;
+}
+
+std::size_t WorkerSlots::free_slots(const Type& type) const {
+  std::size_t free = 0;
+  for (const ModuleHash build : type.pools) free += pool(build).free_slots(is_quick_type(type));
+  return free;
+}
+
+/// The reserves of other types may fill each slot as it becomes free. So one step of every type
+/// may wait for a pool that has such a turnover.
+std::size_t WorkerSlots::reserve(const Type& type, SteadyPoint now) const {
+  const auto has_turnover = [&](ModuleHash build) { return pool(build).turnover.count(now) != 0; };
+  if (std::ranges::none_of(type.pools, has_turnover)) return 0;
+  return std::clamp<std::size_t>(type.turnover.count(now), 1, reserve_max);
+}
+
+bool WorkerSlots::has_room(const Type& type, bool has_begun, SteadyPoint now) const {
+  if (type.is_behind && !has_begun) return false;
+  return type.waiting < free_slots(type) + (has_begun ? 2 : 1) * reserve(type, now);
+}
+
+std::set<JobId> WorkerSlots::stalled_jobs(bool shares_work, SteadyPoint now) const {
+  std::set<JobId> jobs;
+  for (const Line& line : lines_) {
+    const Type& type = *line.demand.type;
+    std::size_t allowed = free_slots(type) + 4 * reserve(type, now);
+    for (const ModuleHash build : type.pools)
+      allowed += shares_work ? 0 : pool(build).offered.slots;
+    if (type.waiting <= allowed) continue;
+    for (const auto& [job, step] : line.steps) jobs.insert(job);
+  }
+  return jobs;
+}
+
+void WorkerSlots::note_backlog(std::string_view name) {
+  if (Type* type = find(name)) type->is_behind = type->may_have_backlog = true;
+}
+
+void WorkerSlots::doubt_backlogs() {
+  for (auto& [name, type] : types_) type.may_have_backlog = true;
+}
+
+std::vector<BacklogRoom> WorkerSlots::plan_claim(SteadyPoint now) {
+  if (!pending_claim_.empty()) return {};
+  for (auto& [name, type] : types_) {
+    if (!type.may_have_backlog) continue;
+    const std::size_t ahead = reserve(type, now);
+    const std::size_t room = minus(free_slots(type) + ahead, type.waiting);
+    if (room <= ahead / 2) continue;
+    type.may_have_backlog = false;
+    pending_claim_.push_back({name, std::min(room, backlog_claim_max)});
+  }
+  // A claim that is cut short serves the first types only.
+  std::ranges::stable_sort(pending_claim_, {},
+                           [this](const BacklogRoom& room) { return find(room.type)->last_start; });
+  return pending_claim_;
+}
+
+void WorkerSlots::claimed(const JobsClaimed& answer) {
+  std::map<std::string_view, std::size_t> counts;
+  for (const LoadedJob& job : answer.jobs) {
+    ++counts[job.head.needs];
+    for (const std::string& name : job.head.also_needs) ++counts[name];
+  }
+  const std::vector<BacklogRoom> asked = std::exchange(pending_claim_, {});
+  for (const BacklogRoom& room : asked) {
+    Type* type = find(room.type);
+    if (type == nullptr) continue;
+    type->is_behind = answer.is_cut_short || counts[room.type] >= room.jobs;
+    type->may_have_backlog = type->may_have_backlog || type->is_behind;
+  }
+}
+
+}  // namespace stepd::engine

@@ -1,0 +1,143 @@
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "host/engine/call_turnover.hpp"
+#include "host/engine/engine.hpp"
+
+namespace stepd::engine {
+
+/// Counts the slots of this host's pools, and keeps the steps that wait for one in memory (U3).
+///
+/// Only as many steps of a type wait here as will start in the next moment. The others form the
+/// type's backlog in the store, where any host with a free slot finds them. Priorities and tenants
+/// go by Q8; among equals, the types take turns and the oldest job goes first.
+class WorkerSlots {
+ public:
+  using Pools = boost::container::small_vector<ModuleHash, 2>;
+
+  /// A tenant's use of slots. It must keep its address until it is idle.
+  struct Tenant {
+    std::size_t running = 0;
+    std::uint64_t last_start = 0;
+  };
+
+  /// What is known of a step type. It keeps its address while one of its steps waits or runs.
+  struct Type {
+    Pools pools{};            // These have workers on this host.
+    std::size_t waiting = 0;  // Suspects are not counted, so that they hold up no backlog.
+    std::size_t users = 0;    // These are all its waiting steps and running calls.
+    std::uint64_t last_start = 0;
+    std::optional<Duration> mean{};  // This is a moving average of the durations of its calls.
+    CallTurnover turnover{};
+    bool is_behind = false;         // It has a backlog, which new jobs join.
+    bool may_have_backlog = false;  // The store is to be asked when there is room.
+  };
+
+  /// What decides where and when a step may start.
+  struct Demand {
+    Type* type = nullptr;
+    Tenant* tenant = nullptr;
+    Pools pools{};
+    std::int32_t priority = 0;
+    bool compensates = false;
+    bool is_repeatable = false;
+    bool is_suspect = false;  // Its calls have been lost several times in a row (U6).
+    friend bool operator==(const Demand&, const Demand&) = default;
+  };
+
+ private:
+  struct Line {
+    Demand demand{};
+    std::set<std::pair<JobId, StepIndex>> steps{};
+  };
+
+ public:
+  /// A waiting step. It is valid until `withdraw`.
+  struct Ticket {
+    std::list<Line>::iterator line{};
+    StepIndex step = 0;
+  };
+  /// The slot of one call. It is none if `type` is null.
+  struct Slot {
+    Type* type = nullptr;
+    Tenant* tenant = nullptr;
+    ModuleHash pool{};
+    bool is_quick = false;  // The call may be sent ahead.
+    bool is_suspect = false;
+  };
+  struct Offer {
+    JobId job{};
+    StepIndex step = 0;
+    Slot slot{};
+  };
+
+  void set_catalogue(const Catalogue& catalogue);
+  void set_slots(std::span<const PoolSlots> slots);
+  /// No pool is known, so that the engine can skip all of this.
+  [[nodiscard]] bool is_unused() const { return types_.empty(); }
+  /// Returns null if no pool has described the type.
+  [[nodiscard]] Type* find(std::string_view name);
+
+  [[nodiscard]] Ticket wait(const Demand& demand, JobId job, StepIndex step);
+  void withdraw(JobId job, const Ticket& ticket);
+  /// Returns the next step for which a slot is free. The step waits until it is withdrawn.
+  [[nodiscard]] std::optional<Offer> next() const;
+  void take(const Slot& slot);
+  /// Learns from a call's report. It comes before `give_back`.
+  void measure(const Slot& slot, const CallReported& report, SteadyPoint now);
+  void give_back(const Slot& slot);
+  [[nodiscard]] std::size_t running() const { return running_; }
+  [[nodiscard]] bool has_waiting() const { return !lines_.empty(); }
+
+  /// Says whether one more step may wait in memory. A job that has begun passes the backlog.
+  [[nodiscard]] bool has_room(const Type& type, bool has_begun, SteadyPoint now) const;
+  /// Returns the jobs that wait for types whose calls no longer end as fast as they did. If no
+  /// other host could run them, one step for each slot may stay.
+  [[nodiscard]] std::set<JobId> stalled_jobs(bool shares_work, SteadyPoint now) const;
+
+  /// A job has joined the backlog of this type.
+  void note_backlog(std::string_view name);
+  /// Another host may have added to any backlog.
+  void doubt_backlogs();
+  /// Returns what is worth claiming now. Nothing is, until `claimed` has answered the last claim.
+  [[nodiscard]] std::vector<BacklogRoom> plan_claim(SteadyPoint now);
+  void claimed(const JobsClaimed& answer);
+
+ private:
+  struct Pool {
+    PoolSlots offered{};
+    std::size_t calls = 0;  // The quick ones are not among them.
+    std::size_t quick_calls = 0;
+    bool runs_suspect = false;
+    bool is_stalled = false;  // Its quick calls have turned out to occupy slots.
+    CallTurnover turnover{};
+
+    [[nodiscard]] std::size_t free_slots(bool is_quick) const;
+  };
+
+  [[nodiscard]] const Pool& pool(ModuleHash build) const;
+  [[nodiscard]] std::optional<Slot> free_slot(const Demand& demand) const;
+  [[nodiscard]] std::size_t free_slots(const Type& type) const;
+  /// So many steps may wait beyond the free slots, so that no slot idles during a claim.
+  [[nodiscard]] std::size_t reserve(const Type& type, SteadyPoint now) const;
+
+  std::map<std::string, Type, std::less<>> types_;
+  std::map<ModuleHash, Pool> pools_;
+  std::list<Line> lines_;  // None is empty.
+  std::vector<BacklogRoom> pending_claim_;
+  std::size_t running_ = 0;
+  std::uint64_t starts_ = 0;
+};
+
+}  // namespace stepd::engine

@@ -1,0 +1,74 @@
+#include "host/rules/pool_rules.hpp"
+
+#include <algorithm>
+#include <cstdint>
+
+namespace stepd::engine {
+namespace {
+
+enum class Preference : std::uint8_t { unable, has_refused, able, preferred };
+
+bool can_run(const StepType& pool, Phase phase, const StepTypeSnapshot& recorded, Pin pin) {
+  if (phase == Phase::compensate && pool.kind != StepKind::saga) return false;
+  if (phase == Phase::probe && !pool.offers_probe) return false;
+  if (recorded.build) return pool.module == *recorded.build;
+  return pin == Pin::latest || recorded.version == pool.version;
+}
+
+/// After a refusal, the pools that are younger than the refusing one go first. So the step reaches
+/// the newest code, however many old pools there are.
+Preference preference_for(const StepType& pool, const StepState& step, bool is_younger) {
+  if (step.unfit_since && step.last_error.code == pool_unfit_code) {
+    if (pool.module == step.module) return Preference::has_refused;
+    return is_younger ? Preference::preferred : Preference::able;
+  }
+  const bool has_executed = step.phase != Phase::execute && pool.module == step.bound_to;
+  return has_executed ? Preference::preferred : Preference::able;
+}
+
+}  // namespace
+
+PoolChoice choose_pools(const JobState& job, StepIndex step, const Catalogue& catalogue) {
+  PoolChoice choice;
+  const StepTypeSnapshot* recorded = snapshot(job, step);
+  if (recorded == nullptr) return choice;
+
+  const StepState& state = job.steps[step];
+  Preference best = Preference::has_refused;
+  bool is_younger = true;
+  const auto consider = [&](const StepType& pool) {
+    if (pool.pool != PoolState::serving) return;
+    is_younger = is_younger && pool.module != state.module;
+    const Preference found = can_run(pool, state.phase, *recorded, job.definition->pin)
+                                 ? preference_for(pool, state, is_younger)
+                                 : Preference::unable;
+    if (found > best && (!choice.here.empty() || choice.elsewhere != nullptr)) {
+      choice = {.passes_over_a_pool = true};
+    }
+    best = std::max(best, found);
+    if (found < best) {
+      choice.passes_over_a_pool = true;
+    } else if (!pool.elsewhere) {
+      choice.here.push_back(&pool);
+    } else if (choice.elsewhere == nullptr) {
+      choice.elsewhere = &pool;
+    }
+  };
+  const std::string& type = job.definition->steps[step].type;
+  consider(*catalogue.find(type));
+  for (const EarlierBuild& build : catalogue.earlier_builds(type)) consider(build.type);
+  return choice;
+}
+
+std::optional<Duration> wait_after_return(const StepState& step, const Outcome& outcome,
+                                          TimePoint now) {
+  if (outcome.kind != OutcomeKind::not_started || !is_pool_build(step.module)) return std::nullopt;
+  if (outcome.error.code == worker_busy_code) return std::chrono::milliseconds(20);
+  if (outcome.error.code != pool_unfit_code) return std::nullopt;
+  // The last 20 calls, which a journal keeps (D6), then span more than `unfit_attention_after`.
+  constexpr Duration longest = std::chrono::seconds(40);
+  constexpr Duration shortest = std::chrono::milliseconds(100);
+  return std::clamp((now - step.unfit_since.value_or(now)) / 2, shortest, longest);
+}
+
+}  // namespace stepd::engine

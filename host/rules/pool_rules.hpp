@@ -1,0 +1,31 @@
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <chrono>
+#include <optional>
+
+#include "host/model/worker_pool.hpp"
+#include "host/rules/job_state.hpp"
+
+/// Which pools of workers get a step's next call, and when a returned call is repeated (U2 to U4).
+namespace stepd::engine {
+
+/// A step asks for attention when no pool has been able to run its calls for so long (U4).
+inline constexpr Duration unfit_attention_after = std::chrono::minutes(10);
+
+struct PoolChoice {
+  /// These are equally good. They point into the catalogue, and the youngest comes first.
+  boost::container::small_vector<const StepType*, 2> here{};
+  const StepType* elsewhere = nullptr;  // This one is as good, but only other hosts have it.
+  bool passes_over_a_pool = false;      // Some other pool with workers is not to get the call.
+};
+
+/// Chooses among the pools that have workers. The step's type must be one of workers.
+[[nodiscard]] PoolChoice choose_pools(const JobState& job, StepIndex step,
+                                      const Catalogue& catalogue);
+
+/// Returns the wait before the next call, if a pool has returned this one without running it.
+[[nodiscard]] std::optional<Duration> wait_after_return(const StepState& step,
+                                                        const Outcome& outcome, TimePoint now);
+
+}  // namespace stepd::engine
