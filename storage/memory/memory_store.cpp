@@ -89,6 +89,26 @@ bool is_successful_undo(const MemoryRecord& record, const MemoryRecord::Job& job
   return job.kept.head.word == JobWord::compensated && std::ranges::any_of(record.derived, made_it);
 }
 
+std::vector<JobId> take_from_backlogs(Backlogs& backlogs, const MemoryRecord& record,
+                                      const std::set<JobId>& claimed,
+                                      const engine::ClaimJobs& ask) {
+  std::map<BacklogGroup, std::vector<JobId>> waiting;
+  for (const auto& [id, job] : record.jobs) {
+    for (const BacklogGroup& group : backlog_groups(job->kept.tenant, job->kept.head)) {
+      if (!claimed.contains(id)) waiting[group].push_back(id);
+    }
+  }
+  for (const auto& [group, jobs] : waiting) backlogs.note(group, {jobs.front(), jobs.back()});
+  const Backlogs::Choice choice = backlogs.choose(ask, [&](std::span<BacklogRead> reads) {
+    for (BacklogRead& read : reads) {
+      read.found = waiting[*read.group];
+      read.found.resize(std::min(read.found.size(), read.count));
+    }
+  });
+  backlogs.keep(choice);
+  return choice.jobs;
+}
+
 void MemoryStore::require_current(Epoch epoch) const {
   if (epoch.value > 0 && epoch == record_.epoch) return;
   throw StoreError{StoreError::Kind::fenced,
@@ -163,8 +183,15 @@ std::optional<engine::EventNumber> MemoryStore::last_bundled() {
 Claim MemoryStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) {
   const std::lock_guard lock{mutex_};
   require_current(epoch);
-  std::map<std::pair<std::string_view, std::int32_t>, std::vector<DueJob>> due;
   Claim claim;
+  if (!ask.backlogs.empty()) {
+    for (const JobId id : take_from_backlogs(backlogs_, record_, claimed_, ask)) {
+      claim.jobs.push_back(loaded(id));
+      claimed_.insert(id);
+    }
+    return claim;
+  }
+  std::map<std::pair<std::string_view, std::int32_t>, std::vector<DueJob>> due;
   for (const auto& [id, job] : record_.jobs) {
     const auto& when = job->kept.head.due;
     if (!when || claimed_.contains(id)) continue;

@@ -3,6 +3,7 @@
 #include <mutex>
 #include <set>
 
+#include "storage/backlogs.hpp"
 #include "storage/claim_order.hpp"
 #include "storage/memory/memory_record.hpp"
 #include "storage/store.hpp"
@@ -124,6 +125,12 @@ class MemoryStore final : public Store, public Reader {
   MemoryRecord record_;
   std::set<JobId> claimed_;
   ClaimOrder claim_order_;
+  Backlogs backlogs_;
 };
+
+/// Chooses the jobs for a claim with `backlogs`. The caller must claim them.
+[[nodiscard]] std::vector<JobId> take_from_backlogs(Backlogs& backlogs, const MemoryRecord& record,
+                                                    const std::set<JobId>& claimed,
+                                                    const engine::ClaimJobs& ask);
 
 }  // namespace stepd::storage

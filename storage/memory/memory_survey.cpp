@@ -94,4 +94,19 @@ std::optional<LetterLine> MemorySurvey::letter_of_job(JobId job) {
   return std::nullopt;
 }
 
+std::vector<BacklogLine> MemorySurvey::backlogs() {
+  const MemoryRecord record = store_.snapshot();
+  std::vector<BacklogLine> lines;
+  for (const auto& [id, job] : record.jobs) {
+    for (const BacklogGroup& group : backlog_groups(job->kept.tenant, job->kept.head)) {
+      auto line = std::ranges::lower_bound(lines, group.type, {}, &BacklogLine::type);
+      if (line == lines.end() || line->type != group.type) {
+        line = lines.insert(line, {.type = group.type, .oldest = id});
+      }
+      ++line->jobs;
+    }
+  }
+  return lines;
+}
+
 }  // namespace stepd::storage

@@ -19,6 +19,7 @@ class MemorySurvey final : public Survey {
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
       std::size_t limit) override;
   [[nodiscard]] std::optional<LetterLine> letter_of_job(JobId job) override;
+  [[nodiscard]] std::vector<BacklogLine> backlogs() override;
 
  private:
   MemoryStore& store_;

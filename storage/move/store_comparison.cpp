@@ -52,6 +52,7 @@ class Comparison {
       require_equal(copied.front().get<std::int64_t>(0) == rows, "the number of rows of " + table);
     }
     same("the numbers of jobs", [](Reader& store) { return store.counts(); });
+    require_equal(before_.backlogs() == after_.backlogs(), "the backlogs of step types");
     same("the oldest job", [](Reader& store) { return store.oldest_unsettled(); });
   }
 

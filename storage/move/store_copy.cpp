@@ -32,11 +32,12 @@ static_assert(kind_name(engine::DefinitionKind{0}) == "workflow" &&
 static_assert(static_cast<int>(engine::PermitState::used) == 3);
 
 /// All but `job` and `journal`.
-constexpr std::array<TableSource, 21> table_sources{{
+constexpr std::array<TableSource, 22> table_sources{{
     {"era", "first_job name", "SELECT first_job, name FROM era"},
     {"step_blob", "job step phase kind key$ bytes$ checksum",
      "SELECT job, step, phase, kind, key, bytes, checksum FROM step_blob"},
     {"job_tag", "job tenant$ tag$", "SELECT job, tenant, tag FROM job_tag"},
+    {"backlog", "type$ tenant$ priority job", "SELECT type, tenant, priority, job FROM backlog"},
     {"job_key", "tenant$ key$ job content$ word settled_at",
      "SELECT tenant, key, job, content, word, settled_at FROM job_key"},
     {"derived", "origin request$ kind job content$",
@@ -149,7 +150,7 @@ void copy_journal(TableCopy& journal, const LoadedJob& job) {
   }
 }
 
-/// Arrays do not pass through `unnest`, and few jobs have one.
+/// Arrays do not pass through `unnest`, so each job that has one takes a statement.
 void copy_needs(Database& source, Connection& connection) {
   constexpr std::size_t statements_max = 1000;
   Statement needing(source, "SELECT id, needs FROM job WHERE needs <> ''");

@@ -3,14 +3,11 @@
 #include <algorithm>
 #include <set>
 
+#include "storage/claim_candidate.hpp"
 #include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
-
-// Without statistics, another index and a sort may look cheaper than `job_open`.
-constexpr const char* forbid_sorts = "SET LOCAL enable_sort = off";
-constexpr const char* allow_sorts = "SET LOCAL enable_sort = on";
 
 // One descent of the index for each group.
 constexpr const char* select_groups = R"sql(
@@ -52,33 +49,6 @@ struct GroupColumns {
   }
 };
 
-/// A group that may have due jobs, and what one claim has read of it.
-struct Candidate {
-  const ClaimGroup* group = nullptr;
-  DueJob from{};
-  std::vector<DueJob> jobs{};
-  bool has_all = false;
-  std::size_t wanted = 0;  // read so many
-
-  [[nodiscard]] bool lacks_jobs() const { return !has_all && wanted > jobs.size(); }
-
-  /// What has not been read yet is made up, as early as it can be.
-  [[nodiscard]] std::vector<DueJob> first(std::size_t count) {
-    wanted = std::max(wanted, count);
-    std::vector<DueJob> found = jobs;
-    found.resize(has_all ? std::min(count, jobs.size()) : count, jobs.empty() ? from : jobs.back());
-    return found;
-  }
-
-  [[nodiscard]] std::optional<DueJob> first_apart_from(const std::set<JobId>& chosen) const {
-    for (const DueJob& job : jobs) {
-      if (!chosen.contains(job.id)) return job;
-    }
-    if (has_all) return std::nullopt;
-    return jobs.empty() ? from : jobs.back();
-  }
-};
-
 bool is_for_others(const ClaimGroup& group, const engine::ClaimJobs& ask) {
   return std::ranges::binary_search(ask.foreign_targets, group.target);
 }
@@ -90,29 +60,19 @@ bool may_get_job(const ClaimGroup& group, const engine::ClaimJobs& ask) {
          (holds_some ? held->jobs : 0) < ask.held_max;
 }
 
-/// Also reads the `count` unread groups with the earliest turn, in case the choice comes to them.
-void read_ahead(std::vector<Candidate>& candidates, std::size_t count, std::size_t jobs_each) {
-  std::vector<Candidate*> unread;
-  for (Candidate& each : candidates) {
-    if (each.wanted == 0) unread.push_back(&each);
-  }
-  const auto end = unread.begin() + static_cast<std::ptrdiff_t>(std::min(count, unread.size()));
-  std::ranges::nth_element(unread, end, {}, [](const Candidate* each) {
-    return engine::turn_of(each->from.due, each->group->priority);
-  });
-  std::for_each(unread.begin(), end, [jobs_each](Candidate* each) { each->wanted = jobs_each; });
-}
-
-void read_wanted(Connection& connection, std::vector<Candidate>& candidates, TimePoint now) {
-  std::vector<Candidate*> asked;
+/// `names` has the group of each candidate.
+void read_wanted(Connection& connection, std::span<ClaimCandidate> candidates,
+                 std::span<const ClaimGroup* const> names, TimePoint now) {
+  std::vector<ClaimCandidate*> asked;
   GroupColumns groups;
   Array times(Type::integer);
   Array ids(Type::integer);
   Array counts(Type::integer);
-  for (Candidate& each : candidates) {
+  for (std::size_t at = 0; at < candidates.size(); ++at) {
+    ClaimCandidate& each = candidates[at];
     if (!each.lacks_jobs()) continue;
     asked.push_back(&each);
-    groups.add(*each.group);
+    groups.add(*names[at]);
     times.add(each.from.due);
     ids.add(each.from.id);
     counts.add(each.wanted);
@@ -123,30 +83,9 @@ void read_wanted(Connection& connection, std::vector<Candidate>& candidates, Tim
   for (const Row& row : rows) {
     asked.at(row.get<std::size_t>(0))->jobs.push_back({row.get<TimePoint>(1), row.get<JobId>(2)});
   }
-  for (Candidate* each : asked) {
+  for (ClaimCandidate* each : asked) {
     std::ranges::sort(each->jobs);
     each->has_all = each->jobs.size() < each->wanted;
-  }
-}
-
-/// ClaimOrder asks for one group at a time, which would be a round trip each. So it first runs on
-/// made-up jobs; all that it asked for is read in one statement, and it runs again.
-DueJobs::Choice choose_among(Connection& connection, std::vector<Candidate>& candidates,
-                             const ClaimOrder& order, TimePoint now, const engine::ClaimJobs& ask) {
-  constexpr std::size_t jobs_ahead_max = 4096;
-  for (std::size_t groups_ahead = 16;; groups_ahead = std::min(4 * groups_ahead, jobs_ahead_max)) {
-    std::vector<DueGroup> groups;
-    groups.reserve(candidates.size());
-    for (const Candidate& each : candidates) {
-      groups.push_back({each.group->tenant, each.group->priority, each.from.due});
-    }
-    DueJobs::Choice choice{.order = order};
-    choice.jobs = choice.order.choose(groups, ask, [&](std::size_t group, std::size_t count) {
-      return candidates[group].first(count);
-    });
-    if (std::ranges::none_of(candidates, &Candidate::lacks_jobs)) return choice;
-    read_ahead(candidates, groups_ahead, std::min(ask.limit, jobs_ahead_max) / groups.size() + 1);
-    read_wanted(connection, candidates, now);
   }
 }
 
@@ -176,17 +115,28 @@ DueJobs::Choice DueJobs::choose(Connection& connection, const engine::ClaimJobs&
   advance(now_);
   connection.send(forbid_sorts);
   const Probe later = probe(connection, ask);
-  std::vector<Candidate> candidates;
+  std::vector<ClaimCandidate> candidates;
+  std::vector<const ClaimGroup*> names;
   for (const auto& [group, bounds] : groups_) {
-    if (bounds.due && !is_for_others(group, ask)) candidates.push_back({&group, *bounds.due});
+    const std::optional<DueJob> from = bounds.due;
+    if (!from || is_for_others(group, ask)) continue;
+    candidates.push_back({group.tenant, group.priority, *from});
+    names.push_back(&group);
   }
-  Choice choice = choose_among(connection, candidates, order_, now_, ask);
+  Choice choice;
+  for (std::size_t round = 0;; ++round) {
+    choice.order = order_;
+    choice.jobs = try_choice(choice.order, candidates, ask, round);
+    if (std::ranges::none_of(candidates, &ClaimCandidate::lacks_jobs)) break;
+    read_wanted(connection, candidates, names, now_);
+  }
   connection.sync();
   later.apply();
   connection.send(allow_sorts);
   const std::set<JobId> chosen(choice.jobs.begin(), choice.jobs.end());
-  for (const Candidate& each : candidates) {
-    if (each.wanted != 0) choice.rest.emplace_back(*each.group, each.first_apart_from(chosen));
+  for (std::size_t at = 0; at < candidates.size(); ++at) {
+    const ClaimCandidate& each = candidates[at];
+    if (each.wanted != 0) choice.rest.emplace_back(*names[at], each.first_apart_from(chosen));
   }
   return choice;
 }

@@ -29,6 +29,15 @@ constexpr std::string_view update_job_sql = R"(
     holder, outermost, needs)
   WHERE job.id = ANY(ARRAY[new.id]))";
 
+constexpr std::string_view leave_backlog_sql = R"(
+  DELETE FROM backlog WHERE ctid = ANY(ARRAY(
+    SELECT (SELECT ctid FROM backlog WHERE type = gone.type AND tenant = gone.tenant
+              AND priority = gone.priority AND job = gone.job)
+    FROM unnest($*) AS gone (type, tenant, priority, job))))";
+
+constexpr std::string_view enter_backlog_sql =
+    "INSERT INTO backlog (type, tenant, priority, job) SELECT * FROM unnest($*)";
+
 constexpr std::string_view delete_row_sql = R"(
   DELETE FROM journal USING unnest($*) AS gone (job, number)
   WHERE journal.job = ANY(ARRAY[gone.job]) AND journal.number = ANY(ARRAY[gone.number]))";
@@ -84,6 +93,7 @@ JobRow read_job_row(const Row& row, int first) {
   JobRow job;
   job.head = read_head(row, row.read(first, job.tenant, job.key, job.shown, job.holder, job.parent,
                                      job.outermost, job.imported_at, job.last_row));
+  job.listed = backlog_groups(job.tenant, job.head);
   return job;
 }
 
@@ -122,6 +132,8 @@ JobRows::JobRows(RowBuffer& buffer)
       insert_job_(buffer, insert_job_sql),
       update_job_(buffer, update_job_sql),
       delete_job_(buffer, "DELETE FROM job WHERE id = ANY($1)"),
+      leave_backlog_(buffer, leave_backlog_sql),
+      enter_backlog_(buffer, enter_backlog_sql),
       insert_row_(buffer, "INSERT INTO journal (job, number, at, bytes) SELECT * FROM unnest($*)"),
       delete_row_(buffer, delete_row_sql),
       write_checkpoint_(buffer, write_checkpoint_sql),
@@ -296,6 +308,14 @@ void JobRows::wake(JobId id, TimePoint now) {
   jobs_.edit(id);
 }
 
+void JobRows::offer(JobId id, TimePoint now) {
+  std::optional<JobRow>& job = jobs_.edit(id);
+  if (!job) return;
+  job->head.needs.clear();
+  job->head.also_needs.clear();
+  job->head.due = std::min(job->head.due.value_or(now), now);
+}
+
 void JobRows::add_tag(JobId id, const std::string& tag) {
   if (const JobRow* job = find(id)) insert_tag_.add(id, job->tenant, tag);
 }
@@ -314,6 +334,7 @@ void JobRows::remove(JobId id) {
   if (!job) return;
   --count_of(job->shown);
   keys_.forget({job->tenant, job->key});
+  list_in_backlogs(id, *job, {});
   job.reset();
 }
 
@@ -328,12 +349,27 @@ std::int64_t& JobRows::count_of(engine::JobWord word) {
   return buffer_.totals().jobs.at(static_cast<std::size_t>(word));
 }
 
+void JobRows::list_in_backlogs(JobId id, JobRow& row, std::vector<BacklogGroup> groups) {
+  if (!row.holder) {
+    for (const BacklogGroup& group : groups) buffer_.news().backlogs[group].add({id, id});
+  }
+  if (groups == row.listed) return;
+  for (const auto& [type, tenant, priority] : row.listed) {
+    leave_backlog_.add(type, tenant, priority, id);
+  }
+  for (const auto& [type, tenant, priority] : groups) {
+    enter_backlog_.add(type, tenant, priority, id);
+  }
+  row.listed = std::move(groups);
+}
+
 void JobRows::write(JobId id, std::optional<JobRow>& row) {
   if (!row) return delete_job_.add(id);
   const engine::JobHead& head = row->head;
   if (head.due && !row->holder) {
     buffer_.news().note_due({row->tenant, head.priority, head.target}, *head.due);
   }
+  list_in_backlogs(id, *row, backlog_groups(row->tenant, head));
   const std::optional<std::string> needs = needs_literal(head);
   const auto changing =
       std::tie(id, head.word, row->shown, head.due, head.wait, head.attention, head.settled_at,

@@ -23,6 +23,7 @@ struct JobRow {
   std::optional<JobId> outermost{};
   std::optional<TimePoint> imported_at{};
   std::uint64_t last_row = 1;
+  std::vector<BacklogGroup> listed{};  // The table `backlog` has these rows for the job.
 
   /// The columns that are only ever inserted.
   struct Unwritten {
@@ -34,7 +35,7 @@ struct JobRow {
 };
 
 /// Jobs with their journals, blobs, tags and keys, within one transaction. It keeps the counts of
-/// jobs in the totals, and reports due jobs, mail and journal rows as news.
+/// jobs in the totals, and reports due jobs, backlogs, mail and journal rows as news.
 class JobRows {
  public:
   explicit JobRows(RowBuffer& buffer);
@@ -67,6 +68,8 @@ class JobRows {
   void apply(const Change& change);
   /// See `ExchangeRows::wake`.
   void wake(JobId id, TimePoint now);
+  /// See `Store::offer`.
+  void offer(JobId id, TimePoint now);
   void add_tag(JobId id, const std::string& tag);
   void clear_attention(JobId id);
   /// A job that ran a body is no longer kept with its parent (F7).
@@ -85,11 +88,14 @@ class JobRows {
   bool recount(JobRow& job);
   [[nodiscard]] std::int64_t& count_of(engine::JobWord word);
   void write(JobId id, std::optional<JobRow>& row);
+  void list_in_backlogs(JobId id, JobRow& row, std::vector<BacklogGroup> groups);
 
   RowBuffer& buffer_;
   BulkStatement insert_job_;
   BulkStatement update_job_;
   BulkStatement delete_job_;
+  BulkStatement leave_backlog_;
+  BulkStatement enter_backlog_;
   BulkStatement insert_row_;
   BulkStatement delete_row_;
   BulkStatement write_checkpoint_;

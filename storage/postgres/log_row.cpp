@@ -5,8 +5,8 @@
 #include <string_view>
 
 /// News is lists, each after its length: due times, mail, journal rows and, if there are any,
-/// marked jobs. A later version may append more. Numbers are zig-zag varints, and a job is the
-/// difference to the one before it.
+/// marked jobs and backlogs. A later version may append more. Numbers are zig-zag varints, and a
+/// job is the difference to the one before it.
 namespace stepd::storage::postgres {
 namespace {
 
@@ -82,9 +82,20 @@ std::string encode_news(const LogNews& news) {
     out.job(job);
     out.number(row);
   }
-  if (news.marked.empty()) return out.take();
+  if (news.marked.empty() && news.backlogs.empty()) return out.take();
   out.number(news.marked.size());
   for (const JobId job : news.marked) out.job(job);
+  out.number(news.backlogs.size());
+  for (const auto& [group, ranges] : news.backlogs) {
+    out.text(group.type);
+    out.text(group.tenant);
+    out.number(group.priority);
+    out.number(ranges.all().size());
+    for (const IdRange& range : ranges.all()) {
+      out.job(range.first);
+      out.job(range.last);
+    }
+  }
   return out.take();
 }
 
@@ -102,6 +113,11 @@ LogNews decode_news(std::string_view bytes) {
   }
   if (in.is_at_end()) return news;
   for (auto left = in.number<std::size_t>(); left != 0; --left) news.marked.push_back(in.job());
+  if (in.is_at_end()) return news;
+  for (auto groups = in.number<std::size_t>(); groups != 0; --groups) {
+    IdRanges& ranges = news.backlogs[{in.text(), in.text(), in.number<std::int32_t>()}];
+    for (auto left = in.number<std::size_t>(); left != 0; --left) ranges.add({in.job(), in.job()});
+  }
   return news;
 }
 

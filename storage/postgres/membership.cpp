@@ -59,6 +59,8 @@ SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, now, now, 0, 0, false, 0 FROM (S
 void clear_up_after(WriteTransaction& transaction, const std::vector<Epoch>& ended) {
   Connection& connection = transaction.connection();
   connection.send("DELETE FROM host_message WHERE recipient NOT IN (SELECT epoch FROM host)");
+  const Rows waiting = connection.send(
+      "SELECT unnest(needs), tenant, priority, id FROM job WHERE holder = ANY ($1)", ended);
   const Rows groups = connection.query(std::string(R"sql(
 WITH freed AS (
   UPDATE job SET holder = NULL, wait = 0, due = least(due, (SELECT )sql") +
@@ -66,6 +68,11 @@ WITH freed AS (
   WHERE holder = ANY ($1) RETURNING tenant, priority, target, due)
 SELECT tenant, priority, target, min(due) FROM freed GROUP BY tenant, priority, target)sql",
                                        ended);
+  for (const Row& row : waiting) {
+    BacklogGroup group;
+    const auto id = row.get<JobId>(row.read(0, group.type, group.tenant, group.priority));
+    transaction.news().backlogs[group].add({id, id});
+  }
   for (const Row& row : groups) {
     ClaimGroup group;
     const int due = row.read(0, group.tenant, group.priority, group.target);

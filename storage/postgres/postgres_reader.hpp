@@ -103,6 +103,7 @@ class PostgresReader final : public Reader, public Survey {
                                                          const std::optional<ChildPlace>& after,
                                                          std::size_t limit) override;
   [[nodiscard]] std::optional<LetterLine> letter_of_job(JobId job) override;
+  [[nodiscard]] std::vector<BacklogLine> backlogs() override;
   [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
       std::size_t limit) override;

@@ -46,6 +46,7 @@ Membership PostgresStore::join(const HostIdentity& identity, engine::StoreName n
 void PostgresStore::begin_epoch(const Membership& membership) {
   epoch_ = membership.epoch;
   due_.forget();
+  backlogs_.forget();
   taken_.reset();
   held_.clear();
   unreported_ = {};
@@ -129,46 +130,63 @@ bool PostgresStore::open_bundle(Epoch epoch, engine::EventNumber up_to) {
 /// If the jobs cannot be loaded, they stay taken, and the next call loads them.
 Claim PostgresStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) {
   require_own(epoch);
+  const bool asks_backlogs = !ask.backlogs.empty();
   if (!taken_) {
-    if (!due_.prepare(connection_, now, ask)) return {.next_due = due_.next_due(ask)};
-    taken_ = take_due_jobs(epoch, ask);
+    if (asks_backlogs && !backlogs_.prepare(connection_, ask)) return {};
+    if (!asks_backlogs && !due_.prepare(connection_, now, ask)) {
+      return {.next_due = due_.next_due(ask)};
+    }
+    taken_ = take_jobs(epoch, ask);
   }
   Taken& taken = *taken_;
   const std::vector<JobId> ids = ids_of(taken);
   Claim claim{.jobs = postgres::load_each_readable(connection_, ids), .next_due = {}};
-  postgres::DueJobs::Choice& choice = taken.choice;
-  const bool is_partial = ids.size() < choice.jobs.size();
-  if (is_partial) choice.rest.clear();
+  const bool is_partial = ids.size() < taken.chosen().size();
   claim.is_cut_short = is_partial || taken.leaves_jobs;
-  due_.keep(std::move(choice));
+  if (taken.is_of_backlogs) {
+    taken.waiting.jobs = ids;
+    backlogs_.keep(taken.waiting);
+  } else {
+    if (is_partial) taken.due.rest.clear();
+    due_.keep(std::move(taken.due));
+  }
   taken_.reset();
   for (const JobId id : ids) held_.insert(id.value);
-  claim.next_due = due_.next_due(ask);
+  if (!asks_backlogs) claim.next_due = due_.next_due(ask);
   return claim;
 }
 
 /// If the server refuses the claim, it is halved. A single job that is refused is passed over.
-PostgresStore::Taken PostgresStore::take_due_jobs(Epoch epoch, engine::ClaimJobs ask) {
-  Taken taken;
+PostgresStore::Taken PostgresStore::take_jobs(Epoch epoch, engine::ClaimJobs ask) {
+  Taken taken{.is_of_backlogs = !ask.backlogs.empty()};
   while (true) {
     try {
       log_.write(epoch, [&](LogTransaction& transaction) {
         transaction.await_lock();
-        taken.choice = {};
-        taken.choice = due_.choose(connection_, ask);
-        if (taken.choice.jobs.empty()) return transaction.discard();
-        taken.ids = postgres::send_take(connection_, epoch, taken.choice.jobs);
+        taken.due = {};
+        taken.waiting = {};
+        if (taken.is_of_backlogs) {
+          taken.waiting = backlogs_.choose(connection_, ask);
+        } else {
+          taken.due = due_.choose(connection_, ask);
+        }
+        if (taken.chosen().empty()) return transaction.discard();
+        taken.ids = postgres::send_take(connection_, epoch, taken.chosen());
       });
       return taken;
     } catch (const StoreError& error) {
-      std::vector<JobId>& jobs = taken.choice.jobs;
+      const std::vector<JobId>& jobs = taken.chosen();
       if (error.kind != StoreError::Kind::refused || jobs.empty()) throw;
       taken.leaves_jobs = true;
       ask.limit = jobs.size() / 2;
       if (ask.limit != 0) continue;
       connection_.warn("job " + engine::to_text(jobs.front()) +
                        " cannot be claimed, and is passed over: " + error.what());
-      taken.choice.pass_over();
+      if (taken.is_of_backlogs) {
+        backlogs_.keep(std::exchange(taken.waiting, {}));
+      } else {
+        taken.due.pass_over();
+      }
       return taken;
     }
   }
@@ -176,7 +194,7 @@ PostgresStore::Taken PostgresStore::take_due_jobs(Epoch epoch, engine::ClaimJobs
 
 /// In the order of the choice.
 std::vector<JobId> PostgresStore::ids_of(const Taken& taken) {
-  std::vector<JobId> ids = taken.choice.jobs;
+  std::vector<JobId> ids = taken.chosen();
   if (ids.empty()) return ids;
   const postgres::Rows held =
       !taken.ids.empty()
@@ -269,8 +287,9 @@ void PostgresStore::confirm_settings(Epoch epoch, std::uint64_t revision) {
 
 void PostgresStore::take_news(Epoch writer, const postgres::LogNews& news) {
   due_.note(news);
+  backlogs_.note(news);
   if (writer == epoch_) return;
-  unreported_.has_due_jobs = unreported_.has_due_jobs || !news.due.empty();
+  if (!news.due.empty() || !news.backlogs.empty()) unreported_.has_due_jobs = true;
   unreported_.mail.insert(news.mail.begin(), news.mail.end());
   unreported_.marked.insert(news.marked.begin(), news.marked.end());
   unreported_.rows.insert(unreported_.rows.end(), news.rows.begin(), news.rows.end());

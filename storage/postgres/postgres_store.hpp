@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "storage/hosts.hpp"
+#include "storage/postgres/backlogs/backlog_jobs.hpp"
 #include "storage/postgres/commit_log.hpp"
 #include "storage/postgres/due_jobs.hpp"
 #include "storage/postgres/opening.hpp"
@@ -70,12 +71,18 @@ class PostgresStore final : public SharedStore {
 
   /// A claim that is committed, until its jobs have been loaded.
   struct Taken {
-    postgres::DueJobs::Choice choice{};
+    bool is_of_backlogs = false;  // This says which of the two choices is used.
+    postgres::DueJobs::Choice due{};
+    Backlogs::Choice waiting{};
     postgres::Rows ids{};  // empty if the answer to the commit was lost
     bool leaves_jobs = false;
+
+    [[nodiscard]] const std::vector<JobId>& chosen() const {
+      return is_of_backlogs ? waiting.jobs : due.jobs;
+    }
   };
 
-  [[nodiscard]] Taken take_due_jobs(Epoch epoch, engine::ClaimJobs ask);
+  [[nodiscard]] Taken take_jobs(Epoch epoch, engine::ClaimJobs ask);
   [[nodiscard]] std::vector<JobId> ids_of(const Taken& taken);
   void require_own(Epoch epoch) const;
   void write(Epoch epoch, const postgres::CommitLog::Work& work);
@@ -93,6 +100,7 @@ class PostgresStore final : public SharedStore {
   postgres::CommitLog log_;
   Epoch epoch_{};  // 0: it has not joined, or has left
   postgres::DueJobs due_;
+  postgres::BacklogJobs backlogs_;
   std::optional<Taken> taken_;
   std::unordered_set<std::int64_t> held_;  // the ids of this host's jobs
   Unreported unreported_;

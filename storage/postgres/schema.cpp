@@ -7,6 +7,7 @@
 #include "storage/postgres/log_row.hpp"
 #include "storage/postgres/migrations/schema_3.hpp"
 #include "storage/postgres/migrations/schema_4.hpp"
+#include "storage/postgres/migrations/schema_5.hpp"
 #include "storage/postgres/schema_1.hpp"
 #include "storage/postgres/schema_2.hpp"
 
@@ -64,7 +65,9 @@ std::vector<std::string_view> schema_statements() {
 std::vector<std::string_view> table_names() {
   constexpr std::string_view prefix = "CREATE TABLE ";
   std::vector<std::string_view> names;
-  for (std::string_view statement : schema_statements()) {
+  std::vector<std::string_view> statements = schema_statements();
+  statements.insert(statements.end(), schema_5.begin(), schema_5.end());
+  for (std::string_view statement : statements) {
     if (!statement.starts_with(prefix)) continue;
     statement.remove_prefix(prefix.size());
     names.push_back(statement.substr(0, statement.find(' ')));
@@ -186,6 +189,9 @@ void migrate_schema(Connection& connection, std::uint32_t from) {
   if (from < 4) {
     for (const char* statement : schema_4) connection.send(statement);
   }
+  if (from < 5) {
+    for (const char* statement : schema_5) connection.send(statement);
+  }
   connection.send("UPDATE store SET schema_version = $1", schema_version);
 }
 
@@ -197,7 +203,7 @@ void write_first_log_row(Connection& connection, std::int64_t number, const Tota
 void drop_schema(Connection& connection) {
   connection.send("DROP FUNCTION begin_write, read_log");
   for (const std::string_view table : table_names()) {
-    connection.send(std::string("DROP TABLE ").append(table));
+    connection.send(std::string("DROP TABLE IF EXISTS ").append(table));
   }
   connection.send("DROP FUNCTION short");
 }

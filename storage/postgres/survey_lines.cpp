@@ -88,4 +88,14 @@ std::vector<engine::EventNumber> PostgresReader::dead_letter_numbers(
   return numbers;
 }
 
+std::vector<BacklogLine> PostgresReader::backlogs() {
+  std::vector<BacklogLine> lines;
+  for (const postgres::Row& row :
+       source_.query("SELECT type, count(*), min(job) FROM backlog GROUP BY type ORDER BY type")) {
+    BacklogLine& line = lines.emplace_back();
+    row.read(0, line.type, line.jobs, line.oldest);
+  }
+  return lines;
+}
+
 }  // namespace stepd::storage

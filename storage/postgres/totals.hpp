@@ -7,6 +7,7 @@
 #include <tuple>
 #include <vector>
 
+#include "storage/backlogs.hpp"
 #include "storage/store.hpp"
 
 /// What a row of the commit log holds.
@@ -38,6 +39,8 @@ struct LogNews {
   std::vector<JobId> mail{};  // these jobs have new mail, and another host holds them
   std::vector<std::pair<JobId, std::uint64_t>> rows{};  // the journal rows that it has added
   std::vector<JobId> marked{};  // steps of these jobs have new marks for their bodies (B1)
+  /// These ranges cover every job that it leaves in a backlog and without a holder (U3).
+  std::map<BacklogGroup, IdRanges> backlogs{};
 
   void note_due(ClaimGroup group, TimePoint at) {
     TimePoint& earliest = due.try_emplace(std::move(group), at).first->second;

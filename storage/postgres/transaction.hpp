@@ -21,6 +21,10 @@ inline constexpr const char* database_now =
 void begin_transaction(Connection& connection, Snapshot snapshot = Snapshot::per_statement,
                        Plans plans = Plans::custom);
 
+/// Without statistics, a sort may look cheaper than reading an index in its order.
+inline constexpr const char* forbid_sorts = "SET LOCAL enable_sort = off";
+inline constexpr const char* allow_sorts = "SET LOCAL enable_sort = on";
+
 [[nodiscard]] inline bool is_lock_timeout(const DatabaseError& error) {
   return error.state == "55P03";
 }

@@ -12,11 +12,11 @@
 namespace stepd::storage::postgres {
 namespace {
 
-constexpr std::string_view offer_sql = R"(
-  UPDATE job SET needs = NULL, due = least(due, $2) WHERE id = ANY(ARRAY(
-    SELECT id FROM job
-    WHERE needs IS NOT NULL AND needs && $1 AND needs[1] <> '' AND settled_at IS NULL
-    LIMIT $3)))";
+constexpr const char* select_offered = R"(
+  SELECT found.job FROM unnest($1) AS offered (type), LATERAL (
+    SELECT job FROM backlog WHERE type = offered.type
+      AND (SELECT needs IS NOT NULL FROM job WHERE id = backlog.job) OFFSET 0) AS found
+  LIMIT $2)";
 
 // As `engine::end_after_leap` says. Jobs without a wait were due at once, by a clock that was ahead
 // of today's, if they run or have mail; one that does wait for an instant is only set aside again.
@@ -36,25 +36,6 @@ constexpr std::string_view move_waits_sql = R"(
       OR EXISTS (SELECT FROM brood
                  WHERE parent = job.parent AND step = job.parent_step AND turned_back OFFSET 0))
     END)";
-
-/// Runs an UPDATE of due times and reports them as news. How many jobs it has changed.
-template <class... Values>
-std::size_t change_due_times(WriteTransaction& transaction, std::string_view update,
-                             const Values&... values) {
-  const std::string sql = std::string("WITH changed AS (").append(update).append(R"(
-      RETURNING tenant, priority, target, due, holder)
-    SELECT tenant, priority, target, min(due) FILTER (WHERE holder IS NULL), count(*)
-    FROM changed GROUP BY tenant, priority, target)");
-  std::size_t changed = 0;
-  for (const Row& row : RowBuffer(transaction).query(sql, values...)) {
-    ClaimGroup group;
-    std::optional<TimePoint> due;
-    changed += row.get<std::size_t>(row.read(0, group.tenant, group.priority, group.target, due));
-    if (due) transaction.news().note_due(std::move(group), *due);
-  }
-  if (changed == 0) transaction.discard();
-  return changed;
-}
 
 // The statements of retention (D5) take the time before which rows may go, and how many at most.
 constexpr std::string_view expire_events_sql = R"(
@@ -174,12 +155,38 @@ bool open_bundle(WriteTransaction& transaction, engine::EventNumber up_to) {
 
 std::size_t offer(WriteTransaction& transaction, const std::set<std::string>& types, TimePoint now,
                   std::size_t limit) {
-  return change_due_times(transaction, offer_sql, types, now,
-                          std::min<std::size_t>(limit, std::numeric_limits<std::int64_t>::max()));
+  limit = std::min<std::size_t>(limit, std::numeric_limits<std::int64_t>::max());
+  RowBuffer buffer(transaction);
+  JobRows jobs(buffer);
+  std::size_t offered = 0;
+  // A job that waits for several of the types fills several rows of an answer.
+  for (bool has_more = true; has_more && offered < limit;) {
+    const Rows rows = buffer.query(select_offered, types, limit - offered);
+    has_more = rows.size() == limit - offered;
+    std::set<JobId> ids;
+    for (const Row& row : rows) ids.insert(row.get<JobId>(0));
+    for (const JobId id : ids) jobs.want(id);
+    for (const JobId id : ids) jobs.offer(id, now);
+    offered += ids.size();
+  }
+  buffer.flush();
+  if (offered == 0) transaction.discard();
+  return offered;
 }
 
 void move_waits(WriteTransaction& transaction, TimePoint now, engine::Duration leap) {
-  change_due_times(transaction, move_waits_sql, now, leap);
+  const std::string sql = std::string("WITH changed AS (").append(move_waits_sql).append(R"(
+      RETURNING tenant, priority, target, due, holder)
+    SELECT tenant, priority, target, min(due) FILTER (WHERE holder IS NULL)
+    FROM changed GROUP BY tenant, priority, target)");
+  const Rows groups = transaction.connection().query(sql, now, leap);
+  for (const Row& row : groups) {
+    ClaimGroup group;
+    std::optional<TimePoint> due;
+    row.read(0, group.tenant, group.priority, group.target, due);
+    if (due) transaction.news().note_due(std::move(group), *due);
+  }
+  if (groups.empty()) transaction.discard();
 }
 
 ExpiryCandidates find_expired(Connection& connection, const Expiry& expiry, std::size_t limit) {

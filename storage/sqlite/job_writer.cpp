@@ -51,7 +51,7 @@ INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum) VALUES (?, 
 ON CONFLICT DO NOTHING)sql";
 
 constexpr std::string_view delete_job =
-    "DELETE FROM job WHERE id = ? RETURNING key, tenant, word, settled_at, parent";
+    "DELETE FROM job WHERE id = ? RETURNING key, tenant, word, settled_at, parent, needs, priority";
 
 constexpr std::string_view insert_tag = R"sql(
 INSERT INTO job_tag (tenant, tag, job) SELECT tenant, ?2, id FROM job WHERE id = ?1
@@ -181,7 +181,7 @@ JobWriter::JobWriter(Database& database)
       hurry_due_(database, hurry_due),
       clear_attention_(database, sqlite::clear_attention),
       due_(database, claimed_),
-      types_(database),
+      types_(database, claimed_),
       expired_succeeded_(database, select_expired("(7)")),
       expired_unsuccessful_(database, select_expired("(8, 9, 10, 11)")),
       expired_succeeded_imports_(database, select_expired_imports("1")),
@@ -241,7 +241,7 @@ void JobWriter::insert(const NewJob& job) {
       job.parent ? std::optional<std::int64_t>(job.parent->step) : std::nullopt,
       std::int64_t{job.head.priority},
       job.derivation ? std::optional<std::string_view>(job.derivation->request_id) : std::nullopt);
-  if (!job.head.also_needs.empty()) types_.write(job.id, job.head.also_needs);
+  if (!job.head.needs.empty()) types_.insert(job);
   for (const std::string& tag : job.tags) insert_tag_.run(job.id.value, tag);
   if (job.outermost) kept_.add_body(job);
   if (job.derivation) {
@@ -323,6 +323,7 @@ ChangeResult JobWriter::apply(const Change& change, Exchange& exchange) {
   if (is_held && !leaves) claimed_.put(change.job, after);
   const bool is_left_open = (change.release || !is_held) && !engine::is_settled(after.word);
   if (is_left_open) due_.note(change.job);
+  if (is_left_open && after.stands_out) types_.note(change.job);
   exchange.apply(change);
   return Committed{};
 }
@@ -361,10 +362,10 @@ void JobWriter::write_head(JobId id, const engine::JobHead& head, const Standing
                            std::int64_t{head.priority}, column(head.settled_at), id.value);
     return;
   }
+  types_.replace(id, head);
   update_head_.run(code_of(head.word), column(head.due), head.wait.count(),
                    std::int64_t{head.priority}, column(head.settled_at), head.needs,
                    std::int64_t{head.attention}, id.value);
-  types_.write(id, head.also_needs);
   kept_.set_attention(id, head.attention);
 }
 

@@ -39,6 +39,7 @@ class JobWriter final : public DerivationRows, public RemovalRows {
 
   [[nodiscard]] ClaimedJobs& claimed() { return claimed_; }
   [[nodiscard]] DueJobs& due() { return due_; }
+  [[nodiscard]] NeededTypes& types() { return types_; }
   [[nodiscard]] KeptJobs& kept() { return kept_; }
   [[nodiscard]] JournalWriter& journal() { return journal_; }
 

@@ -368,4 +368,8 @@ std::optional<LetterLine> SqliteReader::letter_of_job(JobId job) {
   return Borrowed { *this } -> rows.letters().of_job(job);
 }
 
+std::vector<BacklogLine> SqliteReader::backlogs() {
+  return Borrowed { *this } -> survey.backlogs();
+}
+
 }  // namespace stepd::storage

@@ -190,6 +190,7 @@ Epoch SqliteStore::acquire(engine::StoreName name) {
     commits_.acknowledge();
     jobs_.claimed().clear();
     jobs_.due().forget();
+    jobs_.types().forget();
     return epoch;
   });
 }
@@ -246,15 +247,31 @@ std::optional<engine::EventNumber> SqliteStore::last_bundled() {
 }
 
 Claim SqliteStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) try {
+  if (!ask.backlogs.empty()) return claim_backlogs(epoch, ask);
   return read(epoch, [&] {
-    Claim claim{.jobs = rows_.load_all(jobs_.due().choose(now, ask))};
-    for (const LoadedJob& job : claim.jobs) jobs_.claimed().put(job.id, sqlite::standing_of(job));
+    Claim claim = claim_all(jobs_.due().choose(now, ask));
     claim.next_due = jobs_.due().next_due();
     return claim;
   });
 } catch (...) {
   jobs_.due().forget();
   throw;
+}
+
+Claim SqliteStore::claim_backlogs(Epoch epoch, const engine::ClaimJobs& ask) {
+  Backlogs::Choice choice;
+  Claim claim = read(epoch, [&] {
+    choice = jobs_.types().choose(ask);
+    return claim_all(choice.jobs);
+  });
+  jobs_.types().keep(choice);
+  return claim;
+}
+
+Claim SqliteStore::claim_all(std::span<const JobId> ids) {
+  Claim claim{.jobs = rows_.load_all(ids)};
+  for (const LoadedJob& job : claim.jobs) jobs_.claimed().put(job.id, sqlite::standing_of(job));
+  return claim;
 }
 
 std::optional<LoadedJob> SqliteStore::load(Epoch epoch, JobId id) {

@@ -68,6 +68,8 @@ class SqliteStore final : public Store {
 
   void require_current(Epoch epoch);
   void checkpoint_after_commit();
+  [[nodiscard]] Claim claim_backlogs(Epoch epoch, const engine::ClaimJobs& ask);
+  [[nodiscard]] Claim claim_all(std::span<const JobId> ids);
   [[nodiscard]] std::optional<LoadedJob> load_claimed(JobId id);
 
   const sqlite::FolderLock lock_;

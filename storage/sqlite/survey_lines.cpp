@@ -53,6 +53,9 @@ WHERE state = 3 AND tenant = ?1 AND number < ?2 AND (?3 = '' OR subscriber = ?3)
       AND (?4 = '' OR type = ?4) AND (?5 = '' OR correlation = ?5)))
 ORDER BY number DESC LIMIT ?7)sql";
 
+constexpr std::string_view select_backlog_counts =
+    "SELECT type, count(*), min(job) FROM backlog GROUP BY type ORDER BY type";
+
 template <class Value>
 std::optional<std::int64_t> nullable_integer(const std::optional<Value>& value) {
   return value ? std::optional(static_cast<std::int64_t>(*value)) : std::nullopt;
@@ -76,7 +79,8 @@ SurveyLines::SurveyLines(Database& database)
       failure_tags_(database, select_failure_tags),
       reruns_(database, select_reruns()),
       children_(database, select_child_places()),
-      dead_letters_(database, select_dead_numbers) {}
+      dead_letters_(database, select_dead_numbers),
+      database_(database) {}
 
 std::vector<JobFacts> SurveyLines::job_facts(const JobRange& range, std::size_t limit) {
   const bool is_indexed = !range.tenant.empty() && range.tenant != "default";
@@ -143,6 +147,17 @@ std::vector<engine::EventNumber> SurveyLines::dead_letter_numbers(
                           nullable_integer(filter.early), row_limit(limit));
   while (found.next()) numbers.push_back({static_cast<std::uint64_t>(found.integer(0))});
   return numbers;
+}
+
+/// The statement is prepared late, so that the doctor can read a file that lacks the table.
+std::vector<BacklogLine> SurveyLines::backlogs() {
+  std::vector<BacklogLine> lines;
+  Statement select(database_, select_backlog_counts);
+  for (Rows found = select.query(); found.next();) {
+    lines.push_back(
+        {found.bytes(0), static_cast<std::uint64_t>(found.integer(1)), {found.integer(2)}});
+  }
+  return lines;
 }
 
 }  // namespace stepd::storage::sqlite

@@ -21,6 +21,7 @@ class SurveyLines {
                                                     std::size_t limit);
   [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before, std::size_t limit);
+  [[nodiscard]] std::vector<BacklogLine> backlogs();
 
  private:
   Statement jobs_;
@@ -29,6 +30,7 @@ class SurveyLines {
   Statement reruns_;
   Statement children_;
   Statement dead_letters_;
+  Database& database_;
 };
 
 }  // namespace stepd::storage::sqlite

@@ -42,9 +42,19 @@ FROM (SELECT code, name, jobs AS counted, 0 AS there FROM word
 GROUP BY iif(code = 1, 2, code) HAVING sum(counted) <> sum(there))sql";
 }
 
-constexpr std::string_view select_awaited = R"sql(
-SELECT DISTINCT needs FROM job INDEXED BY job_flagged
-WHERE (attention = 1 OR needs <> '') AND needs <> '' LIMIT 20)sql";
+constexpr int first_version_with_backlog = 19;
+
+constexpr std::string_view select_backlog_faults = R"sql(
+WITH needed (type, tenant, priority, job) AS (
+  SELECT needs, tenant, priority, id FROM job INDEXED BY job_flagged
+  WHERE (attention = 1 OR needs <> '') AND needs <> '' AND settled_at IS NULL
+  UNION ALL
+  SELECT type, tenant, priority, id FROM also_needed CROSS JOIN job ON id = also_needed.job
+  WHERE needs <> '' AND type <> needs AND settled_at IS NULL)
+SELECT printf('the table backlog has %d rows, and lists %d of the %d waits for a step type',
+  (SELECT count(*) FROM backlog), count(backlog.job), count(*))
+FROM needed LEFT JOIN backlog USING (type, tenant, priority, job)
+HAVING count(backlog.job) <> count(*) OR count(*) <> (SELECT count(*) FROM backlog))sql";
 
 /// A connection that reads for as long as it is told to go on.
 class LongRead {
@@ -180,9 +190,12 @@ Examined examine_jobs(const fs::path& folder, const GoesOn& goes_on, bool is_dee
   std::erase(examined.damage, "ok");
   if (!examined.damage.empty()) return examined;
   examined.damage = jobs.texts(select_miscounted());
+  if (examined.damage.empty() &&
+      jobs.database().number("PRAGMA user_version") >= first_version_with_backlog) {
+    examined.damage = jobs.texts(select_backlog_faults);
+  }
   examined.missing = sqlite::missing_commits(jobs.database());
   examined.space = sqlite::space_of(jobs.database());
-  examined.awaited_types = jobs.texts(select_awaited);
   const auto newest =
       jobs.database().number("SELECT accepted_at FROM job ORDER BY id DESC LIMIT 1");
   if (newest != 0) examined.newest_job = sqlite::time_of(newest);

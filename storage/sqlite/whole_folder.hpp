@@ -39,7 +39,6 @@ void unpack_backup(const std::filesystem::path& folder);
 
 struct Examined {
   std::vector<std::string> damage{};
-  std::vector<std::string> awaited_types{};  // of steps, that no plugin offered
   std::optional<engine::TimePoint> newest_job{};
   std::optional<sqlite::FileSpace> space{};
   sqlite::MissingCommits missing{};

@@ -4,6 +4,8 @@
 #include <chrono>
 #include <utility>
 
+#include "storage/memory/memory_store.hpp"
+
 namespace stepd::cluster_tests {
 
 using engine::TimePoint;
@@ -163,7 +165,7 @@ MemoryEdit SharedMemoryStore::begin_edit(Epoch epoch) {
 void SharedMemoryStore::finish(MemoryEdit& edit, SharedRecord::LogRow row) {
   const std::set<JobId>& held = edit.claimed();
   for (const auto& [id, job] : edit.record().jobs) {
-    if (!job->kept.head.due || held.contains(id)) continue;
+    if ((!job->kept.head.due && job->kept.head.needs.empty()) || held.contains(id)) continue;
     const auto before = shared_.record_.jobs.find(id);
     if (before == shared_.record_.jobs.end() || before->second != job) row.has_due_jobs = true;
   }
@@ -245,8 +247,17 @@ engine::LoadedJob SharedMemoryStore::take(Epoch epoch, JobId id) {
 
 storage::Claim SharedMemoryStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) {
   check_fence(epoch);
-  std::map<std::pair<std::string, std::int32_t>, std::vector<storage::DueJob>> due;
   storage::Claim claim;
+  if (!ask.backlogs.empty()) {
+    std::set<JobId> held;
+    for (const auto& [id, holder] : shared_.holders_) held.insert(id);
+    for (const JobId id : storage::take_from_backlogs(backlogs_, shared_.record_, held, ask)) {
+      claim.jobs.push_back(take(epoch, id));
+    }
+    append({.epoch = epoch});
+    return claim;
+  }
+  std::map<std::pair<std::string, std::int32_t>, std::vector<storage::DueJob>> due;
   for (const auto& [id, job] : shared_.record_.jobs) {
     const engine::JobHead& head = job->kept.head;
     if (!head.due || shared_.holders_.contains(id)) continue;

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "storage/backlogs.hpp"
 #include "storage/claim_order.hpp"
 #include "storage/hosts.hpp"
 #include "storage/memory/memory_edit.hpp"
@@ -123,6 +124,7 @@ class SharedMemoryStore final : public storage::SharedStore {
 
   SharedRecord& shared_;
   storage::ClaimOrder claim_order_;
+  storage::Backlogs backlogs_;
   Epoch last_row_{};
   std::size_t rows_read_ = 0;
   std::size_t rows_reported_ = 0;

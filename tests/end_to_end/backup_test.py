@@ -144,6 +144,7 @@ def _(daemon):
 
     for number, (file, sql, says) in enumerate((
             ("stepd.db", "DELETE FROM job WHERE word = 7", "counted as succeeded, and 0 are"),
+            ("stepd.db", "DELETE FROM backlog", "lists 0 of the 1 waits for a step type"),
             ("stepd.db", "UPDATE job SET first_row = x'ff' WHERE word < 7", "is damaged"),
             ("stepd.db", "UPDATE job SET first_row = x'7e' WHERE word < 7", "cannot be read"),
             ("stepd.db", "UPDATE job SET accepted_at = accepted_at + 3600000000", "NTP"),

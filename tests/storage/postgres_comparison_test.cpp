@@ -80,6 +80,7 @@ TEST_CASE("random batches have the same effects on PostgreSQL as in memory", "[p
       REQUIRE(do_upkeep(postgres.store(), in_postgres, random.now(), round == 40) ==
               do_upkeep(memory.store(), in_memory, random.now(), round == 40));
       require_same_record(postgres.reader(), memory.reader());
+      REQUIRE(postgres.survey().backlogs() == memory.survey().backlogs());
     }
   }
 }

@@ -137,6 +137,8 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   for (const std::string table : {"event", "message", "step_blob", "child", "definition"}) {
     run_at(url, "ALTER TABLE " + table + " DROP checksum");
   }
+  run_at(url, "DROP TABLE backlog");
+  run_at(url, "CREATE INDEX job_needs ON job (id)");
   run_at(url, "UPDATE store SET schema_version = 1");
 
   const std::string refusal =

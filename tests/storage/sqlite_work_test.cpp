@@ -8,6 +8,7 @@
 #include "storage/sqlite/letter_lines.hpp"
 #include "storage/sqlite/schema.hpp"
 #include "storage/sqlite/tenant_lines.hpp"
+#include "tests/storage/backlog_builders.hpp"
 #include "tests/storage/record_builders.hpp"
 
 using namespace stepd::storage;
@@ -124,5 +125,43 @@ TEST_CASE("Q8: a claim reads neither all tenants nor the jobs that have no due t
 
   CHECK(jobs.due().choose(now, {.limit = 5}).size() == 5);
   CHECK(jobs.due().next_due() == now + stepd::engine::Duration(1));
+  CHECK(instructions < 1000);
+}
+
+TEST_CASE("U3: neither claims nor offers nor attention counts read a whole migrated backlog") {
+  sqlite::Database database(":memory:", sqlite::Database::Access::write);
+  sqlite::migrate(database, sqlite::migrations().first(18));
+  database.run(R"sql(
+    WITH RECURSIVE each (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM each WHERE n < 5000)
+    INSERT INTO job (id, word, wait, needs, attention, tenant, name, accepted_at, first_row,
+      definition)
+    SELECT n, 3, 0, 'a', 0, 'default', 'job', 0, x'01', x'01' FROM each;
+    INSERT INTO also_needed VALUES (4999, 'b'), (5000, 'c'))sql");
+  sqlite::migrate(database, sqlite::migrations());
+  sqlite::JobWriter jobs(database);
+  sqlite::TenantLines tenants(database);
+  const auto claim = [&jobs](const std::string& type, std::size_t count) {
+    const Backlogs::Choice choice = jobs.types().choose(testing::room_for({{type, count}}));
+    for (const JobId id : choice.jobs) jobs.claimed().put(id, {.last_row = 1});
+    jobs.types().keep(choice);
+    return choice.jobs;
+  };
+  int instructions = 0;
+  const auto count = [](void* counted) {
+    ++*static_cast<int*>(counted);
+    return 0;
+  };
+  sqlite3_progress_handler(database.handle(), 1, count, &instructions);
+
+  CHECK(claim("b", 9) == std::vector<JobId>{{4999}});
+  CHECK(jobs.offer("c", testing::noon, 9) == 1);
+  CHECK(tenants.total().attention == 0);
+  CHECK(instructions < 1000);
+
+  REQUIRE(claim("a", 2000).size() == 2000);
+  jobs.claimed().drop({1});
+  jobs.types().note({1});
+  instructions = 0;
+  CHECK(claim("a", 2) == std::vector<JobId>{{1}, {2001}});
   CHECK(instructions < 1000);
 }
