@@ -39,15 +39,16 @@ Connection::Connection(Wire wire, std::unique_ptr<Connections::Place> place,
       handler_(std::move(handler)) {}
 
 /// Output is sent before anything else happens, so a client that does not read causes no work.
+/// A WebSocket sends its output itself.
 Await Connection::advance(const Wakeup& wakeup) noexcept {
   if (wakeup.may_read) wire_.allow_read();
   is_due_ = is_due_ || wakeup.is_woken;
   has_had_turn_ = false;
   try {
     for (;;) {
-      if (!wire_.flush()) return {What::writable, wire_.send_by()};
+      if (!websocket_ && !wire_.flush()) return {What::writable, wire_.send_by()};
       const Step next = step(wakeup);
-      if (next && !wire_.has_output()) return *next;
+      if (next && (websocket_ || !wire_.has_output())) return *next;
     }
   } catch (const ClientGone&) {
     return {What::end};
@@ -73,6 +74,8 @@ Connection::Step Connection::step(const Wakeup& wakeup) try {
       return feed_stream(wakeup);
     case Phase::download:
       return produce(wakeup, Lane::request);
+    case Phase::websocket:
+      return serve_websocket();
     case Phase::replied:
       return end_request();
     case Phase::closing:
@@ -153,7 +156,11 @@ Connection::Step Connection::run_route(const Wakeup& wakeup) {
     body_ = std::make_unique<Body>(wire_, Head{});
     static_cast<void>(place_->hold_body_bytes(0));
   }
-  take(std::move(answer));
+  if (const auto* upgrade = std::get_if<Upgrade>(&answer)) {
+    begin_websocket(*upgrade, wakeup.wake);
+  } else {
+    take(std::move(answer));
+  }
   return std::nullopt;
 }
 
@@ -235,6 +242,15 @@ Connection::Step Connection::produce(const Wakeup& wakeup, Lane lane) {
   return std::nullopt;
 }
 
+/// Lingering lets the client read the last messages although it is still sending.
+Connection::Step Connection::serve_websocket() {
+  if (const Step next = websocket_->advance()) return next;
+  websocket_.reset();
+  lingers_ = true;
+  phase_ = Phase::closing;
+  return std::nullopt;
+}
+
 Connection::Step Connection::end_request() {
   if (wire_.is_broken()) return Await{What::end};
   body_.reset();
@@ -272,6 +288,7 @@ Reply Connection::reply_to_exception() const {
   } catch (const Refusal& refusal) {
     Reply reply = reply_to(refusal.problem);
     if (reply.status == 401) reply.fields = "WWW-Authenticate: Bearer\r\n";
+    if (reply.status == 426) reply.fields = "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n";
     return reply;
   } catch (const std::exception& error) {
     scope_.report(failure(head_, error));
@@ -307,6 +324,14 @@ void Connection::take(Answer answer) {
   } else {
     reply(std::get<Reply>(answer), true);
   }
+}
+
+void Connection::begin_websocket(const Upgrade& upgrade, const Waker& wake) {
+  if (scope_.ending) refuse(503, "ending", "the server is shutting down: connect again later");
+  if (!place_->become_websocket()) return reply(scope_.too_many, false);
+  wire_.send(upgrade.response);
+  websocket_ = std::make_unique<WebSocket>(wire_, upgrade, wake);
+  phase_ = Phase::websocket;
 }
 
 void Connection::begin_source(std::shared_ptr<Source> source, const std::string& fields,

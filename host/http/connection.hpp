@@ -11,6 +11,7 @@
 #include "host/http/connections.hpp"
 #include "host/http/event_loop.hpp"
 #include "host/http/handler.hpp"
+#include "host/http/websocket.hpp"
 #include "host/http/wire.hpp"
 
 namespace stepd::http {
@@ -31,7 +32,7 @@ struct ConnectionScope {
 ///     head -> small_body -> route -> replied -> head
 ///                           route <-> large_body
 ///                           route -> pending -> replied
-///                           route -> stream or download -> closing
+///                           route -> stream, download or websocket -> closing
 ///     head, replied -> closing -> lingering
 class Connection final : public SocketTask {
  public:
@@ -53,6 +54,7 @@ class Connection final : public SocketTask {
     pending,
     stream,
     download,
+    websocket,
     replied,
     closing,
     lingering
@@ -69,6 +71,7 @@ class Connection final : public SocketTask {
   [[nodiscard]] Step watch_client();
   [[nodiscard]] Step feed_stream(const Wakeup& wakeup);
   [[nodiscard]] Step produce(const Wakeup& wakeup, Lane lane);
+  [[nodiscard]] Step serve_websocket();
   [[nodiscard]] Step end_request();
   [[nodiscard]] Step close();
   [[nodiscard]] Step linger();
@@ -76,6 +79,7 @@ class Connection final : public SocketTask {
   [[nodiscard]] Await readable() const { return {Await::What::readable, wire_.receive_by()}; }
   [[nodiscard]] Reply reply_to_exception() const;
   void take(Answer answer);
+  void begin_websocket(const Upgrade& upgrade, const Waker& wake);
   void begin_source(std::shared_ptr<Source> source, const std::string& fields, Phase phase);
   void reply(const Reply& reply, bool may_keep_alive);
   [[nodiscard]] const std::string& date_field();
@@ -89,6 +93,7 @@ class Connection final : public SocketTask {
   std::chrono::sys_seconds dated_{};
   bool lingers_ = false;
   std::size_t dropped_bytes_ = 0;
+  std::unique_ptr<WebSocket> websocket_;
 
   // Of the present request.
   std::size_t searched_ = 0;  // bytes that do not hold the end of the head

@@ -27,7 +27,8 @@ Connections::Place::~Place() {
   const std::scoped_lock lock(all_.mutex_);
   --*count_;
   all_.descriptors_.erase(descriptor_);
-  if (all_.descriptors_.empty()) all_.all_ended_.notify_all();
+  all_.websockets_.erase(descriptor_);
+  if (all_.descriptors_.size() == all_.websockets_.size()) all_.all_ended_.notify_all();
 }
 
 bool Connections::Place::become_stream() {
@@ -39,6 +40,14 @@ bool Connections::Place::become_stream() {
   --*count_;
   count_ = &side_.streams;
   ++*count_;
+  return true;
+}
+
+bool Connections::Place::become_websocket() {
+  if (!become_stream()) return false;
+  const std::scoped_lock lock(all_.mutex_);
+  all_.websockets_.insert(descriptor_);
+  all_.all_ended_.notify_all();
   return true;
 }
 
@@ -71,6 +80,14 @@ std::unique_ptr<Connections::Place> Connections::admit(int descriptor, bool is_u
 
 void Connections::stop() {
   std::unique_lock lock(mutex_);
+  for (const int descriptor : descriptors_) {
+    if (!websockets_.contains(descriptor)) ::shutdown(descriptor, SHUT_RD);
+  }
+  all_ended_.wait(lock, [this] { return descriptors_.size() == websockets_.size(); });
+}
+
+void Connections::close_websockets() {
+  std::unique_lock lock(mutex_);
   for (const int descriptor : descriptors_) ::shutdown(descriptor, SHUT_RD);
   all_ended_.wait(lock, [this] { return descriptors_.empty(); });
 }
@@ -80,7 +97,7 @@ ConnectionFigures Connections::figures() const {
   return {.limit = limit_,
           .open = open(),
           .waiting = waiting_,
-          .streams = unix_.streams + ports_.streams,
+          .streams = unix_.streams + ports_.streams - websockets_.size(),
           .connections_refused = connections_refused_,
           .streams_refused = streams_refused_};
 }

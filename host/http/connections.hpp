@@ -45,6 +45,8 @@ class Connections {
     [[nodiscard]] bool is_refused() const { return count_ == &all_.refused_; }
     /// False: there is no room for another stream.
     [[nodiscard]] bool become_stream();
+    /// A WebSocket takes the room of a stream, and outlasts `stop`.
+    [[nodiscard]] bool become_websocket();
     void set_waiting(bool is_waiting);
     /// Accounts for the part of a body that is held in memory. False: other connections hold too
     /// much already.
@@ -67,8 +69,10 @@ class Connections {
   [[nodiscard]] std::unique_ptr<Place> admit(int descriptor, bool is_unix);
 
   /// Ends what clients send, so that connections end once they have answered; returns when all
-  /// have. Nothing may be admitted afterwards.
+  /// have. Nothing may be admitted afterwards. WebSockets go on.
   void stop();
+  /// Does the same for WebSockets, after `stop`.
+  void close_websockets();
 
   [[nodiscard]] ConnectionFigures figures() const;
 
@@ -83,6 +87,7 @@ class Connections {
   mutable std::mutex mutex_;  // guards what follows
   std::condition_variable all_ended_;
   std::unordered_set<int> descriptors_;
+  std::unordered_set<int> websockets_;  // These are in `descriptors_`, too.
   Side unix_;
   Side ports_;
   std::size_t refused_ = 0;

@@ -104,8 +104,9 @@ class EventLoop::Driver : public std::enable_shared_from_this<Driver> {
   /// Waits are not cancelled when they are no longer needed: a needless turn is cheaper.
   void arm(const Await& next) {
     if (next.what == Await::What::next_turn) return post(next_turn);
-    if (next.what == Await::What::readable) arm_socket(Socket::wait_read, readable);
-    if (next.what == Await::What::writable) arm_socket(Socket::wait_write, writable);
+    const bool is_either = next.what == Await::What::readable_or_writable;
+    if (is_either || next.what == Await::What::readable) arm_socket(Socket::wait_read, readable);
+    if (is_either || next.what == Await::What::writable) arm_socket(Socket::wait_write, writable);
     if ((armed_ & expired) != 0 && timer_.expiry() <= next.until) return;
     armed_ |= expired;
     timer_.expires_at(next.until);

@@ -19,9 +19,17 @@ struct Wakeup {
 
 /// What a task needs in order to go on. A call of its waker ends any wait.
 struct Await {
-  enum class What : std::uint8_t { readable, writable, wake, next_turn, lane, end };
+  enum class What : std::uint8_t {
+    readable,
+    writable,
+    readable_or_writable,
+    wake,
+    next_turn,
+    lane,
+    end
+  };
   What what = What::end;
-  std::chrono::steady_clock::time_point until{};  // of the first three
+  std::chrono::steady_clock::time_point until{};  // of the first four
   Lane lane = Lane::quick;
 };
 

@@ -125,21 +125,8 @@ void parse_framing(Head& head, int minor_version) {
   }
 }
 
-/// Whether a list of words, over however many fields of the name, holds this one.
-bool names(const Head& head, std::string_view name, std::string_view word) {
-  for (const Field& field : head.fields) {
-    if (!same_name(field.name, name)) continue;
-    for (std::string_view rest = field.value; !rest.empty();) {
-      const auto comma = std::min(rest.find(','), rest.size());
-      if (same_name(trimmed(rest.substr(0, comma)), word)) return true;
-      rest.remove_prefix(std::min(comma + 1, rest.size()));
-    }
-  }
-  return false;
-}
-
 void parse_connection(Head& head, int minor_version) {
-  head.keeps_alive = minor_version == 1 && !names(head, "Connection", "close");
+  head.keeps_alive = minor_version == 1 && !head.lists("Connection", "close");
   if (const auto expect = head.field("Expect")) {
     if (!same_name(*expect, "100-continue")) {
       refuse(417, "expectation_failed", "the only expectation met is 100-continue");
@@ -155,6 +142,18 @@ void parse_connection(Head& head, int minor_version) {
 bool same_name(std::string_view left, std::string_view right) {
   return std::equal(left.begin(), left.end(), right.begin(), right.end(),
                     [](char one, char other) { return lower(one) == lower(other); });
+}
+
+bool Head::lists(std::string_view name, std::string_view word) const {
+  for (const Field& each : fields) {
+    if (!same_name(each.name, name)) continue;
+    for (std::string_view rest = each.value; !rest.empty();) {
+      const auto comma = std::min(rest.find(','), rest.size());
+      if (same_name(trimmed(rest.substr(0, comma)), word)) return true;
+      rest.remove_prefix(std::min(comma + 1, rest.size()));
+    }
+  }
+  return false;
 }
 
 std::optional<std::string_view> Head::field(std::string_view name) const {

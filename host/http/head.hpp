@@ -28,6 +28,8 @@ struct Head {
 
   /// The field's value whatever the case of its name; the first one when it is repeated.
   [[nodiscard]] std::optional<std::string_view> field(std::string_view name) const;
+  /// Says whether a field that is a comma-separated list has this word, in any case.
+  [[nodiscard]] bool lists(std::string_view name, std::string_view word) const;
 };
 
 /// How much of a head is taken before it is refused.

@@ -77,7 +77,19 @@ struct Later {
   std::shared_ptr<Pending> pending;  // shared only so that an Answer can be copied
 };
 
-using Answer = std::variant<Reply, Stream, Download, Later>;
+class WebSocketReceiver;
+class WebSocketSender;
+
+/// Turns the connection into a WebSocket. Only a route may answer so, not a Pending.
+struct Upgrade {
+  std::string response;  // It comes from `accept_websocket`.
+  std::size_t message_bytes_max = 0;
+  std::size_t queued_bytes_max = 0;
+  /// It is called once, unless the server is stopping or has too many connections.
+  std::function<std::unique_ptr<WebSocketReceiver>(std::shared_ptr<WebSocketSender>)> connect{};
+};
+
+using Answer = std::variant<Reply, Stream, Download, Later, Upgrade>;
 
 /// A request that waits for something. The request's Head and Body outlive it.
 class Pending {

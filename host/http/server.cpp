@@ -165,7 +165,7 @@ void Server::State::serve(std::optional<Poco::Net::StreamSocket>& socket, const 
 Server::Server(Handler handler, ServerSettings settings)
     : state_(std::make_unique<State>(std::move(handler), std::move(settings))) {}
 
-Server::~Server() { stop(); }
+Server::~Server() { close_websockets(); }
 
 void Server::start() {
   try {
@@ -187,8 +187,13 @@ void Server::stop() {
     if (door.acceptor.joinable()) door.acceptor.join();
   }
   state_->connections.stop();
-  state_->loop.stop();
   state_->doors.clear();
+}
+
+void Server::close_websockets() {
+  stop();
+  state_->connections.close_websockets();
+  state_->loop.stop();
 }
 
 std::vector<std::string> Server::addresses() const {

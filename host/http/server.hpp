@@ -37,8 +37,12 @@ class Server {
   void start();
 
   /// Takes in no more, answers the requests under way or waiting, ends streams and idle
-  /// connections, and removes socket files. May be called twice and before `start`.
+  /// connections, and removes socket files. WebSockets go on. May be called twice and before
+  /// `start`.
   void stop();
+
+  /// Stops, sends what WebSockets have queued, and returns when they have ended.
+  void close_websockets();
 
   /// Where it can be reached, in the form of the settings; with the port it got. After `start`.
   [[nodiscard]] std::vector<std::string> addresses() const;
