@@ -15,7 +15,7 @@ struct TokenRow {
   std::string id{};
   std::string name{};
   std::string hash{};  // of the whole token
-  std::string role{};
+  std::string role{};  // `work` is followed by its prefixes of step types, each after a blank.
   std::vector<std::string> tenants{};  // none: all
   engine::TimePoint made_at{};
   std::optional<engine::TimePoint> expires_at{};

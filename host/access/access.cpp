@@ -25,10 +25,12 @@ std::variant<Caller, Denial> Access::identify(std::string_view secret) {
     std::string actor = "token:" + token->name;
     const TokenState state = state_of(*token, clock_.now().wall);
     if (state != TokenState::active) return Denial{actor, "token_" + std::string(name_of(state))};
+    TokenRole role = role_of(*token);
     return Caller{.actor = std::move(actor),
-                  .role = operations::parse_role(token->role).value_or(Role::none),
+                  .role = operations::parse_role(role.name).value_or(Role::none),
                   .tenants = std::move(token->tenants),
-                  .token = std::move(token->id)};
+                  .token = std::move(token->id),
+                  .step_prefixes = std::move(role.step_prefixes)};
   }
   auto caller = sessions.shown(secret);
   if (!caller) return Denial{.why = "token_unknown"};

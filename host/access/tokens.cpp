@@ -23,6 +23,23 @@ std::string_view name_of(TokenState state) {
   return state == TokenState::expired ? "expired" : "revoked";
 }
 
+TokenRole role_of(const storage::TokenRow& token) {
+  std::size_t end = token.role.find(' ');
+  TokenRole role{.name = token.role.substr(0, end)};
+  while (end != std::string::npos) {
+    const std::size_t begin = end + 1;
+    end = token.role.find(' ', begin);
+    role.step_prefixes.push_back(token.role.substr(begin, end - begin));
+  }
+  return role;
+}
+
+std::string stored_text(const TokenRole& role) {
+  std::string text = role.name;
+  for (const std::string& prefix : role.step_prefixes) text.append(" ").append(prefix);
+  return text;
+}
+
 bool is_shaped_as_token(std::string_view text) { return text.starts_with(token_mark); }
 
 std::string_view id_of_token(std::string_view text) {

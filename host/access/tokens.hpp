@@ -23,6 +23,15 @@ enum class TokenState : std::uint8_t { active, expired, revoked };
 [[nodiscard]] TokenState state_of(const storage::TokenRow& token, engine::TimePoint now);
 [[nodiscard]] std::string_view name_of(TokenState state);
 
+/// What `TokenRow::role` holds, such as "read" or "work shop. mail.". A version that knows no
+/// workers takes the latter for an unknown role, which opens nothing.
+struct TokenRole {
+  std::string name{};
+  std::vector<std::string> step_prefixes{};
+};
+[[nodiscard]] TokenRole role_of(const storage::TokenRow& token);
+[[nodiscard]] std::string stored_text(const TokenRole& role);
+
 [[nodiscard]] bool is_shaped_as_token(std::string_view text);
 /// Of what is shaped so; any other text is taken for an id itself.
 [[nodiscard]] std::string_view id_of_token(std::string_view text);

@@ -221,6 +221,7 @@ Answer Api::answer(const Head& head, Body& body, const access::Caller& caller) c
   if (std::holds_alternative<Stream>(answer) || std::holds_alternative<Download>(answer)) {
     count(200);
   }
+  if (std::holds_alternative<Upgrade>(answer)) count(101);
   return answer;
 }
 

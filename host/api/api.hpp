@@ -27,6 +27,10 @@ namespace stepd::storage {
 class Survey;
 }
 
+namespace stepd::workers {
+class Workers;
+}
+
 namespace stepd::http {
 
 class JobFigures;
@@ -69,6 +73,7 @@ struct ApiSettings {
   storage::Survey* survey = nullptr;  // borrowed; needed for lists and bulk reruns
   JobFigures* figures = nullptr;      // borrowed; needed for counts, history and failures
   std::vector<BrokerLine> brokers{};
+  workers::Workers* workers = nullptr;  // It is borrowed. Without it, workers are refused.
   /// Where a browser finds the dashboard, without a path; empty: the daemon has no TCP address.
   std::function<std::string()> dashboard = [] { return std::string(); };
   std::function<std::vector<RecentCalls::Minute>()> recent_calls = [] {

@@ -56,9 +56,10 @@ access::Deed deed_of(const Scope& scope, Request& request) {
                     .object = request.subject.empty() ? said("job") : request.subject,
                     .request = said("request_id"),
                     .reason = said("reason")};
-  for (const char* name : {"verb",    "filter",   "expect", "step",  "from",        "to",   "force",
-                           "truth",   "priority", "type",   "key",   "subscriber",  "name", "role",
-                           "tenants", "expires",  "latest", "prune", "correlation", "early"}) {
+  for (const char* name :
+       {"verb",    "filter",   "expect", "step",  "from",        "to",    "force",
+        "truth",   "priority", "type",   "key",   "subscriber",  "name",  "role",
+        "tenants", "expires",  "latest", "prune", "correlation", "early", "steps"}) {
     const std::string value = said(name);
     if (!value.empty()) deed.details += (deed.details.empty() ? "" : " ") + (name + ('=' + value));
   }

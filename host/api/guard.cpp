@@ -97,6 +97,12 @@ void Guard::keep_pages_out(const Head& head) const {
 
 access::Caller Guard::by_token(const Head& head) const {
   const std::string_view token = token_of(head);
+  if (token.empty() && head.path == "/v1/workers:connect") {
+    turn_away(head, {.why = "no_token"},
+              {401, "unauthorized",
+               "over TCP a worker needs a token of the role work: create one with `stepctl token "
+               "add NAME --role work --steps PREFIX`"});
+  }
   if (token.empty()) {
     turn_away(head, {.why = "no_token"},
               {401, "unauthorized",

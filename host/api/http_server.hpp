@@ -22,7 +22,10 @@ class HttpServer {
   HttpServer(runtime::Host& host, access::Access& access, const HttpSettings& settings);
 
   void start();
+  /// The connections of workers go on, so that a stopping host still gets their results (U7).
   void stop();
+  /// Returns when the connections of workers have ended. Destruction ends them, too.
+  void close_workers() { server_.close_websockets(); }
   [[nodiscard]] std::vector<std::string> addresses() const { return server_.addresses(); }
 
  private:

@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <fstream>
 #include <initializer_list>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,6 +20,7 @@
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/upkeep.hpp"
+#include "host/api/workers/worker_figures.hpp"
 #include "host/model/names.hpp"
 
 /// The daemon's numbers in Prometheus' text format. Labels have few values: none says whose a job
@@ -175,8 +177,43 @@ void write_hosts(Page& page, runtime::Host& host) {
   if (const storage::HostLine* own = host_with(list, host.epoch())) page.sample(own->jobs_held);
 }
 
+void write_workers(Page& page, const std::vector<workers::WorkerLine>& lines) {
+  using enum workers::WorkerState;
+  page.family("workers", "gauge", "Workers of all hosts, by state.");
+  for (const workers::WorkerState state : {connected, draining, disconnected}) {
+    page.sample(std::ranges::count(lines, state, &workers::WorkerLine::state),
+                {{"state", worker_state_name(state)}});
+  }
+  std::size_t slots = 0;
+  std::size_t calls = 0;
+  for (const workers::WorkerLine& line : lines) {
+    if (line.state == connected) slots += line.slots;
+    calls += line.calls;
+  }
+  page.gauge("worker_slots", "Slots of the workers that take calls.", slots);
+  page.gauge("worker_calls", "Calls that workers have been sent and have not answered.", calls);
+}
+
+/// A job may name any step type, so only the largest backlogs get a label of their own (X27).
+void write_backlogs(Page& page, const std::vector<BacklogFigures>& backlogs) {
+  page.family("backlog_jobs", "gauge", "Jobs that wait for a step type or for one of its workers.");
+  std::map<std::string_view, std::uint64_t> others;
+  for (std::size_t at = 0; at < backlogs.size(); ++at) {
+    const BacklogFigures& backlog = backlogs[at];
+    if (at < types_max) {
+      page.sample(backlog.jobs, {{"type", backlog.type}, {"waits_for", backlog.waits_for}});
+    } else {
+      others[backlog.waits_for] += backlog.jobs;
+    }
+  }
+  for (const auto& [waits_for, jobs] : others) {
+    page.sample(jobs, {{"type", "(others)"}, {"waits_for", waits_for}});
+  }
+}
+
 /// The figures that are read from the store. Absent: the database is away.
-std::optional<Page> recorded_figures(const Scope& scope) try {
+std::optional<Page> recorded_figures(const Scope& scope,
+                                     const std::vector<runtime::StepLoad>& loads) try {
   runtime::Host& host = scope.host;
   Page page;
   write_jobs(page, host);
@@ -185,6 +222,8 @@ std::optional<Page> recorded_figures(const Scope& scope) try {
   write_limits(page, host.reader());
   write_schedules(page, schedule_figures(host.reader()));
   write_hosts(page, host);
+  write_workers(page, listed_workers(scope));
+  write_backlogs(page, backlog_figures(scope, loads));
   return page;
 } catch (const storage::StoreError& error) {
   if (error.kind != storage::StoreError::Kind::away) throw;
@@ -253,7 +292,7 @@ void write_calls(Page& page, const std::vector<runtime::StepLoad>& loads) {
 void write_requests(Page& page, const Scope& scope) {
   page.family("http_requests_total", "counter", "Requests, by operation and class of status.");
   for (std::size_t route = 0; route < routes().size(); ++route) {
-    for (std::size_t digit = 2; digit < scope.requests[route].size(); ++digit) {
+    for (std::size_t digit = 1; digit < scope.requests[route].size(); ++digit) {
       const std::uint64_t count = scope.requests[route].at(digit);
       const std::string code = std::to_string(digit) + "xx";
       if (count != 0) page.sample(count, {{"route", routes()[route].operation.id}, {"code", code}});
@@ -317,14 +356,15 @@ void write_process(Page& page, const runtime::HostHealth& health, engine::TimePo
 
 Answer show_metrics(const Scope& scope, Request&) {
   runtime::HostHealth health = scope.host.health();
-  std::optional<Page> recorded = health.store_away ? std::nullopt : recorded_figures(scope);
+  std::vector<runtime::StepLoad> loads = scope.host.step_loads();
+  std::optional<Page> recorded = health.store_away ? std::nullopt : recorded_figures(scope, loads);
   health.store_away = !recorded;
   Page page = std::move(recorded).value_or(Page());
   page.family("build_info", "gauge", "1; its label tells the version.");
   page.sample(1, {{"version", scope.settings.version}});
   write_health(page, health);
   write_plugins(page, scope.host.plugins());
-  write_calls(page, busiest(scope.host.step_loads()));
+  write_calls(page, busiest(std::move(loads)));
   write_requests(page, scope);
   write_connections(page, scope.settings.connections());
   write_upkeep(page, scope);

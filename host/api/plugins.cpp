@@ -34,7 +34,7 @@ Answer show_step_type(const Scope& scope, Request& request) {
   const engine::StepType* type = catalogue->find(request.subject);
   if (type == nullptr) {
     refuse(404, "no_such_step_type",
-           "no loaded plugin offers the step type " + request.subject +
+           "no plugin, step server or worker offers the step type " + request.subject +
                " (see: GET /v1/step-types, and GET /v1/plugins for refused files)");
   }
   Reply reply;

@@ -6,6 +6,7 @@
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/render.hpp"
+#include "host/api/render_access.hpp"
 #include "host/api/routes.hpp"
 #include "host/definition/job_parser.hpp"
 #include "host/definition/queue_check.hpp"
@@ -196,13 +197,6 @@ void write_rows(JsonWriter& json, const std::vector<engine::JournalRow>& rows,
   json.end_array();
 }
 
-void write_texts(JsonWriter& json, std::string_view name, const std::vector<std::string>& texts) {
-  json.key(name);
-  json.begin_array();
-  for (const std::string& text : texts) json.text(text);
-  json.end_array();
-}
-
 void write_result(JsonWriter& json, const PathResult& result, const StepIds& steps) {
   json.begin_object();
   json.member("path", result.path);
@@ -210,7 +204,7 @@ void write_result(JsonWriter& json, const PathResult& result, const StepIds& ste
   json.member("ended", engine::name_of(result.ended));
   json.member("calls", result.calls);
   json.member("took", to_text(result.took));
-  write_texts(json, "remarks", result.remarks);
+  write_strings(json, "remarks", result.remarks);
   if (!result.rows.empty())
     write_rows(json, result.rows, result.steps.empty() ? steps : StepIds{result.steps});
   json.end_object();
@@ -245,6 +239,18 @@ Rehearsed rehearse(const RehearsalSetting& setting, const std::string& name) {
   return {.results = {rehearsal::rehearse(setting, paths, *path)}, .paths = 1};
 }
 
+/// A test has no workers and no slots, so it plays their types like those of a local plugin.
+std::shared_ptr<const engine::Catalogue> with_simulated_workers(engine::Catalogue catalogue) {
+  for (auto& [name, type] : catalogue.types) {
+    if (!type.is_of_workers()) continue;
+    type.pool = engine::PoolState::none;
+    type.module = {~type.module.value};  // A pool's hash would make a crash wait for a lease (U6).
+    type.elsewhere = false;
+    catalogue.earlier.erase(name);
+  }
+  return std::make_shared<const engine::Catalogue>(std::move(catalogue));
+}
+
 /// All steps but those whose outputs were given are real. Refused where this daemon calls none.
 void make_real(const Scope& scope, const Asked& asked, RehearsalSetting& setting) {
   if (scope.settings.real_steps == nullptr) {
@@ -253,10 +259,17 @@ void make_real(const Scope& scope, const Asked& asked, RehearsalSetting& setting
            "on a daemon meant for testing, set real_steps = true under [rehearsal] in its "
            "configuration, or start it with --real-steps");
   }
+  const auto catalogue = scope.host.catalogue();
   for (engine::StepIndex step = 0; step < setting.job->steps.size(); ++step) {
     const engine::StepDefinition& definition = setting.job->steps[step];
     if (asked.outputs.contains(definition.id)) continue;
-    const engine::StepType* type = setting.catalogue->find(definition.type);
+    const engine::StepType* type = catalogue->find(definition.type);
+    if (type != nullptr && type->is_of_workers()) {
+      refuse(409, "step_type_of_workers",
+             "workers serve the step type " + definition.type +
+                 ", and a test with real steps cannot call a worker: give the step's output, or "
+                 "test the job with simulated steps");
+    }
     if (type != nullptr && type->elsewhere) {
       refuse(409, "step_type_elsewhere",
              "only other hosts have the step type " + definition.type +
@@ -373,7 +386,7 @@ std::vector<std::string> remarks_of(const RehearsalSetting& setting, const Rehea
 Answer test_job(const Scope& scope, Request& request) {
   const std::string_view body = request.body.all(scope.settings.job_bytes_max);
   std::vector<text::Problem> warnings;
-  RehearsalSetting setting{.catalogue = scope.host.catalogue(),
+  RehearsalSetting setting{.catalogue = with_simulated_workers(*scope.host.catalogue()),
                            .defaults = scope.settings.defaults,
                            .limits = scope.settings.limits};
   setting.job = std::make_shared<const engine::JobDefinition>(
@@ -393,7 +406,7 @@ Answer test_job(const Scope& scope, Request& request) {
   JsonWriter json(reply.body);
   json.begin_object();
   write_test(json, setting, asked, rehearsed);
-  write_texts(json, "remarks", remarks_of(setting, rehearsed, std::move(made.remarks)));
+  write_strings(json, "remarks", remarks_of(setting, rehearsed, std::move(made.remarks)));
   json.key("warnings");
   write_problems(json, warnings);
   json.end_object();

@@ -12,6 +12,7 @@
 #include "host/model/name_check.hpp"
 #include "host/model/names.hpp"
 #include "host/model/tags.hpp"
+#include "host/model/worker_pool.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/text/utf8.hpp"
 
@@ -381,7 +382,7 @@ void write_line(JsonWriter& json, const ListedJob& job) {
   json.member("priority", line.head.priority);
   write_time(json, "created_at", engine::created_at(line.id));
   write_time(json, "due", line.head.due);
-  json.member_or_null("needs", line.head.needs);
+  json.member_or_null("needs", engine::needed_type(line.head.needs));
   json.member_or_null("waits_for", job.waits_for);
   json.member_or_null("waits_code", job.waits_code);
   json.member_or_null("park_reason", job.park_reason);
@@ -468,6 +469,7 @@ void write_step_type(JsonWriter& json, const engine::StepType& type, Detail deta
   json.member_or_null("title", type.title);
   json.member("plugin", type.plugin);
   if (type.elsewhere) json.member("elsewhere", true);
+  if (type.is_of_workers()) json.member("workers", type.pool == engine::PoolState::serving);
   if (detail == Detail::whole) {
     json.member_or_null("description", type.description);
     json.member("args_schema", type.args_schema);

@@ -9,13 +9,18 @@
 
 namespace stepd::http {
 
+inline void write_strings(JsonWriter& json, std::string_view name,
+                          const std::vector<std::string>& strings) {
+  json.key(name);
+  json.begin_array();
+  for (const std::string& each : strings) json.text(each);
+  json.end_array();
+}
+
 /// The member "tenants"; null where there are none, which stands for all.
 inline void write_tenants(JsonWriter& json, const std::vector<std::string>& tenants) {
-  json.key("tenants");
-  if (tenants.empty()) return json.null();
-  json.begin_array();
-  for (const std::string& tenant : tenants) json.text(tenant);
-  json.end_array();
+  if (tenants.empty()) return json.member("tenants", nullptr);
+  write_strings(json, "tenants", tenants);
 }
 
 /// A date stands for its begin, in UTC.

@@ -76,7 +76,7 @@ Reply unhealthy(std::string_view status, const std::string& detail, const access
   JsonWriter json(reply.body);
   json.begin_object();
   json.member("status", status);
-  if (caller.role != access::Role::none && caller.tenants.empty()) json.member("detail", detail);
+  if (caller.role >= access::Role::observe && caller.tenants.empty()) json.member("detail", detail);
   json.end_object();
   return reply;
 }

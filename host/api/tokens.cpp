@@ -32,6 +32,25 @@ std::vector<std::string> tenants_in(const JsonBody& body, const Request& request
   return tenants;
 }
 
+access::TokenRole role_in(const JsonBody& body) {
+  access::TokenRole role{.name = body.name("role")};
+  if (body.member("steps").starts_with('[')) {
+    const boost::json::value listed = text::value_of(body.member("steps"));
+    for (const auto& prefix : listed.get_array()) {
+      require_word(role.step_prefixes.emplace_back(prefix.as_string()), "/steps", body);
+    }
+  }
+  if (role.name == "work" && role.step_prefixes.empty()) {
+    invalid("wrong_value", "/steps",
+            "is required for the role work: name the prefixes of the step types that the worker "
+            "may offer, such as \"shop.\"");
+  }
+  if (role.name != "work" && !role.step_prefixes.empty()) {
+    invalid("wrong_value", "/steps", "must be left out: only the role work offers step types");
+  }
+  return role;
+}
+
 std::optional<engine::TimePoint> end_in(const JsonBody& body, engine::TimePoint now) {
   if (!body.member("expires").starts_with('"')) return std::nullopt;
   const std::string said = body.name("expires");
@@ -48,7 +67,9 @@ void write_token(JsonWriter& json, const access::Tokens::Made& made, engine::Tim
   json.begin_object();
   json.member("id", row.id);
   json.member("name", row.name);
-  json.member("role", row.role);
+  const access::TokenRole role = access::role_of(row);
+  json.member("role", role.name);
+  if (!role.step_prefixes.empty()) write_strings(json, "steps", role.step_prefixes);
   write_tenants(json, row.tenants);
   json.member("state", name_of(access::state_of(row, now)));
   json.member("created_at", to_text(row.made_at));
@@ -63,14 +84,16 @@ void write_token(JsonWriter& json, const access::Tokens::Made& made, engine::Tim
 Answer add_token(const Scope& scope, Request& request) {
   const JsonBody body = json_body_of(scope, request);
   const engine::TimePoint now = scope.host.now().wall;
+  const access::TokenRole role = role_in(body);
   const storage::TokenRow wanted{.name = body.needed_name("name"),
-                                 .role = body.name("role"),
+                                 .role = access::stored_text(role),
                                  .tenants = tenants_in(body, request),
                                  .expires_at = end_in(body, now)};
   require_word(wanted.name, "/name", body);
-  if (!wanted.tenants.empty() && (wanted.role == "administer" || wanted.role == "observe")) {
+  if (!wanted.tenants.empty() &&
+      (role.name == "administer" || role.name == "observe" || role.name == "work")) {
     invalid("wrong_value", "/tenants",
-            "must be left out: the role " + wanted.role + " is about the whole daemon");
+            "must be left out: the role " + role.name + " is about the whole daemon");
   }
   Reply reply{.status = 201};
   JsonWriter json(reply.body);

@@ -12,6 +12,7 @@
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/store_doctor.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/worker_pool.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/system/file_descriptor.hpp"
 #include "host/text/blotter.hpp"
@@ -29,6 +30,21 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::size_t damaged_named_max = 50;
+/// A backlog may have any size, so only a deep examination reads all of its journals.
+constexpr std::size_t backlog_read_max = 1000;
+
+bool is_in_backlog(const engine::JobHead& head) {
+  return head.word == engine::JobWord::waiting && !head.needs.empty() && !head.attention;
+}
+
+bool is_parked_by_crashes(const engine::JobState& state, std::string_view needs) {
+  for (std::size_t at = 0; at < state.steps.size(); ++at) {
+    const auto* parked = std::get_if<engine::Parked>(&state.steps[at].condition);
+    if (parked == nullptr || parked->reason != engine::ParkReason::crashes) continue;
+    if (state.definition->steps[at].type == engine::needed_type(needs)) return true;
+  }
+  return false;
+}
 
 std::string to_the_minute(engine::TimePoint time) {
   return text::to_text(time).substr(0, 16).replace(10, 1, " ") + " UTC";
@@ -135,10 +151,6 @@ class Doctor {
     note_storage_trouble();
     if (!is_readable_) return;
     const std::size_t count = read_unsettled();
-    constexpr std::size_t types_named_max = 20;
-    for (const auto& [type, jobs] : needed_) {
-      if (examined_.awaited_types.size() < types_named_max) examined_.awaited_types.push_back(type);
-    }
     verify_checksums();
     note_if_well(found::journals_readable, {{"jobs", std::to_string(count)}});
   }
@@ -196,11 +208,18 @@ class Doctor {
       unsettled.words.push_back(engine::JobWord{word});
     }
     std::size_t count = 0;
+    std::size_t in_backlogs = 0;
     for (auto lines = reader.page(unsettled, {}, 1000); !lines.empty();
          lines = reader.page(unsettled, lines.back().id, 1000)) {
       require_time();
-      for (const storage::JobLine& line : lines) read_job(reader, line);
-      count += lines.size();
+      for (const storage::JobLine& line : lines) {
+        if (is_in_backlog(line.head) && ++in_backlogs > backlog_read_max && !patient_.is_deep) {
+          remember_need(line, false);
+          continue;
+        }
+        read_job(reader, line);
+        ++count;
+      }
     }
     return count;
   }
@@ -216,7 +235,8 @@ class Doctor {
           lacking_secrets_.emplace(step.last_error.message, TenantsJob{line.tenant, id});
         }
       }
-      if (!line.head.needs.empty()) remember_need(line, state);
+      if (line.head.needs.empty()) return;
+      remember_need(line, is_parked_by_crashes(state, line.head.needs));
     } catch (const engine::DamagedRecord& damage) {
       note_damage(damage);
     } catch (const engine::UnreadableRecord& error) {
@@ -224,15 +244,19 @@ class Doctor {
     }
   }
 
-  void remember_need(const storage::JobLine& line, const engine::JobState& state) {
+  [[nodiscard]] const engine::StepType* find_type(std::string_view name) const {
+    return patient_.catalogue == nullptr ? nullptr : patient_.catalogue->find(name);
+  }
+
+  /// A job that only waits for a slot of a busy worker lacks nothing (U3).
+  void remember_need(const storage::JobLine& line, bool has_crashed) {
+    constexpr std::size_t types_named_max = 20;
     constexpr std::size_t tenants_named_max = 10;
-    bool has_crashed = false;
-    for (std::size_t at = 0; at < state.steps.size(); ++at) {
-      const auto* parked = std::get_if<engine::Parked>(&state.steps[at].condition);
-      if (parked == nullptr || parked->reason != engine::ParkReason::crashes) continue;
-      has_crashed = has_crashed || state.definition->steps[at].type == line.head.needs;
-    }
-    TypeNeeded& needed = needed_[line.head.needs];
+    const engine::StepType* served = find_type(line.head.needs);
+    if (!has_crashed && served != nullptr && served->pool == engine::PoolState::serving) return;
+    const std::string type(engine::needed_type(line.head.needs));
+    if (needed_.size() == types_named_max && !needed_.contains(type)) return;
+    TypeNeeded& needed = needed_[type];
     auto& tenants = has_crashed ? needed.crashed : needed.missing;
     if (tenants.size() < tenants_named_max) tenants.emplace(line.tenant, line.id);
   }
@@ -319,20 +343,26 @@ class Doctor {
          {{"path", path.string()}, {"mode", whose + (is_secret ? "rwx" : "w")}});
   }
 
-  void awaited_type(const std::string& type) {
+  void awaited_type(const std::string& type, const TypeNeeded& needed) {
     const auto note_each = [&](const FindingText& text, const auto& jobs) {
       for (const auto& [tenant, job] : jobs) {
         note(text, {{"type", type}, {"tenant", tenant}, {"job", engine::to_text(job)}});
       }
     };
-    const bool is_loaded = patient_.catalogue && patient_.catalogue->find(type) != nullptr;
-    note_each(found::step_type_crashed, needed_[type].crashed);
-    note_each(is_loaded ? found::step_type_incompatible : found::step_type_missing,
-              needed_[type].missing);
+    note_each(found::step_type_crashed, needed.crashed);
+    const engine::StepType* offered = find_type(type);
+    if (offered == nullptr) return note_each(found::step_type_missing, needed.missing);
+    note_each(offered->is_of_workers() ? found::worker_missing : found::step_type_incompatible,
+              needed.missing);
+  }
+
+  [[nodiscard]] bool has_worker_types() const {
+    const auto is_of_workers = [](const auto& type) { return type.second.is_of_workers(); };
+    return patient_.catalogue && std::ranges::any_of(patient_.catalogue->types, is_of_workers);
   }
 
   void plugins() {
-    for (const std::string& type : examined_.awaited_types) awaited_type(type);
+    for (const auto& [type, needed] : needed_) awaited_type(type, needed);
     if (!patient_.plugins) return;
     std::size_t loaded = 0;
     for (const plugin::PluginLine& line : *patient_.plugins) {
@@ -349,7 +379,7 @@ class Doctor {
     for (const std::string& table : unclaimed(patient_.config, *patient_.plugins)) {
       note(found::table_without_plugin, {{"table", table}});
     }
-    if (loaded == 0) note(found::plugins_absent);
+    if (loaded == 0 && !has_worker_types()) note(found::plugins_absent);
     note_if_well(found::plugins_loaded, {{"count", std::to_string(loaded)}});
   }
 

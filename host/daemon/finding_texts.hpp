@@ -115,8 +115,12 @@ inline constexpr FindingText step_type_crashed{
     "--tenant {tenant} job why {job}"};
 inline constexpr FindingText step_type_missing{
     "step_type_missing", warning, "jobs wait for the step type {type} (tenant {tenant})",
-    "install a plugin that offers it, start its step server, or cancel them; for example, see: "
-    "stepctl --tenant {tenant} job why {job}"};
+    "install a plugin that offers it, start its worker or step server, or cancel them; for "
+    "example, see: stepctl --tenant {tenant} job why {job}"};
+inline constexpr FindingText worker_missing{
+    "worker_missing", warning, "jobs wait for a worker with the step type {type} (tenant {tenant})",
+    "start a worker that can run them, or cancel them; see: stepctl worker list, and stepctl "
+    "--tenant {tenant} job why {job}"};
 inline constexpr FindingText step_type_incompatible{
     "step_type_incompatible", warning, "jobs wait for the step type {type} (tenant {tenant})",
     "the loaded build cannot run them: install one that can, or cancel them; for example, see: "

@@ -134,6 +134,7 @@ class SharedStoreDoctor {
     try {
       const engine::Catalogue catalogue = engine::decode_catalogue(announced);
       for (const auto& [name, type] : catalogue.types) {
+        if (type.is_of_workers()) continue;  // Pools share types, and yield to plugins (U1, U2).
         offered(name, {std::string(engine::plugin_id_of(type)), host});
       }
     } catch (const engine::UnreadableRecord& error) {

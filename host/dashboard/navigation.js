@@ -20,6 +20,7 @@ import { search } from "./search.js";
 import { limits, queues } from "./semaphores.js";
 import { subscriptions } from "./subscriptions.js";
 import { tokens } from "./tokens.js";
+import { workers } from "./workers.js";
 import { workflows } from "./workflows.js";
 
 /**
@@ -49,6 +50,7 @@ const GROUPS = [
   ["operations", [{ path: "/doctor", word: "doctor", view: doctor, isOpen: isAdministrator },
     { path: "/connections", word: "connections", view: connections },
     { path: "/plugins", word: "plugins", view: plugins, isOpen: hasAllTenants },
+    { path: "/workers", word: "workers", view: workers, isOpen: hasAllTenants },
     { path: "/hosts", word: "hosts", view: hosts, isOpen: hasAllTenants, isListed: mayListHosts },
     { path: "/audit", word: "audit", view: audit, isOpen: isAdministrator },
     { path: "/tokens", word: "tokens", view: tokens, isOpen: isAdministrator }]]];

@@ -11,30 +11,34 @@ import { ask } from "./verb_dialog.js";
 
 /**
  * @typedef {{id: string, name: string, role: string, tenants: ?string[], state: string,
- *   created_at: string, expires_at: ?string, used_on: ?string}} Token
- * @typedef {{name: string, role: string, tenants: string, expires: string}} TokenForm
+ *   created_at: string, expires_at: ?string, used_on: ?string, steps?: string[]}} Token
+ * @typedef {{name: string, role: string, tenants: string, steps: string,
+ *   expires: string}} TokenForm
  */
 
-/** @param {TokenForm} form */
-function tenantsIn(form) {
-  return form.tenants.split(/[\s,]+/).filter(Boolean);
+/** @param {string} text */
+function namesIn(text) {
+  return text.split(/[\s,]+/).filter(Boolean);
 }
 
 /** A tenant in the request's header would limit the token to it. @param {TokenForm} form */
 function addToken(form) {
-  const tenants = tenantsIn(form);
+  const tenants = namesIn(form.tenants);
+  const steps = namesIn(form.steps);
   return change("POST", "/v1/tokens", { name: form.name, role: form.role, actor: ACTOR,
+    steps: steps.length > 0 ? steps : undefined,
     tenants: tenants.length > 0 ? tenants : undefined, expires: form.expires || undefined }, null);
 }
 
 /** @param {() => void} look */
 function askForNewToken(look) {
   ask({ title: say("tokens.add"), does: say("tokens.add_does"), unsure: say("tokens.unsure"),
-    fields: ["name!", "role!", "tenants", "expires"],
-    choices: ["read", "submit", "operate", "administer", "observe"],
+    fields: ["name!", "role!", "tenants", "steps", "expires"],
+    choices: ["read", "submit", "operate", "administer", "observe", "work"],
     command: {
       line: (/** @type {TokenForm} */ form) => hostLine(["token", "add", form.name],
-        { "--role": form.role, "--tenant": tenantsIn(form), "--expires": form.expires }),
+        { "--role": form.role, "--tenant": namesIn(form.tenants), "--steps": namesIn(form.steps),
+          "--expires": form.expires }),
       send: addToken,
     },
     outcome: (/** @type {{token: string}} */ { token }) => {
@@ -60,7 +64,8 @@ export function tokens(page) {
   const columns = [["state", "", (token) => stateMark(token.state === "active" ? "ok" : token.state,
     say(`tokens.${token.state}`))],
     ["name", "name", (token) => token.name], ["id", "", (token) => make("code", {}, token.id)],
-    ["role", "", (token) => make("code", {}, token.role)],
+    ["role", "", (token) => make("code", {}, token.role,
+      token.steps && ` (${token.steps.join(", ")})`)],
     ["tenants", "name", (token) => token.tenants?.join(", ") ?? say("tenant.all")],
     ["created", "n", (token) => distance(token.created_at)],
     ["expires", "n", ({ expires_at: end }) => (end ? distance(end) : say("tokens.never"))],

@@ -63,7 +63,10 @@ export default {
   "remedy.step_type_crashed": "安装修正后的插件构建，或重试、取消这些任务；示例：stepctl --tenant {tenant} job why {job}",
   "finding.step_type_missing": "有任务在等待步骤类型 {type}（租户 {tenant}）",
   "remedy.step_type_missing":
-    "安装提供它的插件、启动其步骤服务器，或取消这些任务；示例：stepctl --tenant {tenant} job why {job}",
+    "安装提供它的插件、启动其 Worker 或步骤服务器，或取消这些任务；示例：stepctl --tenant {tenant} job why {job}",
+  "finding.worker_missing": "有任务在等待提供步骤类型 {type} 的 Worker（租户 {tenant}）",
+  "remedy.worker_missing":
+    "启动能运行这些任务的 Worker，或取消它们；参见：stepctl worker list 和 stepctl --tenant {tenant} job why {job}",
   "finding.step_type_incompatible": "有任务在等待步骤类型 {type}（租户 {tenant}）",
   "remedy.step_type_incompatible":
     "已加载的构建无法运行这些任务：请安装兼容的构建，或取消它们；示例：stepctl --tenant {tenant} job why {job}",

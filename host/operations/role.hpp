@@ -8,11 +8,12 @@
 
 namespace stepd::operations {
 
-/// Each may do all that those before it may (X6).
-enum class Role : std::uint8_t { none, observe, read, submit, operate, administer };
+/// Each may do all that those before it may (X6). `work` is outside that order: it comes before
+/// every role that opens another route, and its own route accepts no later role (U1).
+enum class Role : std::uint8_t { none, work, observe, read, submit, operate, administer };
 
-inline constexpr std::array<std::string_view, 6> role_names{"none",   "observe", "read",
-                                                            "submit", "operate", "administer"};
+inline constexpr std::array<std::string_view, 7> role_names{
+    "none", "work", "observe", "read", "submit", "operate", "administer"};
 
 [[nodiscard]] constexpr std::string_view name_of(Role role) {
   return role_names.at(static_cast<std::size_t>(role));

@@ -167,6 +167,7 @@ class FakeSurvey final : public storage::Survey {
     return numbers;
   }
   std::optional<storage::LetterLine> letter_of_job(engine::JobId) override { return {}; }
+  std::vector<storage::BacklogLine> backlogs() override { return {}; }
 
  private:
   storage::Reader& reader_;

@@ -11,7 +11,7 @@ from case import case, deeds, listen_on_port, main, require, require_in, shown, 
 from stores import store_contents
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/operating/access.md"
-ROLES = ["none", "observe", "read", "submit", "operate", "administer"]
+ROLES = ["none", "work", "observe", "read", "submit", "operate", "administer"]
 OF_NO_TENANT = ["health", "session", "dashboard", "databases", "brokers", "tenants", "step-types",
                 "step-types/{type}", "openapi.json", "job.schema.json", "definition.schema.json"]
 
@@ -67,13 +67,14 @@ def _(daemon):
     require(set(table()) == served, f"table and daemon differ: {set(table()) ^ served}")
 
     for role in ROLES:
-        token = role != "none" and token_of(daemon, role)
+        prefixes = ("--steps", "shop.") if role == "work" else ()
+        token = role != "none" and token_of(daemon, role, *prefixes)
         of_some = role in ("read", "submit", "operate") and token_of(
             daemon, role, "--tenant", "acme", "--tenant", "default")
         of_other = of_some and token_of(daemon, role, "--tenant", "other")
         for route, (needed, of_all) in table().items():
             answer = ask(port, route, token)
-            if ROLES.index(role) < ROLES.index(needed):
+            if ROLES.index(role) < ROLES.index(needed) or (needed == "work" and role != "work"):
                 refused = answer == (403, "role_needed") if token else answer[0] in (401, 429)
                 require(refused, f"{role} at {route}: {answer}")
                 require(not of_some or ask(port, route, of_some) == answer, f"{role} at {route}")

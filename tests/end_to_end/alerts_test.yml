@@ -79,3 +79,18 @@ tests:
       - expr: count(ALERTS{alertname="StepdNothingMoves",alertstate="firing"})
         eval_time: 50m
         exp_samples: [{labels: '{}', value: 1}]
+  # A backlog that shrinks and a short gap between two workers are not reported. The alert for a
+  # missing worker goes on when the vacant pool leaves the catalogue.
+  - interval: 1m
+    input_series:
+      - {series: 'stepd_backlog_jobs{type="a.grows",waits_for="slot"}', values: 200+1x60}
+      - {series: 'stepd_backlog_jobs{type="a.shrinks",waits_for="slot"}', values: 9000-10x60}
+      - {series: 'stepd_backlog_jobs{type="a.deploys",waits_for="worker"}', values: _x48 3x2}
+      - {series: 'stepd_backlog_jobs{type="a.gone",waits_for="worker"}', values: _x45 3 stale}
+      - {series: 'stepd_backlog_jobs{type="a.gone",waits_for="type"}', values: _x46 3x10}
+    promql_expr_test:
+      - expr: count by (alertname, type) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="StepdWorkerBacklog",type="a.grows"}', value: 1}
+          - {labels: '{alertname="StepdNoWorker",type="a.gone"}', value: 1}

@@ -66,7 +66,7 @@ TEST_CASE("the command tree holds every command of the command line") {
         "plugin list\nplugin show\nplugin keygen\nplugin sign\n"
         "plugin lock\nplugin new\nplugin validate\nstep list\nstep show\nstep run\n"
         "step bench\nstatus\nhost list\nhost show\nhost drain\nhost resume\nhost bury\n"
-        "top\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
+        "worker list\ntop\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
         "list\naudit verify\nbackup\ndoctor\ncompletion\n");
 }
 

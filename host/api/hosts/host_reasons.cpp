@@ -14,7 +14,12 @@ namespace {
 
 constexpr std::size_t steps_placed_max = 100;
 
-/// The reasons of a step that is ready and lacks only a worker or a plugin.
+/// Any host that a worker connects to may run such a step, so it waits for no particular one.
+bool awaits_worker(const engine::Reason& reason) {
+  return reason.code == "waiting_for_worker" || reason.code == "waiting_for_slot";
+}
+
+/// The reasons of a step that is ready and lacks only a thread or a plugin.
 bool awaits_call(const engine::Reason& reason) {
   constexpr std::array<std::string_view, 4> codes{"ready", "waiting_for_type",
                                                   "waiting_for_version", "waiting_for_build"};
@@ -134,7 +139,8 @@ std::vector<engine::Reason> HostReasons::added_to(std::vector<engine::Reason> re
     if (awaited) reason = *std::move(awaited);
   }
   if (!list_.hosts.empty() && std::ranges::all_of(list_.hosts, &storage::HostLine::draining)) {
-    reasons.insert(is_ready ? reasons.begin() : reasons.end(),
+    const bool is_cause = is_ready || std::ranges::any_of(reasons, awaits_worker);
+    reasons.insert(is_cause ? reasons.begin() : reasons.end(),
                    {.code = "all_hosts_draining",
                     .message = "all hosts are draining, so no call starts: resume a host or start "
                                "another",

@@ -94,6 +94,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the backlog of the limit {{ $labels.limit }} is not shrinking: stepctl limit list"
+      - alert: StepdWorkerBacklog
+        expr: stepd_backlog_jobs{waits_for="slot"} > 100 and stepd_backlog_jobs >= stepd_backlog_jobs offset 30m
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the backlog of {{ $labels.type }} is not shrinking, so add workers: stepctl worker list"
+      - alert: StepdNoWorker
+        expr: sum without (waits_for) (stepd_backlog_jobs{waits_for!="slot"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "no worker, plugin or step server runs the jobs that wait for {{ $labels.type }}: stepctl worker list"
       - alert: StepdBreakerOpen
         expr: stepd_breakers_open > 0
         for: 5m

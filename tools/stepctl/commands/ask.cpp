@@ -90,6 +90,7 @@ constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>
     {"list_audit", view_audit},
     {"verify_audit", view_audit_verdict},
     {"examine_host", view_findings},
+    {"list_workers", view_workers},
     {"list_hosts", view_hosts},
     {"show_host", view_host},
     {"resume_host", view_host_resumed},

@@ -130,6 +130,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"database", "List and test application databases"},
       {"broker", "List message brokers"},
       {"host", "List, drain and bury the hosts that share a PostgreSQL store"},
+      {"worker", "List workers, their pools, and the backlogs of step types"},
       {"tenant", "List tenants"},
       {"token", "Manage access tokens"},
       {"audit", "Read and verify the audit log"},

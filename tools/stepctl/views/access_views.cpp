@@ -9,6 +9,11 @@ std::string time_or_never(const json::object& object, std::string_view name) {
   return instant ? local_text(*instant) : "never";
 }
 
+std::string token_role_text(const json::object& token) {
+  const std::string prefixes = comma_list(list_at(token, "steps"));
+  return text_at(token, "role") + (prefixes.empty() ? "" : " (" + prefixes + ")");
+}
+
 std::string who_did(const json::object& deed) {
   std::string who = text_at(deed, "actor");
   if (who.empty()) who = "nobody";
@@ -37,7 +42,7 @@ ExitCode view_new_token(const Session& session, const Answered& answered) {
   const json::object& token = answered.document;
   session.output.print(printable(text_at(token, "token")) + "\n");
   session.output.note(printable("token " + text_at(token, "id") + " has the role " +
-                                text_at(token, "role") + " for " +
+                                token_role_text(token) + " for " +
                                 tenants_text(token, "all tenants") +
                                 "; expires: " + time_or_never(token, "expires_at")) +
                       "; it is not shown again\n");
@@ -55,7 +60,7 @@ ExitCode view_tokens(const Session& session, const Answered& answered) {
     ids += text_at(token, "id") + "\n";
     table.add({{text_at(token, "id")},
                {text_at(token, "name")},
-               {text_at(token, "role")},
+               {token_role_text(token)},
                {state, state == "active" ? Tone::good : Tone::dim},
                {time_or_never(token, "expires_at")},
                {used.empty() ? "never" : used},

@@ -8,27 +8,8 @@
 namespace stepd::stepctl {
 namespace {
 
-std::string joined(const json::array& words) {
-  std::string text;
-  for (const json::value& word : words) {
-    if (!text.empty()) text += ", ";
-    text += word.is_string() ? std::string(word.get_string()) : one_line(word);
-  }
-  return text;
-}
-
 /// Why a plugin was refused: text, or an error with a message.
 std::string refusal_of(const json::object& plugin) { return error_text(plugin, "refused"); }
-
-void print_column(const Session& session, const json::array& list, std::string_view name) {
-  std::string text;
-  for (const json::value& entry : list) {
-    if (!entry.is_object()) continue;
-    const std::string word = text_at(entry.get_object(), name);
-    if (!word.empty()) text += escaped(word) + "\n";
-  }
-  session.output.print(text);
-}
 
 std::string policy_text(const json::object& type, std::string_view name) {
   std::string text;
@@ -76,15 +57,37 @@ Cell state_of(const json::object& plugin) {
 std::string remark_on(const json::object& plugin) {
   if (const std::string refused = refusal_of(plugin); !refused.empty()) return refused;
   const std::string warning = text_at(plugin, "warning");
-  const std::string types = joined(list_at(plugin, "step_types"));
+  const std::string types = comma_list(list_at(plugin, "step_types"));
   return warning.empty() ? types : types + " (warning: " + warning + ")";
 }
 
 std::string plugin_of_type(const json::object& type) {
+  if (type.contains("workers") && !true_at(type, "workers")) {
+    return text_at(type, "plugin") + " (no worker takes calls)";
+  }
   return text_at(type, "plugin") + (true_at(type, "elsewhere") ? " (on other hosts)" : "");
 }
 
 }  // namespace
+
+std::string comma_list(const json::array& words) {
+  std::string text;
+  for (const json::value& word : words) {
+    if (!text.empty()) text += ", ";
+    text += word.is_string() ? std::string(word.get_string()) : one_line(word);
+  }
+  return text;
+}
+
+void print_column(const Session& session, const json::array& list, std::string_view name) {
+  std::string text;
+  for (const json::value& entry : list) {
+    if (!entry.is_object()) continue;
+    const std::string word = text_at(entry.get_object(), name);
+    if (!word.empty()) text += escaped(word) + "\n";
+  }
+  session.output.print(text);
+}
 
 ExitCode view_plugins(const Session& session, const Answered& answered) {
   const json::array& plugins = list_at(answered.document, "plugins");
@@ -129,12 +132,12 @@ ExitCode run(const Session& session, const ShowPlugin& command) {
     add_line(table, "file", text_at(plugin, "file"));
     add_line(table, "warning", text_at(plugin, "warning"), Tone::warn);
     add_line(table, "network", text_at(plugin, "network") == "false" ? "none" : "");
-    add_line(table, "writes to", joined(list_at(plugin, "writes")));
+    add_line(table, "writes to", comma_list(list_at(plugin, "writes")));
     add_line(table, "signed by", text_at(plugin, "signed_by"));
     add_line(table, "module", text_at(plugin, "module"));
     add_line(table, "sha256", text_at(plugin, "sha256"));
     add_line(table, "sdk", text_at(plugin, "sdk"));
-    add_line(table, "step types", joined(list_at(plugin, "step_types")));
+    add_line(table, "step types", comma_list(list_at(plugin, "step_types")));
     session.output.print(table.text(session.output.out()));
     return ExitCode::done;
   }
@@ -149,7 +152,8 @@ ExitCode view_step_types(const Session& session, const Answered& answered) {
     print_column(session, types, "type");
     return ExitCode::done;
   }
-  if (types.empty()) session.output.note("no step types: no plugin is loaded\n");
+  if (types.empty())
+    session.output.note("no step types: no plugin is loaded, and no worker is connected\n");
   Table table({"TYPE", "VERSION", "KIND", "PLUGIN", "TITLE"});
   for (const json::value& entry : types) {
     if (!entry.is_object()) continue;
@@ -174,7 +178,7 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, "kind", text_at(type, "kind"));
   if (true_at(type, "message_saga"))
     add_line(table, "message saga", "yes (see: stepctl saga list)");
-  add_line(table, "plugin", plugin_of_type(type));
+  add_line(table, type.contains("workers") ? "served by" : "plugin", plugin_of_type(type));
   add_line(table, "time-out", text_at(type, "timeout"));
   add_line(table, "heartbeat", text_at(type, "heartbeat"));
   add_line(table, "undo time-out", text_at(type, "compensate_timeout"));

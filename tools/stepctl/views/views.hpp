@@ -21,6 +21,12 @@ struct Answered {
 [[nodiscard]] std::string reasons_text(const Session& session, const json::object& answer,
                                        std::optional<Instant> now);
 
+/// Joins the elements with commas.
+[[nodiscard]] std::string comma_list(const json::array& words);
+
+/// Prints one field of each entry on a line of its own, for --quiet.
+void print_column(const Session& session, const json::array& list, std::string_view name);
+
 /// Those of a database or a token, one after the other.
 [[nodiscard]] std::string tenants_text(const json::object& holder, const std::string& of_none);
 
@@ -83,6 +89,7 @@ class TenantTable {
 [[nodiscard]] ExitCode view_step_types(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_step_type(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_status(const Session& session, const Answered& answered);
+[[nodiscard]] ExitCode view_workers(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_hosts(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_host(const Session& session, const Answered& answered);
 [[nodiscard]] ExitCode view_host_resumed(const Session& session, const Answered& answered);

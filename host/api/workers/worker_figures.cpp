@@ -1,0 +1,95 @@
+#include "host/api/workers/worker_figures.hpp"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "host/model/worker_pool.hpp"
+#include "storage/survey.hpp"
+
+namespace stepd::http {
+namespace {
+
+std::string_view backlog_reason(const engine::Catalogue& catalogue, std::string_view needs) {
+  const engine::StepType* type = catalogue.find(engine::needed_type(needs));
+  if (type == nullptr) return "type";
+  if (type->pool == engine::PoolState::vacant) return "worker";
+  return type->is_of_workers() && needs == type->name ? "slot" : "build";
+}
+
+template <typename Key, typename Figures, typename Measure>
+std::vector<Figures> largest_first(std::map<Key, Figures> by_key, Measure measure) {
+  std::vector<Figures> all;
+  all.reserve(by_key.size());
+  for (auto& [key, figures] : by_key) all.push_back(std::move(figures));
+  std::ranges::stable_sort(all, std::greater{}, measure);
+  return all;
+}
+
+}  // namespace
+
+std::string_view worker_state_name(workers::WorkerState state) {
+  if (state == workers::WorkerState::connected) return "connected";
+  return state == workers::WorkerState::draining ? "draining" : "disconnected";
+}
+
+std::vector<workers::WorkerLine> listed_workers(const Scope& scope) {
+  if (scope.settings.workers == nullptr) return {};
+  std::vector<workers::WorkerLine> lines = scope.settings.workers->list();
+  std::ranges::stable_sort(lines, {}, &workers::WorkerLine::name);
+  return lines;
+}
+
+std::vector<PoolFigures> pool_figures(const engine::Catalogue& catalogue,
+                                      const std::vector<workers::WorkerLine>& lines) {
+  std::map<std::uint64_t, PoolFigures> pools;
+  const auto add = [&pools](const engine::StepType& type) {
+    if (!type.is_of_workers()) return;
+    PoolFigures& pool = pools[type.module.value];
+    pool.pool = type.module;
+    pool.is_serving = pool.is_serving || type.pool == engine::PoolState::serving;
+    pool.since = type.pool_since;
+    pool.step_types.push_back(type.name);
+  };
+  for (const auto& [name, type] : catalogue.types) {
+    add(type);
+    for (const engine::EarlierBuild& build : catalogue.earlier_builds(name)) add(build.type);
+  }
+  for (const workers::WorkerLine& line : lines) {
+    const auto found = pools.find(line.pool.value);
+    if (found == pools.end()) continue;
+    PoolFigures& pool = found->second;
+    pool.build_label = line.build_label;
+    pool.calls += line.calls;
+    if (line.state != workers::WorkerState::connected) continue;
+    ++pool.workers;
+    pool.slots += line.slots;
+  }
+  return largest_first(std::move(pools), &PoolFigures::since);
+}
+
+std::vector<BacklogFigures> backlog_figures(const Scope& scope,
+                                            const std::vector<runtime::StepLoad>& loads) {
+  if (scope.settings.survey == nullptr) return {};
+  const auto catalogue = scope.host.catalogue();
+  std::map<std::pair<std::string, std::string_view>, BacklogFigures> backlogs;
+  const auto backlog_of = [&](std::string_view needs) -> BacklogFigures& {
+    const BacklogFigures empty{.type = std::string(engine::needed_type(needs)),
+                               .waits_for = backlog_reason(*catalogue, needs)};
+    return backlogs.try_emplace({empty.type, empty.waits_for}, empty).first->second;
+  };
+  for (const storage::BacklogLine& line : scope.settings.survey->backlogs()) {
+    BacklogFigures& backlog = backlog_of(line.type);
+    const engine::TimePoint created = engine::created_at(line.oldest);
+    backlog.jobs += line.jobs;
+    backlog.oldest_created_at = std::min(created, backlog.oldest_created_at.value_or(created));
+  }
+  for (const runtime::StepLoad& load : loads) {
+    const engine::StepType* type = catalogue->find(load.type);
+    if (load.ready == 0 || type == nullptr || !type->is_of_workers()) continue;
+    backlog_of(load.type).jobs += load.ready;
+  }
+  return largest_first(std::move(backlogs), &BacklogFigures::jobs);
+}
+
+}  // namespace stepd::http

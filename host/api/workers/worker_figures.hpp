@@ -1,0 +1,48 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "host/api/api.hpp"
+#include "host/workers/workers.hpp"
+
+namespace stepd::http {
+
+[[nodiscard]] std::string_view worker_state_name(workers::WorkerState state);
+
+/// Returns the workers of all hosts, by name.
+[[nodiscard]] std::vector<workers::WorkerLine> listed_workers(const Scope& scope);
+
+/// One pool, summed over all hosts.
+struct PoolFigures {
+  engine::ModuleHash pool{};
+  std::string build_label{};
+  bool is_serving = false;
+  engine::TimePoint since{};
+  std::size_t workers = 0;  // This and `slots` count only the workers that take calls.
+  std::size_t slots = 0;
+  std::size_t calls = 0;
+  std::vector<std::string> step_types{};
+};
+
+/// Returns the pools of the catalogue, the youngest first.
+[[nodiscard]] std::vector<PoolFigures> pool_figures(const engine::Catalogue& catalogue,
+                                                    const std::vector<workers::WorkerLine>& lines);
+
+/// The jobs of all tenants that wait for one step type, for one reason.
+struct BacklogFigures {
+  std::string type{};
+  std::string_view waits_for{};  // It is "slot", "worker", "type" or "build".
+  std::uint64_t jobs = 0;
+  std::optional<engine::TimePoint> oldest_created_at{};  // Only jobs on disk count for this.
+};
+
+/// Counts the jobs on disk, and the ready steps of workers' types among this host's `loads`. The
+/// largest backlog comes first. Throws StoreError.
+[[nodiscard]] std::vector<BacklogFigures> backlog_figures(
+    const Scope& scope, const std::vector<runtime::StepLoad>& loads);
+
+}  // namespace stepd::http

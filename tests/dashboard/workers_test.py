@@ -1,0 +1,48 @@
+#!/usr/bin/env python3
+"""Workers and their tokens in the dashboard. Pictures go to BUILD/results/dashboard."""
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+from case import case, listen_on_port, main, require_in, submit  # noqa: E402
+from daemon import Daemon  # noqa: E402
+from raw_worker import RawWorker  # noqa: E402
+
+from browser import Browser, Page, at, look_at_all, require_calm  # noqa: E402
+
+
+@case("U1 U3: the dashboard creates a worker's token and shows the worker and its backlog")
+def _(daemon: Daemon) -> None:
+    port = listen_on_port(daemon)
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, "/tokens"))
+        page.click("#add")
+        for field, text in (("name", "shop"), ("role", "work"), ("steps", "shop., post.")):
+            page.write(f"#field-{field}", text)
+        page.wait_for_text("dialog .typed", "--role work --steps shop. --steps post.")
+        page.click("dialog .confirm")
+        page.wait_for_text("#secret", "stepd_")
+        page.wait_for_text("#tokens", "work (shop., post.)")
+        token = page.text("#secret")
+        page.open(at(daemon, "/workers"))
+        page.wait_for_text("#workers", "No worker is connected")
+
+        RawWorker(port, {"shop.charge": {}, "shop.ship": {}, "other.step": {}}, token,
+                  name="web-1:4711", build="3f9a2c1", slots=1).join()
+        for kind in ("shop.charge", "shop.charge", "shop.typo"):
+            submit(daemon, (kind,))
+
+        page.wait_for_text("#pools", "1 / 1")
+        page.wait_for_text("#backlogs", "a free slot")
+        page.wait_for_text("#backlogs", "a worker, plugin or step server")
+        require_in(["web-1:4711", "3f9a2c1", "other.step", "token:shop"], page.text("#workers"))
+        page.click("#backlogs a", "shop.typo")
+        page.wait_for_rows("main", 1)
+        require_calm(page)
+        look_at_all(browser, daemon, {"workers": ("/workers", "#backlogs .row")})
+
+
+if __name__ == "__main__":
+    sys.exit(main())
