@@ -23,7 +23,7 @@ RULES = ("host/rules", "host/definition", "host/expression", *MODEL)
 ENGINE = ("host/engine", *RULES)
 PLUGIN = ("host/plugin", "host/call", "host/system", *ENGINE)
 RUNTIME = ("host/runtime", "host/schedule", "storage", *PLUGIN)
-API = ("host/http", "host/access", "host/operations", "host/rehearsal", *RUNTIME)
+API = ("host/http", "host/access", "host/operations", "host/rehearsal", "host/workers", *RUNTIME)
 MAY_INCLUDE = {
     "sdk": (),
     "host/text": (),
@@ -48,6 +48,7 @@ MAY_INCLUDE = {
     "host/contained": ("sdk", *PLUGIN),
     "host/runtime": ("host/schedule", "storage", *PLUGIN),
     "host/cluster": ("host/operations", *RUNTIME),
+    "host/workers": ("host/cluster", "host/contained", *RUNTIME),
     "host/rehearsal": ("storage/memory", *RUNTIME),
     "host/workshop": ("sdk", "host/rehearsal", "host/runtime", "host/contained", *PLUGIN),
     "host/access": ("host/operations", *RUNTIME),
@@ -58,7 +59,7 @@ MAY_INCLUDE = {
         "host/dtm_grpc", "host/version",
         "host/dtm", "host/api", "host/http", "host/access", "host/workshop", "host/rehearsal",
         "host/contained", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
-        "host/cluster", *RUNTIME,
+        "host/cluster", "host/workers", *RUNTIME,
     ),
     "plugins": ("sdk",),
     "plugins/dtm": ("sdk", "plugins/http"),

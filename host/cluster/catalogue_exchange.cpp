@@ -3,24 +3,22 @@
 #include <utility>
 #include <vector>
 
-#include "host/model/codec.hpp"
+#include "host/model/codec_bytes.hpp"
 #include "host/model/shared_catalogue.hpp"
 
 namespace stepd::cluster {
 namespace {
 
-/// Empty if the host has announced none, or one that this stepd cannot read.
-engine::Catalogue fetch_catalogue(storage::Hosts& hosts, const storage::HostLine& host,
-                                  const Log& log) {
-  const auto bytes = hosts.catalogue(host.epoch);
-  try {
-    return bytes ? engine::decode_catalogue(*bytes) : engine::Catalogue{};
-  } catch (const engine::UnreadableRecord& error) {
-    log({LogLine::Level::warning,
-         "step types of another host ignored",
-         {{"host", host.identity.name}, {"reason", error.what()}}});
-    return {};
-  }
+/// Skips the catalogue's format and builds. An older stepd announces nothing behind them.
+std::string workers_behind_catalogue(std::string_view bytes) try {
+  std::uint64_t format = 0;
+  std::vector<std::string> builds;
+  std::string workers;
+  engine::codec::Reader reader("catalogue", bytes);
+  reader(format, builds, workers);
+  return workers;
+} catch (const engine::UnreadableRecord&) {
+  return {};
 }
 
 void keep_on_oldest_host(const std::string& type, std::map<engine::Epoch, engine::Catalogue>& all) {
@@ -52,25 +50,56 @@ void CatalogueExchange::offer(runtime::LiveHost::Plugins own) {
   merge();
 }
 
+void CatalogueExchange::offer_workers(std::string workers) {
+  const std::scoped_lock lock(mutex_);
+  own_workers_ = std::move(workers);
+}
+
+std::vector<std::string> CatalogueExchange::workers_elsewhere() {
+  const std::scoped_lock lock(mutex_);
+  std::vector<std::string> lists;
+  for (const auto& [epoch, other] : others_) {
+    if (!other.workers.empty()) lists.push_back(other.workers);
+  }
+  return lists;
+}
+
 void CatalogueExchange::announce(engine::Epoch epoch) {
   std::unique_lock lock(mutex_);
+  if (own_.catalogue == announced_ && own_workers_ == announced_workers_) return;
   auto own = own_.catalogue;
+  std::string workers = own_workers_;
   lock.unlock();
-  if (own == announced_) return;
-  hosts_.announce(epoch, engine::encode_catalogue(*own));
+  engine::codec::Writer appendix;
+  appendix(workers);
+  hosts_.announce(epoch, engine::encode_catalogue(*own) + appendix.take());
   announced_ = std::move(own);
+  announced_workers_ = std::move(workers);
+}
+
+/// The result is empty if the host has announced nothing, or what this stepd cannot read.
+CatalogueExchange::Announcement CatalogueExchange::fetch(const storage::HostLine& host) {
+  const auto bytes = hosts_.catalogue(host.epoch);
+  if (!bytes) return {};
+  try {
+    return {engine::decode_catalogue(*bytes), workers_behind_catalogue(*bytes)};
+  } catch (const engine::UnreadableRecord& error) {
+    log_({LogLine::Level::warning,
+          "step types of another host ignored",
+          {{"host", host.identity.name}, {"reason", error.what()}}});
+    return {};
+  }
 }
 
 void CatalogueExchange::follow(engine::Epoch own, std::span<const storage::HostLine> others) {
   Revisions revisions;
   for (const storage::HostLine& host : others) revisions[host.epoch] = host.catalogue_revision;
   if (revisions == revisions_) return;
-  std::map<engine::Epoch, engine::Catalogue> catalogues;
+  std::map<engine::Epoch, Announcement> catalogues;
   for (const storage::HostLine& host : others) {
     const auto known = revisions_.find(host.epoch);
     const bool is_known = known != revisions_.end() && known->second == host.catalogue_revision;
-    catalogues[host.epoch] =
-        is_known ? others_.at(host.epoch) : fetch_catalogue(hosts_, host, log_);
+    catalogues[host.epoch] = is_known ? others_.at(host.epoch) : fetch(host);
   }
   revisions_ = std::move(revisions);
   const std::scoped_lock lock(mutex_);
@@ -80,7 +109,8 @@ void CatalogueExchange::follow(engine::Epoch own, std::span<const storage::HostL
 }
 
 void CatalogueExchange::merge() {
-  std::map<engine::Epoch, engine::Catalogue> all = others_;
+  std::map<engine::Epoch, engine::Catalogue> all;
+  for (const auto& [epoch, other] : others_) all[epoch] = other.catalogue;
   all[epoch_] = *own_.catalogue;
   for (const std::string& type : single_host_types_) keep_on_oldest_host(type, all);
   const auto own = all.extract(epoch_);

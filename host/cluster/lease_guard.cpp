@@ -44,17 +44,22 @@ void LeaseGuard::start(std::vector<engine::BoxedCall> requests) {
 /// either sees that its lease is over or is killed.
 std::vector<engine::BoxedCall> LeaseGuard::admit_held() {
   if (held_.empty()) return {};
-  if (!is_armed_ && allows_calls()) {
+  const bool needs_timer =
+      std::ranges::any_of(held_, [](const engine::BoxedCall& call) { return !call->on_worker; });
+  if (needs_timer && !is_armed_ && allows_calls()) {
     at_.kill_at(lease_.kill_at());
     is_armed_ = true;
   }
-  if (!is_armed_ || !allows_calls()) return {};
-  for (const engine::BoxedCall& call : held_) running_.emplace(call->id, Stopped::no);
+  if ((needs_timer && !is_armed_) || !allows_calls()) return {};
+  for (const engine::BoxedCall& call : held_) {
+    const bool is_new = running_.emplace(call->id, Running{call->on_worker}).second;
+    if (is_new && !call->on_worker) ++running_here_;
+  }
   return std::exchange(held_, {});
 }
 
 void LeaseGuard::disarm_if_idle() {
-  if (running_.empty() && std::exchange(is_armed_, false)) at_.kill_at(std::nullopt);
+  if (running_here_ == 0 && std::exchange(is_armed_, false)) at_.kill_at(std::nullopt);
 }
 
 void LeaseGuard::renew(engine::SteadyPoint sent_at) {
@@ -81,11 +86,11 @@ LeaseGuard::Standing LeaseGuard::enforce() {
   disarm_if_idle();
   const Standing standing{.allows_calls = allows_calls(),
                           .running = running_.size(),
-                          .is_overdue = !running_.empty() && now() > lease_.kill_at()};
+                          .is_overdue = running_here_ != 0 && now() > lease_.kill_at()};
   if (standing.allows_calls) return standing;
   std::vector<engine::CallId> calls;
-  for (auto& [call, stopped] : running_) {
-    if (std::exchange(stopped, Stopped::by_lease) != Stopped::by_lease) calls.push_back(call);
+  for (auto& [call, state] : running_) {
+    if (std::exchange(state.stopped, Stopped::by_lease) != Stopped::by_lease) calls.push_back(call);
   }
   lock.unlock();
   stopped_.notify_all();
@@ -96,6 +101,11 @@ LeaseGuard::Standing LeaseGuard::enforce() {
 std::size_t LeaseGuard::running() const {
   const std::scoped_lock lock(mutex_);
   return running_.size();
+}
+
+bool LeaseGuard::has_lease() const {
+  const std::scoped_lock lock(mutex_);
+  return allows_calls();
 }
 
 void LeaseGuard::stop(const engine::CallId& call, engine::StopCause cause) {
@@ -113,8 +123,8 @@ void LeaseGuard::stop(const engine::CallId& call, engine::StopCause cause) {
 void LeaseGuard::note_stop(const engine::CallId& call) {
   const std::scoped_lock lock(mutex_);
   const auto found = running_.find(call);
-  if (found == running_.end() || found->second != Stopped::no) return;
-  found->second = Stopped::by_engine;
+  if (found == running_.end() || found->second.stopped != Stopped::no) return;
+  found->second.stopped = Stopped::by_engine;
   stopped_.notify_all();
 }
 
@@ -123,11 +133,13 @@ void LeaseGuard::ended(std::vector<engine::CallReported> reports) {
     const std::scoped_lock lock(mutex_);
     for (engine::CallReported& report : reports) {
       const auto call = running_.extract(report.call);
-      if (!call || call.mapped() != Stopped::by_lease || is_conclusive(report.outcome)) continue;
+      if (!call) continue;
+      if (!call.mapped().on_worker) --running_here_;
+      if (call.mapped().stopped != Stopped::by_lease || is_conclusive(report.outcome)) continue;
       report.outcome = lost_with_lease(report.outcome.used);
     }
     // Within the lease the timer is left to `enforce`, which saves two system calls for each call.
-    if (running_.empty() && !allows_calls()) disarm_if_idle();
+    if (running_here_ == 0 && !allows_calls()) disarm_if_idle();
   }
   at_.sink.ended(std::move(reports));
 }
@@ -160,7 +172,7 @@ bool LeaseGuard::pause(const engine::CallId& call) {
   std::unique_lock lock(mutex_);
   return !stopped_.wait_for(lock, between_tries, [&] {
     const auto found = running_.find(call);
-    return found == running_.end() || found->second != Stopped::no;
+    return found == running_.end() || found->second.stopped != Stopped::no;
   });
 }
 

@@ -15,7 +15,8 @@ namespace stepd::cluster {
 
 /// Lets calls run only within the host's lease (N4). It wraps the call runner and the runner's
 /// sink. Outside the lease it holds starts back and stops running calls, which end as `lost` (N6).
-/// It also repeats a call's questions while the database is away. Any thread.
+/// It also repeats a call's questions while the database is away. The process is not killed for
+/// the calls of workers, which have a lease of their own (U6). Any thread.
 class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptSink {
  public:
   struct Surroundings {
@@ -44,6 +45,7 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
   /// To be called several times a second: stops the calls once the lease requires it.
   Standing enforce();
   [[nodiscard]] std::size_t running() const;
+  [[nodiscard]] bool has_lease() const;
 
   void start(std::vector<engine::BoxedCall> requests) override;
   void stop(const engine::CallId& call, engine::StopCause cause) override;
@@ -58,6 +60,10 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
 
  private:
   enum class Stopped : std::uint8_t { no, by_engine, by_lease };
+  struct Running {
+    bool on_worker = false;
+    Stopped stopped = Stopped::no;
+  };
 
   // These three need `mutex_`.
   [[nodiscard]] bool allows_calls() const { return !is_revoked_ && lease_.allows_calls(now()); }
@@ -77,9 +83,10 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
   std::condition_variable stopped_;
   Lease lease_;
   bool is_revoked_ = false;
-  bool is_armed_ = false;  // always while a call runs
+  bool is_armed_ = false;  // always while a call runs in this host
   std::vector<engine::BoxedCall> held_;
-  std::map<engine::CallId, Stopped> running_;
+  std::map<engine::CallId, Running> running_;
+  std::size_t running_here_ = 0;  // These of `running_` are not on workers.
 };
 
 }  // namespace stepd::cluster

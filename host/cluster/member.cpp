@@ -236,7 +236,7 @@ void Member::follow(const storage::HostList& list) {
   others_ = std::move(others);
   change.shares_work = !working.empty();
   const bool shared_work = shares_work_.exchange(change.shares_work);
-  const bool drained = std::exchange(is_draining_, change.draining);
+  const bool drained = is_draining_.exchange(change.draining);
   if (drained != change.draining) at_.log({.event = drained ? "draining ended" : "draining"});
   const bool differs = shared_work != change.shares_work || drained != change.draining;
   if (has_started_ && (differs || change.some_ended)) at_.host.hosts_changed(change);
@@ -254,7 +254,7 @@ engine::Duration Member::enforce() {
     at_.log({Level::warning,
              "lease not renewed, stopping calls",
              {{"calls", std::to_string(standing.running)},
-              {"reason", "stepd is killed if one of them still runs in 2 s"}}});
+              {"reason", "stepd is killed if the call of a plugin still runs in 2 s"}}});
   }
   return std::chrono::milliseconds(100);
 }

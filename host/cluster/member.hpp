@@ -32,7 +32,7 @@ namespace stepd::cluster {
 ///   start(), then is_ready() until it is true
 ///   stop_waiting(), LiveHost::stop(...), stop()
 ///
-/// `offer` and the functions of Peers are for any thread.
+/// `offer`, `is_draining` and the functions of Peers are for any thread.
 class Member final : public runtime::Peers {
  public:
   /// Borrowed; all outlive it. `clock` is the host's.
@@ -51,6 +51,8 @@ class Member final : public runtime::Peers {
   Member(Surroundings surroundings, storage::HostIdentity identity);
 
   [[nodiscard]] LeaseGuard& guard() { return guard_; }
+  [[nodiscard]] CatalogueExchange& catalogues() { return catalogues_; }
+  [[nodiscard]] bool is_draining() const { return is_draining_; }
 
   /// False: the hosts on record are silent, and it is too early to bury them. Call it several times
   /// a second. Throws StoreError, and may then be called again.
@@ -91,6 +93,7 @@ class Member final : public runtime::Peers {
   CatalogueExchange catalogues_;
   VerbRelay relay_;
   std::atomic<bool> has_started_{false};
+  std::atomic<bool> is_draining_{false};
   std::atomic<bool> shares_work_{false};
 
   // The owner's thread:
@@ -98,7 +101,6 @@ class Member final : public runtime::Peers {
   std::optional<std::uint64_t> first_revision_;  // of the settings, after the engine's first turn
   // The owner's thread until `start`, then the watcher's:
   std::map<engine::Epoch, storage::HostLine> others_;
-  bool is_draining_ = false;
   bool is_watch_failing_ = false;
   engine::SteadyPoint relieve_at_{};  // the next look for hosts that must give way
   // The heartbeat's:

@@ -19,7 +19,7 @@ using std::chrono::milliseconds;
 // Image copies these structs field by field. When one grows, copy the new field, use it in
 // tests/end_to_end/modules/features.cpp, and only then update its number here.
 static_assert(boost::pfr::tuple_size_v<Described> == 4);
-static_assert(boost::pfr::tuple_size_v<engine::StepType> == 21);
+static_assert(boost::pfr::tuple_size_v<engine::StepType> == 23);  // Plugins have no pool.
 static_assert(boost::pfr::tuple_size_v<engine::ReadOnly> == 2);
 static_assert(boost::pfr::tuple_size_v<engine::Hears> == 8);
 static_assert(boost::pfr::tuple_size_v<engine::RetryOverrides> == 5);

@@ -2,7 +2,7 @@ include(GNUInstallDirs)
 
 # All but main: the tests link it too.
 stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contained stepd_cluster
-  stepd_storage_move stepd_storage_postgres stepd_storage_sqlite stepd_version
+  stepd_storage_move stepd_storage_postgres stepd_storage_sqlite stepd_version stepd_workers
   spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 target_sources(stepd_daemon PRIVATE
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp)

@@ -15,6 +15,7 @@
 #include "host/http/certificate.hpp"
 #include "host/model/definition.hpp"
 #include "host/model/time.hpp"
+#include "host/model/worker_pool.hpp"
 #include "host/plugin/plugin_line.hpp"
 #include "host/plugin/plugin_trust.hpp"
 #include "host/plugin/secrets.hpp"
@@ -86,6 +87,7 @@ struct Config {
   std::string log_level = "info";
   std::string log_format = "text";
   engine::Duration stop_grace = std::chrono::seconds(10);
+  engine::Duration worker_lease = engine::worker_lease;
   std::set<std::string, std::less<>> in_process;          // ids of plugins that run in this process
   bool all_in_process = false;                            // "*" among them
   engine::Duration kill_after = std::chrono::seconds(5);  // that a call was asked to stop

@@ -29,6 +29,7 @@
 #include "host/daemon/suspect_file.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/trouble_log.hpp"
+#include "host/daemon/worker_service.hpp"
 #include "host/dtm_grpc/dtm_grpc_service.hpp"
 #include "host/http/listener.hpp"
 #include "host/plugin/folder_watch.hpp"
@@ -81,32 +82,6 @@ std::vector<std::filesystem::path> plugins_folders(const Config& config) {
   return config.plugins;
 }
 
-SharedSecrets secrets_of(const Config& config, access::Audit& audit) {
-  return std::make_shared<runtime::CallSecrets>(
-      config.secrets, [&audit](const engine::CallRequest& call, const std::string& name) {
-        audit.note({.actor = "stepd",
-                    .tenant = call.tenant,
-                    .verb = "read_secret",
-                    .object = engine::to_text(call.id.job),
-                    .details = "step=" + call.step + " secret=" + name,
-                    .outcome = std::string(engine::secret_missing_code)});
-      });
-}
-
-std::unique_ptr<http::Certificate> certificate_of(const Config& config, access::Audit& audit) {
-  if (config.tls.key.empty()) return nullptr;
-  return std::make_unique<http::Certificate>(
-      config.tls, [&audit, file = config.tls.certificate.string()](const std::string& fault) {
-        audit.note({.actor = "stepd",
-                    .verb = "certificate",
-                    .object = file,
-                    .reason = fault,
-                    .outcome = fault.empty() ? "loaded" : "refused"});
-        if (fault.empty()) return log::info("certificate loaded" + field("file", file));
-        log::warn("certificate refused, the one before stays" + field("reason", fault));
-      });
-}
-
 /// All of it, in the order it depends on each other; taken down in the reverse order.
 class Daemon {
  public:
@@ -134,11 +109,19 @@ class Daemon {
         caller_(modules_, *secrets_),
         flows_(caller_, reader_, clock_, config.limits),
         runner_({.caller = flows_,
-                 .sink = member_ ? static_cast<runtime::AttemptSink&>(member_->guard()) : host_,
+                 .sink = sink(),
                  .clock = clock_,
                  .counters = counters_,
                  .log = log_of_calls(secrets_)},
                 {.workers = config.workers, .quick = {}, .budgets = config.budgets}),
+        workers_(config, member_.get(), runner_,
+                 {.host = host_,
+                  .sink = sink(),
+                  .clock = clock_,
+                  .counters = counters_,
+                  .secrets = *secrets_,
+                  .log_call = log_of_calls(secrets_),
+                  .log = log_line}),
         tested_(caller_, {.store = runtime::random_store_name()}),
         connections_(config, host_, caller_),
         step_servers_(config, host_, modules_),
@@ -147,7 +130,7 @@ class Daemon {
         upkeep_({config, host_, storage.access(), spans_, connections_, certificate_.get()}),
         figures_(storage.survey(), clock_, log_summary_failure),
         server_(host_, access_, server_settings()) {
-    if (member_) member_->guard().wrap(runner_);
+    if (member_) member_->guard().wrap(workers_.hub());
   }
   ~Daemon();
   Daemon(const Daemon&) = delete;
@@ -162,7 +145,10 @@ class Daemon {
   runtime::LiveHost::Plugins plugins() {
     return {.catalogue = registry_.catalogue(), .lines = builds_.blotted(registry_.lines())};
   }
-  void offer_plugins() { member_ ? member_->offer(plugins()) : host_.offer(plugins()); }
+  void offer_plugins() { workers_.offer(plugins()); }
+  runtime::AttemptSink& sink() {
+    return member_ ? static_cast<runtime::AttemptSink&>(member_->guard()) : host_;
+  }
   void forget_builds();
   void look_at_refused_plugins();
   void on_away(const std::string& reason);
@@ -200,6 +186,7 @@ class Daemon {
   runtime::SecretCaller caller_;
   runtime::FlowCaller flows_;
   runtime::CallRunner runner_;
+  WorkerService workers_;
   rehearsal::CalledCode tested_;
   ConnectionCheck connections_;
   StepServerWatch step_servers_;
@@ -213,12 +200,11 @@ class Daemon {
   std::string audit_head_;  // as the log has it
 };
 
-/// Also after an exception: the member's threads use what is destroyed before it.
+/// Also after an exception: the threads of the host and the member use what is destroyed first.
 Daemon::~Daemon() {
   step_servers_.stop();
-  if (!member_) return;
   host_.stop(engine::Duration::zero());
-  static_cast<void>(member_->stop());
+  if (member_) static_cast<void>(member_->stop());
 }
 
 plugin::RegistrySettings Daemon::registry_settings() {
@@ -249,6 +235,7 @@ http::HttpSettings Daemon::server_settings() {
   }
   settings.api.survey = &storage_.survey();
   settings.api.figures = &figures_;
+  settings.api.workers = &workers_;
   return settings;
 }
 
@@ -360,7 +347,7 @@ void Daemon::listen() {
 bool Daemon::start_host() {
   if (member_ && !member_->try_join()) return false;
   host_.start(
-      member_ ? static_cast<runtime::AttemptRunner&>(member_->guard()) : runner_,
+      member_ ? static_cast<runtime::AttemptRunner&>(member_->guard()) : workers_.hub(),
       {.on_loss = [this](runtime::HostLoss loss,
                          const std::string& message) { ends_.lost(loss, message); },
        .on_trouble = [this](const std::string& trouble) { on_trouble(trouble); },
@@ -410,6 +397,7 @@ Ended Daemon::serve() {
   if (has_waited) on_trouble({});
   standing_jobs_.start();
   scheduler_.start();
+  workers_.open();
   listen();
   while (true) {
     if (const auto asked_to_end = ends_.wait(house_is_kept_every)) return end(*asked_to_end);
@@ -426,6 +414,7 @@ Ended Daemon::end(const End& end) {
     log::error("cannot go on" + field("reason", end.message));
   }
   ends_.let_signals_kill();
+  workers_.drain();
   if (member_) member_->stop_waiting();
   folders_.stop();
   step_servers_.stop();
@@ -436,6 +425,8 @@ Ended Daemon::end(const End& end) {
   server_.stop();
   keep_audit();
   const bool calls_over = host_.stop(config_.stop_grace);
+  workers_.hub().end_sessions();
+  server_.close_workers();
   standing_jobs_.stop();
   scheduler_.stop();
   const bool all_over =
@@ -454,7 +445,7 @@ Ended Daemon::end(const End& end) {
     log::flush();
     runtime::exit_blaming_nobody(exit_ok);
   }
-  runner_.shut_down();
+  workers_.hub().shut_down();
   for (const auto& plugin : registry_.quiesce(plugins_end_within)) {
     log::warn("plugin did not end in time plugin=" + plugin);
   }

@@ -24,18 +24,18 @@
 namespace stepd::daemon {
 namespace {
 
-void log_membership(const cluster::LogLine& line) {
-  std::string text(line.event);
-  for (const auto& [name, value] : line.fields) text += log::field(name, value);
-  if (line.level == cluster::LogLine::Level::warning) return log::warn(text);
-  log::info(text);
-}
-
 bool is_for_want_of_room(const std::error_code& code) {
   return code.value() == ENOSPC || code.value() == EDQUOT;
 }
 
 }  // namespace
+
+void log_line(const cluster::LogLine& line) {
+  std::string text(line.event);
+  for (const auto& [name, value] : line.fields) text += log::field(name, value);
+  if (line.level == cluster::LogLine::Level::warning) return log::warn(text);
+  log::info(text);
+}
 
 OpenStore::OpenStore(const Config& config) {
   config.store.url.empty() ? open_sqlite(config) : open_postgres(config);
@@ -129,8 +129,8 @@ std::unique_ptr<cluster::Member> OpenStore::member_for(runtime::LiveHost& host,
   if (shared_ == nullptr) return nullptr;
   return std::make_unique<cluster::Member>(
       cluster::Member::Surroundings{host, *shared_, *committer_reader_, *hosts_, database_clock_,
-                                    log_membership, std::move(on_others_changed),
-                                    single_host_types_, read_failure_},
+                                    log_line, std::move(on_others_changed), single_host_types_,
+                                    read_failure_},
       identity_);
 }
 

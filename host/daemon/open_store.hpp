@@ -17,6 +17,8 @@
 
 namespace stepd::daemon {
 
+void log_line(const cluster::LogLine& line);
+
 /// The store that the configuration names, SQLite or PostgreSQL, with the state folder's lock and
 /// the clock that goes with it. For the main thread.
 class OpenStore {

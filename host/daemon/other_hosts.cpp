@@ -2,6 +2,7 @@
 
 #include "host/daemon/log.hpp"
 #include "host/model/shared_catalogue.hpp"
+#include "host/model/worker_pool.hpp"
 
 namespace stepd::daemon {
 
@@ -13,7 +14,9 @@ std::vector<plugin::OtherHost> other_hosts(storage::Hosts& hosts, const std::str
       const bool has_lease = list.now - host.beat_at < host.identity.lease;
       if (!has_lease || host.draining || host.identity.place == own_place) continue;
       const auto announced = hosts.catalogue(host.epoch);
-      if (announced) others.push_back({host.identity.name, engine::decode_catalogue(*announced)});
+      if (!announced) continue;
+      others.push_back({host.identity.name, engine::decode_catalogue(*announced)});
+      engine::extract_pools(others.back().catalogue);  // Workers own no step type (U1).
     }
   } catch (const std::runtime_error& error) {
     log::warn("plugins not compared with other hosts" + log::field("reason", error.what()));

@@ -70,7 +70,7 @@ void log_no_plugins(const Config& config) {
   for (const auto& folder : config.plugins) {
     folders += (folders.empty() ? "" : " ") + folder.string();
   }
-  log::warn("no plugin is loaded, and jobs wait until one is put there" +
+  log::warn("no plugin is loaded, and jobs wait until one is put there or a worker connects" +
             field("folders", folders));
 }
 

@@ -20,6 +20,32 @@ void log_missed_firings(const engine::StoredDefinition& schedule, std::uint64_t 
 
 }  // namespace
 
+SharedSecrets secrets_of(const Config& config, access::Audit& audit) {
+  return std::make_shared<runtime::CallSecrets>(
+      config.secrets, [&audit](const engine::CallRequest& call, const std::string& name) {
+        audit.note({.actor = "stepd",
+                    .tenant = call.tenant,
+                    .verb = "read_secret",
+                    .object = engine::to_text(call.id.job),
+                    .details = "step=" + call.step + " secret=" + name,
+                    .outcome = std::string(engine::secret_missing_code)});
+      });
+}
+
+std::unique_ptr<http::Certificate> certificate_of(const Config& config, access::Audit& audit) {
+  if (config.tls.key.empty()) return nullptr;
+  return std::make_unique<http::Certificate>(
+      config.tls, [&audit, file = config.tls.certificate.string()](const std::string& fault) {
+        audit.note({.actor = "stepd",
+                    .verb = "certificate",
+                    .object = file,
+                    .reason = fault,
+                    .outcome = fault.empty() ? "loaded" : "refused"});
+        if (fault.empty()) return log::info("certificate loaded" + log::field("file", file));
+        log::warn("certificate refused, the one before stays" + log::field("reason", fault));
+      });
+}
+
 contained::ProcessSettings process_settings(const Config& config, std::uint64_t files,
                                             const SharedSecrets& secrets) {
   contained::ProcessSettings settings;
@@ -62,6 +88,7 @@ runtime::HostSettings host_settings(const Config& config,
                                     const std::optional<engine::CallId>& crashed) {
   runtime::HostSettings settings;
   settings.engine.calls_max = config.workers;
+  settings.engine.worker_lease = config.worker_lease;
   settings.engine.limits = config.limits;
   settings.engine.defaults = config.retry;
   settings.committer.retention = config.retention;

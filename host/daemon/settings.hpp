@@ -10,6 +10,10 @@
 /// The configuration in the words of each room. What is passed by reference is borrowed.
 namespace stepd::daemon {
 
+[[nodiscard]] SharedSecrets secrets_of(const Config& config, access::Audit& audit);
+/// Returns null without TLS.
+[[nodiscard]] std::unique_ptr<http::Certificate> certificate_of(const Config& config,
+                                                                access::Audit& audit);
 [[nodiscard]] contained::ProcessSettings process_settings(const Config& config, std::uint64_t files,
                                                           const SharedSecrets& secrets);
 [[nodiscard]] plugin::RegistrySettings registry_settings(const Config& config,

@@ -8,10 +8,10 @@
 
 #include "host/daemon/jobless_ports.hpp"
 #include "host/daemon/log.hpp"
-#include "host/daemon/server_description.hpp"
 #include "host/system/alternate_stack.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/utf8.hpp"
+#include "host/workers/step_description.hpp"
 
 namespace stepd::daemon {
 namespace {
@@ -45,7 +45,7 @@ class PolledServer {
   void take_answer(std::string_view answer) {
     has_answered_ = true;
     if (answer_ == answer) return;
-    description_ = read_description(name_, answer);
+    description_ = workers::read_description(name_, answer);
     answer_.emplace(answer);
     log::info("step server described" + log::field("server", name_) +
               " step_types=" + std::to_string(description_.types.size()));

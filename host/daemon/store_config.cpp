@@ -198,6 +198,7 @@ std::string shared_settings_hash(const Config& config) {
   shared.retention = config.retention;
   shared.limits = config.limits;
   shared.retry = config.retry;
+  shared.worker_lease = config.worker_lease;
   shared.audit = config.audit;
   for (const DatabaseConfig& each : config.databases) {
     shared.databases.push_back({.name = each.name,

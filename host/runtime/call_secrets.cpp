@@ -1,5 +1,6 @@
 #include "host/runtime/call_secrets.hpp"
 
+#include <algorithm>
 #include <atomic>
 #include <utility>
 
@@ -8,6 +9,11 @@
 
 namespace stepd::runtime {
 namespace {
+
+bool holds_secret(const text::Blotter& given, std::initializer_list<std::string_view> texts) {
+  return std::ranges::any_of(
+      texts, [&given](std::string_view text) { return given.blotted(std::string(text)) != text; });
+}
 
 /// All that a call with secrets wants recorded or shown. What it tells others is blotted. What it
 /// goes on from, or what names something, would be wrong with a blot: that parks the step.
@@ -40,29 +46,13 @@ class BlottingPorts final : public plugin::CallPorts {
   engine::Now now() override { return ports_.now(); }
 
   engine::Outcome to_record(engine::Outcome outcome) {
-    outcome.output = blotter_.blotted(outcome.output);
-    if (outcome.checkpoint) look_into("its checkpoint", {*outcome.checkpoint});
-    if (outcome.wait) look_into("the key that it waits for", {outcome.wait->key});
-    for (const engine::Spawn& spawn : outcome.spawns) look_into("the key of a child", {spawn.key});
-    for (engine::Publish& each : outcome.messages) {
-      look_into("the head of a message",
-                {each.name, each.id, each.type, each.correlation, each.to});
-      each.body = blotter_.blotted(each.body);
-      each.headers = blotter_.blotted(each.headers);
-    }
-    if (found_in_ == nullptr) return outcome;
-    return {.kind = engine::OutcomeKind::bad_answer,
-            .error = {.code = "secret_handed_back",
-                      .message = std::string("the step has put a secret into ") + found_in_.load() +
-                                 ", which is not recorded; have it pass on the secret's name"},
-            .used = outcome.used};
+    if (found_in_ != nullptr) return secret_handed_back(found_in_.load(), outcome.used);
+    return without_secrets(std::move(outcome), blotter_);
   }
 
  private:
   void look_into(const char* what, std::initializer_list<std::string_view> texts) {
-    for (const std::string_view text : texts) {
-      if (blotter_.blotted(std::string(text)) != text) found_in_ = what;
-    }
+    if (holds_secret(blotter_, texts)) found_in_ = what;
   }
 
   plugin::CallPorts& ports_;
@@ -88,6 +78,32 @@ engine::Outcome waits_for(const plugin::MissingSecret& missing) {
 
 }  // namespace
 
+engine::Outcome secret_handed_back(std::string_view place, const engine::Usage& used) {
+  return {.kind = engine::OutcomeKind::bad_answer,
+          .error = {.code = "secret_handed_back",
+                    .message = "the step has put a secret into " + std::string(place) +
+                               ", which is not recorded; have it pass on the secret's name"},
+          .used = used};
+}
+
+engine::Outcome without_secrets(engine::Outcome outcome, const text::Blotter& given) {
+  const char* found_in = nullptr;
+  const auto look_into = [&](const char* what, std::initializer_list<std::string_view> texts) {
+    if (holds_secret(given, texts)) found_in = what;
+  };
+  outcome.output = given.blotted(outcome.output);
+  if (outcome.checkpoint) look_into("its checkpoint", {*outcome.checkpoint});
+  if (outcome.wait) look_into("the key that it waits for", {outcome.wait->key});
+  for (const engine::Spawn& spawn : outcome.spawns) look_into("the key of a child", {spawn.key});
+  for (engine::Publish& each : outcome.messages) {
+    look_into("the head of a message", {each.name, each.id, each.type, each.correlation, each.to});
+    each.body = given.blotted(each.body);
+    each.headers = given.blotted(each.headers);
+  }
+  if (found_in != nullptr) return secret_handed_back(found_in, outcome.used);
+  return outcome;
+}
+
 CallSecrets::CallSecrets(plugin::SecretPlaces places, OnMissing on_missing)
     : places_(std::move(places)), on_missing_(std::move(on_missing)) {
   for (auto& [name, place] : places_) {
@@ -98,8 +114,8 @@ CallSecrets::CallSecrets(plugin::SecretPlaces places, OnMissing on_missing)
   }
 }
 
-engine::Outcome CallSecrets::run(const engine::CallRequest& request, plugin::CallPorts& ports,
-                                 const Call& call) {
+std::variant<CallSecrets::Filled, engine::Outcome> CallSecrets::fill(
+    const engine::CallRequest& request) {
   std::string args = request.args.text();
   text::Blotter given;
   for (const engine::SecretUse& use : request.secrets) {
@@ -110,8 +126,16 @@ engine::Outcome CallSecrets::run(const engine::CallRequest& request, plugin::Cal
     put_in(args, use, std::get<std::string>(secret));
     given.add(std::get<std::string>(secret));
   }
+  return Filled{text::JsonText(std::move(args)), std::move(given)};
+}
+
+engine::Outcome CallSecrets::run(const engine::CallRequest& request, plugin::CallPorts& ports,
+                                 const Call& call) {
+  auto filled = fill(request);
+  if (auto* outcome = std::get_if<engine::Outcome>(&filled)) return std::move(*outcome);
+  const auto& [args, given] = std::get<Filled>(filled);
   engine::CallRequest whole = request;
-  whole.args = text::JsonText(std::move(args));
+  whole.args = args;
   whole.secrets.clear();
   BlottingPorts blotting(ports, given);
   return blotting.to_record(call(whole, blotting));

@@ -4,6 +4,8 @@
 #include <mutex>
 #include <set>
 #include <string>
+#include <string_view>
+#include <variant>
 
 #include "host/call/step_call.hpp"
 #include "host/engine/engine.hpp"
@@ -11,6 +13,12 @@
 #include "host/text/blotter.hpp"
 
 namespace stepd::runtime {
+
+/// The outcome that parks a step which has put a secret into `place`, such as "its checkpoint".
+[[nodiscard]] engine::Outcome secret_handed_back(std::string_view place, const engine::Usage& used);
+
+/// The outcome as it may be recorded, apart from its error (X35).
+[[nodiscard]] engine::Outcome without_secrets(engine::Outcome outcome, const text::Blotter& given);
 
 /// Puts secrets into the arguments of a call as it begins, and takes them out of all that it hands
 /// back (X34, X35). Any thread.
@@ -22,6 +30,13 @@ class CallSecrets {
 
   /// For whoever else reads secrets while this lives, so that they are known here.
   [[nodiscard]] const plugin::SecretPlaces& places() const { return places_; }
+
+  struct Filled {
+    text::JsonText args;
+    text::Blotter given;
+  };
+  /// Reads the call's secrets into its arguments. If one is missing, it returns the call's outcome.
+  [[nodiscard]] std::variant<Filled, engine::Outcome> fill(const engine::CallRequest& request);
 
   using Call = std::function<engine::Outcome(const engine::CallRequest&, plugin::CallPorts&)>;
   [[nodiscard]] engine::Outcome run(const engine::CallRequest& request, plugin::CallPorts& ports,

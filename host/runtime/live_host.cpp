@@ -458,6 +458,17 @@ engine::BlobStatus LiveHost::save(engine::BlobOffered offered) {
   return std::get<engine::BlobStatus>(ticket.wait->wait().front());
 }
 
+bool LiveHost::save_then(engine::BlobOffered offered, ReplyDesk::OnSaved then) {
+  if (closed_.load()) return false;
+  offered.reply = desk_.open_blob(std::move(then));
+  inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(offered)); });
+  return true;
+}
+
+void LiveHost::slots_changed(engine::SlotsChanged change) {
+  inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(change)); });
+}
+
 void LiveHost::progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
                           std::string note) {
   if (!feed_.heard()) return;

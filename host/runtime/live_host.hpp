@@ -106,6 +106,13 @@ class LiveHost final : public Host, public AttemptSink {
   /// The plugins have changed.
   void offer(Plugins plugins);
 
+  /// The slots of workers have changed (U3).
+  void slots_changed(engine::SlotsChanged change);
+
+  /// Saves a call's blob without waiting, before anything that is reported later. Another thread
+  /// calls `then`, which must not block. Returns false instead if the host has ended.
+  bool save_then(engine::BlobOffered offered, ReplyDesk::OnSaved then);
+
   /// Takes in nothing new, asks the running calls to stop, waits for them for up to `grace`,
   /// records what there is and ends. False: calls are still under way; what they report is lost.
   /// May be called twice, and before `start`.

@@ -52,6 +52,12 @@ engine::ReplyToken ReplyDesk::open_submit(OnSubmitted then) {
   return next_++;
 }
 
+engine::ReplyToken ReplyDesk::open_blob(OnSaved then) {
+  const std::scoped_lock lock(mutex_);
+  blob_callbacks_.emplace_hint(blob_callbacks_.end(), next_, std::move(then));
+  return next_++;
+}
+
 void ReplyDesk::withdraw(const Ticket& ticket) {
   const std::scoped_lock lock(mutex_);
   waits_.erase(ticket.first);
@@ -60,10 +66,15 @@ void ReplyDesk::withdraw(const Ticket& ticket) {
 void ReplyDesk::deliver(std::vector<Delivery> deliveries) {
   std::unique_lock lock(mutex_);
   Calls calls;
-  calls.reserve(std::min(deliveries.size(), callbacks_.size()));
+  calls.submits.reserve(std::min(deliveries.size(), callbacks_.size()));
   for (auto& [token, reply] : deliveries) {
     if (auto callback = callbacks_.extract(token)) {
-      calls.emplace_back(std::move(callback.mapped()), std::get<SubmitAnswer>(std::move(reply)));
+      calls.submits.emplace_back(std::move(callback.mapped()),
+                                 std::get<SubmitAnswer>(std::move(reply)));
+      continue;
+    }
+    if (auto callback = blob_callbacks_.extract(token)) {
+      calls.blobs.emplace_back(std::move(callback.mapped()), std::get<engine::BlobStatus>(reply));
       continue;
     }
     auto found = waits_.upper_bound(token);
@@ -93,10 +104,15 @@ void ReplyDesk::give_up(Question kind, const std::string& message) {
   }
   Calls calls;
   if (kind == Question::submit) {
-    calls.reserve(callbacks_.size());
+    calls.submits.reserve(callbacks_.size());
     for (auto& [token, then] : callbacks_)
-      calls.emplace_back(std::move(then), StoreUnsure{message});
+      calls.submits.emplace_back(std::move(then), StoreUnsure{message});
     callbacks_.clear();
+  }
+  if (kind == Question::blob) {
+    for (auto& [token, then] : std::exchange(blob_callbacks_, {})) {
+      calls.blobs.emplace_back(std::move(then), engine::BlobStatus::fenced);
+    }
   }
   end_round(std::move(lock), std::move(calls));
 }
@@ -105,7 +121,8 @@ void ReplyDesk::end_round(std::unique_lock<std::mutex> lock, Calls calls) {
   lock.unlock();
   ++rounds_;
   rounds_.notify_all();
-  for (auto& [then, answer] : calls) then(std::move(answer));
+  for (auto& [then, answer] : calls.submits) then(std::move(answer));
+  for (auto& [then, status] : calls.blobs) then(status);
 }
 
 void ReplyDesk::put_reply(ReplyWait& wait, std::size_t index, Reply reply) {

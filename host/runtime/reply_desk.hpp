@@ -54,6 +54,10 @@ class ReplyDesk {
   using OnSubmitted = std::function<void(SubmitAnswer)>;
   [[nodiscard]] engine::ReplyToken open_submit(OnSubmitted then);
 
+  /// Opens one blob in the same way.
+  using OnSaved = std::function<void(engine::BlobStatus)>;
+  [[nodiscard]] engine::ReplyToken open_blob(OnSaved then);
+
   /// Nobody waits for it any more.
   void withdraw(const Ticket& ticket);
 
@@ -66,7 +70,10 @@ class ReplyDesk {
 
  private:
   static void put_reply(ReplyWait& wait, std::size_t index, Reply reply);
-  using Calls = std::vector<std::pair<OnSubmitted, SubmitAnswer>>;
+  struct Calls {
+    std::vector<std::pair<OnSubmitted, SubmitAnswer>> submits;
+    std::vector<std::pair<OnSaved, engine::BlobStatus>> blobs;
+  };
   void end_round(std::unique_lock<std::mutex> lock, Calls calls);
 
   // Of replies. All sleep on this one word, so that one call wakes those of a whole batch.
@@ -75,6 +82,7 @@ class ReplyDesk {
   engine::ReplyToken next_ = 1;
   std::map<engine::ReplyToken, std::shared_ptr<ReplyWait>> waits_;  // by first token
   std::map<engine::ReplyToken, OnSubmitted> callbacks_;
+  std::map<engine::ReplyToken, OnSaved> blob_callbacks_;
 };
 
 }  // namespace stepd::runtime

@@ -78,13 +78,6 @@ engine::SteadyPoint first_look(const engine::CallRequest& request, engine::Stead
   return never ? engine::SteadyPoint::max() : now + soonest;
 }
 
-/// As the engine takes it: the end of a call that was asked to stop says no more than that.
-bool says_only_that_it_stopped(engine::OutcomeKind kind) {
-  using engine::OutcomeKind;
-  return kind == OutcomeKind::retry || kind == OutcomeKind::effect_unknown ||
-         kind == OutcomeKind::cancelled || kind == OutcomeKind::suspended;
-}
-
 /// What this thread has had of a processor from now on.
 plugin::CpuClock clock_of_this_thread() {
   clockid_t clock{};
@@ -96,6 +89,12 @@ plugin::CpuClock clock_of_this_thread() {
 }
 
 }  // namespace
+
+bool says_only_that_it_stopped(engine::OutcomeKind kind) {
+  using engine::OutcomeKind;
+  return kind == OutcomeKind::retry || kind == OutcomeKind::effect_unknown ||
+         kind == OutcomeKind::cancelled || kind == OutcomeKind::suspended;
+}
 
 engine::Outcome stopped_before_it_began() {
   engine::Outcome outcome;

@@ -40,6 +40,9 @@ struct WorkFloor {
   std::function<void(const CallLogLine&)> log;  // any thread; empty: nobody listens
 };
 
+/// Says whether the engine records this outcome as `timed_out` if the call has overrun.
+[[nodiscard]] bool says_only_that_it_stopped(engine::OutcomeKind kind);
+
 [[nodiscard]] engine::Outcome stopped_before_it_began();
 
 /// Reports that nobody could be found to run these, which none of their code is to blame for: they

@@ -66,6 +66,7 @@ struct WorkerLine {
   std::size_t calls = 0;  // These have been sent and have no result yet.
   std::vector<std::string> step_types{};
   std::vector<std::string> warnings{};
+  std::string host{};  // This names the worker's host on a shared store, and is empty otherwise.
 };
 
 /// The workers of this host. Any thread may call it.
@@ -75,6 +76,7 @@ class Workers {
   /// The connection and its session share the link.
   [[nodiscard]] virtual std::unique_ptr<Receiver> connect(Grant grant,
                                                           std::shared_ptr<Link> link) = 0;
+  /// Includes the workers of other hosts, whose `calls` may be ten seconds old.
   [[nodiscard]] virtual std::vector<WorkerLine> list() const = 0;
 };
 

@@ -49,7 +49,11 @@ set(quick_on_postgres
   "D10: a saga is not called"
   "D10: a subscriber's damaged job"
   "D10: damaged definitions"
+  "U2: a worker executes"
+  "U6: a worker's latest checkpoint"
   "Q9: the keys of a full limit"
+  "U3: a backlog obeys verbs"
+  "U3 L1: a loop wider"
   "D8: a wrong call is not made"
   "D8: a wrong permit count")
 
@@ -76,6 +80,8 @@ set(with_thread_sanitizer
   "N3 N6: the jobs of a killed host"
   "N7: verbs and events reach a job on another host"
   "N7 Y3: the calls of one DTM transaction"
+  "U2 U7 N9: jobs follow a worker"
+  "U7 D10: a stopping host"
   "N9: an orderly end frees the jobs")
 
 # Sets `result` if an entry of the list matches, and removes that entry from `unmatched_<list>`.

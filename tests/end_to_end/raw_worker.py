@@ -105,7 +105,7 @@ class RawWorker:
         self.received = 0
         self.inbox: list[Message] = []  # These have not been taken yet.
         self.lines: list[bytes] = []  # These are the counted messages, as they arrived.
-        self._pinged = self._ponged = 0
+        self._pinged = self.ponged = 0
         self._changed = threading.Condition()
         self._sending = threading.RLock()
         self._closed = threading.Event()
@@ -160,9 +160,9 @@ class RawWorker:
         """Returns once each side has read all that the other had sent."""
         number = self._ping()
         with self._changed:
-            self._changed.wait_for(lambda: self._ponged >= number or self._closed.is_set(),
+            self._changed.wait_for(lambda: self.ponged >= number or self._closed.is_set(),
                                    PATIENCE)
-            assert self._ponged >= number, f"no pong came; the worker has {self.inbox}"
+            assert self.ponged >= number, f"no pong came; the worker has {self.inbox}"
 
     def cut(self) -> None:
         """Ends the connection as a crash would. The session stays."""
@@ -209,7 +209,7 @@ class RawWorker:
             return
         with self._changed:
             if message["type"] == "pong":
-                self._ponged = message["ping"]
+                self.ponged = message["ping"]
             else:
                 self.inbox.append(message)
             self._changed.notify_all()

@@ -1,4 +1,4 @@
-#include "host/daemon/server_description.hpp"
+#include "host/workers/step_description.hpp"
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
@@ -14,18 +14,12 @@
 #include "host/text/json_cursor.hpp"
 #include "host/text/utf8.hpp"
 
-namespace stepd::daemon {
+namespace stepd::workers {
 namespace {
 
-constexpr std::size_t described_types_max = 1000;
 constexpr std::size_t described_name_bytes_max = 200;
 constexpr std::int64_t described_ms_max = std::int64_t{365} * 24 * 3600 * 1000;
 constexpr std::chrono::seconds described_timeout_default{30};
-
-/// Why one step type is omitted, to be read after the server's name.
-struct InvalidType : std::runtime_error {
-  using std::runtime_error::runtime_error;
-};
 
 /// The fields of an object in a description. Null counts as absent, and unknown fields are ignored.
 /// A field of the wrong type throws InvalidType.
@@ -122,42 +116,57 @@ engine::RetryOverrides described_retry(const DescribedFields& fields) {
   return retry;
 }
 
+std::string type_in_words(std::string_view name) {
+  return "the step type " + text::in_quotes(text::readable(name, described_name_bytes_max));
+}
+
 /// Throws InvalidType.
-engine::StepType described_type(const std::string& server, std::string_view name,
-                                const boost::json::value& value) {
-  const std::string owner =
-      "the step type " + text::in_quotes(text::readable(name, described_name_bytes_max));
-  if (!name.starts_with(server + ".")) {
-    throw InvalidType("describes " + owner + ", but may only serve types that begin with \"" +
-                      server + ".\"");
-  }
-  const DescribedFields fields(value, owner);
+engine::StepType described_type(std::string_view name, const DescribedFields& fields,
+                                std::optional<engine::Duration> heartbeat) {
   engine::StepType type{.name = std::string(name)};
   type.kind = fields.flag("compensate") ? engine::StepKind::saga : engine::StepKind::plain;
   type.offers_probe = fields.flag("probe");
   type.not_repeatable = fields.flag("not_repeatable");
   type.read_only = fields.read_only("read_only");
-  type.timeout = fields.duration("timeout_ms", 1).value_or(described_timeout_default);
+  type.heartbeat = heartbeat.value_or(engine::Duration{});
+  const engine::Duration timeout = heartbeat ? engine::Duration{} : described_timeout_default;
+  type.timeout = fields.duration("timeout_ms", 1).value_or(timeout);
   if (type.kind == engine::StepKind::saga) type.compensate_timeout = type.timeout;
   type.title = fields.string("title");
   type.description = fields.string("description");
   type.args_schema = fields.schema("args_schema", R"({"type":"object"})");
   type.output_schema = fields.schema("output_schema", "{}");
   if (const auto* retry = fields.find("retry")) {
-    type.retry = described_retry(DescribedFields(*retry, "the retry policy of " + owner));
+    type.retry =
+        described_retry(DescribedFields(*retry, "the retry policy of " + type_in_words(name)));
   }
   // The same checks as for the step types of a plugin.
-  const auto checked = contained::checked_again({server, {}, {}, {type}});
+  const auto checked = contained::checked_again({"described", {}, {}, {type}});
   if (const auto* bad = std::get_if<plugin::BadDescription>(&checked)) throw InvalidType(bad->fact);
   return type;
 }
 
+/// Throws InvalidType.
+engine::StepType read_server_type(const std::string& server, std::string_view name,
+                                  const boost::json::value& value) {
+  if (!name.starts_with(server + ".")) {
+    throw InvalidType("describes " + type_in_words(name) +
+                      ", but may only serve types that begin with \"" + server + ".\"");
+  }
+  return described_type(name, DescribedFields(value, type_in_words(name)), std::nullopt);
+}
+
 }  // namespace
+
+engine::StepType read_worker_type(std::string_view name, const boost::json::value& value) {
+  const DescribedFields fields(value, type_in_words(name));
+  return described_type(name, fields, fields.duration("heartbeat_ms", 1));
+}
 
 plugin::ServerDescription read_description(const std::string& server, std::string_view answer) {
   const std::string subject = "step server " + server + " ";
   boost::json::parse_options options;
-  options.max_depth = 200;  // more than a step's output may have
+  options.max_depth = description_depth_max;
   boost::system::error_code ignored;
   const boost::json::value document = boost::json::parse(answer, ignored, {}, options);
   const auto* steps = document.is_object() ? document.get_object().if_contains("steps") : nullptr;
@@ -172,7 +181,7 @@ plugin::ServerDescription read_description(const std::string& server, std::strin
   std::size_t invalid = 0;
   for (const auto& [name, value] : steps->get_object()) {
     try {
-      description.types.push_back(described_type(server, name, value));
+      description.types.push_back(read_server_type(server, name, value));
     } catch (const InvalidType& error) {
       if (++invalid == 1) description.problem = error.what();
     }
@@ -184,4 +193,4 @@ plugin::ServerDescription read_description(const std::string& server, std::strin
   return description;
 }
 
-}  // namespace stepd::daemon
+}  // namespace stepd::workers

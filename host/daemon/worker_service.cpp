@@ -1,0 +1,92 @@
+#include "host/daemon/worker_service.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "host/daemon/log.hpp"
+#include "host/workers/worker_lines.hpp"
+
+namespace stepd::daemon {
+
+WorkerService::WorkerService(const Config& config, cluster::Member* member,
+                             runtime::AttemptRunner& local,
+                             const workers::Surroundings& surroundings)
+    : host_(surroundings.host),
+      member_(member),
+      plugins_{host_.catalogue(), host_.plugins()},
+      merged_(plugins_.catalogue),
+      hub_(local, surroundings, settings_of(config)) {}
+
+workers::Settings WorkerService::settings_of(const Config& config) {
+  workers::Settings settings{.lease = config.worker_lease,
+                             .limits = config.limits,
+                             .budgets = config.budgets,
+                             .host_state = [this] { return host_state(); },
+                             .on_pools = [this](auto types) { offer_pools(std::move(types)); }};
+  if (member_ == nullptr) return settings;
+  settings.host_name = config.store.host_name;
+  settings.on_lines = [this](const std::vector<workers::WorkerLine>& lines) {
+    member_->catalogues().offer_workers(workers::encode_lines(lines));
+  };
+  return settings;
+}
+
+workers::HostState WorkerService::host_state() const {
+  using workers::HostState;
+  const HostState state = state_;
+  if (member_ == nullptr || state == HostState::starting) return state;
+  if (!member_->guard().has_lease()) return HostState::without_lease;
+  return member_->is_draining() ? HostState::draining : state;
+}
+
+void WorkerService::drain() {
+  state_ = workers::HostState::stopping;
+  hub_.check_sessions();
+}
+
+void WorkerService::offer(runtime::LiveHost::Plugins plugins) {
+  const std::scoped_lock lock(mutex_);
+  const auto before = std::exchange(plugins_, std::move(plugins)).catalogue;
+  for (const engine::StepType& type : pool_types_) {
+    const engine::StepType* owner = plugins_.catalogue->find(type.name);
+    if (owner == nullptr || before->find(type.name) != nullptr) continue;
+    log::warn("plugin takes a step type over from workers" + log::field("type", type.name) +
+              log::field("plugin", owner->plugin) + log::field("pool", type.plugin));
+  }
+  if (plugins_.catalogue != before) merge();
+  publish();
+}
+
+void WorkerService::offer_pools(std::vector<engine::StepType> types) {
+  const std::scoped_lock lock(mutex_);
+  pool_types_ = std::move(types);
+  merge();
+  publish();
+}
+
+void WorkerService::merge() {
+  merged_ = std::make_shared<const engine::Catalogue>(
+      engine::with_pools(*plugins_.catalogue, pool_types_));
+}
+
+void WorkerService::publish() {
+  if (member_ != nullptr) return member_->offer({merged_, plugins_.lines});
+  host_.offer({merged_, plugins_.lines});
+}
+
+std::unique_ptr<workers::Receiver> WorkerService::connect(workers::Grant grant,
+                                                          std::shared_ptr<workers::Link> link) {
+  return hub_.connect(std::move(grant), std::move(link));
+}
+
+std::vector<workers::WorkerLine> WorkerService::list() const {
+  std::vector<workers::WorkerLine> lines = hub_.list();
+  if (member_ == nullptr) return lines;
+  for (const std::string& encoded : member_->catalogues().workers_elsewhere()) {
+    std::ranges::move(workers::decode_lines(encoded), std::back_inserter(lines));
+  }
+  return lines;
+}
+
+}  // namespace stepd::daemon

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <vector>
+
+#include "host/cluster/member.hpp"
+#include "host/daemon/config.hpp"
+#include "host/workers/worker_hub.hpp"
+
+namespace stepd::daemon {
+
+/// Connects the workers to the rest of the daemon. It gives the host one catalogue of plugins and
+/// pools, and exchanges the list of workers with other hosts. Any thread may call it.
+class WorkerService final : public workers::Workers {
+ public:
+  /// All is borrowed. `member` is null on SQLite, and `local` runs the calls of plugins.
+  WorkerService(const Config& config, cluster::Member* member, runtime::AttemptRunner& local,
+                const workers::Surroundings& surroundings);
+
+  [[nodiscard]] workers::WorkerHub& hub() { return hub_; }
+  /// Admits workers, once the host has started.
+  void open() { state_ = workers::HostState::serving; }
+  /// Asks the workers to leave, because the host is about to stop (U7).
+  void drain();
+  /// The plugins have changed.
+  void offer(runtime::LiveHost::Plugins plugins);
+
+  [[nodiscard]] std::unique_ptr<workers::Receiver> connect(
+      workers::Grant grant, std::shared_ptr<workers::Link> link) override;
+  [[nodiscard]] std::vector<workers::WorkerLine> list() const override;
+
+ private:
+  [[nodiscard]] workers::Settings settings_of(const Config& config);
+  [[nodiscard]] workers::HostState host_state() const;
+  void offer_pools(std::vector<engine::StepType> types);
+  // These two need `mutex_`.
+  void merge();
+  void publish();
+
+  runtime::LiveHost& host_;
+  cluster::Member* const member_;
+  std::atomic<workers::HostState> state_{workers::HostState::starting};
+
+  std::mutex mutex_;  // It guards the next three, and is held until the host has a change.
+  runtime::LiveHost::Plugins plugins_;
+  std::vector<engine::StepType> pool_types_;
+  std::shared_ptr<const engine::Catalogue> merged_;  // The host shares it.
+
+  workers::WorkerHub hub_;
+};
+
+}  // namespace stepd::daemon

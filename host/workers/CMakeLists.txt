@@ -1,0 +1,1 @@
+stepd_add_room(stepd_workers LIBRARIES stepd_cluster stepd_contained)

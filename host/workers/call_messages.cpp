@@ -1,0 +1,207 @@
+#include "host/workers/call_messages.hpp"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <utility>
+
+#include "host/call/borrowed.hpp"
+#include "host/call/call_answer.hpp"
+#include "host/call/call_limits.hpp"
+#include "host/call/message_functions.hpp"
+#include "host/model/names.hpp"
+#include "host/model/worker_pool.hpp"
+#include "host/text/json_check.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/utf8.hpp"
+
+namespace stepd::workers {
+namespace {
+
+using engine::OutcomeKind;
+using engine::Phase;
+using std::chrono::milliseconds;
+
+constexpr std::int64_t suspension_ms_default = 1000;
+
+/// Workers share these outcomes with plugins.
+constexpr std::array<std::pair<std::string_view, stepd_outcome>, 7> unsuccessful_answers{
+    {{"retry", STEPD_RETRY},
+     {"refused", STEPD_REFUSED},
+     {"failed", STEPD_FAILED},
+     {"suspended", STEPD_SUSPENDED},
+     {"effect_unknown", STEPD_EFFECT_UNKNOWN},
+     {"cancelled", STEPD_CANCELLED},
+     {"no_effect", STEPD_NO_EFFECT}}};
+
+engine::Publish read_publish(const Message& message, const engine::Limits& limits) {
+  const std::string_view body = message.json_unless_null("body");
+  engine::Publish wish;
+  wish.id = message.string("id");
+  wish.type = message.string("type");
+  wish.correlation = message.string("correlation");
+  wish.body = text::JsonText(std::string(body.empty() ? "{}" : body));
+  wish.headers = text::JsonText(std::string(message.json_unless_null("headers")));
+  if (const auto fault = plugin::fault_of(wish, limits)) {
+    throw BadMessage("a message cannot be published: " + *fault);
+  }
+  return wish;
+}
+
+engine::Outcome read_success(const Message& result, const engine::CallRequest& request,
+                             const engine::Limits& limits) {
+  plugin::CallAnswer answer(request.phase, false, limits);
+  const std::string_view output = result.json("output");
+  // The answer remembers a bad output, and ignores that of a compensation.
+  static_cast<void>(answer.set_output(plugin::lend(output.empty() ? "null" : output)));
+  const std::string_view messages = result.json_unless_null("messages");
+  if (!messages.empty() && !messages.starts_with('[')) reject_field("messages", "a list");
+  text::JsonCursor cursor(messages);
+  for (cursor.open(); cursor.more();) {
+    if (request.phase == Phase::probe) throw BadMessage("a probe cannot publish messages");
+    if (plugin::ends_chain(request)) {
+      return {
+          .kind = OutcomeKind::failed,
+          .error = {"bad_message", "the step's message would extend a chain of " +
+                                       std::to_string(engine::message_limits::chain_max) +
+                                       " messages; retry the parked job to allow as many more"}};
+    }
+    if (answer.add_message(read_publish(Message(cursor.take()), limits)) != STEPD_OK) {
+      reject_field("messages", "at most " + std::to_string(engine::message_limits::published_max) +
+                                   " messages of 16 MiB together");
+    }
+  }
+  return std::move(answer).outcome(STEPD_SUCCEEDED, request.type);
+}
+
+/// Reads the outcomes that only workers have. `message` is used if the result has none.
+engine::Outcome own_outcome(OutcomeKind kind, const Message& result, std::string_view message) {
+  engine::Error error{
+      text::readable(result.string("code"), plugin::call_limits::code_bytes_max),
+      text::readable(result.string("message"), plugin::call_limits::message_bytes_max)};
+  if (error.code.empty()) error.code = engine::name_of(kind);
+  if (error.message.empty()) error.message = message;
+  return {.kind = kind, .error = std::move(error)};
+}
+
+engine::Outcome read_failure(stepd_outcome said, const Message& result,
+                             const engine::CallRequest& request, const engine::Limits& limits,
+                             engine::TimePoint now) {
+  const auto after = result.integer("after_ms", 0, plugin::call_limits::span_ms_max);
+  const std::string code = result.string("code");
+  const std::string message = result.string("message");
+  stepd_error error{};
+  error.struct_size = sizeof error;
+  error.code = plugin::lend(code);
+  error.message = plugin::lend(message);
+  error.details_json = plugin::lend(result.json_unless_null("details"));
+  error.retry_after_ms = after.value_or(-1);
+  error.no_effect = result.flag("no_effect") ? 1 : 0;
+
+  plugin::CallAnswer answer(request.phase, false, limits);
+  // Details that cannot be recorded are dropped, and the rest of the error is kept.
+  if (!code.empty() || !message.empty() || error.details_json.len != 0 || after ||
+      error.no_effect != 0) {
+    static_cast<void>(answer.set_error(&error));
+  }
+  const milliseconds span(after.value_or(suspension_ms_default));
+  if (said == STEPD_SUSPENDED) static_cast<void>(answer.set_wait({now + span, span}));
+  // A probe is repeated until it knows.
+  if (request.phase == Phase::probe && (said == STEPD_REFUSED || said == STEPD_FAILED)) {
+    said = STEPD_EFFECT_UNKNOWN;
+  }
+  return std::move(answer).outcome(said, request.type);
+}
+
+}  // namespace
+
+std::string call_message(const engine::CallRequest& request, std::uint64_t number, bool is_ahead,
+                         engine::TimePoint now) {
+  constexpr std::size_t usual_bytes = 448;
+  const std::string key = engine::idempotency_key(request, request.phase);
+  MessageWriter call("call", usual_bytes + request.args.view().size());
+  call.integer("call", number)
+      .string("phase", engine::name_of(request.phase))
+      .string("step_type", request.type)
+      .string("tenant", request.tenant)
+      .string("job", engine::to_text(request.id.job))
+      .string("step", request.step)
+      .integer("attempt", request.attempt)
+      .flag("outcome_unknown", request.outcome_unknown)
+      .integer("fencing_token", request.epoch.value)
+      .string("idempotency_key", key)
+      .string("execute_key", request.phase == Phase::execute
+                                 ? key
+                                 : engine::idempotency_key(request, Phase::execute));
+  if (is_ahead) call.flag("ahead", true);
+  engine::Duration left = request.timeout.count() > 0 ? request.timeout : engine::Duration::max();
+  if (request.deadline) left = std::clamp(*request.deadline - now, engine::Duration{}, left);
+  if (left != engine::Duration::max()) call.integer("time_left_ms", left / milliseconds(1));
+  if (request.heartbeat.count() > 0) {
+    call.integer("heartbeat_ms", std::chrono::ceil<milliseconds>(request.heartbeat).count());
+  }
+  if (const auto& trace = request.trace) {
+    call.string("traceparent", engine::traceparent_of(*trace));
+    if (!trace->state.empty()) call.string("tracestate", trace->state);
+  }
+  if (request.letter && !request.letter->correlation.empty()) {
+    call.string("correlation", request.letter->correlation);
+  }
+  return call.json("args", request.args.empty() ? "{}" : request.args.view())
+      .json("output", request.own_output.view())
+      .json("checkpoint", request.checkpoint)
+      .take();
+}
+
+engine::Outcome outcome_of(const Message& result, const engine::CallRequest& request,
+                           const engine::Limits& limits, engine::TimePoint now) try {
+  const std::string word = result.string("outcome");
+  if (word == "succeeded") return read_success(result, request, limits);
+  if ((word == "not_started" || word == "retry") &&
+      result.string("code") == engine::pool_unfit_code) {
+    return own_outcome(OutcomeKind::not_started, result, "the worker cannot run this call");
+  }
+  if (word == "not_started") return busy_outcome();
+  if (word == "interrupted") {
+    return own_outcome(OutcomeKind::interrupted, result,
+                       "the worker stopped the call, because it was leaving or had lost its lease");
+  }
+  if (word == "bad_answer") {
+    return own_outcome(OutcomeKind::bad_answer, result, "the worker cannot encode the result");
+  }
+  for (const auto& [name, said] : unsuccessful_answers) {
+    if (word == name) return read_failure(said, result, request, limits, now);
+  }
+  reject_field("outcome", "an outcome of the worker protocol");
+} catch (const BadMessage& error) {
+  return {.kind = OutcomeKind::bad_answer,
+          .error = {"bad_answer",
+                    "the result of " + request.type + " cannot be recorded: " +
+                        text::readable(error.what(), plugin::call_limits::note_bytes_max) +
+                        "; correct the step"}};
+}
+
+std::size_t checkpoint_bytes_max(const engine::Limits& limits) {
+  return std::min(plugin::call_limits::record_bytes_max, limits.output_bytes_max);
+}
+
+std::optional<engine::Error> checkpoint_fault(std::string_view checkpoint,
+                                              const engine::Limits& limits) {
+  if (checkpoint.size() > checkpoint_bytes_max(limits)) {
+    return engine::Error{"bad_checkpoint",
+                         "the step has a checkpoint of " + std::to_string(checkpoint.size()) +
+                             " bytes and the limit is " +
+                             std::to_string(checkpoint_bytes_max(limits)) + "; save less"};
+  }
+  const auto fault = text::find_fault(checkpoint, limits.json_depth_max);
+  if (!fault) return std::nullopt;
+  return engine::Error{"bad_checkpoint", "the step has a checkpoint that cannot be kept: " +
+                                             fault->message + "; correct the step"};
+}
+
+engine::Outcome busy_outcome() {
+  return {.kind = OutcomeKind::not_started,
+          .error = {std::string(engine::worker_busy_code), "no worker had a free slot"}};
+}
+
+}  // namespace stepd::workers

@@ -1,0 +1,34 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "host/model/call_request.hpp"
+#include "host/model/definition.hpp"
+#include "host/model/outcome.hpp"
+#include "host/workers/message.hpp"
+
+/// Converts between the engine's calls and the messages `call` and `result`.
+namespace stepd::workers {
+
+[[nodiscard]] std::string call_message(const engine::CallRequest& request, std::uint64_t number,
+                                       bool is_ahead, engine::TimePoint now);
+
+/// Reads a result, apart from its checkpoint, and checks it like the answer of a plugin. Whatever
+/// is wrong with it becomes the outcome `bad_answer` (A10).
+[[nodiscard]] engine::Outcome outcome_of(const Message& result, const engine::CallRequest& request,
+                                         const engine::Limits& limits, engine::TimePoint now);
+
+[[nodiscard]] std::size_t checkpoint_bytes_max(const engine::Limits& limits);
+
+/// Says why a checkpoint cannot be recorded, if so.
+[[nodiscard]] std::optional<engine::Error> checkpoint_fault(std::string_view checkpoint,
+                                                            const engine::Limits& limits);
+
+/// The outcome of a call for which no worker had room after all (U3).
+[[nodiscard]] engine::Outcome busy_outcome();
+
+}  // namespace stepd::workers

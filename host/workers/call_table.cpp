@@ -1,0 +1,315 @@
+#include "host/workers/call_table.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "host/call/call_limits.hpp"
+#include "host/call/json_object.hpp"
+#include "host/model/names.hpp"
+#include "host/text/utf8.hpp"
+#include "host/workers/call_messages.hpp"
+
+namespace stepd::workers {
+namespace {
+
+using engine::OutcomeKind;
+using engine::StopCause;
+
+constexpr std::size_t open_asks_max = 1000;
+constexpr std::size_t log_bytes_per_second = 1'000'000;
+constexpr std::size_t log_line_bytes_min = 1000;  // A shorter line counts as this long.
+constexpr double duration_us_max = 1e15;
+
+/// Quick calls take no room from the others, which the worker starts first.
+bool has_room(const Session& session, bool is_quick) {
+  if (!session.takes_calls() || session.channel.bytes() > unacknowledged_bytes_max) return false;
+  if (is_quick) return session.calls.size() < session.hello.slots + engine::calls_ahead_max;
+  return session.calls.size() - session.quick_calls < session.hello.slots;
+}
+
+/// A worker whose slots all hold long calls would only return a quick one, so it comes last.
+bool is_less_loaded(const Session& left, const Session& right) {
+  const auto load = [](const Session& one, const Session& other) {
+    return std::tuple(one.calls.size() - one.quick_calls >= one.hello.slots,
+                      one.calls.size() * other.hello.slots, one.last_turn);
+  };
+  return load(left, right) < load(right, left);
+}
+
+Session* session_for(const engine::CallRequest& request, const Pools& pools) {
+  const auto pool = pools.find(request.module);
+  if (pool == pools.end()) return nullptr;
+  Session* best = nullptr;
+  for (Session* session : pool->second.sessions) {
+    if (!has_room(*session, request.quick)) continue;
+    if (best == nullptr || is_less_loaded(*session, *best)) best = session;
+  }
+  return best;
+}
+
+engine::Outcome call_too_large(std::size_t bytes) {
+  return {.kind = OutcomeKind::bad_answer,
+          .error = {"call_too_large", "the call has " + std::to_string(bytes) +
+                                          " bytes, and a worker takes at most " +
+                                          std::to_string(frame_bytes_max) + "; pass less data"}};
+}
+
+/// Returns the level as CallLogLine numbers it.
+std::int32_t log_level_of(std::string_view word) {
+  if (word == "debug") return 0;
+  if (word == "warning") return 2;
+  return word == "error" ? 3 : 1;
+}
+
+}  // namespace
+
+CallTable::CallTable(const Surroundings& surroundings, const Settings& settings,
+                     const engine::Now& now, Pending& pending, OnSaved on_saved)
+    : at_(surroundings),
+      settings_(settings),
+      now_(now),
+      pending_(pending),
+      on_saved_(std::move(on_saved)) {}
+
+std::uint64_t CallTable::post(Session& session, std::string message) {
+  pending_.unflushed.insert(&session);
+  return session.channel.post(std::move(message));
+}
+
+void CallTable::send(PreparedCall prepared, const Pools& pools) {
+  engine::CallRequest& request = *prepared.request;
+  Session* session = session_for(request, pools);
+  if (session == nullptr) return pending_.reports.push_back({request.id, busy_outcome()});
+  const bool is_ahead = request.quick && session->calls.size() >= session->hello.slots;
+  std::string message = call_message(request, session->last_call + 1, is_ahead, now_.wall);
+  if (message.size() > frame_bytes_max) {
+    return pending_.reports.push_back({request.id, call_too_large(message.size())});
+  }
+  // A running call needs neither, and they may be large.
+  request.args = {};
+  std::string().swap(request.checkpoint);
+
+  const auto budget = settings_.budgets.find(request.type);
+  Call sent{.request = std::move(prepared.request),
+            .secrets = std::move(prepared.secrets),
+            .session = *session,
+            .counter = at_.counters.of(request.type),
+            .number = ++session->last_call,
+            .message = post(*session, std::move(message)),
+            .budget = budget == settings_.budgets.end() ? nullptr : &budget->second,
+            .sent_at = now_.steady,
+            .beat_at = now_.steady};
+  Call& call = calls_.emplace(request.id, std::move(sent)).first->second;
+  call.counter.begin();
+  session->calls.emplace_hint(session->calls.end(), call.number, &call);
+  if (request.quick) ++session->quick_calls;
+  session->last_turn = ++turns_;
+}
+
+bool CallTable::stop(const engine::CallId& id, StopCause cause) {
+  const auto found = calls_.find(id);
+  if (found == calls_.end()) return false;
+  stop(found->second, cause);
+  return true;
+}
+
+void CallTable::stop(Call& call, StopCause cause) {
+  if (call.stopped_at) return;
+  call.stopped_at = now_.steady;
+  // The protocol has no word for a check-back that has become needless.
+  const auto reason = engine::name_of(cause == StopCause::submitted ? StopCause::cancel : cause);
+  post(call.session,
+       MessageWriter("stop").integer("call", call.number).string("reason", reason).take());
+}
+
+const Call* CallTable::check_times(Session& session) {
+  const Call* stubborn = nullptr;
+  for (const auto& [number, call] : session.calls) {
+    if (!call->stopped_at) check_overrun(*call);
+    const engine::Duration ignored_for = now_.steady - call->stopped_at.value_or(now_.steady);
+    if (ignored_for > 2 * session.hello.stop_limit) stubborn = call;
+  }
+  return stubborn;
+}
+
+void CallTable::check_overrun(Call& call) {
+  // A broken connection ends no call, although no beat can arrive (U6).
+  if (call.session.connection == nullptr) call.beat_at = now_.steady;
+  const auto is_over = [this](engine::Duration limit, engine::SteadyPoint since) {
+    return limit.count() > 0 && now_.steady - since >= limit;
+  };
+  if (call.budget != nullptr &&
+      is_over(call.budget->time.value_or(engine::Duration{}), call.sent_at)) {
+    call.over_budget = runtime::over_time_budget(*call.budget, now_.steady - call.sent_at);
+  }
+  const bool is_too_long = call.over_budget || is_over(call.request->timeout, call.sent_at);
+  if (!is_too_long && !is_over(call.request->heartbeat, call.beat_at)) return;
+  call.has_overrun = true;
+  at_.sink.overran({.call = call.request->id, .silent = !is_too_long});
+  stop(call, is_too_long ? StopCause::timed_out : StopCause::silent);
+}
+
+void CallTable::receive(Session& session, std::string_view type, const Message& message) {
+  if (type != "result" && type != "beat" && type != "ask" && type != "log") return;
+  const auto found = session.calls.find(message.required("call"));
+  Call* call = found == session.calls.end() ? nullptr : found->second;
+  if (type == "ask") return take_ask(session, call, message);
+  if (call == nullptr) return;
+  if (type == "result") return take_result(*call, message);
+  if (type == "beat") return take_beat(*call, message);
+  take_log(*call, message);
+}
+
+void CallTable::take_result(Call& call, const Message& result) {
+  // A result proves that its call has arrived, long before the next ping does.
+  call.session.channel.acknowledge(call.message);
+  take_checkpoint(call, result);
+  engine::Outcome outcome = runtime::without_secrets(
+      outcome_of(result, *call.request, settings_.limits, now_.wall), call.secrets);
+  if (call.fault) outcome = {.kind = OutcomeKind::bad_answer, .error = *call.fault};
+  at_.secrets.blot(outcome.error);
+  engine::Duration took = now_.steady - call.sent_at;
+  if (const auto told = result.number("duration_us")) {
+    took = engine::Duration(std::llround(std::clamp(*told, 0.0, duration_us_max)));
+  }
+  finish(call, std::move(outcome), took);
+}
+
+void CallTable::take_beat(Call& call, const Message& beat) {
+  call.beat_at = now_.steady;
+  if (take_checkpoint(call, beat)) save_next(call);
+  const auto progress = beat.number("progress");
+  const std::string note = call.secrets.blotted(beat.string("note"));
+  if (progress)
+    call.permille = static_cast<std::uint32_t>(std::lround(std::clamp(*progress, 0.0, 1.0) * 1000));
+  if (!progress && note.empty()) return;
+  at_.sink.progressed(call.request->id, call.request->step, call.permille,
+                      text::readable(note, plugin::call_limits::note_bytes_max));
+}
+
+void CallTable::take_ask(Session& session, Call* call, const Message& ask) {
+  const std::uint64_t number = ask.required("ask");
+  if (call == nullptr || call->checkpoints.next_for.size() >= open_asks_max ||
+      !take_checkpoint(*call, ask)) {
+    return answer(session, ask.required("call"), {number}, false);
+  }
+  call->beat_at = now_.steady;
+  call->checkpoints.next_for.push_back(number);
+  save_next(*call);
+}
+
+void CallTable::take_log(Call& call, const Message& line) {
+  using namespace plugin::call_limits;
+  Session& session = call.session;
+  if (now_.steady - session.log_window >= std::chrono::seconds(1)) {
+    session.log_window = now_.steady;
+    session.log_bytes = 0;
+  }
+  if (session.log_bytes > log_bytes_per_second) return;
+  StepLogLine said{.request = call.request};
+  said.level = log_level_of(line.string("level"));
+  said.message = text::readable(call.secrets.blotted(line.string("message")), log_bytes_max);
+  const std::string_view fields = line.json("fields");
+  if (fields.size() <= log_bytes_max && plugin::is_json_object(fields, log_fields_depth_max)) {
+    said.fields = call.secrets.blotted(text::JsonText(std::string(fields))).text();
+  }
+  session.log_bytes += std::max(said.message.size() + said.fields.size(), log_line_bytes_min);
+  if (session.log_bytes <= log_bytes_per_second)
+    return pending_.step_lines.push_back(std::move(said));
+  pending_.lines.push_back({cluster::LogLine::Level::warning,
+                            "log lines of a worker dropped",
+                            {{"worker", session.hello.name},
+                             {"reason", "it logs more than 1000 lines or 1 MB a second"}}});
+}
+
+/// Makes the message's checkpoint the next to be saved. Returns false if there is no valid one.
+bool CallTable::take_checkpoint(Call& call, const Message& message) const {
+  const std::string_view checkpoint = message.json("checkpoint");
+  if (checkpoint.empty() || call.fault) return false;
+  call.fault = checkpoint_fault(checkpoint, settings_.limits);
+  if (!call.fault && !call.request->secrets.empty() &&
+      call.secrets.blotted(text::JsonText(std::string(checkpoint))).view() != checkpoint) {
+    call.fault = runtime::secret_handed_back("its checkpoint", {}).error;
+  }
+  if (call.fault) return false;
+  call.checkpoints.next = checkpoint;
+  return true;
+}
+
+void CallTable::save_next(Call& call) {
+  Checkpoints& checkpoints = call.checkpoints;
+  if (checkpoints.is_saving || checkpoints.next.empty()) return;
+  const engine::CallId id = call.request->id;
+  checkpoints.saving_for = std::exchange(checkpoints.next_for, {});
+  checkpoints.is_saving =
+      at_.host.save_then({.call = id, .bytes = std::exchange(checkpoints.next, {})},
+                         [this, id](engine::BlobStatus status) { on_saved_(id, status); });
+  if (!checkpoints.is_saving) saved(id, engine::BlobStatus::fenced);
+}
+
+void CallTable::saved(const engine::CallId& id, engine::BlobStatus status) {
+  const auto found = calls_.find(id);
+  if (found == calls_.end()) return;
+  Call& call = found->second;
+  call.checkpoints.is_saving = false;
+  answer(call.session, call.number, std::exchange(call.checkpoints.saving_for, {}),
+         status == engine::BlobStatus::stored);
+  save_next(call);
+}
+
+void CallTable::answer(Session& session, std::uint64_t call, const std::vector<std::uint64_t>& asks,
+                       bool is_saved) {
+  for (const std::uint64_t ask : asks) {
+    post(session, MessageWriter("answer")
+                      .integer("call", call)
+                      .integer("ask", ask)
+                      .flag("saved", is_saved)
+                      .take());
+  }
+}
+
+void CallTable::finish_all(Session& session, const engine::Outcome& outcome) {
+  while (!session.calls.empty()) {
+    Call& call = *session.calls.begin()->second;
+    finish(call, outcome, now_.steady - call.sent_at);
+  }
+}
+
+void CallTable::finish(Call& call, engine::Outcome outcome, engine::Duration took) {
+  Session& session = call.session;
+  const engine::CallId id = call.request->id;
+  answer(session, call.number, call.checkpoints.saving_for, false);
+  answer(session, call.number, call.checkpoints.next_for, false);
+  if (std::string& checkpoint = call.checkpoints.next; !checkpoint.empty()) {
+    // The engine keeps the checkpoint of an outcome only if the step goes on with that outcome.
+    const bool goes_on =
+        outcome.kind == OutcomeKind::suspended ||
+        (outcome.kind == OutcomeKind::succeeded && call.request->phase == engine::Phase::execute);
+    if (goes_on && !call.stopped_at) {
+      outcome.checkpoint = std::move(checkpoint);
+    } else {
+      at_.host.save_then({.call = id, .bytes = std::move(checkpoint)}, [](engine::BlobStatus) {});
+    }
+  }
+
+  if (outcome.kind != OutcomeKind::not_started) {
+    outcome.used.waited = std::max(call.sent_at - call.request->ready_since, engine::Duration{});
+    outcome.used.ran = std::min(took, now_.steady - call.sent_at);
+  }
+  if (call.has_overrun && outcome.kind == OutcomeKind::lost) {
+    outcome.kind = OutcomeKind::timed_out;
+    outcome.error.code = "timed_out";
+  }
+  const bool timed_out = call.has_overrun && runtime::says_only_that_it_stopped(outcome.kind);
+  if (timed_out && call.over_budget) outcome.error = *call.over_budget;
+  call.counter.end(timed_out ? OutcomeKind::timed_out : outcome.kind, outcome.used);
+  pending_.reports.push_back({id, std::move(outcome), took});
+
+  if (!session.takes_calls()) pending_.slots_may_differ = true;
+  if (call.request->quick) --session.quick_calls;
+  session.calls.erase(call.number);
+  calls_.erase(id);
+}
+
+}  // namespace stepd::workers

@@ -1,0 +1,108 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "host/workers/call_preparer.hpp"
+#include "host/workers/session.hpp"
+#include "host/workers/surroundings.hpp"
+
+namespace stepd::workers {
+
+/// A call saves one checkpoint at a time, and only the latest waits behind that. So no call can
+/// flood the engine. The lists hold the numbers of the `ask`s that each will answer.
+struct Checkpoints {
+  bool is_saving = false;
+  std::vector<std::uint64_t> saving_for{};
+  std::string next{};
+  std::vector<std::uint64_t> next_for{};
+};
+
+/// A call that was sent to a worker.
+struct Call {
+  std::shared_ptr<const engine::CallRequest> request;  // Its unwritten log lines share it.
+  text::Blotter secrets;
+  Session& session;
+  runtime::StepCounters::Place& counter;
+  std::uint64_t number = 0;
+  std::uint64_t message = 0;  // This is the number of the message `call` in the channel.
+  const runtime::CallBudget* budget = nullptr;
+  engine::SteadyPoint sent_at{};
+  engine::SteadyPoint beat_at{};
+  std::optional<engine::SteadyPoint> stopped_at{};
+  std::uint32_t permille = 0;  // This is its last progress.
+  bool has_overrun = false;
+  std::optional<engine::Error> over_budget{};
+  std::optional<engine::Error> fault{};  // It parks the step, whatever the result says.
+  Checkpoints checkpoints{};
+};
+
+/// A line from a step, which is written after the hub's lock is released.
+struct StepLogLine {
+  std::shared_ptr<const engine::CallRequest> request{};  // The call shares it.
+  std::int32_t level = 0;
+  std::string message{};
+  std::string fields{};
+};
+
+/// What a change under the hub's lock leaves to be done, so that it is done once for a whole batch.
+struct Pending {
+  std::vector<engine::CallReported> reports{};
+  std::set<Session*> unflushed{};
+  bool slots_may_differ = false;
+  std::vector<StepLogLine> step_lines{};
+  std::vector<cluster::LogLine> lines{};
+};
+
+/// The calls on workers, from their start to their report. The hub's lock guards it.
+class CallTable {
+ public:
+  /// Another thread calls this when a checkpoint is saved or refused. It must lead to `saved`.
+  using OnSaved = std::function<void(const engine::CallId&, engine::BlobStatus)>;
+  /// The references are borrowed. The hub keeps `now` current.
+  CallTable(const Surroundings& surroundings, const Settings& settings, const engine::Now& now,
+            Pending& pending, OnSaved on_saved);
+
+  /// Sends the call to the least loaded worker of its pool, or reports that none has room.
+  void send(PreparedCall prepared, const Pools& pools);
+  /// Returns false if no worker has the call.
+  bool stop(const engine::CallId& id, engine::StopCause cause);
+  /// Takes `result`, `beat`, `ask` and `log`, and ignores other types. Throws BadMessage.
+  void receive(Session& session, std::string_view type, const Message& message);
+  void saved(const engine::CallId& id, engine::BlobStatus status);
+  /// Stops the session's calls that have overrun. Returns one that has ignored `stop` for too long,
+  /// or null (U5).
+  [[nodiscard]] const Call* check_times(Session& session);
+  /// Reports all calls of a session of which none can be running.
+  void finish_all(Session& session, const engine::Outcome& outcome);
+
+ private:
+  std::uint64_t post(Session& session, std::string message);
+  void stop(Call& call, engine::StopCause cause);
+  void check_overrun(Call& call);
+  void take_result(Call& call, const Message& result);
+  void take_beat(Call& call, const Message& beat);
+  void take_ask(Session& session, Call* call, const Message& ask);
+  void take_log(Call& call, const Message& line);
+  bool take_checkpoint(Call& call, const Message& message) const;
+  void save_next(Call& call);
+  void answer(Session& session, std::uint64_t call, const std::vector<std::uint64_t>& asks,
+              bool is_saved);
+  void finish(Call& call, engine::Outcome outcome, engine::Duration took);
+
+  const Surroundings& at_;
+  const Settings& settings_;
+  const engine::Now& now_;
+  Pending& pending_;
+  const OnSaved on_saved_;
+  std::map<engine::CallId, Call> calls_;
+  std::uint64_t turns_ = 0;
+};
+
+}  // namespace stepd::workers

@@ -1,0 +1,140 @@
+#include "host/workers/hello.hpp"
+
+#include <algorithm>
+#include <boost/json/object.hpp>
+#include <chrono>
+
+#include "host/model/shared_catalogue.hpp"
+#include "host/model/worker_pool.hpp"
+#include "host/system/sha256.hpp"
+#include "host/text/json_check.hpp"
+#include "host/text/json_compare.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/json_value.hpp"
+#include "host/text/utf8.hpp"
+#include "host/workers/step_description.hpp"
+
+namespace stepd::workers {
+namespace {
+
+constexpr std::size_t label_bytes_max = 200;
+constexpr std::size_t warning_bytes_max = 1000;
+constexpr std::size_t description_bytes_max = std::size_t{4} << 20U;
+constexpr std::int64_t hello_ms_max = std::int64_t{36525} * 24 * 3600 * 1000;
+
+std::string read_label(const Message& message, std::string_view name) {
+  std::string label = message.string(name);
+  const auto is_control = [](unsigned char letter) { return letter < 0x20U || letter == 0x7fU; };
+  if (label.size() > label_bytes_max || text::utf8_prefix(label) != label.size() ||
+      std::ranges::any_of(label, is_control)) {
+    reject_field(name, "printable text of at most " + std::to_string(label_bytes_max) + " bytes");
+  }
+  return label;
+}
+
+/// Says why the worker may not offer the type. The result is empty if it may.
+std::string obstacle_to(std::string_view name, const Grant& grant,
+                        const engine::Catalogue& catalogue) {
+  if (name.starts_with("stepd.")) return "the prefix \"stepd.\" is reserved; rename the type";
+  if (!covers(grant, name)) {
+    std::string allowed;
+    for (const std::string& prefix : grant.prefixes.value_or(std::vector<std::string>{})) {
+      allowed.append(allowed.empty() ? "" : " or ").append(text::in_quotes(prefix));
+    }
+    return "the worker's token only allows types that begin with " + allowed +
+           "; create one for this type (see: stepctl token add --help)";
+  }
+  const engine::StepType* owner = catalogue.find(name);
+  if (owner == nullptr || owner->is_of_workers()) return {};
+  const bool is_remote = engine::plugin_id_of(*owner) == plugin::remote_plugin_id;
+  return (is_remote ? "a step server" : "the plugin " + owner->plugin) +
+         " offers it already; rename or remove one of the two, and restart the worker";
+}
+
+boost::json::object read_steps(std::string_view steps) {
+  if (!steps.starts_with('{') || steps.size() > description_bytes_max) {
+    reject_field("steps", "an object of at most 4 MiB");
+  }
+  if (const auto fault = text::find_syntax_fault(steps, description_depth_max)) {
+    reject_field("steps", "valid JSON: " + fault->message);
+  }
+  boost::json::object described = std::move(text::value_of(steps).as_object());
+  if (described.size() > described_types_max) {
+    reject_field("steps", "at most " + std::to_string(described_types_max) + " step types");
+  }
+  return described;
+}
+
+/// The order of fields does not matter, and all hosts compute the same value.
+engine::ModuleHash pool_of(const std::string& label, const boost::json::value& steps) {
+  const std::string digest = plugin::sha256(text::in_quotes(label) + text::comparable(steps));
+  std::uint64_t hash = 0;
+  for (const char byte : digest.substr(0, sizeof hash)) {
+    hash = (hash << 8U) | static_cast<unsigned char>(byte);
+  }
+  return engine::pool_build(hash);
+}
+
+Hello with_types(Hello hello, std::string_view steps, const Grant& grant,
+                 const engine::Catalogue& catalogue) {
+  boost::json::object accepted;
+  for (const auto& entry : read_steps(steps)) {
+    const std::string_view name = entry.key();
+    std::string obstacle = obstacle_to(name, grant, catalogue);
+    try {
+      if (obstacle.empty()) hello.types.push_back(read_worker_type(name, entry.value()));
+    } catch (const InvalidType& error) {
+      obstacle = "the worker " + text::readable(error.what(), warning_bytes_max);
+    }
+    if (obstacle.empty()) {
+      accepted.emplace(name, entry.value());
+      continue;
+    }
+    hello.warnings.push_back("the step type " +
+                             text::in_quotes(text::readable(name, label_bytes_max)) +
+                             " is omitted: " + obstacle);
+  }
+  std::ranges::sort(hello.types, {}, &engine::StepType::name);
+  hello.pool = pool_of(hello.build_label, std::move(accepted));
+  hello.description_bytes = steps.size();
+  for (engine::StepType& type : hello.types) {
+    type.module = hello.pool;
+    type.plugin = hello.build_label.empty() ? "workers" : "workers " + hello.build_label;
+  }
+  return hello;
+}
+
+}  // namespace
+
+bool covers(const Grant& grant, std::string_view step_type) {
+  if (!grant.prefixes) return true;
+  return std::ranges::any_of(*grant.prefixes, [step_type](const std::string& prefix) {
+    return step_type.starts_with(prefix);
+  });
+}
+
+Hello read_hello(const Message& message, const Grant& grant,
+                 const engine::Catalogue& catalogue) try {
+  using std::chrono::milliseconds;
+  if (message.string("type") != "hello") reject_field("type", "\"hello\" in the first message");
+  if (message.json("protocol") != "1") {
+    reject_field("protocol", "1, the only version that this stepd knows");
+  }
+  Hello hello;
+  hello.name = read_label(message, "name");
+  if (hello.name.empty()) reject_field("name", "a string that is not empty");
+  hello.build_label = read_label(message, "build");
+  hello.slots = message.required("slots", 1, slots_max);
+  hello.age = milliseconds(message.integer("age_ms", 0, hello_ms_max).value_or(0));
+  hello.stop_limit =
+      milliseconds(std::min(message.integer("stop_limit_ms").value_or(60'000), hello_ms_max));
+  hello.session = message.string("session");
+  if (hello.session.empty())
+    return with_types(std::move(hello), message.json("steps"), grant, catalogue);
+  hello.received = message.required("received");
+  return hello;
+} catch (const BadMessage& error) {
+  throw Refusal("bad_hello", std::string("the worker's hello is invalid: ") + error.what());
+}
+
+}  // namespace stepd::workers

@@ -1,0 +1,40 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "host/model/catalogue.hpp"
+#include "host/workers/message.hpp"
+#include "host/workers/workers.hpp"
+
+namespace stepd::workers {
+
+/// The workers of one host have at most this many slots together (U8).
+inline constexpr std::size_t slots_max = 10'000;
+
+/// A worker's first message.
+struct Hello {
+  std::string name{};
+  std::string build_label{};
+  std::size_t slots = 0;
+  engine::Duration age{};
+  engine::Duration stop_limit{};
+  std::string session{};  // If the worker resumes a session, its steps are not read.
+  std::uint64_t received = 0;
+  std::vector<engine::StepType> types{};  // These were accepted, and have the build `pool`.
+  std::vector<std::string> warnings{};    // There is one for each omitted type.
+  engine::ModuleHash pool{};
+  std::size_t description_bytes = 0;
+};
+
+[[nodiscard]] bool covers(const Grant& grant, std::string_view step_type);
+
+/// Omits the step types that are invalid, outside the grant, or owned by a plugin or step server in
+/// the catalogue (U1). Throws Refusal.
+[[nodiscard]] Hello read_hello(const Message& message, const Grant& grant,
+                               const engine::Catalogue& catalogue);
+
+}  // namespace stepd::workers

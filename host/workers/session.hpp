@@ -1,0 +1,76 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "host/model/catalogue.hpp"
+#include "host/workers/channel.hpp"
+#include "host/workers/hello.hpp"
+
+/// The records that SessionTable and CallTable share. The hub's lock guards them.
+namespace stepd::workers {
+
+struct Call;
+struct Session;
+
+/// One WebSocket. Its receiver owns it.
+struct Connection {
+  const Grant grant;
+  std::shared_ptr<Link> link;  // The HTTP server shares it. It is null once stepd has closed it.
+  Session* session = nullptr;
+};
+
+/// A session only moves forward through these. One that has `ended` takes no more messages, and
+/// stays until its lease proves that its calls are over (U6).
+enum class Stage : std::uint8_t { working, draining, ended };
+
+/// One worker, across its connections.
+struct Session {
+  std::string id{};
+  Hello hello{};  // Its pool has the `types`.
+  Grant grant{};
+  engine::TimePoint connected_at{};
+  Connection* connection = nullptr;
+  Stage stage = Stage::working;
+  engine::SteadyPoint renewed_at{};  // The last `pong` or `welcome` was sent then.
+  bool is_silent = false;            // Half of the lease has passed since.
+
+  Channel channel{};
+  std::uint64_t received = 0;
+  std::map<std::uint64_t, Call*> calls{};  // The key is the call's number in the session.
+  std::size_t quick_calls = 0;
+  std::uint64_t last_call = 0;
+  std::uint64_t last_turn = 0;  // Equally loaded sessions take turns.
+
+  engine::SteadyPoint log_window{};  // The second in which `log_bytes` are counted began then.
+  std::size_t log_bytes = 0;
+
+  [[nodiscard]] bool is_reachable() const { return connection != nullptr && !is_silent; }
+  [[nodiscard]] bool takes_calls() const { return is_reachable() && stage == Stage::working; }
+  void flush() {
+    if (connection != nullptr) channel.flush(*connection->link);
+  }
+};
+
+/// The workers of this host with one description and build label (U2).
+struct Pool {
+  std::vector<engine::StepType> types{};
+  std::size_t description_bytes = 0;
+  std::vector<Session*> sessions{};
+  engine::SteadyPoint emptied_at{};
+  // The catalogue has these two.
+  engine::PoolState state = engine::PoolState::none;
+  engine::TimePoint since{};
+};
+
+using Pools = std::map<engine::ModuleHash, Pool>;
+
+/// A session with more unacknowledged data gets no calls. With twice as much, it is ended (U8).
+inline constexpr std::size_t unacknowledged_bytes_max = 2 * frame_bytes_max;
+
+}  // namespace stepd::workers

@@ -1,0 +1,435 @@
+#include "host/workers/session_table.hpp"
+
+#include <algorithm>
+#include <tuple>
+
+#include "host/runtime/store_name.hpp"
+#include "host/system/hexadecimal.hpp"
+#include "host/system/sha256.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/workers/call_messages.hpp"
+
+namespace stepd::workers {
+namespace {
+
+using Level = cluster::LogLine::Level;
+
+constexpr engine::Duration hello_within = std::chrono::seconds(10);
+constexpr int empty_pool_leases = 3;
+constexpr std::size_t sessions_max = 2 * slots_max;
+constexpr std::size_t pools_max = 1000;
+constexpr std::size_t all_descriptions_bytes_max = std::size_t{64} << 20U;
+constexpr std::size_t logged_warnings_max = 20;
+
+/// Returns 64 random bits as hexadecimal digits.
+std::string random_digits() {
+  const std::string seed = std::to_string(runtime::random_store_name().value);
+  return plugin::hexadecimal(plugin::sha256(seed).substr(0, 8));
+}
+
+std::string in_milliseconds(engine::Duration span) {
+  return std::to_string(span / std::chrono::milliseconds(1)) + " ms";
+}
+
+Refusal unavailable(HostState state) {
+  if (state == HostState::starting) return {"unavailable", "stepd is starting"};
+  if (state == HostState::stopping) return {"unavailable", "stepd is stopping"};
+  if (state == HostState::draining) {
+    return {"unavailable", "this host is draining (see: stepctl host list)"};
+  }
+  return {"unavailable", "this host cannot renew its lease in the database"};
+}
+
+Refusal no_step_types(const Hello& hello) {
+  std::string message = "the worker " + hello.name + " offers no step type";
+  message +=
+      hello.warnings.empty() ? "; register its steps before it connects" : " that stepd accepts";
+  for (std::size_t at = 0; at < std::min(hello.warnings.size(), logged_warnings_max); ++at) {
+    message.append("; ").append(hello.warnings[at]);
+  }
+  return {"no_step_types", message};
+}
+
+void require_room_for_pool(const Pools& pools, const Hello& hello) {
+  std::size_t bytes = hello.description_bytes;
+  for (const auto& [build, pool] : pools) bytes += pool.description_bytes;
+  if (pools.size() < pools_max && bytes <= all_descriptions_bytes_max) return;
+  throw Refusal("unavailable", "this host has " + std::to_string(pools.size()) +
+                                   " pools and no room for another; give the workers of one "
+                                   "release the same build label and steps");
+}
+
+engine::PoolSlots slots_of(engine::ModuleHash build, const Pool& pool) {
+  engine::PoolSlots slots{.pool = build};
+  for (const Session* session : pool.sessions) {
+    if (session->takes_calls()) {
+      ++slots.workers;
+      slots.slots += session->hello.slots;
+    } else {
+      slots.detached_calls += session->calls.size() - session->quick_calls;
+      slots.detached_quick_calls += session->quick_calls;
+    }
+  }
+  return slots;
+}
+
+/// Returns true if the pool's state or age has changed. A pool that was vacant takes the age of its
+/// new workers, so a release that is deployed again is the youngest.
+bool refresh(Pool& pool) {
+  const auto before = std::pair(pool.state, pool.since);
+  engine::TimePoint oldest = engine::TimePoint::max();
+  for (const Session* session : pool.sessions) {
+    if (session->takes_calls())
+      oldest = std::min(oldest, session->connected_at - session->hello.age);
+  }
+  const bool is_serving = oldest != engine::TimePoint::max();
+  if (is_serving && (pool.state != engine::PoolState::serving || oldest < pool.since)) {
+    pool.since = oldest;
+  }
+  pool.state = is_serving ? engine::PoolState::serving : engine::PoolState::vacant;
+  return before != std::pair(pool.state, pool.since);
+}
+
+WorkerState state_of(const Session& session) {
+  if (!session.is_reachable()) return WorkerState::disconnected;
+  return session.stage == Stage::working ? WorkerState::connected : WorkerState::draining;
+}
+
+}  // namespace
+
+SessionTable::SessionTable(const Surroundings& surroundings, const Settings& settings,
+                           const engine::Now& now, Pending& pending, CallTable& calls)
+    : at_(surroundings),
+      settings_(settings),
+      now_(now),
+      pending_(pending),
+      calls_(calls),
+      id_prefix_(random_digits()) {}
+
+void SessionTable::greet(Connection& connection, Hello hello) {
+  const bool resumes = !hello.session.empty();
+  const HostState state = settings_.host_state();
+  if (resumes ? state == HostState::without_lease : state != HostState::serving) {
+    const Refusal refusal = unavailable(state);
+    return close(connection, &refusal);
+  }
+  Session& session = resumes ? resume(connection, hello) : begin(connection, std::move(hello));
+  ungreeted_.erase(&connection);
+  connection.session = &session;
+  session.connection = &connection;
+  session.grant = connection.grant;
+  renew(session);
+  note_change();
+  log(Level::info, resumes ? "worker resumed" : "worker connected", session);
+  // Whoever sees the welcome can submit a job of the worker's types.
+  publish();
+  connection.link->send(welcome(session, resumes));
+  session.flush();
+}
+
+Session& SessionTable::begin(const Connection& connection, Hello hello) {
+  if (hello.types.empty()) throw no_step_types(hello);
+  require_slots(hello.slots, nullptr);
+  if (sessions_.size() >= sessions_max) {
+    throw Refusal("unavailable", "this host has " + std::to_string(sessions_max) +
+                                     " sessions; those of lost workers end with their lease");
+  }
+  if (!pools_.contains(hello.pool)) require_room_for_pool(pools_, hello);
+  const std::string id = id_prefix_ + random_digits() + random_digits();
+  Pool first{.types = std::exchange(hello.types, {}), .description_bytes = hello.description_bytes};
+  Pool& pool = pools_.try_emplace(hello.pool, std::move(first)).first->second;
+  Session& session = sessions_[id];
+  session = {
+      .id = id, .hello = std::move(hello), .grant = connection.grant, .connected_at = now_.wall};
+  pool.sessions.push_back(&session);
+  const std::vector<std::string>& warnings = session.hello.warnings;
+  for (std::size_t at = 0; at < std::min(warnings.size(), logged_warnings_max); ++at) {
+    log(Level::warning, "step type of a worker omitted", session, warnings[at]);
+  }
+  return session;
+}
+
+Session& SessionTable::resume(const Connection& connection, const Hello& hello) {
+  if (!hello.session.starts_with(id_prefix_)) {
+    throw Refusal("unknown_session", "another host has the session, or stepd has restarted");
+  }
+  const auto found = sessions_.find(hello.session);
+  if (found == sessions_.end() || found->second.stage == Stage::ended) {
+    throw Refusal("session_ended", "the session of the worker " + hello.name + " has ended");
+  }
+  Session& session = found->second;
+  for (const engine::StepType& type : pools_.at(session.hello.pool).types) {
+    if (covers(connection.grant, type.name)) continue;
+    throw Refusal("bad_hello",
+                  "the worker's token does not allow all step types of the session; "
+                  "resume it with the token that began it");
+  }
+  if (session.stage == Stage::working) require_slots(session.hello.slots, &session);
+  session.channel.rewind(hello.received);
+  if (session.connection != nullptr) close(*session.connection);
+  return session;
+}
+
+/// A worker that has gone or is leaving does not count, so that its successor is admitted.
+void SessionTable::require_slots(std::size_t slots, const Session* own) const {
+  std::size_t taken = 0;
+  for (const auto& [id, session] : sessions_) {
+    const bool counts = session.connection != nullptr && session.stage == Stage::working;
+    if (counts && &session != own) taken += session.hello.slots;
+  }
+  if (taken + slots <= slots_max) return;
+  throw Refusal("unavailable", "the workers of this host have " + std::to_string(taken) +
+                                   " slots, and " + std::to_string(slots) +
+                                   " more would exceed the limit of " + std::to_string(slots_max) +
+                                   "; lower their concurrency, or add a host");
+}
+
+std::string SessionTable::welcome(const Session& session, bool is_resumed) const {
+  std::string warnings = "[";
+  for (const std::string& warning : session.hello.warnings) {
+    text::append_quoted(warnings.append(warnings.size() == 1 ? "" : ","), warning);
+  }
+  return MessageWriter("welcome")
+      .string("session", session.id)
+      .flag("resumed", is_resumed)
+      .integer("received", session.received)
+      .integer("lease_ms", settings_.lease / std::chrono::milliseconds(1))
+      .json("warnings", is_resumed ? "[]" : warnings + "]")
+      .integer("frame_bytes_max", frame_bytes_max)
+      .integer("output_bytes_max", settings_.limits.output_bytes_max)
+      .integer("checkpoint_bytes_max", checkpoint_bytes_max(settings_.limits))
+      .take();
+}
+
+void SessionTable::receive(Session& session, const Message& message) {
+  const std::string type = message.string("type");
+  if (type.empty()) reject_field("type", "the name of a message");
+  if (type == "ping") return answer_ping(session, message);
+  if (type == "hello") throw BadMessage("a connection has only one hello");
+  if (type == "welcome" || type == "error" || type == "pong") return;
+  if (type == "bye") {
+    log(Level::info, "worker left", session);
+    return remove(session, busy_outcome());
+  }
+  ++session.received;
+  if (type == "drain") {
+    session.stage = Stage::draining;
+    return note_change();
+  }
+  calls_.receive(session, type, message);
+  if (session.channel.bytes() > 2 * unacknowledged_bytes_max) {
+    throw BadMessage("its pings do not acknowledge the messages of stepd");
+  }
+}
+
+void SessionTable::answer_ping(Session& session, const Message& ping) {
+  const std::uint64_t number = ping.required("ping");
+  session.channel.acknowledge(ping.required("received"));
+  if (settings_.host_state() == HostState::without_lease) return;
+  renew(session);
+  session.flush();
+  session.connection->link->send(
+      MessageWriter("pong").integer("ping", number).integer("received", session.received).take());
+}
+
+void SessionTable::renew(Session& session) {
+  session.renewed_at = now_.steady;
+  if (std::exchange(session.is_silent, false)) note_change();
+}
+
+void SessionTable::closed(Connection& connection) {
+  if (connection.session != nullptr)
+    log(Level::warning, "worker disconnected", *connection.session);
+  close(connection);
+}
+
+void SessionTable::refuse(Connection& connection, const Refusal& refusal) {
+  if (connection.session != nullptr) return end(*connection.session, refusal);
+  // A worker asks one host after another for its session, which is no cause for concern.
+  if (connection.link && refusal.code != "unknown_session") {
+    pending_.lines.push_back({Level::warning,
+                              "worker refused",
+                              {{"actor", connection.grant.actor},
+                               {"address", connection.grant.address},
+                               {"code", std::string(refusal.code)},
+                               {"reason", refusal.what()}}});
+  }
+  close(connection, &refusal);
+}
+
+void SessionTable::close(Connection& connection, const Refusal* refusal) {
+  if (!connection.link) return;
+  if (refusal != nullptr) {
+    connection.link->send(MessageWriter("error")
+                              .string("code", refusal->code)
+                              .string("message", refusal->what())
+                              .take());
+  }
+  std::exchange(connection.link, nullptr)->close();
+  ungreeted_.erase(&connection);
+  if (connection.session == nullptr) return;
+  std::exchange(connection.session, nullptr)->connection = nullptr;
+  note_change();
+}
+
+/// The worker may not hear of this, so its calls stay until the lease has run out.
+void SessionTable::end(Session& session, const Refusal& refusal) {
+  if (std::exchange(session.stage, Stage::ended) == Stage::ended) return;
+  log(Level::warning, "worker session ended", session, refusal.what());
+  if (session.connection != nullptr) close(*session.connection, &refusal);
+  session.channel = {};
+  if (session.calls.empty()) remove(session, {});
+}
+
+void SessionTable::remove(Session& session, const engine::Outcome& of_its_calls) {
+  if (session.connection != nullptr) close(*session.connection);
+  calls_.finish_all(session, of_its_calls);
+  Pool& pool = pools_.at(session.hello.pool);
+  std::erase(pool.sessions, &session);
+  pool.emptied_at = now_.steady;
+  pending_.unflushed.erase(&session);
+  sessions_.erase(sessions_.find(session.id));
+  note_change();
+}
+
+void SessionTable::follow_host() {
+  const HostState state = settings_.host_state();
+  if (state != HostState::draining && state != HostState::stopping) return;
+  for (auto& [id, session] : sessions_) {
+    if (session.stage != Stage::working) continue;
+    session.stage = Stage::draining;
+    session.channel.post(MessageWriter("drain").take());
+    session.flush();
+    note_change();
+  }
+}
+
+void SessionTable::check_times() {
+  for (auto next = ungreeted_.begin(); next != ungreeted_.end();) {
+    const auto [connection, opened_at] = *next++;
+    if (now_.steady - opened_at < hello_within) continue;
+    refuse(*connection, {"unavailable", "the worker has sent no hello within 10 s"});
+  }
+  for (auto next = sessions_.begin(); next != sessions_.end();) check_times((next++)->second);
+  const auto has_expired = [this](const auto& entry) {
+    return entry.second.sessions.empty() &&
+           now_.steady - entry.second.emptied_at >= empty_pool_leases * settings_.lease;
+  };
+  if (std::erase_if(pools_, has_expired) == 0) return;
+  has_dropped_pool_ = true;
+  note_change();
+}
+
+void SessionTable::check_times(Session& session) {
+  const engine::Duration silence = now_.steady - session.renewed_at;
+  if (silence >= settings_.lease) {
+    const Refusal refusal("session_ended", "the lease of the worker " + session.hello.name +
+                                               " was not renewed for " +
+                                               in_milliseconds(settings_.lease));
+    log(Level::warning, "worker lost", session, refusal.what());
+    if (session.connection != nullptr) close(*session.connection, &refusal);
+    return remove(session, {.kind = engine::OutcomeKind::lost, .error = {"lost", refusal.what()}});
+  }
+  if (silence >= settings_.lease / 2 && !std::exchange(session.is_silent, true)) note_change();
+  const Call* stubborn = calls_.check_times(session);
+  if (stubborn == nullptr) return;
+  end(session,
+      {"session_ended", "a call of " + stubborn->request->type + " in job " +
+                            engine::to_text(stubborn->request->id.job) + " has ignored stop for " +
+                            in_milliseconds(2 * session.hello.stop_limit) +
+                            "; make the step check for cancellation"});
+}
+
+std::vector<std::pair<std::string, std::function<bool()>>> SessionTable::tokens() const {
+  std::vector<std::pair<std::string, std::function<bool()>>> checks;
+  for (const auto& [id, session] : sessions_) {
+    if (session.grant.is_revoked && session.stage != Stage::ended) {
+      checks.emplace_back(id, session.grant.is_revoked);
+    }
+  }
+  return checks;
+}
+
+void SessionTable::revoke(const std::string& id) {
+  const auto found = sessions_.find(id);
+  if (found == sessions_.end()) return;
+  end(found->second, {"revoked",
+                      "the worker's token has been revoked or has expired; give it a new one (see: "
+                      "stepctl token add --help)"});
+}
+
+/// Without this message, a worker would try to resume its session for most of a lease.
+void SessionTable::end_all() {
+  const Refusal refusal("session_ended", "stepd has stopped");
+  for (auto& [id, session] : sessions_) {
+    session.stage = Stage::ended;
+    if (session.connection != nullptr) close(*session.connection, &refusal);
+  }
+}
+
+void SessionTable::note_change() {
+  pending_.slots_may_differ = true;
+  ++revision_;
+}
+
+void SessionTable::publish() {
+  if (!std::exchange(pending_.slots_may_differ, false)) return;
+  bool types_differ = std::exchange(has_dropped_pool_, false);
+  std::vector<engine::PoolSlots> slots;
+  for (auto& [build, pool] : pools_) {
+    if (refresh(pool)) types_differ = true;
+    if (!pool.sessions.empty()) slots.push_back(slots_of(build, pool));
+  }
+  if (types_differ) {
+    std::vector<engine::StepType> types;
+    for (const auto& [build, pool] : pools_) {
+      for (engine::StepType type : pool.types) {
+        type.pool = pool.state;
+        type.pool_since = pool.since;
+        types.push_back(std::move(type));
+      }
+    }
+    settings_.on_pools(std::move(types));
+  }
+  if (slots == published_slots_) return;
+  published_slots_ = slots;
+  at_.host.slots_changed({std::move(slots)});
+}
+
+std::vector<WorkerLine> SessionTable::lines() const {
+  std::vector<WorkerLine> all;
+  for (const auto& [id, session] : sessions_) {
+    all.push_back({.name = session.hello.name,
+                   .build_label = session.hello.build_label,
+                   .pool = session.hello.pool,
+                   .actor = session.grant.actor,
+                   .address = session.grant.address,
+                   .state = state_of(session),
+                   .connected_at = session.connected_at,
+                   .slots = session.hello.slots,
+                   .calls = session.calls.size(),
+                   .warnings = session.hello.warnings,
+                   .host = settings_.host_name});
+    for (const engine::StepType& type : pools_.at(session.hello.pool).types) {
+      all.back().step_types.push_back(type.name);
+    }
+  }
+  std::ranges::sort(all, {},
+                    [](const WorkerLine& line) { return std::tie(line.name, line.connected_at); });
+  return all;
+}
+
+void SessionTable::log(Level level, std::string_view event, const Session& session,
+                       const std::string& reason) {
+  cluster::LogLine line{level,
+                        event,
+                        {{"worker", session.hello.name},
+                         {"build", session.hello.build_label},
+                         {"actor", session.grant.actor},
+                         {"slots", std::to_string(session.hello.slots)},
+                         {"calls", std::to_string(session.calls.size())}}};
+  if (!reason.empty()) line.fields.emplace_back("reason", reason);
+  pending_.lines.push_back(std::move(line));
+}
+
+}  // namespace stepd::workers

@@ -1,0 +1,79 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "host/workers/call_table.hpp"
+
+namespace stepd::workers {
+
+/// The connections, sessions and pools of this host. The hub's lock guards it.
+class SessionTable {
+ public:
+  /// The references are borrowed. The hub keeps `now` current.
+  SessionTable(const Surroundings& surroundings, const Settings& settings, const engine::Now& now,
+               Pending& pending, CallTable& calls);
+
+  /// The table borrows a connection from `opened` to `closed`.
+  void opened(Connection& connection) { ungreeted_.emplace(&connection, now_.steady); }
+  void closed(Connection& connection);
+  /// Begins or resumes a session. Throws Refusal and BadMessage.
+  void greet(Connection& connection, Hello hello);
+  /// Takes a message after `hello`. Throws BadMessage.
+  void receive(Session& session, const Message& message);
+  /// Sends `error`, and ends the connection and its session.
+  void refuse(Connection& connection, const Refusal& refusal);
+
+  /// Asks all workers to leave if the host drains or stops (U7).
+  void follow_host();
+  /// Applies all time limits.
+  void check_times();
+  /// Returns `Grant::is_revoked` with the id of each session that has one.
+  [[nodiscard]] std::vector<std::pair<std::string, std::function<bool()>>> tokens() const;
+  void revoke(const std::string& id);
+  /// Ends all sessions, because the host has stopped.
+  void end_all();
+
+  /// Tells the host of changed pools and slots.
+  void publish();
+  [[nodiscard]] const Pools& pools() const { return pools_; }
+  [[nodiscard]] bool is_empty() const { return pools_.empty() && ungreeted_.empty(); }
+  [[nodiscard]] std::vector<WorkerLine> lines() const;
+  /// It grows when `lines` changes in more than its counts of calls.
+  [[nodiscard]] std::uint64_t revision() const { return revision_; }
+
+ private:
+  [[nodiscard]] Session& begin(const Connection& connection, Hello hello);
+  [[nodiscard]] Session& resume(const Connection& connection, const Hello& hello);
+  void require_slots(std::size_t slots, const Session* own) const;
+  [[nodiscard]] std::string welcome(const Session& session, bool is_resumed) const;
+  void renew(Session& session);
+  void answer_ping(Session& session, const Message& ping);
+  void check_times(Session& session);
+  void end(Session& session, const Refusal& refusal);
+  void close(Connection& connection, const Refusal* refusal = nullptr);
+  void remove(Session& session, const engine::Outcome& of_its_calls);
+  void note_change();
+  void log(cluster::LogLine::Level level, std::string_view event, const Session& session,
+           const std::string& reason = {});
+
+  const Surroundings& at_;
+  const Settings& settings_;
+  const engine::Now& now_;
+  Pending& pending_;
+  CallTable& calls_;
+  const std::string id_prefix_;  // The ids of this process's sessions begin with it.
+
+  std::map<Connection*, engine::SteadyPoint> ungreeted_;  // The value says when it was opened.
+  std::map<std::string, Session> sessions_;
+  Pools pools_;
+  bool has_dropped_pool_ = false;
+  std::vector<engine::PoolSlots> published_slots_;
+  std::uint64_t revision_ = 0;
+};
+
+}  // namespace stepd::workers

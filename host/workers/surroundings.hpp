@@ -1,0 +1,43 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "host/cluster/log_line.hpp"
+#include "host/runtime/call_secrets.hpp"
+#include "host/runtime/live_host.hpp"
+#include "host/runtime/work_floor.hpp"
+#include "host/workers/workers.hpp"
+
+namespace stepd::workers {
+
+/// The hub borrows these, and they outlive it.
+struct Surroundings {
+  runtime::LiveHost& host;
+  runtime::AttemptSink& sink;
+  const runtime::Clock& clock;
+  runtime::StepCounters& counters;
+  runtime::CallSecrets& secrets;
+  std::function<void(const runtime::CallLogLine&)> log_call;
+  cluster::Log log;
+};
+
+/// Only a host that is `serving` begins sessions. One `without_lease` renews none (U6).
+enum class HostState : std::uint8_t { starting, serving, draining, stopping, without_lease };
+
+/// The hub may call these functions under its lock, so they must not wait for the store.
+struct Settings {
+  engine::Duration lease{};
+  engine::Limits limits{};
+  runtime::CallBudgets budgets{};
+  std::string host_name{};
+  std::function<HostState()> host_state{};
+  /// Gets the step types of all pools whenever they change.
+  std::function<void(std::vector<engine::StepType>)> on_pools{};
+  /// Gets the list of workers soon after a session changes, and every ten seconds. It is optional.
+  std::function<void(const std::vector<WorkerLine>&)> on_lines{};
+};
+
+}  // namespace stepd::workers

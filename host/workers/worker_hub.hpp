@@ -1,0 +1,67 @@
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <set>
+#include <vector>
+
+#include "host/cluster/periodic_thread.hpp"
+#include "host/workers/session_table.hpp"
+
+namespace stepd::workers {
+
+/// Runs calls on the workers of this host, and passes all other calls to the `local` runner. A call
+/// holds no thread: the committer sends it, and the thread of its connection reports it. The hub's
+/// own threads start with the first connection. Any thread may call it.
+class WorkerHub final : public runtime::AttemptRunner {
+ public:
+  WorkerHub(runtime::AttemptRunner& local, Surroundings surroundings, Settings settings);
+
+  /// See Workers. The receiver must not outlive the hub.
+  [[nodiscard]] std::unique_ptr<Receiver> connect(Grant grant, std::shared_ptr<Link> link);
+  [[nodiscard]] std::vector<WorkerLine> list() const;
+  /// Acts on `Settings::host_state` now, instead of within a moment.
+  void check_sessions();
+  /// Tells the workers that the host has stopped, and closes their connections.
+  void end_sessions();
+
+  void start(std::vector<engine::BoxedCall> requests) override;
+  void stop(const engine::CallId& call, engine::StopCause cause) override;
+  /// Waits only for local calls. The next host waits for those on workers (U6).
+  void shut_down() override { local_.shut_down(); }
+
+ private:
+  class Reception;
+
+  /// Runs `work` under the lock, and then does what it has left pending.
+  template <class Work>
+  void change(const Work& work);
+  void prepared(PreparedCall call, std::optional<engine::Outcome> failure);
+  void saved(const engine::CallId& call, engine::BlobStatus status);
+  // Each of these returns the time until its next round.
+  engine::Duration keep_time();
+  engine::Duration check_tokens();
+  void share_lines();
+
+  runtime::AttemptRunner& local_;
+  const Surroundings at_;
+  const Settings settings_;
+
+  // It guards all but the threads. Reports and frames are queued under it, to keep their order.
+  mutable std::mutex mutex_;
+  engine::Now now_;
+  Pending pending_;
+  CallTable calls_;
+  SessionTable sessions_;
+  std::set<engine::CallId> preparing_;
+  engine::SteadyPoint ticked_at_{};
+  engine::SteadyPoint lenient_until_{};
+  engine::SteadyPoint shared_at_{};
+  std::uint64_t shared_revision_ = 0;
+
+  CallPreparer preparer_;
+  cluster::PeriodicThread timekeeper_;
+  cluster::PeriodicThread token_checker_;
+};
+
+}  // namespace stepd::workers

@@ -1,0 +1,43 @@
+#include "host/workers/worker_lines.hpp"
+
+#include "host/model/codec_bytes.hpp"
+
+namespace stepd::workers {
+namespace {
+
+template <class Archive>
+void line_fields(Archive& archive, typename Archive::template Field<WorkerLine> line) {
+  archive(line.name, line.build_label, line.pool, line.actor, line.address, line.state);
+  archive(line.connected_at, line.slots, line.calls, line.step_types, line.warnings, line.host);
+}
+
+}  // namespace
+
+std::string encode_lines(const std::vector<WorkerLine>& lines) {
+  engine::codec::Writer writer;
+  std::vector<std::string> records;
+  records.reserve(lines.size());
+  for (const WorkerLine& line : lines) {
+    engine::codec::Writer record;
+    line_fields(record, line);
+    records.push_back(record.take());
+  }
+  writer(records);
+  return writer.take();
+}
+
+std::vector<WorkerLine> decode_lines(std::string_view bytes) try {
+  engine::codec::Reader reader("list of workers", bytes);
+  std::vector<std::string> records;
+  reader(records);
+  std::vector<WorkerLine> lines;
+  for (const std::string& each : records) {
+    engine::codec::Reader record("worker", each);
+    line_fields(record, lines.emplace_back());
+  }
+  return lines;
+} catch (const engine::UnreadableRecord&) {
+  return {};
+}
+
+}  // namespace stepd::workers
