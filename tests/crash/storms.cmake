@@ -61,6 +61,19 @@ stepd_add_storm("crash/N1 N4 N5 N6: four hosts move money through every kind of 
 stepd_add_storm("long/N1 N4 N5 N6: four hosts move money through twenty rounds of failures"
   cluster_storm.py --rounds 20)
 
+# Python and Node workers. These storms mostly wait for leases, so they count as one processor.
+set(worker_storm ${CMAKE_CURRENT_LIST_DIR}/worker_storm.py)
+set(worker_storm_options LABELS storm long_in_dev PROPERTIES TIMEOUT 1200 COST 1000)
+stepd_add_system_test("crash/U4 U5 U6 U7: workers move money through a deploy and failures"
+  ${worker_storm} ${worker_storm_options})
+stepd_add_system_test("crash/U4 U6 U7: workers move money while three hosts fail"
+  ${worker_storm} --hosts 3 --failures kill_host silence_database drain_host cut_connections
+  ${worker_storm_options})
+stepd_add_storm("long/U4 U5 U6 U7: workers move money through ten rounds of failures"
+  worker_storm.py --rounds 10)
+stepd_add_storm("long/U4 U5 U6 U7: workers of three hosts move money through ten rounds"
+  worker_storm.py --hosts 3 --rounds 10)
+
 add_test(NAME "crash/the oracle of the storm finds every planted lie"
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_LIST_DIR}/oracle.py --self-test)
 add_test(NAME "crash/the audit of the order storm finds every planted lie"

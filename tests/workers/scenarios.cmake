@@ -1,0 +1,32 @@
+# Each `@scenario` is a test for each bundled worker.
+
+# Only these run on the dev build by default, and only with the Node worker.
+set(scenarios_in_dev "U8|cut connection|sent ahead|orderly restart")
+# Coroutines differ from threads mainly in how they are stopped.
+set(scenarios_with_asyncio "nothing overtakes|SIGTERM")
+# This one takes ten leases, and depends on the daemon alone.
+set(scenarios_only_with_node "parks alone")
+
+file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/*_scenarios.py)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${scripts})
+set(check_worker ${CMAKE_CURRENT_LIST_DIR}/check_worker.py)
+foreach(script IN LISTS scripts)
+  file(STRINGS ${script} scenarios REGEX "^@scenario")
+  list(TRANSFORM scenarios REPLACE "^@scenario\\(\"([^\"]+)\".*" "\\1")
+  foreach(name IN LISTS scenarios)
+    foreach(worker python asyncio node)
+      set(test "workers/${worker}/${name}")
+      set(labels long_in_dev)
+      if(worker STREQUAL "node" AND name MATCHES "${scenarios_in_dev}")
+        set(labels)
+      elseif((worker STREQUAL "python" AND name MATCHES "${scenarios_only_with_node}")
+          OR (worker STREQUAL "asyncio" AND NOT name MATCHES "${scenarios_with_asyncio}"))
+        set(test "long/${test}")
+        set(labels long)
+      endif()
+      stepd_add_system_test("${test}" ${check_worker} ${worker} "${name}" LABELS ${labels})
+    endforeach()
+    stepd_add_system_test("long/postgres/workers/${name}" ${check_worker} node "${name}"
+      LABELS long PROPERTIES ENVIRONMENT STEPD_TEST_STORE=postgres)
+  endforeach()
+endforeach()
