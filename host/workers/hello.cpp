@@ -8,6 +8,7 @@
 #include "host/model/worker_pool.hpp"
 #include "host/system/sha256.hpp"
 #include "host/text/json_check.hpp"
+#include "host/text/json_children.hpp"
 #include "host/text/json_compare.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
@@ -78,9 +79,14 @@ engine::ModuleHash pool_of(const std::string& label, const boost::json::value& s
 Hello with_types(Hello hello, std::string_view steps, const Grant& grant,
                  const engine::Catalogue& catalogue) {
   boost::json::object accepted;
+  text::JsonChildren texts;
   for (const auto& entry : read_steps(steps)) {
     const std::string_view name = entry.key();
     std::string obstacle = obstacle_to(name, grant, catalogue);
+    if (const auto fault = text::find_fault(texts.child(steps, name), description_depth_max)) {
+      obstacle =
+          "its description cannot be kept: " + text::readable(fault->message, warning_bytes_max);
+    }
     try {
       if (obstacle.empty()) hello.types.push_back(read_worker_type(name, entry.value()));
     } catch (const InvalidType& error) {

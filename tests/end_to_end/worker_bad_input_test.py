@@ -27,7 +27,7 @@ def _(daemon):
                "stepd.flow": ({}, "reserved"), "shop.Big": ({}, "lower case"),
                "shop.beat": ({"heartbeat_ms": 0}, "heartbeat_ms"), "shop.list": ([], "object"),
                "shop.odd": ({"args_schema": {"typo": 1}}, "typo"),
-               "shop.huge": ({"args_schema": {"maximum": 10 ** 999, "type": 1}}, "args_schema")}
+               "shop.huge": ({"args_schema": {"maximum": 10 ** 999}}, "cannot be kept")}
     steps = {TYPE: SOON, **{name: fields for name, (fields, _) in omitted.items()}}
 
     worker = RawWorker(port, steps, shop).join()
