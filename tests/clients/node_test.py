@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 sys.dont_write_bytecode = True
-from applications import HERE, environment_of, install_node_modules  # noqa: E402
+from applications import HERE, NODE_MODULES, environment_of, install_node_modules  # noqa: E402
 from case import case, main, require  # noqa: E402
 from database_servers import Mariadb  # noqa: E402
 from postgres import Postgres  # noqa: E402
@@ -35,6 +35,13 @@ def check_frameworks(daemon, dialect, url, sql):
 def _(daemon):
     run_script(daemon, "node_steps.mjs", STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
                PLUGINS=str(daemon.place / "plugins"))
+
+
+@case("U7: an embedded Node worker stops and starts and shares steps with a server", ("remote",))
+def _(daemon):
+    install_node_modules()
+    run_script(daemon, "node_worker.mjs", STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
+               PLUGINS=str(daemon.place / "plugins"), NODE_PATH=str(NODE_MODULES))
 
 
 @case("P3: Knex and Drizzle own the transaction on PostgreSQL", ("demo", "postgres"))

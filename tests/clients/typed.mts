@@ -6,13 +6,30 @@ import type * as mysql from "mysql2/promise";
 import type * as pg from "pg";
 import * as stepd from "stepd";
 import * as steps from "stepd/steps";
+import * as worker from "stepd/worker";
 
 import clientSource from "./source/lib/index.js";
 import stepsSource from "./source/lib/steps.js";
+import workerSource from "./source/lib/worker.js";
 import type { components, paths } from "./stepd-api.js";
 
 export const implementsClient: Omit<typeof stepd, "default"> = clientSource;
 export const implementsSteps: Omit<typeof steps, "default"> = stepsSource;
+export const implementsWorker: Omit<typeof worker, "default"> = workerSource;
+
+export const shop: worker.Worker = new worker.Worker({ concurrency: 2 }).include(new steps.Steps())
+  .step("shop.export", {
+    heartbeatMs: 1000,
+    async execute({ url }: { url: string }, call) {
+      call.heartbeat({ progress: 0.5, checkpoint: 1 });
+      // @ts-expect-error: progress is a number
+      call.heartbeat({ progress: "half" });
+      return (await fetch(url, { signal: call.signal })).status;
+    },
+    compensate: (_, call) => call.output satisfies number | undefined,
+  });
+// @ts-expect-error: the option is `graceMs`
+new worker.Worker({ grace: 1 });
 
 type Body = paths["/v1/jobs"]["post"]["requestBody"]["content"]["application/json"];
 export const job: Body = {

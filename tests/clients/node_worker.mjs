@@ -1,0 +1,84 @@
+// A worker inside an application, on a private daemon.
+
+import assert from "node:assert/strict";
+import { Steps } from "../../sdk/node/lib/steps.js";
+import { startDaemon } from "../../sdk/node/lib/testing.js";
+import { Cancelled, Worker } from "../../sdk/node/lib/worker.js";
+import { whyUnreadable } from "../../sdk/node/lib/worker/arguments.js";
+
+const schema = {
+  type: "object", required: ["cents", "unit"], additionalProperties: false,
+  $defs: { line: { type: "object", required: ["sku"] } },
+  properties: {
+    cents: { type: "integer", minimum: 5 }, unit: { default: "EUR" }, rate: { type: "number" },
+    lines: { items: { $ref: "#/$defs/line" } },
+    note: { anyOf: [{ type: "string" }, { type: "null" }] },
+  },
+};
+for (const [args, why] of [
+  [{ cents: 1, rate: 2, note: null, lines: [{ sku: 1, more: 2 }] }, undefined],
+  [{ cents: 2n ** 60n }, undefined],
+  [{}, "args.cents is missing"],
+  [{ cents: 1.5 }, "args.cents has the type number, not integer"],
+  [{ cents: 1, constructor: 1 }, "args.constructor is unknown"],
+  [{ cents: 1, lines: [{ sku: 1 }, {}] }, "args.lines[1].sku is missing"],
+  [{ cents: 1, note: [] }, "args.note has the type array, not string"],
+]) {
+  assert.equal(whyUnreadable(args, schema), why);
+  assert.equal(args.unit, "EUR");
+}
+
+const seen = [];
+const hook = (name) => (_, next) => (seen.push(name), next());
+const echo = async (args, call) => {
+  call.heartbeat({ progress: 0.5, note: "half of \ud83d" });
+  call.log.warn("echoing", { error: new Error("harmless"), ratio: NaN, large: 2n ** 70n });
+  await call.sleep(1);
+  return args;
+};
+let began;
+const beginning = new Promise((resolve) => (began = resolve));
+const worker = new Worker().around(hook("outer"))
+  .include(new Steps().around(hook("inner")).step("shop.echo", echo))
+  .step("shop.resume", async (_, call) => {
+    if (call.checkpoint) return call.checkpoint;
+    const checkpoint = { page: 1 };
+    await call.save(checkpoint);
+    for (; checkpoint.page <= 3; checkpoint.page++) call.heartbeat({ checkpoint });
+    began(call.signal);
+    await call.sleep(600_000);
+  });
+const steps = new Steps().step("served.echo", echo).step("served.save", (_, call) => call.save(1));
+
+assert.throws(() => new Worker({ grace: 1 }), /has no option grace;/);
+assert.throws(() => new Worker({ concurrency: "8" }), /whole number .* not the string 8/);
+assert.throws(() => new Worker().start(), /has no steps/);
+
+const { client, server, log, close } =
+  await startDaemon({ worker, steps, plugins: process.env.PLUGINS });
+const jobOf = (step, args) => ({ steps: [{ id: "it", step, args }] });
+try {
+  assert.throws(() => worker.step("shop.late", echo), /before it starts/);
+  const exact = { large: 2n ** 63n - 1n, text: "订单\n\u2028😀" };
+  for (const type of ["shop.echo", "served.echo"]) {
+    assert.deepEqual((await client.run(jobOf(type, exact))).output, exact);
+  }
+  assert.deepEqual(seen, ["outer", "inner"]);
+  assert.match(JSON.stringify(await client.run(jobOf("served.save"))), /needs_worker/);
+
+  const { id } = await client.submit(jobOf("shop.resume"));
+  const signal = await beginning;
+  await worker.stop({ graceMs: 0 });
+  assert.ok(signal.reason instanceof Cancelled);
+  assert.equal(signal.reason.reason, "interrupted");
+  worker.start({ server });
+  assert.deepEqual((await client.wait(id)).output, { page: 3 });
+  assert.match(log(), /echoing.*harmless/);
+
+  const refused = new Worker({ server }).step("served.echo", echo).start();
+  await assert.rejects(refused.connected(), { code: "no_step_types" });
+} finally {
+  await close();
+}
+await worker.start({ server }).stop();
+await assert.rejects(worker.connected(), { code: "stopped" });

@@ -1,0 +1,195 @@
+"""What only the Node.js worker has. tests/workers checks that it follows the protocol."""
+
+import contextlib
+import shutil
+import signal
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+from applications import NODE_MODULES, TREE, environment_of, install_node_modules  # noqa: E402
+from case import (  # noqa: E402
+    case, children_of, listen_on_port, lives, main, require, require_in, submit, wait_for,
+    wait_for_state,
+)
+from daemon import UnixConnection  # noqa: E402
+
+COMMAND = ["node", "node_modules/stepd/bin/stepd-node.js"]
+SHOP = """
+import { Worker } from "stepd/worker";
+import { existsSync, writeSync } from "node:fs";
+import version from "./parts/version.mjs";
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+setInterval(() => {}, 1000); // This must not keep the process alive.
+export const worker = new Worker({ concurrency: 4 })
+  .step("shop.version", () => version)
+  .step("shop.block", { timeoutMs: 600_000, execute({ ms = 0, beats }, call) {
+    writeSync(1, "blocking\\n");
+    for (block(ms); !existsSync("release"); block(20)) {
+      if (beats) call.heartbeat({ note: `still blocking at ${Date.now()}` });
+    }
+  } });
+"""
+
+
+def make_project(daemon, with_ws=True):
+    shutil.copytree(TREE / "sdk/node", daemon.place / "node_modules/stepd")
+    if with_ws:
+        install_node_modules()
+        (daemon.place / "node_modules/ws").symlink_to(NODE_MODULES / "ws")
+    (daemon.place / "shop.mjs").write_text(SHOP, "utf-8")
+    (daemon.place / "parts").mkdir()
+    write_version(daemon, "1")
+
+
+def write_version(daemon, source):
+    draft = daemon.place / "parts/draft"
+    draft.write_text(f"export default {source};", "utf-8")
+    draft.replace(daemon.place / "parts/version.mjs")
+
+
+@contextlib.contextmanager
+def worker(daemon, *flags, module="shop.mjs"):
+    with (daemon.place / "worker.log").open("wb") as log, subprocess.Popen(
+            [*COMMAND, "worker", module, *flags], cwd=daemon.place, env=environment_of(daemon),
+            stdin=subprocess.DEVNULL, stdout=log, stderr=log) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def printed(daemon):
+    return (daemon.place / "worker.log").read_text("utf-8")
+
+
+def wait_for_line(daemon, text):
+    wait_for(f'the worker prints "{text}"', lambda: text in printed(daemon))
+
+
+def version(daemon):
+    return wait_for_state(daemon, submit(daemon, ("shop.version", {})), "succeeded")["output"]
+
+
+@case("U1: stepd-node runs a CommonJS module over TLS and checks the certificate", (),
+      '[tls]\ncertificate = "PLACE/chain.pem"\nkey = "PLACE/key.pem"\n')
+def _(daemon):
+    make_project(daemon)
+    (daemon.place / "old.cjs").write_text(
+        'const { Steps } = require("stepd/steps");\n'
+        'exports.mine = new Steps().step("shop.version", () => 7)')
+    subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "
+                   "/CN=test -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out chain.pem"
+                   .split(), cwd=daemon.place, check=True, capture_output=True)
+    flags = ["--server", f"tls:127.0.0.1:{listen_on_port(daemon, 'tls')}", "--token-file", "token"]
+    token = daemon.stepctl("-q", "token", "add", "shop", "--role", "work", "--steps", "shop.")
+    (daemon.place / "token").write_text(token.stdout, "utf-8")
+
+    with worker(daemon, *flags):
+        wait_for_line(daemon, "signed certificate")
+    with worker(daemon, *flags, "--ca-file", "chain.pem", "--name", "till", "--concurrency", "3",
+                module="old.cjs:mine") as process:
+        require(version(daemon) == 7, "another function has run")
+        listed = daemon.get("/v1/workers")["workers"]
+        require([(one["name"], one["slots"]) for one in listed] == [("till", 3)], listed)
+        process.terminate()
+        require(process.wait(60) == 0, printed(daemon))
+
+
+@case("stepd-node says what is wrong with its arguments or its project", ())
+def _(daemon):
+    make_project(daemon, with_ws=False)
+    for words, status, message in (
+            ("shop.mjs", 2, "usage: stepd-node worker"),
+            ("worker absent.mjs", 2, "there is no file absent.mjs"),
+            ("worker parts/version.mjs", 2, "exports no Worker or Steps"),
+            ("worker shop.mjs --slots 3", 2, "--slots"),
+            ("worker shop.mjs --grace soon", 2, "--grace takes a number"),
+            ("worker shop.mjs --server nowhere", 1, "is not an address of stepd"),
+            ("worker shop.mjs", 1, "npm install ws")):
+        ran = subprocess.run(
+            ["node", "--no-global-search-paths", COMMAND[1], *words.split()], cwd=daemon.place,
+            env=environment_of(daemon), capture_output=True, text=True, check=False, timeout=60)
+        require_in(message, ran.stderr)
+        require(ran.returncode == status and "    at " not in ran.stderr, ran)
+
+
+@case("stepd-node reloads an imported file and outlasts a syntax error", ())
+def _(daemon):
+    make_project(daemon)
+    daemon.start()
+    with worker(daemon, "--reload") as process:
+        require(version(daemon) == 1, "the first version has not run")
+
+        write_version(daemon, "(((")
+        wait_for_line(daemon, "waiting for a change")
+        require_in(["SyntaxError", "version.mjs"], printed(daemon))
+        write_version(daemon, "22")
+        require(version(daemon) == 22, "the old version has run")
+        child, = children_of(process.pid)
+    wait_for("the worker follows its killed reloader", lambda: not lives(child))
+
+
+@case("U6: a blocked event loop keeps its Node worker's session", (), 'worker_lease = "6s"')
+def _(daemon):
+    make_project(daemon)
+    (daemon.place / "release").touch()
+    daemon.start()
+    with worker(daemon):
+        job = wait_for_state(daemon, submit(daemon, ("shop.block", {"ms": 6500})), "succeeded")
+
+    require(printed(daemon).count("blocking") == 1 and "lease" not in printed(daemon),
+            f"{job}\n{printed(daemon)}")
+
+
+@case("U5: heartbeats and stops pass a blocked event loop", ())
+def _(daemon):
+    make_project(daemon)
+    daemon.start()
+    with worker(daemon):
+        blocker = submit(daemon, ("shop.block", {"beats": True}))
+        with contextlib.closing(UnixConnection(daemon.socket, 60)) as connection:
+            connection.request("GET", f"/v1/jobs/{blocker}:watch")
+            events = connection.getresponse()
+            wait_for("the note arrives", lambda: b"still blocking" in events.readline())
+        behind = submit(daemon, ("shop.block", {}))
+        wait_for("both calls are sent",
+                 lambda: daemon.get("/v1/workers")["workers"][0]["calls"] == 2)
+
+        for job in (behind, blocker):
+            daemon.stepctl("job", "cancel", job)
+            wait_for_state(daemon, job, "cancelled")
+
+        require(version(daemon) == 1 and printed(daemon).count("blocking") == 1, printed(daemon))
+
+
+@case("U6: a Node worker with a blocked event loop dies with its lease", (), 'worker_lease = "4s"')
+def _(daemon):
+    make_project(daemon)
+    daemon.start()
+    with worker(daemon) as process:
+        submit(daemon, ("shop.block", {}))
+        wait_for_line(daemon, "blocking")
+
+        daemon.kill()
+
+        require(process.wait(60) == -signal.SIGKILL, printed(daemon))
+    require_in(["the lease has ended", "shop.block", "event loop is blocked"], printed(daemon))
+
+
+@case("U5: a Node worker with a blocked event loop dies at its stop limit", ())
+def _(daemon):
+    make_project(daemon)
+    daemon.start()
+    with worker(daemon, "--stop-limit", "0.5") as process:
+        job = submit(daemon, ("shop.block", {}))
+        wait_for_line(daemon, "blocking")
+
+        daemon.stepctl("job", "cancel", job)
+
+        require(process.wait(60) == -signal.SIGKILL, printed(daemon))
+    require_in("shop.block has ignored its stop for 500 ms", printed(daemon))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
