@@ -95,8 +95,8 @@ def _(daemon):
         names = ("a `for_each` of three", "one of three steps with `catch`", *others)
         baselines = {by_name[f"{name}, {store}"][2] for name in names}
         require(len(baselines) == 1, f"the rows of {store} have several baselines: {baselines}")
-    for place, row in (("drain", rows[0]), ("node", by_name["three steps in Node.js, SQLite"]),
-                       ("python", by_name["three steps in Python, SQLite"])):
+    for place, row in (("drain", rows[0]), ("node", by_name["three steps on a Node.js worker"]),
+                       ("python", by_name["three steps on a Python worker"])):
         for readme in READMES:
             require_in(f"<!-- bench:{place}-rate -->{row[1].split()[0]}<!--", after[readme])
 

@@ -19,6 +19,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 import cluster  # noqa: E402
+import workers  # noqa: E402
 import workloads  # noqa: E402
 from cluster import Bench, run  # noqa: E402
 from daemon import Trouble  # noqa: E402
@@ -29,8 +30,7 @@ TREE = Path(__file__).resolve().parents[2]
 PAGE = "docs/reference/performance.md"
 READMES = ("README.md", "docs/zh-CN/README.md")
 MARKED = re.compile(r"(<!-- bench:([\w-]+) -->)(?:(?!<!-- bench:).)*?(<!-- /bench -->)", re.DOTALL)
-HEADLINES = {"drain-rate": "drain", "node-rate": "step server, node",
-             "python-rate": "step server, python"}
+HEADLINES = {"drain-rate": "drain", "node-rate": "worker, node", "python-rate": "worker, python"}
 PLACES = {PAGE: {"run", "workload-sizes", *TABLES},
           **{readme: {"cores", "processor", *HEADLINES} for readme in READMES}}
 
@@ -59,6 +59,7 @@ def cluster_bench(bench: Bench, scenario: str) -> Bench:
 def sizes_of(bench: Bench) -> dict[str, int]:
     claims = cluster_bench(bench, "claims")
     return {**{name: max(bench.scaled(size), least) for name, (size, least) in SIZES.items()},
+            **workers.sizes_of(bench),
             "host_jobs": cluster_bench(bench, "drain").scaled(cluster.DRAIN_JOBS),
             "queued": claims.scaled(cluster.CLAIM_BACKLOG),
             "claimed": 64 * claims.scaled(cluster.CLAIM_ROUNDS), "lease": cluster.LEASE}
@@ -81,6 +82,8 @@ def measure(bench: Bench, skipped: Collection[str]) -> Iterator[Figure]:
         yield from stepd_bench(bench, scenarios)
     say("workloads.py")
     yield from workloads.measure(bench, workloads.JOBS)
+    say("workers.py")
+    yield from workers.measure(bench, workers.SCENARIOS)
     for name, scenario in cluster.SCENARIOS.items():
         if name not in skipped:
             say(f"cluster.py: {name}")

@@ -35,6 +35,16 @@ TABLES = {
         Row("calls", "contained call, p50", "round trip to a plugin process, without the store",
             "a packet and its echo"),
     ],
+    "workers": [
+        Row("node", "worker, node", "three steps on a Node.js worker", PLAIN),
+        Row("python", "worker, python", "three steps on a Python worker", PLAIN),
+        Row("node", "alone on a worker, node", "one job at a time, Node.js", "a plain job"),
+        Row("python", "alone on a worker, python", "one job at a time, Python", "a plain job"),
+        Row("running", "resident with running calls",
+            "the daemon's resident memory with {running:,} running calls"),
+        Row("backlog", "beside a worker's backlog",
+            "plain jobs while {waiting:,} jobs wait for a busy worker", "without them"),
+    ],
     "workloads": [
         Row("sqlite", "for_each, sqlite", "a `for_each` of three, SQLite", PLAIN),
         Row("postgres", "for_each, postgres", "a `for_each` of three, PostgreSQL", PLAIN),

@@ -67,24 +67,30 @@ def three_of(step: dict[str, Any]) -> object:
     return NOOP | {"steps": [{"id": name, **step} for name in "abc"]}
 
 
-def jobs_per_second(bench: Bench, job: Any, count: int, plugin: str, config: str) -> float:
-    """Times the jobs on a new daemon, from the first submit until the last job has succeeded."""
-    jobs, warm_up = bench.scaled(count), bench.scaled(100)
+@contextlib.contextmanager
+def new_daemon(bench: Bench, plugin: str, config: str) -> Iterator[Daemon]:
     with folder_with_plugins(bench.build, plugin) as place:
         (place / "stepd.toml").write_text(f'log_level = "warn"\n{config}\n', encoding="utf-8")
         daemon = Daemon(bench.build, place, ["--config", place / "stepd.toml"], place / "plugins")
         try:
             daemon.start()
-            submit(daemon, job, warm_up)
-            wait_until_done(daemon, warm_up)
-            began = time.monotonic()
-            submit(daemon, job, jobs)
-            wait_until_done(daemon, warm_up + jobs)
-            seconds = time.monotonic() - began
-            calls = sum(usage["calls"] for usage in daemon.get("/v1/step-types:usage")["step_types"]
-                        if usage["type"] == job["steps"][0]["step"])
+            yield daemon
         finally:
             daemon.kill()
+
+
+def jobs_per_second(bench: Bench, job: Any, count: int, plugin: str, config: str) -> float:
+    """Times the jobs on a new daemon, from the first submit until the last job has succeeded."""
+    jobs, warm_up = bench.scaled(count), bench.scaled(100)
+    with new_daemon(bench, plugin, config) as daemon:
+        submit(daemon, job, warm_up)
+        wait_until_done(daemon, warm_up)
+        began = time.monotonic()
+        submit(daemon, job, jobs)
+        wait_until_done(daemon, warm_up + jobs)
+        seconds = time.monotonic() - began
+        calls = sum(usage["calls"] for usage in daemon.get("/v1/step-types:usage")["step_types"]
+                    if usage["type"] == job["steps"][0]["step"])
     if calls < 3 * (warm_up + jobs):
         raise Trouble(f"{warm_up + jobs} jobs made {calls} calls, not three each: {job}")
     return jobs / seconds

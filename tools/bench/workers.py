@@ -1,0 +1,151 @@
+#!/usr/bin/env python3
+"""Measures steps on Node.js and Python workers against the same steps in a C++ plugin."""
+
+import argparse
+import contextlib
+import json
+import os
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Collection, Iterator
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+TREE = Path(__file__).resolve().parents[2]
+sys.path += [str(TREE / "tools"), str(TREE / "tests/clients")]
+from applications import NODE_MODULES, PYTHON, install_node_modules  # type: ignore # noqa: E402
+from cluster import NOOP, Bench, require_built, submit  # noqa: E402
+from daemon import Daemon, Trouble, wait_for  # noqa: E402
+from figures import Figure, print_figures  # noqa: E402
+from workloads import new_daemon, three_of  # noqa: E402
+
+SCENARIOS = ("node", "python", "running", "backlog")
+JOBS = {"plain": 40_000, "node": 30_000, "python": 12_000}
+ALONE = 300
+RUNNING = 10_000
+WAITING = 100_000
+SLOTS = 8
+HELD = {"name": "held", "steps": [{"id": "a", "step": "bench.hold"}]}
+WORKERS = {
+    "node": ["node", "-e", f"""
+const {{ Worker }} = require({json.dumps(str(TREE / "sdk/node/lib/worker.js"))});
+new Worker({{ concurrency: Number(process.argv[1]) }})
+  .step("bench.call", async () => {{}})
+  .step("bench.hold", {{ timeoutMs: 3_600_000, execute: () => new Promise(() => {{}}) }})
+  .run();
+"""],
+    "python": [PYTHON, "-B", "-c", """
+import sys
+import stepd
+worker = stepd.Worker(concurrency=int(sys.argv[1]))
+@worker.step("bench.call")
+def call() -> None:
+    pass
+worker.run()
+"""],
+}
+
+
+def sizes_of(bench: Bench) -> dict[str, int]:
+    return {"running": min(bench.scaled(RUNNING), RUNNING), "waiting": bench.scaled(WAITING)}
+
+
+@contextlib.contextmanager
+def with_worker(bench: Bench, language: str, slots: int) -> Iterator[Daemon]:
+    with new_daemon(bench, "demo", "") as daemon, daemon.log.open("ab") as log:
+        environment = os.environ | {"STEPD_SERVER": daemon.server, "NODE_PATH": str(NODE_MODULES),
+                                    "PYTHONPATH": str(TREE / "sdk/python/src")}
+        with subprocess.Popen([*WORKERS[language], str(slots)], env=environment,
+                              stderr=log) as worker:
+            try:
+                wait_for(f"the {language} worker connects", lambda: worker.poll() is not None
+                         or daemon.ask("GET", "/v1/step-types/bench.call")[0] == 200)
+                if worker.poll() is not None:
+                    raise Trouble(f"the {language} worker has ended:\n{daemon.last_words()}")
+                yield daemon
+            finally:
+                worker.kill()
+
+
+def rate(daemon: Daemon, job: object, jobs: int) -> float:
+    """Jobs a second, from the first submit to the last success, after a tenth as a warm-up."""
+    def succeeded() -> int:
+        return int(daemon.get("/v1/status")["jobs"].get("succeeded", 0))
+
+    for count in (jobs // 10, jobs):
+        goal, began = succeeded() + count, time.monotonic()
+        submit(daemon, job, count)
+        wait_for("all jobs succeed", lambda: succeeded() >= goal, patience=300)
+    return jobs / (time.monotonic() - began)
+
+
+def microseconds_alone(daemon: Daemon, job: object) -> float:
+    body, began = json.dumps(job), time.monotonic()
+    _, text = daemon.ask("POST", "/v1/jobs?wait=25s", body)
+    seconds = time.monotonic() - began
+    if json.loads(text).get("state") != "succeeded":
+        raise Trouble(f"a job has not succeeded: {text}")
+    return seconds * 1e6
+
+
+def speed(bench: Bench, language: str, plain: float) -> Iterator[Figure]:
+    job = three_of({"step": "bench.call"})
+    with with_worker(bench, language, SLOTS) as daemon:
+        jobs = rate(daemon, job, bench.scaled(JOBS[language]))
+        pairs = [(microseconds_alone(daemon, job), microseconds_alone(daemon, NOOP))
+                 for _ in range(bench.scaled(ALONE))]
+    worker, plugin = (statistics.median(times) for times in zip(*pairs))
+    yield Figure(f"worker, {language}", jobs, "jobs/s", plain)
+    yield Figure(f"alone on a worker, {language}", worker, "us", plugin)
+
+
+@contextlib.contextmanager
+def occupied(bench: Bench, slots: int, waiting: int) -> Iterator[Daemon]:
+    """Every slot has a call that never ends, and `waiting` more jobs need one."""
+    with with_worker(bench, "node", slots) as daemon:
+        submit(daemon, HELD, slots + waiting)
+        wait_for("all slots are taken",
+                 lambda: daemon.get("/v1/workers")["workers"][0]["calls"] >= slots)
+        yield daemon
+
+
+def measure(bench: Bench, only: Collection[str]) -> Iterator[Figure]:
+    install_node_modules()  # The package `ws` is among those of the tests.
+    sizes, jobs = sizes_of(bench), bench.scaled(JOBS["plain"])
+    for _ in range(bench.rounds):
+        with new_daemon(bench, "demo", "") as daemon:
+            plain = rate(daemon, NOOP, jobs)
+        for language in WORKERS:
+            if language in only:
+                yield from speed(bench, language, plain)
+        if "backlog" in only:
+            with occupied(bench, SLOTS, sizes["waiting"]) as daemon:
+                yield Figure("beside a worker's backlog", rate(daemon, NOOP, jobs), "jobs/s", plain)
+        if "running" in only:
+            with occupied(bench, sizes["running"], 0) as daemon:
+                pages = int(Path(f"/proc/{daemon.process_id()}/statm").read_bytes().split()[1])
+            megabytes = pages * os.sysconf("SC_PAGE_SIZE") / 1e6
+            yield Figure("resident with running calls", megabytes, "MB")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build", type=Path, help="a build folder, such as build/release")
+    parser.add_argument("--only", nargs="+", choices=SCENARIOS, default=SCENARIOS)
+    parser.add_argument("--scale", type=float, default=1, help="multiplies the numbers of jobs")
+    parser.add_argument("--rounds", type=int, default=3, help="runs of each measurement")
+    asked = parser.parse_args()
+    if asked.scale <= 0 or asked.rounds < 1:
+        parser.error("--scale and --rounds must be above 0")
+    require_built(asked.build)
+    bench = Bench(asked.build.resolve(), Path(), "", asked.scale, asked.rounds)
+    print_figures(measure(bench, asked.only))
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except Trouble as trouble:
+        sys.exit(f"workers.py: {trouble}")
