@@ -396,7 +396,10 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   const JobState& job = active.state();
   if (active.has_queued() || !moves.empty() || held.contains(job.id)) return false;
   if (active.permits.awaits_answer()) return false;
-  if (active.worker_use.is_in_backlog) return true;
+  if (active.worker_use.is_in_backlog) {
+    // A job that was loaded for a timer stays until that has fired, in the next turn.
+    return active.look_at().value_or(SteadyPoint::max()) > now.steady;
+  }
   if (!is_handed_over(active) && has_conditions_left(job)) return false;
   for (const StepIndex step : job.progress.active) {
     if (is_in_call(job.steps[step])) return false;
