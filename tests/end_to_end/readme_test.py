@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from case import Daemon, case, main, require
+from case import Daemon, case, main, require, submit, wait_for_state
 
 TREE = Path(__file__).resolve().parents[2]
 BANK = '[plugin.bank]\nfolder = "PLACE/ledgers"\n'
@@ -56,6 +56,24 @@ def readme_job(daemon: Daemon) -> None:
     run_commands(daemon, text, [line.removeprefix("sudo ") for line in commands(text)
                                 if line.startswith("sudo stepctl ")])
     require(job_states(daemon) == {"transfer": "succeeded"}, f"the jobs are {job_states(daemon)}")
+
+
+@case("the worker of the README greets", plugins=())
+def readme_worker(daemon: Daemon) -> None:
+    daemon.start()
+    text = section(page("README.md"), "A step")
+    (daemon.place / "hello.py").write_text(blocks(text, "python")[0], encoding="utf-8")
+    command = re.findall(r"`python3 (.*?)`", text)[0].split()
+    environment = {**os.environ, "STEPD_SERVER": daemon.server,
+                   "PYTHONPATH": str(TREE / "sdk/python/src")}
+    with subprocess.Popen(["/usr/bin/python3", "-B", *command], cwd=daemon.place,
+                          env=environment) as worker:
+        try:
+            job = submit(daemon, ("hello.greet", {"name": "Ada"}))
+            output = wait_for_state(daemon, job, "succeeded")["output"]
+        finally:
+            worker.kill()
+    require(output == {"text": "hello Ada"}, output)
 
 
 @case("the jobs of the start page print what it shows", ("bank", "hash", "wait"), BANK)
