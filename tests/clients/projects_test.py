@@ -101,7 +101,7 @@ def _(daemon):
 
     project.follow("python.md", {"/srv/shop": str(project.folder)}, from_git)
     record, = project.folder.glob("venv/**/stepd-*.dist-info/RECORD")
-    require_in(["stepd/py.typed", "LICENSE"], record.read_text("utf-8"))
+    require_in(["stepd/py.typed", "stepd_worker.py", "LICENSE"], record.read_text("utf-8"))
     require_in("start_stepd", project.shell("python3 -m pytest --fixtures"))
     require_in(".whl", record.with_name("direct_url.json").read_text("utf-8"))
 
@@ -116,7 +116,7 @@ def job_fields(schema):
 
 
 @case("a new Node project places an order and serves a compensated step and has types",
-      ("demo", "postgres", "remote"))
+      ("postgres",))
 def _(daemon):
     install_node_modules()
     with Postgres(daemon.build, fsync="off") as server:

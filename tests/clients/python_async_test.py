@@ -12,7 +12,7 @@ from step_server_support import configure, tables  # noqa: E402
 CHECKS = f"python3 {HERE}/python_async_checks.py"
 
 
-@case("a FastAPI application follows the guide for asyncio", ("postgres", "remote"))
+@case("a FastAPI application follows the guide for asyncio", ("postgres",))
 def _(daemon):
     with Postgres(daemon.build, fsync="off") as server:
         url = server.new_database("shop")

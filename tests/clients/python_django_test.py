@@ -106,15 +106,16 @@ assert "".join(each + ";\\n" for each in stepd.table_statements(driver, "shop"))
 MORE_STEPS = """
 from asgiref.sync import sync_to_async
 
-@steps.step("shop.count")
+@worker.step("shop.count")
 def count() -> int:
     return Order.objects.count()
 
-@steps.step("shop.count_async")
+@worker.step("shop.count_async")
 async def count_async() -> int:
     return await sync_to_async(Order.objects.count)()
 
-steps.serve("""
+"""
+LAST_STEP = '@worker.step("shop.ship")'
 PAID = ["after", "callback", "connection", "function", "lamp", "outbox", "outer", "twice"]
 
 
@@ -122,10 +123,10 @@ def follow_guide(project, database, settings):
     project.shell("python3 -m django startproject mysite .; python3 manage.py startapp shop")
     project.write("mysite/settings.py", f"""
         SECRET_KEY = "test"
-        INSTALLED_APPS = ["shop"]
+        INSTALLED_APPS = ["shop", "stepd"]
         DATABASES = {{"default": {settings | {"CONN_MAX_AGE": None}!r}}}
         """)
-    project.follow("django.md", {GUIDE_DATABASE: database, "steps.serve(": MORE_STEPS})
+    project.follow("django.md", {GUIDE_DATABASE: database, LAST_STEP: MORE_STEPS + LAST_STEP})
 
 
 def check_edges(daemon, project):
@@ -139,7 +140,7 @@ def check_edges(daemon, project):
         return daemon.get(f"/v1/jobs?name=fulfil&state={states}")["jobs"]
 
     wait_for("the jobs have run", lambda: len(jobs("succeeded")) >= len(PAID), interval=0.2)
-    daemon.kill()
+    daemon.stop()
     orders = project.python(PRELUDE + 'print(*sorted(Order.objects.values_list("item", "paid")))\n'
                             'place("stepd is down")')
     expected = sorted([(item, True) for item in PAID] + [("unicorn", False)])
@@ -151,7 +152,7 @@ def check_edges(daemon, project):
     require(len(messages) == 4, messages)
 
 
-@case("a Django project on SQLite commits orders and jobs together", ("remote", "sqlite"))
+@case("a Django project on SQLite commits orders and jobs together", ("sqlite",))
 def _(daemon):
     file = str(daemon.place / "shop.db")
     with Project(daemon) as project:
@@ -161,7 +162,7 @@ def _(daemon):
 
 
 @case("a Django project on PostgreSQL commits them together and its steps reconnect",
-      ("postgres", "remote"))
+      ("postgres",))
 def _(daemon):
     with Postgres(daemon.build, fsync="off") as server, Project(daemon) as project:
         follow_guide(project, f'driver = "postgres"\nurl = "{server.new_database("shop")}"', {
@@ -177,7 +178,7 @@ def _(daemon):
             require(wait_for_state(daemon, job, "succeeded", "failed")["output"] == 10, kind)
 
 
-@case("a Django project on MariaDB commits orders and jobs together", ("mariadb", "remote"))
+@case("a Django project on MariaDB commits orders and jobs together", ("mariadb",))
 def _(daemon):
     with Mariadb() as server, Project(daemon) as project:
         follow_guide(project, f'driver = "mariadb"\nurl = "{server.new_database("shop")}"', {

@@ -14,7 +14,7 @@ from applications import PYTHON, TREE, environment_of
 from case import require, wait_for
 from step_server_support import listens, reserved_port
 
-SERVERS = ("python3 shop_steps.py", "python3 -m uvicorn")
+SERVERS = ("python3 manage.py stepd_worker", "python3 -m uvicorn")
 
 
 class Project(contextlib.ExitStack):
@@ -47,18 +47,24 @@ class Project(contextlib.ExitStack):
         self.write("program.py", program)
         return self.shell("python3 program.py")
 
+    def launch(self, command):
+        """Starts a process whose output goes to `served`."""
+        with (self.folder / "served").open("ab") as output:
+            process = subprocess.Popen(["bash", "-c", "exec " + command], cwd=self.folder,
+                                       env=self.environment, stdout=output, stderr=output)
+        self.callback(process.wait)
+        self.callback(process.kill)
+        return process
+
+    def served(self):
+        return (self.folder / "served").read_text("utf-8")
+
     def serve(self, command):
-        log = self.folder / "served"
-        with log.open("wb") as output:
-            server = subprocess.Popen(["bash", "-c", "exec " + command], cwd=self.folder,
-                                      env=self.environment, stdout=output, stderr=output)
-        self.callback(server.wait)
-        self.callback(server.kill)
-        wait_for("the server listens", lambda: listens(self.port) or server.poll() is not None)
-        require(server.poll() is None, log.read_text("utf-8"))
-        wait_for("stepd knows the server's steps", lambda: any(
-            each["plugin"].startswith("remote ")
-            for each in self.daemon.get("/v1/step-types")["step_types"]), interval=0.1)
+        """A worker may start before the daemon, and jobs wait for it."""
+        server = self.launch(command)
+        wait_for("the server has started", lambda: server.poll() is not None or (
+            listens(self.port) if "--port" in command else "to stepd at" in self.served()))
+        require(server.poll() is None, self.served())
 
     def follow(self, page, replacements):
         """The daemon starts at the guide's TOML block."""

@@ -11,6 +11,7 @@ from step_server_support import (  # noqa: E402
     PLUGINS, Steps, configure, first_step, output_of, start, tables, wait_for_types,
 )
 
+from stepd import Call, Worker  # noqa: E402
 from stepd.steps import Refused  # noqa: E402
 
 
@@ -76,6 +77,30 @@ def _(daemon):
     except TypeError as error:
         return require_in("not a generator function", str(error))
     raise AssertionError("a plain function is taken as a hook")
+
+
+@case("a step server runs a worker's functions and retries the arguments of another build", PLUGINS)
+def _(daemon):
+    worker, steps = Worker(), Steps()
+
+    @worker.step("shop.export", heartbeat=0.001)
+    def export(call: Call, then: str = "") -> bool:
+        call.heartbeat(progress=0.5, checkpoint=1)
+        call.log.info("page %d", 1, of=2)
+        return getattr(call, then)("shop.done") if then else call.cancelled
+
+    steps.include(worker)
+    with steps.start(0) as server:
+        configure(daemon, tables(shop=server.url))
+        daemon.start()
+        wait_for_types(daemon, "shop.export")
+        require(output_of(daemon, "shop.export") is False, "the call is cancelled")
+        for then in "save", "publish":
+            job = start(daemon, step("it", "shop.export", {"then": then}))
+            error = first_step(daemon, job, "failed")["error"]
+            require(error["code"] == "needs_worker" and then in error["message"], error)
+    answer = steps._answer(b'{"phase": "execute", "step_type": "shop.export", "args": {"new": 1}}')
+    require_in(['"retry"', "new: unknown", '"no_effect": true'], answer.decode())
 
 
 VALUES = r'''
