@@ -31,6 +31,19 @@ export const shop: worker.Worker = new worker.Worker({ concurrency: 2 }).include
 // @ts-expect-error: the option is `graceMs`
 new worker.Worker({ grace: 1 });
 
+// Released programs build a `Call` from these members alone.
+const literal: steps.Call<number> = {
+  stepType: "shop.count", tenant: "default", job: "1", step: "count", attempt: 1,
+  outcomeUnknown: false, idempotencyKey: "key", executeKey: "key", timeLeftMs: 1000,
+};
+const count: steps.StepDefinition<object, number> = { execute: (_, call) => call.attempt };
+count.execute({}, literal);
+count.compensate?.({}, literal);
+shop.step("shop.count", count).step("shop.wait", {
+  execute: (_: object, call: worker.ActiveCall) => call.sleep(1).then(() => 1),
+  compensate: (_, call: worker.ActiveCall<number>) => call.heartbeat(),
+});
+
 type Body = paths["/v1/jobs"]["post"]["requestBody"]["content"]["application/json"];
 export const job: Body = {
   steps: [{ id: "a", step: "demo.greet", args: { name: "Ada" }, retry: { initial: "1s" } }],

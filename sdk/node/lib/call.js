@@ -5,7 +5,7 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const { checkOptions } = require("./options.js");
 const { Cancelled, Failed } = require("./outcomes.js");
 
-/** @typedef {import("../types/steps.js").Call} Declared */
+/** @typedef {import("../types/steps.js").ActiveCall} Declared */
 /** @typedef {keyof Declared["log"]} Level */
 
 class Call {

@@ -3,7 +3,8 @@
 
 const { checkOptions } = require("./options.js");
 
-/** @typedef {import("../types/steps.js").StepDefinition<any, any>} StepDefinition */
+/** @typedef {import("../types/steps.js").ActiveCall} ActiveCall */
+/** @typedef {import("../types/steps.js").StepDefinition<any, any, ActiveCall>} StepDefinition */
 /** @typedef {import("../types/steps.js").Hook} Hook */
 /** @typedef {{ step: StepDefinition, hooks: Hook[] }} Entry */
 
@@ -33,7 +34,7 @@ function described(step) {
 /**
  * The function decides the outcome. A hook can replace its exception, but cannot suppress it.
  * @param {Hook[]} hooks
- * @param {import("../types/steps.js").Call} call
+ * @param {ActiveCall} call
  * @param {() => unknown} run
  * @returns {Promise<unknown>}
  */
@@ -58,7 +59,7 @@ async function hooked([hook, ...inner], call, run) {
  * Calls the step's function for the phase of `call`, inside its hooks.
  * @param {Entry} entry
  * @param {unknown} args
- * @param {import("../types/steps.js").Call} call
+ * @param {ActiveCall} call
  */
 function invoke({ step, hooks }, args, call) {
   const run = () => step[call.phase]?.(args, call);

@@ -25,10 +25,9 @@ export interface PublishOptions {
   headers?: Record<string, string>;
 }
 
-/** One call of a step. */
+/** The basic data of one call of a step. A test can write it as an object literal. */
 export interface Call<Output = unknown> {
   readonly stepType: string;
-  readonly phase: "execute" | "compensate" | "probe";
   readonly tenant: string;
   readonly job: string;
   /** The step's id within the job. */
@@ -37,8 +36,6 @@ export interface Call<Output = unknown> {
   readonly attempt: number;
   /** The previous call may or may not have taken effect. */
   readonly outcomeUnknown: boolean;
-  /** It never falls within a job. A call with a lower one than the job's last call is outdated. */
-  readonly fencingToken: number;
   /** The same for all calls of one phase (execute, compensate, probe) of this step. */
   readonly idempotencyKey: string;
   /** The idempotency key of execute, in every phase. */
@@ -49,6 +46,13 @@ export interface Call<Output = unknown> {
   readonly output?: Output;
   /** The last checkpoint of the earlier calls, from `heartbeat`, `save` or `Suspend`. */
   readonly checkpoint?: unknown;
+}
+
+/** The call that a step or a hook receives. */
+export interface ActiveCall<Output = unknown> extends Call<Output> {
+  readonly phase: "execute" | "compensate" | "probe";
+  /** It never falls within a job. A call with a lower one than the job's last call is outdated. */
+  readonly fencingToken: number;
   /** The W3C trace context, on a worker and if traces are on. */
   readonly traceparent?: string;
   readonly tracestate?: string;
@@ -72,14 +76,17 @@ export interface Call<Output = unknown> {
 
 export type ProbeResult<Output> = { tookEffect: true; output?: Output } | { tookEffect: false };
 
-/** An integer beyond `Number.MAX_SAFE_INTEGER` arrives as a `bigint`, and may be returned as one. */
-export interface StepDefinition<Args, Output> {
+/**
+ * An integer beyond `Number.MAX_SAFE_INTEGER` arrives as a `bigint`, and may be returned as one.
+ * Set `Context` to `ActiveCall` if the functions use more than `Call` has.
+ */
+export interface StepDefinition<Args, Output, Context extends Call = Call> {
   /** Returns the step's output, or throws an `Outcome`. Any other exception counts as `Retry`. */
-  execute: (args: Args, call: Call) => Output | Promise<Output>;
+  execute: (args: Args, call: Context) => Output | Promise<Output>;
   /** Undoes the step. It may be called although the step took no effect, and must then succeed. */
-  compensate?: (args: Args, call: Call<Output>) => unknown;
+  compensate?: (args: Args, call: Context & Call<Output>) => unknown;
   /** Tells whether a call in doubt took effect. */
-  probe?: (args: Args, call: Call) => ProbeResult<Output> | Promise<ProbeResult<Output>>;
+  probe?: (args: Args, call: Context) => ProbeResult<Output> | Promise<ProbeResult<Output>>;
   title?: string;
   description?: string;
   /** JSON Schema, which stepd checks. By default, any object. */
@@ -106,7 +113,7 @@ export interface StepDefinition<Args, Output> {
 }
 
 /** Runs around each call, which it starts with `next`. It cannot suppress the call's exception. */
-export type Hook = (call: Call, next: () => Promise<unknown>) => unknown;
+export type Hook = (call: ActiveCall, next: () => Promise<unknown>) => unknown;
 
 export interface ListenOptions {
   port?: number;
@@ -125,7 +132,8 @@ declare class Registry {
   /** Adds the step `stepType`, such as "shop.charge". */
   step<Args = Record<string, unknown>, Output = unknown>(
     stepType: string,
-    definition: StepDefinition<Args, Output> | StepDefinition<Args, Output>["execute"],
+    definition: StepDefinition<Args, Output, ActiveCall>
+      | StepDefinition<Args, Output, ActiveCall>["execute"],
   ): this;
   /** Adds a hook. The first one is the outermost. */
   around(hook: Hook): this;

@@ -3,7 +3,7 @@
 import type { ClientOptions } from "./index.js";
 import type { Registry } from "./steps.js";
 
-export type { Call, Heartbeat, Hook, StepDefinition, StopReason } from "./steps.js";
+export type { ActiveCall, Call, Heartbeat, Hook, StepDefinition, StopReason } from "./steps.js";
 export { Cancelled, EffectUnknown, Failed, Outcome, Refused, Retry, Suspend } from "./steps.js";
 
 /** On a port, the token must have the role `work`. */
