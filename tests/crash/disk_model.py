@@ -5,6 +5,8 @@ unsynced sizes, and each unsynced change of a name has happened or not. After a 
 pages count as clean, as in Linux: they can be read, and reach the disk only if written again.
 """
 
+import contextlib
+import fcntl
 import struct
 from pathlib import Path
 
@@ -13,9 +15,19 @@ SECTOR = 512
 HEAD = struct.Struct("4q")
 
 
+@contextlib.contextmanager
+def between_operations(file):
+    """Holds the journaled program at a point where all that it has done is recorded in full."""
+    with file.open("ab") as journal:
+        fcntl.flock(journal, fcntl.LOCK_EX)
+        yield
+
+
 def read_journal(file):
     """Returns the operations as (kind, path, number, data)."""
-    content, operations, at = file.read_bytes(), [], 0
+    with between_operations(file):
+        content = file.read_bytes()
+    operations, at = [], 0
     while at < len(content):
         kind, number, path_size, data_size = HEAD.unpack_from(content, at)
         at += HEAD.size + path_size + data_size

@@ -1,7 +1,8 @@
 /* A preloaded library that journals what stepd does to the files under one folder, for
    disk_model.py. FILE_JOURNAL names the journal and FILE_JOURNAL_ROOT the folder. Syncs there are
    only recorded. If the file FILE_JOURNAL_FAULT holds "fail N ENDING" or "kill N ENDING", N syncs
-   of paths with that ending succeed, and the next one fails or kills the process. */
+   of paths with that ending succeed, and the next one fails or kills the process. The
+   journal has an flock from before an operation until it is recorded. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -14,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
@@ -21,6 +23,8 @@
 
 /* The lock gives the journal the order in which the operations happened. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static int locked_journal = -1;
+
 static const char* root;
 static const char* journal;
 static const char* fault;
@@ -34,6 +38,22 @@ __attribute__((constructor)) static void read_settings(void) {
 
 static int open_directly(int folder, const char* name, int flags, mode_t mode) {
   return (int)syscall(SYS_openat, folder, name, flags, mode);
+}
+
+static void lock_journal(void) {
+  pthread_mutex_lock(&lock);
+  locked_journal =
+      open_directly(AT_FDCWD, journal, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+  while (flock(locked_journal, LOCK_EX) != 0) {
+    if (errno != EINTR) abort();
+  }
+}
+
+/* Closing is not enough: a child that is being started has a copy of the descriptor. */
+static void unlock_journal(void) {
+  flock(locked_journal, LOCK_UN);
+  syscall(SYS_close, locked_journal);
+  pthread_mutex_unlock(&lock);
 }
 
 /* Fills `path` with the file of a descriptor, or with `name` in that folder. If the path is under
@@ -52,7 +72,7 @@ static int begin(int file, const char* name, char path[PATH_MAX]) {
   snprintf(path + length, PATH_MAX - length, "%s", name ? name : "");
   errno = error;
   if (strncmp(path, root, strlen(root)) != 0 || strstr(path, " (deleted)")) return 0;
-  pthread_mutex_lock(&lock);
+  lock_journal();
   return 1;
 }
 
@@ -60,10 +80,7 @@ static void record(char kind, const char* path, int64_t number, const void* data
   const int64_t head[] = {kind, number, (int64_t)strlen(path), (int64_t)size};
   const struct iovec parts[] = {
       {(void*)head, sizeof head}, {(void*)path, strlen(path)}, {(void*)data, size}};
-  const int file =
-      open_directly(AT_FDCWD, journal, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-  if (syscall(SYS_writev, file, parts, 3) < 0) abort();
-  syscall(SYS_close, file);
+  if (syscall(SYS_writev, locked_journal, parts, 3) < 0) abort();
 }
 
 /* Records an operation that has succeeded, and releases the lock. */
@@ -72,7 +89,7 @@ static long end(int is_watched, long result, char kind, const char* path, int64_
   if (!is_watched) return result;
   const int error = errno;
   if (result >= 0 && kind) record(kind, path, number, data, size);
-  pthread_mutex_unlock(&lock);
+  unlock_journal();
   errno = error;
   return result;
 }
@@ -96,7 +113,7 @@ ssize_t write(int file, const void* data, size_t size) {
 ssize_t writev(int file, const struct iovec* pieces, int count) {
   char path[PATH_MAX];
   if (!begin(file, NULL, path)) return syscall(SYS_writev, file, pieces, count);
-  pthread_mutex_unlock(&lock);
+  unlock_journal();
   for (int at = 0; at < count; ++at) {
     if (pieces[at].iov_len != 0) return write(file, pieces[at].iov_base, pieces[at].iov_len);
   }

@@ -24,7 +24,9 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
 from daemon import Daemon, Trouble, Unreachable, wait_for  # noqa: E402
-from disk_model import Disk, append_mark, contents_of, read_journal  # noqa: E402
+from disk_model import (  # noqa: E402
+    Disk, append_mark, between_operations, contents_of, read_journal,
+)
 
 ROOT = Path(__file__).resolve().parents[2]
 CONFIG = '[retention]\nsucceeded = "36500d"\nunsuccessful = "36500d"\n'
@@ -109,9 +111,13 @@ class Story:
         self.load(1)
         wait_for("a checkpoint", lambda: syncs() > before, interval=0.1)
 
+    def kill(self):
+        with between_operations(self.journal):
+            self.daemon.kill()
+
     def end(self):
         """Returns the journal, after checking that it accounts for every byte."""
-        self.daemon.kill()
+        self.kill()
         self.daemon.command = self.plain_command
         operations = read_journal(self.journal)
         disk = Disk(self.root, self.before)
@@ -214,7 +220,7 @@ def deployment(story):
 
     wait_for("the job waits", lambda: is_in("waiting"))
     story.promise(can_be_compensated)
-    story.daemon.kill()
+    story.kill()
     plugin.unlink()
 
 
