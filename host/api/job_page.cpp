@@ -6,6 +6,7 @@
 #include <set>
 
 #include "host/api/explain/body_trouble.hpp"
+#include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
@@ -66,6 +67,12 @@ bool has_explanation(const engine::JobHead& head) {
          head.word == JobWord::compensated;
 }
 
+/// An undo passes the backlog that a pause holds (K4).
+bool is_held_by_schedule(storage::Reader& reader, const engine::Permit& permit) {
+  return permit.owner.kind == engine::DefinitionKind::schedule && !permit.first &&
+         storage::policy_in_force(reader, permit.owner).paused;
+}
+
 /// What cannot be read stays as the record of jobs has it.
 void look_at(runtime::Host& host, ListedJob& job, bool explained) {
   try {
@@ -85,6 +92,10 @@ void look_at(runtime::Host& host, ListedJob& job, bool explained) {
     const engine::Reason& reason = engine::is_settled(word) ? reasons.back() : reasons.front();
     job.waits_for = reason.message;
     job.waits_code = reason.code;
+    const auto permit = permit_of(reason, state, loaded->mail.permits);
+    if (permit && is_held_by_schedule(host.reader(), *permit)) {
+      job.waits_for = "waiting until schedule " + permit->owner.name + " is resumed";
+    }
   } catch (const engine::DamagedRecord& damage) {
     job.waits_for = damage.what();
     job.waits_code = engine::record_damaged_code;

@@ -19,7 +19,7 @@ CASES.clear()  # those of schedules_test
 
 def start_with_zones(daemon, folder):
     daemon.launch(lambda: os.environ.update(TZDIR=str(folder)))
-    wait_for("stepd listens", daemon.socket.exists)
+    wait_for("stepd answers", lambda: daemon.stepctl("status", check=False).returncode == 0)
 
 
 def finish(daemon, job):
@@ -51,6 +51,7 @@ def _(daemon):
     require(not has_started(daemon, second), "a held job has started")
     require_in(["the schedule is paused", "schedule resume hourly"],
                daemon.stepctl("job", "why", second["id"]).stdout)
+    require_in("until schedule hourly is resumed", daemon.stepctl("job", "list").stdout)
     daemon.stepctl("schedule", "resume", "hourly")
     wait_for("the second job starts", lambda: has_started(daemon, second))
 
