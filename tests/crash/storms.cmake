@@ -65,7 +65,8 @@ stepd_add_storm("long/N1 N4 N5 N6: four hosts move money through twenty rounds o
 set(worker_storm ${CMAKE_CURRENT_LIST_DIR}/worker_storm.py)
 set(worker_storm_options LABELS storm long_in_dev PROPERTIES TIMEOUT 1200 COST 1000)
 stepd_add_system_test("crash/U4 U5 U6 U7: workers move money through a deploy and failures"
-  ${worker_storm} ${worker_storm_options})
+  ${worker_storm} --failures kill_worker freeze_worker cut_connections replace_host freeze_host
+  kill_and_restart_host ${worker_storm_options})
 stepd_add_system_test("crash/U4 U6 U7: workers move money while three hosts fail"
   ${worker_storm} --hosts 3 --failures kill_host silence_database drain_host cut_connections
   ${worker_storm_options})

@@ -100,18 +100,19 @@ class Hold:
     def __init__(self, replica):
         self._replica = replica
         self._lock = threading.Lock()
-        self.calls = []
+        self.calls, self.host = [], None
         self.complete, self.released = threading.Event(), threading.Event()
 
     def delay(self, call):
         if call.worker is not self._replica.worker:
-            self.complete.wait(0.5)
+            self.complete.wait(10)  # stepd prefers the least busy worker.
             return
         with self._lock:
             if self.complete.is_set() or call["phase"] != "execute":
                 return
             self.calls = [each for each in self.calls if each.runs()] + [call]
             if len(self.calls) == 2:
+                self.host = self._replica.host
                 self.complete.set()
         self.released.wait()
 
@@ -233,20 +234,20 @@ class WorkerStorm:
         self.wait_for_takeover()
         replica.proxy.restore()
 
-    def kill_and_restart_host(self, replica):
-        host = replica.host
+    def kill_and_restart_host(self, _):
+        host = self.hold.host
         host.kill()
         host.launch()
         self.wait_for_takeover()
 
-    def replace_host(self, replica):
-        host = replica.host
+    def replace_host(self, _):
+        host = self.hold.host
         host.stop()
         host.launch()
         self.wait_for_takeover()
 
-    def freeze_host(self, replica):
-        host = replica.host
+    def freeze_host(self, _):
+        host = self.hold.host
         host.signal(signal.SIGSTOP)
         if len(self.hosts) > 1:
             self.wait_for_takeover()
@@ -254,21 +255,21 @@ class WorkerStorm:
             self.pass_time(1.5, 5)
         host.signal(signal.SIGCONT)
 
-    def kill_host(self, replica):
-        self.left_down = replica.host
+    def kill_host(self, _):
+        self.left_down = self.hold.host
         self.left_down.kill()
         self.wait_for_takeover()
         self.left_down = None
 
-    def silence_database(self, replica):
+    def silence_database(self, _):
         """The host still reaches its workers, but must not renew their leases."""
-        host = replica.host
+        host = self.hold.host
         host.proxy.silence()
         self.wait_for_takeover()
         host.proxy.restore()
 
-    def drain_host(self, replica):
-        host = replica.host
+    def drain_host(self, _):
+        host = self.hold.host
         host.stepctl("host", "drain", host.name)
         self.pass_time(0.3, 1)
         self.hold.released.set()
@@ -279,9 +280,10 @@ class WorkerStorm:
         replica = self.chance.choice(self.replicas)
         started = time.monotonic()
         with self.holding(replica):
-            print(f"  {failure}: {replica.worker.name} ({replica.command}) on {replica.host.name}",
+            host = self.hold.host
+            print(f"  {failure}: {replica.worker.name} ({replica.command}) on {host.name}",
                   end="", flush=True)
-            self.cancel(self.hold.calls[0], replica.host)
+            self.cancel(self.hold.calls[0], host)
             getattr(self, failure)(replica)
         self.wait_for_hosts()
         print(f", {time.monotonic() - started:.1f} s", flush=True)
@@ -297,6 +299,8 @@ class WorkerStorm:
             self.wait("all hosts know the new argument",
                       lambda: all(offers(host, "coupon") for host in self.hosts))
             self.payers.new_arguments = {"coupon": "SPRING"}
+            self.wait("a call has the new argument",
+                      lambda: any("coupon" in call["args"] for call in self.fleet.calls))
         for job in list(self.payers.acknowledged.values()):
             self.wait(f"job {job} succeeds",
                       lambda: shown(self.hosts[0], job)["state"] == "succeeded")

@@ -81,7 +81,7 @@ def _(test):
     killed = test.worker(slots=1)
     first, call = test.begin()
     call.ask("save", checkpoint=[1, 2])
-    frozen = test.worker()
+    frozen = test.worker(slots=1)
 
     killed.kill()
     frozen.process.send_signal(signal.SIGSTOP)
