@@ -187,6 +187,8 @@ struct Engine::State {
                                       std::span<const StepIndex> steps) const;
   /// Lets these ready steps wait in memory, or else sends their job to the backlog.
   void wait_for_workers(ActiveJob& active, std::span<const StepIndex> steps);
+  /// It has no pools while the step asks for a permit.
+  [[nodiscard]] WorkerSlots::Demand demand_of(ActiveJob& active, StepIndex step);
   /// Returns whether a step has had its turn.
   bool start_worker_calls();
   void update_window(ActiveJob& active);

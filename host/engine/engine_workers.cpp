@@ -49,28 +49,36 @@ bool Engine::State::may_join_backlog(const ActiveJob& active,
 void Engine::State::wait_for_workers(ActiveJob& active, std::span<const StepIndex> steps) {
   const JobState& job = active.state();
   WorkerUse& use = active.worker_use;
-  const auto type_of = [&](StepIndex step) {
-    return workers.find(job.definition->steps[step].type);
-  };
   const auto has_place = [&](StepIndex step) {
-    return use.keeps_place || workers.has_room(*type_of(step), job.calls != 0, now.steady);
+    const WorkerSlots::Type& type = *workers.find(job.definition->steps[step].type);
+    return use.keeps_place || workers.has_room(type, job.calls != 0, now.steady);
   };
   use.must_stay = !may_join_backlog(active, steps);
   use.is_in_backlog = !use.must_stay && std::ranges::none_of(steps, has_place);
   if (use.is_in_backlog) return;
 
   for (const StepIndex step : steps) {
-    if (!may_call(active, step)) continue;
-    WorkerSlots::Demand demand{.type = type_of(step),
-                               .tenant = &active.tenant->worker_calls,
-                               .priority = job.priority,
-                               .compensates = job.steps[step].phase == Phase::compensate,
-                               .is_repeatable = !snapshot(job, step)->not_repeatable,
-                               .is_suspect = job.steps[step].lost_in_row >= suspect_after_losses};
-    const PoolChoice choice = choose_pools(job, step, *catalogue);
-    for (const StepType* pool : choice.here) demand.pools.push_back(pool->module);
-    use.tickets.push_back(workers.wait(demand, job.id, step));
+    use.tickets.push_back(workers.wait(demand_of(active, step), job.id, step));
   }
+}
+
+/// A step that must stay, or that cannot use every pool, holds up no backlog. One with a permit
+/// does, from its request on, because otherwise the host would collect all permits of a limit.
+WorkerSlots::Demand Engine::State::demand_of(ActiveJob& active, StepIndex step) {
+  const JobState& job = active.state();
+  WorkerSlots::Demand demand{.type = workers.find(job.definition->steps[step].type),
+                             .tenant = &active.tenant->worker_calls,
+                             .priority = job.priority,
+                             .compensates = job.steps[step].phase == Phase::compensate,
+                             .is_repeatable = !snapshot(job, step)->not_repeatable,
+                             .is_suspect = job.steps[step].lost_in_row >= suspect_after_losses,
+                             .must_stay = active.worker_use.must_stay};
+  if (!may_call(active, step)) return demand;
+  const PoolChoice choice = choose_pools(job, step, *catalogue);
+  for (const StepType* pool : choice.here) demand.pools.push_back(pool->module);
+  const bool is_apart = demand.must_stay || choice.passes_over_a_pool;
+  demand.takes_room = !is_apart || active.permits.find(step) != nullptr || workers.is_crowded();
+  return demand;
 }
 
 bool Engine::State::start_worker_calls() {
@@ -100,7 +108,8 @@ bool Engine::State::start_worker_calls() {
 /// its bodies follows them.
 void Engine::State::update_window(ActiveJob& active) {
   const WorkerUse& use = active.worker_use;
-  bool uses_workers = (!use.tickets.empty() && !use.must_stay) || !active.near_bodies.empty();
+  const bool is_excess = use.must_stay && workers.is_crowded();
+  bool uses_workers = (!use.tickets.empty() && !is_excess) || !active.near_bodies.empty();
   bool uses_host = active.has_queued();
   for (const CallTable::Call& call : calls.of(active.state().id)) {
     if (!call.track.over) (call.track.is_on_worker() ? uses_workers : uses_host) = true;

@@ -76,14 +76,16 @@ WorkerSlots::Ticket WorkerSlots::wait(const Demand& demand, JobId job, StepIndex
   const bool is_new = line->steps.emplace(job, step).second;
   assert_that(is_new, job, "a step waits for a worker once");
   ++demand.type->users;
-  if (!demand.is_suspect) ++demand.type->waiting;
+  ++waiting_;
+  if (demand.takes_room) ++demand.type->waiting;
   return {line, step};
 }
 
 void WorkerSlots::withdraw(JobId job, const Ticket& ticket) {
   const Demand& demand = ticket.line->demand;
   --demand.type->users;
-  if (!demand.is_suspect) --demand.type->waiting;
+  --waiting_;
+  if (demand.takes_room) --demand.type->waiting;
   ticket.line->steps.erase({job, ticket.step});
   if (ticket.line->steps.empty()) lines_.erase(ticket.line);
 }
@@ -168,11 +170,16 @@ std::size_t WorkerSlots::free_slots(const Type& type) const {
   return free;
 }
 
-/// The reserves of other types may fill each slot as it becomes free. So one step of every type
-/// may wait for a pool that has such a turnover.
+/// The reserves of other types, or steps that must stay, may fill each slot as it becomes free. So
+/// one step of every type may wait for such a pool, to compete with them.
 std::size_t WorkerSlots::reserve(const Type& type, SteadyPoint now) const {
-  const auto has_turnover = [&](ModuleHash build) { return pool(build).turnover.count(now) != 0; };
-  if (std::ranges::none_of(type.pools, has_turnover)) return 0;
+  const auto is_contested = [&](ModuleHash build) {
+    return pool(build).turnover.count(now) != 0 ||
+           std::ranges::any_of(lines_, [&](const Line& line) {
+             return line.demand.must_stay && std::ranges::count(line.demand.pools, build) != 0;
+           });
+  };
+  if (std::ranges::none_of(type.pools, is_contested)) return 0;
   return std::clamp<std::size_t>(type.turnover.count(now), 1, reserve_max);
 }
 

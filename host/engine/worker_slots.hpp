@@ -35,7 +35,7 @@ class WorkerSlots {
   /// What is known of a step type. It keeps its address while one of its steps waits or runs.
   struct Type {
     Pools pools{};            // These have workers on this host.
-    std::size_t waiting = 0;  // Suspects are not counted, so that they hold up no backlog.
+    std::size_t waiting = 0;  // These are its waiting steps whose demand `takes_room`.
     std::size_t users = 0;    // These are all its waiting steps and running calls.
     std::uint64_t last_start = 0;
     std::optional<Duration> mean{};  // This is a moving average of the durations of its calls.
@@ -53,6 +53,8 @@ class WorkerSlots {
     bool compensates = false;
     bool is_repeatable = false;
     bool is_suspect = false;  // Its calls have been lost several times in a row (U6).
+    bool must_stay = false;   // Its job cannot join the backlog.
+    bool takes_room = true;   // It keeps one job of the backlog on disk.
     friend bool operator==(const Demand&, const Demand&) = default;
   };
 
@@ -99,6 +101,8 @@ class WorkerSlots {
   void give_back(const Slot& slot);
   [[nodiscard]] std::size_t running() const { return running_; }
   [[nodiscard]] bool has_waiting() const { return !lines_.empty(); }
+  /// So many steps wait that each further one must take room, or a place in the window.
+  [[nodiscard]] bool is_crowded() const { return waiting_ >= 10'000; }
 
   /// Says whether one more step may wait in memory. A job that has begun passes the backlog.
   [[nodiscard]] bool has_room(const Type& type, bool has_begun, SteadyPoint now) const;
@@ -136,6 +140,7 @@ class WorkerSlots {
   std::map<ModuleHash, Pool> pools_;
   std::list<Line> lines_;  // None is empty.
   std::vector<BacklogRoom> pending_claim_;
+  std::size_t waiting_ = 0;
   std::size_t running_ = 0;
   std::uint64_t starts_ = 0;
 };

@@ -120,6 +120,35 @@ TEST_CASE("U3 Q8: another tenant or type or a higher priority passes a backlog")
   CHECK(host.started.at(2).id.job == job);
 }
 
+TEST_CASE("U3 Q8: an urgent job passes the parallel steps of a job in memory") {
+  HostWithPools host;
+  host.connect({{.slots = 2}});
+  host.submit(job_of(std::vector(20, StepSketch{.id = "b", .after = std::vector<StepIndex>{}})));
+  auto urgent = std::make_shared<JobDefinition>(*job_of({plain("b")}));
+  urgent->priority = 50;
+  const JobId job = host.submit(urgent);
+
+  host.finish(0);
+  host.finish(1);
+
+  CHECK(host.started.at(3).id.job == job);
+}
+
+TEST_CASE("U3: compensations that wait for a full pool hold up neither other pools nor plugins") {
+  HostWithPools host;
+  host.connect({{.number = 1, .slots = 40}});
+  host.submit_many(40, {saga("a")});
+  host.connect({{.number = 1}, {.number = 2}});
+  for (std::size_t call = 1; call < 40; ++call) host.finish(call, ends(OutcomeKind::failed));
+  REQUIRE(host.started.size() == 40);
+
+  host.submit_many(1, {saga("a")});
+  host.submit();
+
+  CHECK(host.started.at(40).module == numbered_pool(2));
+  CHECK(host.started.at(41).step == "plugin");
+}
+
 TEST_CASE("U3: only short repeatable calls are sent ahead and only until a worker returns one") {
   StepSketch step = plain("b");
   step.not_repeatable = GENERATE(false, true);
