@@ -119,7 +119,7 @@ void take_step(SubscriptionWanted& wanted, const Scope& scope, const std::string
     wanted.warnings.push_back(
         {std::string(engine::unknown_step_type_code), "/step",
          "no loaded plugin offers the step type " + in_quotes(step) +
-             ": messages would wait until a plugin or step server offers it"});
+             ": messages would wait until a worker, plugin or step server offers it"});
   }
   wanted.subscription.subscriber = step;
 }

@@ -391,7 +391,7 @@ void Judge::unknown_type(std::string_view type, const text::Place& place) {
   findings_.warnings.push_back(
       {std::string(unknown_step_type_code), place.pointer(),
        "no loaded plugin offers the step type " + text::in_quotes(type) + near +
-           ": the step would wait until a plugin or step server offers it"});
+           ": the step would wait until a worker, plugin or step server offers it"});
 }
 
 void Judge::args(StepIndex index, ReferenceCheck& references, const text::Place& place) {

@@ -90,10 +90,12 @@ TEST_CASE("J8: an unknown step type is a warning once and leaves the snapshot op
   const Validated validated = judged(list({"demo.gret", "demo.gret", "x.y"}));
   CHECK(validated.problems.empty());
   REQUIRE(validated.warnings.size() == 2);
-  CHECK(validated.warnings[0] ==
-        Problem{"unknown_step_type", "/steps/0/step",
-                "no loaded plugin offers the step type \"demo.gret\" (did you mean "
-                "\"demo.greet\"?): the step would wait until a plugin or step server offers it"});
+  CHECK(
+      validated.warnings[0] ==
+      Problem{
+          "unknown_step_type", "/steps/0/step",
+          "no loaded plugin offers the step type \"demo.gret\" (did you mean "
+          "\"demo.greet\"?): the step would wait until a worker, plugin or step server offers it"});
   CHECK(validated.warnings[1].pointer == "/steps/2/step");
   CHECK_FALSE(validated.definition.steps[0].snapshot);
 }
