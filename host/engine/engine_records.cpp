@@ -186,14 +186,17 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   }
   if (lanes.taken() > settings.calls_max) checks.give_way(now.steady);
   const JobDefinition& definition = *active.state().definition;
-  const bool checks_back = transaction_of(definition) == step;
-  if (checks_back) checks.begun(definition.transaction->database);
+  std::string database;
+  if (definition.transaction && transaction_of(definition) == step) {
+    database = definition.transaction->database;
+    checks.begun(database);
+  }
   calls.add(request->id, {.step = step,
                           .phase = request->phase,
                           .quick = request->quick,
                           .started_in = batch,
                           .tenant = active.tenant,
-                          .asks = checks_back ? definition.transaction->database : "",
+                          .asks = std::move(database),
                           .worker_slot = slot});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }

@@ -36,7 +36,7 @@ std::optional<Number> number_of(std::string_view value) {
   if (value.empty()) return std::nullopt;
   Number number{};
   const char* const end = value.data() + value.size();
-  const auto read = std::from_chars(value.data(), end, number);
+  const auto read = std::from_chars(value.data(), value.data() + value.size(), number);
   return read.ec == std::errc{} && read.ptr == end ? std::optional(number) : std::nullopt;
 }
 
