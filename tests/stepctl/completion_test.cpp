@@ -73,7 +73,8 @@ TEST_CASE("the command tree holds every command of the command line") {
 TEST_CASE("bash completes commands and flags and values") {
   CHECK(offered("stepctl ") ==
         "job event message saga tenant database broker subscription apply workflow queue limit "
-        "schedule plugin step status host top dashboard token audit backup doctor completion\n");
+        "schedule plugin step status host worker top dashboard token audit backup doctor "
+        "completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun\n");
