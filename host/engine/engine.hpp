@@ -125,8 +125,8 @@ struct FiringAsked {
 struct JobsClaimed {
   std::vector<LoadedJob> jobs{};
   std::optional<TimePoint> next_due{};
-  Epoch fencing_token{};      // of a shared store: calls are told at least this from here on (N5)
-  bool is_cut_short = false;  // the store has left due jobs, to stay within a limit in bytes
+  Epoch fencing_token{};        // of a shared store: calls are told at least this from here on (N5)
+  bool is_cut_short = false;    // the store has left due jobs, to stay within a limit in bytes
   bool is_of_backlogs = false;  // The claim had `ClaimJobs::backlogs`.
 };
 struct JobLoaded {

@@ -179,9 +179,9 @@ struct StepState {
   std::optional<Choice> choice{};        // once its conditions have been evaluated
   std::vector<EndedWait> ended_waits{};  // those with a key, in the order in which they ended
   // Of an instance of a saga.
-  std::optional<Letter> letter{};   // the one in its hand
-  std::vector<Timeout> timeouts{};  // by name
-  bool has_begun = false;           // its first letter is handled, and it has another
+  std::optional<Letter> letter{};          // the one in its hand
+  std::vector<Timeout> timeouts{};         // by name
+  bool has_begun = false;                  // its first letter is handled, and it has another
   std::optional<TimePoint> unfit_since{};  // Since then, no pool could run its calls (U4).
   friend bool operator==(const StepState&, const StepState&) = default;
 };

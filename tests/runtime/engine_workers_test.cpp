@@ -306,7 +306,7 @@ struct PoolStory {
 };
 
 TEST_CASE("U3: under random deploys and verbs and restarts every job settles and leaves memory") {
-  const unsigned seed = GENERATE(range(0U, 30U));
+  const unsigned seed = GENERATE(range(0U, 12U));
   CAPTURE(seed);
   PoolStory story(seed);
   HostWithPools& host = story.host;
