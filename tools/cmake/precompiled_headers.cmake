@@ -1,6 +1,12 @@
 # The precompiled headers (PCH). A target uses the largest one whose headers most of its sources
 # include anyway: parsing the variants of the model and the engine takes seconds in each unit.
 
+# CMake would also pass clang the header of the PCH. It is not needed, and ccache hashes its
+# absolute path, so that no checkout could use the cache of another.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)
+endif()
+
 # stepd_add_pch(<name> <header>... [LIBRARIES <library>...]): the standard library, Boost.JSON and
 # these headers. It is built only if a target uses it.
 function(stepd_add_pch name)
