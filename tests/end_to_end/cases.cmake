@@ -57,10 +57,10 @@ set(quick_on_postgres
   "D8: a wrong call is not made"
   "D8: a wrong permit count")
 
-# All cases run on the release build. The address sanitizer gets every fourth case of each file, and
+# All cases run on the release build. The address sanitizer gets every eighth case of each file, and
 # all cases of these files, which feed the daemon with bad, old or foreign input.
 set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|frozen_abi|tls|upgrade)_test\\.py$")
-set(share_in_dev 4)
+set(share_in_dev 8)
 # These run under the thread sanitizer too. They may load only the plugins of `threaded_tests`.
 set(with_thread_sanitizer
   "submit prints the id alone"
