@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <exception>
+#include <filesystem>
 #include <iostream>
 #include <string>
 #include <vector>
@@ -53,6 +54,18 @@ constexpr std::chrono::minutes counts_as_well_after{10};
   ::execv("/proc/self/exe", pointers.data());
   std::perror("stepd: cannot restart");
   runtime::exit_blaming_nobody(exit_failed);
+}
+
+/// A portable installation brings time zones for a machine that has none. The machine's own come
+/// first, because they get updates. This changes the environment, so no other thread may run yet.
+void fall_back_to_bundled_zones() {
+  namespace fs = std::filesystem;
+  std::error_code absent;
+  if (fs::exists("/usr/share/zoneinfo/UTC", absent)) return;
+  const auto prefix = fs::read_symlink("/proc/self/exe", absent).parent_path().parent_path();
+  const auto zones = prefix / "share/stepd/zoneinfo";
+  if (!fs::is_directory(zones, absent)) return;
+  ::setenv("TZDIR", zones.c_str(), 0);  // NOLINT(concurrency-mt-unsafe)
 }
 
 void tell(const std::vector<ConfigProblem>& problems) {
@@ -165,6 +178,7 @@ int run(const Run& command, int argc, char** argv) {
 int main(int argc, char** argv) {
   using namespace stepd::daemon;
   open_standard_streams();
+  fall_back_to_bundled_zones();
   if (argc > 2 && argv[1] == stepd::workshop::process_flag) stepd::workshop::process_main(argv[2]);
   if (argc == 3 && argv[1] == stepd::workshop::workshop_flag) {
     return stepd::workshop::workshop_main(argv[2]);

@@ -1,10 +1,13 @@
+#include <dlfcn.h>
 #include <mysql.h>
 
 #include <algorithm>
 #include <array>
 #include <charconv>
 #include <csignal>
+#include <cstdlib>
 #include <deque>
+#include <filesystem>
 #include <iterator>
 
 #include "plugins/databases/connection.hpp"
@@ -54,6 +57,18 @@ void start_library() {
     return result;
   }();
   if (started != 0) throw SqlError{Trouble::failed, "the library of MariaDB does not start"};
+}
+
+/// libmariadb loads authentication plugins, such as that of MySQL 8, from a path that is compiled
+/// in. A portable installation has them beside its copy of the library instead.
+void use_plugins_beside_library(MYSQL* connection) {
+  if (std::getenv("MARIADB_PLUGIN_DIR") != nullptr) return;  // NOLINT(concurrency-mt-unsafe)
+  Dl_info library{};
+  if (dladdr(reinterpret_cast<void*>(&mysql_init), &library) == 0) return;
+  const auto folder = std::filesystem::path(library.dli_fname).parent_path() / "libmariadb3/plugin";
+  std::error_code absent;
+  if (!std::filesystem::is_directory(folder, absent)) return;
+  mysql_options(connection, MYSQL_PLUGIN_DIR, folder.c_str());
 }
 
 [[nodiscard]] ServerKind kind_of(MYSQL* connection) {
@@ -259,6 +274,7 @@ class MariadbConnection final : public Connection {
     start_library();
     connection_.reset(mysql_init(nullptr));
     if (!connection_) throw std::bad_alloc{};
+    use_plugins_beside_library(connection_.get());
     const MariadbUrl url = MariadbUrl::from(address.url);
     const auto password = password_of(address);
     set(MYSQL_OPT_CONNECT_TIMEOUT, seconds(patience.connect));
