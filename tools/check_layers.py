@@ -23,14 +23,16 @@ RULES = ("host/rules", "host/definition", "host/expression", *MODEL)
 ENGINE = ("host/engine", *RULES)
 PLUGIN = ("host/plugin", "host/call", "host/system", *ENGINE)
 RUNTIME = ("host/runtime", "host/schedule", "storage", *PLUGIN)
-API = ("host/http", "host/access", "host/operations", "host/rehearsal", "host/workers", *RUNTIME)
+API = ("host/http", "host/access", "host/operations", "host/rehearsal", "host/workers",
+       "host/network", *RUNTIME)
 MAY_INCLUDE = {
     "sdk": (),
     "host/text": (),
     "host/operations": (),
     "host/version": (),
     "host/system": ("sdk", "host/text"),
-    "host/http": ("host/text",),
+    "host/network": (),
+    "host/http": ("host/network", "host/text"),
     "host/dashboard": ("host/http",),
     "host/model": ("host/text",),
     "host/expression": ("host/text",),
@@ -56,17 +58,19 @@ MAY_INCLUDE = {
     "host/dtm": ("host/api", *API),
     "host/dtm_grpc": ("host/dtm", "host/api", *API),
     "host/daemon": (
-        "host/dtm_grpc", "host/version",
+        "host/dtm_grpc", "host/network", "host/version",
         "host/dtm", "host/api", "host/http", "host/access", "host/workshop", "host/rehearsal",
         "host/contained", "storage/memory", "storage/move", "storage/postgres", "storage/sqlite",
         "host/cluster", "host/workers", *RUNTIME,
     ),
     "plugins": ("sdk",),
-    "plugins/dtm": ("sdk", "plugins/http"),
-    "plugins/long_request": ("sdk", "plugins/http"),
+    "plugins/dtm": ("sdk", "host/network", "plugins/http"),
+    "plugins/grpc": ("sdk", "host/network"),
+    "plugins/http": ("sdk", "host/network"),
+    "plugins/long_request": ("sdk", "host/network", "plugins/http"),
     "plugins/mongodb": ("sdk", "plugins/databases"),
     "plugins/sms": ("sdk", "plugins/http", "plugins/mail"),
-    "plugins/remote": ("sdk", "plugins/http", "plugins/grpc"),
+    "plugins/remote": ("sdk", "host/network", "plugins/http", "plugins/grpc"),
     "tools/stepctl": ("host/operations", "host/text", "host/version"),
     "tools/bench": (
         "host/http", "host/contained", "storage/memory", "storage/postgres", "storage/sqlite",

@@ -66,6 +66,14 @@ struct WebhooksConfig {
   std::string url;     // Senders reach the listener under this URL. It may be empty.
 };
 
+/// The table `[egress]`, or one plugin's table within it. The entries have been validated.
+struct EgressConfig {
+  std::optional<std::vector<std::string>> allow{};
+  std::optional<std::vector<std::string>> deny{};
+  std::optional<bool> allow_own_ports{};
+  friend bool operator==(const EgressConfig&, const EgressConfig&) = default;
+};
+
 /// The table `[store]`.
 struct StoreConfig {
   std::string url;        // of PostgreSQL, and may hold a password; empty: SQLite in `state_dir`
@@ -112,6 +120,7 @@ struct Config {
   std::vector<DatabaseConfig> databases;
   plugin::SecretPlaces secrets;  // that jobs and the tables of plugins name
   std::vector<BrokerConfig> brokers;
+  std::map<std::string, EgressConfig> egress{};  // by plugin id; "" is the table for all
 };
 
 /// What the environment says of where things are.
