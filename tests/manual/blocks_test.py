@@ -28,6 +28,7 @@ from postgres import Postgres  # noqa: E402
 PAGE_RUN_BY = {
     "guides/asyncio.md": "tests/clients/python_async_test.py",
     "guides/testing-applications.md": "tests/clients/testing_test.py",
+    "guides/development.md": "tests/end_to_end/dev_test.py",
     "guides/django.md": "tests/clients/python_django_test.py",
     "guides/functions.md": "tests/manual/function_guide_test.py",
     "guides/node.md": "tests/clients/projects_test.py",

@@ -16,6 +16,7 @@
 #include "tools/stepctl/commands/job_input.hpp"
 #include "tools/stepctl/commands/plugin_new.hpp"
 #include "tools/stepctl/commands/workshop.hpp"
+#include "tools/stepctl/dev/dev.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 
 namespace {
@@ -121,6 +122,7 @@ ExitCode run_command(const Invocation& invocation, Output& output) {
   if (const auto* plugin = std::get_if<NewPlugin>(&invocation.command)) {
     return write_project(*plugin, json, output);
   }
+  if (const auto* dev = std::get_if<RunDev>(&invocation.command)) return develop(*dev, output);
   return ask_daemon(invocation, output);
 }
 

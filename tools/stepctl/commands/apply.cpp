@@ -118,7 +118,8 @@ class DefinitionFiles {
 ExitCode run(const Session& session, const ApplyFiles& command) {
   DefinitionFiles files(session.output);
   for (const std::string& path : command.paths) files.read_path(path);
-  if (files.empty()) {
+  // `stepctl dev` gives no path when its folder has no definition left, and so prunes all.
+  if (files.empty() && !command.paths.empty()) {
     throw CannotRead("there is no definition in " + command.paths.front() +
                      (command.paths.size() > 1 ? " or the other paths" : "") +
                      ": give .yaml, .yml or .json files, or a folder of them");

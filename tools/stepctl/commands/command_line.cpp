@@ -274,6 +274,9 @@ void Parser::add_workshop(CLI::App* plugin, CLI::App* step) {
   add_work_here<ValidatePlugin>(plugin);
   add_work_here<RunStep>(step);
   add_work_here<BenchStep>(step);
+  const CommandWords dev_words = words_for(RunDev{});
+  CLI::App* dev = command(&root, dev_words.name, dev_words.description, dev_words.examples);
+  add_options(dev, stands_for(dev, RunDev{}));
 }
 
 /// The last command named; groups of options are parsed like commands but have no name.
@@ -344,6 +347,11 @@ std::string complete(Parser& parser, CLI::App* app, Command& command) {
     if (app->get_option("--key")->count() > 0) submit->key = parser.key;
     if (app->get_option("--priority")->count() > 0) submit->priority = parser.priority;
   }
+  const Global& global = parser.global;
+  if (std::holds_alternative<RunDev>(command) &&
+      !(global.server.empty() && global.tenant.empty() && parser.output_format == "table")) {
+    return "dev runs its own daemon for the default tenant: omit --server, --tenant and --output";
+  }
   if (std::string trouble = job_source_trouble(command); !trouble.empty()) return trouble;
   if (const auto* ask = std::get_if<Ask>(&command)) return trouble_in(ask->asked);
   const auto* test = std::get_if<TestJob>(&command);
@@ -374,7 +382,8 @@ std::string empty_value(const CLI::App* app) {
 /// A message has an id and a type of its own kind, which no list is asked for.
 WordKind kind_of(const std::string& type_name, const CLI::App* app) {
   const std::string word = type_name.substr(0, type_name.find(':'));
-  if (word == "FILE" || (word == "PATH" && app->get_name() == "apply")) return WordKind::file;
+  if (word == "FILE" || word == "FOLDER") return WordKind::file;
+  if (word == "PATH" && app->get_name() == "apply") return WordKind::file;
   if (word == "STEP_TYPE") return WordKind::step_type;
   const std::string group = app->get_parent() == nullptr ? "" : app->get_parent()->get_name();
   if (group == "message" || group == "subscription") return WordKind::free;

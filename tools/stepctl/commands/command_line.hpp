@@ -154,6 +154,12 @@ struct BenchStep {
 };
 /// What is done without a daemon, on this machine.
 using WorkHere = std::variant<RunStep, ValidatePlugin, BenchStep>;
+struct RunDev {
+  std::string folder = ".";
+  std::string state_dir{};  // If it is empty, the state is in `.stepd` of the folder.
+  std::uint16_t port = 0;   // With 0, the dashboard gets a free port.
+  std::vector<std::string> workers{};
+};
 struct WatchStepTypes {
   std::string sort = "rate";
   Span interval = std::chrono::seconds(2);
@@ -172,7 +178,7 @@ struct WriteCompletion {
 using Command = std::variant<Ask, ApplyFiles, SubmitJobs, PlanJob, TestJob, ListJobs, ExportJobs,
                              ImportJobs, ShowJob, WatchJob, ListChildren, ActOnJob, WatchStepTypes,
                              ShowPlugin, MakeKeys, SignPlugin, LockPlugins, NewPlugin, WorkHere,
-                             WriteBackup, DrainHost, WriteCompletion>;
+                             RunDev, WriteBackup, DrainHost, WriteCompletion>;
 
 struct Invocation {
   Global global;

@@ -33,14 +33,6 @@ std::vector<std::filesystem::path> places_of_programs() {
   return places;
 }
 
-std::optional<std::string> find_stepd() {
-  for (const auto& place : places_of_programs()) {
-    std::string program = (place / program_name).string();
-    if (::access(program.c_str(), X_OK) == 0) return program;
-  }
-  return std::nullopt;
-}
-
 json::object order_of(const RunStep& run) {
   json::array phases(run.phases.begin(), run.phases.end());
   if (phases.empty()) phases.emplace_back("execute");
@@ -132,20 +124,26 @@ std::string trouble_with(const RunStep& run) {
 
 }  // namespace
 
+std::optional<std::string> find_stepd(Output& output) {
+  for (const auto& place : places_of_programs()) {
+    std::string program = (place / program_name).string();
+    if (::access(program.c_str(), X_OK) == 0) return program;
+  }
+  output.say(
+      error_line("this is done by the program stepd, and there is none beside stepctl or "
+                 "on the PATH; install stepd, or add its folder to PATH",
+                 output.err()));
+  return std::nullopt;
+}
+
 ExitCode do_here(const WorkHere& work, bool json, Output& output) {
   const auto trouble = std::visit([](const auto& one) { return trouble_with(one); }, work);
   if (!trouble.empty()) {
     output.say(error_line(trouble, output.err()));
     return ExitCode::usage;
   }
-  const auto program = find_stepd();
-  if (!program) {
-    output.say(
-        error_line("this is done by the program stepd, and there is none beside stepctl or "
-                   "on the PATH; install stepd, or add its folder to PATH",
-                   output.err()));
-    return ExitCode::unreachable;
-  }
+  const auto program = find_stepd(output);
+  if (!program) return ExitCode::unreachable;
   json::object order = std::visit([](const auto& one) { return order_of(one); }, work);
   order["json"] = json;
   order["quiet"] = output.quiet();

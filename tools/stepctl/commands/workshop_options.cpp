@@ -56,6 +56,28 @@ CommandWords words_for(const BenchStep&) {
           "  stepctl step bench ./hello.so example.greet --args @args.json --calls 1000\n"};
 }
 
+CommandWords words_for(const RunDev&) {
+  return {"dev",
+          "Run a private daemon with the dashboard, and apply a folder's definitions when they "
+          "change",
+          "  stepctl dev\n"
+          "  stepctl dev --worker 'python3 -m stepd worker shop:worker --reload'\n"
+          "  stepctl dev workflows --port 7711\n"};
+}
+
+void add_options(CLI::App* app, RunDev& dev) {
+  app->add_option("FOLDER", dev.folder, "The folder of the definitions (default: the current one)")
+      ->type_name("");
+  app->add_option("--worker", dev.workers, "A shell command that runs a worker; repeatable")
+      ->type_name("COMMAND")
+      ->allow_extra_args(false);
+  app->add_option("--port", dev.port, "The dashboard's port on 127.0.0.1 (default: a free one)")
+      ->type_name("N")
+      ->check(CLI::Range(0, 65535));
+  app->add_option("--state-dir", dev.state_dir, "The state folder (default: .stepd in FOLDER)")
+      ->type_name("FOLDER");
+}
+
 void add_options(CLI::App* app, NewPlugin& plugin) {
   app->add_option("NAME", plugin.name,
                   "The name of the plugin and its folder, and the prefix of its step types")

@@ -18,11 +18,13 @@ struct CommandWords {
 [[nodiscard]] CommandWords words_for(const ValidatePlugin&);
 [[nodiscard]] CommandWords words_for(const RunStep&);
 [[nodiscard]] CommandWords words_for(const BenchStep&);
+[[nodiscard]] CommandWords words_for(const RunDev&);
 
 /// The options of what needs no daemon, read into the work.
 void add_options(CLI::App* app, NewPlugin& plugin);
 void add_options(CLI::App* app, RunStep& run);
 void add_options(CLI::App* app, ValidatePlugin& validate);
 void add_options(CLI::App* app, BenchStep& bench);
+void add_options(CLI::App* app, RunDev& dev);
 
 }  // namespace stepd::stepctl

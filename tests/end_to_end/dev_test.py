@@ -1,0 +1,125 @@
+#!/usr/bin/env python3
+"""Drives `stepctl dev`. The case's own daemon is never started: it only asks the private one."""
+
+import contextlib
+import json
+import re
+import signal
+import sys
+import urllib.request
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+TREE = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TREE / "tests/manual"))
+from case import (  # noqa: E402
+    case, main, processes_of, require, require_in, require_sqlite, wait_for,
+)
+from examples import blocks_of, shell, start_shell  # noqa: E402
+
+SHOP, START, SUBMIT = (block.text for block in blocks_of(TREE / "docs/guides/development.md"))
+WORKFLOW = "kind: workflow\nname: {}\nsteps:\n  - {{id: {}, step: shop.charge}}\n"
+
+
+@contextlib.contextmanager
+def dev(daemon, command):
+    """Yields the process, and a function that waits for a pattern in its output."""
+    require_sqlite("the private daemon")
+    daemon.socket = daemon.place / ".stepd/stepd.sock"
+    log = daemon.place / "dev.log"
+
+    def printed(pattern):
+        def found():
+            text = log.read_text("utf-8")
+            match = re.search(pattern, text)
+            require(match or process.poll() is None, f"it ended without {pattern}:\n{text}")
+            return match
+        return wait_for(f"`stepctl dev` prints {pattern}", found)
+
+    with log.open("wb") as output, start_shell(daemon, f"exec {command}", output) as process:
+        try:
+            yield process, printed
+        finally:
+            process.kill()
+    wait_for("the private daemon has ended", lambda: not processes_of(f"{daemon.place}/.stepd"))
+
+
+@case("stepctl dev runs the guide's workflow to its compensation", ())
+def _(daemon):
+    (daemon.place / "shop.py").write_text(SHOP, "utf-8")
+    # The schedule is refused until the worker has offered its function.
+    (daemon.place / "nightly.yaml").write_text(
+        "kind: schedule\nname: nightly\ncron: '0 3 29 2 *'\njob: {workflow: shop.order}\n", "utf-8")
+
+    with dev(daemon, START) as (process, printed):
+        suggested = printed(r"Run shop\.order: +(.*)\n")[1]
+        require_in(["compensated"], shell(daemon, f"! {SUBMIT}"))
+        require_in(["compensated"], shell(daemon, f"! {suggested}"))
+        printed(r"(?s)charged.*refunded.*charged.*refunded")
+        printed("schedule nightly created")
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(printed(r"Dashboard: +(http://127\.0\.0\.1:\d+/)#code=")[1]) as page:
+            require(b"<html" in page.read(), "the dashboard is not served")
+        require_in(["already running"], shell(daemon, "! stepctl dev"))
+
+        process.send_signal(signal.SIGINT)
+        require(process.wait(timeout=120) == 0, "Ctrl-C is not a success")
+
+    with dev(daemon, "stepctl dev") as (process, printed):
+        printed("schedule nightly unchanged")
+        jobs = daemon.get("/v1/jobs?state=compensated&name=shop.order")["jobs"]
+        require(len(jobs) == 2, f"the jobs did not survive the restart: {jobs}")
+
+
+@case("stepctl dev follows a folder's definitions and ignores its other files", ())
+def _(daemon):
+    flows = daemon.place / "flows/deep"
+    for name, text in {
+        "flows/deep/one.yaml": "\ufeff" + WORKFLOW.format("one", "first"),
+        "two.json": json.dumps([{"name": "two", "kind": "queue", "concurrency": 1}]),
+        "package.json": '{"name": "shop"}',
+        "job.json": '{"steps": [{"id": "a", "step": "x.y", "args": {"kind": "book"}}]}',
+        "deploy.yaml": "kind: Deployment\nspec: &anchor {}\n# kind: workflow\n",
+        "node_modules/x/a.yaml": "kind: workflow\n",
+        "env/pyvenv.cfg": "",
+        "env/a.yaml": "kind: workflow\n",
+    }.items():
+        (daemon.place / name).parent.mkdir(parents=True, exist_ok=True)
+        (daemon.place / name).write_text(text, "utf-8")
+
+    command = "env STEPD_CONFIG_WORKERS=none stepctl dev --worker 'exit 7'"
+    with dev(daemon, command) as (_process, printed):
+        printed("workflow one@1 created")
+        printed("queue two created")
+        printed("'exit 7' ended with status 7")
+
+        (flows / "one.yaml").write_text("kind: worklow\nname: one\n", "utf-8")
+        printed(r"one\.yaml:1: error")
+        (flows / "one.yaml").write_text("kind: workflow\nname: [one\n", "utf-8")
+        printed(r"error: \S*one\.yaml")
+        require(daemon.get("/v1/workflows/one")["version"] == 1, "the good definition is lost")
+
+        (flows / "one.yaml").write_text(WORKFLOW.format("one", "second"), "utf-8")
+        printed("workflow one@2 updated")
+        (flows / "one.yaml").unlink()
+        (daemon.place / "two.json").unlink()
+        printed("queue two deleted")
+        wait_for("the workflow is deleted", lambda: not daemon.get("/v1/workflows")["workflows"])
+
+
+@case("stepctl dev names what keeps it from starting", ())
+def _(daemon):
+    (daemon.place / ".stepd").mkdir()
+    (daemon.place / ".stepd/stepd.toml").write_text("wokers = 2\n", "utf-8")
+    for arguments, words in {
+        "": ["wokers", "stepd ended with status 2"],
+        "nowhere": ["nowhere is not a folder"],
+        f"--state-dir {'x' * 100}": ["too long", "--state-dir"],
+        "--port 70000": ["--port"],
+        "--server unix:other.sock": ["omit --server"],
+    }.items():
+        require_in(words, shell(daemon, f"! stepctl dev {arguments}"))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

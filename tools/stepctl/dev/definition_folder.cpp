@@ -1,0 +1,83 @@
+#include "tools/stepctl/dev/definition_folder.hpp"
+
+#include <algorithm>
+#include <array>
+#include <fstream>
+#include <string_view>
+
+#include "host/text/utf8.hpp"
+#include "tools/stepctl/client/yaml_reader.hpp"
+
+namespace stepd::stepctl {
+namespace {
+
+namespace fs = std::filesystem;
+
+void add_stamps(const fs::path& folder, FileStamps& stamps) {
+  // Files come and go during the scan. The next scan sees what an error hides from this one.
+  std::error_code unlisted;
+  for (fs::directory_iterator at(folder, unlisted); !unlisted && at != fs::directory_iterator();
+       at.increment(unlisted)) {
+    const std::string name = at->path().filename().string();
+    if (name.starts_with('.') || name == "node_modules") continue;
+    std::error_code gone;
+    if (at->is_directory(gone)) {
+      if (at->is_symlink(gone) || fs::exists(at->path() / "pyvenv.cfg", gone)) continue;
+      add_stamps(at->path(), stamps);
+    } else if ((has_yaml_name(name) || name.ends_with(".json")) && at->is_regular_file(gone)) {
+      stamps[at->path().lexically_normal().string()] = {.modified = at->last_write_time(gone),
+                                                        .bytes = at->file_size(gone)};
+    }
+  }
+}
+
+/// Returns the lower-case word that follows the colon at the start of `text`.
+std::string_view value_after_key(std::string_view text) {
+  const auto skip = [&text](std::string_view characters) {
+    text.remove_prefix(std::min(text.find_first_not_of(characters), text.size()));
+  };
+  skip("\"' \t");
+  if (!text.starts_with(':')) return {};
+  skip(":\"' \t");
+  return text.substr(0, text.find_first_not_of("abcdefghijklmnopqrstuvwxyz"));
+}
+
+/// An unindented `kind` in lower case counts even if it is misspelt. Kubernetes' kinds are
+/// capitalised.
+bool declares_kind(std::string_view line) {
+  constexpr std::string_view key = "kind";
+  constexpr auto kinds = std::to_array<std::string_view>(
+      {"workflow", "subscription", "queue", "limit", "schedule", "webhook"});
+  const std::size_t first = line.find_first_not_of(" \t");
+  if (first == std::string_view::npos || line[first] == '#') return false;
+  for (auto at = line.find(key); at != std::string_view::npos; at = line.find(key, at + 1)) {
+    const std::string_view kind = value_after_key(line.substr(at + key.size()));
+    if ((at == 0 && !kind.empty()) || std::ranges::count(kinds, kind) > 0) return true;
+  }
+  return false;
+}
+
+bool holds_definitions(const std::string& file) {
+  std::ifstream in(file);
+  for (std::string line; std::getline(in, line);) {
+    // Text in UTF-16 has a zero byte beside each ASCII character.
+    std::erase(line, '\0');
+    if (declares_kind(text::without_mark(line))) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+FileStamps stamps_in(const fs::path& folder) {
+  FileStamps stamps;
+  add_stamps(folder, stamps);
+  return stamps;
+}
+
+FileStamps definitions_among(FileStamps files) {
+  std::erase_if(files, [](const auto& file) { return !holds_definitions(file.first); });
+  return files;
+}
+
+}  // namespace stepd::stepctl
