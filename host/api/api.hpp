@@ -23,6 +23,10 @@ namespace stepd::rehearsal {
 class CalledCode;
 }
 
+namespace stepd::runtime {
+class JobLogs;
+}
+
 namespace stepd::storage {
 class Survey;
 }
@@ -74,8 +78,9 @@ struct ApiSettings {
   storage::Survey* survey = nullptr;  // borrowed; needed for lists and bulk reruns
   JobFigures* figures = nullptr;      // borrowed; needed for counts, history and failures
   std::vector<BrokerLine> brokers{};
-  workers::Workers* workers = nullptr;  // It is borrowed. Without it, workers are refused.
-  Webhooks* webhooks = nullptr;         // It is borrowed. Without it, no webhook can be applied.
+  workers::Workers* workers = nullptr;   // It is borrowed. Without it, workers are refused.
+  Webhooks* webhooks = nullptr;          // It is borrowed. Without it, no webhook can be applied.
+  runtime::JobLogs* job_logs = nullptr;  // It is borrowed. Without it, all logs are empty.
   /// Where a browser finds the dashboard, without a path; empty: the daemon has no TCP address.
   std::function<std::string()> dashboard = [] { return std::string(); };
   std::function<std::vector<RecentCalls::Minute>()> recent_calls = [] {

@@ -39,6 +39,7 @@
 #include "host/runtime/crash_mark.hpp"
 #include "host/runtime/flow_caller.hpp"
 #include "host/runtime/live_host.hpp"
+#include "host/runtime/logs/job_logs.hpp"
 #include "host/runtime/module_caller.hpp"
 #include "host/runtime/scheduler.hpp"
 #include "host/runtime/secret_caller.hpp"
@@ -102,7 +103,12 @@ class Daemon {
         containment_(process_settings(config, files.before(), secrets_)),
         folders_(plugins_folders(config)),
         registry_(registry_settings()),
-        host_({.store = storage.store(), .reader = reader_, .clock = clock_, .counters = counters_},
+        job_logs_({storage.log_writer(), storage.log_reader(), *secrets_, clock_}),
+        host_({.store = storage.store(),
+               .reader = reader_,
+               .clock = clock_,
+               .counters = counters_,
+               .job_logs = &job_logs_},
               host_settings(config, mark_.found().call), load_plugins()),
         member_(storage.member_for(host_, [this] { look_at_refused_plugins(); })),
         modules_(registry_, config.limits),
@@ -112,7 +118,7 @@ class Daemon {
                  .sink = sink(),
                  .clock = clock_,
                  .counters = counters_,
-                 .log = log_of_calls(secrets_)},
+                 .log = job_logs_.adding_before(log_of_calls(secrets_))},
                 {.workers = config.workers, .quick = {}, .budgets = config.budgets}),
         workers_(config, member_.get(), runner_,
                  {.host = host_,
@@ -121,6 +127,7 @@ class Daemon {
                   .counters = counters_,
                   .secrets = *secrets_,
                   .log_call = log_of_calls(secrets_),
+                  .job_logs = job_logs_,
                   .log = log_line}),
         tested_(caller_, {.store = runtime::random_store_name()}),
         connections_(config, host_, caller_),
@@ -181,6 +188,7 @@ class Daemon {
   std::mutex offering_;  // held from a change of the registry until the host has heard of it
   runtime::StepCounters counters_;
   TroubleLog troubles_;  // the host's to write
+  runtime::JobLogs job_logs_;
   runtime::LiveHost host_;
   const std::unique_ptr<cluster::Member> member_;  // null on SQLite
   runtime::ModuleCaller modules_;
@@ -237,6 +245,7 @@ http::HttpSettings Daemon::server_settings() {
   }
   settings.api.survey = &storage_.survey();
   settings.api.figures = &figures_;
+  settings.api.job_logs = &job_logs_;
   settings.api.workers = &workers_;
   settings.api.webhooks = &webhooks_.webhooks();
   return settings;

@@ -53,9 +53,11 @@ void OpenStore::open_sqlite(const Config& config) {
                log::field("commits", std::to_string(missing)));
   }
   const bool is_another_file = store->is_another_file();
+  log_writer_ = store.get();
   store_ = std::move(store);
   auto reader = std::make_unique<storage::SqliteReader>(config.state_dir);
   survey_ = reader.get();
+  log_reader_ = reader.get();
   reader_ = std::move(reader);
   access_ = std::make_unique<storage::SqliteAccess>(config.state_dir,
                                                     storage::sqlite::Database::Access::write);
@@ -79,10 +81,12 @@ void OpenStore::open_postgres(const Config& config) {
   auto store = std::make_unique<storage::PostgresStore>(
       url, storage::PostgresOptions{.listeners = {warn, watch}});
   shared_ = store.get();
+  log_writer_ = store.get();
   store_ = std::move(store);
   auto reader = std::make_unique<storage::PostgresReader>(url);
   read_failure_ = [&reads = *reader] { return reads.trouble(); };
   survey_ = reader.get();
+  log_reader_ = reader.get();
   reader_ = std::move(reader);
   access_ = std::make_unique<storage::PostgresAccess>(url);
   committer_reader_ = std::make_unique<storage::PostgresReader>(url, 1);

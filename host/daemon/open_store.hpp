@@ -12,6 +12,7 @@
 #include "host/daemon/end_watch.hpp"
 #include "storage/access_store.hpp"
 #include "storage/hosts.hpp"
+#include "storage/job_logs.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/survey.hpp"
 
@@ -29,6 +30,8 @@ class OpenStore {
   [[nodiscard]] storage::Store& store() { return *store_; }
   [[nodiscard]] storage::Reader& reader() { return *reader_; }
   [[nodiscard]] storage::Survey& survey() { return *survey_; }
+  [[nodiscard]] storage::JobLogWriter& log_writer() { return *log_writer_; }
+  [[nodiscard]] storage::JobLogReader& log_reader() { return *log_reader_; }
   [[nodiscard]] storage::AccessStore& access() { return *access_; }
   [[nodiscard]] const runtime::Clock& clock() const;
   /// Null on SQLite, like the next.
@@ -53,7 +56,9 @@ class OpenStore {
   std::optional<storage::sqlite::FolderLock> lock_;  // a SQLite store takes it itself
   std::unique_ptr<storage::Store> store_;
   std::unique_ptr<storage::Reader> reader_;
-  storage::Survey* survey_ = nullptr;  // `reader_`
+  storage::Survey* survey_ = nullptr;            // `reader_`
+  storage::JobLogWriter* log_writer_ = nullptr;  // `store_`
+  storage::JobLogReader* log_reader_ = nullptr;  // `reader_`
   std::unique_ptr<storage::AccessStore> access_;
   storage::SharedStore* shared_ = nullptr;  // `store_`, if it is one
   std::unique_ptr<storage::Reader> committer_reader_;

@@ -7,6 +7,7 @@
 
 #include "host/model/names.hpp"
 #include "host/rules/request_id.hpp"
+#include "host/runtime/logs/job_logs.hpp"
 #include "host/text/json_compare.hpp"
 #include "host/text/json_value.hpp"
 #include "storage/bundle.hpp"
@@ -205,8 +206,10 @@ void Batch::add(engine::Turn turn, std::vector<engine::JobId> lost) {
   parts_.push_back(std::move(part));
 }
 
-void Batch::commit(storage::Store& store, engine::Epoch epoch, bool is_shared) {
-  while (open() != 0) commit_range(store, epoch, is_shared ? end_of_shared_commit() : size());
+void Batch::commit(storage::Store& store, engine::Epoch epoch, bool is_shared, JobLogs* logs) {
+  while (open() != 0) {
+    commit_range(store, epoch, is_shared ? end_of_shared_commit() : size(), logs);
+  }
 }
 
 std::size_t Batch::end_of_shared_commit() const {
@@ -222,7 +225,8 @@ std::size_t Batch::end_of_shared_commit() const {
   return size();
 }
 
-void Batch::commit_range(storage::Store& store, engine::Epoch epoch, std::size_t end) {
+void Batch::commit_range(storage::Store& store, engine::Epoch epoch, std::size_t end,
+                         JobLogs* logs) {
   const auto first = next_;
   const auto split = submits_.size();
   const auto last_split = split + changes_.size();
@@ -233,10 +237,12 @@ void Batch::commit_range(storage::Store& store, engine::Epoch epoch, std::size_t
   const auto [submit, submits] = between(0, split);
   const auto [change, changes] = between(split, last_split);
   const auto [posting, postings] = between(last_split, size());
+  const auto its_submits = std::span(submits_).subspan(submit, submits);
+  const auto its_changes = std::span(changes_).subspan(change, changes);
+  const auto its_postings = std::span(postings_).subspan(posting, postings);
   try {
-    take_over(store.commit(epoch, std::span(submits_).subspan(submit, submits),
-                           std::span(changes_).subspan(change, changes),
-                           std::span(postings_).subspan(posting, postings)),
+    take_over(logs != nullptr ? logs->commit(store, epoch, its_submits, its_changes, its_postings)
+                              : store.commit(epoch, its_submits, its_changes, its_postings),
               end);
   } catch (const storage::StoreError& error) {
     if (error.kind != storage::StoreError::Kind::refused) throw;
@@ -244,8 +250,8 @@ void Batch::commit_range(storage::Store& store, engine::Epoch epoch, std::size_t
       refuse_next(error.what());
       return;
     }
-    commit_range(store, epoch, first + (end - first) / 2);
-    commit_range(store, epoch, end);
+    commit_range(store, epoch, first + (end - first) / 2, logs);
+    commit_range(store, epoch, end, logs);
   }
 }
 

@@ -14,6 +14,8 @@
 
 namespace stepd::runtime {
 
+class JobLogs;
+
 /// The bundles of the messages up to this one are to be opened. Their publishers are answered then,
 /// and find all letters listed (M1).
 struct Unbundling {
@@ -52,8 +54,10 @@ class Batch {
   /// Records all that is open. What the store refuses is narrowed down until the job at fault
   /// stands alone (D1). Throws any other StoreError: what had been recorded before stands, the
   /// rest is still open and may be tried again. If the store `is_shared`, a transaction takes about
-  /// 1 MiB or a single item, so that other hosts get the lock in between (N17).
-  void commit(storage::Store& store, engine::Epoch epoch, bool is_shared = false);
+  /// 1 MiB or a single item, so that other hosts get the lock in between (N17). With `logs`,
+  /// each transaction also writes the lines of the jobs that it changes.
+  void commit(storage::Store& store, engine::Epoch epoch, bool is_shared = false,
+              JobLogs* logs = nullptr);
 
   /// There is no room: open submits and firings are answered and not tried again; changes stay
   /// open, and so do other postings, whose senders are answered that it is not known (D4).
@@ -80,7 +84,7 @@ class Batch {
     std::vector<engine::JobId> lost;
   };
 
-  void commit_range(storage::Store& store, engine::Epoch epoch, std::size_t end);
+  void commit_range(storage::Store& store, engine::Epoch epoch, std::size_t end, JobLogs* logs);
   [[nodiscard]] std::size_t end_of_shared_commit() const;
   void take_over(storage::BatchResult result, std::size_t end);
   void refuse_next(const std::string& message);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/runtime/bodies/flow_records.hpp"
+#include "host/runtime/logs/job_logs.hpp"
 #include "storage/bundle.hpp"
 
 namespace stepd::runtime {
@@ -69,6 +70,7 @@ std::string Committer::trouble() const {
 
 void Committer::run() {
   if (settings_.bundled) open_later({.up_to = *settings_.bundled});
+  if (at_.job_logs != nullptr) at_.job_logs->on_due([this] { mailbox_.wake(); });
   std::vector<engine::Turn> turns;
   while (true) {
     turns.clear();
@@ -87,6 +89,7 @@ void Committer::run() {
     // Bundles are on disk, and can be left to the next host.
     if (last && (lost_ || blocked_ || (turns_.empty() && requests_.empty()))) break;
   }
+  if (at_.job_logs != nullptr) at_.job_logs->on_due({});
   removals_.close();
   serve_removals();
   answer_publishers();
@@ -122,6 +125,8 @@ std::optional<engine::SteadyPoint> Committer::wake_at() const {
   if (retry_at_) earliest = std::min(earliest, *retry_at_);
   if (unbundle_at_) earliest = std::min(earliest, *unbundle_at_);
   if (tidy_at_) earliest = std::min(earliest, *tidy_at_);
+  if (at_.job_logs != nullptr)
+    earliest = std::min(earliest, at_.job_logs->due().value_or(earliest));
   return earliest;
 }
 
@@ -177,6 +182,7 @@ void Committer::work(bool last) {
     if (!last && !unbundlings_.empty()) open_bundle();
     if (holding_.load()) recovered();
     if (told_engine_) at_.inbox.wake();
+    write_job_logs(last);
     if (!last) keep_house();
     follow_log();
     if (away_.load()) database_is_back();
@@ -204,7 +210,7 @@ void Committer::commit_next() {
   }
   if (batch_.empty()) return;
   const std::size_t recorded = batch_.open();
-  batch_.commit(at_.store, settings_.epoch, at_.log != nullptr);
+  batch_.commit(at_.store, settings_.epoch, at_.log != nullptr, at_.job_logs);
   engine::assert_that(batch_.open() == 0, {}, "nothing is answered or started before its commit");
   if (recorded != 0) {
     expiry_.recorded(recorded);
@@ -217,6 +223,13 @@ void Committer::commit_next() {
   }
   carry_out(std::exchange(batch_, Batch{}).conclude(at_.feed.heard()));
   follow_log();
+}
+
+void Committer::write_job_logs(bool last) {
+  const auto due = at_.job_logs != nullptr ? at_.job_logs->due() : std::nullopt;
+  if (!due || (!last && at_.clock.steady() < *due)) return;
+  at_.job_logs->write(settings_.epoch);
+  tidy_soon();
 }
 
 void Committer::carry_out(Consequences consequences) {

@@ -70,7 +70,8 @@ class Committer {
     NewsFeed& feed;
     EngineInbox& inbox;
     const Clock& clock;
-    LogFollower* log = nullptr;  // present exactly if the store is shared
+    LogFollower* log = nullptr;   // present exactly if the store is shared
+    JobLogs* job_logs = nullptr;  // Without it, what calls log is not kept.
   };
 
   /// Called on the committer's thread; must not block.
@@ -141,6 +142,7 @@ class Committer {
   void refuse_submits(Waiting& waiting);
   void work(bool last);
   void commit_next();
+  void write_job_logs(bool last);
   void carry_out(Consequences consequences);
   void serve_requests();
   [[nodiscard]] bool serve(const engine::StoreRequest& request);

@@ -70,7 +70,8 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
                               .feed = feed_,
                               .inbox = inbox_,
                               .clock = at_.clock,
-                              .log = log_.get()},
+                              .log = log_.get(),
+                              .job_logs = at_.job_logs},
       settings_.committer,
       Committer::Listeners{.on_loss =
                                [this](StoreLoss loss, const std::string& message) {

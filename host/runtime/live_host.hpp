@@ -73,6 +73,7 @@ class LiveHost final : public Host, public AttemptSink {
     storage::Reader& reader;
     const Clock& clock;
     const StepCounters& counters;
+    JobLogs* job_logs = nullptr;  // Without it, what calls log is not kept.
   };
   struct Plugins {
     std::shared_ptr<const engine::Catalogue> catalogue;  // shared with whoever asked; never changes

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <cmath>
+#include <limits>
 #include <utility>
 
 #include "host/call/call_limits.hpp"
 #include "host/call/json_object.hpp"
 #include "host/model/names.hpp"
+#include "host/runtime/logs/job_logs.hpp"
 #include "host/text/utf8.hpp"
 #include "host/workers/call_messages.hpp"
 
@@ -231,12 +233,6 @@ void CallTable::read_history(Call& call, std::uint64_t ask) {
 
 void CallTable::take_log(Call& call, const Message& line) {
   using namespace plugin::call_limits;
-  Session& session = call.session;
-  if (now_.steady - session.log_window >= std::chrono::seconds(1)) {
-    session.log_window = now_.steady;
-    session.log_bytes = 0;
-  }
-  if (session.log_bytes > log_bytes_per_second) return;
   StepLogLine said{.request = call.request};
   said.level = log_level_of(line.string("level"));
   said.message = text::readable(call.secrets.blotted(line.string("message")), log_bytes_max);
@@ -244,6 +240,16 @@ void CallTable::take_log(Call& call, const Message& line) {
   if (fields.size() <= log_bytes_max && plugin::is_json_object(fields, log_fields_depth_max)) {
     said.fields = call.secrets.blotted(text::JsonText(std::string(fields))).text();
   }
+  // The job gets the line before the call's result is reported, and has limits of its own.
+  const auto dropped = line.integer("dropped", 0, std::numeric_limits<std::int32_t>::max());
+  at_.job_logs.add({*call.request, said.level, said.message, said.fields},
+                   static_cast<std::uint64_t>(dropped.value_or(0)));
+  Session& session = call.session;
+  if (now_.steady - session.log_window >= std::chrono::seconds(1)) {
+    session.log_window = now_.steady;
+    session.log_bytes = 0;
+  }
+  if (session.log_bytes > log_bytes_per_second) return;
   session.log_bytes += std::max(said.message.size() + said.fields.size(), log_line_bytes_min);
   if (session.log_bytes <= log_bytes_per_second)
     return pending_.step_lines.push_back(std::move(said));

@@ -21,6 +21,7 @@ struct Surroundings {
   runtime::StepCounters& counters;
   runtime::CallSecrets& secrets;
   std::function<void(const runtime::CallLogLine&)> log_call;
+  runtime::JobLogs& job_logs;
   cluster::Log log;
 };
 

@@ -191,6 +191,7 @@ void MemoryEdit::remove(JobId id, TimePoint at) {
   std::erase_if(record_.waits, is_of_job);
   std::erase_if(record_.broods, is_of_job);
   std::erase_if(record_.children, is_of_job);
+  std::erase_if(record_.logs, [id](const auto& row) { return row.second.chunk.call.job == id; });
   claimed_.erase(id);
 }
 

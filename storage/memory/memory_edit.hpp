@@ -30,6 +30,7 @@ class MemoryEdit final : public DerivationRows, public RemovalRows {
       : record_(std::move(record)), claimed_(std::move(claimed)) {}
 
   [[nodiscard]] ChangeResult apply(const Change& change, Exchange& exchange);
+  void append(std::span<const LogChunk> chunks);
   void move_waits(TimePoint now, engine::Duration leap);
   std::size_t offer(const std::set<std::string>& types, TimePoint now, std::size_t limit);
   std::size_t expire(const Expiry& expiry, std::size_t limit);

@@ -12,6 +12,7 @@
 
 #include "storage/derivations.hpp"
 #include "storage/exchange.hpp"
+#include "storage/job_logs.hpp"
 #include "storage/letter_rows.hpp"
 #include "storage/store.hpp"
 
@@ -82,6 +83,13 @@ struct MemoryRecord {
   std::map<SemaphoreName, Semaphore> semaphores;
   std::map<std::pair<JobId, engine::PermitSlot>, engine::Permit> permits;
   std::map<JobId, std::vector<DerivedRow>> derived;  // by origin
+  struct ChunkRow {
+    LogChunk chunk{};
+    std::uint64_t written = 0;
+    std::vector<StepOfJob> ancestors{};
+  };
+  std::map<std::int64_t, ChunkRow> logs;
+  std::int64_t last_log_number = 0;
   Epoch epoch;
   JobId highest_id;
   std::vector<engine::Era> eras;

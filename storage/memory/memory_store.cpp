@@ -146,9 +146,17 @@ engine::StoreName MemoryStore::lineage() {
 BatchResult MemoryStore::commit(Epoch epoch, std::span<const NewJob> submits,
                                 std::span<const Change> changes,
                                 std::span<const Posting> postings) {
+  return commit_with_logs(epoch, {}, submits, changes, postings);
+}
+
+BatchResult MemoryStore::commit_with_logs(Epoch epoch, std::span<const LogChunk> chunks,
+                                          std::span<const NewJob> submits,
+                                          std::span<const Change> changes,
+                                          std::span<const Posting> postings) {
   const std::lock_guard lock{mutex_};
   require_current(epoch);
   MemoryEdit edit{record_, claimed_};
+  edit.append(chunks);
   const auto rows = exchange_rows(edit);
   const auto letters = letter_rows(edit);
   Exchange exchange{*rows, *letters};

@@ -13,7 +13,7 @@ namespace stepd::storage {
 /// A store that lives as long as its process: for simulations and tests, and the yardstick of what
 /// the other backends do. It keeps the encoded bytes as they would. Store and Reader in one: the
 /// writing side is one thread's, the reading side any thread's.
-class MemoryStore final : public Store, public Reader {
+class MemoryStore final : public Store, public Reader, public JobLogWriter, public JobLogReader {
  public:
   MemoryStore() = default;
   /// What a crash leaves behind: the record alone, without what this process knew beside it.
@@ -30,6 +30,10 @@ class MemoryStore final : public Store, public Reader {
   [[nodiscard]] BatchResult commit(Epoch epoch, std::span<const NewJob> submits,
                                    std::span<const Change> changes,
                                    std::span<const Posting> postings) override;
+  [[nodiscard]] BatchResult commit_with_logs(Epoch epoch, std::span<const LogChunk> chunks,
+                                             std::span<const NewJob> submits,
+                                             std::span<const Change> changes,
+                                             std::span<const Posting> postings) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
   using Store::claim;
@@ -116,6 +120,9 @@ class MemoryStore final : public Store, public Reader {
   [[nodiscard]] std::optional<TimePoint> next_admission() override;
   [[nodiscard]] std::vector<engine::StoredDefinition> definitions_of_kind(
       engine::DefinitionKind kind) override;
+
+  [[nodiscard]] std::vector<ListedChunk> log_chunks(const LogRange& range,
+                                                    std::size_t limit) override;
 
  private:
   void require_current(Epoch epoch) const;

@@ -117,6 +117,10 @@ class Comparison {
       same("checkpoints and memos",
            [&](Reader& store) { return store.blobs({row.integer(0)}, step_in(row)); });
     });
+    for_some("SELECT DISTINCT job FROM job_log", [&](const sqlite::Rows& row) {
+      const LogRange range{.job = {row.integer(0)}, .newest_first = true};
+      require_equal(before_.log_chunks(range, 2) == after_.log_chunks(range, 2), "logs");
+    });
     for_some("SELECT parent, step, key FROM child", [&](const sqlite::Rows& row) {
       same("children", [&](Reader& store) {
         return store.child({row.integer(0)}, {step_in(row), row.bytes(2)});

@@ -34,11 +34,15 @@ static_assert(kind_name(engine::DefinitionKind{0}) == "workflow" &&
 static_assert(static_cast<int>(engine::PermitState::used) == 3);
 
 /// All but `job` and `journal`.
-constexpr std::array<TableSource, 22> table_sources{{
+constexpr std::array<TableSource, 24> table_sources{{
     {"era", "first_job name", "SELECT first_job, name FROM era"},
     {"step_blob", "job step phase kind key$ bytes$ checksum",
      "SELECT job, step, phase, kind, key, bytes, checksum FROM step_blob"},
     {"job_tag", "job tenant$ tag$", "SELECT job, tenant, tag FROM job_tag"},
+    {"job_log", "job number call lines dropped written bytes$",
+     "SELECT job, number, call, lines, dropped, written, bytes FROM job_log"},
+    {"job_log_link", "ancestor number job step",
+     "SELECT ancestor, number, job, step FROM job_log_link CROSS JOIN job_log USING (number)"},
     {"backlog", "type$ tenant$ priority job", "SELECT type, tenant, priority, job FROM backlog"},
     {"job_key", "tenant$ key$ job content$ word settled_at",
      "SELECT tenant, key, job, content, word, settled_at FROM job_key"},
@@ -117,7 +121,7 @@ constexpr std::array<TableSource, 22> table_sources{{
 
 /// What a `LoadedJob` does not have.
 constexpr std::string_view select_job_links = R"sql(
-SELECT id, job.parent, parent_step, outermost, made_by IS NOT NULL, made_by
+SELECT id, job.parent, parent_step, outermost, made_by IS NOT NULL, made_by, has_log
 FROM job LEFT JOIN body_job ON body_job.job = job.id ORDER BY id)sql";
 
 constexpr std::string_view select_highest_job = R"sql(
@@ -176,7 +180,7 @@ void copy_job_rows(Database& source, Connection& connection, postgres::Totals& t
   sqlite::JobRows rows(source, ends);
   TableCopy heads(connection, "job",
                   "id tenant$ name$ key$ word shown due wait attention? settled_at priority target "
-                  "imported_at parent parent_step outermost made_by$");
+                  "imported_at parent parent_step outermost made_by$ has_log?");
   TableCopy journal(connection, "journal", "job number at bytes$");
   Statement select(source, select_job_links);
   for (sqlite::Rows links = select.query(); links.next();) {
@@ -188,7 +192,8 @@ void copy_job_rows(Database& source, Connection& connection, postgres::Totals& t
     heads.add(job->id, job->tenant, job->name, job->key, head.word, shown, head.due, head.wait,
               head.attention, head.settled_at, head.priority, head.target, job->imported_at,
               links.maybe_integer(1), links.maybe_integer(2), links.maybe_integer(3),
-              links.integer(4) != 0 ? std::optional(links.view(5)) : std::nullopt);
+              links.integer(4) != 0 ? std::optional(links.view(5)) : std::nullopt,
+              links.integer(6) != 0);
     heads.end_row();
     copy_journal(journal, *job);
   }

@@ -27,6 +27,12 @@ constexpr std::string_view delete_rest_sql = R"(
     SELECT id FROM unnest($1) AS gone (id)
     WHERE NOT EXISTS (SELECT FROM child WHERE parent = gone.id OFFSET 500))))";
 
+constexpr std::string_view delete_log_sql = R"(
+  WITH links AS (DELETE FROM job_log_link WHERE job = ANY($1) AND job IS NOT NULL)
+  DELETE FROM job_log WHERE job = ANY($1))";
+
+constexpr Lookup log_rows_of_job{"id", "count(*)", "FROM job_log WHERE job = wanted.id"};
+
 constexpr std::string_view note_parent_sql = R"(
   INSERT INTO removed_parent (job) SELECT id FROM unnest($1) AS gone (id)
   WHERE EXISTS (SELECT FROM child WHERE parent = gone.id OFFSET 0)
@@ -110,8 +116,10 @@ JobRemoval::JobRemoval(RowBuffer& buffer, JobRows& jobs, Derivations& derivation
       settle_key_(buffer, settle_key_sql),
       delete_rest_(buffer, delete_rest_sql),
       note_parent_(buffer, note_parent_sql),
+      delete_log_(buffer, delete_log_sql),
       ties_(buffer, ties_of_job,
-            [](JobId, Ties& ties, const Row& row) { row.read(1, ties.has_bodies, ties.rows); }) {}
+            [](JobId, Ties& ties, const Row& row) { row.read(1, ties.has_bodies, ties.rows); }),
+      log_rows_(buffer, log_rows_of_job, read_column) {}
 
 void JobRemoval::want(JobId id) {
   ties_.want(id);
@@ -135,11 +143,25 @@ void JobRemoval::remove(JobId id, TimePoint at) {
   if (!job->key.empty()) {
     settle_key_.add(job->tenant, job->key, id, job->head.word, job->head.settled_at.value_or(at));
   }
+  if (job->has_log) {
+    rows_removed_ += log_rows(id);
+    delete_log_.add(id);
+  }
   delete_rest_.add(id);
   note_parent_.add(id);
   jobs_.remove(id);
   waits_.note_removed(id);
   children_.note_removed(id);
+}
+
+/// One round trip counts them for all jobs that are about to be removed.
+std::int64_t JobRemoval::log_rows(JobId id) {
+  if (const std::int64_t* rows = log_rows_.peek(id)) return *rows;
+  for (const auto& [other, ties] : ties_.known()) {
+    const JobRow* job = jobs_.peek(other);
+    if (job != nullptr && job->has_log) log_rows_.want(other);
+  }
+  return log_rows_.get(id);
 }
 
 std::vector<JobId> JobRemoval::orphans(std::size_t limit) {

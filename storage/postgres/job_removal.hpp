@@ -51,6 +51,8 @@ class JobRemoval final : public RemovalRows {
     std::int64_t rows = 0;  // that go with it
   };
 
+  [[nodiscard]] std::int64_t log_rows(JobId id);
+
   RowBuffer& buffer_;
   JobRows& jobs_;
   Derivations& derivations_;
@@ -59,7 +61,9 @@ class JobRemoval final : public RemovalRows {
   BulkStatement settle_key_;
   BulkStatement delete_rest_;
   BulkStatement note_parent_;
+  BulkStatement delete_log_;
   Cache<JobId, Ties> ties_;
+  Cache<JobId, std::int64_t> log_rows_;
   std::int64_t rows_removed_ = 0;
   std::size_t bodies_removed_ = 0;  // by changes
   bool has_swept_ = false;

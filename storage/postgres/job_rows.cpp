@@ -69,6 +69,7 @@ constexpr std::string_view share_key_sql = R"(
 
 constexpr Lookup job_by_id{"id",
                            R"(tenant, key, shown, holder, parent, outermost, imported_at,
+       has_log,
        (SELECT number FROM journal WHERE journal.job = job.id ORDER BY number DESC LIMIT 1),
        word, due, wait, attention, settled_at, priority, target, needs)",
                            "FROM job WHERE id = wanted.id"};
@@ -92,7 +93,7 @@ constexpr Lookup short_checkpoint{
 JobRow read_job_row(const Row& row, int first) {
   JobRow job;
   job.head = read_head(row, row.read(first, job.tenant, job.key, job.shown, job.holder, job.parent,
-                                     job.outermost, job.imported_at, job.last_row));
+                                     job.outermost, job.imported_at, job.has_log, job.last_row));
   job.listed = backlog_groups(job.tenant, job.head);
   return job;
 }

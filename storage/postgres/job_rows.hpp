@@ -22,6 +22,7 @@ struct JobRow {
   std::optional<JobId> parent{};
   std::optional<JobId> outermost{};
   std::optional<TimePoint> imported_at{};
+  bool has_log = false;  // Only `write_logs` changes this column.
   std::uint64_t last_row = 1;
   std::vector<BacklogGroup> listed{};  // The table `backlog` has these rows for the job.
 

@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "storage/job_logs.hpp"
 #include "storage/postgres/read_transaction.hpp"
 #include "storage/store.hpp"
 #include "storage/survey.hpp"
@@ -13,7 +14,7 @@ namespace stepd::storage {
 /// `away` while the database cannot be reached.
 ///
 /// Lists by name order strings of 400 bytes or more by their first 368 bytes and then by a hash.
-class PostgresReader final : public Reader, public Survey {
+class PostgresReader final : public Reader, public Survey, public JobLogReader {
  public:
   /// Any thread. It connects when it is first used.
   explicit PostgresReader(std::string url, std::size_t connections_max = 4)
@@ -107,6 +108,9 @@ class PostgresReader final : public Reader, public Survey {
   [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
       std::size_t limit) override;
+
+  [[nodiscard]] std::vector<ListedChunk> log_chunks(const LogRange& range,
+                                                    std::size_t limit) override;
 
  private:
   postgres::ReadSource source_;

@@ -3,6 +3,7 @@
 #include "host/model/checksum.hpp"
 #include "storage/postgres/failures/claimed_jobs.hpp"
 #include "storage/postgres/job_loading.hpp"
+#include "storage/postgres/logs/log_rows.hpp"
 #include "storage/postgres/membership.hpp"
 #include "storage/postgres/transaction.hpp"
 #include "storage/postgres/writes.hpp"
@@ -94,8 +95,16 @@ std::optional<engine::EventNumber> PostgresStore::last_bundled() {
 BatchResult PostgresStore::commit(Epoch epoch, std::span<const NewJob> submits,
                                   std::span<const Change> changes,
                                   std::span<const Posting> postings) {
+  return commit_with_logs(epoch, {}, submits, changes, postings);
+}
+
+BatchResult PostgresStore::commit_with_logs(Epoch epoch, std::span<const LogChunk> chunks,
+                                            std::span<const NewJob> submits,
+                                            std::span<const Change> changes,
+                                            std::span<const Posting> postings) {
   BatchResult result;
   write(epoch, [&](LogTransaction& transaction) {
+    if (!chunks.empty()) postgres::write_logs(transaction, chunks);
     result = postgres::write_batch(transaction, submits, changes, postings);
   });
   note_holders(submits, changes, result);

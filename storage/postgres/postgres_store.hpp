@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "storage/hosts.hpp"
+#include "storage/job_logs.hpp"
 #include "storage/postgres/backlogs/backlog_jobs.hpp"
 #include "storage/postgres/commit_log.hpp"
 #include "storage/postgres/due_jobs.hpp"
@@ -17,7 +18,7 @@ namespace stepd::storage {
 
 /// The writing side of a store in PostgreSQL, on one connection. What it keeps in memory follows
 /// from committed transactions only.
-class PostgresStore final : public SharedStore {
+class PostgresStore final : public SharedStore, public JobLogWriter {
  public:
   /// Checks the server, and creates the store if the schema is empty. Throws `away` if waiting may
   /// help, such as for a server that is not up yet; any other error needs an operator.
@@ -40,6 +41,10 @@ class PostgresStore final : public SharedStore {
   [[nodiscard]] BatchResult commit(Epoch epoch, std::span<const NewJob> submits,
                                    std::span<const Change> changes,
                                    std::span<const Posting> postings) override;
+  [[nodiscard]] BatchResult commit_with_logs(Epoch epoch, std::span<const LogChunk> chunks,
+                                             std::span<const NewJob> submits,
+                                             std::span<const Change> changes,
+                                             std::span<const Posting> postings) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
   [[nodiscard]] Claim claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) override;

@@ -9,6 +9,7 @@
 #include "storage/postgres/migrations/schema_4.hpp"
 #include "storage/postgres/migrations/schema_5.hpp"
 #include "storage/postgres/migrations/schema_6.hpp"
+#include "storage/postgres/migrations/schema_7.hpp"
 #include "storage/postgres/schema_1.hpp"
 #include "storage/postgres/schema_2.hpp"
 
@@ -68,6 +69,7 @@ std::vector<std::string_view> table_names() {
   std::vector<std::string_view> names;
   std::vector<std::string_view> statements = schema_statements();
   statements.insert(statements.end(), schema_5.begin(), schema_5.end());
+  statements.insert(statements.end(), schema_7.begin(), schema_7.end());
   for (std::string_view statement : statements) {
     if (!statement.starts_with(prefix)) continue;
     statement.remove_prefix(prefix.size());
@@ -195,6 +197,9 @@ void migrate_schema(Connection& connection, std::uint32_t from) {
   }
   if (from < 6) {
     for (const char* statement : schema_6) connection.send(statement);
+  }
+  if (from < 7) {
+    for (const char* statement : schema_7) connection.send(statement);
   }
   connection.send("UPDATE store SET schema_version = $1", schema_version);
 }

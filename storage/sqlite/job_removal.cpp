@@ -35,6 +35,7 @@ void JobWriter::remove(JobId id, TimePoint at) {
     settle_key_.run(gone.integer(2), column(settled_time(settled_at).value_or(at)), gone.bytes(0),
                     gone.bytes(1), id.value);
     types_.remove(id, {gone.bytes(5), gone.bytes(1), static_cast<std::int32_t>(gone.integer(6))});
+    if (gone.integer(7) != 0) logs_.remove_all(id);
   }
   if (may_be_kept) kept_.release(id);
   kept_.note_removed(id);

@@ -50,8 +50,9 @@ constexpr std::string_view insert_memo = R"sql(
 INSERT INTO step_blob (job, step, phase, kind, key, bytes, checksum) VALUES (?, ?, ?, 1, ?, ?, ?)
 ON CONFLICT DO NOTHING)sql";
 
-constexpr std::string_view delete_job =
-    "DELETE FROM job WHERE id = ? RETURNING key, tenant, word, settled_at, parent, needs, priority";
+constexpr std::string_view delete_job = R"sql(
+DELETE FROM job WHERE id = ?
+RETURNING key, tenant, word, settled_at, parent, needs, priority, has_log)sql";
 
 constexpr std::string_view insert_tag = R"sql(
 INSERT INTO job_tag (tenant, tag, job) SELECT tenant, ?2, id FROM job WHERE id = ?1
@@ -162,6 +163,7 @@ JobWriter::JobWriter(Database& database)
       exchange_(database),
       letters_(database),
       kept_(database),
+      logs_(database),
       key_holder_(database, select_key_holder),
       insert_key_(database, insert_key),
       insert_job_(database, insert_job),

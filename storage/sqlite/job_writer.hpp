@@ -13,6 +13,7 @@
 #include "storage/sqlite/journal_writer.hpp"
 #include "storage/sqlite/kept_jobs.hpp"
 #include "storage/sqlite/letter_removal.hpp"
+#include "storage/sqlite/logs/log_rows.hpp"
 #include "storage/sqlite/needed_types.hpp"
 #include "storage/store.hpp"
 
@@ -41,6 +42,7 @@ class JobWriter final : public DerivationRows, public RemovalRows {
   [[nodiscard]] DueJobs& due() { return due_; }
   [[nodiscard]] NeededTypes& types() { return types_; }
   [[nodiscard]] KeptJobs& kept() { return kept_; }
+  [[nodiscard]] LogRows& logs() { return logs_; }
   [[nodiscard]] JournalWriter& journal() { return journal_; }
 
  private:
@@ -75,6 +77,7 @@ class JobWriter final : public DerivationRows, public RemovalRows {
   ExchangeRemoval exchange_;
   LetterRemoval letters_;
   KeptJobs kept_;
+  LogRows logs_;
   std::uint64_t rows_max_ = 0;                     // the `rows_changed` at which removing stops
   std::size_t bodies_deleted_ = 0;                 // since the transaction began
   std::array<std::int64_t, word_count> counts_{};  // since the transaction began

@@ -3,10 +3,12 @@
 #include <array>
 #include <string>
 
+#include "storage/sqlite/migrations/schema_13.hpp"
 #include "storage/sqlite/migrations/schema_17.hpp"
 #include "storage/sqlite/migrations/schema_18.hpp"
 #include "storage/sqlite/migrations/schema_19.hpp"
 #include "storage/sqlite/migrations/schema_20.hpp"
+#include "storage/sqlite/migrations/schema_21.hpp"
 #include "storage/sqlite/move_mark.hpp"
 #include "storage/sqlite/schema_14.hpp"
 #include "storage/sqlite/schema_15.hpp"
@@ -390,48 +392,6 @@ CREATE INDEX job_open ON job (priority, due, settled_at)
   WHERE settled_at IS NULL AND (due IS NOT NULL OR word <> 3);
 )sql";
 
-// Idempotency keys are made from causes; deliveries of earlier messages keep the keys they had.
-// Messages have headers. An id stays while its sender may repeat it. Tenants and dead letters are
-// listed and counted without a scan; jobs of the default tenant pay nothing for that.
-constexpr const char* version_13 = R"sql(
-ALTER TABLE host ADD COLUMN lineage INTEGER NOT NULL DEFAULT 0;
-UPDATE host SET lineage = coalesce((SELECT name FROM era ORDER BY first_job LIMIT 1), 0);
-
-ALTER TABLE message ADD COLUMN keyed_by_id INTEGER NOT NULL DEFAULT 0;
-ALTER TABLE message ADD COLUMN may_repeat INTEGER NOT NULL DEFAULT 0;
-ALTER TABLE message ADD COLUMN headers TEXT;
-ALTER TABLE event ADD COLUMN by_job INTEGER;
-
-ALTER TABLE letter ADD COLUMN replayed INTEGER NOT NULL DEFAULT 0;
-ALTER TABLE letter ADD COLUMN keys_spent INTEGER NOT NULL DEFAULT 0;
--- That of its message, once it has been dead.
-ALTER TABLE letter ADD COLUMN tenant TEXT;
-UPDATE letter SET tenant = (SELECT tenant FROM message WHERE number = letter.message)
-WHERE state = 3;
-CREATE INDEX letter_tenant ON letter (tenant) WHERE state = 3;
-
--- No trigger for inserts, which it would slow down: a letter dies by an update.
-CREATE TABLE dead_count (
-  tenant TEXT NOT NULL,
-  reason INTEGER NOT NULL,
-  letters INTEGER NOT NULL,
-  PRIMARY KEY (tenant, reason)
-) STRICT, WITHOUT ROWID;
-INSERT INTO dead_count SELECT tenant, reason, count(*) FROM letter
-WHERE state = 3 AND tenant IS NOT NULL GROUP BY tenant, reason;
-CREATE TRIGGER letter_changed AFTER UPDATE OF reason ON letter WHEN old.reason <> new.reason BEGIN
-  UPDATE dead_count SET letters = letters - 1 WHERE tenant = old.tenant AND reason = old.reason;
-  INSERT INTO dead_count SELECT new.tenant, new.reason, 1
-  WHERE new.reason <> 0 AND new.tenant IS NOT NULL
-  ON CONFLICT DO UPDATE SET letters = letters + 1;
-END;
-CREATE TRIGGER letter_removed AFTER DELETE ON letter WHEN old.reason <> 0 BEGIN
-  UPDATE dead_count SET letters = letters - 1 WHERE tenant = old.tenant AND reason = old.reason;
-END;
-
-CREATE INDEX job_tenant ON job (tenant) WHERE tenant <> 'default';
-)sql";
-
 constexpr std::array all{
     Migration{1, version_1},   Migration{2, version_2},   Migration{3, version_3},
     Migration{4, version_4},   Migration{5, version_5},   Migration{6, version_6},
@@ -439,7 +399,7 @@ constexpr std::array all{
     Migration{10, version_10}, Migration{11, version_11}, Migration{12, version_12},
     Migration{13, version_13}, Migration{14, version_14}, Migration{15, version_15},
     Migration{16, version_16}, Migration{17, version_17}, Migration{18, version_18},
-    Migration{19, version_19}, Migration{20, version_20}};
+    Migration{19, version_19}, Migration{20, version_20}, Migration{21, version_21}};
 
 [[noreturn]] void refuse(const Database& database, const std::string& fact) {
   throw StoreError{StoreError::Kind::broken, database.file().string() + " " + fact};

@@ -13,6 +13,7 @@
 #include "storage/sqlite/job_lines.hpp"
 #include "storage/sqlite/job_rows.hpp"
 #include "storage/sqlite/key_lookup.hpp"
+#include "storage/sqlite/logs/log_rows.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 #include "storage/sqlite/survey_lines.hpp"
 #include "storage/sqlite/tenant_lines.hpp"
@@ -366,6 +367,11 @@ std::vector<engine::EventNumber> SqliteReader::dead_letter_numbers(
 
 std::optional<LetterLine> SqliteReader::letter_of_job(JobId job) {
   return Borrowed { *this } -> rows.letters().of_job(job);
+}
+
+std::vector<ListedChunk> SqliteReader::log_chunks(const LogRange& range, std::size_t limit) {
+  const Borrowed connection{*this};
+  return sqlite::read_log_chunks(connection->transactions.database, range, limit);
 }
 
 std::vector<BacklogLine> SqliteReader::backlogs() {

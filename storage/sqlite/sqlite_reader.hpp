@@ -7,6 +7,7 @@
 #include <mutex>
 #include <vector>
 
+#include "storage/job_logs.hpp"
 #include "storage/store.hpp"
 #include "storage/survey.hpp"
 
@@ -15,7 +16,7 @@ namespace stepd::storage {
 /// Reads what a SqliteStore has committed, over a few connections of its own that never write and
 /// never checkpoint. Any thread; one more than there are connections waits for one to be free.
 /// It is made after the store and ends before it.
-class SqliteReader final : public Reader, public Survey {
+class SqliteReader final : public Reader, public Survey, public JobLogReader {
  public:
   explicit SqliteReader(const std::filesystem::path& folder, std::size_t connections_max = 4);
   ~SqliteReader() override;
@@ -103,6 +104,9 @@ class SqliteReader final : public Reader, public Survey {
   [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
       std::size_t limit) override;
+
+  [[nodiscard]] std::vector<ListedChunk> log_chunks(const LogRange& range,
+                                                    std::size_t limit) override;
 
  private:
   class Connection;

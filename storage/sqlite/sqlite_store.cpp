@@ -215,7 +215,17 @@ engine::StoreName SqliteStore::lineage() {
 BatchResult SqliteStore::commit(Epoch epoch, std::span<const NewJob> submits,
                                 std::span<const Change> changes,
                                 std::span<const Posting> postings) {
-  return write(epoch, purpose_of(submits, changes, postings), [&] {
+  return commit_with_logs(epoch, {}, submits, changes, postings);
+}
+
+BatchResult SqliteStore::commit_with_logs(Epoch epoch, std::span<const LogChunk> chunks,
+                                          std::span<const NewJob> submits,
+                                          std::span<const Change> changes,
+                                          std::span<const Posting> postings) {
+  const Purpose purpose =
+      chunks.empty() ? purpose_of(submits, changes, postings) : Purpose::new_work;
+  return write(epoch, purpose, [&] {
+    append_logs(jobs_.logs(), chunks);
     BatchResult result;
     Exchange exchange{*exchange_, *letters_};
     result.submits.reserve(submits.size());

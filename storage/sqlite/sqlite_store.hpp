@@ -25,7 +25,7 @@ void require_usable(const std::filesystem::path& folder, bool is_moved);
 /// Jobs in one SQLite file. It holds the state folder and the only connection that writes and
 /// checkpoints: SQLite before 3.51.3 can damage a file whose WAL two connections restart at once.
 /// One thread, the committer's. After damage or a failed sync everything fails as `broken`.
-class SqliteStore final : public Store {
+class SqliteStore final : public Store, public JobLogWriter {
  public:
   explicit SqliteStore(const std::filesystem::path& folder, const SqliteOptions& options = {});
 
@@ -37,6 +37,10 @@ class SqliteStore final : public Store {
   [[nodiscard]] BatchResult commit(Epoch epoch, std::span<const NewJob> submits,
                                    std::span<const Change> changes,
                                    std::span<const Posting> postings) override;
+  [[nodiscard]] BatchResult commit_with_logs(Epoch epoch, std::span<const LogChunk> chunks,
+                                             std::span<const NewJob> submits,
+                                             std::span<const Change> changes,
+                                             std::span<const Posting> postings) override;
   bool open_bundle(Epoch epoch, engine::EventNumber up_to) override;
   [[nodiscard]] std::optional<engine::EventNumber> last_bundled() override;
   using Store::claim;

@@ -19,6 +19,8 @@ class InMemory {
  public:
   Store& store() { return *store_; }
   Reader& reader() { return *store_; }
+  JobLogWriter& log_writer() { return *store_; }
+  JobLogReader& log_reader() { return *store_; }
   MemorySurvey survey() { return MemorySurvey(*store_); }
   void restart() { store_ = std::make_unique<MemoryStore>(store_->snapshot()); }
 
@@ -32,6 +34,8 @@ class InSqlite {
   Store& store() { return *store_; }
   Reader& reader() { return *reader_; }
   Survey& survey() { return *reader_; }
+  JobLogWriter& log_writer() { return *store_; }
+  JobLogReader& log_reader() { return *reader_; }
   void restart() {
     reader_.reset();
     store_.reset();
@@ -55,6 +59,8 @@ class InPostgres {
   PostgresStore& store() { return *store_; }
   Reader& reader() { return reader_; }
   Survey& survey() { return reader_; }
+  JobLogWriter& log_writer() { return *store_; }
+  JobLogReader& log_reader() { return reader_; }
   PostgresSchema& schema() { return schema_; }
   void restart() { store_ = std::make_unique<PostgresStore>(schema_.url(), without_fsync); }
 

@@ -111,6 +111,8 @@ TEST_CASE("U3: the migration to PostgreSQL schema 5 puts waiting jobs into backl
   connection.send("UPDATE host SET beat_at = 0");
   connection.query("ALTER TABLE child DROP operation, DROP discarded");
   connection.query("ALTER TABLE brood DROP has_discarded");
+  connection.query("ALTER TABLE job DROP has_log");
+  connection.query("DROP TABLE job_log, job_log_link");
   connection.query("UPDATE store SET schema_version = 4");
 
   JoinedHost host(url);

@@ -1,0 +1,188 @@
+#include "host/runtime/logs/job_logs.hpp"
+
+#include <utility>
+#include <vector>
+
+#include "host/call/call_limits.hpp"
+#include "host/text/json_check.hpp"
+#include "host/text/utf8.hpp"
+
+namespace stepd::runtime {
+namespace {
+
+/// This is about the size of the encoded line.
+std::size_t bytes_in_line(const engine::LoggedLine& line) {
+  constexpr std::size_t overhead = 16;
+  return line.text.size() + line.fields.size() + overhead;
+}
+
+}  // namespace
+
+/// Fields that are too long, or that redaction has broken, become part of the text.
+engine::LoggedLine JobLogs::redacted(const CallLogLine& line, engine::TimePoint at) const {
+  std::string words = at_.secrets.blotted(std::string(line.message));
+  std::string fields;
+  if (!line.fields_json.empty() && line.fields_json != "{}") {
+    fields = at_.secrets.blotted(std::string(line.fields_json));
+    if (fields.size() > text_bytes_max ||
+        text::find_fault(fields, plugin::call_limits::log_fields_depth_max)) {
+      words.append(" ").append(std::exchange(fields, {}));
+    }
+  }
+  return {at, line.level, text::readable(words, text_bytes_max), std::move(fields)};
+}
+
+void JobLogs::add(const CallLogLine& line, std::uint64_t dropped) {
+  const engine::CallRequest& request = line.request;
+  const engine::Now now = at_.clock.now();
+  engine::LoggedLine kept = redacted(line, now.wall);
+  const std::size_t bytes = bytes_in_line(kept);
+
+  const std::scoped_lock lock(mutex_);
+  const auto [entry, is_new] = calls_.try_emplace(request.id);
+  Buffered& call = entry->second;
+  if (is_new) call.call = {request.job_name, request.step, request.phase, request.attempt};
+  call.lines.push_back(std::move(kept));
+  call.bytes += bytes;
+  bytes_ += bytes;
+  call.dropped += dropped;
+  counts_.dropped += dropped;
+  trim(call);
+  schedule(now.steady);
+}
+
+void JobLogs::trim(Buffered& call) {
+  const auto is_over = [&] {
+    return call.bytes >
+           (bytes_ > buffered_bytes_max ? chunk_bytes : storage::log_limits::call_bytes);
+  };
+  while (call.lines.size() > 1 && is_over()) {
+    const std::size_t bytes = bytes_in_line(call.lines.front());
+    call.lines.pop_front();
+    call.bytes -= bytes;
+    bytes_ -= bytes;
+    ++call.dropped;
+    ++counts_.dropped;
+  }
+}
+
+void JobLogs::schedule(engine::SteadyPoint now) {
+  if (is_scheduled_.exchange(true)) return;
+  due_ = now + write_after;
+  if (wake_) wake_();
+}
+
+decltype(WorkFloor::log) JobLogs::adding_before(decltype(WorkFloor::log) next) {
+  return [this, pass_on = std::move(next)](const CallLogLine& line) {
+    add(line);
+    pass_on(line);
+  };
+}
+
+JobLogs::Counts JobLogs::counts() const {
+  const std::scoped_lock lock(mutex_);
+  return counts_;
+}
+
+void JobLogs::on_due(std::function<void()> wake) {
+  const std::scoped_lock lock(mutex_);
+  wake_ = std::move(wake);
+}
+
+std::optional<engine::SteadyPoint> JobLogs::due() const {
+  if (!is_scheduled_.load()) return std::nullopt;
+  const std::scoped_lock lock(mutex_);
+  return due_;
+}
+
+void JobLogs::write(engine::Epoch epoch) {
+  Calls calls;
+  {
+    const std::scoped_lock lock(mutex_);
+    calls.swap(calls_);
+    bytes_ = 0;
+    is_scheduled_.store(false);
+  }
+  if (calls.empty()) return;
+  hand_over(std::move(calls), [&](std::span<const storage::LogChunk> chunks) {
+    static_cast<void>(at_.writer.commit_with_logs(epoch, chunks, {}, {}, {}));
+  });
+}
+
+storage::BatchResult JobLogs::commit(storage::Store& store, engine::Epoch epoch,
+                                     std::span<const engine::NewJob> submits,
+                                     std::span<const engine::Change> changes,
+                                     std::span<const engine::Posting> postings) {
+  if (Calls calls = take(changes); !calls.empty()) {
+    storage::BatchResult result;
+    const auto write_all = [&](std::span<const storage::LogChunk> chunks) {
+      result = at_.writer.commit_with_logs(epoch, chunks, submits, changes, postings);
+    };
+    if (hand_over(std::move(calls), write_all)) return result;
+  }
+  return store.commit(epoch, submits, changes, postings);
+}
+
+JobLogs::Calls JobLogs::take(std::span<const engine::Change> changes) {
+  Calls taken;
+  if (!is_scheduled_.load()) return taken;
+  const std::scoped_lock lock(mutex_);
+  for (const engine::Change& change : changes) {
+    auto next = calls_.lower_bound({change.job, 0});
+    while (next != calls_.end() && next->first.job == change.job) {
+      bytes_ -= next->second.bytes;
+      taken.insert(calls_.extract(next++));
+    }
+  }
+  return taken;
+}
+
+bool JobLogs::hand_over(Calls calls, const Write& write) {
+  std::vector<storage::LogChunk> chunks;
+  std::uint64_t lines = 0;
+  for (const auto& [id, buffered] : calls) {
+    lines += buffered.lines.size();
+    std::uint64_t dropped = buffered.dropped;
+    for (auto line = buffered.lines.begin(); line != buffered.lines.end();) {
+      engine::CallLines part = buffered.call;
+      for (std::size_t bytes = 0; line != buffered.lines.end() && bytes < chunk_bytes; ++line) {
+        bytes += bytes_in_line(*line);
+        part.lines.push_back(*line);
+      }
+      chunks.push_back({.call = id,
+                        .lines = static_cast<std::uint32_t>(part.lines.size()),
+                        .dropped = std::exchange(dropped, 0),
+                        .bytes = engine::encode_lines(part, id.job)});
+    }
+  }
+  bool is_written = true;
+  try {
+    write(chunks);
+  } catch (const storage::StoreError& error) {
+    using Kind = storage::StoreError::Kind;
+    if (error.kind == Kind::away) put_back(std::move(calls));
+    if (error.kind != Kind::full && error.kind != Kind::refused) throw;
+    is_written = false;
+  }
+  const std::scoped_lock lock(mutex_);
+  (is_written ? counts_.written : counts_.dropped) += lines;
+  return is_written;
+}
+
+/// They go before the lines that the same calls have logged meanwhile.
+void JobLogs::put_back(Calls calls) {
+  const engine::SteadyPoint now = at_.clock.steady();
+  const std::scoped_lock lock(mutex_);
+  for (auto& [id, older] : calls) {
+    bytes_ += older.bytes;
+    Buffered& call = calls_[id];
+    for (engine::LoggedLine& line : call.lines) older.lines.push_back(std::move(line));
+    older.bytes += call.bytes;
+    older.dropped += call.dropped;
+    call = std::move(older);
+    trim(call);
+  }
+  schedule(now);
+}
+
+}  // namespace stepd::runtime
