@@ -314,6 +314,12 @@ void Permits::record(const engine::PolicyEdit& edit) {
 void Permits::record(const engine::AdmissionsDue& due) {
   advance(due.now);
   takes_due_ = true;
+  for (const engine::BreakerName& breaker : due.breakers) {
+    const SemaphoreName name{{{}, engine::DefinitionKind::limit, breaker.limit}, breaker.key};
+    Semaphore& state = open(name).state;
+    if (!state.open || state.trial != 0) continue;
+    state.failed_at = std::min(state.failed_at, now_ - level(name).breaker_pause);
+  }
   if (!due.clock_set_back) return;
   now_ = due.now;
   write_new_permits();

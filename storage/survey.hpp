@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -66,6 +67,22 @@ struct BacklogLine {
   friend bool operator==(const BacklogLine&, const BacklogLine&) = default;
 };
 
+/// Selects the jobs of one tenant that have a tag, "name=value".
+struct TenantTag {
+  std::string tenant{};
+  std::string tag{};
+};
+
+/// A job that has succeeded or failed.
+struct JobEnd {
+  JobId job{};
+  bool has_succeeded = false;  // Otherwise it is `failed` or `compensated`.
+  friend bool operator==(const JobEnd&, const JobEnd&) = default;
+};
+
+/// `Survey::latest_ends` looks at no more jobs of one tag than this.
+inline constexpr std::size_t ends_examined_max = 100;
+
 /// Reads that only operators need: for figures, and for lists with filters that have no index.
 /// Committed data only, any thread.
 class Survey {
@@ -90,6 +107,14 @@ class Survey {
 
   /// Counts the jobs by each name in their `JobHead::needs` and `also_needs`, in order of name.
   [[nodiscard]] virtual std::vector<BacklogLine> backlogs() = 0;
+
+  /// Returns the earliest due time of the jobs that no host works on; it may lie in the future. A
+  /// store that is not shared keeps no claims, so the host lists its jobs, in ascending order.
+  [[nodiscard]] virtual std::optional<TimePoint> earliest_due(std::span<const JobId> held) = 0;
+  /// Returns, for each tag, up to `limit` of its newest jobs that have succeeded or failed, newest
+  /// first. A successful undo is neither.
+  [[nodiscard]] virtual std::vector<std::vector<JobEnd>> latest_ends(
+      const std::vector<TenantTag>& tags, std::size_t limit) = 0;
 };
 
 }  // namespace stepd::storage

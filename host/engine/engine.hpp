@@ -121,6 +121,12 @@ struct FiringAsked {
   std::vector<Job> jobs{};
 };
 
+/// An operator wants these open breakers to admit their trial calls now (Q5).
+struct TrialAsked {
+  ReplyToken reply{};
+  std::vector<BreakerName> breakers{};
+};
+
 /// Answers to ClaimJobs and LoadJob.
 struct JobsClaimed {
   std::vector<LoadedJob> jobs{};
@@ -185,7 +191,7 @@ using Event =
     std::variant<Submission, VerbRequested, CallReported, CallOverran, BlobOffered, JobsClaimed,
                  JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
                  Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
-                 SettingsChanged, HostsChanged, BodiesStarted, SlotsChanged>;
+                 SettingsChanged, HostsChanged, BodiesStarted, SlotsChanged, TrialAsked>;
 
 // Effects -----------------------------------------------------------------------------------------
 
@@ -235,8 +241,15 @@ struct TellSpan {
   std::unique_ptr<TraceSpan> span{};  // likewise
 };
 
+/// Reports the end of a job for the metrics.
+struct JobSettled {
+  std::string workflow{};  // It is empty if the job was not made from a workflow.
+  SettledState state = SettledState::succeeded;
+  Duration took{};
+};
+
 using EffectAction = std::variant<StartCall, StopCall, AnswerSubmit, AnswerVerb, AnswerBlob,
-                                  AnswerEvent, AnswerDerived, TellTrouble, TellSpan>;
+                                  AnswerEvent, AnswerDerived, TellTrouble, TellSpan, JobSettled>;
 
 /// An effect, and the record it must not precede.
 struct CommitEffect {
@@ -318,6 +331,13 @@ struct EngineSettings {
   Duration worker_lease = engine::worker_lease;
 };
 
+/// What the metrics need to know of the jobs that a host has in memory.
+struct JobsInMemory {
+  std::vector<JobId> ids{};  // They are in ascending order.
+  /// The step that has waited longest for a free slot has been ready since this time.
+  std::optional<TimePoint> waiting_since{};
+};
+
 class Engine {
  public:
   Engine(EngineSettings settings, std::shared_ptr<const Catalogue> catalogue);
@@ -351,6 +371,8 @@ class Engine {
     friend bool operator==(const StepsNow&, const StepsNow&) = default;
   };
   [[nodiscard]] std::map<std::string, StepsNow, std::less<>> steps_now() const;
+  /// Looks at every job in memory.
+  [[nodiscard]] JobsInMemory jobs_in_memory() const;
 
  private:
   struct State;

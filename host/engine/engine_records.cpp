@@ -271,6 +271,7 @@ void Engine::State::record_new(ActiveJob& active, JobHead head, bool claimed) {
   submits.push_back(std::move(job));
   active.acceptance.reset();
   add_effects(CommitEffect::On::submit, item, std::move(draft.effects));
+  if (active.state().settled) report_settled(active.state(), CommitEffect::On::submit);
 }
 
 void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head, bool release) {
@@ -308,11 +309,16 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
     change.entries = encode(draft.entries);
     change.tags = failure_tags(*active.state().definition, draft.entries,
                                draft.failed_types ? *draft.failed_types : FailedTypes{});
+    if (change.permits) tag_for_breakers(change);
     change.raised_tags = raised_tags(active, draft);
     change.dropped_rows = active.trim().take_droppable();
   }
   changes.push_back(std::move(change));
   add_effects(CommitEffect::On::change, changes.size() - 1, std::move(draft.effects));
+  const auto settles = [](const Entry& entry) { return std::holds_alternative<Settled>(entry); };
+  if (settled && std::ranges::any_of(draft.entries, settles)) {
+    report_settled(active.state(), CommitEffect::On::change);
+  }
 }
 
 void Engine::State::add_effects(CommitEffect::On on, std::size_t item,

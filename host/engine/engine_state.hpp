@@ -75,6 +75,7 @@ struct Engine::State {
   void on(SubscriptionAsked& event);
   void on(DefinitionsAsked& event);
   void on(FiringAsked& event);
+  void on(TrialAsked& event);
   void on(SettingsChanged& event);
   void on(HostsChanged& event);
   void on(BodiesStarted& event);
@@ -160,6 +161,8 @@ struct Engine::State {
   void hear_of_permit(ActiveJob& active, const Permit& news);
   void note_admission(TimePoint due);
   void ask_for_admissions();
+  /// Tags the job for each breaker that one of its calls has failed for in this change (Q5).
+  void tag_for_breakers(Change& change) const;
 
   // The window of jobs in memory, and claims (engine_claims.cpp)
   ActiveJob& add_job(JobState job);
@@ -285,6 +288,8 @@ struct Engine::State {
   void add_effects(CommitEffect::On on, std::size_t item, std::vector<EffectAction> actions);
   static void add_stop(ActiveJob& active, const Entry& entry);
   static void add_trouble(ActiveJob& active, const Entry& entry);
+  /// Reports a job that settles with the record that was added last.
+  void report_settled(const JobState& job, CommitEffect::On on);
   /// None: traces are off.
   [[nodiscard]] std::optional<JobTrace> trace_of(const JobState& job) const;
   /// Of the calls that end by these entries, before they are written; and of a job that settles.

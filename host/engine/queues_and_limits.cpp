@@ -47,6 +47,13 @@ const SemaphoreDefinition* QueuesAndLimits::queue(const std::string& tenant,
   return found == queues_.end() ? nullptr : &found->second;
 }
 
+bool QueuesAndLimits::has_breaker(std::string_view limit) const {
+  const auto found = std::ranges::find(limits_, limit, &Limit::name);
+  if (found == limits_.end()) return false;
+  const SemaphorePolicy& policy = found->definition.policy;
+  return policy.overall.breaker_failures != 0 || policy.per_key.breaker_failures != 0;
+}
+
 std::optional<QueuesAndLimits::Match> QueuesAndLimits::limit_for(
     std::string_view step_type, std::string_view tenant,
     const std::function<std::optional<text::JsonText>()>& args) const {

@@ -32,6 +32,9 @@ class QueuesAndLimits {
     return damaged_queues_.contains({tenant, queue});
   }
 
+  /// Whether the limit has a circuit breaker, overall or for its keys.
+  [[nodiscard]] bool has_breaker(std::string_view limit) const;
+
   struct Match {
     std::string name;
     std::optional<std::string> key;

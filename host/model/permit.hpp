@@ -118,10 +118,18 @@ struct PermitChanges {
   bool knows_cancellation = false;  // see Permit::cancelled
 };
 
+/// Names the overall circuit breaker of a limit, or that of one of its keys.
+struct BreakerName {
+  std::string limit{};
+  std::optional<std::string> key{};
+};
+
 /// Asks the store to grant what rates and breakers allow by now, and what earlier batches left.
 struct AdmissionsDue {
   TimePoint now{};
   bool clock_set_back = false;  // possibly: no semaphore's due time can be trusted (T1)
+  /// An operator ends the pause of these breakers, so that each admits its trial call now (Q5).
+  std::vector<BreakerName> breakers{};
 };
 
 }  // namespace stepd::engine

@@ -29,6 +29,12 @@ std::string tag_text(std::string_view name, std::string_view value) {
   return std::string(name).append("=").append(value);
 }
 
+std::string breaker_tag(const BreakerName& breaker) {
+  std::string tag = tag_text(failed_limit_tag, breaker.limit);
+  if (breaker.key) tag.append("/").append(*breaker.key);
+  return tag;
+}
+
 std::vector<std::pair<std::string, std::string>> named_tags(const JobDefinition& job) {
   std::vector<std::pair<std::string, std::string>> tags;
   if (!job.tags.empty()) {

@@ -9,6 +9,7 @@
 
 #include "host/model/definition.hpp"
 #include "host/model/entry.hpp"
+#include "host/model/permit.hpp"
 
 /// The tags that a job is found by (R1). In the index a tag is one text, "name=value".
 namespace stepd::engine {
@@ -18,8 +19,12 @@ inline constexpr std::string_view schedule_tag = "schedule";
 inline constexpr std::string_view queue_tag = "queue";
 inline constexpr std::string_view error_tag = "error";
 inline constexpr std::string_view failed_step_tag = "failed_step";
+inline constexpr std::string_view failed_limit_tag = "failed_limit";
 
 [[nodiscard]] std::string tag_text(std::string_view name, std::string_view value);
+
+/// Returns the tag of the jobs with a call whose failure has counted for this breaker (Q5).
+[[nodiscard]] std::string breaker_tag(const BreakerName& breaker);
 
 /// Names and values that are fixed at acceptance: the job's own, then the host's.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> named_tags(const JobDefinition& job);

@@ -424,6 +424,8 @@ void Batch::carry_out(Part& part, engine::CommitEffect& effect, Consequences& to
     if (allowed) to.troubles.push_back(std::move(*told->trouble));
   } else if (auto* traced = std::get_if<engine::TellSpan>(&effect.action)) {
     if (allowed) to.spans.push_back(std::move(*traced->span));
+  } else if (auto* settled = std::get_if<engine::JobSettled>(&effect.action)) {
+    if (allowed) to.settled.push_back(std::move(*settled));
   } else if (auto* verb = std::get_if<engine::AnswerVerb>(&effect.action)) {
     if (!allowed) verb->verdict = refusal_of(part, effect);
     to.replies.emplace_back(verb->reply, std::move(verb->verdict));

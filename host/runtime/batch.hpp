@@ -35,6 +35,7 @@ struct Consequences {
   std::vector<engine::StoreRequest> requests;
   std::vector<engine::StepTrouble> troubles;
   std::vector<engine::TraceSpan> spans;
+  std::vector<engine::JobSettled> settled;
 };
 
 /// Several turns of the engine on their way into one transaction. The committer's thread.

@@ -7,6 +7,7 @@
 
 #include "host/runtime/bodies/flow_records.hpp"
 #include "host/runtime/logs/job_logs.hpp"
+#include "host/runtime/settled_jobs.hpp"
 #include "storage/bundle.hpp"
 
 namespace stepd::runtime {
@@ -251,6 +252,8 @@ void Committer::carry_out(Consequences consequences) {
   add_step_records(at_.store, consequences.starts);
   if (!consequences.starts.empty()) at_.runner.start(std::move(consequences.starts));
   for (const auto& stop : consequences.stops) at_.runner.stop(stop.call, stop.cause);
+  if (at_.settled != nullptr && !consequences.settled.empty())
+    at_.settled->add(consequences.settled);
   if (!consequences.replies.empty()) at_.desk.deliver(std::move(consequences.replies));
   if (!consequences.rows.empty()) at_.feed.publish(std::move(consequences.rows));
   if (!consequences.spans.empty()) listeners_.on_spans(std::move(consequences.spans));

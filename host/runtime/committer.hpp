@@ -26,6 +26,8 @@
 
 namespace stepd::runtime {
 
+class SettledJobs;
+
 /// How long settled jobs and keys are kept (D5, J3).
 struct Retention {
   std::chrono::seconds succeeded = std::chrono::days(7);
@@ -70,8 +72,9 @@ class Committer {
     NewsFeed& feed;
     EngineInbox& inbox;
     const Clock& clock;
-    LogFollower* log = nullptr;   // present exactly if the store is shared
-    JobLogs* job_logs = nullptr;  // Without it, what calls log is not kept.
+    LogFollower* log = nullptr;      // present exactly if the store is shared
+    JobLogs* job_logs = nullptr;     // Without it, what calls log is not kept.
+    SettledJobs* settled = nullptr;  // Without it, settled jobs are not counted.
   };
 
   /// Called on the committer's thread; must not block.

@@ -21,6 +21,7 @@ struct EngineMail {
   std::vector<engine::BatchOutcome> outcomes;
   bool winding_down = false;  // ShutdownAsked is among the events
   std::vector<std::promise<StepsByType>> asked_for_steps;
+  std::vector<std::promise<engine::JobsInMemory>> asked_for_jobs;
 
   [[nodiscard]] std::size_t size() const { return events.size(); }
   void clear() {
@@ -28,6 +29,7 @@ struct EngineMail {
     outcomes.clear();
     winding_down = false;
     asked_for_steps.clear();
+    asked_for_jobs.clear();
   }
 };
 

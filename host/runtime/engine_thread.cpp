@@ -18,6 +18,22 @@ constexpr std::chrono::seconds recheck{60};
 /// committer need not wait for all of it.
 constexpr std::size_t events_at_a_time = 128;
 
+/// Returns nothing if the engine has ended or does not answer within a second.
+template <class Answer>
+std::optional<Answer> ask(EngineInbox& inbox,
+                          std::vector<std::promise<Answer>> EngineMail::*questions) {
+  constexpr std::chrono::seconds waited_for_at_most{1};
+  std::promise<Answer> promise;
+  auto answer = promise.get_future();
+  inbox.put([&](EngineMail& mail) { (mail.*questions).push_back(std::move(promise)); });
+  if (answer.wait_for(waited_for_at_most) != std::future_status::ready) return std::nullopt;
+  try {
+    return answer.get();
+  } catch (const std::future_error&) {
+    return std::nullopt;  // nobody takes in mail any more
+  }
+}
+
 }  // namespace
 
 EngineThread::EngineThread(std::unique_ptr<engine::Engine> engine, Surroundings surroundings)
@@ -50,16 +66,11 @@ engine::Duration EngineThread::silent_for() {
 }
 
 StepsByType EngineThread::steps_now() {
-  constexpr std::chrono::seconds waited_for_at_most{1};
-  std::promise<StepsByType> promise;
-  auto answer = promise.get_future();
-  at_.inbox.put([&](EngineMail& mail) { mail.asked_for_steps.push_back(std::move(promise)); });
-  if (answer.wait_for(waited_for_at_most) != std::future_status::ready) return {};
-  try {
-    return answer.get();
-  } catch (const std::future_error&) {
-    return {};  // nobody takes in mail any more
-  }
+  return ask(at_.inbox, &EngineMail::asked_for_steps).value_or(StepsByType{});
+}
+
+std::optional<engine::JobsInMemory> EngineThread::jobs_in_memory() {
+  return ask(at_.inbox, &EngineMail::asked_for_jobs);
 }
 
 void EngineThread::run() {
@@ -94,6 +105,7 @@ void EngineThread::turn(EngineMail& mail) {
     if (says_something) at_.hand_on(std::move(turn));
   } while (!rest.empty());
   for (auto& asked : mail.asked_for_steps) asked.set_value(engine_->steps_now());
+  for (auto& asked : mail.asked_for_jobs) asked.set_value(engine_->jobs_in_memory());
   const auto load = engine_->load();
   jobs_.store(load.jobs, std::memory_order_relaxed);
   calls_.store(load.calls, std::memory_order_relaxed);

@@ -18,6 +18,8 @@
 
 namespace stepd::runtime {
 
+class SettledJobs;
+
 /// A job as the door hands it on: validated, types completed, encoded.
 struct JobOffer {
   std::shared_ptr<const engine::JobDefinition> definition;  // see engine::Submission
@@ -154,6 +156,8 @@ class Host {
   [[nodiscard]] virtual EventAnswer edit(engine::SubscriptionEdit subscription) = 0;
   /// NotPossible: the edit's revision is out of date, and nothing was stored.
   [[nodiscard]] virtual EventAnswer define(engine::DefinitionEdit definitions) = 0;
+  /// Ends the pause of those of these breakers that are open, for all hosts (Q5).
+  [[nodiscard]] virtual EventAnswer try_breakers(std::vector<engine::BreakerName> breakers) = 0;
 
   /// A settled job's key is kept at least so long (J3).
   [[nodiscard]] virtual engine::Duration keys_kept() const = 0;
@@ -171,6 +175,10 @@ class Host {
   [[nodiscard]] virtual HostHealth health() const = 0;
   /// By step type, with all that are loaded or have been called since the host began.
   [[nodiscard]] virtual std::vector<StepLoad> step_loads() = 0;
+  /// Returns nothing if the engine does not answer in time.
+  [[nodiscard]] virtual std::optional<engine::JobsInMemory> jobs_in_memory() = 0;
+  /// Counts the jobs that have settled on this host since it started. Null: it does not count them.
+  [[nodiscard]] virtual SettledJobs* settled_jobs() { return nullptr; }
   /// A reader met damage: from here on nothing more is taken in, and the health says why. What runs
   /// goes on for as long as the committer meets none.
   virtual void found_damage(const std::string& what) = 0;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "host/runtime/recorded_settings.hpp"
+#include "host/runtime/settled_jobs.hpp"
 #include "host/runtime/store_name.hpp"
 
 namespace stepd::runtime {
@@ -28,6 +29,7 @@ LiveHost::LiveHost(Surroundings surroundings, HostSettings settings, Plugins plu
       settings_(std::move(settings)),
       started_at_(surroundings.clock.now().wall),
       inbox_(settings_.submits_waiting_max),
+      settled_(std::make_unique<SettledJobs>()),
       plugins_(std::move(plugins)) {}
 
 LiveHost::~LiveHost() { stop(engine::Duration::zero()); }
@@ -71,7 +73,8 @@ void LiveHost::start(AttemptRunner& runner, Listeners listeners) {
                               .inbox = inbox_,
                               .clock = at_.clock,
                               .log = log_.get(),
-                              .job_logs = at_.job_logs},
+                              .job_logs = at_.job_logs,
+                              .settled = settled_.get()},
       settings_.committer,
       Committer::Listeners{.on_loss =
                                [this](StoreLoss loss, const std::string& message) {
@@ -353,6 +356,11 @@ std::vector<StepLoad> LiveHost::step_loads() {
     all.push_back(std::move(load));
   }
   return all;
+}
+
+std::optional<engine::JobsInMemory> LiveHost::jobs_in_memory() {
+  if (waiting_.load() || !is_up()) return engine::JobsInMemory{};
+  return engine_->jobs_in_memory();
 }
 
 std::unique_ptr<Host::Subscription> LiveHost::subscribe(

@@ -162,6 +162,7 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] EventAnswer see_to(engine::LetterAsked letter) override;
   [[nodiscard]] EventAnswer edit(engine::SubscriptionEdit subscription) override;
   [[nodiscard]] EventAnswer define(engine::DefinitionEdit definitions) override;
+  [[nodiscard]] EventAnswer try_breakers(std::vector<engine::BreakerName> breakers) override;
   void tell(engine::JobId job, engine::Verb verb, std::string tenant) override;
   [[nodiscard]] engine::StoreName store_of(engine::JobId job) const override {
     return engine::name_at(settings_.engine.eras, job);
@@ -173,6 +174,8 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] engine::Epoch epoch() const override;
   [[nodiscard]] HostHealth health() const override;
   [[nodiscard]] std::vector<StepLoad> step_loads() override;
+  [[nodiscard]] std::optional<engine::JobsInMemory> jobs_in_memory() override;
+  [[nodiscard]] SettledJobs* settled_jobs() override { return settled_.get(); }
   void found_damage(const std::string& what) override;
   [[nodiscard]] engine::Now now() const override { return at_.clock.now(); }
   [[nodiscard]] std::unique_ptr<Subscription> subscribe(
@@ -229,6 +232,7 @@ class LiveHost final : public Host, public AttemptSink {
   EngineInbox inbox_;
   ReplyDesk desk_;
   NewsFeed feed_;
+  const std::unique_ptr<SettledJobs> settled_;
 
   mutable std::mutex mutex_;  // guards plugins_, refusal_, damage_ and no_room_
   Plugins plugins_;

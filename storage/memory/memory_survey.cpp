@@ -109,4 +109,36 @@ std::vector<BacklogLine> MemorySurvey::backlogs() {
   return lines;
 }
 
+std::optional<TimePoint> MemorySurvey::earliest_due(std::span<const JobId> held) {
+  const MemoryRecord record = store_.snapshot();
+  std::optional<TimePoint> earliest;
+  for (const auto& [id, job] : record.jobs) {
+    const std::optional<TimePoint> due = job->kept.head.due;
+    if (!due || std::ranges::binary_search(held, id)) continue;
+    earliest = std::min(*due, earliest.value_or(*due));
+  }
+  return earliest;
+}
+
+std::vector<std::vector<JobEnd>> MemorySurvey::latest_ends(const std::vector<TenantTag>& tags,
+                                                           std::size_t limit) {
+  using enum engine::JobWord;
+  const MemoryRecord record = store_.snapshot();
+  std::vector<std::vector<JobEnd>> all;
+  all.reserve(tags.size());
+  for (const TenantTag& each : tags) {
+    std::vector<JobEnd>& ends = all.emplace_back();
+    std::size_t examined = 0;
+    for (auto at = record.jobs.rbegin(); at != record.jobs.rend() && ends.size() < limit; ++at) {
+      const MemoryRecord::Job& job = *at->second;
+      if (job.kept.tenant != each.tenant || !job.tags.contains(each.tag)) continue;
+      if (++examined > ends_examined_max) break;
+      const engine::JobWord word = job.kept.head.word;
+      if (word < succeeded || word > failed || is_successful_undo(record, job)) continue;
+      ends.push_back({job.kept.id, word == succeeded});
+    }
+  }
+  return all;
+}
+
 }  // namespace stepd::storage

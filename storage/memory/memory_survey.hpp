@@ -20,6 +20,9 @@ class MemorySurvey final : public Survey {
       std::size_t limit) override;
   [[nodiscard]] std::optional<LetterLine> letter_of_job(JobId job) override;
   [[nodiscard]] std::vector<BacklogLine> backlogs() override;
+  [[nodiscard]] std::optional<TimePoint> earliest_due(std::span<const JobId> held) override;
+  [[nodiscard]] std::vector<std::vector<JobEnd>> latest_ends(const std::vector<TenantTag>& tags,
+                                                             std::size_t limit) override;
 
  private:
   MemoryStore& store_;

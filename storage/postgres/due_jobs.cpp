@@ -9,18 +9,6 @@
 namespace stepd::storage::postgres {
 namespace {
 
-// One descent of the index for each group.
-constexpr const char* select_groups = R"sql(
-WITH RECURSIVE found AS (
-  (SELECT tenant, priority, target, due FROM job WHERE holder IS NULL AND due IS NOT NULL
-   ORDER BY tenant, priority, target, due LIMIT 1)
-  UNION ALL
-  SELECT next.* FROM found, LATERAL (
-    SELECT tenant, priority, target, due FROM job WHERE holder IS NULL AND due IS NOT NULL
-      AND (tenant, priority, target) > (found.tenant, found.priority, found.target)
-    ORDER BY tenant, priority, target, due LIMIT 1) next)
-SELECT * FROM found)sql";
-
 constexpr const char* select_first_later = R"sql(
 SELECT n - 1, first.due FROM unnest($1, $2, $3) WITH ORDINALITY g(tenant, priority, target, n),
 LATERAL (
@@ -165,7 +153,7 @@ std::optional<TimePoint> DueJobs::next_due(const engine::ClaimJobs& ask) const {
 void DueJobs::scan(Connection& connection) {
   begin_transaction(connection);
   connection.send(forbid_sorts);
-  const Rows rows = connection.send(select_groups);
+  const Rows rows = connection.send(std::string(due_groups_sql) + "SELECT * FROM found");
   connection.query("COMMIT");
   groups_.clear();
   noted_ = {};

@@ -11,6 +11,18 @@
 
 namespace stepd::storage::postgres {
 
+/// Defines `found`, the first unclaimed job of each group, at one descent of the index for each.
+inline constexpr const char* due_groups_sql = R"sql(
+WITH RECURSIVE found AS (
+  (SELECT tenant, priority, target, due FROM job WHERE holder IS NULL AND due IS NOT NULL
+   ORDER BY tenant, priority, target, due LIMIT 1)
+  UNION ALL
+  SELECT next.* FROM found, LATERAL (
+    SELECT tenant, priority, target, due FROM job WHERE holder IS NULL AND due IS NOT NULL
+      AND (tenant, priority, target) > (found.tenant, found.priority, found.target)
+    ORDER BY tenant, priority, target, due LIMIT 1) next)
+)sql";
+
 /// Finds the jobs for a claim in the index `job_open`.
 ///
 /// It remembers where the jobs of each group begin, and reads the index from there. So a claim does

@@ -1,4 +1,8 @@
+#include <algorithm>
+#include <functional>
+
 #include "storage/postgres/columns.hpp"
+#include "storage/postgres/due_jobs.hpp"
 #include "storage/postgres/postgres_reader.hpp"
 
 /// The statements of `Survey`.
@@ -96,6 +100,44 @@ std::vector<BacklogLine> PostgresReader::backlogs() {
     row.read(0, line.type, line.jobs, line.oldest);
   }
   return lines;
+}
+
+/// The store knows the holder of each job. It costs one descent of the index for each group.
+std::optional<TimePoint> PostgresReader::earliest_due(std::span<const JobId> /*held*/) {
+  const std::string select = std::string(postgres::due_groups_sql) + "SELECT min(due) FROM found";
+  return source_.query(select).front().get<std::optional<TimePoint>>(0);
+}
+
+std::vector<std::vector<JobEnd>> PostgresReader::latest_ends(const std::vector<TenantTag>& tags,
+                                                             std::size_t limit) {
+  // Words 7 to 9 are `succeeded`, `compensated` and `failed`, and kind 1 is an undo.
+  constexpr const char* select = R"(
+    SELECT wanted.place - 1, ended.id, ended.word = 7
+    FROM unnest($1, $2) WITH ORDINALITY AS wanted (tenant, tag, place), LATERAL (
+      SELECT job.id, job.word
+      FROM (SELECT tenant, job AS id FROM job_tag
+            WHERE short(tag) = short(wanted.tag) AND tenant BETWEEN wanted.tenant AND wanted.tenant
+            ORDER BY tenant DESC, job DESC LIMIT $3) AS tagged,
+        LATERAL (SELECT id, word FROM job WHERE job.id = tagged.id OFFSET 0) AS job
+      WHERE job.word BETWEEN 7 AND 9 AND NOT (job.word = 8 AND EXISTS (
+        SELECT FROM derived WHERE derived.job = job.id AND kind = 1 OFFSET 0))
+      ORDER BY tagged.tenant DESC, tagged.id DESC LIMIT $4) AS ended)";
+  std::vector<std::vector<JobEnd>> all(tags.size());
+  if (tags.empty()) return all;
+  postgres::Array tenants(postgres::Type::bytes);
+  postgres::Array texts(postgres::Type::bytes);
+  for (const TenantTag& each : tags) {
+    tenants.add(each.tenant);
+    texts.add(each.tag);
+  }
+  for (const postgres::Row& row :
+       source_.query(select, tenants, texts, postgres::clamped(ends_examined_max),
+                     postgres::clamped(limit))) {
+    JobEnd& end = all.at(row.get<std::size_t>(0)).emplace_back();
+    row.read(1, end.job, end.has_succeeded);
+  }
+  for (std::vector<JobEnd>& ends : all) std::ranges::sort(ends, std::greater{}, &JobEnd::job);
+  return all;
 }
 
 }  // namespace stepd::storage

@@ -378,4 +378,13 @@ std::vector<BacklogLine> SqliteReader::backlogs() {
   return Borrowed { *this } -> survey.backlogs();
 }
 
+std::optional<TimePoint> SqliteReader::earliest_due(std::span<const JobId> held) {
+  return Borrowed { *this } -> survey.earliest_due(held);
+}
+
+std::vector<std::vector<JobEnd>> SqliteReader::latest_ends(const std::vector<TenantTag>& tags,
+                                                           std::size_t limit) {
+  return Borrowed { *this } -> survey.latest_ends(tags, limit);
+}
+
 }  // namespace stepd::storage

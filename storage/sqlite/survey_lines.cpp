@@ -1,8 +1,10 @@
 #include "storage/sqlite/survey_lines.hpp"
 
+#include <algorithm>
 #include <limits>
 #include <string>
 
+#include "storage/sqlite/due_jobs.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -55,6 +57,17 @@ ORDER BY number DESC LIMIT ?7)sql";
 
 constexpr std::string_view select_backlog_counts =
     "SELECT type, count(*), min(job) FROM backlog GROUP BY type ORDER BY type";
+
+std::string select_due_of_group() {
+  return "SELECT id, due FROM" + open_jobs() +
+         "AND priority = ? AND tenant = ? AND due IS NOT NULL ORDER BY due";
+}
+
+std::string select_tagged_words() {
+  return std::string("SELECT job.id, job.word,") + is_successful_undo_column + R"sql(
+FROM job_tag CROSS JOIN job ON job.id = job_tag.job
+WHERE job_tag.tenant = ? AND job_tag.tag = ? ORDER BY job_tag.job DESC LIMIT ?)sql";
+}
 
 template <class Value>
 std::optional<std::int64_t> nullable_integer(const std::optional<Value>& value) {
@@ -158,6 +171,40 @@ std::vector<BacklogLine> SurveyLines::backlogs() {
         {found.bytes(0), static_cast<std::uint64_t>(found.integer(1)), {found.integer(2)}});
   }
   return lines;
+}
+
+/// It costs a few seeks for each tenant and priority, and one row for each held job.
+std::optional<TimePoint> SurveyLines::earliest_due(std::span<const JobId> held) {
+  const ClaimedJobs none{};
+  Statement select(database_, select_due_of_group());
+  std::optional<TimePoint> earliest;
+  for (const auto& [group, bound] : DueJobs(database_, none).scan()) {
+    for (Rows found = select.query(std::int64_t{group.second}, group.first); found.next();) {
+      if (std::ranges::binary_search(held, JobId{found.integer(0)})) continue;
+      const TimePoint due = time_of(found.integer(1));
+      earliest = std::min(due, earliest.value_or(due));
+      break;
+    }
+  }
+  return earliest;
+}
+
+std::vector<std::vector<JobEnd>> SurveyLines::latest_ends(const std::vector<TenantTag>& tags,
+                                                          std::size_t limit) {
+  using enum engine::JobWord;
+  Statement select(database_, select_tagged_words());
+  std::vector<std::vector<JobEnd>> all;
+  all.reserve(tags.size());
+  for (const TenantTag& each : tags) {
+    std::vector<JobEnd>& ends = all.emplace_back();
+    Rows found = select.query(each.tenant, each.tag, row_limit(ends_examined_max));
+    while (ends.size() < limit && found.next()) {
+      const engine::JobWord word = word_of(found.integer(1));
+      if (word < succeeded || word > failed || found.integer(2) != 0) continue;
+      ends.push_back({{found.integer(0)}, word == succeeded});
+    }
+  }
+  return all;
 }
 
 }  // namespace stepd::storage::sqlite

@@ -212,6 +212,9 @@ class FakeHost final : public runtime::Host, private ReaderWithoutDefinitions {
     const std::lock_guard lock(mutex_);
     return script_.messages.edit(subscription);
   }
+  runtime::EventAnswer try_breakers(std::vector<engine::BreakerName>) override {
+    return runtime::NotStored{"this host has no breakers"};
+  }
   runtime::EventAnswer define(engine::DefinitionEdit) override {
     return runtime::NotStored{"this host stores no definitions"};
   }
@@ -239,6 +242,7 @@ class FakeHost final : public runtime::Host, private ReaderWithoutDefinitions {
     const std::lock_guard lock(mutex_);
     return script_.step_loads;
   }
+  std::optional<engine::JobsInMemory> jobs_in_memory() override { return engine::JobsInMemory{}; }
   engine::Now now() const override { return {}; }
 
   std::unique_ptr<Subscription> subscribe(

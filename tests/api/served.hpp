@@ -168,6 +168,13 @@ class FakeSurvey final : public storage::Survey {
   }
   std::optional<storage::LetterLine> letter_of_job(engine::JobId) override { return {}; }
   std::vector<storage::BacklogLine> backlogs() override { return {}; }
+  std::optional<engine::TimePoint> earliest_due(std::span<const engine::JobId>) override {
+    return {};
+  }
+  std::vector<std::vector<storage::JobEnd>> latest_ends(const std::vector<storage::TenantTag>& tags,
+                                                        std::size_t) override {
+    return std::vector<std::vector<storage::JobEnd>>(tags.size());
+  }
 
  private:
   storage::Reader& reader_;

@@ -43,6 +43,10 @@ EventAnswer LiveHost::define(engine::DefinitionEdit definitions) {
   return confirmed(std::move(answer));
 }
 
+EventAnswer LiveHost::try_breakers(std::vector<engine::BreakerName> breakers) {
+  return record(engine::TrialAsked{{}, std::move(breakers)}, false);
+}
+
 std::vector<EventAnswer> LiveHost::fire(std::vector<engine::FiringAsked> firings) {
   if (firings.empty()) return {};
   learn_queues();
