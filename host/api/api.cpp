@@ -192,7 +192,9 @@ Answer Api::answer(const Head& head, Body& body, const access::Caller& caller) c
   Scope scope{host_, access_, settings_, requests_, caller, std::nullopt, news_};
   if (settings_.traces) scope.trace = trace_in(head);
   if (settings_.dtm.serves(head.path)) return settings_.dtm.answer(scope, head, body);
-  if (const PageFile* file = page_file_at(head.path)) return page_reply(*file, head);
+  if (const PageFile* file = page_file_at(head.path)) {
+    return page_reply(*file, head, settings_.public_url.prefix);
+  }
   const auto route = std::ranges::find_if(routes(), [&head](const Route& each) {
     return serves(each, head.method) && operations::subject_in(head.path, each.operation);
   });

@@ -12,6 +12,7 @@
 
 #include "host/access/access.hpp"
 #include "host/api/news_mailbox.hpp"
+#include "host/api/proxy/public_url.hpp"
 #include "host/api/recent_calls.hpp"
 #include "host/api/request.hpp"
 #include "host/http/connections.hpp"
@@ -81,6 +82,7 @@ struct ApiSettings {
   workers::Workers* workers = nullptr;   // It is borrowed. Without it, workers are refused.
   Webhooks* webhooks = nullptr;          // It is borrowed. Without it, no webhook can be applied.
   runtime::JobLogs* job_logs = nullptr;  // It is borrowed. Without it, all logs are empty.
+  PublicUrl public_url{};
   /// Where a browser finds the dashboard, without a path; empty: the daemon has no TCP address.
   std::function<std::string()> dashboard = [] { return std::string(); };
   std::function<std::vector<RecentCalls::Minute>()> recent_calls = [] {

@@ -1,6 +1,5 @@
 #include "host/api/guard.hpp"
 
-#include <Poco/Net/IPAddress.h>
 #include <Poco/Net/SocketImpl.h>
 #include <sys/socket.h>
 
@@ -22,14 +21,6 @@ access::Caller user_at(const Poco::Net::StreamSocket& socket) {
           .role = access::Role::administer};
 }
 
-access::Caller stranger_at(const Poco::Net::StreamSocket& socket) {
-  try {
-    return {.door = socket.peerAddress().host().toString()};
-  } catch (const Poco::Exception&) {
-    return {.door = "gone"};  // already, as a probe of the port is
-  }
-}
-
 /// Empty: none.
 std::string_view token_of(const Head& head) {
   constexpr std::string_view scheme = "Bearer ";
@@ -40,26 +31,55 @@ std::string_view token_of(const Head& head) {
 }  // namespace
 
 Guard::Guard(access::Access& access, const ListenAddress& address, Carries carries,
-             const Poco::Net::StreamSocket& socket, const Mount& dtm)
+             const Poco::Net::StreamSocket& socket, const GuardSettings& settings)
     : access_(access),
       address_(address),
       carries_(carries),
-      dtm_(dtm),
-      peer_(address.is_unix() ? user_at(socket) : stranger_at(socket)) {}
+      settings_(settings),
+      peer_(peer_address(address, socket), settings.trusted_proxies),
+      local_user_(address.is_unix() ? user_at(socket) : access::Caller{}) {}
 
 access::Caller Guard::admit(const Head& head) const {
-  if (address_.is_unix())
-    return access::is_shaped_as_token(token_of(head)) ? by_token(head) : peer_;
-  keep_pages_out(head);
+  if (is_local(head)) {
+    return access::is_shaped_as_token(token_of(head)) ? by_token(head) : local_user_;
+  }
+  if (!address_.is_unix()) {
+    demand_tls_or_proxy(head);
+    keep_pages_out(head);
+  }
   if (carries_ == Carries::no_tokens) {
-    if (dtm_.serves(head.path))
-      return {.actor = "dtm", .door = peer_.door, .role = access::Role::operate};
+    if (settings_.dtm.serves(head.path))
+      return {.actor = "dtm", .door = door_of(head), .role = access::Role::operate};
     refuse(403, "dtm_only",
-           "this port serves DTM's clients, below " + std::string(dtm_.base) +
+           "this port serves DTM's clients, below " + std::string(settings_.dtm.base) +
                "; all else is asked at the other addresses");
   }
   const bool is_open = head.path == "/v1/health" || page_file_at(head.path) != nullptr;
-  return is_open && !head.field("Authorization") ? peer_ : by_token(head);
+  return is_open && !head.field("Authorization") ? access::Caller{.door = door_of(head)}
+                                                 : by_token(head);
+}
+
+/// The user of a proxy that connects to the Unix socket does not vouch for its clients (X52).
+bool Guard::is_local(const Head& head) const {
+  if (!address_.is_unix() || is_forwarded(head)) return false;
+  const std::string_view host = head.host.value_or("");
+  // The local clients send this name, even if the public URL has it too.
+  return host == "localhost" || !settings_.public_url.is_named_by(host);
+}
+
+std::string Guard::door_of(const Head& head) const {
+  return address_.is_unix() && !is_local(head) ? "unix-proxy" : peer_.client_address(head);
+}
+
+/// A probe comes from the platform instead of the proxy, and carries no secret (X51).
+void Guard::demand_tls_or_proxy(const Head& head) const {
+  if (carries_ == Carries::no_tokens || address_.has_tls || address_.is_loopback()) return;
+  if (peer_.is_trusted_proxy()) return;
+  if (head.path.starts_with("/v1/health") && !head.field("Authorization")) return;
+  turn_away(head, {.why = "untrusted_proxy"},
+            {403, "untrusted_proxy",
+             "this port takes plain HTTP only from trusted proxies, and " + door_of(head) +
+                 " is not one: connect through the proxy, or add this address to proxy.trusted"});
 }
 
 bool Guard::is_ours(std::string_view authority) const {
@@ -73,14 +93,20 @@ bool Guard::is_ours(std::string_view authority) const {
 /// Under TLS any name will do: a browser has held it against the certificate.
 void Guard::keep_pages_out(const Head& head) const {
   if (!head.host) refuse(400, "malformed_request", "the request has no Host");
-  if (!address_.has_tls && address_.is_loopback() && !is_ours(*head.host)) {
+  // The port without tokens is never the public address.
+  const bool is_public =
+      carries_ != Carries::no_tokens && settings_.public_url.is_named_by(*head.host);
+  const std::string_view remedy =
+      carries_ == Carries::no_tokens ? "" : "; behind a proxy, set proxy.public_url";
+  if (!address_.has_tls && address_.is_loopback() && !is_ours(*head.host) && !is_public) {
     turn_away(head, {.why = "foreign_host"},
               {403, "foreign_host",
-               "the request is for " + std::string(*head.host) +
-                   "; here answers localhost:" + std::to_string(address_.port)});
+               "the request is for " + std::string(*head.host) + "; here answers localhost:" +
+                   std::to_string(address_.port) + std::string(remedy)});
   }
   const auto origin = head.field("Origin");
   const auto is_own = [&](std::string_view page) {
+    if (!page.empty() && same_name(page, settings_.public_url.origin)) return true;
     if (address_.has_tls) return same_name(page, "https://" + std::string(*head.host));
     constexpr std::string_view scheme = "http://";
     return page.starts_with(scheme) && is_ours(page.substr(scheme.size()));
@@ -89,14 +115,20 @@ void Guard::keep_pages_out(const Head& head) const {
   const bool is_foreign = carries_ == Carries::no_tokens ? origin || head.field("Sec-Fetch-Site")
                                                          : origin && !is_own(*origin);
   if (!is_foreign) return;
-  turn_away(
-      head, {.why = "foreign_origin"},
-      {403, "foreign_origin",
-       "pages of " + std::string(origin.value_or("browsers")) + " may not send requests here"});
+  turn_away(head, {.why = "foreign_origin"},
+            {403, "foreign_origin",
+             "pages of " + std::string(origin.value_or("browsers")) +
+                 " may not send requests here" + std::string(remedy)});
 }
 
 access::Caller Guard::by_token(const Head& head) const {
   const std::string_view token = token_of(head);
+  if (token.empty() && address_.is_unix()) {
+    turn_away(head, {.why = "no_token"},
+              {401, "unauthorized",
+               "a request that a proxy forwards to the Unix socket needs the header Authorization: "
+               "Bearer TOKEN; let the proxy connect to a tcp: address instead"});
+  }
   if (token.empty() && head.path == "/v1/workers:connect") {
     turn_away(head, {.why = "no_token"},
               {401, "unauthorized",
@@ -121,7 +153,7 @@ access::Caller Guard::by_token(const Head& head) const {
                "administrator for another"});
   }
   access::Caller caller = std::get<access::Caller>(std::move(found));
-  caller.door = peer_.door;
+  caller.door = door_of(head);
   if (!address_.is_unix()) {
     caller.origin =
         (address_.has_tls ? "https://" : "http://") + std::string(head.host.value_or(""));
@@ -132,7 +164,7 @@ access::Caller Guard::by_token(const Head& head) const {
 void Guard::turn_away(const Head& head, const access::Denial& denial, Problem told) const {
   const bool too_often =
       access_.turned_away({.actor = denial.actor,
-                           .door = peer_.door,
+                           .door = door_of(head),
                            .verb = "enter",
                            .details = std::string(head.method) + " " + std::string(head.path),
                            .outcome = denial.why});

@@ -2,14 +2,23 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "host/access/access.hpp"
 #include "host/api/api.hpp"
+#include "host/api/proxy/peer.hpp"
 #include "host/http/head.hpp"
 #include "host/http/listener.hpp"
 #include "host/http/problem.hpp"
 
 namespace stepd::http {
+
+/// What the guards of all connections share.
+struct GuardSettings {
+  Mount dtm{};
+  PublicUrl public_url{};
+  std::vector<network::AddressRange> trusted_proxies{};
+};
 
 /// Finds out who speaks on one connection. At the unix socket the kernel tells (X3); at a port a
 /// token does, shown by a program or by our own page (X4). A page elsewhere can make a browser send
@@ -18,9 +27,9 @@ namespace stepd::http {
 class Guard {
  public:
   /// Where no tokens are carried, whoever reaches the port may ask what DTM's clients do, no more.
-  /// Access and address are borrowed and outlive it.
+  /// Access, address and settings are borrowed and outlive it.
   Guard(access::Access& access, const ListenAddress& address, Carries carries,
-        const Poco::Net::StreamSocket& socket, const Mount& dtm);
+        const Poco::Net::StreamSocket& socket, const GuardSettings& settings);
 
   /// Throws Refusal (400, 401, 403, 429). Whether the host is well may be asked without a token, as
   /// a probe needs no secret, and so may the files of the dashboard, which have to ask for one.
@@ -28,6 +37,9 @@ class Guard {
 
  private:
   [[nodiscard]] bool is_ours(std::string_view authority) const;
+  [[nodiscard]] bool is_local(const Head& head) const;
+  [[nodiscard]] std::string door_of(const Head& head) const;
+  void demand_tls_or_proxy(const Head& head) const;
   void keep_pages_out(const Head& head) const;
   [[nodiscard]] access::Caller by_token(const Head& head) const;
   [[noreturn]] void turn_away(const Head& head, const access::Denial& denial, Problem told) const;
@@ -35,8 +47,9 @@ class Guard {
   access::Access& access_;
   const ListenAddress& address_;
   const Carries carries_;
-  const Mount dtm_;
-  access::Caller peer_;  // before it has shown anything
+  const GuardSettings& settings_;
+  const Peer peer_;
+  const access::Caller local_user_;  // It is empty at a port.
 };
 
 }  // namespace stepd::http

@@ -51,10 +51,13 @@ Reply reply_to_store(const Head& head, const std::function<void(const std::strin
 }
 
 Handler handler_of(const Api& api, access::Access& access, const HttpSettings& settings) {
-  const auto connected = [&api, &access, report = settings.report, dtm = settings.api.dtm](
+  const GuardSettings guarded{.dtm = settings.api.dtm,
+                              .public_url = settings.api.public_url,
+                              .trusted_proxies = settings.trusted_proxies};
+  const auto connected = [&api, &access, report = settings.report, guarded](
                              const ListenAddress& address, Carries carries,
                              const Poco::Net::StreamSocket& socket) {
-    return [&api, &report, guard = Guard(access, address, carries, socket, dtm)](
+    return [&api, &report, guard = Guard(access, address, carries, socket, guarded)](
                const Head& head, Body& body) -> Answer {
       return ending_with([&] { return api.answer(head, body, guard.admit(head)); },
                          {.recover = [&report, &head] { return reply_to_store(head, report); }});
@@ -64,7 +67,9 @@ Handler handler_of(const Api& api, access::Access& access, const HttpSettings& s
       .connected = connected,
       .lane_of = [&api](const Head& head,
                         std::optional<std::string_view> body) { return api.lane_of(head, body); },
-      .now = [&api] { return api.now().wall; }};
+      .now = [&api] { return api.now().wall; },
+      .route_path =
+          [url = guarded.public_url](std::string_view path) { return url.route_path(path); }};
 }
 
 }  // namespace

@@ -7,12 +7,14 @@
 #include "host/api/api.hpp"
 #include "host/api/recent_calls.hpp"
 #include "host/http/server.hpp"
+#include "host/network/address_range.hpp"
 #include "host/runtime/host.hpp"
 
 namespace stepd::http {
 
 struct HttpSettings : ServerSettings {
   ApiSettings api{};
+  std::vector<network::AddressRange> trusted_proxies{};
 };
 
 /// stepd's routes behind an HTTP server. `start`, `stop` and `addresses` are those of Server.

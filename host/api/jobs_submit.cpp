@@ -131,16 +131,16 @@ void write_accepted(JsonWriter& json, const Scope& scope, const Accepted& accept
 
 int status_of(const Accepted& accepted) { return accepted.existing ? 200 : 201; }
 
-Reply reply_for(const Accepted& accepted) {
+Reply reply_for(const Accepted& accepted, const std::string& prefix) {
   return {.status = status_of(accepted),
-          .fields = "Location: /v1/jobs/" + engine::to_text(accepted.id) + "\r\n"};
+          .fields = "Location: " + prefix + "/v1/jobs/" + engine::to_text(accepted.id) + "\r\n"};
 }
 
 /// The answers to a submit with `wait`. The job has been accepted, so none of them is an error.
 class WaitAnswer {
  public:
   WaitAnswer(const Accepted& accepted, const Judged& judged, const Scope& scope)
-      : accepted_(accepted) {
+      : accepted_(accepted), prefix_(scope.settings.public_url.prefix) {
     JsonWriter json(fields_);
     json.member("existing", accepted.existing);
     json.key("warnings");
@@ -178,7 +178,7 @@ class WaitAnswer {
 
  private:
   [[nodiscard]] Reply added_to(std::string object) const {
-    Reply reply = reply_for(accepted_);
+    Reply reply = reply_for(accepted_, prefix_);
     reply.body = std::move(object);
     reply.body.back() = ',';
     reply.body += fields_;
@@ -187,6 +187,7 @@ class WaitAnswer {
   }
 
   Accepted accepted_;
+  std::string prefix_;
   std::string fields_;  // those of a plain submit that a job does not have
 };
 
@@ -251,7 +252,7 @@ class SingleSubmit final : public Pending {
     if (const auto* problem = std::get_if<Problem>(&verdict)) return reply_to(*problem);
     const auto& accepted = std::get<Accepted>(verdict);
     if (wait_) return when_settled(accepted, *wait_);
-    Reply reply = reply_for(accepted);
+    Reply reply = reply_for(accepted, scope_->settings.public_url.prefix);
     JsonWriter json(reply.body);
     write_accepted(json, *scope_, accepted, judged_, std::nullopt);
     return reply;

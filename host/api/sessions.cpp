@@ -30,8 +30,9 @@ void refuse_session(const Scope& scope) {
 /// The code stands behind the #: the page takes it from there, and browsers send it to nobody.
 Answer show_dashboard(const Scope& scope, Request& request) {
   refuse_session(scope);
-  const std::string address =
-      scope.caller.origin.empty() ? scope.settings.dashboard() : scope.caller.origin;
+  std::string address = to_text(scope.settings.public_url);
+  if (address.empty()) address = scope.caller.origin;
+  if (address.empty()) address = scope.settings.dashboard();
   if (address.empty()) {
     refuse(409, "no_tcp_address",
            "a browser cannot reach this stepd, which listens on no TCP address: put listen = "

@@ -150,7 +150,12 @@ Answer show_health(const Scope& scope, Request&) {
 }
 
 Answer show_openapi(const Scope& scope, Request&) {
-  const std::string document = operations::openapi_document(scope.settings.version);
+  std::string document = operations::openapi_document(scope.settings.version);
+  if (const std::string url = to_text(scope.settings.public_url); !url.empty()) {
+    // Generated clients use the first server. The URL has no character that JSON escapes.
+    const std::size_t servers = document.find('[', document.find("\"servers\""));
+    document.insert(servers + 1, R"({"url":")" + url + R"(","description":"The public address"},)");
+  }
   return Reply{.body = operations::self_contained(document, job_schema())};
 }
 

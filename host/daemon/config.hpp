@@ -74,6 +74,12 @@ struct EgressConfig {
   friend bool operator==(const EgressConfig&, const EgressConfig&) = default;
 };
 
+/// The table `[proxy]`. Both fields have been checked.
+struct ProxyConfig {
+  std::string public_url{};            // It is empty if clients reach stepd directly.
+  std::vector<std::string> trusted{};  // These are addresses and CIDR ranges.
+};
+
 /// The table `[store]`.
 struct StoreConfig {
   std::string url;        // of PostgreSQL, and may hold a password; empty: SQLite in `state_dir`
@@ -98,6 +104,7 @@ struct Config {
   AuditConfig audit;
   TracesConfig traces;
   WebhooksConfig webhooks;
+  ProxyConfig proxy{};
   std::size_t workers = 64;  // calls at a time
   std::string log_level = "info";
   std::string log_format = "text";

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "host/daemon/proxy/proxy_config.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/toml_reader.hpp"
 #include "host/http/listener.hpp"
@@ -92,6 +93,7 @@ void read_doors(TomlReader& at, Config& config, const std::filesystem::path& bas
     config.audit.submits = table.truth("submits").value_or(config.audit.submits);
   });
   at.table("webhooks", [&](TomlReader& table) { read_webhooks(table, config.webhooks); });
+  at.table("proxy", [&](TomlReader& table) { read_proxy(table, config.proxy); });
   at.table("dtm", [&](TomlReader& table) {
     config.listen_dtm = table.text("listen_without_token").value_or(config.listen_dtm);
     config.listen_dtm_grpc = table.text("grpc_without_token").value_or(config.listen_dtm_grpc);
@@ -105,7 +107,7 @@ void check_doors(LoadedConfig& loaded) {
   std::vector<ListenAddress> addresses;
   for (const std::string& text : loaded.config.listen) {
     try {
-      addresses.push_back(another_address(text, http::Carries::tokens, addresses));
+      addresses.push_back(another_address(text, api_carries(loaded.config.proxy), addresses));
     } catch (const http::ListenError& error) {
       loaded.problems.push_back({.place = "listen", .key = {}, .message = error.what()});
     }
@@ -141,6 +143,7 @@ std::string door_tables(const Config& config) {
     said += "\n[tls]\ncertificate = " + in_quotes(config.tls.certificate.string()) +
             "\nkey = " + in_quotes(config.tls.key.string()) + "\n";
   }
+  said += proxy_table(config.proxy);
   const WebhooksConfig& webhooks = config.webhooks;
   if (!webhooks.listen.empty() || !webhooks.url.empty()) said += "\n[webhooks]\n";
   if (!webhooks.listen.empty()) said += "listen = " + in_quotes(webhooks.listen) + "\n";

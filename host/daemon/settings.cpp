@@ -3,6 +3,7 @@
 #include "host/contained/plugin_program.hpp"
 #include "host/daemon/database_config.hpp"
 #include "host/daemon/log.hpp"
+#include "host/daemon/proxy/proxy_config.hpp"
 #include "host/daemon/suspect_file.hpp"
 #include "host/dtm/dtm_mount.hpp"
 #include "host/version/version.hpp"
@@ -119,6 +120,9 @@ http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& co
   settings.listen_dtm = config.listen_dtm;
   settings.certificate = certificate;
   settings.api = http::settings_within(config.limits);
+  settings.carries = api_carries(config.proxy);
+  settings.trusted_proxies = trusted_proxies(config.proxy);
+  settings.api.public_url = public_url(config.proxy);
   settings.api.version = program_version();
   settings.api.defaults = config.retry;
   settings.api.dtm = http::dtm_mount();
@@ -145,6 +149,7 @@ http::WebhookSettings webhook_settings(const Config& config, http::Certificate* 
           .url = config.webhooks.url,
           .certificate = certificate,
           .limits = config.limits,
+          .trusted_proxies = trusted_proxies(config.proxy),
           .report = [](const std::string& line) { log::warn(line); }};
 }
 

@@ -3,7 +3,9 @@
 
 import { jsonText, parseJson } from "./exact_json.js";
 
-const SESSION = "stepd.session";
+// A proxy may serve stepd below a path. Everywhere else in the page, paths lack this prefix.
+const PREFIX = new URL("..", import.meta.url).pathname.slice(0, -1);
+const SESSION = `stepd.session${PREFIX}`; // Several daemons may share an origin.
 const ROLES = ["observe", "read", "submit", "operate", "administer"];
 const PATIENCE = 20_000; // milliseconds
 
@@ -74,6 +76,20 @@ export function showsAllTenants() {
   return tenant() === ALL_TENANTS;
 }
 
+/** The path as the browser needs it, with the proxy's prefix. @param {string} path */
+export function prefixed(path) {
+  return PREFIX + path;
+}
+
+/** The path as the views know it. @param {string} path */
+export function unprefixed(path) {
+  return `${path}/`.startsWith(`${PREFIX}/`) ? path.slice(PREFIX.length) || "/" : path;
+}
+
+export function currentPath() {
+  return unprefixed(location.pathname);
+}
+
 /** A path of this page with the current tenant, unless it names one. */
 export function inTenant(path) {
   const [, query] = path.split("?");
@@ -114,12 +130,14 @@ function headers(owner = tenant()) {
 async function answerOf(path, options) {
   let answer;
   try {
-    answer = await fetch(path, { ...options, cache: "no-store" });
+    answer = await fetch(prefixed(path), { ...options, cache: "no-store" });
   } catch (error) {
     throw new Refused(0, { code: "unreachable", detail: error.message });
   }
   if (answer.ok) return answer;
   const problem = await answer.json().catch(() => ({ code: `status_${answer.status}` }));
+  // With these, a proxy reports that the daemon has not answered.
+  if (/^status_50[24]$/.test(problem.code)) throw new Refused(0, { code: "unreachable" });
   throw new Refused(answer.status, problem);
 }
 

@@ -1,7 +1,7 @@
 // Makes elements and fits them into the page. Whatever a job says becomes a text node or the value
 // of an attribute that cannot run anything: there is no markup here to escape from.
 
-import { inTenant } from "./access.js";
+import { inTenant, prefixed } from "./access.js";
 
 const SVG = "http://www.w3.org/2000/svg";
 const EVENTS = ["onclick", "onsubmit", "oninput", "onchange", "onkeydown"];
@@ -14,7 +14,7 @@ function fill(node, own, inner) {
     } else if (name === "href" && !/^(#|\/(?!\/))/.test(value)) {
       throw new Error(`a link of this page leads to an address of its own, and not to ${value}`);
     } else if (name === "href" && value.startsWith("/")) {
-      node.setAttribute(name, inTenant(value));
+      node.setAttribute(name, prefixed(inTenant(value)));
     } else {
       node.setAttribute(name, value === true ? "" : value);
     }

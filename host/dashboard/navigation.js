@@ -1,6 +1,6 @@
 // The pages: their addresses, who may open them, and the menu.
 
-import { hasAllTenants, hasRole, ofTenant, readTenants } from "./access.js";
+import { currentPath, hasAllTenants, hasRole, ofTenant, readTenants } from "./access.js";
 import { audit } from "./audit.js";
 import { connections } from "./connections.js";
 import { deadLetters } from "./dead_letters.js";
@@ -64,7 +64,7 @@ export function pageAt(path) {
 }
 
 export function navigation() {
-  const current = pageAt(location.pathname);
+  const current = pageAt(currentPath());
   return GROUPS.map(([group, pages]) => make("div", { "data-id": group },
     group && make("h2", {}, say(`nav.${group}`)),
     pages.filter((page) => (page.isListed ?? page.isOpen ?? always)()).map((page) => make("a",
@@ -76,8 +76,8 @@ export function navigation() {
  * @param {string} name
  */
 export function sameListOf(name) {
-  const { path, needsOneTenant } = pageAt(location.pathname);
-  const isList = path === location.pathname && !needsOneTenant?.();
+  const { path, needsOneTenant } = pageAt(currentPath());
+  const isList = path === currentPath() && !needsOneTenant?.();
   const query = new URLSearchParams(isList ? location.search : "");
   for (const cursor of ["before", "after"]) query.delete(cursor);
   query.set("tenant", name);

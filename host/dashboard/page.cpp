@@ -8,6 +8,7 @@
 namespace stepd::http {
 namespace {
 
+constexpr std::string_view index_path = "/dashboard/index.html";
 constexpr std::string_view rules_of_the_page =
     "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; "
     "connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; "
@@ -26,15 +27,25 @@ bool is_view(std::string_view path) {
          path.find('/', job.size()) == std::string_view::npos;
 }
 
+/// The scripts learn the prefix from their own address.
+std::string index_below(const std::string& prefix, const PageFile& index) {
+  constexpr std::string_view link = "\"/dashboard/";
+  std::string text(index.text);
+  for (auto at = text.find(link); at != std::string::npos; at = text.find(link, at + 1)) {
+    text.insert(at + 1, prefix);
+  }
+  return text;
+}
+
 }  // namespace
 
 const PageFile* page_file_at(std::string_view path) {
-  const std::string_view wanted = is_view(path) ? "/dashboard/index.html" : path;
+  const std::string_view wanted = is_view(path) ? index_path : path;
   const auto found = std::ranges::find(page_files(), wanted, &PageFile::path);
   return found == page_files().end() ? nullptr : &*found;
 }
 
-Reply page_reply(const PageFile& file, const Head& head) {
+Reply page_reply(const PageFile& file, const Head& head, const std::string& prefix) {
   if (head.method != "GET" && head.method != "HEAD") {
     Reply reply = reply_to({.status = 405,
                             .code = "method_not_allowed",
@@ -43,7 +54,7 @@ Reply page_reply(const PageFile& file, const Head& head) {
     reply.fields = "Allow: GET, HEAD\r\n";
     return reply;
   }
-  return {.body = std::string(file.text),
+  return {.body = file.path == index_path ? index_below(prefix, file) : std::string(file.text),
           .content_type = file.content_type,
           .fields = std::string(rules_of_the_page)};
 }

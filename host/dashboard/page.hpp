@@ -1,6 +1,7 @@
 #pragma once
 
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "host/http/head.hpp"
@@ -22,7 +23,8 @@ struct PageFile {
 /// None: the address is not the dashboard's.
 [[nodiscard]] const PageFile* page_file_at(std::string_view path);
 
-/// With the policy that keeps the browser from running or asking anything else.
-[[nodiscard]] Reply page_reply(const PageFile& file, const Head& head);
+/// With the policy that keeps the browser from running or asking anything else. The page refers to
+/// its files below `prefix`, the path at which a proxy serves stepd.
+[[nodiscard]] Reply page_reply(const PageFile& file, const Head& head, const std::string& prefix);
 
 }  // namespace stepd::http

@@ -2,8 +2,9 @@
 // is on the screen is still true.
 
 import {
-  address, ALL_TENANTS, follow, forgetSession, hasAllTenants, homeTenant, inTenant, logIn, logOut,
-  read, readTenants, session, showsAllTenants, takeCode, tenant,
+  address, ALL_TENANTS, currentPath, follow, forgetSession, hasAllTenants, homeTenant, inTenant,
+  logIn, logOut, prefixed, read, readTenants, session, showsAllTenants, takeCode, tenant,
+  unprefixed,
 } from "./access.js";
 import { fit, make } from "./dom.js";
 import { learnWhetherShared } from "./hosts.js";
@@ -147,7 +148,7 @@ function putTenantInAddress(name) {
 /** For an address that names none. The overview starts with all tenants if there are several. */
 async function initialTenant() {
   if (new URLSearchParams(location.search).get("all_tenants") === "true") return ALL_TENANTS;
-  if (location.pathname !== "/") return homeTenant();
+  if (currentPath() !== "/") return homeTenant();
   await loadTenantNames();
   return tenantNames.some((name) => name !== homeTenant()) ? ALL_TENANTS : homeTenant();
 }
@@ -254,11 +255,11 @@ async function arrive() {
     if (arrival !== arrivals) return;
     putTenantInAddress(name);
   }
-  if (pageAt(location.pathname).isOpen?.() === false) {
-    history.replaceState(null, "", inTenant("/jobs"));
+  if (pageAt(currentPath()).isOpen?.() === false) {
+    history.replaceState(null, "", prefixed(inTenant("/jobs")));
   }
-  const page = pageAt(location.pathname);
-  const subject = location.pathname.split("/")[2];
+  const page = pageAt(currentPath());
+  const subject = currentPath().split("/")[2];
   if (subject && showsAllTenants()) putTenantInAddress(homeTenant()); // the daemon names the owner
   const needsOneTenant = showsAllTenants() && page.needsOneTenant?.();
   const own = { view: null, given: null, end: null, took: 0 };
@@ -280,7 +281,7 @@ async function arrive() {
 }
 
 export function go(path) {
-  history.pushState(null, "", inTenant(path));
+  history.pushState(null, "", prefixed(inTenant(path)));
   main.replaceChildren();
   arrive();
   scrollTo(0, 0);
@@ -292,7 +293,7 @@ document.addEventListener("click", (event) => {
   const isPlain = !event.ctrlKey && !event.metaKey && !event.shiftKey && event.button === 0;
   if (!link || !isPlain) return;
   event.preventDefault();
-  go(link.getAttribute("href"));
+  go(unprefixed(link.getAttribute("href")));
 });
 document.addEventListener("visibilitychange", () => {
   if (!visit?.view || visit.hasEnded) return;

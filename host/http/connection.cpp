@@ -106,6 +106,7 @@ Connection::Step Connection::read_head() {
     head_text_.assign(text.substr(0, bytes));
     wire_.take(bytes);
     head_ = parse_head(head_text_, scope_.head_limits);
+    head_.path = scope_.handler.route_path(head_.path);
     body_ = std::make_unique<Body>(wire_, head_);
     phase_ = Phase::small_body;
     if (place_->is_refused()) refuse_at_once();
@@ -320,7 +321,9 @@ void Connection::take(Answer answer) {
              "too many connections are open for another event stream: close one, try again later, "
              "or raise connections_max in the configuration");
     }
-    begin_source(std::move(stream->source), "Content-Type: text/event-stream\r\n", Phase::stream);
+    // Without the second field, nginx holds events back until its buffer is full.
+    begin_source(std::move(stream->source),
+                 "Content-Type: text/event-stream\r\nX-Accel-Buffering: no\r\n", Phase::stream);
   } else {
     reply(std::get<Reply>(answer), true);
   }

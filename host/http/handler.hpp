@@ -24,6 +24,11 @@ struct Handler {
   std::function<Lane(const Head& head, std::optional<std::string_view> body)> lane_of;
   /// The time for the Date header.
   std::function<text::Instant()> now;
+  /// Maps the path of a request to the one that the other functions see. The result is a part of
+  /// the argument or a literal.
+  std::function<std::string_view(std::string_view)> route_path = [](std::string_view path) {
+    return path;
+  };
 };
 
 }  // namespace stepd::http

@@ -54,7 +54,7 @@ ListenAddress parse_port(std::string_view whole, Carries carries) {
   if (carries == Carries::tokens && !address.has_tls && !address.is_loopback()) {
     throw refused(
         "without TLS only 127.0.0.1, [::1] and localhost are listened on; for others write "
-        "tls:HOST:PORT");
+        "tls:HOST:PORT, or name the proxies that may connect in proxy.trusted");
   }
   in6_addr parsed{};
   if (::inet_pton(AF_INET, address.host.c_str(), &parsed) != 1 &&

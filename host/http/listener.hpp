@@ -30,7 +30,8 @@ struct ListenAddress {
 };
 
 /// Whether an address is one where tokens are shown: those leave the machine by TLS alone (X4).
-enum class Carries : std::uint8_t { tokens, no_tokens };
+/// With `proxied_tokens` any address may be plain, and the handler admits only proxies there (X51).
+enum class Carries : std::uint8_t { tokens, proxied_tokens, no_tokens };
 
 /// Throws ListenError.
 [[nodiscard]] ListenAddress parse_listen_address(std::string_view text, Carries carries);

@@ -66,8 +66,9 @@ struct Door {
 
 /// The configured limit applies only where tokens are shown.
 Reply too_many_connections(const ServerSettings& settings) {
-  const char* const remedy =
-      settings.carries == Carries::tokens ? ", or raise connections_max in the configuration" : "";
+  const char* const remedy = settings.carries != Carries::no_tokens
+                                 ? ", or raise connections_max in the configuration"
+                                 : "";
   Reply reply = reply_to({.status = 503,
                           .code = "too_many_connections",
                           .detail = "the limit of " + std::to_string(settings.connections_max) +

@@ -1,13 +1,12 @@
 #include "host/api/webhooks/webhook_server.hpp"
 
-#include <Poco/Exception.h>
-
 #include <algorithm>
 #include <optional>
 #include <utility>
 
 #include "host/api/damage.hpp"
 #include "host/api/posting.hpp"
+#include "host/api/proxy/peer.hpp"
 #include "host/api/webhooks/webhook_posting.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/text/utf8.hpp"
@@ -172,12 +171,6 @@ class WebhookRequest final : public Pending {
   bool is_posted_ = false;
 };
 
-std::string peer_text(const ListenAddress& address, const Poco::Net::StreamSocket& socket) try {
-  return address.is_unix() ? "unix" : socket.peerAddress().host().toString();
-} catch (const Poco::Exception&) {
-  return "gone";
-}
-
 ServerSettings listener_settings(const WebhookSettings& settings) {
   return {.listen = {settings.listen},
           .certificate = settings.certificate,
@@ -198,9 +191,9 @@ WebhookServer::WebhookServer(runtime::Host& host, const plugin::SecretPlaces& se
 Handler WebhookServer::handler() {
   const auto connected = [this](const ListenAddress& address, Carries,
                                 const Poco::Net::StreamSocket& socket) -> RequestHandler {
-    return [this, peer = peer_text(address, socket)](const Head& head, Body& body) {
-      return answer(head, body, peer);
-    };
+    return
+        [this, peer = Peer(peer_address(address, socket), settings_.trusted_proxies)](
+            const Head& head, Body& body) { return answer(head, body, peer.client_address(head)); };
   };
   const auto lane_of = [this](const Head&, std::optional<std::string_view> body) {
     return body && webhooks_.is_current() ? Lane::quick : Lane::request;

@@ -3,9 +3,11 @@
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/http/server.hpp"
+#include "host/network/address_range.hpp"
 
 namespace stepd::http {
 
@@ -17,6 +19,7 @@ struct WebhookSettings {
   std::string url{};                   // If it is empty, it is derived from the address.
   Certificate* certificate = nullptr;  // It is borrowed, and needed for a tls address.
   engine::Limits limits{};
+  std::vector<network::AddressRange> trusted_proxies{};
   std::function<void(const std::string&)> report = [](const std::string&) {};
 };
 
