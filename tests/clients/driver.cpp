@@ -160,7 +160,8 @@ class Application {
     client_ = std::make_unique<client::Client>(
         text_at(command, "server"), client::Settings{.tenant = text_at(command, "tenant"),
                                                      .token_file = text_at(command, "token_file"),
-                                                     .timeout = timeout_of(command)});
+                                                     .timeout = timeout_of(command),
+                                                     .ca_file = text_at(command, "ca_file")});
   }
 
   json::value wait(const std::string& id, const json::object& command) {

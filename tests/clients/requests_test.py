@@ -166,7 +166,7 @@ def lost_responses(daemon, app):
     # The refusal of a retry says nothing about the first attempt.
     def refuse_the_retry():
         trap.wait()
-        relay.own_response = (b"HTTP/1.1 502 Bad Gateway\r\nConnection: close\r\n"
+        relay.own_response = (b"HTTP/1.1 500 Server Error\r\nConnection: close\r\n"
                               b"Content-Length: 2\r\n\r\n{}")
         trap.release(forward=False)
 

@@ -242,7 +242,7 @@ TEST_CASE("a user without a daemon of their own is led to the one of root") {
 TEST_CASE("an address that is none is refused with the forms there are") {
   Surroundings surroundings = user_surroundings();
   for (const char* wrong : {"localhost", "tcp:localhost", "tcp::80", "tcp:h:0", "tcp:h:65536",
-                            "tcp:h:8x", "http://h", "https://h", "unix:"}) {
+                            "tcp:h:8x", "http://", "https://h/a?b", "tls:h/a", "unix:"}) {
     CAPTURE(wrong);
     surroundings.server_flag = wrong;
     const auto answer = find_server(surroundings);
@@ -251,6 +251,18 @@ TEST_CASE("an address that is none is refused with the forms there are") {
   }
   surroundings.server_flag = "unix:/" + std::string(120, 'x');
   CHECK(std::get<std::string>(find_server(surroundings)).find("107") != std::string::npos);
+}
+
+TEST_CASE("a URL may have a path prefix and needs no port") {
+  const auto normalised = [](const char* given) {
+    Surroundings surroundings = user_surroundings();
+    surroundings.server_flag = given;
+    return to_text(std::get<Address>(find_server(surroundings)));
+  };
+
+  CHECK(normalised("https://example.org/ops/stepd/") == "https://example.org:443/ops/stepd");
+  CHECK(normalised("http://[::1]:8080/stepd") == "http://[::1]:8080/stepd");
+  CHECK(normalised("http://[::1]") == "tcp:[::1]:80");
 }
 
 TEST_CASE("an IPv6 host keeps its brackets in text only") {

@@ -70,8 +70,12 @@ void say_unreachable(Output& output, const Address& address, const std::string& 
   std::string text =
       error_line("no stepd answers at " + to_text(address) + " (" + address.origin + "): " + why,
                  output.err());
-  text += "  start it:         " + command_that_starts(address) + "\n";
-  text += "  use the same --state-dir and --config as before: its jobs are in that folder\n";
+  if (address.prefix.empty()) {
+    text += "  start it:         " + command_that_starts(address) + "\n";
+    text += "  use the same --state-dir and --config as before: its jobs are in that folder\n";
+  } else {
+    text += "  check that the proxy at this address is running\n";
+  }
   text += "  or name another:  --server ADDR or $STEPD_SERVER\n";
   output.say(text);
 }
@@ -107,7 +111,8 @@ ExitCode ask_daemon(const Invocation& invocation, Output& output) {
     output.say(error_line(
         "the connection to stepd at " + to_text(client.address()) + " broke: " + lost.what(),
         output.err()));
-    if (client.address().kind == Address::Kind::tcp && !client.address().has_tls) {
+    const Address& address = client.address();
+    if (address.kind == Address::Kind::tcp && !address.has_tls && address.prefix.empty()) {
       output.say("  if it listens with tls: there, --server has to say so\n");
     }
     return ExitCode::unreachable;

@@ -16,7 +16,7 @@ const USAGE = `usage: stepd-node worker FILE[:EXPORT] [OPTIONS]
 Runs the Worker or Steps that FILE exports as default, worker or steps, until SIGTERM or Ctrl-C.
 The options replace those in the module.
 
-  --server ADDRESS      unix:PATH, tcp:HOST:PORT or tls:HOST:PORT (default: $STEPD_SERVER)
+  --server ADDRESS      unix:PATH, tcp:HOST:PORT, tls:HOST:PORT or a URL (default: $STEPD_SERVER)
   --token-file FILE     a token of the role work (default: $STEPD_TOKEN_FILE)
   --ca-file FILE        trusted certificates (default: $STEPD_CA_FILE)
   --concurrency N       calls at a time (default: 8)

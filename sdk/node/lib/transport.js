@@ -12,7 +12,8 @@ const errors = require("./errors.js");
 const { parse, stringify } = require("./json.js");
 
 const SYSTEM_SOCKET = "/var/lib/stepd/stepd.sock";
-const NETWORK_ADDRESS = /^(tcp:|tls:|https?:\/\/)(?:\[([\da-f:.]+)\]|([\w.-]+))(?::(\d+))?\/*$/i;
+const NETWORK_ADDRESS =
+  /^(tcp:|tls:|https?:\/\/)(?:\[([\da-f:.]+)\]|([\w.-]+))(?::(\d+))?((?:\/[\w.~-]+)*)\/*$/i;
 const TIMER_MAX = 2 ** 31 - 1;
 /** @type {Record<number, typeof errors.StepdError>} */
 const ERROR_TYPES = {
@@ -70,6 +71,10 @@ function objectIn(text) {
 function errorIn(status, body) {
   /** @type {{code?: string, detail?: string, id?: string} & import("./errors.js").Details} */
   const { code = "", detail, id, errors: remarks = [] } = objectIn(body) ?? {};
+  if ((status === 502 || status === 504) && !code) {
+    return new errors.Unreachable(`no response from stepd: a proxy answered with status ${status}`,
+      "connection_lost", { status });
+  }
   const Type = status === 409 && code.endsWith("_taken")
     ? errors.KeyTaken : ERROR_TYPES[status] ?? errors.StepdError;
   const message = remarks.map((one) => `${one.pointer || one.code} ${one.message}`).join("; ");
@@ -89,19 +94,20 @@ function defaultServer() {
 
 /**
  * @param {string} server
- * @returns {{socketPath?: string, host: string, port?: number, secure: boolean}}
+ * @returns {{socketPath?: string, host: string, port?: number, secure: boolean, prefix: string}}
  */
 function addressOf(server) {
   if (/^(\/|unix:.)/.test(server)) {
-    return { socketPath: server.replace(/^unix:/, ""), host: "localhost", secure: false };
+    const socketPath = server.replace(/^unix:/, "");
+    return { socketPath, host: "localhost", secure: false, prefix: "" };
   }
-  const [, scheme, literal, name, port] = NETWORK_ADDRESS.exec(server) ?? [];
+  const [, scheme, literal, name, port, prefix] = NETWORK_ADDRESS.exec(server) ?? [];
   if (!scheme || !(port || scheme.endsWith("//")) || Number(port) > 65535) {
     throw new errors.Refused(`"${server}" is not an address of stepd: use unix:PATH, `
-      + "tcp:HOST:PORT or tls:HOST:PORT", "bad_address");
+      + "tcp:HOST:PORT, tls:HOST:PORT or http(s)://HOST[:PORT][/PREFIX]", "bad_address");
   }
   const secure = /^(tls|https)/i.test(scheme);
-  return { host: literal ?? name, port: Number(port ?? (secure ? 443 : 80)), secure };
+  return { host: literal ?? name, port: Number(port ?? (secure ? 443 : 80)), secure, prefix };
 }
 
 /** @param {string} file */
@@ -239,10 +245,10 @@ class Transport {
    * @returns {Promise<http.IncomingMessage>}
    */
   async open(method, path, content, silenceMax) {
-    const { secure, ...address } = this.#address;
+    const { secure, prefix, ...address } = this.#address;
     const headers = { ...this.#headers, ...(content && { "Content-Type": "application/json" }) };
     const request = (secure ? https : http).request({
-      ...address, method, path, headers, agent: this.#agent,
+      ...address, method, path: prefix + path, headers, agent: this.#agent,
       timeout: Math.min(Math.ceil(silenceMax), TIMER_MAX),
     });
     /** @type {http.IncomingMessage} */

@@ -1,13 +1,16 @@
 #include "tools/stepctl/client/address.hpp"
 
+#include <algorithm>
 #include <charconv>
 
 namespace stepd::stepctl {
 namespace {
 
 constexpr std::string_view forms =
-    "give unix:PATH, tcp:HOST:PORT, tls:HOST:PORT or http(s)://HOST:PORT (for example "
+    "give unix:PATH, tcp:HOST:PORT, tls:HOST:PORT or http(s)://HOST[:PORT][/PREFIX] (for example "
     "unix:/var/lib/stepd/stepd.sock)";
+constexpr std::string_view prefix_characters =
+    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~/";
 constexpr std::size_t socket_path_max = 107;  // sockaddr_un, less its final zero
 constexpr std::string_view root_socket = "/var/lib/stepd/stepd.sock";
 
@@ -32,11 +35,20 @@ std::variant<Address, std::string> unix_address(std::string path, std::string or
 std::variant<Address, std::string> tcp_address(std::string_view place, std::string_view given,
                                                std::string origin) {
   while (place.ends_with('/')) place.remove_suffix(1);
-  const std::size_t colon = place.rfind(':');
-  if (colon == place.npos) return wrong(given, origin, "the port is missing");
+  const std::string_view prefix = place.substr(std::min(place.find('/'), place.size()));
+  if (prefix.find_first_not_of(prefix_characters) != prefix.npos) {
+    return wrong(given, origin, "the path may have only letters, digits and - . _ ~ /");
+  }
+  place.remove_suffix(prefix.size());
+  const bool has_tls = given.starts_with("tls:") || given.starts_with("https:");
+  const std::size_t colon = place.ends_with(']') ? place.npos : place.rfind(':');
+  if (colon == place.npos && !given.starts_with("http")) {
+    return wrong(given, origin, "the port is missing");
+  }
   std::string_view host = place.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  const std::string_view digits = place.substr(colon + 1);
+  const std::string_view default_port = has_tls ? "443" : "80";
+  const std::string_view digits = colon == place.npos ? default_port : place.substr(colon + 1);
   std::uint16_t port = 0;
   const auto [stop, trouble] = std::from_chars(digits.data(), digits.data() + digits.size(), port);
   if (trouble != std::errc() || stop != digits.data() + digits.size() || port == 0) {
@@ -47,7 +59,8 @@ std::variant<Address, std::string> tcp_address(std::string_view place, std::stri
   address.kind = Address::Kind::tcp;
   address.host = std::string(host);
   address.port = port;
-  address.has_tls = given.starts_with("tls:") || given.starts_with("https:");
+  address.has_tls = has_tls;
+  address.prefix = std::string(prefix);
   address.origin = std::move(origin);
   return address;
 }
@@ -71,7 +84,9 @@ std::string to_text(const Address& address) {
   if (address.kind == Address::Kind::unix_socket) return "unix:" + address.path;
   const bool ipv6 = address.host.find(':') != std::string::npos;
   const std::string host = ipv6 ? "[" + address.host + "]" : address.host;
-  return (address.has_tls ? "tls:" : "tcp:") + host + ":" + std::to_string(address.port);
+  const std::string place = host + ":" + std::to_string(address.port);
+  if (address.prefix.empty()) return (address.has_tls ? "tls:" : "tcp:") + place;
+  return (address.has_tls ? "https://" : "http://") + place + address.prefix;
 }
 
 std::variant<Address, std::string> find_server(const Surroundings& surroundings) {

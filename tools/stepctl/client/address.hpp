@@ -17,10 +17,11 @@ struct Address {
   std::string host;  // tcp
   std::uint16_t port = 0;
   bool has_tls = false;
-  std::string origin;  // "--server", "$STEPD_SERVER", "the default for root"
+  std::string prefix{};  // A proxy serves stepd below this path. It has no final slash.
+  std::string origin;    // "--server", "$STEPD_SERVER", "the default for root"
 };
 
-/// "unix:/run/stepd.sock", "tcp:127.0.0.1:7070".
+/// "unix:/run/stepd.sock", "tcp:127.0.0.1:7070", "https://example.org:443/stepd".
 [[nodiscard]] std::string to_text(const Address& address);
 
 /// What the answer to "which daemon?" depends on.

@@ -77,7 +77,7 @@ net::StreamSocket connect(const Address& address, const std::string& ca_file) {
 
 HTTPRequest request_for(const std::string& method, const std::string& path, const Address& address,
                         const Client::Credentials& credentials) {
-  HTTPRequest request(method, path, HTTPMessage::HTTP_1_1);
+  HTTPRequest request(method, address.prefix + path, HTTPMessage::HTTP_1_1);
   if (address.kind == Address::Kind::tcp) {
     request.setHost(address.host, address.port);
   } else {
@@ -122,6 +122,19 @@ std::string body_of(std::istream& stream, const net::HTTPResponse& response) {
   return body;
 }
 
+/// A proxy's 502 or 504 means the same as a broken connection. stepd's own is a problem document.
+std::istream& receive(net::HTTPClientSession& session, net::HTTPResponse& response) {
+  std::istream& stream = session.receiveResponse(response);
+  const auto status = response.getStatus();
+  const bool is_gateway_error = status == net::HTTPResponse::HTTP_BAD_GATEWAY ||
+                                status == net::HTTPResponse::HTTP_GATEWAY_TIMEOUT;
+  if (is_gateway_error && !response.getContentType().starts_with("application/problem+json")) {
+    throw ConnectionLost("a proxy answered with status " + std::to_string(status) +
+                         ", so stepd is down or took longer than the proxy waits");
+  }
+  return stream;
+}
+
 void send(net::HTTPClientSession& session, HTTPRequest& request, const std::string& body) {
   if (request.getMethod() == HTTPRequest::HTTP_POST) {
     request.setContentLength64(static_cast<Poco::Int64>(body.size()));
@@ -143,7 +156,7 @@ Answer exchange(net::StreamSocket socket, HTTPRequest request, const std::string
   }
   try {
     net::HTTPResponse response;
-    std::istream& stream = session.receiveResponse(response);
+    std::istream& stream = receive(session, response);
     Answer answer;
     answer.status = response.getStatus();
     answer.at = date_of(response);
@@ -175,7 +188,7 @@ class SocketFeed final : public EventFeed {
     try {
       send(*session_, request, "");
       net::HTTPResponse response;
-      std::istream& stream = session_->receiveResponse(response);
+      std::istream& stream = receive(*session_, response);
       Answer answer;
       answer.status = response.getStatus();
       answer.at = date_of(response);

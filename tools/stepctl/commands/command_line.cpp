@@ -98,7 +98,7 @@ Parser::Parser() {
 
 void Parser::add_globals() {
   root.add_option("--server", global.server,
-                  "unix:PATH, tcp:HOST:PORT or tls:HOST:PORT [$STEPD_SERVER]")
+                  "unix:PATH, tcp:HOST:PORT, tls:HOST:PORT or a URL [$STEPD_SERVER]")
       ->type_name("ADDR");
   root.add_option("--token-file", global.token_file,
                   "A file with the token, for TCP and TLS [$STEPD_TOKEN_FILE]")

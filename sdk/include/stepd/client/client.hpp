@@ -24,6 +24,8 @@ struct Settings {
   std::string token_file;  ///< empty: $STEPD_TOKEN_FILE
   /// How long a call may take, its repeats included.
   std::chrono::milliseconds timeout = std::chrono::seconds(30);
+  /// The certificates to trust over TLS; empty: $STEPD_CA_FILE, or else the system's.
+  std::string ca_file{};
 };
 
 /// Who asks for something, and why. All of it may be left out.
@@ -62,8 +64,9 @@ struct MessageOptions {
 /// one effect all the same. What does not work is thrown: see errors.hpp.
 class Client {
  public:
-  /// `server` is unix:PATH, http://HOST:PORT or tcp:HOST:PORT. Empty: what stepctl would speak to,
-  /// which is $STEPD_SERVER or else the socket in the default state folder.
+  /// `server` is unix:PATH, tcp:HOST:PORT, tls:HOST:PORT or http(s)://HOST[:PORT][/PREFIX].
+  /// Empty: what stepctl would speak to, which is $STEPD_SERVER or else the socket in the default
+  /// state folder.
   explicit Client(const std::string& server = {}, const Settings& settings = {})
       : requests_(connected(server.empty() ? detail::usual_server() : detail::server_at(server),
                             settings)) {}
@@ -202,6 +205,8 @@ inline std::unique_ptr<detail::Requests> Client::connected(detail::Server server
     if (!file.empty()) token = detail::token_in(file);
   }
   if (!token.empty()) headers.push_back("Authorization: Bearer " + token);
+  server.ca_file =
+      settings.ca_file.empty() ? detail::environment("STEPD_CA_FILE") : settings.ca_file;
   return std::make_unique<detail::Requests>(std::move(server), std::move(headers),
                                             settings.timeout);
 }

@@ -74,6 +74,10 @@ class HttpConnection {
     set(CURLOPT_WRITEFUNCTION, &HttpConnection::on_bytes);
     set(CURLOPT_WRITEDATA, static_cast<void*>(this));
     if (!server_.socket.empty()) set(CURLOPT_UNIX_SOCKET_PATH, server_.socket.c_str());
+    if (!server_.ca_file.empty()) {
+      set(CURLOPT_CAINFO, server_.ca_file.c_str());
+      set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
+    }
   }
 
   /// Never throws but for want of memory, and what the taker throws.
@@ -141,6 +145,11 @@ class HttpConnection {
     curl_easy_getinfo(curl_.get(), CURLINFO_REQUEST_SIZE, &sent);
     curl_easy_getinfo(curl_.get(), CURLINFO_OS_ERRNO, &reason);
     answer_.status = static_cast<int>(status);
+    if (code == CURLE_OK && is_gateway_error(status)) {
+      answer_.end = HttpAnswer::End::lost;
+      answer_.trouble = "a proxy answered with status " + std::to_string(status);
+      return;
+    }
     if (code == CURLE_OK) {
       answer_.end = HttpAnswer::End::answered;
       return;
@@ -150,6 +159,14 @@ class HttpConnection {
     if (code == CURLE_COULDNT_CONNECT && reason != 0) {
       answer_.trouble = std::strerror(static_cast<int>(reason));
     }
+  }
+
+  /// Says whether a proxy reports that it got no response. stepd's own 504 is a problem document.
+  [[nodiscard]] bool is_gateway_error(long status) const {
+    if (status != 502 && status != 504) return false;
+    const char* type = nullptr;
+    curl_easy_getinfo(curl_.get(), CURLINFO_CONTENT_TYPE, &type);
+    return type == nullptr || !begins_with(type, "application/problem+json");
   }
 
   static std::size_t on_bytes(char* bytes, std::size_t size, std::size_t count, void* self) {

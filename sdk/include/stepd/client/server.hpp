@@ -12,9 +12,10 @@
 namespace stepd::client::detail {
 
 struct Server {
-  std::string name;    // as a person writes it
-  std::string socket;  // a path; empty over TCP
-  std::string url;     // without a path
+  std::string name;       // as a person writes it
+  std::string socket;     // a path; empty over TCP
+  std::string url;        // It ends with the path prefix, if any, and has no final slash.
+  std::string ca_file{};  // If it is empty, the system's authorities are trusted.
 };
 
 [[nodiscard]] inline std::string environment(const char* name) {
@@ -32,16 +33,21 @@ struct Server {
   if (begins_with(address, "unix:") && address.size() > 5) {
     return {address, behind("unix:"), "http://localhost"};
   }
+  const bool is_url = begins_with(address, "http://") || begins_with(address, "https://");
+  const bool has_tls = begins_with(address, "https://") || begins_with(address, "tls:");
   std::string place;
-  if (begins_with(address, "http://")) place = behind("http://");
-  if (begins_with(address, "tcp:")) place = behind("tcp:");
+  if (is_url) place = behind(has_tls ? "https://" : "http://");
+  if (begins_with(address, "tcp:") || begins_with(address, "tls:")) place = address.substr(4);
   while (!place.empty() && place.back() == '/') place.pop_back();
-  if (place.find(':') == std::string::npos || place.find('/') != std::string::npos) {
-    throw Refused(Refusal::own("bad_address", "\"" + address +
-                                                  "\" is no address of a stepd: give unix:PATH, "
-                                                  "http://HOST:PORT or tcp:HOST:PORT"));
+  const std::string authority = place.substr(0, place.find('/'));
+  if (authority.empty() || (!is_url && authority.find(':') == std::string::npos) ||
+      place.find_first_of("?# ") != std::string::npos) {
+    throw Refused(Refusal::own("bad_address",
+                               "\"" + address +
+                                   "\" is no address of a stepd: give unix:PATH, tcp:HOST:PORT, "
+                                   "tls:HOST:PORT or http(s)://HOST[:PORT][/PREFIX]"));
   }
-  return {address, "", "http://" + place};
+  return {address, "", (has_tls ? "https://" : "http://") + place};
 }
 
 /// What stepctl would speak to: $STEPD_SERVER, else the socket of this user's own daemon, else the

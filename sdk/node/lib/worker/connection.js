@@ -32,13 +32,13 @@ class Connection {
    */
   constructor({ wsPath, endpoint: { address, headers, ca } }, listener) {
     const WebSocket = require(wsPath);
-    const { secure, host, port = 80, socketPath } = address;
+    const { secure, host, port = 80, socketPath, prefix } = address;
     const origin = `${secure ? "wss" : "ws"}://${host.includes(":") ? `[${host}]` : host}:${port}`;
     /** @type {Listener["closed"]} */
     const closed = (why, refusal) => {
       if (this.state !== "closed") listener.closed(why, refusal);
     };
-    this.#socket = new WebSocket(`${origin}/v1/workers:connect`, {
+    this.#socket = new WebSocket(`${origin}${prefix}/v1/workers:connect`, {
       headers, ca, perMessageDeflate: false,
       ...(socketPath && { createConnection: () => net.connect(socketPath) }),
     }).on("open", () => {

@@ -148,7 +148,8 @@ class AsyncTransport:
         headers = {"Host": host, "Content-Length": str(len(content or b"")), **settings.headers}
         if content:
             headers["Content-Type"] = "application/json"
-        lines = [f"{method} {path} HTTP/1.1", *map(": ".join, headers.items()), "", ""]
+        lines = [f"{method} {settings.prefix}{path} HTTP/1.1", *map(": ".join, headers.items()),
+                 "", ""]
         return "\r\n".join(lines).encode()
 
     async def _connection(self, timeout: float) -> _Streams:

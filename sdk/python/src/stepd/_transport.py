@@ -20,7 +20,8 @@ from ._steps_schema import to_json
 Json = dict[str, Any]
 
 SYSTEM_SOCKET = "/var/lib/stepd/stepd.sock"
-NETWORK_ADDRESS = re.compile(r"(tcp:|tls:|https?://)(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::(\d{1,5}))?/*")
+NETWORK_ADDRESS = re.compile(r"(tcp:|tls:|https?://)(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::(\d{1,5}))?"
+                             r"((?:/[A-Za-z0-9._~-]+)*)/*")
 ERROR_TYPES: dict[int, type[errors.Error]] = {
     400: errors.Refused, 401: errors.NotAllowed, 403: errors.NotAllowed, 404: errors.NotFound,
     409: errors.WrongState, 413: errors.Refused, 422: errors.Refused, 503: errors.Unreachable,
@@ -53,6 +54,9 @@ def error_in(status: int, body: bytes) -> errors.Error:
     except (TypeError, ValueError):
         problem = {}
     code = str(problem.get("code", ""))
+    if status in (502, 504) and not code:
+        return errors.Unreachable(f"no response from stepd: a proxy answered with status {status}",
+                                  "connection_lost", status=status)
     details = problem.get("errors") or []
     message = "; ".join(f"{one.get('pointer') or one['code']} {one['message']}" for one in details)
     kind = ERROR_TYPES.get(status, errors.Error)
@@ -189,14 +193,17 @@ class Transport:
         self.socket_path = server.removeprefix("unix:") if re.match("/|unix:.", server) else None
         self.headers: dict[str, str] = {}
         self.tls = None
+        self.prefix = ""
         if self.socket_path is None:
             parts = NETWORK_ADDRESS.fullmatch(server)
             if not parts or not (parts[3] or "//" in parts[1]) or int(parts[3] or 0) > 65535:
                 raise errors.Refused(f'"{server}" is not an address of stepd: use unix:PATH, '
-                                     "tcp:HOST:PORT or tls:HOST:PORT", "bad_address")
+                                     "tcp:HOST:PORT, tls:HOST:PORT or http(s)://HOST[:PORT][/PREFIX]",
+                                     "bad_address")
             secure = parts[1] in ("tls:", "https://")
             self.host = parts[2].strip("[]")
             self.port = int(parts[3] or (443 if secure else 80))
+            self.prefix = parts[4]
             try:
                 self.tls = ssl.create_default_context(cafile=ca_file) if secure else None
             except OSError as error:
@@ -238,7 +245,7 @@ class Transport:
         try:
             # stepd may refuse a request, and close the connection, before it has read all of it.
             with suppress(BrokenPipeError, ConnectionResetError):
-                connection.request(method, path, content, headers)
+                connection.request(method, self.prefix + path, content, headers)
             with connection.getresponse() as response:
                 if response.status >= 300:
                     raise error_in(response.status, response.read())

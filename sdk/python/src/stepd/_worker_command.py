@@ -16,7 +16,8 @@ HELP = "Run the steps of a module until SIGINT or SIGTERM."
 # Each has its flag, the attribute of Worker that it replaces, a type, a placeholder and a help.
 _OPTIONS = (
     ("--server", "address", str, "ADDRESS",
-     "unix:PATH, tcp:HOST:PORT or tls:HOST:PORT (default: $STEPD_SERVER, then stepctl's socket)"),
+     "unix:PATH, tcp:HOST:PORT, tls:HOST:PORT or a URL (default: $STEPD_SERVER, then "
+     "stepctl's socket)"),
     ("--token-file", "token_file", str, "FILE",
      "a token of the role work, for a port (default: $STEPD_TOKEN_FILE)"),
     ("--ca-file", "ca_file", str, "FILE", "the certificates to trust (default: $STEPD_CA_FILE)"),

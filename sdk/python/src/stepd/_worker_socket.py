@@ -28,9 +28,10 @@ def new_framing(settings: Transport) -> Any:
     host = "localhost"
     if not settings.socket_path:
         host = ("[%s]:%d" if ":" in settings.host else "%s:%d") % (settings.host, settings.port)
+    url = f"{'wss' if settings.tls else 'ws'}://{host}{settings.prefix}/v1/workers:connect"
     # At the level DEBUG, the library's own logger would show the token and the calls' secrets.
-    return kind(uri.parse_uri(f"{'wss' if settings.tls else 'ws'}://{host}/v1/workers:connect"),
-                max_size=FRAME_BYTES_MAX, logger=logging.Logger("websockets", logging.CRITICAL))
+    return kind(uri.parse_uri(url), max_size=FRAME_BYTES_MAX,
+                logger=logging.Logger("websockets", logging.CRITICAL))
 
 
 class Socket(asyncio.Protocol):
