@@ -101,6 +101,9 @@ class Page:
     def _ask(self, method, **parameters):
         return self._browser.ask(method, self._session, **parameters)
 
+    def trust_any_certificate(self):
+        self._ask("Security.setIgnoreCertificateErrors", ignore=True)
+
     def open(self, address):
         self._ask("Page.navigate", url=address)
 

@@ -68,6 +68,7 @@ NOT_RUN = {
     ("operating/configuration.md", "tools/package"): "installs on the machine",
     ("operating/configuration.md", "cmake --install"): "installs on the machine",
     ("operating/monitoring.md", "yaml"): "configures Prometheus",
+    ("operating/proxy.md", "nginx"): "run by tests/end_to_end/nginx.py",
     ("operating/upgrading.md", "…"): "output",
     ("operating/upgrading.md", "systemctl"): "needs systemd",
     ("reference/cpp-functions.md", "cpp"): "fragments; see tests/sdk_workflow",
