@@ -1,5 +1,6 @@
 """The real daemon as a script holds it: started, asked, stopped, or killed without warning."""
 
+import contextlib
 import http.client
 import json
 import re
@@ -75,14 +76,13 @@ class Daemon:
         self.launch()
         end = time.monotonic() + 60
         while True:
-            try:
-                self.ask("GET", "/v1/health")
-                return
-            except Unreachable:
-                if self.ended(within=0.01):
-                    raise Trouble(f"stepd ended by itself:\n{self.last_words()}") from None
-                if time.monotonic() > end:
-                    raise Trouble(f"stepd does not answer:\n{self.last_words()}") from None
+            with contextlib.suppress(Unreachable):
+                if self.ask("GET", "/v1/health")[1] != '{"status":"starting"}':
+                    return
+            if self.ended(within=0.01):
+                raise Trouble(f"stepd ended by itself:\n{self.last_words()}")
+            if time.monotonic() > end:
+                raise Trouble(f"stepd does not answer:\n{self.last_words()}")
 
     def ended(self, within):
         """Whether it has ended, or does within so many seconds."""

@@ -8,6 +8,7 @@
 #include "host/api/audited.hpp"
 #include "host/api/damage.hpp"
 #include "host/api/functions.hpp"
+#include "host/api/hosts/probes.hpp"
 #include "host/dashboard/page.hpp"
 #include "host/model/name_check.hpp"
 
@@ -229,7 +230,9 @@ Answer Api::answer(const Head& head, Body& body, const access::Caller& caller) c
 
 /// A submit reads the store only for workflows and queues. A wrong guess costs a few milliseconds.
 Lane Api::lane_of(const Head& head, std::optional<std::string_view> body) const {
-  if (head.path == "/v1/health") return Lane::probe;
+  if (is_probe(head.path)) return Lane::probe;
+  if (head.path == "/v1/health") return head.field("Authorization") ? Lane::monitor : Lane::probe;
+  if (head.path == "/metrics") return Lane::monitor;
   const bool is_plain_submit = head.method == "POST" && head.path == "/v1/jobs" && body &&
                                !settings_.audits_submits &&
                                body->find("\"workflow\"") == std::string_view::npos &&

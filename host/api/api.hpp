@@ -34,7 +34,8 @@ class Survey;
 
 namespace stepd::workers {
 class Workers;
-}
+enum class HostState : std::uint8_t;
+}  // namespace stepd::workers
 
 namespace stepd::http {
 
@@ -89,6 +90,10 @@ struct ApiSettings {
     return std::vector<RecentCalls::Minute>();
   };
   std::function<ConnectionFigures()> connections = [] { return ConnectionFigures{}; };
+  /// What readiness goes by; it must not block. Without it, the host counts as serving.
+  std::function<workers::HostState()> host_state{};
+  /// What liveness goes by: how long the engine has not reacted. It must not block.
+  std::function<engine::Duration()> unresponsive_for = [] { return engine::Duration{}; };
   /// Told of what leaves no other trace, as a log line. Any thread.
   std::function<void(const std::string&)> note = [](const std::string&) {};
 };

@@ -5,6 +5,7 @@
 #include <mutex>
 
 #include "host/api/guard.hpp"
+#include "host/api/hosts/probes.hpp"
 #include "host/api/posting.hpp"
 #include "host/http/connection.hpp"
 #include "host/model/codec.hpp"
@@ -57,8 +58,9 @@ Handler handler_of(const Api& api, access::Access& access, const HttpSettings& s
   const auto connected = [&api, &access, report = settings.report, guarded](
                              const ListenAddress& address, Carries carries,
                              const Poco::Net::StreamSocket& socket) {
-    return [&api, &report, guard = Guard(access, address, carries, socket, guarded)](
+    return [&api, &report, carries, guard = Guard(access, address, carries, socket, guarded)](
                const Head& head, Body& body) -> Answer {
+      if (carries != Carries::no_tokens && is_probe(head.path)) return api.answer(head, body, {});
       return ending_with([&] { return api.answer(head, body, guard.admit(head)); },
                          {.recover = [&report, &head] { return reply_to_store(head, report); }});
     };

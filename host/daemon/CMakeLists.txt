@@ -7,7 +7,7 @@ stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contai
 target_sources(stepd_daemon PRIVATE
   functions/function_registry.cpp functions/hello_gate.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp)
-target_sources(stepd_daemon PRIVATE proxy/proxy_config.cpp)
+target_sources(stepd_daemon PRIVATE monitoring/startup_probes.cpp proxy/proxy_config.cpp)
 stepd_optimise_lightly(stepd_daemon)
 target_compile_definitions(stepd_daemon PRIVATE
   STEPD_PLUGINS_FROM_PROGRAM="../${CMAKE_INSTALL_LIBDIR}/stepd/plugins")

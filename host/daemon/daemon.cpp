@@ -19,6 +19,7 @@
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/live_upkeep.hpp"
 #include "host/daemon/log.hpp"
+#include "host/daemon/monitoring/startup_probes.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/open_store.hpp"
 #include "host/daemon/other_hosts.hpp"
@@ -144,7 +145,7 @@ class Daemon {
   Daemon(const Daemon&) = delete;
   Daemon& operator=(const Daemon&) = delete;
 
-  Ended run();
+  Ended run(StartupProbes& probes);
 
  private:
   plugin::RegistrySettings registry_settings();
@@ -206,6 +207,7 @@ class Daemon {
   http::WebhookServer webhooks_;
   http::HttpServer server_;
   std::unique_ptr<dtm_grpc::DtmGrpcService> dtm_grpc_;  // null unless it listens
+  StartupProbes* startup_probes_ = nullptr;             // borrowed during `run`
   bool is_listening_ = false;
   std::string audit_head_;  // as the log has it
 };
@@ -247,6 +249,8 @@ http::HttpSettings Daemon::server_settings() {
   settings.api.figures = &figures_;
   settings.api.job_logs = &job_logs_;
   settings.api.workers = &workers_;
+  settings.api.host_state = [this] { return workers_.host_state(); };
+  settings.api.unresponsive_for = [this] { return host_.unresponsive_for(); };
   settings.api.webhooks = &webhooks_.webhooks();
   return settings;
 }
@@ -354,6 +358,7 @@ void Daemon::listen() {
         host_, access_, config_.listen_dtm_grpc, std::move(settings.api), settings.report);
   }
   webhooks_.start();
+  startup_probes_->stop();
   server_.start();
   log_listening();
 }
@@ -381,7 +386,8 @@ bool Daemon::start_host() {
   return true;
 }
 
-Ended Daemon::run() {
+Ended Daemon::run(StartupProbes& probes) {
+  startup_probes_ = &probes;
   try {
     return serve();
   } catch (const http::ListenError& error) {
@@ -483,6 +489,7 @@ Ended run_daemon(const Config& config, const RaisedFileLimit& files) {
   // All are leaked on every way out but the orderly one: with calls under way nothing can be taken
   // down.
   auto ends = std::make_unique<EndWatch>();
+  StartupProbes probes(config);
   std::unique_ptr<OpenStore> storage;
   std::unique_ptr<Daemon> daemon;
   const auto construct = [&] {
@@ -495,7 +502,7 @@ Ended run_daemon(const Config& config, const RaisedFileLimit& files) {
     log::info("ending" + field("reason", asked->message));
     return Ended::in_order;
   }
-  const auto ended = daemon->run();
+  const auto ended = daemon->run(probes);
   if (ended != Ended::in_order) {
     (void)daemon.release();
     (void)storage.release();

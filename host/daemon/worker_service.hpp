@@ -22,6 +22,7 @@ class WorkerService final : public workers::Workers {
 
   [[nodiscard]] workers::WorkerHub& hub() { return hub_; }
   [[nodiscard]] FunctionRegistry& functions() { return functions_; }
+  [[nodiscard]] workers::HostState host_state() const;
   /// Admits workers, once the host has started.
   void open() { state_ = workers::HostState::serving; }
   /// Asks the workers to leave, because the host is about to stop (U7).
@@ -35,7 +36,6 @@ class WorkerService final : public workers::Workers {
 
  private:
   [[nodiscard]] workers::Settings settings_of(const Config& config);
-  [[nodiscard]] workers::HostState host_state() const;
   void offer_pools(std::vector<engine::StepType> types);
   // These two need `mutex_`.
   void merge();

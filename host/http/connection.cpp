@@ -44,9 +44,10 @@ Await Connection::advance(const Wakeup& wakeup) noexcept {
   if (wakeup.may_read) wire_.allow_read();
   is_due_ = is_due_ || wakeup.is_woken;
   has_had_turn_ = false;
+  if (scope_.ending) wire_.allow_pauses(false);
   try {
     for (;;) {
-      if (!websocket_ && !wire_.flush()) return {What::writable, wire_.send_by()};
+      if (!websocket_ && !wire_.flush()) return writable();
       const Step next = step(wakeup);
       if (next && (websocket_ || !wire_.has_output())) return *next;
     }
@@ -109,7 +110,7 @@ Connection::Step Connection::read_head() {
     head_.path = scope_.handler.route_path(head_.path);
     body_ = std::make_unique<Body>(wire_, head_);
     phase_ = Phase::small_body;
-    if (place_->is_refused()) refuse_at_once();
+    if (place_->is_in_overflow() && !may_use_overflow()) refuse_at_limit();
     return std::nullopt;
   }
   searched_ = text.size();
@@ -119,11 +120,31 @@ Connection::Step Connection::read_head() {
     return std::nullopt;
   }
   if (arrival == Wire::Arrival::none) return readable();
+  if (arrival != Wire::Arrival::bytes && place_->is_in_overflow()) {
+    refuse_at_limit();
+    lingers_ = false;
+    return std::nullopt;
+  }
   if (arrival == Wire::Arrival::slow && !wire_.buffered().empty()) {
     refuse(408, "too_slow", "the request did not arrive in time: send it again");
   }
   if (arrival != Wire::Arrival::bytes) phase_ = Phase::closing;
   return std::nullopt;
+}
+
+bool Connection::may_use_overflow() {
+  if ((head_.method != "GET" && head_.method != "HEAD") || !body_->finished()) return false;
+  const Lane lane = scope_.handler.lane_of(head_, std::nullopt);
+  if (lane != Lane::probe && (lane != Lane::monitor || !place_->pin())) return false;
+  // It gets one answer and does not linger for whatever else it has sent.
+  head_.keeps_alive = false;
+  wire_.take(wire_.buffered().size());
+  return true;
+}
+
+void Connection::refuse_at_limit() {
+  place_->count_refusal();
+  reply(scope_.too_many, false);
 }
 
 Connection::Step Connection::read_small_body() {
@@ -264,9 +285,11 @@ Connection::Step Connection::end_request() {
   return wire_.buffered().empty() ? Step() : Await{What::next_turn};
 }
 
+/// The kernel soon discards what a closed socket has not sent, so a paused reader is waited for.
 Connection::Step Connection::close() {
   wire_.say_goodbye();
-  if (!lingers_ || wire_.is_broken()) return Await{What::end};
+  if (wire_.has_output()) return std::nullopt;
+  if (wire_.is_broken() || !(lingers_ || wire_.awaits_reader())) return Await{What::end};
   wire_.begin_lingering();
   phase_ = Phase::lingering;
   return std::nullopt;
@@ -279,7 +302,16 @@ Connection::Step Connection::linger() {
   if (dropped_bytes_ >= bytes_max) return Await{What::end};
   const Wire::Arrival arrival = wire_.receive();
   if (arrival == Wire::Arrival::bytes) return std::nullopt;
+  if (arrival == Wire::Arrival::slow && wire_.awaits_reader()) {
+    wire_.begin_request();
+    return std::nullopt;
+  }
   return arrival == Wire::Arrival::none ? readable() : Await{What::end};
+}
+
+/// No event tells a blocked writer that the server is stopping, so it checks once a second.
+Await Connection::writable() const {
+  return {What::writable, std::min(wire_.send_by(), Clock::now() + std::chrono::seconds(1))};
 }
 
 /// Inside a catch block. Every trouble of a request ends here as a problem document.
@@ -341,6 +373,7 @@ void Connection::begin_source(std::shared_ptr<Source> source, const std::string&
                               Phase phase) {
   wire_.send("HTTP/1.1 200 OK\r\n" + date_field() + fields +
              "Cache-Control: no-store\r\nConnection: close\r\n\r\n");
+  wire_.allow_pauses(!scope_.ending);
   source_ = std::move(source);
   phase_ = phase;
 }

@@ -39,9 +39,6 @@ class Connection final : public SocketTask {
   Connection(Wire wire, std::unique_ptr<Connections::Place> place, const ConnectionScope& scope,
              RequestHandler handler);
 
-  /// Sends the refusal without waiting for a request.
-  void refuse_at_once() { reply(scope_.too_many, false); }
-
   [[nodiscard]] Await advance(const Wakeup& wakeup) noexcept override;
 
  private:
@@ -78,6 +75,9 @@ class Connection final : public SocketTask {
 
   [[nodiscard]] Await readable() const { return {Await::What::readable, wire_.receive_by()}; }
   [[nodiscard]] Reply reply_to_exception() const;
+  [[nodiscard]] Await writable() const;
+  [[nodiscard]] bool may_use_overflow();
+  void refuse_at_limit();
   void take(Answer answer);
   void begin_websocket(const Upgrade& upgrade, const Waker& wake);
   void begin_source(std::shared_ptr<Source> source, const std::string& fields, Phase phase);

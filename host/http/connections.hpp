@@ -4,6 +4,7 @@
 #include <condition_variable>
 #include <cstddef>
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <mutex>
 #include <unordered_set>
@@ -24,7 +25,9 @@ struct ConnectionFigures {
 
 /// Counts the open connections against their limit. Beyond the limit, the unix sockets and the
 /// ports each keep a reserve for requests and one for streams: strangers at a port cannot lock the
-/// operator out, and streams cannot keep requests out. Any thread.
+/// operator out, and streams cannot keep requests out. Further connections enter the overflow,
+/// where they get one answer: a probe's, or a refusal. When the overflow is full, its oldest
+/// connection is evicted, so that idle and slow clients cannot keep probes out (X46). Any thread.
 class Connections {
   struct Side {
     std::size_t requests = 0;  // connections that are no stream
@@ -41,8 +44,11 @@ class Connections {
     Place(const Place&) = delete;
     Place& operator=(const Place&) = delete;
 
-    /// The connection is beyond the limit, and is open only to be told so.
-    [[nodiscard]] bool is_refused() const { return count_ == &all_.refused_; }
+    [[nodiscard]] bool is_in_overflow() const { return count_ == &all_.overflow_; }
+    /// Exempts a connection in the overflow from eviction, for a request that may block. False:
+    /// half of the overflow is exempt already.
+    [[nodiscard]] bool pin();
+    void count_refusal();
     /// False: there is no room for another stream.
     [[nodiscard]] bool become_stream();
     /// A WebSocket takes the room of a stream, and outlasts `stop`.
@@ -63,9 +69,10 @@ class Connections {
     std::size_t* count_;  // the counter that includes it
     std::size_t body_bytes_ = 0;
     bool is_waiting_ = false;
+    bool is_pinned_ = false;
   };
 
-  /// Null: it is refused, and too many others are being told so.
+  /// May wait briefly for an evicted connection to end. Null: none has ended, so there is no room.
   [[nodiscard]] std::unique_ptr<Place> admit(int descriptor, bool is_unix);
 
   /// Ends what clients send, so that connections end once they have answered; returns when all
@@ -77,10 +84,12 @@ class Connections {
   [[nodiscard]] ConnectionFigures figures() const;
 
  private:
-  [[nodiscard]] std::size_t open() const { return descriptors_.size() - refused_; }
+  [[nodiscard]] std::size_t open() const { return descriptors_.size() - overflow_; }
+  [[nodiscard]] bool make_room_in_overflow(std::unique_lock<std::mutex>& lock);
 
   const std::size_t limit_;
   const std::size_t reserve_;
+  const std::size_t overflow_max_;
   std::atomic<std::size_t> waiting_ = 0;
   std::atomic<std::size_t> body_bytes_ = 0;
 
@@ -90,7 +99,10 @@ class Connections {
   std::unordered_set<int> websockets_;  // These are in `descriptors_`, too.
   Side unix_;
   Side ports_;
-  std::size_t refused_ = 0;
+  std::condition_variable overflow_shrank_;
+  std::size_t overflow_ = 0;
+  std::size_t pinned_ = 0;
+  std::list<int> evictable_;  // These are descriptors in the overflow, the oldest first.
   std::uint64_t connections_refused_ = 0;
   std::uint64_t streams_refused_ = 0;
 };

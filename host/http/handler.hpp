@@ -21,6 +21,7 @@ struct Handler {
                                const Poco::Net::StreamSocket& socket)>
       connected;
   /// Where a request is to be handled. `body` is absent unless it is small and has arrived.
+  /// A GET in the lane `probe` or `monitor` is also answered beyond the connection limit.
   std::function<Lane(const Head& head, std::optional<std::string_view> body)> lane_of;
   /// The time for the Date header.
   std::function<text::Instant()> now;

@@ -6,6 +6,7 @@
 #include <Poco/Net/SocketImpl.h>
 #include <arpa/inet.h>
 #include <poll.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 
@@ -163,6 +164,8 @@ void Listener::listen_on_port(const ListenAddress& address) {
 }
 
 Listener::~Listener() {
+  // A child process that is just being started shares the socket, and must not keep the port.
+  ::shutdown(descriptor(), SHUT_RDWR);
   if (path_.empty()) return;
   std::error_code gone_already;
   fs::remove(path_, gone_already);

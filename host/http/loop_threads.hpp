@@ -63,7 +63,8 @@ class LoopThreads {
   std::condition_variable work_began_;
   Threads threads_;
   std::thread retired_;  // the last thread that has ended by itself
-  std::array<Places, 4> places_{Places{0}, Places{256}, Places{16}, Places{4}};  // by Lane
+  // These are in the order of Lane.
+  std::array<Places, 5> places_{Places{0}, Places{256}, Places{16}, Places{4}, Places{4}};
   std::size_t runners_wanted_ = 1;
   std::size_t runners_ = 0;  // threads in the loop that are not at work
   std::size_t spares_ = 0;   // including those that are being started

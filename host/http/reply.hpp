@@ -42,7 +42,8 @@ enum class Lane : std::uint8_t {
   quick,    // does not block as a rule, so it runs on the event loop
   request,  // may block, for example until a commit
   update,   // a short read after a wake-up; thousands may be due at once
-  probe,    // a health check, which must not queue behind the others
+  probe,    // a health check, which never blocks and must not queue behind the others
+  monitor,  // a request of a monitoring system, which may block
 };
 
 /// Produces the content of an event stream or a download, piece by piece.

@@ -24,6 +24,9 @@
 namespace stepd::http {
 namespace {
 
+constexpr Patience overflow_patience{.idle = std::chrono::seconds(2),
+                                     .reply = std::chrono::seconds(10)};
+
 /// Readable for good once it is given.
 class StopSignal {
  public:
@@ -152,16 +155,14 @@ void Server::State::serve(std::optional<Poco::Net::StreamSocket>& socket, const 
     if (!door.address.has_tls) turn_away(descriptor, scope.too_many);
     return;
   }
-  // Over TLS the refusal has to wait for the handshake.
-  const bool is_refused_now = place->is_refused() && !door.address.has_tls;
+  const Patience patience = place->is_in_overflow() ? overflow_patience : settings.patience;
   std::optional<TlsLine> tls;
   if (door.address.has_tls) tls.emplace(*settings.certificate->in_force().context);
-  auto connection = std::make_unique<Connection>(
-      Wire(*socket, settings.patience, std::move(tls)), std::move(place), scope,
-      handler.connected(door.address, door.carries, *socket));
+  auto connection =
+      std::make_unique<Connection>(Wire(*socket, patience, std::move(tls)), std::move(place), scope,
+                                   handler.connected(door.address, door.carries, *socket));
   // Whoever holds a copy keeps the socket open, so the connection's has to be the last one.
   socket.reset();
-  if (is_refused_now) connection->refuse_at_once();
   loop.run(descriptor, std::move(connection));
 }
 

@@ -1,6 +1,8 @@
 #include "host/http/wire.hpp"
 
 #include <Poco/Net/StreamSocketImpl.h>
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -102,14 +104,25 @@ bool Wire::flush() {
   const Clock::time_point now = Clock::now();
   if (sent > 0 || !whole_by_) progress_by_ = now + patience_.idle;
   const auto mebibytes_begun = static_cast<std::int64_t>(out_.size() / mebibyte + 1);
-  if (!whole_by_) whole_by_ = now + mebibytes_begun * patience_.reply;
+  if (!whole_by_) {
+    whole_by_ = now + mebibytes_begun * patience_.reply;
+    paused_at_ = now;
+  }
   if (now < send_by()) return false;
   drop_output();
   return true;
 }
 
 Wire::Clock::time_point Wire::send_by() const {
+  if (may_pause_) return paused_at_ + patience_.pause;
   return std::min(progress_by_, whole_by_.value_or(progress_by_));
+}
+
+/// The request fails on a unix socket, whose output survives its closing.
+bool Wire::awaits_reader() const {
+  if (!may_pause_ || (is_lingering_ && Clock::now() >= send_by())) return false;
+  int unsent = 0;
+  return ::ioctl(descriptor(), SIOCOUTQNSD, &unsent) == 0 && unsent > 0;
 }
 
 void Wire::drop_output() {
@@ -120,12 +133,13 @@ void Wire::drop_output() {
 void Wire::say_goodbye() {
   if (!tls_ || is_broken_) return;
   tls_->say_goodbye();
-  const std::string words = tls_->to_send();
-  ::send(descriptor(), words.data(), words.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+  out_ += tls_->to_send();
+  tls_.reset();
 }
 
 void Wire::begin_lingering() {
-  tls_.reset();
+  is_lingering_ = true;
+  paused_at_ = Clock::now();
   ::shutdown(descriptor(), SHUT_WR);
   patience_.idle = std::min(patience_.idle, std::chrono::milliseconds(2000));
   begin_request();

@@ -18,6 +18,8 @@ struct Patience {
   std::chrono::milliseconds request = std::chrono::seconds(30);  // waiting for one request in all
   // To take a reply in, for each MiB of it that is begun.
   std::chrono::milliseconds reply = std::chrono::seconds(30);
+  // The reader of a download or an event stream may take this long for each piece (X47).
+  std::chrono::milliseconds pause = std::chrono::hours(1);
 };
 
 /// The bytes of one client, buffered both ways. Nothing blocks. One thread at a time.
@@ -54,7 +56,12 @@ class Wire {
   /// The client is gone, or takes its reply in too slowly. Further output is dropped.
   [[nodiscard]] bool is_broken() const { return is_broken_; }
 
-  /// Nothing more is sent; by that a client over TLS knows that nothing was cut off.
+  /// While pauses are allowed, `Patience::pause` replaces the other limits on output.
+  void allow_pauses(bool is_allowed) { may_pause_ = is_allowed; }
+  /// The kernel holds unsent output for a reader that may still pause.
+  [[nodiscard]] bool awaits_reader() const;
+
+  /// Queues the last output; by that a client over TLS knows that nothing was cut off.
   void say_goodbye();
 
   /// Lets the client read the last reply before the connection goes away under it: what it still
@@ -83,6 +90,9 @@ class Wire {
   std::size_t sent_ = 0;
   std::optional<Clock::time_point> whole_by_;  // set once the output has had to wait
   Clock::time_point progress_by_{};
+  Clock::time_point paused_at_{};  // when the output began to wait, or the lingering began
+  bool may_pause_ = false;
+  bool is_lingering_ = false;
   bool is_broken_ = false;
 };
 

@@ -65,7 +65,17 @@ engine::Duration EngineThread::silent_for() {
   return at_.clock.steady() - turned_at_.load(std::memory_order_relaxed);
 }
 
+engine::Duration EngineThread::unresponsive_for() {
+  const engine::SteadyPoint now = at_.clock.steady();
+  const engine::SteadyPoint woken_at = woken_at_.load();
+  if (turned_at_.load() < woken_at) return now - woken_at;
+  woken_at_.store(now);
+  at_.inbox.wake();
+  return {};
+}
+
 StepsByType EngineThread::steps_now() {
+  static_cast<void>(unresponsive_for());
   return ask(at_.inbox, &EngineMail::asked_for_steps).value_or(StepsByType{});
 }
 

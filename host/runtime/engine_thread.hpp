@@ -51,6 +51,10 @@ class EngineThread {
   /// below the interval between two calls unless the engine hangs.
   [[nodiscard]] engine::Duration silent_for();
 
+  /// Any other thread. The age of the oldest wake-up by this function or by `steps_now` that no
+  /// turn has followed. Unlike `silent_for`, it may be asked at any intervals.
+  [[nodiscard]] engine::Duration unresponsive_for();
+
  private:
   void run();
   void turn(EngineMail& mail);
@@ -61,6 +65,7 @@ class EngineThread {
   std::atomic<std::size_t> jobs_{0};
   std::atomic<std::size_t> calls_{0};
   std::atomic<engine::SteadyPoint> turned_at_{at_.clock.steady()};
+  std::atomic<engine::SteadyPoint> woken_at_{turned_at_.load()};
 
   bool winding_down_ = false;  // the engine's thread alone
 

@@ -108,6 +108,7 @@ struct HostHealth {
   bool ending = false;
   bool store_away = false;      // the trouble is that a shared database cannot be reached
   std::string clock_trouble{};  // this machine's clock is far from the database's (N11)
+  bool store_damaged = false;   // the trouble is damage, which lasts until a restart
 };
 
 /// A step type: what its calls have come to, and how many there are now.

@@ -313,6 +313,7 @@ HostHealth LiveHost::health() const {
   HostHealth health;
   health.started_at = started_at_;
   health.ending = refusing_.load();
+  health.store_damaged = damaged_.load();
   if (peers_ != nullptr) health.clock_trouble = peers_->clock_trouble();
   if (waiting_.load()) {
     health.storage_trouble = write_obstacle().value_or("");
@@ -331,6 +332,10 @@ HostHealth LiveHost::health() const {
     health.store_away = !health.storage_trouble.empty();
   }
   return health;
+}
+
+engine::Duration LiveHost::unresponsive_for() {
+  return waiting_.load() || !is_up() ? engine::Duration{} : engine_->unresponsive_for();
 }
 
 std::vector<StepLoad> LiveHost::step_loads() {

@@ -143,6 +143,9 @@ class LiveHost final : public Host, public AttemptSink {
   /// The host's epoch has ended (N2).
   void fence(const std::string& message) { lose(HostLoss::fenced, message); }
 
+  /// See EngineThread::unresponsive_for. It is zero until the host has started.
+  [[nodiscard]] engine::Duration unresponsive_for();
+
   /// See Store::lineage. It is known after `start`.
   [[nodiscard]] engine::StoreName lineage() const { return settings_.engine.lineage; }
 

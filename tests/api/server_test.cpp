@@ -277,7 +277,7 @@ TEST_CASE("a client beyond the budget is turned away with 503") {
   first.send(health);
   CHECK(first.response().status == 200);
 
-  const Response second = served.client().response();
+  const Response second = served.get("/v1/status");
 
   CHECK(second.status == 503);
   CHECK(second.code() == "too_many_connections");

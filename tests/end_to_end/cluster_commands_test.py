@@ -52,6 +52,10 @@ def _(daemon):
     for verb in ("show", "drain", "resume", "bury"):
         require_in(["only host", "--store postgresql://"], said(daemon, "host", verb, "a", code=1))
     require("hosts" not in daemon.get("/v1/status"), "the status has hosts")
+    require_in("nothing to drain", said(daemon, "host", "drain", "--self", "--wait"))
+    said(daemon, "health", "ready")
+    for words in (("a", "--self"), ()):
+        require_in(["HOST", "--self"], said(daemon, "host", "drain", *words, code=2))
 
 
 @case("N9: a draining host ends its calls and leaves its jobs to the others", plugins=PLUGINS)

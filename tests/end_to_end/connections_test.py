@@ -182,7 +182,7 @@ def refusal_at_limit(daemon, port):
         idle.extend(connect(daemon, port) for _ in range(1000 - len(idle)))
         if metric(daemon, "connections") != 10_001:  # with the one that asks
             return None
-        status, problem = response(begin(daemon, "GET /v1/health", port=port))
+        status, problem = response(begin(daemon, "GET /v1/status", port=port))
         return (problem, threads(daemon), idle) if status == 503 else None
 
     return wait_for("a connection is refused", refusal, 120, 0.1)

@@ -85,6 +85,8 @@ def _(daemon):
         for job in acknowledged.values():
             require(shown(daemon, job)["id"] == job, f"job {job} is not shown")
         require(daemon.get("/v1/status")["storage"]["trouble"], "the status tells of no trouble")
+        statuses = [daemon.ask("GET", f"/v1/health{kind}")[0] for kind in ("/live", "/ready")]
+        require(statuses == [200, 200], f"the probes answer {statuses}")
 
         filler.unlink()
 

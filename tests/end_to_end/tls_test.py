@@ -109,7 +109,7 @@ def _(daemon):
 
     def refusal():
         kept.append(http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=60))
-        kept[-1].request("GET", "/v1/health")
+        kept[-1].request("GET", "/")
         answer = kept[-1].getresponse()
         return (answer.getheader("Retry-After"), answer.read()) if answer.status == 503 else None
 

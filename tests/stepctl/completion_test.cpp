@@ -68,14 +68,14 @@ TEST_CASE("the command tree holds every command of the command line") {
         "plugin lock\nplugin new\nplugin validate\nstep list\nstep show\nstep run\n"
         "step bench\nstatus\nhost list\nhost show\nhost drain\nhost resume\nhost bury\n"
         "worker list\ntop\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
-        "list\naudit verify\nbackup\ndoctor\ncompletion\n");
+        "list\naudit verify\nbackup\ndoctor\nhealth live\nhealth ready\ncompletion\n");
 }
 
 TEST_CASE("bash completes commands and flags and values") {
   CHECK(offered("stepctl ") ==
         "job event message saga tenant database broker subscription apply workflow queue limit "
         "schedule webhook plugin step status host worker top dashboard token audit backup doctor "
-        "completion\n");
+        "health completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun reschedule\n");

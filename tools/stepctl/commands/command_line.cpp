@@ -130,6 +130,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"subscription", "Manage message subscriptions"},
       {"database", "List and test application databases"},
       {"broker", "List message brokers"},
+      {"health", "Check liveness or readiness; the exit code is 0 if the check passes"},
       {"host", "List, drain and bury the hosts that share a PostgreSQL store"},
       {"worker", "List workers, their pools, and the backlogs of step types"},
       {"tenant", "List tenants"},
@@ -236,6 +237,8 @@ void Parser::add_flags_of(CLI::App* app, WriteBackup& backup) {
 
 void Parser::add_flags_of(CLI::App* app, DrainHost& drain) {
   add_options(app, drain.asked);
+  app->add_flag("--self", drain.self, "Drain the host that answers; on SQLite, do nothing")
+      ->excludes(app->get_option("HOST")->required(false));
   add_options(app, drain.wait, "Wait until the host holds no job and runs no call");
   app->get_option("--timeout")
       ->description("With --wait: the longest time to wait; the host keeps draining afterwards");
@@ -354,6 +357,10 @@ std::string complete(Parser& parser, CLI::App* app, Command& command) {
   }
   if (std::string trouble = job_source_trouble(command); !trouble.empty()) return trouble;
   if (const auto* ask = std::get_if<Ask>(&command)) return trouble_in(ask->asked);
+  const auto* drain = std::get_if<DrainHost>(&command);
+  if (drain != nullptr && !drain->self && drain->asked.text("host").empty()) {
+    return "HOST is required, or --self";
+  }
   const auto* test = std::get_if<TestJob>(&command);
   if (test != nullptr && test->yes && !test->real) {
     return "--yes requires --real";

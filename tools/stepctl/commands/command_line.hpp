@@ -171,6 +171,7 @@ struct WriteBackup {
 struct DrainHost {
   Asked asked{operations::operation("drain_host")};
   Waiting wait{};
+  bool self = false;  // the host that answers, instead of a named one
 };
 struct WriteCompletion {
   std::string shell;

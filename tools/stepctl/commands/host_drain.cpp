@@ -42,10 +42,40 @@ ExitCode wait_until_drained(const Session& session, Answer answer, std::optional
   return code;
 }
 
+/// The epoch of the host that has sent this list; empty if it is not in it.
+std::string own_epoch(const json::object& list) {
+  for (const json::value& entry : list_at(list, "hosts")) {
+    const json::object* host = entry.if_object();
+    if (host != nullptr && true_at(*host, "this_host")) return text_at(*host, "epoch");
+  }
+  return {};
+}
+
+/// Succeeds, so that the same shutdown hook serves one host and several.
+ExitCode report_nothing_to_drain(const Session& session, bool is_shared) {
+  if (session.json) {
+    session.output.print(indented(R"({"changed":false})"));
+  } else {
+    session.output.note(is_shared ? "nothing to drain: this host has not joined its store\n"
+                                  : "nothing to drain: this stepd is the only host of its SQLite "
+                                    "store, and works until it is stopped\n");
+  }
+  return ExitCode::done;
+}
+
 }  // namespace
 
 ExitCode run(const Session& session, const DrainHost& command) {
   Asked asked = command.asked;
+  if (command.self) {
+    const Answer listed = session.client.get("/v1/hosts");
+    const std::optional<json::object> list = parse_object(listed.body);
+    if (!listed.is_good() || !list) return refuse(session, listed);
+    // Unlike the name, the epoch is not shared with a predecessor or a successor.
+    const std::string epoch = own_epoch(*list);
+    if (epoch.empty()) return report_nothing_to_drain(session, true_at(*list, "shared"));
+    asked.set("host", epoch);
+  }
   sign(asked);
   Answer answer = send(session.client, asked);
   const std::optional<json::object> host = parse_object(answer.body);

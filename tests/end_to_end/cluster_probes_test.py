@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+"""Liveness and readiness of hosts on PostgreSQL, and a host that drains itself."""
+
+import json
+import sys
+
+from case import case, main, require, require_in, submit, wait_for, wait_for_state
+from postgres import Cluster
+
+
+def readiness(host):
+    """Returns "ok" or the code of the refusal. The host must be live in any case."""
+    require(host.ask("GET", "/v1/health/live") == (200, '{"status":"ok"}'), "it is not live")
+    status, text = host.ask("GET", "/v1/health/ready")
+    return json.loads(text)["status" if status == 200 else "code"]
+
+
+@case("X48 N9: a host is live but not ready while it starts or drains or has no database")
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        host = cluster.add_behind_proxy(lease=120)
+        host.proxy.cut(refuse=True)
+        host.launch()
+        wait_for("it answers probes", lambda: "answering probes" in host.last_words())
+        require(readiness(host) == "starting", readiness(host))
+        host.stepctl("health", "live")
+        for words in (("health", "ready"), ("status",)):
+            refused = host.stepctl(*words, check=False)
+            require(refused.returncode == 1 and "is starting" in refused.stderr, refused)
+        require(host.ask("GET", "/v1/health") == (503, '{"status":"starting"}'), "it is healthy")
+        host.proxy.restore()
+        wait_for("it listens", lambda: " listening " in host.last_words())
+        host.stepctl("health", "ready")
+
+        host.proxy.cut(refuse=True)
+        wait_for("it notices the outage", lambda: readiness(host) == "store_away")
+        host.proxy.restore()
+        wait_for("it recovers", lambda: readiness(host) == "ok")
+
+        namesake = cluster.add(lease=120, options=("--host-name", host.name))
+        namesake.start()
+        drained = namesake.stepctl("host", "drain", "--self", "--wait")
+        require_in("host1 is drained", drained.stdout + drained.stderr)
+        wait_for("only it drains", lambda: (readiness(host), readiness(namesake)) == (
+            "ok", "draining"))
+        require(namesake.ask("GET", "/v1/health")[0] == 200, "a drained host still accepts jobs")
+        wait_for_state(namesake, submit(namesake, ("demo.noop", {})), "succeeded")
+
+        namesake.kill()
+        require(namesake.stepctl("health", "live", check=False).returncode == 3, "it is live")
+        namesake.start()
+        wait_for("the restart ends the draining", lambda: readiness(namesake) == "ok")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
