@@ -23,6 +23,7 @@
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/api/workers/worker_figures.hpp"
 #include "host/model/names.hpp"
+#include "host/runtime/logs/job_logs.hpp"
 
 /// The daemon's numbers in Prometheus' text format. Labels have few values: none says whose a job
 /// is or which.
@@ -342,6 +343,15 @@ void write_upkeep(Page& page, const Scope& scope) {
   page.sample(figures.spans_dropped);
 }
 
+void write_job_logs(Page& page, const runtime::JobLogs* logs) {
+  const auto counts = logs != nullptr ? logs->counts() : runtime::JobLogs::Counts{};
+  page.family("job_log_lines_total", "counter", "Lines of calls that were stored with their jobs.");
+  page.sample(counts.written);
+  page.family("job_log_lines_dropped_total", "counter",
+              "Lines of calls that were never stored, because of a flood or a full disk.");
+  page.sample(counts.dropped);
+}
+
 void write_process(Page& page, const runtime::HostHealth& health, engine::TimePoint now) {
   rusage used{};
   ::getrusage(RUSAGE_SELF, &used);
@@ -379,6 +389,7 @@ Answer show_metrics(const Scope& scope, Request&) {
   write_webhooks(page, scope.settings.webhooks);
   write_connections(page, scope.settings.connections());
   write_upkeep(page, scope);
+  write_job_logs(page, scope.settings.job_logs);
   write_process(page, health, scope.host.now().wall);
   return Reply{.body = std::move(page).text(),
                .content_type = "text/plain; version=0.0.4; charset=utf-8"};

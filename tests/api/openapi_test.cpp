@@ -362,6 +362,7 @@ TEST_CASE("every answer is as the OpenAPI document says") {
       {{"/v1/jobs/{id}", "get"}, served.get("/v1/jobs/x")},
       {{"/v1/jobs/{id}", "delete"}, served.remove(path)},
       {{"/v1/jobs/{id}/journal", "get"}, served.get(path + "/journal")},
+      {{"/v1/jobs/{id}/logs", "get"}, served.get(path + "/logs")},
       {{"/v1/jobs/{id}/children", "get"}, served.get(path + "/children")},
       {{"/v1/jobs/{id}/tree", "get"}, served.get(path + "/tree")},
       {{"/v1/jobs/{id}/history", "get"}, served.get(path + "/history?step=none")},

@@ -55,6 +55,7 @@ struct Parser {
   void add_flags_of(CLI::App* app, ListJobs& list);
   void add_flags_of(CLI::App* app, ImportJobs& jobs);
   void add_flags_of(CLI::App* app, ShowJob& show);
+  void add_flags_of(CLI::App* app, ShowLogs& logs);
   void add_flags_of(CLI::App* app, WriteBackup& backup);
   void add_flags_of(CLI::App* app, DrainHost& drain);
   void add_flags_of(CLI::App* app, WatchStepTypes& watch) { add_options(app, watch); }
@@ -158,6 +159,7 @@ void Parser::add(const operations::Operation& operation) {
       {"import_jobs", &Parser::add_own<ImportJobs>},
       {"show_job", &Parser::add_own<ShowJob>},
       {"watch_job", &Parser::add_own<WatchJob>},
+      {"show_logs", &Parser::add_own<ShowLogs>},
       {"list_children", &Parser::add_own<ListChildren>},
       {"back_up", &Parser::add_own<WriteBackup>},
       {"drain_host", &Parser::add_own<DrainHost>},
@@ -227,6 +229,12 @@ void Parser::add_flags_of(CLI::App* app, ShowJob& show) {
   app->add_option("--from", show.from, "Show a loop from this iteration on, such as 'reserve[20]'")
       ->type_name("PATH")
       ->allow_extra_args(false);
+}
+
+void Parser::add_flags_of(CLI::App* app, ShowLogs& logs) {
+  add_options(app, logs.asked);
+  app->add_flag("-f,--follow", logs.follow, "Keep printing new lines until the job settles");
+  app->add_flag("--json", logs.json, "Print one JSON object for each line, like --output json");
 }
 
 void Parser::add_flags_of(CLI::App* app, WriteBackup& backup) {

@@ -96,6 +96,11 @@ struct ListChildren {
   Asked asked{operations::operation("list_children")};
   [[nodiscard]] std::string id() const { return asked.text("id"); }
 };
+struct ShowLogs {
+  Asked asked{operations::operation("show_logs")};
+  bool follow = false;
+  bool json = false;
+};
 struct WatchJob {
   Asked asked{operations::operation("watch_job")};
   [[nodiscard]] std::string id() const { return asked.text("id"); }
@@ -177,9 +182,9 @@ struct WriteCompletion {
   std::string shell;
 };
 using Command = std::variant<Ask, ApplyFiles, SubmitJobs, PlanJob, TestJob, ListJobs, ExportJobs,
-                             ImportJobs, ShowJob, WatchJob, ListChildren, ActOnJob, WatchStepTypes,
-                             ShowPlugin, MakeKeys, SignPlugin, LockPlugins, NewPlugin, WorkHere,
-                             RunDev, WriteBackup, DrainHost, WriteCompletion>;
+                             ImportJobs, ShowJob, WatchJob, ShowLogs, ListChildren, ActOnJob,
+                             WatchStepTypes, ShowPlugin, MakeKeys, SignPlugin, LockPlugins,
+                             NewPlugin, WorkHere, RunDev, WriteBackup, DrainHost, WriteCompletion>;
 
 struct Invocation {
   Global global;

@@ -33,6 +33,7 @@ struct Session {
 [[nodiscard]] ExitCode run(const Session& session, const ImportJobs& command);
 [[nodiscard]] ExitCode run(const Session& session, const ShowJob& command);
 [[nodiscard]] ExitCode run(const Session& session, const WatchJob& command);
+[[nodiscard]] ExitCode run(const Session& session, const ShowLogs& command);
 [[nodiscard]] ExitCode run(const Session& session, const ActOnJob& command);
 [[nodiscard]] ExitCode run(const Session& session, const ShowPlugin& command);
 [[nodiscard]] ExitCode run(const Session& session, const MakeKeys& command);

@@ -1,0 +1,123 @@
+#include <algorithm>
+#include <chrono>
+#include <thread>
+
+#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/commands/commands.hpp"
+
+namespace stepd::stepctl {
+namespace {
+
+/// Local time with milliseconds and without the zone: "2026-03-01 13:00:00.250".
+std::string log_time(const json::object& line) {
+  const auto at = parse_instant(text_at(line, "at"));
+  if (!at) return {};
+  const auto fraction = std::chrono::floor<std::chrono::milliseconds>(
+      *at - std::chrono::floor<std::chrono::seconds>(*at));
+  const std::string local = local_text(*at);
+  return local.substr(0, local.rfind(' ')) + "." +
+         std::to_string(1000 + fraction.count()).substr(1);
+}
+
+std::string log_step(const json::object& line) {
+  const std::string phase = text_at(line, "phase");
+  return printable(text_at(line, "path") + (phase == "execute" ? "" : " (" + phase + ")"));
+}
+
+/// The text with its fields. Further lines are indented, so that none can pass for a log line.
+std::string log_words(const json::object& line) {
+  std::string words = text_at(line, "text");
+  std::string blocks;
+  for (const auto& field : object_at(line, "fields")) {
+    const json::string* text = field.value().if_string();
+    if (text != nullptr && text->find('\n') != json::string::npos) {
+      blocks.append("\n").append(field.key()).append(": ").append(*text);
+    } else {
+      words.append(" ").append(field.key()).append("=").append(one_line(field.value()));
+    }
+  }
+  words += blocks;
+  words.erase(words.find_last_not_of('\n') + 1);
+  std::string shown;
+  for (std::size_t from = 0; from <= words.size();) {
+    const std::size_t end = std::min(words.find('\n', from), words.size());
+    shown += (from == 0 ? "" : "\n    ") + printable(words.substr(from, end - from));
+    from = end + 1;
+  }
+  return shown;
+}
+
+Tone tone_of_level(std::string_view level) {
+  if (level == "error") return Tone::bad;
+  if (level == "warning") return Tone::warn;
+  return level == "debug" ? Tone::dim : Tone::plain;
+}
+
+/// Prints pages of lines. The column of steps only ever grows, so that later pages stay aligned.
+class LogPrinter {
+ public:
+  LogPrinter(Output& output, bool as_json) : output_(output), as_json_(as_json) {}
+
+  void print(const json::array& lines) {
+    for (const json::value& line : lines) {
+      if (!line.is_object()) continue;
+      step_width_ = std::max(step_width_, width_of(log_step(line.get_object())));
+    }
+    std::string text;
+    for (const json::value& line : lines) {
+      if (line.is_object()) text += (as_json_ ? one_line(line) : row(line.get_object())) + "\n";
+    }
+    has_printed_ = has_printed_ || !text.empty();
+    output_.print(text);
+  }
+  [[nodiscard]] bool has_printed() const { return has_printed_; }
+
+ private:
+  [[nodiscard]] std::string row(const json::object& line) const {
+    constexpr std::size_t level_width = 7;
+    const auto gap = [](std::string_view text, std::size_t width) {
+      return std::string(width - std::min(width, width_of(text)) + 2, ' ');
+    };
+    const std::string step = log_step(line);
+    const std::string level = printable(text_at(line, "level"));
+    return paint(log_time(line), Tone::dim, output_.out()) + "  " + step + gap(step, step_width_) +
+           "#" + std::to_string(number_at(line, "attempt")) + "  " +
+           paint(level, tone_of_level(level), output_.out()) + gap(level, level_width) +
+           log_words(line);
+  }
+
+  Output& output_;
+  bool as_json_;
+  std::size_t step_width_ = 0;
+  bool has_printed_ = false;
+};
+
+}  // namespace
+
+ExitCode run(const Session& session, const ShowLogs& command) {
+  constexpr std::chrono::milliseconds between_looks(250);
+  constexpr int unavailable = 503;
+  Asked asked = command.asked;
+  asked.set("limit", "1000");
+  LogPrinter printer(session.output, session.json || command.json);
+  while (true) {
+    const Answer answer = send(session.client, asked);
+    if (!command.follow || answer.status != unavailable) {
+      const std::optional<json::object> page = parse_object(answer.body);
+      if (!answer.is_good() || !page) return refuse(session, answer);
+      printer.print(list_at(*page, "lines"));
+      asked.set("after", text_at(*page, "after"));
+      if (true_at(*page, "more")) continue;
+      if (!command.follow || true_at(*page, "settled")) break;
+    }
+    std::this_thread::sleep_for(between_looks);
+  }
+  if (!printer.has_printed()) {
+    const std::string step = printable(asked.text("step"));
+    session.output.note("job " + asked.text("id") + " has logged nothing" +
+                        (step.empty() ? "" : " in a step " + step) + "\n");
+  }
+  return ExitCode::done;
+}
+
+}  // namespace stepd::stepctl
