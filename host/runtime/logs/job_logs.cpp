@@ -42,10 +42,9 @@ void JobLogs::add(const CallLogLine& line, std::uint64_t dropped) {
   const auto [entry, is_new] = calls_.try_emplace(request.id);
   Buffered& call = entry->second;
   if (is_new) call.call = {request.job_name, request.step, request.phase, request.attempt};
-  call.lines.push_back(std::move(kept));
+  call.lines.push_back({std::move(kept), dropped});
   call.bytes += bytes;
   bytes_ += bytes;
-  call.dropped += dropped;
   counts_.dropped += dropped;
   trim(call);
   schedule(now.steady);
@@ -57,11 +56,11 @@ void JobLogs::trim(Buffered& call) {
            (bytes_ > buffered_bytes_max ? chunk_bytes : storage::log_limits::call_bytes);
   };
   while (call.lines.size() > 1 && is_over()) {
-    const std::size_t bytes = bytes_in_line(call.lines.front());
+    const std::size_t bytes = bytes_in_line(call.lines.front().line);
+    call.lines[1].dropped += call.lines.front().dropped + 1;
     call.lines.pop_front();
     call.bytes -= bytes;
     bytes_ -= bytes;
-    ++call.dropped;
     ++counts_.dropped;
   }
 }
@@ -137,24 +136,31 @@ JobLogs::Calls JobLogs::take(std::span<const engine::Change> changes) {
   return taken;
 }
 
-bool JobLogs::hand_over(Calls calls, const Write& write) {
+/// A gap in a call's lines begins a new chunk.
+std::vector<storage::LogChunk> JobLogs::chunks_of(const Calls& calls) {
   std::vector<storage::LogChunk> chunks;
-  std::uint64_t lines = 0;
   for (const auto& [id, buffered] : calls) {
-    lines += buffered.lines.size();
-    std::uint64_t dropped = buffered.dropped;
-    for (auto line = buffered.lines.begin(); line != buffered.lines.end();) {
+    for (auto next = buffered.lines.begin(); next != buffered.lines.end();) {
+      const std::uint64_t dropped = next->dropped;
       engine::CallLines part = buffered.call;
-      for (std::size_t bytes = 0; line != buffered.lines.end() && bytes < chunk_bytes; ++line) {
-        bytes += bytes_in_line(*line);
-        part.lines.push_back(*line);
+      for (std::size_t bytes = 0; next != buffered.lines.end() && bytes < chunk_bytes; ++next) {
+        if (bytes != 0 && next->dropped != 0) break;
+        bytes += bytes_in_line(next->line);
+        part.lines.push_back(next->line);
       }
       chunks.push_back({.call = id,
                         .lines = static_cast<std::uint32_t>(part.lines.size()),
-                        .dropped = std::exchange(dropped, 0),
+                        .dropped = dropped,
                         .bytes = engine::encode_lines(part, id.job)});
     }
   }
+  return chunks;
+}
+
+bool JobLogs::hand_over(Calls calls, const Write& write) {
+  const std::vector<storage::LogChunk> chunks = chunks_of(calls);
+  std::uint64_t lines = 0;
+  for (const storage::LogChunk& chunk : chunks) lines += chunk.lines;
   bool is_written = true;
   try {
     write(chunks);
@@ -176,9 +182,8 @@ void JobLogs::put_back(Calls calls) {
   for (auto& [id, older] : calls) {
     bytes_ += older.bytes;
     Buffered& call = calls_[id];
-    for (engine::LoggedLine& line : call.lines) older.lines.push_back(std::move(line));
+    for (Entry& entry : call.lines) older.lines.push_back(std::move(entry));
     older.bytes += call.bytes;
-    older.dropped += call.dropped;
     call = std::move(older);
     trim(call);
   }

@@ -9,6 +9,7 @@
 #include <mutex>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "host/model/job_log.hpp"
 #include "host/runtime/call_secrets.hpp"
@@ -65,16 +66,20 @@ class JobLogs {
                                             std::span<const engine::Posting> postings);
 
  private:
+  struct Entry {
+    engine::LoggedLine line{};
+    std::uint64_t dropped = 0;  // So many lines are missing just before it.
+  };
   struct Buffered {
     engine::CallLines call{};  // Its `lines` stay empty.
-    std::deque<engine::LoggedLine> lines{};
+    std::deque<Entry> lines{};
     std::size_t bytes = 0;
-    std::uint64_t dropped = 0;
   };
   using Calls = std::map<engine::CallId, Buffered>;
   using Write = std::function<void(std::span<const storage::LogChunk>)>;
 
   [[nodiscard]] engine::LoggedLine redacted(const CallLogLine& line, engine::TimePoint at) const;
+  [[nodiscard]] static std::vector<storage::LogChunk> chunks_of(const Calls& calls);
   [[nodiscard]] Calls take(std::span<const engine::Change> changes);
   /// Returns false if the lines were dropped.
   bool hand_over(Calls calls, const Write& write);
