@@ -22,7 +22,8 @@ constexpr const char* description =
 
 constexpr const char* footer =
     "Without --config, stepd reads <state>/stepd.toml or else /etc/stepd/stepd.toml, if present.\n"
-    "Command-line options override the file. Exit codes: 0 clean shutdown,\n"
+    "Variables such as STEPD_CONFIG_WORKERS or STEPD_CONFIG_STORE__URL override the file,\n"
+    "and command-line options override both. Exit codes: 0 clean shutdown,\n"
     "1 failed to start or to keep running, 2 invalid command line or configuration.\n";
 
 /// What is wrong with a word that nothing has taken; empty: there is none.

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "host/daemon/broker_config.hpp"
+#include "host/daemon/config_variables.hpp"
 #include "host/daemon/database_config.hpp"
 #include "host/daemon/door_config.hpp"
 #include "host/daemon/process_config.hpp"
@@ -204,30 +205,6 @@ void read_all(TomlReader& at, Config& config, const fs::path& base) {
   at.table("broker", [&](TomlReader& table) { read_brokers(table, config, base); });
 }
 
-void read_file(LoadedConfig& loaded) {
-  const auto& file = loaded.file;
-  std::error_code error;
-  if (!fs::is_regular_file(file, error)) {
-    loaded.problems.push_back({.place = file.string(),
-                               .key = {},
-                               .message = "is not a file that can be read" +
-                                          (error ? ": " + error.message() : "") +
-                                          "; name another with --config"});
-    return;
-  }
-  try {
-    const auto table = toml::parse_file(file.string());
-    TomlReader at(table, {}, {.file = file, .problems = loaded.problems});
-    read_all(at, loaded.config, fs::absolute(file).parent_path());
-  } catch (const toml::parse_error& wrong) {
-    const auto& where = wrong.source().begin;
-    loaded.problems.push_back({.place = file.string() + ":" + std::to_string(where.line),
-                               .key = {},
-                               .message = "is not TOML: " + std::string(wrong.description()) +
-                                          remedy_for(file, where.line)});
-  }
-}
-
 /// The same folder has the same path, whether it was given with a slash at its end or not.
 fs::path full_path(const fs::path& folder) {
   const fs::path full = fs::absolute(folder).lexically_normal();
@@ -361,12 +338,14 @@ Surroundings surroundings_of_process() {
 
 LoadedConfig load_config(const Overrides& overrides, const Surroundings& surroundings) {
   LoadedConfig loaded;
-  loaded.config.state_dir = overrides.state_dir.value_or(default_state_dir(surroundings));
+  loaded.config.state_dir = overrides.state_dir.value_or(
+      state_dir_in(surroundings.variables).value_or(default_state_dir(surroundings)));
   loaded.file = overrides.config_file.value_or(default_file(loaded.config.state_dir));
-  if (!loaded.file.empty()) read_file(loaded);
+  read_file_and_variables(loaded, surroundings.variables, read_all);
   override(loaded, overrides);
   complete_store(loaded, overrides);
   complete(loaded, surroundings);
+  name_variables(loaded.problems, surroundings.variables);
   return loaded;
 }
 

@@ -89,7 +89,7 @@ struct StoreConfig {
 };
 
 /// All that can be set. What a source leaves out keeps what the one before it said: defaults, then
-/// the configuration file, then the command line.
+/// the configuration file, then the environment, then the command line.
 struct Config {
   StoreConfig store;
   std::filesystem::path state_dir;
@@ -130,12 +130,16 @@ struct Config {
   std::map<std::string, EgressConfig> egress{};  // by plugin id; "" is the table for all
 };
 
+/// The values of the environment variables that set configuration keys, by name.
+using ConfigVariables = std::map<std::string, std::string>;
+
 /// What the environment says of where things are.
 struct Surroundings {
   bool root = false;
   std::filesystem::path home;               // of the user; empty: unknown
   std::filesystem::path state_home;         // $XDG_STATE_HOME; empty: not set
   std::filesystem::path installed_plugins;  // empty: there is no such folder
+  ConfigVariables variables{};
 };
 [[nodiscard]] Surroundings surroundings_of_process();
 

@@ -9,11 +9,13 @@
 #include <exception>
 #include <filesystem>
 #include <iostream>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "host/daemon/command_line.hpp"
 #include "host/daemon/config.hpp"
+#include "host/daemon/config_variables.hpp"
 #include "host/daemon/daemon.hpp"
 #include "host/daemon/errands.hpp"
 #include "host/daemon/exit_codes.hpp"
@@ -38,20 +40,28 @@ namespace {
 constexpr std::size_t restarts_max = 5;
 constexpr std::chrono::minutes counts_as_well_after{10};
 
+/// The list ends with a null pointer, as `execve` expects.
+std::vector<char*> pointers_to(std::vector<std::string>& texts) {
+  std::vector<char*> pointers;
+  pointers.reserve(texts.size() + 1);
+  for (auto& text : texts) pointers.push_back(text.data());
+  pointers.push_back(nullptr);
+  return pointers;
+}
+
 /// The same program in place of this one; what was opened does not pass on.
-[[noreturn]] void begin_anew(int argc, char** argv, std::size_t restarts) {
-  std::vector<std::string> words(argv, argv + argc);
+[[noreturn]] void begin_anew(std::span<char*> arguments, std::size_t restarts,
+                             const ConfigVariables& variables) {
+  std::vector<std::string> words(arguments.begin(), arguments.end());
   for (auto at = words.begin(); at != words.end(); ++at) {
     if (*at != "--restarts") continue;
     words.erase(at, at + 2);
     break;
   }
   words.insert(words.end(), {"--restarts", std::to_string(restarts)});
-  std::vector<char*> pointers;
-  for (auto& word : words) pointers.push_back(word.data());
-  pointers.push_back(nullptr);
+  std::vector<std::string> environment = environment_with(variables);
   ::close_range(3, ~0U, CLOSE_RANGE_CLOEXEC);
-  ::execv("/proc/self/exe", pointers.data());
+  ::execve("/proc/self/exe", pointers_to(words).data(), pointers_to(environment).data());
   std::perror("stepd: cannot restart");
   runtime::exit_blaming_nobody(exit_failed);
 }
@@ -110,23 +120,9 @@ std::string place_of_store(const Config& config) {
   return "PostgreSQL at " + storage::postgres::describe(config.store.url);
 }
 
-int run(const Run& command, int argc, char** argv) {
-  auto loaded = load_config(command.overrides, surroundings_of_process());
-  const bool is_errand = command.doctor || command.forget_store || command.compact ||
-                         !command.restore.empty() || !command.move_jobs.empty() ||
-                         !command.take_back_jobs.empty();
-  if (is_errand || command.moved) std::erase_if(loaded.problems, concerns_serving_alone);
-  tell(loaded.problems);
-  if (!loaded.problems.empty()) return exit_usage;
-  // What stepd makes is its own: jobs carry what others may not read.
-  ::umask(077);
-  log::set_up({.level = loaded.config.log_level, .format = loaded.config.log_format});
-  if (is_errand) return run_errand(command, loaded.config);
-  const auto in_the_way = obstacles(loaded.config, command.moved);
-  tell(in_the_way);
-  if (!in_the_way.empty()) return exit_failed;
-  if (command.check_config) return print(loaded);
-
+/// Returns only with an exit code; after a failure of the storage it replaces the process.
+int run_or_restart(const Run& command, const LoadedConfig& loaded, const Surroundings& surroundings,
+                   std::span<char*> arguments) {
   const auto began = std::chrono::steady_clock::now();
   const SuspectFile suspects(loaded.config.state_dir);
   const std::size_t suspects_before = suspects.read().size();
@@ -168,7 +164,29 @@ int run(const Run& command, int argc, char** argv) {
   }
   log::warn("beginning anew restarts=" + std::to_string(restarts));
   log::flush();
-  begin_anew(argc, argv, restarts);
+  begin_anew(arguments, restarts, surroundings.variables);
+}
+
+int run(const Run& command, std::span<char*> arguments) {
+  Surroundings surroundings = surroundings_of_process();
+  surroundings.variables = take_config_variables();
+  auto loaded = load_config(command.overrides, surroundings);
+  const bool is_errand = command.doctor || command.forget_store || command.compact ||
+                         !command.restore.empty() || !command.move_jobs.empty() ||
+                         !command.take_back_jobs.empty();
+  if (is_errand || command.moved) std::erase_if(loaded.problems, concerns_serving_alone);
+  tell(loaded.problems);
+  if (!loaded.problems.empty()) return exit_usage;
+  // What stepd makes is its own: jobs carry what others may not read.
+  ::umask(077);
+  log::set_up({.level = loaded.config.log_level, .format = loaded.config.log_format});
+  if (is_errand) return run_errand(command, loaded.config);
+  auto in_the_way = obstacles(loaded.config, command.moved);
+  name_variables(in_the_way, surroundings.variables);
+  tell(in_the_way);
+  if (!in_the_way.empty()) return exit_failed;
+  if (command.check_config) return print(loaded);
+  return run_or_restart(command, loaded, surroundings, arguments);
 }
 
 }  // namespace
@@ -189,5 +207,5 @@ int main(int argc, char** argv) {
     return say->exit_code;
   }
   if (const auto* probe = std::get_if<Probe>(&command)) stepd::plugin::probe_main(probe->module);
-  return run(std::get<Run>(command), argc, argv);
+  return run(std::get<Run>(command), {argv, static_cast<std::size_t>(argc)});
 }

@@ -39,6 +39,17 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(begin, text.find_last_not_of(" \t\r") + 1 - begin);
 }
 
+std::vector<std::string> between_commas(std::string_view text) {
+  std::vector<std::string> parts;
+  if (text.empty()) return parts;
+  for (auto comma = text.find(','); comma != text.npos; comma = text.find(',')) {
+    parts.emplace_back(trimmed(text.substr(0, comma)));
+    text.remove_prefix(comma + 1);
+  }
+  parts.emplace_back(trimmed(text));
+  return parts;
+}
+
 }  // namespace
 
 std::string text_list(const std::vector<std::string>& texts) {
@@ -94,7 +105,8 @@ TomlReader::~TomlReader() {
   for (const auto& [key, node] : table_) {
     if (known_.contains(key.str())) continue;
     std::string quoted;
-    if (const auto dot = prefix_.find('.'); dot != std::string::npos && node.is_table()) {
+    const auto dot = prefix_.find('.');
+    if (dot != std::string::npos && node.is_table() && variable_of(&node) == nullptr) {
       quoted = "; an id with a dot is quoted: [" + prefix_.substr(0, dot + 1) +
                in_quotes(prefix_.substr(dot + 1) + std::string(key.str())) + "]";
     }
@@ -105,7 +117,10 @@ TomlReader::~TomlReader() {
 
 void TomlReader::note(std::string_view key, std::string message) {
   std::string place = origin_.file.string();
-  if (const auto* node = table_.get(key)) {
+  const auto* node = table_.get(key);
+  if (const Variable* variable = variable_of(node != nullptr ? node : &table_)) {
+    place = variable->name;
+  } else if (node != nullptr) {
     place += ":" + std::to_string(node->source().begin.line);
   }
   origin_.problems.push_back({.place = std::move(place),
@@ -118,11 +133,20 @@ const toml::node* TomlReader::find(std::string_view key) {
   return table_.get(key);
 }
 
+const TomlReader::Variable* TomlReader::variable_of(const toml::node* node) const {
+  if (origin_.variables == nullptr) return nullptr;
+  const auto found = origin_.variables->find(node);
+  return found == origin_.variables->end() ? nullptr : &found->second;
+}
+
 std::optional<std::string> TomlReader::text(std::string_view key) {
   const auto* node = find(key);
   if (!node) return std::nullopt;
   if (const auto* text = node->as_string(); text && !text->get().empty()) return text->get();
-  note(key, "must be a non-empty string in quotes");
+  const Variable* variable = variable_of(node);
+  const bool is_variable = variable != nullptr && variable->text;
+  if (is_variable && (node->is_number() || node->is_boolean())) return variable->text;
+  note(key, is_variable ? "must be a non-empty string" : "must be a non-empty string in quotes");
   return std::nullopt;
 }
 
@@ -132,6 +156,11 @@ std::optional<std::vector<std::string>> TomlReader::texts(std::string_view key) 
   std::vector<std::string> texts;
   const auto* list = node->as_array();
   bool good = list != nullptr;
+  const Variable* variable = variable_of(node);
+  if (variable != nullptr && variable->text && variable->text->find_first_of("[{\"'") != 0) {
+    texts = between_commas(*variable->text);
+    good = std::ranges::none_of(texts, &std::string::empty);
+  }
   if (list) {
     for (const auto& element : *list) {
       const auto* text = element.as_string();
@@ -217,7 +246,9 @@ void TomlReader::table(std::string_view key, const std::function<void(TomlReader
   if (!node) return;
   const auto* table = node->as_table();
   if (!table) {
-    note(key, "must be a table: write [" + prefix_ + std::string(key) + "]");
+    note(key, variable_of(node) != nullptr
+                  ? "must be a table: add __KEY to the name of the variable"
+                  : "must be a table: write [" + prefix_ + std::string(key) + "]");
     return;
   }
   TomlReader within(*table, prefix_ + std::string(key) + ".", origin_);

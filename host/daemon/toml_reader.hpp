@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -20,9 +21,16 @@ namespace stepd::daemon {
 /// absent or wrong yields nothing.
 class TomlReader {
  public:
+  /// An environment variable that has set a key.
+  struct Variable {
+    std::string name{};
+    std::optional<std::string> text{};  // It is absent if the key is only a part of the value.
+  };
+  using Variables = std::map<const toml::node*, Variable>;
   struct Origin {
     std::filesystem::path file;
     std::vector<ConfigProblem>& problems;
+    const Variables* variables = nullptr;  // They are borrowed.
   };
   /// `prefix` is what the table is called in messages: "retention.", or nothing.
   TomlReader(const toml::table& table, std::string prefix, Origin origin);
@@ -56,6 +64,8 @@ class TomlReader {
 
  private:
   [[nodiscard]] const toml::node* find(std::string_view key);
+  /// Returns null if the node comes from the file.
+  [[nodiscard]] const Variable* variable_of(const toml::node* node) const;
 
   const toml::table& table_;
   const std::string prefix_;
