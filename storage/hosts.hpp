@@ -79,6 +79,8 @@ class Hosts {
   /// False: there is no such host.
   virtual bool set_draining(Epoch epoch, bool draining) = 0;
 
+  /// Replaces `HostIdentity::configuration` after a reload.
+  virtual void set_configuration(Epoch /*epoch*/, const std::string& /*hash*/) {}
   /// Publishes the host's step types, encoded (N8).
   virtual void announce(Epoch epoch, const std::string& catalogue) = 0;
   /// Absent: there is no such host, or it has announced nothing.

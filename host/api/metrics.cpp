@@ -341,6 +341,13 @@ void write_upkeep(Page& page, const Scope& scope) {
   if (figures.certificate_ends) page.sample(seconds(*figures.certificate_ends));
   page.family("spans_dropped_total", "counter", "Spans that no collector has taken.");
   page.sample(figures.spans_dropped);
+  page.gauge("config_last_reload_successful", "0 if the last reload of the configuration failed.",
+             figures.reload.has_failed ? 0 : 1);
+  page.gauge("config_last_reload_success_timestamp_seconds",
+             "When the configuration was last loaded or reloaded.",
+             seconds(figures.reload.succeeded_at));
+  page.gauge("config_keys_needing_restart", "Changed keys that the last reload could not apply.",
+             figures.reload.keys_needing_restart);
 }
 
 void write_job_logs(Page& page, const runtime::JobLogs* logs) {

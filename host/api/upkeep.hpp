@@ -25,6 +25,31 @@ struct Finding {
 };
 [[nodiscard]] std::string_view name_of(Finding::State state);
 
+/// A configuration key that a reload has changed. Its value is left out, as it may be a password.
+struct ConfigChange {
+  enum class Kind : std::uint8_t { added, changed, removed };
+  std::string key{};  // For example, "secret.bank" or "database.books.url".
+  Kind kind = Kind::changed;
+};
+/// For example, "added secret.bank, changed log_level".
+[[nodiscard]] std::string to_text(const std::vector<ConfigChange>& changes);
+
+/// The result of a reload of the configuration.
+struct ConfigReload {
+  std::string host{};
+  std::string file{};  // It is empty if the host has no configuration file.
+  std::vector<ConfigChange> changes{};
+  std::vector<std::string> plugins{};        // These have been given a new configuration.
+  std::vector<std::string> needs_restart{};  // These keys differ from what is in effect.
+};
+
+/// The state after the last reload. The start counts as a successful one.
+struct ReloadFigures {
+  bool has_failed = false;
+  engine::TimePoint succeeded_at{};
+  std::size_t keys_needing_restart = 0;
+};
+
 /// What concerns the files and the surroundings of the daemon, which neither the host nor the door
 /// knows. Any thread.
 class Upkeep {
@@ -40,6 +65,8 @@ class Upkeep {
   /// Throws Refusal and StoreError.
   [[nodiscard]] virtual Backup back_up() = 0;
   [[nodiscard]] virtual std::vector<Finding> examine(bool is_deep) = 0;
+  /// Reads the configuration again. Throws Refusal, and has then changed nothing.
+  [[nodiscard]] virtual ConfigReload reload() = 0;
 
   struct Figures {
     std::uint64_t free_bytes = 0;
@@ -47,6 +74,7 @@ class Upkeep {
     std::optional<engine::TimePoint> last_backup{};
     std::optional<engine::TimePoint> certificate_ends{};
     std::uint64_t spans_dropped = 0;
+    ReloadFigures reload{};
   };
   [[nodiscard]] virtual Figures figures() = 0;
 };

@@ -292,9 +292,9 @@ std::variant<Answer, LiveProcess::Fault> LiveProcess::ask(const ToModule& wish,
 }
 
 std::variant<Described, LiveProcess::Fault> LiveProcess::open(const std::filesystem::path& module,
-                                                              const std::string& configuration) {
-  auto filled =
-      plugin::with_secrets(text::value_of(configuration).as_object(), floor_.settings.secrets);
+                                                              const std::string& configuration,
+                                                              const plugin::SecretPlaces& secrets) {
+  auto filled = plugin::with_secrets(text::value_of(configuration).as_object(), secrets);
   if (auto* missing = std::get_if<plugin::MissingSecret>(&filled)) {
     return Fault{std::move(missing->fact), "put it there, then restart stepd"};
   }

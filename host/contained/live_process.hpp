@@ -45,7 +45,8 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
   };
   /// Before anything else. The configuration is a JSON object.
   [[nodiscard]] std::variant<Described, Fault> open(const std::filesystem::path& module,
-                                                    const std::string& configuration);
+                                                    const std::string& configuration,
+                                                    const plugin::SecretPlaces& secrets = {});
   /// Then this, before any call. Nothing: it has started.
   [[nodiscard]] std::optional<Fault> start_plugin();
 

@@ -27,14 +27,14 @@ void look_for_idleness(ProcessFloor& floor, const std::weak_ptr<ProcessModule>& 
 
 std::variant<plugin::ContainedPlugin, plugin::BadDescription> ProcessContainment::open(
     const std::filesystem::path& module, const std::string& plugin,
-    const boost::json::object& configuration) {
+    const boost::json::object& configuration, const plugin::SecretPlaces& secrets) {
   const plugin::Fence& fence = floor_.settings.limits_of(plugin).fence;
   if (auto fault = fault_of(fence, landlock_version())) {
     return plugin::BadDescription{std::move(fault->fact), std::move(fault->cure)};
   }
   KillUnlessKept live(LiveProcess::start(floor_, plugin));
   const std::string as_text = text::text_of(configuration);
-  auto described = live->open(module, as_text);
+  auto described = live->open(module, as_text, secrets);
   if (auto* fault = std::get_if<LiveProcess::Fault>(&described)) {
     return plugin::BadDescription{std::move(fault->fact), std::move(fault->cure)};
   }
@@ -42,7 +42,7 @@ std::variant<plugin::ContainedPlugin, plugin::BadDescription> ProcessContainment
   if (auto* bad = std::get_if<plugin::BadDescription>(&checked)) return std::move(*bad);
   plugin::Fence in_force = live->fence();
   const auto process =
-      std::make_shared<ProcessModule>(floor_, module, plugin, live.keep(), as_text);
+      std::make_shared<ProcessModule>(floor_, module, plugin, live.keep(), as_text, secrets);
   if (const auto idle_after = floor_.settings.limits_of(plugin).idle_after) {
     look_for_idleness(floor_, process, std::chrono::ceil<std::chrono::milliseconds>(*idle_after));
   }

@@ -13,7 +13,7 @@ class ProcessContainment final : public plugin::Containment {
 
   std::variant<plugin::ContainedPlugin, plugin::BadDescription> open(
       const std::filesystem::path& module, const std::string& plugin,
-      const boost::json::object& configuration) override;
+      const boost::json::object& configuration, const plugin::SecretPlaces& secrets) override;
 
  private:
   ProcessFloor floor_;

@@ -41,7 +41,6 @@ struct ProcessSettings {
   // Variables that processes see beside those that show the way (PATH, HOME, …); a name that ends
   // with a star stands for all that begin so.
   std::vector<std::string> environment{};
-  plugin::SecretPlaces secrets{};  // that configurations name; read as a process starts
   std::string host_version;
   engine::Limits limits;
   // What a plugin says outside of calls, and what it prints. Any thread.

@@ -44,11 +44,13 @@ engine::Outcome unsuccessful(OutcomeKind kind, engine::Error error) {
 }  // namespace
 
 ProcessModule::ProcessModule(ProcessFloor& floor, std::filesystem::path module, std::string plugin,
-                             std::shared_ptr<LiveProcess> first, std::string configuration)
+                             std::shared_ptr<LiveProcess> first, std::string configuration,
+                             plugin::SecretPlaces secrets)
     : floor_(floor),
       module_(std::move(module)),
       plugin_(std::move(plugin)),
       configuration_(std::move(configuration)),
+      secrets_(std::move(secrets)),
       process_(std::move(first)) {}
 
 ProcessModule::~ProcessModule() {
@@ -256,7 +258,7 @@ std::variant<ProcessModule::Process, ProcessModule::NotNow> ProcessModule::proce
 std::variant<ProcessModule::Process, ProcessModule::NotNow> ProcessModule::new_process() const {
   try {
     KillUnlessKept live(LiveProcess::start(floor_, plugin_));
-    const auto described = live->open(module_, configuration_);
+    const auto described = live->open(module_, configuration_, secrets_);
     if (const auto* fault = std::get_if<LiveProcess::Fault>(&described)) {
       return NotNow{"plugin " + plugin_ + " " + fault->fact, until_a_process_may_be_had};
     }

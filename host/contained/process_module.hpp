@@ -26,7 +26,8 @@ class ProcessModule final : public plugin::ContainedModule {
  public:
   /// The first process has been opened, and is started with the plugin. The floor is borrowed.
   ProcessModule(ProcessFloor& floor, std::filesystem::path module, std::string plugin,
-                std::shared_ptr<LiveProcess> first, std::string configuration);
+                std::shared_ptr<LiveProcess> first, std::string configuration,
+                plugin::SecretPlaces secrets);
   ~ProcessModule() override;
   ProcessModule(const ProcessModule&) = delete;
   ProcessModule& operator=(const ProcessModule&) = delete;
@@ -108,7 +109,8 @@ class ProcessModule final : public plugin::ContainedModule {
   ProcessFloor& floor_;
   const std::filesystem::path module_;
   const std::string plugin_;
-  const std::string configuration_;  // a JSON object
+  const std::string configuration_;     // a JSON object
+  const plugin::SecretPlaces secrets_;  // The configuration names them.
 
   std::mutex alone_;  // held while a suspect runs
 

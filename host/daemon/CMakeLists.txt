@@ -6,7 +6,8 @@ stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contai
   spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 target_sources(stepd_daemon PRIVATE
   functions/function_registry.cpp functions/hello_gate.cpp
-  integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp)
+  integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
+  reload/config_changes.cpp reload/config_reloader.cpp)
 target_sources(stepd_daemon PRIVATE monitoring/startup_probes.cpp proxy/proxy_config.cpp)
 stepd_optimise_lightly(stepd_daemon)
 target_compile_definitions(stepd_daemon PRIVATE

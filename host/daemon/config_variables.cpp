@@ -45,7 +45,7 @@ std::string comparable(std::string_view key) {
 }
 
 /// The keys that a variable's name lists, outermost first.
-std::vector<std::string> keys_of(std::string_view name) {
+std::vector<std::string> keys_in_name(std::string_view name) {
   name.remove_prefix(variable_prefix.size());
   std::vector<std::string> keys;
   for (auto end = name.find(key_separator); end != name.npos; end = name.find(key_separator)) {
@@ -90,7 +90,7 @@ class VariableOverlay {
       : root_(root), problems_(problems) {}
 
   void add(const std::string& name, const std::string& text) {
-    const std::vector<std::string> keys = keys_of(name);
+    const std::vector<std::string> keys = keys_in_name(name);
     if (std::ranges::any_of(keys, &std::string::empty)) {
       return refuse(name, "names no key; write STEPD_CONFIG_KEY or STEPD_CONFIG_TABLE__KEY");
     }
@@ -170,7 +170,7 @@ std::optional<toml::table> table_of_file(LoadedConfig& loaded) {
 /// Whether the variable sets the key that the problem is about, or a key within it.
 bool is_about(const ConfigProblem& problem, const std::string& variable) {
   std::string path;
-  for (const std::string& key : keys_of(variable)) {
+  for (const std::string& key : keys_in_name(variable)) {
     path += (path.empty() ? "" : "_") + comparable(key);
     if (path == comparable(problem.place + (problem.key.empty() ? "" : ".") + problem.key)) {
       return true;

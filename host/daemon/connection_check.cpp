@@ -120,10 +120,10 @@ http::Finding finding_from(const Endpoint& endpoint,
 
 }  // namespace
 
-std::vector<http::Finding> ConnectionCheck::findings() {
+std::vector<http::Finding> ConnectionCheck::findings(const Config& config) {
   const auto catalogue = host_.catalogue();
   std::vector<http::Finding> findings;
-  for (const DatabaseConfig& database : config_.databases) {
+  for (const DatabaseConfig& database : config.databases) {
     if (!database.tenants.empty()) continue;
     const Endpoint any{"database", database.name, database.name, "any", database.driver, {}};
     findings.push_back(has_plugin(*catalogue, database.driver)
@@ -132,7 +132,7 @@ std::vector<http::Finding> ConnectionCheck::findings() {
   }
   std::vector<Endpoint> called;
   std::vector<engine::CallRequest> requests;
-  for (Endpoint& endpoint : endpoints_of(config_)) {
+  for (Endpoint& endpoint : endpoints_of(config)) {
     const engine::StepType* type = catalogue->find(endpoint.step_type);
     if (type != nullptr && type->elsewhere) {
       findings.push_back(endpoint.finding(found::driver_elsewhere));

@@ -23,13 +23,13 @@ namespace stepd::daemon {
 /// thread.
 class ConnectionCheck {
  public:
-  /// All are borrowed and outlive it.
-  ConnectionCheck(const Config& config, runtime::Host& host, runtime::StepCaller& caller)
-      : config_(config), host_(host), caller_(caller) {}
+  /// Both are borrowed and outlive it.
+  ConnectionCheck(runtime::Host& host, runtime::StepCaller& caller)
+      : host_(host), caller_(caller) {}
 
   /// Returns within ten seconds. A call that takes longer is left to its own time-outs, because
   /// stopping it by force would interrupt the other calls in its plugin's process.
-  [[nodiscard]] std::vector<http::Finding> findings();
+  [[nodiscard]] std::vector<http::Finding> findings(const Config& config);
 
   /// Starts no more calls, and asks those under way to stop.
   void stop();
@@ -44,7 +44,6 @@ class ConnectionCheck {
       std::vector<engine::CallRequest> requests);
   [[nodiscard]] engine::Outcome call(const engine::CallRequest& request, Deadline deadline);
 
-  const Config& config_;
   runtime::Host& host_;
   runtime::StepCaller& caller_;
   std::stop_source stop_;

@@ -1,10 +1,7 @@
 #include "host/daemon/daemon.hpp"
 
-#include <algorithm>
-#include <filesystem>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <stdexcept>
 #include <string>
 #include <utility>
@@ -13,7 +10,6 @@
 #include "host/access/secret_text.hpp"
 #include "host/api/figures/job_figures.hpp"
 #include "host/api/http_server.hpp"
-#include "host/contained/process_containment.hpp"
 #include "host/daemon/connection_check.hpp"
 #include "host/daemon/end_watch.hpp"
 #include "host/daemon/exit_codes.hpp"
@@ -22,7 +18,8 @@
 #include "host/daemon/monitoring/startup_probes.hpp"
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/open_store.hpp"
-#include "host/daemon/other_hosts.hpp"
+#include "host/daemon/plugin_service.hpp"
+#include "host/daemon/reload/config_reloader.hpp"
 #include "host/daemon/remembered_store.hpp"
 #include "host/daemon/settings.hpp"
 #include "host/daemon/standing_jobs.hpp"
@@ -33,8 +30,6 @@
 #include "host/daemon/worker_service.hpp"
 #include "host/dtm_grpc/dtm_grpc_service.hpp"
 #include "host/http/listener.hpp"
-#include "host/plugin/folder_watch.hpp"
-#include "host/plugin/plugin_registry.hpp"
 #include "host/rehearsal/called_code.hpp"
 #include "host/runtime/call_runner.hpp"
 #include "host/runtime/crash_mark.hpp"
@@ -51,44 +46,26 @@ namespace stepd::daemon {
 
 namespace {
 
-constexpr std::chrono::seconds plugins_end_within{5};
 constexpr std::chrono::minutes house_is_kept_every{10};
 
 using log::field;
-
-std::optional<engine::TimePoint> oldest_job(storage::Reader& reader) {
-  const auto id = reader.oldest_unsettled();
-  return id ? std::optional(engine::created_at(*id)) : std::nullopt;
-}
 
 void log_trouble(const std::string& trouble) {
   if (trouble.empty()) return log::info("storage goes on");
   log::error("storage held" + field("reason", trouble));
 }
 
-void log_troubles(const std::vector<std::string>& troubles) {
-  for (const auto& trouble : troubles) log::warn("plugins not watched" + field("reason", trouble));
-}
-
 void log_summary_failure(const std::string& reason) {
   log::warn("job summary not renewed" + field("reason", reason));
-}
-
-/// The folder within the state is stepd's own to make. Any other is there, or misspelt.
-std::vector<std::filesystem::path> plugins_folders(const Config& config) {
-  const auto own = config.state_dir / "plugins";
-  std::error_code trouble;  // what is wrong with the folder is told by the watch
-  if (std::ranges::find(config.plugins, own) != config.plugins.end()) {
-    std::filesystem::create_directories(own, trouble);
-  }
-  return config.plugins;
 }
 
 /// All of it, in the order it depends on each other; taken down in the reverse order.
 class Daemon {
  public:
-  Daemon(const Config& config, const RaisedFileLimit& files, EndWatch& ends, OpenStore& storage)
+  Daemon(const Config& config, const ConfigSource& source, const RaisedFileLimit& files,
+         EndWatch& ends, OpenStore& storage)
       : config_(config),
+        current_config_(config),
         files_(files),
         ends_(ends),
         storage_(storage),
@@ -98,21 +75,24 @@ class Daemon {
                 config.token_file.empty() ? "" : read_token(config.token_file), log::warn),
         secrets_(secrets_of(config, access_.audit)),
         certificate_(certificate_of(config, access_.audit)),
-        builds_(access_, *secrets_),
         spans_(config.traces, reader_),
         mark_(config.state_dir / "crash"),
-        containment_(process_settings(config, files.before(), secrets_)),
-        folders_(plugins_folders(config)),
-        registry_(registry_settings()),
-        job_logs_({storage.log_writer(), storage.log_reader(), *secrets_, clock_}),
+        plugins_(
+            {.config = config,
+             .files = files,
+             .storage = storage,
+             .access = access_,
+             .secrets = secrets_,
+             .crashed = mark_.found().build,
+             .offer = [this](runtime::LiveHost::Plugins all) { workers_.offer(std::move(all)); }}),
         host_({.store = storage.store(),
                .reader = reader_,
                .clock = clock_,
                .counters = counters_,
                .job_logs = &job_logs_},
-              host_settings(config, mark_.found().call), load_plugins()),
-        member_(storage.member_for(host_, [this] { look_at_refused_plugins(); })),
-        modules_(registry_, config.limits),
+              host_settings(config, mark_.found().call), plugins_.load()),
+        member_(storage.member_for(host_, [this] { plugins_.look_at_refused_plugins(); })),
+        modules_(plugins_.registry(), config.limits),
         caller_(modules_, *secrets_),
         flows_(caller_, reader_, clock_, config.limits),
         runner_({.caller = flows_,
@@ -131,13 +111,16 @@ class Daemon {
                   .job_logs = job_logs_,
                   .log = log_line}),
         tested_(caller_, {.store = runtime::random_store_name()}),
-        connections_(config, host_, caller_),
-        step_servers_(config, host_, modules_),
-        standing_jobs_(config, host_),
+        connections_(host_, caller_),
+        step_servers_(host_, modules_, std::bind_front(&PluginService::on_description, &plugins_)),
+        standing_jobs_(current_config_, host_),
         scheduler_(host_, scheduler_settings(config)),
-        upkeep_({config, host_, storage.access(), spans_, connections_, certificate_.get()}),
         figures_(storage.survey(), clock_, log_summary_failure),
         webhooks_(host_, secrets_->places(), webhook_settings(config, certificate_.get())),
+        reloader_({source, current_config_, storage, host_, member_.get(), *secrets_, plugins_,
+                   step_servers_, standing_jobs_, webhooks_.webhooks()}),
+        upkeep_({current_config_, reloader_, host_, storage.access(), spans_, connections_,
+                 certificate_.get()}),
         server_(host_, access_, server_settings()) {
     if (member_) member_->guard().wrap(workers_.hub());
   }
@@ -148,30 +131,21 @@ class Daemon {
   Ended run(StartupProbes& probes);
 
  private:
-  plugin::RegistrySettings registry_settings();
   http::HttpSettings server_settings();
-  runtime::LiveHost::Plugins load_plugins();
-  runtime::LiveHost::Plugins plugins() {
-    return {.catalogue = registry_.catalogue(), .lines = builds_.blotted(registry_.lines())};
-  }
-  void offer_plugins() { workers_.offer(plugins()); }
   runtime::AttemptSink& sink() {
     return member_ ? static_cast<runtime::AttemptSink&>(member_->guard()) : host_;
   }
-  void forget_builds();
-  void look_at_refused_plugins();
   void on_away(const std::string& reason);
   void keep_audit();
   void on_trouble(const std::string& trouble);
-  void on_plugin_files(const plugin::FolderWatch::News& news);
-  void on_description(const std::string& server, const plugin::ServerDescription& description);
   [[nodiscard]] bool start_host();
   void listen();
   void log_listening();
   Ended serve();
   Ended end(const End& end);
 
-  const Config& config_;
+  const Config& config_;  // It is that of the start.
+  CurrentConfig current_config_;
   const RaisedFileLimit& files_;
   EndWatch& ends_;
   OpenStore& storage_;
@@ -180,13 +154,9 @@ class Daemon {
   access::Access access_;
   const SharedSecrets secrets_;
   const std::unique_ptr<http::Certificate> certificate_;
-  BuildLog builds_;
   SpanExport spans_;
   runtime::CrashMark mark_;  // the store has made sure that the folder is ours
-  contained::ProcessContainment containment_;
-  plugin::FolderWatch folders_;
-  plugin::PluginRegistry registry_;
-  std::mutex offering_;  // held from a change of the registry until the host has heard of it
+  PluginService plugins_;
   runtime::StepCounters counters_;
   TroubleLog troubles_;  // the host's to write
   runtime::JobLogs job_logs_;
@@ -202,9 +172,10 @@ class Daemon {
   StepServerWatch step_servers_;
   StandingJobs standing_jobs_;
   runtime::Scheduler scheduler_;
-  LiveUpkeep upkeep_;
   http::JobFigures figures_;
   http::WebhookServer webhooks_;
+  ConfigReloader reloader_;
+  LiveUpkeep upkeep_;
   http::HttpServer server_;
   std::unique_ptr<dtm_grpc::DtmGrpcService> dtm_grpc_;  // null unless it listens
   StartupProbes* startup_probes_ = nullptr;             // borrowed during `run`
@@ -219,28 +190,10 @@ Daemon::~Daemon() {
   if (member_) static_cast<void>(member_->stop());
 }
 
-plugin::RegistrySettings Daemon::registry_settings() {
-  auto settings = daemon::registry_settings(config_, containment_, secrets_);
-  settings.oldest_job = oldest_job(reader_);
-  settings.oldest_job_now = [this]() -> std::optional<engine::TimePoint> {
-    try {
-      return oldest_job(reader_);
-    } catch (const storage::StoreError&) {
-      return engine::TimePoint{};  // nobody knows: there may be one of any age
-    }
-  };
-  if (storage::Hosts* hosts = storage_.hosts()) {
-    settings.other_hosts = [this, hosts] { return other_hosts(*hosts, storage_.place()); };
-  }
-  settings.crashed = mark_.found().build;
-  settings.now = [this] { return clock_.now().wall; };
-  settings.look_again = [this](const auto& file) { folders_.look_again(file); };
-  return settings;
-}
-
 http::HttpSettings Daemon::server_settings() {
   http::HttpSettings settings = http_settings(config_, tested_, upkeep_, certificate_.get());
-  settings.connections_max = connections_within(files_.now(), config_, registry_.lines().size());
+  settings.connections_max =
+      connections_within(files_.now(), config_, plugins_.registry().lines().size());
   if (settings.connections_max < config_.connections_max) {
     log::warn("connections_max lowered to=" + std::to_string(settings.connections_max) +
               field("reason", "the limit of open files allows no more"));
@@ -253,51 +206,6 @@ http::HttpSettings Daemon::server_settings() {
   settings.api.unresponsive_for = [this] { return host_.unresponsive_for(); };
   settings.api.webhooks = &webhooks_.webhooks();
   return settings;
-}
-
-runtime::LiveHost::Plugins Daemon::load_plugins() {
-  if (!config_.trust.lock.empty()) folders_.watch_lock(config_.trust.lock);
-  const auto listing = folders_.list();
-  log_troubles(listing.troubles);
-  builds_.tell(registry_.load(listing.files));
-  builds_.tell(registry_.restore());
-  registry_.retire_replaced();
-  log_what_lacks(config_, registry_);
-  const auto few = too_few_files(files_.now(), files_at_most(config_, registry_.lines().size()));
-  if (!few.empty()) log::warn("open files may run out" + field("reason", few));
-  return plugins();
-}
-
-void Daemon::on_plugin_files(const plugin::FolderWatch::News& news) {
-  log_troubles(news.troubles);
-  {
-    const std::lock_guard one_after_the_other(offering_);
-    builds_.tell(registry_.load(news.files));
-    offer_plugins();
-    registry_.retire_replaced();
-  }
-  forget_builds();
-}
-
-void Daemon::on_description(const std::string& server,
-                            const plugin::ServerDescription& description) {
-  const std::lock_guard one_after_the_other(offering_);
-  const auto loading = registry_.describe_server(server, description);
-  if (!loading) return;
-  builds_.tell(*loading);
-  offer_plugins();
-}
-
-/// Jobs that are on their way to the disk are not seen, and are no older than the look at it.
-void Daemon::forget_builds() {
-  const auto now = clock_.now().wall;
-  try {
-    const auto oldest = std::min(oldest_job(reader_).value_or(now), now);
-    const std::lock_guard one_after_the_other(offering_);
-    if (registry_.forget_builds(oldest)) offer_plugins();
-  } catch (const std::exception& error) {
-    log::warn("replaced builds not looked at" + field("reason", error.what()));
-  }
 }
 
 /// Whoever can write the audit can compute its hashes anew: only one that was kept elsewhere proves
@@ -318,22 +226,13 @@ void Daemon::on_trouble(const std::string& trouble) {
   log_trouble(trouble);
   if (!trouble.empty()) return;
   scheduler_.wake();
-  look_at_refused_plugins();
+  plugins_.look_at_refused_plugins();
 }
 
 void Daemon::on_away(const std::string& reason) {
   if (!reason.empty()) return log::error("database unreachable" + field("reason", reason));
   log::info("database reachable again");
   scheduler_.wake();
-}
-
-/// A plugin may have been refused for lack of room, or because another host had one of its types.
-void Daemon::look_at_refused_plugins() {
-  const auto lines = registry_.lines();
-  const bool some_refused = std::ranges::any_of(lines, [](const plugin::PluginLine& line) {
-    return line.standing == plugin::Standing::refused;
-  });
-  if (some_refused) folders_.look_again();
 }
 
 void Daemon::log_listening() {
@@ -345,8 +244,9 @@ void Daemon::log_listening() {
   const std::string hooks = webhooks_.address();
   log::info("listening" + field("on", addresses) + grpc +
             (hooks.empty() ? "" : field("webhooks", hooks)) +
-            field("state_dir", config_.state_dir.string()) + " step_types=" +
-            std::to_string(registry_.catalogue()->types.size()) + " version=" + program_version());
+            field("state_dir", config_.state_dir.string()) +
+            " step_types=" + std::to_string(plugins_.registry().catalogue()->types.size()) +
+            " version=" + program_version());
 }
 
 /// Throws ListenError.
@@ -419,17 +319,18 @@ Ended Daemon::serve() {
                       .outcome = access::outcome_done});
   keep_audit();
   workers_.functions().start();
-  folders_.start([this](const plugin::FolderWatch::News& news) { on_plugin_files(news); });
-  step_servers_.start(std::bind_front(&Daemon::on_description, this));
+  plugins_.start();
+  step_servers_.watch_only(step_server_names(config_));
   if (has_waited) on_trouble({});
   standing_jobs_.start();
   scheduler_.start();
   workers_.open();
+  reloader_.start();
   listen();
   while (true) {
     if (const auto asked_to_end = ends_.wait(house_is_kept_every)) return end(*asked_to_end);
     keep_audit();
-    forget_builds();
+    plugins_.forget_builds();
   }
 }
 
@@ -443,7 +344,8 @@ Ended Daemon::end(const End& end) {
   ends_.let_signals_kill();
   workers_.drain();
   if (member_) member_->stop_waiting();
-  folders_.stop();
+  reloader_.stop();
+  plugins_.stop();
   step_servers_.stop();
   const bool tests_over = tested_.end(config_.stop_grace);
   upkeep_.stop();
@@ -475,9 +377,7 @@ Ended Daemon::end(const End& end) {
     runtime::exit_blaming_nobody(exit_ok);
   }
   workers_.hub().shut_down();
-  for (const auto& plugin : registry_.quiesce(plugins_end_within)) {
-    log::warn("plugin did not end in time plugin=" + plugin);
-  }
+  plugins_.quiesce();
   SuspectFile(config_.state_dir).remove();
   log::info("ended");
   return Ended::in_order;
@@ -485,7 +385,7 @@ Ended Daemon::end(const End& end) {
 
 }  // namespace
 
-Ended run_daemon(const Config& config, const RaisedFileLimit& files) {
+Ended run_daemon(const Config& config, const ConfigSource& source, const RaisedFileLimit& files) {
   // All are leaked on every way out but the orderly one: with calls under way nothing can be taken
   // down.
   auto ends = std::make_unique<EndWatch>();
@@ -494,7 +394,7 @@ Ended run_daemon(const Config& config, const RaisedFileLimit& files) {
   std::unique_ptr<Daemon> daemon;
   const auto construct = [&] {
     if (!storage) storage = std::make_unique<OpenStore>(config);
-    daemon = std::make_unique<Daemon>(config, files, *ends, *storage);
+    daemon = std::make_unique<Daemon>(config, source, files, *ends, *storage);
     return true;
   };
   const auto asked = repeat_until_done(*ends, construct);

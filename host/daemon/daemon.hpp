@@ -13,9 +13,16 @@ enum class Ended : std::uint8_t {
   assertion_failed,  // the process may restart too (D8)
 };
 
+/// What the configuration was read from, so that a reload reads the same again.
+struct ConfigSource {
+  Overrides overrides{};
+  Surroundings surroundings{};
+};
+
 /// Constructs everything in dependency order, runs until it is told to end, and takes everything
 /// down again. Logs what goes wrong. When calls do not end within the grace time after a signal,
 /// the process exits from in here: their threads cannot be taken down.
-[[nodiscard]] Ended run_daemon(const Config& config, const RaisedFileLimit& files);
+[[nodiscard]] Ended run_daemon(const Config& config, const ConfigSource& source,
+                               const RaisedFileLimit& files);
 
 }  // namespace stepd::daemon

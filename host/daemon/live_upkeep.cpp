@@ -8,6 +8,7 @@
 
 #include "host/daemon/doctor.hpp"
 #include "host/daemon/modest_pace.hpp"
+#include "host/daemon/reload/config_reloader.hpp"
 #include "host/daemon/work_folder.hpp"
 #include "host/http/problem.hpp"
 #include "host/system/thread_clock.hpp"
@@ -15,10 +16,13 @@
 
 namespace stepd::daemon {
 
-LiveUpkeep::LiveUpkeep(Parts parts) : at_(parts) { WorkFolder::clear(at_.config.state_dir); }
+LiveUpkeep::LiveUpkeep(Parts parts) : at_(parts) {
+  WorkFolder::clear(at_.config.snapshot()->state_dir);
+}
 
 LiveUpkeep::Backup LiveUpkeep::back_up() {
-  if (!at_.config.store.url.empty()) {
+  const auto config = at_.config.snapshot();
+  if (!config->store.url.empty()) {
     http::refuse(409, "backup_unsupported",
                  "the jobs are in PostgreSQL, which stepd does not back up: use pg_dump, or the "
                  "server's continuous archiving");
@@ -26,7 +30,7 @@ LiveUpkeep::Backup LiveUpkeep::back_up() {
   const std::unique_lock alone(backing_up_, std::try_to_lock);
   if (!alone)
     http::refuse(409, "backup_under_way", "another backup is being made: ask again once it is");
-  const std::filesystem::path& folder = at_.config.state_dir;
+  const std::filesystem::path& folder = config->state_dir;
   // Once for the copy, and once for the backup that is made of it.
   const std::uint64_t wanted = 2 * at_.host.reader().facts().bytes;
   if (const std::uint64_t room = std::filesystem::space(folder).available; room < wanted) {
@@ -78,9 +82,10 @@ std::function<bool(engine::Duration)> LiveUpkeep::modestly() {
 }
 
 std::vector<http::Finding> LiveUpkeep::examine(bool is_deep) {
-  auto connections = at_.connections.findings();
+  const auto config = at_.config.snapshot();
+  auto connections = at_.connections.findings(*config);
   const auto catalogue = at_.host.catalogue();
-  Patient patient{.config = at_.config,
+  Patient patient{.config = *config,
                   .now = at_.host.now().wall,
                   .goes_on = [this] { return !ending_; },
                   .plugins = at_.host.plugins(),
@@ -93,12 +98,16 @@ std::vector<http::Finding> LiveUpkeep::examine(bool is_deep) {
   return daemon::examine(patient);
 }
 
+http::ConfigReload LiveUpkeep::reload() { return at_.reloader.reload(); }
+
 LiveUpkeep::Figures LiveUpkeep::figures() {
-  Figures figures{.free_bytes = std::filesystem::space(at_.config.state_dir).available,
-                  .spans_dropped = at_.spans.dropped()};
+  const auto config = at_.config.snapshot();
+  Figures figures{.free_bytes = std::filesystem::space(config->state_dir).available,
+                  .spans_dropped = at_.spans.dropped(),
+                  .reload = at_.reloader.figures()};
   if (at_.certificate != nullptr) figures.certificate_ends = at_.certificate->in_force().ends_at;
-  if (!at_.config.store.url.empty()) return figures;
-  figures.reserve_bytes = storage::sqlite::Reserve(at_.config.state_dir).bytes();
+  if (!config->store.url.empty()) return figures;
+  figures.reserve_bytes = storage::sqlite::Reserve(config->state_dir).bytes();
   try {
     figures.last_backup = last_backup(at_.audit);
   } catch (const storage::StoreError&) {

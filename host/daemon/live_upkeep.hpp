@@ -4,20 +4,23 @@
 #include <mutex>
 
 #include "host/api/upkeep.hpp"
-#include "host/daemon/config.hpp"
 #include "host/daemon/connection_check.hpp"
 #include "host/daemon/monitoring/span_export.hpp"
+#include "host/daemon/reload/current_config.hpp"
 #include "host/runtime/host.hpp"
 #include "storage/access_store.hpp"
 
 namespace stepd::daemon {
 
-/// Backups and the doctor of a daemon that runs. Any thread.
+class ConfigReloader;
+
+/// Backups, reloads and the doctor of a daemon that runs. Any thread.
 class LiveUpkeep final : public http::Upkeep {
  public:
   /// Borrowed; all outlive it.
   struct Parts {
-    const Config& config;
+    const CurrentConfig& config;
+    ConfigReloader& reloader;
     runtime::Host& host;
     storage::AccessStore& audit;
     SpanExport& spans;
@@ -28,6 +31,7 @@ class LiveUpkeep final : public http::Upkeep {
 
   [[nodiscard]] Backup back_up() override;
   [[nodiscard]] std::vector<http::Finding> examine(bool is_deep) override;
+  [[nodiscard]] http::ConfigReload reload() override;
   [[nodiscard]] Figures figures() override;
 
   /// What is under way is given up.

@@ -49,9 +49,13 @@ void set_up(const Style& style) {
                              : "%Y-%m-%dT%H:%M:%S.%eZ %l %v");
   auto logger = spdlog::stderr_logger_mt("stepd");
   logger->set_formatter(std::move(formatter));
-  logger->set_level(spdlog::level::from_str(std::string(style.level)));
   logger->flush_on(spdlog::level::debug);
   spdlog::set_default_logger(std::move(logger));
+  set_level(style.level);
+}
+
+void set_level(std::string_view level) {
+  spdlog::default_logger_raw()->set_level(spdlog::level::from_str(std::string(level)));
 }
 
 void flush() { spdlog::default_logger()->flush(); }

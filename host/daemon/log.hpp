@@ -14,6 +14,8 @@ struct Style {
 };
 /// Before anything is logged.
 void set_up(const Style& style);
+/// The level is a word of the configuration.
+void set_level(std::string_view level);
 /// What has been logged is written.
 void flush();
 

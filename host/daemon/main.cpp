@@ -123,6 +123,9 @@ std::string place_of_store(const Config& config) {
 /// Returns only with an exit code; after a failure of the storage it replaces the process.
 int run_or_restart(const Run& command, const LoadedConfig& loaded, const Surroundings& surroundings,
                    std::span<char*> arguments) {
+  ConfigSource source{.overrides = command.overrides, .surroundings = surroundings};
+  // A reload must fail if the file has gone, and not fall back to another file or the defaults.
+  if (!loaded.file.empty()) source.overrides.config_file = loaded.file;
   const auto began = std::chrono::steady_clock::now();
   const SuspectFile suspects(loaded.config.state_dir);
   const std::size_t suspects_before = suspects.read().size();
@@ -134,7 +137,7 @@ int run_or_restart(const Run& command, const LoadedConfig& loaded, const Surroun
       return exit_ok;
     }
     const RaisedFileLimit open_files;
-    switch (run_daemon(loaded.config, open_files)) {
+    switch (run_daemon(loaded.config, source, open_files)) {
       case Ended::in_order:
         return exit_ok;
       case Ended::assertion_failed:

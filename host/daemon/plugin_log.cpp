@@ -49,7 +49,7 @@ void log_budgets_of_none(const Config& config, const engine::Catalogue& catalogu
   const auto servers = step_server_names(config);  // their types come later
   for (const auto& [type, budget] : config.budgets) {
     if (catalogue.find(type) != nullptr) continue;
-    if (std::ranges::count(servers, type.substr(0, type.find('.'))) != 0) continue;
+    if (servers.contains(type.substr(0, type.find('.')))) continue;
     log::warn("budget of a step type that no loaded plugin offers" +
               field("table", "step." + type) + field("see", "stepctl step list"));
   }

@@ -55,7 +55,6 @@ contained::ProcessSettings process_settings(const Config& config, std::uint64_t 
   settings.record = config.state_dir / "processes";
   settings.scratch = config.state_dir / "scratch";
   settings.environment = config.environment;
-  settings.secrets = secrets->places();
   settings.files = files;
   settings.process = config.process;
   settings.process_of = config.process_of;

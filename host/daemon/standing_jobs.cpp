@@ -177,29 +177,38 @@ std::optional<http::Finding> stall_of(const StandingJob& standing, const engine:
 }  // namespace
 
 void StandingJobs::start() {
-  if (standing_jobs(config_).empty()) return;
-  thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
+  if (standing_jobs(*config_.snapshot()).empty()) return;
   std::unique_lock lock(mutex_);
+  has_new_config_ = true;
+  has_submitted_ = false;
+  changed_.notify_all();
+  if (!thread_.joinable()) {
+    thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
+  }
   changed_.wait_for(lock, std::chrono::seconds(2), [this] { return has_submitted_; });
 }
 
 void StandingJobs::run(const std::stop_token& stop) {
   constexpr std::chrono::seconds look_every{5};
   constexpr std::chrono::minutes submit_all_every{10};
-  const std::vector<StandingJob> all = standing_jobs(config_);
   auto submit_all_at = std::chrono::steady_clock::now();
+  std::unique_lock lock(mutex_);
   while (!stop.stop_requested()) {
-    const bool submits_all = std::chrono::steady_clock::now() >= submit_all_at;
+    const bool submits_all =
+        std::exchange(has_new_config_, false) || std::chrono::steady_clock::now() >= submit_all_at;
+    lock.unlock();
     if (submits_all) submit_all_at = std::chrono::steady_clock::now() + submit_all_every;
+    const auto config = config_.snapshot();
+    const std::vector<StandingJob> all = standing_jobs(*config);
     try {
-      submit_standing_jobs(submits_all ? all : missing_or_cancelled(all, host_), config_, host_);
+      submit_standing_jobs(submits_all ? all : missing_or_cancelled(all, host_), *config, host_);
     } catch (const std::runtime_error& error) {
       log::warn("outbox and broker jobs not renewed" + log::field("reason", error.what()));
     }
-    std::unique_lock lock(mutex_);
-    has_submitted_ = true;
+    lock.lock();
+    has_submitted_ = !has_new_config_;
     changed_.notify_all();
-    changed_.wait_for(lock, stop, look_every, [] { return false; });
+    changed_.wait_for(lock, stop, look_every, [this] { return has_new_config_; });
   }
 }
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "host/api/upkeep.hpp"
-#include "host/daemon/config.hpp"
+#include "host/daemon/reload/current_config.hpp"
 #include "host/runtime/host.hpp"
 
 namespace stepd::daemon {
@@ -14,13 +14,14 @@ namespace stepd::daemon {
 /// Keeps one job running for each outbox and each source of a broker. Each day has a new one, since
 /// nothing that an unsettled job needs is removed. A cancelled job is replaced within seconds, a
 /// failed one within ten minutes. It has a thread of its own, because on a full disk a submit may
-/// wait until there is room. For the main thread.
+/// wait until there is room. One thread at a time calls it.
 class StandingJobs {
  public:
   /// Both are borrowed and outlive it.
-  StandingJobs(const Config& config, runtime::Host& host) : config_(config), host_(host) {}
+  StandingJobs(const CurrentConfig& config, runtime::Host& host) : config_(config), host_(host) {}
 
-  /// Returns once the first jobs are submitted, or after two seconds.
+  /// Returns once the first jobs are submitted, or after two seconds. It is called again after a
+  /// reload of the configuration.
   void start();
   /// Call it after the host has stopped, which ends a submit that waits.
   void stop() { thread_ = {}; }
@@ -28,10 +29,11 @@ class StandingJobs {
  private:
   void run(const std::stop_token& stop);
 
-  const Config& config_;
+  const CurrentConfig& config_;
   runtime::Host& host_;
-  std::mutex mutex_;  // guards has_submitted_
+  std::mutex mutex_;  // guards the two flags
   std::condition_variable_any changed_;
+  bool has_new_config_ = false;
   bool has_submitted_ = false;
   std::jthread thread_;
 };

@@ -59,63 +59,65 @@ class PolledServer {
 
 }  // namespace
 
-std::vector<std::string> step_server_names(const Config& config) {
+std::set<std::string> step_server_names(const Config& config) {
   const auto table = config.plugin.find(plugin::remote_plugin_id);
   const auto* servers =
       table == config.plugin.end() ? nullptr : table->second.if_contains("servers");
   if (servers == nullptr || !servers->is_object()) return {};
-  std::vector<std::string> names;
-  names.reserve(servers->get_object().size());
-  for (const auto& server : servers->get_object()) names.emplace_back(server.key());
+  std::set<std::string> names;
+  for (const auto& server : servers->get_object()) names.emplace(server.key());
   return names;
 }
 
-void StepServerWatch::start(const OnDescription& on_description) {
-  threads_.reserve(servers_.size());
-  for (std::size_t index = 0; index < servers_.size(); ++index) {
-    threads_.emplace_back([this, index, on_description](const std::stop_token& stop) {
-      watch(index, on_description, stop);
-    });
-  }
+void StepServerWatch::watch_only(const std::set<std::string>& servers) {
+  std::erase_if(threads_, [&servers](const auto& each) { return !servers.contains(each.first); });
   std::unique_lock lock(mutex_);
-  changed_.wait_for(lock, first_polls_within, [this] { return polled_ == servers_.size(); });
+  unpolled_.clear();
+  for (const std::string& name : servers) {
+    if (threads_.contains(name)) continue;
+    unpolled_.insert(name);
+    threads_[name] = std::jthread([this, name, number = ++threads_started_](
+                                      const std::stop_token& stop) { watch(name, number, stop); });
+  }
+  changed_.wait_for(lock, first_polls_within, [this] { return unpolled_.empty(); });
 }
 
 void StepServerWatch::stop() {
-  for (std::jthread& thread : threads_) thread.request_stop();
+  for (auto& [name, thread] : threads_) thread.request_stop();
   threads_.clear();
 }
 
-void StepServerWatch::watch(std::size_t index, const OnDescription& on_description,
+void StepServerWatch::watch(const std::string& name, std::int64_t number,
                             const std::stop_token& stop) {
   const plugin::AlternateStack stack;
-  PolledServer server(servers_[index]);
-  for (bool is_first = true; !stop.stop_requested(); is_first = false) {
+  PolledServer server(name);
+  while (!stop.stop_requested()) {
     try {
-      const engine::Outcome outcome = poll(index, stop);
+      const engine::Outcome outcome = poll(name, number, stop);
       if (stop.stop_requested()) return;
       server.take(outcome);
-      on_description(servers_[index], server.description());
+      on_description_(name, server.description());
     } catch (const std::exception& error) {
-      log::warn("step server not polled" + log::field("server", servers_[index]) +
+      log::warn("step server not polled" + log::field("server", name) +
                 log::field("reason", error.what()));
     }
     std::unique_lock lock(mutex_);
-    if (is_first && ++polled_ == servers_.size()) changed_.notify_all();
+    if (unpolled_.erase(name) != 0) changed_.notify_all();
     changed_.wait_for(lock, stop, poll_interval, [] { return false; });
   }
 }
 
 /// It names no build, so that a failure does not count against a build that is on trial.
-engine::Outcome StepServerWatch::poll(std::size_t index, const std::stop_token& stop) {
+engine::Outcome StepServerWatch::poll(const std::string& name, std::int64_t number,
+                                      const std::stop_token& stop) {
   engine::CallRequest request{.tenant = "default",
                               .job_name = "stepd",
                               .step = "describe",
                               .type = std::string(plugin::describe_server_type)};
-  request.id = {.job = {static_cast<std::int64_t>(index + 1)}, .number = 1};  // no job has it
+  request.id = {.job = {number}, .number = 1};  // no job has it
   request.version = 1;
   request.timeout = poll_timeout;
-  request.args = text::JsonText("{\"server\":" + text::in_quotes(servers_[index]) + "}");
+  request.args = text::JsonText("{\"server\":" + text::in_quotes(name) + "}");
   JoblessPorts ports(host_);
   return caller_.run(request, ports, stop);
 }

@@ -1,13 +1,15 @@
 #pragma once
 
 #include <condition_variable>
-#include <cstddef>
+#include <cstdint>
 #include <functional>
+#include <map>
 #include <mutex>
+#include <set>
 #include <stop_token>
 #include <string>
 #include <thread>
-#include <vector>
+#include <utility>
 
 #include "host/daemon/config.hpp"
 #include "host/plugin/described_steps.hpp"
@@ -17,10 +19,10 @@
 namespace stepd::daemon {
 
 /// The names of the tables `[plugin.remote.servers.NAME]`.
-[[nodiscard]] std::vector<std::string> step_server_names(const Config& config);
+[[nodiscard]] std::set<std::string> step_server_names(const Config& config);
 
 /// Asks each step server for its step types once a second (J10), through the `remote` plugin. Each
-/// has a thread of its own, so that a slow server delays no other. One thread starts and stops it.
+/// has a thread of its own, so that a slow server delays no other. One thread at a time calls it.
 class StepServerWatch {
  public:
   /// Called after every poll, from the server's thread.
@@ -28,25 +30,29 @@ class StepServerWatch {
       std::function<void(const std::string& server, const plugin::ServerDescription& description)>;
 
   /// The host and the caller are borrowed and outlive it.
-  StepServerWatch(const Config& config, const runtime::Host& host, runtime::StepCaller& caller)
-      : servers_(step_server_names(config)), host_(host), caller_(caller) {}
+  StepServerWatch(const runtime::Host& host, runtime::StepCaller& caller,
+                  OnDescription on_description)
+      : host_(host), caller_(caller), on_description_(std::move(on_description)) {}
 
-  /// Returns when every server has been polled once, or after two seconds.
-  void start(const OnDescription& on_description);
-  /// No callback runs once it has returned. May be called twice, and before start().
+  /// Watches these servers from now on, and no others. It returns when each new one has been polled
+  /// once, or after two seconds.
+  void watch_only(const std::set<std::string>& servers);
+  /// No callback runs once it has returned. It may be called at any time, also twice.
   void stop();
 
  private:
-  void watch(std::size_t index, const OnDescription& on_description, const std::stop_token& stop);
-  [[nodiscard]] engine::Outcome poll(std::size_t index, const std::stop_token& stop);
+  void watch(const std::string& name, std::int64_t number, const std::stop_token& stop);
+  [[nodiscard]] engine::Outcome poll(const std::string& name, std::int64_t number,
+                                     const std::stop_token& stop);
 
-  const std::vector<std::string> servers_;
   const runtime::Host& host_;
   runtime::StepCaller& caller_;
-  std::mutex mutex_;  // guards polled_
+  const OnDescription on_description_;
+  std::int64_t threads_started_ = 0;
+  std::mutex mutex_;  // It guards `unpolled_`.
   std::condition_variable_any changed_;
-  std::size_t polled_ = 0;             // servers whose first poll is over
-  std::vector<std::jthread> threads_;  // last, so that they end before the rest is destroyed
+  std::set<std::string> unpolled_;               // The first poll of these servers is not over.
+  std::map<std::string, std::jthread> threads_;  // They come last, so that they end first.
 };
 
 }  // namespace stepd::daemon

@@ -18,6 +18,14 @@ constexpr std::string_view report_cure =
 
 constexpr std::string_view put_secret_there = "put it there, then restart stepd";
 
+std::vector<std::string> type_names(const PluginDescription& description) {
+  std::vector<std::string> names;
+  names.reserve(description.steps.size());
+  for (const StepModule& step : description.steps) names.push_back(step.type.name);
+  std::ranges::sort(names);
+  return names;
+}
+
 PluginLine line_of(const PluginDescription& description, const Candidate& candidate) {
   PluginLine line;
   line.file = candidate.file.string();
@@ -28,8 +36,7 @@ PluginLine line_of(const PluginDescription& description, const Candidate& candid
   line.sha256 = candidate.module.sha256;
   line.signed_by = candidate.trust.signed_by;
   line.warning = candidate.trust.warning;
-  for (const StepModule& step : description.steps) line.step_types.push_back(step.type.name);
-  std::sort(line.step_types.begin(), line.step_types.end());
+  line.step_types = type_names(description);
   return line;
 }
 
@@ -39,6 +46,14 @@ std::shared_ptr<PluginBuild> build_from(const Candidate& candidate, PluginDescri
   build->module = candidate.module;
   build->steps = std::move(description.steps);
   return build;
+}
+
+void link_steps(PluginBuild& build) {
+  for (StepModule& step : build.steps) {
+    step.type.module = build.line.module;
+    step.contained = build.contained;
+    step.conduct = std::make_shared<StepConduct>();
+  }
 }
 
 std::string cure_of_crash(const Candidate& candidate) {
@@ -126,8 +141,9 @@ BuildLoader::Opened BuildLoader::open_here(const Candidate& candidate) {
 
 BuildLoader::Opened BuildLoader::open_contained(const Candidate& candidate) const {
   try {
-    auto opened = settings_->containment->open(candidate.module.file, candidate.note.id,
-                                               configuration_of(candidate.note.id));
+    auto opened =
+        settings_->containment->open(candidate.module.file, candidate.note.id,
+                                     configuration_of(candidate.note.id), settings_->secrets);
     if (auto* bad = std::get_if<BadDescription>(&opened)) {
       return sentence(candidate.file, bad->fact, cure_of(*bad));
     }
@@ -139,6 +155,34 @@ BuildLoader::Opened BuildLoader::open_contained(const Candidate& candidate) cons
   } catch (const std::system_error& error) {
     return sentence(candidate.file, std::string("cannot be tried: ") + error.what(),
                     "free memory and processes, then restart stepd");
+  }
+}
+
+BuildLoader::Opened BuildLoader::reopen(const PluginBuild& build) const {
+  const std::string& id = build.line.id;
+  try {
+    auto opened = settings_->containment->open(build.module.file, id, configuration_of(id),
+                                               settings_->secrets);
+    if (auto* bad = std::get_if<BadDescription>(&opened)) return std::move(bad->fact);
+    auto& contained = std::get<ContainedPlugin>(opened);
+    if (auto fact = contained.module->start()) return *std::move(fact);
+    auto next = std::make_shared<PluginBuild>();
+    next->line = build.line;
+    next->line.step_types = type_names(contained.description);
+    next->module = build.module;
+    next->steps = std::move(contained.description.steps);
+    next->contained = std::move(contained.module);
+    next->moved_out = build.moved_out;
+    link_steps(*next);
+    // It is the same build, so a trial goes on.
+    for (StepModule& step : next->steps) {
+      for (const StepModule& old : build.steps) {
+        if (old.type.name == step.type.name) step.conduct = old.conduct;
+      }
+    }
+    return next;
+  } catch (const std::system_error& error) {
+    return std::string("cannot be started: ") + error.what();
   }
 }
 
@@ -168,11 +212,7 @@ std::variant<boost::json::object, MissingSecret> BuildLoader::configuration_here
 
 std::string BuildLoader::start(const std::shared_ptr<PluginBuild>& build,
                                const Candidate& candidate) {
-  for (StepModule& step : build->steps) {
-    step.type.module = build->line.module;
-    step.contained = build->contained;
-    step.conduct = std::make_shared<StepConduct>();
-  }
+  link_steps(*build);
   if (!build->contained) return start_here(build, candidate);
   const auto fact = build->contained->start();
   if (!fact) return {};

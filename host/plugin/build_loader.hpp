@@ -5,6 +5,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "host/plugin/plugin_build.hpp"
@@ -20,6 +21,10 @@ class BuildLoader final {
   /// process lives.
   explicit BuildLoader(std::shared_ptr<const RegistrySettings> settings);
 
+  [[nodiscard]] const RegistrySettings& settings() const { return *settings_; }
+  /// Builds that are opened from now on get these settings.
+  void use(std::shared_ptr<const RegistrySettings> settings) { settings_ = std::move(settings); }
+
   /// The plugin of this id is to run in a process of its own.
   [[nodiscard]] bool runs_apart(const std::string& id) const;
 
@@ -30,6 +35,11 @@ class BuildLoader final {
   /// Runs its init. Empty: it has started; else a refusal.
   [[nodiscard]] std::string start(const std::shared_ptr<PluginBuild>& build,
                                   const Candidate& candidate);
+
+  /// Starts a build that runs apart once more, in a new process and with this loader's settings.
+  /// A refusal is to be read after the plugin's name.
+  [[nodiscard]] std::variant<std::shared_ptr<PluginBuild>, std::string> reopen(
+      const PluginBuild& build) const;
 
   /// Files that tell of builds that end the process; they stand beside their copies.
   [[nodiscard]] const std::set<std::filesystem::path>& crashed() const { return crashed_; }
@@ -46,7 +56,7 @@ class BuildLoader final {
   [[nodiscard]] std::variant<boost::json::object, MissingSecret> configuration_here(
       const std::string& id) const;
 
-  const std::shared_ptr<const RegistrySettings> settings_;
+  std::shared_ptr<const RegistrySettings> settings_;
   std::set<std::filesystem::path> crashed_;
   std::set<std::string> hanging_;  // ids of plugins whose init has not returned
 };

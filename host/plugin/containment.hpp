@@ -13,6 +13,7 @@
 #include "host/call/step_call.hpp"
 #include "host/plugin/fence.hpp"
 #include "host/plugin/plugin_description.hpp"
+#include "host/plugin/secrets.hpp"
 
 namespace stepd::plugin {
 
@@ -71,11 +72,11 @@ class Containment {
  public:
   virtual ~Containment() = default;
   /// Loads the module of the plugin of this id in a new process and has it describe itself. The
-  /// configuration is that of all its processes. Throws std::system_error when
-  /// there is no process to be had.
+  /// configuration is that of all its processes, and the secrets that it names are read as each of
+  /// them starts. Throws std::system_error when there is no process to be had.
   [[nodiscard]] virtual std::variant<ContainedPlugin, BadDescription> open(
       const std::filesystem::path& module, const std::string& plugin,
-      const boost::json::object& configuration) = 0;
+      const boost::json::object& configuration, const SecretPlaces& secrets) = 0;
 };
 
 }  // namespace stepd::plugin

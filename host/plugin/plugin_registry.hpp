@@ -55,6 +55,28 @@ class PluginRegistry final {
   [[nodiscard]] std::optional<Loading> describe_server(const std::string& server,
                                                        const ServerDescription& description);
 
+  /// What a reload of the configuration can change. The first three are as in RegistrySettings.
+  struct Reconfiguration {
+    std::map<std::string, boost::json::object, std::less<>> configuration{};
+    SecretPlaces secrets{};
+    std::vector<engine::Database> databases{};
+    std::set<std::string> plugins{};  // The configuration of these ids has changed.
+    std::set<std::string> servers{};  // The types of all other step servers are withdrawn.
+  };
+  struct ConfigurationRefusal {
+    std::string plugin{};
+    std::string version{};
+    std::string fact{};
+  };
+  struct Reconfigured {
+    std::vector<ConfigurationRefusal> refusals{};  // If there are any, nothing has changed.
+    std::vector<ConfigurationRefusal> refusals_of_replaced{};  // They keep their configuration.
+    Loading loading{};
+  };
+  /// Gives the builds of the changed plugins new processes. Running calls end in the old ones.
+  /// Builds in this process stay as they are. Any thread, as `load`.
+  [[nodiscard]] Reconfigured reconfigure(const Reconfiguration& change);
+
   /// Those who call have heard of the catalogue: the processes of builds that were replaced end
   /// once no call runs in them, and each time again.
   void retire_replaced();
@@ -157,7 +179,11 @@ class PluginRegistry final {
   [[nodiscard]] DescribedTypes add_described(engine::Catalogue& catalogue, Steps& steps) const;
   [[nodiscard]] PluginLine with_described(PluginLine line) const;
   void tidy() const;
+  [[nodiscard]] Opened successor_of(const PluginBuild& build, const BuildLoader& loader) const;
+  [[nodiscard]] std::vector<std::string> ids_with_refused_files(
+      const std::set<std::string>& ids) const;
 
+  // These are the settings of the start. The loader has those of the last reconfiguration.
   const std::shared_ptr<const RegistrySettings> settings_;
   const ModuleFolder folder_;
   std::mutex loading_;  // held while loading; guards the writing of what follows

@@ -230,7 +230,7 @@ bool PluginRegistry::let_go_of_unreferred() {
 
 /// What others see of all this, at once.
 void PluginRegistry::publish(Loading& loading) {
-  auto next = std::make_shared<engine::Catalogue>(settings_->configured());
+  auto next = std::make_shared<engine::Catalogue>(loader_.settings().configured());
   Steps steps;
   const auto offer = [&steps](const Build& build) {
     for (const StepModule& step : build->steps) {

@@ -77,6 +77,23 @@ void put_in(std::string& args, const std::string& pointer, const SecretValues& s
                text::in_quotes(filled));
 }
 
+/// The configuration may be another than when the job was accepted.
+std::variant<std::string, plugin::MissingSecret> read_for(const plugin::SecretPlaces& places,
+                                                          const engine::CallRequest& request,
+                                                          const std::string& name) {
+  const auto place = places.find(name);
+  if (place == places.end() || !place->second.grant.is_for_step(request.type) ||
+      !place->second.grant.is_for_tenant(request.tenant)) {
+    return plugin::MissingSecret{"needs the secret " + name + ", and there is no [secret." + name +
+                                 "] for its type and its tenant"};
+  }
+  auto secret = plugin::read_secret(name, place->second);
+  if (std::holds_alternative<std::string>(secret)) return secret;
+  // Where it lies is not for whoever may read the job.
+  return plugin::MissingSecret{"needs the secret " + name +
+                               ", which cannot be read (see: stepctl doctor)"};
+}
+
 engine::Outcome waits_for(const plugin::MissingSecret& missing) {
   return {.kind = engine::OutcomeKind::not_started,
           .error = {.code = std::string(engine::secret_missing_code),
@@ -114,22 +131,40 @@ engine::Outcome without_secrets(engine::Outcome outcome, const text::Blotter& gi
 }
 
 CallSecrets::CallSecrets(plugin::SecretPlaces places, OnMissing on_missing)
-    : places_(std::move(places)), on_missing_(std::move(on_missing)) {
-  for (auto& [name, place] : places_) {
+    : on_missing_(std::move(on_missing)) {
+  replace(std::move(places));
+}
+
+plugin::SecretPlaces CallSecrets::watched(plugin::SecretPlaces places) {
+  for (auto& [name, place] : places) {
     place.on_read = [this](const std::string& secret) {
       const std::scoped_lock lock(mutex_);
       known_.add(secret);
+      has_read_any_ = true;
     };
   }
+  return places;
+}
+
+void CallSecrets::replace(plugin::SecretPlaces places) {
+  auto next = std::make_shared<const plugin::SecretPlaces>(watched(std::move(places)));
+  const std::scoped_lock lock(mutex_);
+  places_ = std::move(next);
+}
+
+std::shared_ptr<const plugin::SecretPlaces> CallSecrets::current_places() const {
+  const std::scoped_lock lock(mutex_);
+  return places_;
 }
 
 std::variant<CallSecrets::Filled, engine::Outcome> CallSecrets::fill(
     const engine::CallRequest& request) {
   std::string args = request.args.text();
+  const auto places = current_places();
   text::Blotter given;
   std::map<std::string, SecretValues> by_pointer;
   for (const engine::SecretUse& use : request.secrets) {
-    const auto secret = read_for(request, use.name);
+    const auto secret = read_for(*places, request, use.name);
     const auto* missing = std::get_if<plugin::MissingSecret>(&secret);
     if (note_missed(use.name, missing != nullptr)) on_missing_(request, use.name);
     if (missing != nullptr) return waits_for(*missing);
@@ -152,22 +187,6 @@ engine::Outcome CallSecrets::run(const engine::CallRequest& request, plugin::Cal
   return blotting.to_record(call(whole, blotting));
 }
 
-/// The configuration may be another than when the job was accepted.
-std::variant<std::string, plugin::MissingSecret> CallSecrets::read_for(
-    const engine::CallRequest& request, const std::string& name) {
-  const auto place = places_.find(name);
-  if (place == places_.end() || !place->second.grant.is_for_step(request.type) ||
-      !place->second.grant.is_for_tenant(request.tenant)) {
-    return plugin::MissingSecret{"needs the secret " + name + ", and there is no [secret." + name +
-                                 "] for its type and its tenant"};
-  }
-  auto secret = plugin::read_secret(name, place->second);
-  if (std::holds_alternative<std::string>(secret)) return secret;
-  // Where it lies is not for whoever may read the job.
-  return plugin::MissingSecret{"needs the secret " + name +
-                               ", which cannot be read (see: stepctl doctor)"};
-}
-
 bool CallSecrets::note_missed(const std::string& name, bool is_missing) {
   const std::scoped_lock lock(mutex_);
   if (!is_missing) missed_.erase(name);
@@ -180,7 +199,7 @@ std::string CallSecrets::blotted(std::string words) {
 }
 
 void CallSecrets::blot(engine::Error& error) {
-  if (places_.empty() || error == engine::Error{}) return;
+  if (!has_read_any_ || error == engine::Error{}) return;
   const std::scoped_lock lock(mutex_);
   error.code = known_.blotted(std::move(error.code));
   error.message = known_.blotted(std::move(error.message));

@@ -1,6 +1,8 @@
 #pragma once
 
+#include <atomic>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <set>
 #include <string>
@@ -29,7 +31,11 @@ class CallSecrets {
   CallSecrets(plugin::SecretPlaces places, OnMissing on_missing);
 
   /// For whoever else reads secrets while this lives, so that they are known here.
-  [[nodiscard]] const plugin::SecretPlaces& places() const { return places_; }
+  [[nodiscard]] plugin::SecretPlaces places() const { return *current_places(); }
+  /// Returns the places so that what is read from them is known here.
+  [[nodiscard]] plugin::SecretPlaces watched(plugin::SecretPlaces places);
+  /// Calls that begin from now on use these places. What has been read before stays hidden.
+  void replace(plugin::SecretPlaces places);
 
   struct Filled {
     text::JsonText args;
@@ -48,14 +54,14 @@ class CallSecrets {
   void blot(engine::Error& error);
 
  private:
-  [[nodiscard]] std::variant<std::string, plugin::MissingSecret> read_for(
-      const engine::CallRequest& request, const std::string& name);
+  [[nodiscard]] std::shared_ptr<const plugin::SecretPlaces> current_places() const;
   /// True: it was not missed before.
   bool note_missed(const std::string& name, bool is_missing);
 
-  plugin::SecretPlaces places_;
   const OnMissing on_missing_;
-  std::mutex mutex_;  // guards what follows
+  std::atomic<bool> has_read_any_ = false;
+  mutable std::mutex mutex_;                            // guards what follows
+  std::shared_ptr<const plugin::SecretPlaces> places_;  // Calls that are being filled share them.
   text::Blotter known_;
   std::set<std::string> missed_;
 };

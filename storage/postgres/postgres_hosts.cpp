@@ -119,6 +119,11 @@ bool PostgresHosts::set_draining(Epoch epoch, bool draining) {
              .affected() != 0;
 }
 
+void PostgresHosts::set_configuration(Epoch epoch, const std::string& hash) {
+  postgres::run_without_lock(*pool_.borrow(), "UPDATE host SET configuration = $2 WHERE epoch = $1",
+                             epoch, hash);
+}
+
 void PostgresHosts::announce(Epoch epoch, const std::string& catalogue) {
   postgres::run_without_lock(*pool_.borrow(), R"sql(
 UPDATE host SET catalogue = $2, catalogue_revision = catalogue_revision + 1 WHERE epoch = $1)sql",

@@ -22,6 +22,7 @@ class PostgresHosts final : public Hosts {
   [[nodiscard]] HostList list() override;
   bool bury(Epoch epoch, std::int64_t beat) override;
   bool set_draining(Epoch epoch, bool draining) override;
+  void set_configuration(Epoch epoch, const std::string& hash) override;
   void announce(Epoch epoch, const std::string& catalogue) override;
   [[nodiscard]] std::optional<std::string> catalogue(Epoch epoch) override;
   [[nodiscard]] std::optional<Epoch> holder(JobId job) override;

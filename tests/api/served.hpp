@@ -191,6 +191,7 @@ class Behind final : public Upkeep, public runtime::Clock {
   std::vector<Finding> examine(bool /*is_deep*/) override {
     return {{"disk", Finding::State::warning, "is full", "empty it"}};
   }
+  ConfigReload reload() override { return {.host = "here"}; }
   Figures figures() override { return {}; }
   [[nodiscard]] engine::Now now() const override {
     return {host.now().wall + passed.load(), host.now().steady + passed.load()};

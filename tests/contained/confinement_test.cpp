@@ -32,7 +32,7 @@ std::string refusal_of(const Fence& fence) {
                                   .process = {.fence = fence},
                                   .limits = {},
                                   .log = [](std::string_view, std::int32_t, std::string_view) {}});
-  const auto opened = containment.open(STEPD_TEST_TROUBLE, "test.trouble", {});
+  const auto opened = containment.open(STEPD_TEST_TROUBLE, "test.trouble", {}, {});
   const auto* bad = std::get_if<plugin::BadDescription>(&opened);
   return bad ? bad->fact + "; " + bad->cure : "";
 }

@@ -375,7 +375,7 @@ TEST_CASE("a module that cannot be opened says why") {
                                   .log = [](std::string_view, std::int32_t, std::string_view) {}});
   const std::string modules = STEPD_TEST_MODULES;
   const auto fact = [&](const std::string& name) {
-    auto opened = containment.open(modules + "/" + name + ".so", "test", {});
+    auto opened = containment.open(modules + "/" + name + ".so", "test", {}, {});
     const auto* bad = std::get_if<plugin::BadDescription>(&opened);
     return bad ? bad->fact : "nothing is wrong";
   };
@@ -394,8 +394,8 @@ TEST_CASE("every process of a plugin has the step types of its configuration") {
                                   .limits = {},
                                   .log = [](std::string_view, std::int32_t, std::string_view) {}});
   const std::string file = std::string(STEPD_TEST_MODULES) + "/by_configuration.so";
-  auto opened = containment.open(file, "test", {{"type", "configured.one"}});
-  const auto bad = containment.open(file, "test", {{"type", "Configured"}});
+  auto opened = containment.open(file, "test", {{"type", "configured.one"}}, {});
+  const auto bad = containment.open(file, "test", {{"type", "Configured"}}, {});
 
   REQUIRE(std::holds_alternative<plugin::ContainedPlugin>(opened));
   const auto& [description, module, fence] = std::get<plugin::ContainedPlugin>(opened);
@@ -419,7 +419,7 @@ TEST_CASE("a plugin that refuses to start says why") {
                                   .log = [](std::string_view, std::int32_t, std::string_view) {}});
   const std::string modules = STEPD_TEST_MODULES;
   const auto fact = [&](const std::string& name) {
-    auto opened = containment.open(modules + "/" + name + ".so", "test", {});
+    auto opened = containment.open(modules + "/" + name + ".so", "test", {}, {});
     REQUIRE(std::holds_alternative<plugin::ContainedPlugin>(opened));
     return std::get<plugin::ContainedPlugin>(opened).module->start().value_or("it starts");
   };

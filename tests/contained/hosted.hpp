@@ -52,7 +52,7 @@ class Hosted {
 
   /// Another plugin of the same host; it goes before this.
   [[nodiscard]] plugin::ContainedPlugin open(const std::string& file, const std::string& id) {
-    auto answer = containment_.open(file, id, {});
+    auto answer = containment_.open(file, id, {}, {});
     if (auto* bad = std::get_if<plugin::BadDescription>(&answer)) FAIL(bad->fact);
     auto opened = std::get<plugin::ContainedPlugin>(std::move(answer));
     const auto fault = opened.module->start();

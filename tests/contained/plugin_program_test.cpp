@@ -30,7 +30,8 @@ TEST_CASE("a host goes on with the program that was installed when it began") {
   std::filesystem::remove(program);
   std::ofstream(program) << "another version\n";
 
-  const auto opened = containment.open(std::string(STEPD_TEST_MODULES) + "/good.so", "test", {});
+  const auto opened =
+      containment.open(std::string(STEPD_TEST_MODULES) + "/good.so", "test", {}, {});
   CHECK(std::holds_alternative<plugin::ContainedPlugin>(opened));
 }
 

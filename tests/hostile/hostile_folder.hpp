@@ -53,9 +53,9 @@ class HostileFolder {
         : processes_(std::move(settings)), count_(count) {}
     std::variant<plugin::ContainedPlugin, plugin::BadDescription> open(
         const std::filesystem::path& module, const std::string& plugin,
-        const boost::json::object& configuration) override {
+        const boost::json::object& configuration, const plugin::SecretPlaces& secrets) override {
       ++count_;
-      return processes_.open(module, plugin, configuration);
+      return processes_.open(module, plugin, configuration, secrets);
     }
 
    private:

@@ -32,8 +32,8 @@ class PatientContainment final : public Containment {
   explicit PatientContainment(int expected) : expected_(expected) {}
 
   std::variant<ContainedPlugin, BadDescription> open(const std::filesystem::path& module,
-                                                     const std::string&,
-                                                     const boost::json::object&) override {
+                                                     const std::string&, const boost::json::object&,
+                                                     const SecretPlaces&) override {
     asked_.change([](int& modules) { ++modules; });
     if (!asked_.wait_until([this](int modules) { return modules == expected_; })) {
       return BadDescription{"is opened before others are asked for"};

@@ -46,7 +46,7 @@ contained::ProcessSettings settings(const Plan& plan) {
 }
 
 plugin::ContainedPlugin started(contained::ProcessContainment& containment, const Plan& plan) {
-  auto opened = containment.open(plan.plugins / "demo.so", "demo", {});
+  auto opened = containment.open(plan.plugins / "demo.so", "demo", {}, {});
   if (const auto* bad = std::get_if<plugin::BadDescription>(&opened)) {
     throw std::runtime_error("demo.so " + bad->fact);
   }

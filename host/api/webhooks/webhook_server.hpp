@@ -27,7 +27,7 @@ struct WebhookSettings {
 /// those of Server.
 class WebhookServer {
  public:
-  /// Host and secrets are borrowed.
+  /// The host is borrowed.
   WebhookServer(runtime::Host& host, const plugin::SecretPlaces& secrets, WebhookSettings settings);
 
   void start();

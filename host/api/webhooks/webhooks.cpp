@@ -20,6 +20,14 @@ std::shared_ptr<LoadedWebhook> Webhooks::cached(std::string_view path) const {
   return found == by_path_.end() ? nullptr : found->second;
 }
 
+void Webhooks::replace_secrets(plugin::SecretPlaces places) {
+  const std::scoped_lock both(reloading_, mutex_);
+  places_ = std::move(places);
+  secrets_.clear();
+  has_new_places_ = true;
+  invalidate();
+}
+
 void Webhooks::reload() {
   const std::scoped_lock one_at_a_time(reloading_);
   const std::uint64_t changes = changes_.load();
@@ -31,18 +39,21 @@ void Webhooks::reload() {
   }
   const std::scoped_lock lock(mutex_);
   by_path_.swap(all);
+  has_new_places_ = false;
   loaded_.store(changes);
 }
 
 std::shared_ptr<LoadedWebhook> Webhooks::load(engine::StoredDefinition row) {
   auto old = cached(webhook_path(row.key));
-  if (old && old->row == row) return old;
+  const bool is_unedited = old && old->row == row;
+  if (is_unedited && !has_new_places_) return old;
   ParsedWebhook parsed = row.damaged ? ParsedWebhook{} : parse(row);
   std::string fault = row.damaged ? engine::damage_of(row.key).what() : "";
   if (!parsed.problems.empty()) {
     fault = parsed.problems.front().pointer + " " + parsed.problems.front().message;
     parsed.definition = {};
   }
+  if (is_unedited && old->fault == fault) return old;
   DeliveryCounts& counts = counts_of(row.key.name);
   auto webhook =
       std::make_shared<LoadedWebhook>(std::move(row), std::move(parsed.definition), counts);
@@ -53,6 +64,7 @@ std::shared_ptr<LoadedWebhook> Webhooks::load(engine::StoredDefinition row) {
 
 ParsedWebhook Webhooks::parse(const engine::StoredDefinition& row) const {
   return parse_webhook(row.content.view(), [&](const std::string& name) {
+    const std::scoped_lock lock(mutex_);
     const auto place = places_.find(name);
     return place != places_.end() && place->second.is_for_webhooks &&
            place->second.grant.is_for_tenant(row.key.tenant);
@@ -95,12 +107,15 @@ Webhooks::Secrets Webhooks::secrets_of(const WebhookDefinition& definition) {
 
 std::string Webhooks::secret(const std::string& name) {
   const engine::SteadyPoint now = host_.now().steady;
+  plugin::SecretPlace place;
   {
     const std::scoped_lock lock(mutex_);
     const CachedSecret& known = secrets_[name];
     if (now < known.expires_at) return known.value;
+    if (!places_.contains(name)) return {};  // A reload has removed it since the request began.
+    place = places_.at(name);
   }
-  const auto read = plugin::read_secret(name, places_.at(name));
+  const auto read = plugin::read_secret(name, place);
   const auto* value = std::get_if<std::string>(&read);
   const std::scoped_lock lock(mutex_);
   CachedSecret& known = secrets_[name];

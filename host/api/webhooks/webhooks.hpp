@@ -41,9 +41,12 @@ struct LoadedWebhook {
 /// nor a file. Any thread.
 class Webhooks {
  public:
-  /// Host and places are borrowed.
-  Webhooks(runtime::Host& host, const plugin::SecretPlaces& places)
-      : host_(host), places_(places) {}
+  /// The host is borrowed.
+  Webhooks(runtime::Host& host, plugin::SecretPlaces places)
+      : host_(host), places_(std::move(places)) {}
+
+  /// The configuration has been reloaded. Each webhook is checked against these places again.
+  void replace_secrets(plugin::SecretPlaces places);
 
   /// The stored definitions may have changed. This does not block.
   void invalidate() { ++changes_; }
@@ -90,13 +93,14 @@ class Webhooks {
   [[nodiscard]] std::string secret(const std::string& name);
 
   runtime::Host& host_;
-  const plugin::SecretPlaces& places_;
   std::atomic<std::uint64_t> changes_ = 1;
   std::atomic<std::uint64_t> loaded_ = 0;  // This was `changes_` when the last reload began.
   DeliveryCounts unknown_{};
-  std::mutex reloading_;
+  std::mutex reloading_;  // It guards the next.
+  bool has_new_places_ = false;
 
   mutable std::mutex mutex_;  // It guards what follows.
+  plugin::SecretPlaces places_;
   ByPath by_path_;
   std::map<std::string, DeliveryCounts> counts_;
   std::map<std::string, CachedSecret> secrets_;

@@ -7,6 +7,7 @@
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/client/yaml_reader.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
+#include "tools/stepctl/views/config_views.hpp"
 #include "tools/stepctl/views/definition_lists.hpp"
 #include "tools/stepctl/views/views.hpp"
 
@@ -93,6 +94,7 @@ constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>
     {"list_audit", view_audit},
     {"verify_audit", view_audit_verdict},
     {"examine_host", view_findings},
+    {"reload_config", view_config_reload},
     {"list_workers", view_workers},
     {"list_hosts", view_hosts},
     {"show_host", view_host},

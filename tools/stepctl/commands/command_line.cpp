@@ -136,6 +136,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"worker", "List workers, their pools, and the backlogs of step types"},
       {"tenant", "List tenants"},
       {"token", "Manage access tokens"},
+      {"config", "Reload the configuration of the daemon"},
       {"audit", "Read and verify the audit log"},
       {"plugin", "List loaded and refused plugins; create, validate and sign plugins"},
       {"step", "List, inspect, run and benchmark step types"}};

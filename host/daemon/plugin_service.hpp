@@ -1,0 +1,72 @@
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "host/contained/process_containment.hpp"
+#include "host/daemon/config.hpp"
+#include "host/daemon/open_files.hpp"
+#include "host/daemon/open_store.hpp"
+#include "host/daemon/plugin_log.hpp"
+#include "host/plugin/folder_watch.hpp"
+#include "host/plugin/plugin_registry.hpp"
+#include "host/runtime/live_host.hpp"
+
+namespace stepd::daemon {
+
+/// Keeps the loaded plugins in line with their folders, the step servers and the configuration, and
+/// offers each change to the host. The main thread loads, starts and stops it; the rest is for any
+/// thread.
+class PluginService {
+ public:
+  /// The references are borrowed and outlive the service.
+  struct Parts {
+    const Config& config;
+    const RaisedFileLimit& files;
+    OpenStore& storage;
+    access::Access& access;
+    SharedSecrets secrets{};
+    std::optional<engine::ModuleHash> crashed{};  // This build ended the previous process.
+    std::function<void(runtime::LiveHost::Plugins)> offer{};  // It is called only after `start`.
+  };
+  explicit PluginService(Parts parts);
+
+  [[nodiscard]] const plugin::PluginRegistry& registry() const { return registry_; }
+
+  /// Loads what is in the folders now, and the builds that unsettled jobs still need.
+  [[nodiscard]] runtime::LiveHost::Plugins load();
+  /// Follows the folders from now on.
+  void start();
+  void stop() { folders_.stop(); }
+  /// Lets the plugins end their threads after the last call.
+  void quiesce();
+
+  void on_description(const std::string& server, const plugin::ServerDescription& description);
+  /// Lets go of the replaced builds that no job needs.
+  void forget_builds();
+  void look_at_refused_plugins();
+
+  /// Applies the secrets, databases and plugin tables of `config`, and gives the `changed` plugins
+  /// new processes. If one of them refuses, nothing changes and the reasons are returned.
+  [[nodiscard]] std::vector<ConfigProblem> reconfigure(const Config& config,
+                                                       std::set<std::string> changed);
+
+ private:
+  [[nodiscard]] plugin::RegistrySettings registry_settings();
+  [[nodiscard]] runtime::LiveHost::Plugins plugins();
+  void on_plugin_files(const plugin::FolderWatch::News& news);
+
+  const Parts at_;
+  BuildLog builds_;
+  contained::ProcessContainment containment_;
+  plugin::FolderWatch folders_;
+  plugin::PluginRegistry registry_;
+  std::mutex offering_;  // It is held from a change of the registry until the host knows of it.
+  std::set<std::string> servers_;  // The configured step servers. `offering_` guards them.
+};
+
+}  // namespace stepd::daemon

@@ -1,0 +1,136 @@
+#include "host/daemon/reload/config_changes.hpp"
+
+#include <algorithm>
+#include <boost/json/serialize.hpp>
+#include <iterator>
+
+#include "host/access/secret_text.hpp"
+#include "host/daemon/database_config.hpp"
+#include "host/daemon/toml_reader.hpp"
+#include "host/text/utf8.hpp"
+
+namespace stepd::daemon {
+namespace {
+
+namespace json = boost::json;
+using Kind = http::ConfigChange::Kind;
+
+/// A database that an in-process plugin drives, or is to drive, stays as it is.
+std::vector<DatabaseConfig> reloadable_databases(const Config& running, const Config& wanted,
+                                                 const std::set<std::string>& in_process) {
+  std::set<std::string> fixed;
+  for (const Config* config : {&running, &wanted}) {
+    for (const DatabaseConfig& each : config->databases) {
+      if (in_process.contains(each.driver)) fixed.insert(each.name);
+    }
+  }
+  const auto is_fixed = [&fixed](const DatabaseConfig& each) { return fixed.contains(each.name); };
+  std::vector<DatabaseConfig> databases;
+  std::ranges::copy_if(running.databases, std::back_inserter(databases), is_fixed);
+  std::ranges::remove_copy_if(wanted.databases, std::back_inserter(databases), is_fixed);
+  std::ranges::sort(databases, {}, &DatabaseConfig::name);
+  return databases;
+}
+
+/// All keys with their values, including the passwords that `to_toml` leaves out.
+json::object config_as_json(const Config& config) {
+  const std::string printed = to_toml(config);
+  // A path need not be UTF-8, but TOML must be.
+  const bool is_utf8 = text::utf8_prefix(printed) == printed.size();
+  json::object keys =
+      to_json(toml::parse(is_utf8 ? printed : text::readable(printed, 4 * printed.size())));
+  if (!config.store.url.empty()) keys["store"].as_object()["url"] = config.store.url;
+  for (const DatabaseConfig& each : config.databases) {
+    if (!each.url.empty()) keys["database"].as_object()[each.name].as_object()["url"] = each.url;
+  }
+  return keys;
+}
+
+/// A table such as `[secret]`, which only holds named tables.
+bool is_group(const json::value& value) {
+  const json::object* table = value.if_object();
+  return table != nullptr && !table->empty() &&
+         std::ranges::all_of(*table, [](const auto& each) { return each.value().is_object(); });
+}
+
+std::string as_toml_key(const std::string& key) {
+  constexpr std::string_view bare =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
+  return key.find_first_not_of(bare) == key.npos ? key : in_quotes(key);
+}
+
+std::vector<http::ConfigChange> differences(const json::object& before, const json::object& after,
+                                            const std::string& prefix) {
+  std::set<std::string> keys;
+  for (const auto& each : before) keys.emplace(each.key());
+  for (const auto& each : after) keys.emplace(each.key());
+  const json::value no_keys = json::object{};
+  std::vector<http::ConfigChange> changes;
+  for (const std::string& key : keys) {
+    const std::string path = prefix + as_toml_key(key);
+    const bool was_set = before.contains(key);
+    const bool is_set = after.contains(key);
+    const json::value& old_value = was_set ? before.at(key) : no_keys;
+    const json::value& new_value = is_set ? after.at(key) : no_keys;
+    const bool has_parts = was_set && is_set ? old_value.is_object() && new_value.is_object()
+                                             : is_group(is_set ? new_value : old_value);
+    if (has_parts) {
+      std::ranges::move(differences(old_value.get_object(), new_value.get_object(), path + "."),
+                        std::back_inserter(changes));
+    } else if (was_set != is_set) {
+      changes.push_back({.key = path, .kind = is_set ? Kind::added : Kind::removed});
+    } else if (old_value != new_value) {
+      changes.push_back({.key = path, .kind = Kind::changed});
+    }
+  }
+  return changes;
+}
+
+/// The place and the value of each secret that the value names, as one text.
+std::string secrets_in(const json::value& value, const plugin::SecretPlaces& places) {
+  std::string found;
+  if (const auto name = plugin::named_secret(value)) {
+    const auto place = places.find(*name);
+    if (place == places.end()) return {};
+    const auto secret = plugin::read_secret(*name, place->second);
+    const auto* content = std::get_if<std::string>(&secret);
+    return text_list(
+        {place->second.file.string(), place->second.variable, content != nullptr ? *content : ""});
+  }
+  if (const auto* object = value.if_object()) {
+    for (const auto& member : *object) found += secrets_in(member.value(), places);
+  } else if (const auto* array = value.if_array()) {
+    for (const auto& element : *array) found += secrets_in(element, places);
+  }
+  return found;
+}
+
+}  // namespace
+
+Config reloadable_part(const Config& running, const Config& wanted,
+                       const std::set<std::string>& in_process) {
+  Config next = running;
+  next.log_level = wanted.log_level;
+  next.secrets = wanted.secrets;
+  next.databases = reloadable_databases(running, wanted, in_process);
+  std::erase_if(next.plugin, [&](const auto& each) { return !in_process.contains(each.first); });
+  for (const auto& [id, table] : wanted.plugin) {
+    if (!in_process.contains(id)) next.plugin.emplace(id, table);
+  }
+  return next;
+}
+
+std::vector<http::ConfigChange> changes_between(const Config& before, const Config& after) {
+  return differences(config_as_json(before), config_as_json(after), "");
+}
+
+std::map<std::string, PluginFingerprint> plugin_fingerprints(const Config& config) {
+  std::map<std::string, PluginFingerprint> fingerprints;
+  for (const auto& [id, table] : plugin_tables(config)) {
+    fingerprints[id] = {.table = access::hash_of(json::serialize(table)),
+                        .secrets = access::hash_of(secrets_in(table, config.secrets))};
+  }
+  return fingerprints;
+}
+
+}  // namespace stepd::daemon

@@ -1,0 +1,65 @@
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "host/api/upkeep.hpp"
+#include "host/api/webhooks/webhooks.hpp"
+#include "host/daemon/daemon.hpp"
+#include "host/daemon/open_store.hpp"
+#include "host/daemon/plugin_service.hpp"
+#include "host/daemon/reload/config_changes.hpp"
+#include "host/daemon/reload/current_config.hpp"
+#include "host/daemon/standing_jobs.hpp"
+#include "host/daemon/step_server_watch.hpp"
+
+namespace stepd::daemon {
+
+/// Reads the configuration again and applies what needs no restart, all of it or nothing. Any
+/// thread may call it; reloads run one at a time.
+class ConfigReloader {
+ public:
+  /// All are borrowed and outlive it.
+  struct Parts {
+    const ConfigSource& source;
+    CurrentConfig& config;
+    OpenStore& storage;
+    runtime::LiveHost& host;
+    const cluster::Member* member = nullptr;  // It is null on SQLite.
+    runtime::CallSecrets& secrets;
+    PluginService& plugins;
+    StepServerWatch& step_servers;
+    StandingJobs& standing_jobs;
+    http::Webhooks& webhooks;
+  };
+  explicit ConfigReloader(Parts parts);
+
+  /// Reloads are refused before `start` and after `stop`, which waits for the one under way.
+  void start();
+  void stop();
+
+  /// Throws Refusal, and has then changed nothing.
+  [[nodiscard]] http::ConfigReload reload();
+  [[nodiscard]] http::ReloadFigures figures() const;
+
+ private:
+  [[noreturn]] void refuse(const std::vector<ConfigProblem>& problems);
+  [[nodiscard]] std::set<std::string> in_process_plugins() const;
+  void apply(const Config& next);
+  void announce_to_other_hosts(const Config& next);
+
+  const Parts at_;
+  std::atomic<bool> has_failed_ = false;
+  std::atomic<engine::TimePoint> succeeded_at_;
+  std::atomic<std::size_t> keys_needing_restart_ = 0;
+
+  std::mutex reloading_;  // It is held during a reload, and guards what follows.
+  bool is_running_ = false;
+  std::map<std::string, PluginFingerprint> fingerprints_;  // The plugins were started with these.
+};
+
+}  // namespace stepd::daemon
