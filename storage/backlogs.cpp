@@ -112,7 +112,7 @@ Backlogs::Choice Backlogs::choose(const engine::ClaimJobs& ask, const Read& read
     for (const IdRange& range : ranges.all()) known.add(range);
   }
   std::vector<AskedBacklog> asked = asked_backlogs(groups_, ask);
-  engine::ClaimJobs of_type{.held = ask.held};
+  engine::ClaimJobs of_type{.held = ask.held, .quotas = ask.quotas};
   Choice choice;
   for (std::size_t round = 0; round == 0 || read_lacking(asked, read); ++round) {
     choice = {};

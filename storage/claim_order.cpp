@@ -1,6 +1,7 @@
 #include "storage/claim_order.hpp"
 
 #include <algorithm>
+#include <limits>
 #include <optional>
 #include <queue>
 #include <tuple>
@@ -27,10 +28,11 @@ class ClaimOrder::Choice {
                     1),
         cursors_(groups.size()) {
     list_tenants(ask.held);
+    if (ask.quotas) apply_quotas(*ask.quotas);
     for (std::size_t group = 0; group < groups.size(); ++group) {
-      const DueGroup& due = groups[group];
-      by_turn_.emplace(Turn{engine::turn_of(due.earliest, due.priority), JobId{}}, group);
-      if (tenant_of(group).held < held_max_) by_share_[due.priority].push(share_of(group));
+      const std::int32_t priority = cursors_[group].priority;
+      by_turn_.emplace(Turn{engine::turn_of(groups[group].earliest, priority), JobId{}}, group);
+      if (may_get_job(group)) by_share_[priority].push(share_of(group));
     }
   }
 
@@ -41,12 +43,13 @@ class ClaimOrder::Choice {
     if (!priority || tenant == nullptr) return std::nullopt;
     std::optional<std::pair<Turn, std::size_t>> best;
     for (std::size_t group = tenant->first_group; group < tenant->end_group; ++group) {
-      const auto turn = groups_[group].priority >= *priority ? head(group) : std::nullopt;
+      const auto turn = cursors_[group].priority >= *priority ? head(group) : std::nullopt;
       if (turn && (!best || *turn < best->first)) best = {*turn, group};
     }
     if (!best) return std::nullopt;
     ++cursors_[best->second].taken;
     ++tenant->held;
+    --tenant->room;
     *tenant->place = ++order_.last_place_;
     return best->first.second;
   }
@@ -75,9 +78,11 @@ class ClaimOrder::Choice {
     std::uint64_t* place = nullptr;  // in `ClaimOrder::places_`
     std::size_t first_group = 0;
     std::size_t end_group = 0;
+    std::size_t room = std::numeric_limits<std::size_t>::max();  // Its quota leaves this many jobs.
   };
   struct Cursor {
     std::size_t tenant = 0;
+    std::int32_t priority = 0;  // It is the group's, as far as the tenant's quota allows.
     std::vector<DueJob> jobs{};
     std::size_t taken = 0;
     bool has_all = false;
@@ -105,11 +110,25 @@ class ClaimOrder::Choice {
       }
       tenants_.back().end_group = group + 1;
       cursors_[group].tenant = tenants_.size() - 1;
+      cursors_[group].priority = groups_[group].priority;
     }
     places.erase(place, places.end());
   }
 
+  void apply_quotas(const engine::ClaimQuotas& limits) {
+    for (Tenant& tenant : tenants_) {
+      const std::string_view name = groups_[tenant.first_group].tenant;
+      tenant.room = limits.room_of(name);
+      for (std::size_t group = tenant.first_group; group < tenant.end_group; ++group) {
+        cursors_[group].priority = limits.quotas->of(name).capped(groups_[group].priority);
+      }
+    }
+  }
+
   [[nodiscard]] Tenant& tenant_of(std::size_t group) { return tenants_[cursors_[group].tenant]; }
+  [[nodiscard]] bool may_get_job(std::size_t group) {
+    return tenant_of(group).held < held_max_ && tenant_of(group).room != 0;
+  }
   [[nodiscard]] Share share_of(std::size_t group) {
     const Tenant& tenant = tenant_of(group);
     return {tenant.held, *tenant.place, group};
@@ -125,14 +144,14 @@ class ClaimOrder::Choice {
     }
     if (cursor.taken >= cursor.jobs.size()) return std::nullopt;
     const DueJob& job = cursor.jobs[cursor.taken];
-    return Turn{engine::turn_of(job.due, groups_[group].priority), job.id};
+    return Turn{engine::turn_of(job.due, cursor.priority), job.id};
   }
 
   [[nodiscard]] std::optional<std::int32_t> leading_priority() {
     while (!by_turn_.empty()) {
       const auto [known, group] = by_turn_.top();
-      const auto turn = head(group);
-      if (turn == known) return groups_[group].priority;
+      const auto turn = tenant_of(group).room != 0 ? head(group) : std::nullopt;
+      if (turn == known) return cursors_[group].priority;
       by_turn_.pop();
       if (turn) by_turn_.emplace(*turn, group);
     }
@@ -143,7 +162,7 @@ class ClaimOrder::Choice {
     while (!shares.empty()) {
       const std::size_t group = std::get<2>(shares.top());
       const Share share = share_of(group);
-      const bool takes_part = tenant_of(group).held < held_max_ && head(group);
+      const bool takes_part = may_get_job(group) && head(group);
       if (takes_part && share == shares.top()) return share;
       shares.pop();
       if (takes_part) shares.push(share);

@@ -1,5 +1,8 @@
 #pragma once
 
+#include <cstddef>
+#include <functional>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -83,6 +86,8 @@ struct JobEnd {
 /// `Survey::latest_ends` looks at no more jobs of one tag than this.
 inline constexpr std::size_t ends_examined_max = 100;
 
+using JobsByTenant = std::map<std::string, std::size_t, std::less<>>;
+
 /// Reads that only operators need: for figures, and for lists with filters that have no index.
 /// Committed data only, any thread.
 class Survey {
@@ -115,6 +120,10 @@ class Survey {
   /// first. A successful undo is neither.
   [[nodiscard]] virtual std::vector<std::vector<JobEnd>> latest_ends(
       const std::vector<TenantTag>& tags, std::size_t limit) = 0;
+
+  /// Counts the unsettled jobs, children and bodies included. The work is proportional to their
+  /// number. A tenant without any is left out.
+  [[nodiscard]] virtual JobsByTenant unsettled_jobs() = 0;
 };
 
 }  // namespace stepd::storage

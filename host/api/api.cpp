@@ -9,6 +9,7 @@
 #include "host/api/damage.hpp"
 #include "host/api/functions.hpp"
 #include "host/api/hosts/probes.hpp"
+#include "host/api/quotas/quota_checks.hpp"
 #include "host/dashboard/page.hpp"
 #include "host/model/name_check.hpp"
 
@@ -144,7 +145,10 @@ Answer answer_by(const Scope& scope, const Route& route, const Head& head, Body&
     request.subject = std::string(access::id_of_token(request.subject));
   }
   authorize(scope, request);
-  Answer answer = carry_out(scope, route, request);
+  const auto work = [&] { return carry_out(scope, route, request); };
+  Answer answer = is_under_connection_quota(scope, request)
+                      ? within_connection_quota(scope, request.tenant, work)
+                      : work();
   if (auto* download = std::get_if<Download>(&answer)) {
     download->source = std::make_shared<AdmittedSource>(scope, download->source);
   } else if (auto* stream = std::get_if<Stream>(&answer)) {
@@ -189,8 +193,9 @@ const std::vector<Route>& routes() {
   return all;
 }
 
-Answer Api::answer(const Head& head, Body& body, const access::Caller& caller) const {
-  Scope scope{host_, access_, settings_, requests_, caller, std::nullopt, news_};
+Answer Api::answer(const Head& head, Body& body, const access::Caller& caller,
+                   ConnectionSeat* seat) const {
+  Scope scope{host_, access_, settings_, requests_, caller, std::nullopt, news_, seat};
   if (settings_.traces) scope.trace = trace_in(head);
   if (settings_.dtm.serves(head.path)) return settings_.dtm.answer(scope, head, body);
   if (const PageFile* file = page_file_at(head.path)) {
@@ -234,7 +239,7 @@ Lane Api::lane_of(const Head& head, std::optional<std::string_view> body) const 
   if (head.path == "/v1/health") return head.field("Authorization") ? Lane::monitor : Lane::probe;
   if (head.path == "/metrics") return Lane::monitor;
   const bool is_plain_submit = head.method == "POST" && head.path == "/v1/jobs" && body &&
-                               !settings_.audits_submits &&
+                               !settings_.audits_submits && !counts_unsettled_jobs(settings_) &&
                                body->find("\"workflow\"") == std::string_view::npos &&
                                body->find("\"queue\"") == std::string_view::npos;
   return is_plain_submit ? Lane::quick : Lane::request;

@@ -39,7 +39,9 @@ enum class HostState : std::uint8_t;
 
 namespace stepd::http {
 
+class ConnectionSeat;
 class JobFigures;
+class TenantQuotas;
 class Upkeep;
 class Webhooks;
 struct Scope;
@@ -84,6 +86,7 @@ struct ApiSettings {
   Webhooks* webhooks = nullptr;          // It is borrowed. Without it, no webhook can be applied.
   runtime::JobLogs* job_logs = nullptr;  // It is borrowed. Without it, all logs are empty.
   PublicUrl public_url{};
+  TenantQuotas* quotas = nullptr;  // It is borrowed. Without it, no tenant has a quota.
   /// Where a browser finds the dashboard, without a path; empty: the daemon has no TCP address.
   std::function<std::string()> dashboard = [] { return std::string(); };
   std::function<std::vector<RecentCalls::Minute>()> recent_calls = [] {
@@ -113,6 +116,8 @@ struct Scope {
   const access::Caller& caller;
   std::optional<engine::TraceLink> trace;  // the caller's
   NewsHub& news;
+  ConnectionSeat* seat =
+      nullptr;  // It is that of the request's connection, until the route returns.
 };
 
 /// A copy of a scope for work that goes on after its route has returned.
@@ -151,7 +156,8 @@ class Api {
       : host_(host), access_(access), settings_(std::move(settings)), news_(host) {}
 
   /// Throws Refusal for what is not there or not understood, and ClientGone.
-  [[nodiscard]] Answer answer(const Head& head, Body& body, const access::Caller& caller) const;
+  [[nodiscard]] Answer answer(const Head& head, Body& body, const access::Caller& caller,
+                              ConnectionSeat* seat = nullptr) const;
   /// See Handler::lane_of.
   [[nodiscard]] Lane lane_of(const Head& head, std::optional<std::string_view> body) const;
   [[nodiscard]] engine::Now now() const { return host_.now(); }

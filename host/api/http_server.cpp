@@ -2,11 +2,13 @@
 
 #include <chrono>
 #include <condition_variable>
+#include <memory>
 #include <mutex>
 
 #include "host/api/guard.hpp"
 #include "host/api/hosts/probes.hpp"
 #include "host/api/posting.hpp"
+#include "host/api/quotas/tenant_connections.hpp"
 #include "host/http/connection.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
@@ -58,10 +60,10 @@ Handler handler_of(const Api& api, access::Access& access, const HttpSettings& s
   const auto connected = [&api, &access, report = settings.report, guarded](
                              const ListenAddress& address, Carries carries,
                              const Poco::Net::StreamSocket& socket) {
-    return [&api, &report, carries, guard = Guard(access, address, carries, socket, guarded)](
-               const Head& head, Body& body) -> Answer {
+    return [&api, &report, carries, guard = Guard(access, address, carries, socket, guarded),
+            seat = std::make_shared<ConnectionSeat>()](const Head& head, Body& body) -> Answer {
       if (carries != Carries::no_tokens && is_probe(head.path)) return api.answer(head, body, {});
-      return ending_with([&] { return api.answer(head, body, guard.admit(head)); },
+      return ending_with([&] { return api.answer(head, body, guard.admit(head), seat.get()); },
                          {.recover = [&report, &head] { return reply_to_store(head, report); }});
     };
   };

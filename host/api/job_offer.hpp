@@ -23,11 +23,14 @@ struct Rules {
   mutable engine::QueueLookup queues = runtime::stored_queues(scope.host.reader(), tenant);
 };
 
+class JobReservation;
+
 /// A job as it was sent, judged.
 struct Judged {
   std::variant<runtime::JobOffer, Problem, runtime::JobExists> result;
   std::vector<text::Problem> warnings{};
   bool in_transaction = false;
+  std::shared_ptr<JobReservation> reservation{};  // See `within_quotas`. Copies share it.
 };
 
 /// JobExists: the text names workflows or a queue that now refuse it, but it was accepted before

@@ -8,6 +8,7 @@
 #include "host/api/job_offer.hpp"
 #include "host/api/job_wait.hpp"
 #include "host/api/posting.hpp"
+#include "host/api/quotas/quota_checks.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/json_writer.hpp"
@@ -298,7 +299,7 @@ class Batch {
     if (line.too_long) {
       judged_.push_back({too_long()});
     } else {
-      judged_.push_back(judge(line.text, rules_));
+      judged_.push_back(within_quotas(rules_.scope, judge(line.text, rules_)));
     }
     constexpr std::size_t jobs_at_once = 256;
     if (judged_.size() == jobs_at_once) submit();
@@ -425,7 +426,7 @@ class BatchUpload final : public Pending {
 Answer submit_job(const Scope& scope, Request& request) {
   const std::optional<engine::Duration> wait = wait_of(request.query);
   const std::string_view text = request.body.all(scope.settings.job_bytes_max);
-  Judged judged = judge(text, rules_of(scope, request.tenant, request.query));
+  Judged judged = within_quotas(scope, judge(text, rules_of(scope, request.tenant, request.query)));
   if (const auto* problem = std::get_if<Problem>(&judged.result)) return reply_to(*problem);
   return Later{std::make_shared<SingleSubmit>(scope, request.tenant, std::move(judged), wait)};
 }

@@ -3,6 +3,7 @@
 #include "host/api/job_refused.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
+#include "host/api/quotas/quota_checks.hpp"
 #include "host/api/render_messages.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/tenants.hpp"
@@ -71,6 +72,7 @@ std::vector<ListedMessage> listed_messages(const Scope& scope, const Request& re
 
 Answer publish_message(const Scope& scope, Request& request) {
   const engine::Publish message = message_in(scope, request);
+  const auto reservation = reserve_job(scope, request.tenant, message);
   const runtime::EventAnswer answer = scope.host.publish(request.tenant, message);
   refuse_unrecorded(scope.host, answer);
   if (std::holds_alternative<runtime::EventIdTaken>(answer)) {

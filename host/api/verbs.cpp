@@ -6,6 +6,7 @@
 #include "host/api/hints.hpp"
 #include "host/api/job_refused.hpp"
 #include "host/api/posting.hpp"
+#include "host/api/quotas/quota_checks.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
@@ -177,6 +178,7 @@ Answer act_on_job(const Scope& scope, Request& request) {
 
 Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
   const engine::LoadedJob job = find_job(scope, request);
+  require_priority_within_quota(scope, job.tenant, verb.priority);
   engine::Verdict verdict = ask(scope, job, verb);
   if (auto* refused = std::get_if<engine::Refused>(&verdict)) {
     const auto awaited =

@@ -5,6 +5,7 @@
 
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_page.hpp"
+#include "host/api/quotas/quota_checks.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/reruns.hpp"
 #include "host/api/verb_body.hpp"
@@ -270,6 +271,7 @@ void require_expected(std::size_t matched, std::int64_t expected) {
 Answer act_on_jobs(const Scope& scope, Request& request) {
   const JsonBody body = json_body_of(scope, request);
   Verb verb = verb_of(scope, body);
+  require_priority_within_quota(scope, request.tenant, verb.priority);
   const auto expected = body.whole_number("expect");
   JobQuery query = job_query_in(JsonBody(body.member("filter"), scope.settings.limits),
                                 request.tenant, scope.host.now().wall);

@@ -16,6 +16,7 @@
 #include "host/daemon/database_config.hpp"
 #include "host/daemon/door_config.hpp"
 #include "host/daemon/process_config.hpp"
+#include "host/daemon/quota_config.hpp"
 #include "host/daemon/secret_config.hpp"
 #include "host/daemon/store_config.hpp"
 #include "host/daemon/toml_reader.hpp"
@@ -193,6 +194,7 @@ void read_all(TomlReader& at, Config& config, const fs::path& base) {
   });
   read_doors(at, config, base);
   at.table("traces", [&](TomlReader& table) { read_traces(table, config.traces); });
+  at.table("quotas", [&](TomlReader& table) { read_quotas(table, config); });
   at.table("rehearsal", [&](TomlReader& table) {
     config.real_steps = table.truth("real_steps").value_or(config.real_steps);
   });
@@ -401,6 +403,7 @@ std::string to_toml(const Config& config) {
   text += retry_table("compensate", config.retry.compensate);
   text += door_tables(config);
   text += traces_table(config.traces);
+  text += quota_tables(config.quotas);
   text +=
       std::string("\n[rehearsal]\nreal_steps = ") + (config.real_steps ? "true" : "false") + "\n";
   const auto put_table = [&text](const std::string& name, const boost::json::object& values) {

@@ -14,6 +14,7 @@
 #include "host/contained/process_limits.hpp"
 #include "host/http/certificate.hpp"
 #include "host/model/definition.hpp"
+#include "host/model/quota.hpp"
 #include "host/model/time.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/plugin/plugin_line.hpp"
@@ -105,6 +106,7 @@ struct Config {
   TracesConfig traces;
   WebhooksConfig webhooks;
   ProxyConfig proxy{};
+  engine::Quotas quotas;
   std::size_t workers = 64;  // calls at a time
   std::string log_level = "info";
   std::string log_format = "text";

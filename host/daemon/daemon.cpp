@@ -10,6 +10,7 @@
 #include "host/access/secret_text.hpp"
 #include "host/api/figures/job_figures.hpp"
 #include "host/api/http_server.hpp"
+#include "host/api/quotas/tenant_quotas.hpp"
 #include "host/daemon/connection_check.hpp"
 #include "host/daemon/end_watch.hpp"
 #include "host/daemon/exit_codes.hpp"
@@ -116,6 +117,8 @@ class Daemon {
         standing_jobs_(current_config_, host_),
         scheduler_(host_, scheduler_settings(config)),
         figures_(storage.survey(), clock_, log_summary_failure),
+        quotas_(config.quotas, storage.survey(), clock_,
+                std::bind_front(&runtime::LiveHost::quotas_changed, &host_)),
         webhooks_(host_, secrets_->places(), webhook_settings(config, certificate_.get())),
         reloader_({source, current_config_, storage, host_, member_.get(), *secrets_, plugins_,
                    step_servers_, standing_jobs_, webhooks_.webhooks()}),
@@ -173,6 +176,7 @@ class Daemon {
   StandingJobs standing_jobs_;
   runtime::Scheduler scheduler_;
   http::JobFigures figures_;
+  http::TenantQuotas quotas_;
   http::WebhookServer webhooks_;
   ConfigReloader reloader_;
   LiveUpkeep upkeep_;
@@ -201,6 +205,7 @@ http::HttpSettings Daemon::server_settings() {
   settings.api.survey = &storage_.survey();
   settings.api.figures = &figures_;
   settings.api.job_logs = &job_logs_;
+  settings.api.quotas = &quotas_;
   settings.api.workers = &workers_;
   settings.api.host_state = [this] { return workers_.host_state(); };
   settings.api.unresponsive_for = [this] { return host_.unresponsive_for(); };
@@ -254,6 +259,7 @@ void Daemon::listen() {
   if (std::exchange(is_listening_, true)) return;
   if (!config_.listen_dtm_grpc.empty()) {
     http::HttpSettings settings = http_settings(config_, tested_, upkeep_, certificate_.get());
+    settings.api.quotas = &quotas_;
     dtm_grpc_ = std::make_unique<dtm_grpc::DtmGrpcService>(
         host_, access_, config_.listen_dtm_grpc, std::move(settings.api), settings.report);
   }

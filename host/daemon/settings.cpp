@@ -89,6 +89,7 @@ runtime::HostSettings host_settings(const Config& config,
   runtime::HostSettings settings;
   settings.engine.calls_max = config.workers;
   settings.engine.worker_lease = config.worker_lease;
+  settings.engine.quotas = config.quotas;
   settings.engine.limits = config.limits;
   settings.engine.defaults = config.retry;
   settings.committer.retention = config.retention;

@@ -148,7 +148,7 @@ DtmResult result_of(const DtmRoute& route, const DtmCall& call) {
     return route.serve(call);
   } catch (const Refusal& refusal) {
     const Problem& problem = refusal.problem;
-    if (problem.status == 403 || problem.code == "store_away") throw;
+    if (problem.status == 403 || problem.status == 429 || problem.code == "store_away") throw;
     std::string message = text::readable(problem.detail, message_bytes_max);
     if (problem.status == 503) return Unavailable{std::move(message)};
     return DtmOutcome{.kind = DtmOutcome::Kind::error, .message = std::move(message)};

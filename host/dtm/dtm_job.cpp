@@ -12,6 +12,7 @@
 
 #include "host/api/job_offer.hpp"
 #include "host/api/posting.hpp"
+#include "host/api/quotas/quota_checks.hpp"
 #include "host/dtm/dtm_text.hpp"
 #include "host/dtm/dtm_topics.hpp"
 #include "host/model/dtm_key.hpp"
@@ -326,7 +327,8 @@ DtmOffered offer_dtm_job(const Scope& scope, const DtmTransaction& transaction, 
                  scope.settings.limits.args_bytes_max);
   const std::string tenant(dtm_tenant);
   JobBuilder builder(scope, transaction);  // holds its reservation until the job is stored
-  Judged judged = judge(builder.build(start), {scope, tenant, scope.host.catalogue()});
+  Judged judged =
+      within_quotas(scope, judge(builder.build(start), {scope, tenant, scope.host.catalogue()}));
   if (const auto* problem = std::get_if<Problem>(&judged.result)) throw Refusal(*problem);
   std::vector<runtime::JobOffer> offers;
   offers.push_back(std::move(std::get<runtime::JobOffer>(judged.result)));

@@ -8,6 +8,7 @@
 
 #include "host/api/audited.hpp"
 #include "host/api/damage.hpp"
+#include "host/api/quotas/quota_checks.hpp"
 #include "host/dtm/dtm.hpp"
 #include "host/dtm/dtm_steps.hpp"
 
@@ -63,7 +64,8 @@ Answer answer_as_dtm(const Scope& scope, const Head& head, Body& body) {
     if (head.path == dtm_metrics) return answer_metrics(scope, head, body);
     if (head.path.starts_with(dtm_steps_base)) return answer_step(scope, head, body);
     demand(scope, access::Role::submit, deed_at(head.path));
-    return answer_dtm(scope, head, body);
+    return within_connection_quota(scope, std::string(dtm_tenant),
+                                   [&] { return answer_dtm(scope, head, body); });
   });
 }
 

@@ -42,7 +42,7 @@ Reply reply_to_exception(runtime::Host& host, Code refusal) {
   try {
     return http::rethrow_telling_of_damage(host);
   } catch (const http::Refusal& error) {
-    const bool is_temporary = error.problem.status == 503;
+    const bool is_temporary = error.problem.status == 503 || error.problem.status == 429;
     return reply_with(is_temporary ? Code::unavailable : refusal, error.problem.detail);
   } catch (const storage::StoreError& error) {
     return reply_with(Code::unavailable,

@@ -36,17 +36,34 @@ void CallLanes::take_back(JobId job) {
   }
 }
 
+void CallLanes::set_at_quota(Tenant& tenant, bool is_at_quota) {
+  if (std::exchange(tenant.steady_.is_at_quota, is_at_quota) == is_at_quota) return;
+  tenant.quick_.is_at_quota = is_at_quota;
+  tenants_at_quota_ = is_at_quota ? tenants_at_quota_ + 1 : tenants_at_quota_ - 1;
+}
+
+std::size_t CallLanes::waiting_for_quota(const Lane& lane) {
+  std::size_t steps = 0;
+  for (const Line* line : lane.lines) steps += line->share->is_at_quota ? line->steps.size() : 0;
+  return steps;
+}
+
 /// Linear in the number of lines, which the jobs in memory bound.
 std::vector<CallLanes::Line*>::iterator CallLanes::next_line(Lane& lane) {
-  if (lane.lines.size() == 1) return lane.lines.begin();
+  const auto may_start = [](const Line* line) { return !line->share->is_at_quota; };
+  auto best = std::ranges::find_if(lane.lines, may_start);
+  if (lane.lines.size() == 1 || best == lane.lines.end()) return best;
   const auto place_of = [](const Line* line) -> const Place& { return line->steps.front().place; };
   const auto rank_of = [&](const Line* line) {
     return std::tie(line->share->taken, line->share->since, place_of(line));
   };
-  auto best = std::ranges::min_element(lane.lines, {}, place_of);
+  for (auto line = best; line != lane.lines.end(); ++line) {
+    if (may_start(*line) && place_of(*line) < place_of(*best)) best = line;
+  }
   const std::int32_t priority = (*best)->steps.front().priority;
   for (auto line = lane.lines.begin(); line != lane.lines.end(); ++line) {
-    if ((*line)->level >= priority && rank_of(*line) < rank_of(*best)) best = line;
+    if (may_start(*line) && (*line)->level >= priority && rank_of(*line) < rank_of(*best))
+      best = line;
   }
   return best;
 }
@@ -55,6 +72,7 @@ std::optional<ReadyStep> CallLanes::next() {
   for (Lane* each : {&quick_, &steady_}) {
     if (each->lines.empty() || each->taken >= each->max) continue;
     const auto chosen = next_line(*each);
+    if (chosen == each->lines.end()) continue;
     Line& line = **chosen;
     const ReadyStep step = line.steps.front().step;
     line.steps.pop_front();

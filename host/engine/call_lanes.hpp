@@ -48,15 +48,16 @@ class CallLanes {
     std::size_t waiting = 0;
     std::uint64_t since = 0;               // its place in the round robin: lowest first
     std::map<std::int32_t, Line> lines{};  // by level
+    bool is_at_quota = false;
   };
 
  public:
   /// A tenant's steps and slots. It must keep its address until it is idle.
   class Tenant {
    public:
-    [[nodiscard]] bool is_idle() const {
-      return steady_.taken + steady_.waiting + quick_.taken + quick_.waiting == 0;
-    }
+    [[nodiscard]] std::size_t taken() const { return steady_.taken + quick_.taken; }
+    [[nodiscard]] std::size_t waiting() const { return steady_.waiting + quick_.waiting; }
+    [[nodiscard]] bool is_idle() const { return taken() + waiting() == 0; }
 
    private:
     friend class CallLanes;
@@ -115,7 +116,13 @@ class CallLanes {
   }
   [[nodiscard]] std::size_t taken() const { return steady_.taken + quick_.taken; }
   [[nodiscard]] std::size_t taken_by_slow_calls() const { return steady_.taken; }
-  [[nodiscard]] std::size_t waiting_for_slow_calls() const { return steady_.waiting; }
+  /// Steps that wait for their tenant's quota are left out, because they compete for no slot.
+  [[nodiscard]] std::size_t waiting_for_slow_calls() const {
+    return steady_.waiting - (tenants_at_quota_ == 0 ? 0 : waiting_for_quota(steady_));
+  }
+
+  /// The steps of a tenant that is at its quota get no slot and set no priority (Q11).
+  void set_at_quota(Tenant& tenant, bool is_at_quota);
 
  private:
   struct Lane {
@@ -125,10 +132,13 @@ class CallLanes {
     std::vector<Line*> lines{};  // those that are not empty, in no order
   };
   [[nodiscard]] Lane& lane(bool quick) { return quick ? quick_ : steady_; }
+  /// Returns the end of the lane's lines if all their tenants are at their quotas.
   [[nodiscard]] static std::vector<Line*>::iterator next_line(Lane& lane);
+  [[nodiscard]] static std::size_t waiting_for_quota(const Lane& lane);
 
   Duration quick_below_;
   std::uint64_t places_given_ = 0;
+  std::size_t tenants_at_quota_ = 0;
   Lane steady_;
   Lane quick_;
   std::map<std::string, Duration, std::less<>> mean_;

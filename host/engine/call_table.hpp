@@ -29,6 +29,7 @@ struct CallTrack {
   std::unique_ptr<CallReported> reported{};  // kept until its record is on disk
   WorkerSlots::Slot worker_slot{};
   bool is_adopted = false;  // An earlier host gave it to a worker, so it has no slot here (U6).
+  bool is_own = false;      // Its job is one that stepd runs for itself.
 
   [[nodiscard]] bool is_on_worker() const { return is_adopted || worker_slot.type != nullptr; }
 };

@@ -101,6 +101,7 @@ Turn Engine::turn(std::span<Event> events, Now now) {
   }
   for (const JobId id : std::exchange(state.to_forget, {})) state.forget(id);
   state.accepted_now = 0;
+  state.arrivals.clear();
   state.ask_for_admissions();
   state.ask_store();
 

@@ -18,6 +18,7 @@
 #include "host/model/definition.hpp"
 #include "host/model/id.hpp"
 #include "host/model/outcome.hpp"
+#include "host/model/quota.hpp"
 #include "host/model/record.hpp"
 #include "host/model/step_state.hpp"
 #include "host/model/time.hpp"
@@ -187,11 +188,16 @@ struct SlotsChanged {
   std::vector<PoolSlots> pools{};
 };
 
-using Event =
-    std::variant<Submission, VerbRequested, CallReported, CallOverran, BlobOffered, JobsClaimed,
-                 JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked, ImportAsked, EventSent,
-                 Mail, MessageSent, LetterAsked, SubscriptionAsked, DefinitionsAsked, FiringAsked,
-                 SettingsChanged, HostsChanged, BodiesStarted, SlotsChanged, TrialAsked>;
+/// Replaces the quotas of all tenants. Running calls go on (Q11).
+struct QuotasChanged {
+  Quotas quotas{};
+};
+
+using Event = std::variant<Submission, VerbRequested, CallReported, CallOverran, BlobOffered,
+                           JobsClaimed, JobLoaded, WaitsMoved, CatalogueChanged, ShutdownAsked,
+                           ImportAsked, EventSent, Mail, MessageSent, LetterAsked,
+                           SubscriptionAsked, DefinitionsAsked, FiringAsked, SettingsChanged,
+                           HostsChanged, BodiesStarted, SlotsChanged, TrialAsked, QuotasChanged>;
 
 // Effects -----------------------------------------------------------------------------------------
 
@@ -329,6 +335,7 @@ struct EngineSettings {
   std::vector<Suspect> suspects{};      // see D8
   std::optional<double> trace_ratio{};  // see JobTrace; none: traces are off
   Duration worker_lease = engine::worker_lease;
+  Quotas quotas{};
 };
 
 /// What the metrics need to know of the jobs that a host has in memory.
@@ -373,6 +380,8 @@ class Engine {
   [[nodiscard]] std::map<std::string, StepsNow, std::less<>> steps_now() const;
   /// Looks at every job in memory.
   [[nodiscard]] JobsInMemory jobs_in_memory() const;
+  /// Tenants without a running call or a ready step are left out.
+  [[nodiscard]] CallsByTenant calls_by_tenant() const;
 
  private:
   struct State;

@@ -14,6 +14,7 @@ ActiveJob& Engine::State::add_job(JobState job) {
   assert_that(is_new, id, "a job is in a host's memory once");
   ActiveJob& active = *place->second;
   active.tenant = &tenants.add_job(active.state().definition->tenant);
+  if (active.tenant->quota.calls_max != 0) ++arrivals[active.state().definition->tenant];
   return active;
 }
 
@@ -60,6 +61,7 @@ void Engine::State::ask_store() {
     requests.emplace_back(OfferTypes{std::exchange(types_to_offer, {})});
     note_store_grew();
   }
+  wake_quota_backlogs();
   claim_backlogs();
   const bool wanted = store_has_more && !claim_pending && !ending && !draining;
   if (!wanted) return;
@@ -77,6 +79,8 @@ void Engine::State::ask_store() {
 void Engine::State::claim(ClaimJobs ask) {
   ask.held = tenants.held();
   ask.foreign_targets = foreign_targets;
+  ask.quotas = quotas_for_claim();
+  (claim_pending ? claim_quotas : beyond_quotas) = ask.quotas;
   requests.emplace_back(std::move(ask));
 }
 
@@ -110,6 +114,11 @@ void Engine::State::on(JobsClaimed& event) {
     is_behind = is_full;
     store_has_more = store_grew || is_behind;
     store_grew = false;
+    std::erase_if(quota_backlogs,
+                  [](const auto& each) { return each.second == QuotaBacklog::is_being_claimed; });
+  }
+  if (const auto asked = std::exchange(was_beyond ? beyond_quotas : claim_quotas, nullptr)) {
+    note_quota_backlogs(*asked, event);
   }
   for (LoadedJob& job : event.jobs) take_in(std::move(job));
   may_lack_share = may_lack_share || (is_full && tenants.with_jobs() > 1);

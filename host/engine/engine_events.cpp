@@ -227,7 +227,7 @@ void Engine::State::accept(Acceptance accepted) {
   const WorkerSlots::Type* first_type = first_worker_type(accepted);
   const bool has_backlog = first_type != nullptr ? first_type->is_behind : is_behind;
   if (!has_room(1) || has_backlog || ending || is_for_others || is_of_message || is_to_wait ||
-      has_gate || is_stored_first) {
+      has_gate || is_stored_first || waits_for_quota(definition)) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
@@ -265,7 +265,8 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   if (is_to_wait) return note_due_in_store(due);
   if (!due) return note_backlogs(submits.back().head);
   if (hold_at_gate(submits.back(), *definition)) return;
-  note_backlog(definition->tenant);
+  if (!waits_for_quota(*definition)) return note_backlog(definition->tenant);
+  quota_backlogs[definition->tenant] = QuotaBacklog::waits_for_room;
 }
 
 NewJob Engine::State::new_job(JobId id, Acceptance accepted, std::string first_row,

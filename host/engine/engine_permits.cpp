@@ -49,7 +49,7 @@ Permit Engine::State::new_permit(const JobState& job, PermitSlot slot, Semaphore
           .ticket = ids.next(now.wall).value,
           .owner = std::move(owner),
           .since = since,
-          .turn = turn_of(since, job.priority),
+          .turn = turn_of(since, priority_of(job)),
           .first = is_of_call ? job.steps[slot].phase == Phase::compensate : job.backward,
           .patient = !is_of_call && job.past_pivot,  // it could not be dropped
           .attempts = is_of_call ? job.steps[slot].attempts : 0};
@@ -192,11 +192,11 @@ void Engine::State::return_permits(ActiveJob& active) {
   const JobState& job = active.state();
   std::vector<PermitSlot> unneeded;
   for (const auto& [slot, known] : active.permits.all()) {
-    const TimePoint turn = turn_of(known.permit.since, job.priority);
+    const TimePoint turn = turn_of(known.permit.since, priority_of(job));
     if (!needs(job, known.permit)) {
       unneeded.push_back(slot);
     } else if (known.permit.turn != turn && is_waiting(known.permit.state)) {
-      active.permits.reorder(slot, job.priority);
+      active.permits.reorder(slot, priority_of(job));
     }
   }
   for (const PermitSlot slot : unneeded) {

@@ -119,10 +119,11 @@ void Engine::State::follow_up(ActiveJob& active) {
     active.queue(step);
     const bool quick = lanes.is_quick(called_type(active.state(), step));
     const Duration waits_since = now.steady.time_since_epoch();
-    lanes.wait(active.tenant->calls, quick, {active.state().id, step},
+    lanes.wait(active.tenant->lane_share(active.state().definition->is_own), quick,
+               {active.state().id, step},
                {.first = state.phase == Phase::compensate,
                 .since = TimePoint(waits_since),
-                .priority = active.state().priority});
+                .priority = priority_of(active.state())});
   }
   if (!for_workers.empty()) wait_for_workers(active, {for_workers.data(), for_workers.size()});
 }
@@ -171,7 +172,8 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, fencing_token));
   if (request->deadline) request->deadline = end_of_deadline(active.state());
   request->depth = static_cast<std::uint32_t>(active.ancestors.size());
-  name_call(*request, *active.state().definition);
+  const JobDefinition& definition = *active.state().definition;
+  name_call(*request, definition);
   request->checkpoint = std::exchange(active.state_on_record, {});
   if (const auto trace = trace_of(active.state())) request->trace = trace->call(request->id.number);
   // The wall clock may have been set back since.
@@ -184,10 +186,10 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   } else {
     // Quick calls are sent ahead as they are, before anybody could put a secret in.
     request->quick = request->secrets.empty() && lanes.is_quick(request->type);
-    lanes.take(active.tenant->calls, request->quick);
+    lanes.take(active.tenant->lane_share(definition.is_own), request->quick);
   }
+  if (tenants.quotas()) update_at_quota(*active.tenant);
   if (lanes.taken() > settings.calls_max) checks.give_way(now.steady);
-  const JobDefinition& definition = *active.state().definition;
   std::string database;
   if (definition.transaction && transaction_of(definition) == step) {
     database = definition.transaction->database;
@@ -199,7 +201,8 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
                           .started_in = batch,
                           .tenant = active.tenant,
                           .asks = std::move(database),
-                          .worker_slot = slot});
+                          .worker_slot = slot,
+                          .is_own = definition.is_own});
   active.draft().effects.push_back(StartCall{std::move(request)});
 }
 

@@ -49,6 +49,7 @@ struct Engine::State {
         checks(settings.calls_max) {
     for (const auto& [name, type] : catalogue->types) offer_type(name);
     workers.set_catalogue(*catalogue);
+    tenants.set_quotas(std::exchange(settings.quotas, {}));
     foreign_targets = targets_elsewhere(*catalogue);
     for (const Subscription& each : settings.subscriptions) subscribers.put(each);
     subscribe_plugins();
@@ -80,6 +81,7 @@ struct Engine::State {
   void on(HostsChanged& event);
   void on(BodiesStarted& event);
   void on(SlotsChanged& event);
+  void on(QuotasChanged& event);
 
   // What events come down to ----------------------------------------------------------------------
   void accept(Acceptance accepted);
@@ -183,6 +185,26 @@ struct Engine::State {
   void claim(ClaimJobs ask);
   /// Zero: the store is not shared, and the token stays the epoch.
   void raise_fencing_token(Epoch token);
+
+  // Quotas of calls and of priority (engine_quotas.cpp)
+  /// Returns the priority that the job is scheduled with (Q12).
+  [[nodiscard]] std::int32_t priority_of(const JobState& job) const {
+    const auto& quotas = tenants.quotas();
+    return quotas ? quotas->of(job.definition->tenant).capped(job.priority) : job.priority;
+  }
+  /// It is called whenever the tenant's running calls or its quota have changed.
+  void update_at_quota(TenantLoad& tenant);
+  /// Says whether one more job of this tenant may come into memory.
+  [[nodiscard]] bool has_quota_room(const std::string& tenant) const;
+  /// Says whether a new job stays on disk for its tenant's quota.
+  [[nodiscard]] bool waits_for_quota(const JobDefinition& job) const;
+  [[nodiscard]] std::size_t steps_per_call() const { return settings.shares_work ? 1 : 2; }
+  /// Returns null without quotas.
+  [[nodiscard]] std::shared_ptr<const ClaimQuotas> quotas_for_claim() const;
+  /// Notes the tenants of which the answered claim may have left jobs because of their quotas.
+  void note_quota_backlogs(const ClaimQuotas& asked, const JobsClaimed& answer);
+  /// Has the store asked again for tenants that have jobs there and have got room since.
+  void wake_quota_backlogs();
 
   // Steps on workers (engine_workers.cpp)
   [[nodiscard]] bool is_for_workers(const JobState& job, StepIndex step) const;
@@ -305,7 +327,8 @@ struct Engine::State {
 
   void free_slot(const CallTrack& track, bool has_answered) {
     if (track.worker_slot.type != nullptr) workers.give_back(track.worker_slot);
-    if (!track.is_on_worker()) lanes.give_back(track.tenant->calls, track.quick);
+    if (!track.is_on_worker()) lanes.give_back(track.tenant->lane_share(track.is_own), track.quick);
+    if (!track.is_adopted && tenants.quotas()) update_at_quota(*track.tenant);
     if (!track.asks.empty()) checks.over(track.asks, has_answered);
   }
   /// Its check-back comes to its turn later.
@@ -422,6 +445,13 @@ struct Engine::State {
   std::size_t claim_factor = 1;  // beside other hosts: doubles while claims leave workers idle
   bool may_lack_share = false;   // a tenant below `share_beyond_window` may have due jobs there
   std::size_t beyond_limit = 0;  // of a pending claim beyond the window; 0: there is none
+  /// These tenants may have jobs that wait there for their quota, and new jobs queue behind those.
+  enum class QuotaBacklog : std::uint8_t { waits_for_room, is_being_claimed };
+  std::map<std::string, QuotaBacklog> quota_backlogs;
+  // These are the `ClaimJobs::quotas` of the pending claims.
+  std::shared_ptr<const ClaimQuotas> claim_quotas;
+  std::shared_ptr<const ClaimQuotas> beyond_quotas;
+  std::shared_ptr<const ClaimQuotas> backlog_quotas;
   std::optional<TimePoint> store_due_at;
   SteadyPoint store_look_at{};
   std::set<std::string> types_to_offer;
@@ -436,6 +466,8 @@ struct Engine::State {
   BatchId batch = 1;
   std::size_t accepted_now = 0;  // into memory; their steps do not wait for a worker yet
   std::size_t near_bodies_now = 0;
+  // By tenant with a quota of calls, these jobs have come into memory, and have no ready step yet.
+  std::map<std::string, std::size_t> arrivals;
   std::vector<JobId> touched;
   std::vector<JobId> jobs_in_batch;
   std::vector<CallId> reported_now;

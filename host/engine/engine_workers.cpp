@@ -13,6 +13,11 @@ namespace {
 constexpr std::uint32_t suspect_after_losses = 3;
 constexpr Duration lines_checked_every = std::chrono::seconds(1);
 
+/// Such a tenant has enough steps in memory to use its quota again at once (Q11).
+bool has_steps_to_spare(const TenantLoad& tenant) {
+  return tenant.is_at_quota() && tenant.worker_calls.waiting >= tenant.quota.calls_max;
+}
+
 }  // namespace
 
 void Engine::State::on(SlotsChanged& event) { workers.set_slots(event.pools); }
@@ -51,7 +56,9 @@ void Engine::State::wait_for_workers(ActiveJob& active, std::span<const StepInde
   WorkerUse& use = active.worker_use;
   const auto has_place = [&](StepIndex step) {
     const WorkerSlots::Type& type = *workers.find(job.definition->steps[step].type);
-    return use.keeps_place || workers.has_room(type, job.calls != 0, now.steady);
+    if (use.keeps_place) return true;
+    return !has_steps_to_spare(*active.tenant) &&
+           workers.has_room(type, job.calls != 0, now.steady);
   };
   use.must_stay = !may_join_backlog(active, steps);
   use.is_in_backlog = !use.must_stay && std::ranges::none_of(steps, has_place);
@@ -68,7 +75,7 @@ WorkerSlots::Demand Engine::State::demand_of(ActiveJob& active, StepIndex step) 
   const JobState& job = active.state();
   WorkerSlots::Demand demand{.type = workers.find(job.definition->steps[step].type),
                              .tenant = &active.tenant->worker_calls,
-                             .priority = job.priority,
+                             .priority = priority_of(job),
                              .compensates = job.steps[step].phase == Phase::compensate,
                              .is_repeatable = !snapshot(job, step)->not_repeatable,
                              .is_suspect = job.steps[step].lost_in_row >= suspect_after_losses,
@@ -157,11 +164,13 @@ void Engine::State::claim_backlogs() {
   if (ask.backlogs.empty()) return;
   for (const BacklogRoom& room : ask.backlogs) ask.limit += room.jobs;
   ask.held = tenants.held_on_workers();
+  ask.quotas = backlog_quotas = quotas_for_claim();
   requests.emplace_back(std::move(ask));
 }
 
 void Engine::State::take_backlogs(JobsClaimed& event) {
   workers.claimed(event);
+  if (const auto asked = std::exchange(backlog_quotas, nullptr)) note_quota_backlogs(*asked, event);
   for (LoadedJob& job : event.jobs) {
     const JobId id = job.id;
     take_in(std::move(job));

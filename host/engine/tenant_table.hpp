@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <cstddef>
 #include <map>
+#include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "host/engine/call_lanes.hpp"
@@ -18,7 +20,19 @@ struct TenantLoad {
   CallLanes::Tenant calls{};
   std::size_t jobs_on_workers = 0;  // These are among `jobs`, but outside the window (U3).
   WorkerSlots::Tenant worker_calls{};
+  CallLanes::Tenant own_calls{};  // Jobs that stepd runs for itself make these, outside the quota.
+  Quota quota{};
 
+  [[nodiscard]] CallLanes::Tenant& lane_share(bool is_own) { return is_own ? own_calls : calls; }
+  [[nodiscard]] std::size_t running() const { return calls.taken() + worker_calls.running; }
+  [[nodiscard]] bool is_at_quota() const {
+    return quota.calls_max != 0 && running() >= quota.calls_max;
+  }
+  /// Counts the steps that use the quota of calls or are next to use it. Below the quota, a step
+  /// that waits for a worker lacks a slot, possibly for long, and must not keep other jobs out.
+  [[nodiscard]] std::size_t steps_for_quota() const {
+    return running() + calls.waiting() + (is_at_quota() ? worker_calls.waiting : 0);
+  }
   [[nodiscard]] std::size_t jobs_in_window() const { return jobs - jobs_on_workers; }
 };
 
@@ -31,6 +45,7 @@ class TenantTable {
     if (found == tenants_.end()) {
       drop_idle_if_large();
       found = tenants_.try_emplace(name).first;
+      if (quotas_) found->second.quota = quotas_->of(name);
     }
     if (found->second.jobs++ == 0) ++with_jobs_;
     return found->second;
@@ -38,6 +53,17 @@ class TenantTable {
   void remove_job(TenantLoad& tenant) {
     if (--tenant.jobs == 0) --with_jobs_;
   }
+
+  /// It is null unless some tenant has a quota of calls or of priority. Claims share it.
+  [[nodiscard]] const std::shared_ptr<const Quotas>& quotas() const { return quotas_; }
+  void set_quotas(Quotas quotas) {
+    for (auto& [name, tenant] : tenants_) tenant.quota = quotas.of(name);
+    const bool is_used = quotas.any(
+        [](const Quota& quota) { return quota.calls_max != 0 || quota.priority_max.has_value(); });
+    quotas_ = is_used ? std::make_shared<const Quotas>(std::move(quotas)) : nullptr;
+  }
+  [[nodiscard]] std::map<std::string, TenantLoad>& all() { return tenants_; }
+  [[nodiscard]] const std::map<std::string, TenantLoad>& all() const { return tenants_; }
 
   /// The number of tenants that have a job in memory.
   [[nodiscard]] std::size_t with_jobs() const { return with_jobs_; }
@@ -69,12 +95,13 @@ class TenantTable {
     if (tenants_.size() < size_max_) return;
     std::erase_if(tenants_, [](const auto& entry) {
       return entry.second.jobs == 0 && entry.second.calls.is_idle() &&
-             entry.second.worker_calls.running == 0;
+             entry.second.own_calls.is_idle() && entry.second.worker_calls.running == 0;
     });
     size_max_ = std::max(size_kept, 2 * tenants_.size());
   }
 
   std::map<std::string, TenantLoad> tenants_;
+  std::shared_ptr<const Quotas> quotas_;
   std::size_t with_jobs_ = 0;
   std::size_t size_max_ = size_kept;
 };

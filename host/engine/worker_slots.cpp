@@ -76,6 +76,7 @@ WorkerSlots::Ticket WorkerSlots::wait(const Demand& demand, JobId job, StepIndex
   const bool is_new = line->steps.emplace(job, step).second;
   assert_that(is_new, job, "a step waits for a worker once");
   ++demand.type->users;
+  ++demand.tenant->waiting;
   ++waiting_;
   if (demand.takes_room) ++demand.type->waiting;
   return {line, step};
@@ -84,6 +85,7 @@ WorkerSlots::Ticket WorkerSlots::wait(const Demand& demand, JobId job, StepIndex
 void WorkerSlots::withdraw(JobId job, const Ticket& ticket) {
   const Demand& demand = ticket.line->demand;
   --demand.type->users;
+  --demand.tenant->waiting;
   --waiting_;
   if (demand.takes_room) --demand.type->waiting;
   ticket.line->steps.erase({job, ticket.step});
@@ -91,6 +93,7 @@ void WorkerSlots::withdraw(JobId job, const Ticket& ticket) {
 }
 
 std::optional<WorkerSlots::Slot> WorkerSlots::free_slot(const Demand& demand) const {
+  if (demand.tenant->is_at_quota) return std::nullopt;
   const bool is_quick = demand.is_repeatable && !demand.is_suspect && is_quick_type(*demand.type);
   std::optional<Slot> best;
   std::size_t most = 0;
@@ -164,6 +167,23 @@ void WorkerSlots::give_back(const Slot& slot) {
   --slot.tenant->running;
 }
 
+void WorkerSlots::set_at_quota(Tenant& tenant, bool is_at_quota) {
+  if (std::exchange(tenant.is_at_quota, is_at_quota) == is_at_quota) return;
+  tenants_at_quota_ = is_at_quota ? tenants_at_quota_ + 1 : tenants_at_quota_ - 1;
+}
+
+std::size_t WorkerSlots::waiting_for_slots(const Type& type) const {
+  std::size_t steps = type.waiting;
+  if (tenants_at_quota_ == 0) return steps;
+  for (const Line& line : lines_) {
+    const Demand& demand = line.demand;
+    if (demand.type == &type && demand.takes_room && demand.tenant->is_at_quota) {
+      steps -= line.steps.size();
+    }
+  }
+  return steps;
+}
+
 std::size_t WorkerSlots::free_slots(const Type& type) const {
   std::size_t free = 0;
   for (const ModuleHash build : type.pools) free += pool(build).free_slots(is_quick_type(type));
@@ -185,7 +205,7 @@ std::size_t WorkerSlots::reserve(const Type& type, SteadyPoint now) const {
 
 bool WorkerSlots::has_room(const Type& type, bool has_begun, SteadyPoint now) const {
   if (type.is_behind && !has_begun) return false;
-  return type.waiting < free_slots(type) + (has_begun ? 2 : 1) * reserve(type, now);
+  return waiting_for_slots(type) < free_slots(type) + (has_begun ? 2 : 1) * reserve(type, now);
 }
 
 std::set<JobId> WorkerSlots::stalled_jobs(bool shares_work, SteadyPoint now) const {
@@ -195,7 +215,7 @@ std::set<JobId> WorkerSlots::stalled_jobs(bool shares_work, SteadyPoint now) con
     std::size_t allowed = free_slots(type) + 4 * reserve(type, now);
     for (const ModuleHash build : type.pools)
       allowed += shares_work ? 0 : pool(build).offered.slots;
-    if (type.waiting <= allowed) continue;
+    if (waiting_for_slots(type) <= allowed) continue;
     for (const auto& [job, step] : line.steps) jobs.insert(job);
   }
   return jobs;
@@ -214,7 +234,7 @@ std::vector<BacklogRoom> WorkerSlots::plan_claim(SteadyPoint now) {
   for (auto& [name, type] : types_) {
     if (!type.may_have_backlog) continue;
     const std::size_t ahead = reserve(type, now);
-    const std::size_t room = minus(free_slots(type) + ahead, type.waiting);
+    const std::size_t room = minus(free_slots(type) + ahead, waiting_for_slots(type));
     if (room <= ahead / 2) continue;
     type.may_have_backlog = false;
     pending_claim_.push_back({name, std::min(room, backlog_claim_max)});

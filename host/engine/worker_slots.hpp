@@ -30,6 +30,8 @@ class WorkerSlots {
   struct Tenant {
     std::size_t running = 0;
     std::uint64_t last_start = 0;
+    std::size_t waiting = 0;
+    bool is_at_quota = false;  // Only `set_at_quota` changes this.
   };
 
   /// What is known of a step type. It keeps its address while one of its steps waits or runs.
@@ -99,6 +101,8 @@ class WorkerSlots {
   /// Learns from a call's report. It comes before `give_back`.
   void measure(const Slot& slot, const CallReported& report, SteadyPoint now);
   void give_back(const Slot& slot);
+  /// The steps of a tenant that is at its quota get no slot and take no room (Q11).
+  void set_at_quota(Tenant& tenant, bool is_at_quota);
   [[nodiscard]] std::size_t running() const { return running_; }
   [[nodiscard]] bool has_waiting() const { return !lines_.empty(); }
   /// So many steps wait that each further one must take room, or a place in the window.
@@ -133,6 +137,8 @@ class WorkerSlots {
   [[nodiscard]] const Pool& pool(ModuleHash build) const;
   [[nodiscard]] std::optional<Slot> free_slot(const Demand& demand) const;
   [[nodiscard]] std::size_t free_slots(const Type& type) const;
+  /// Returns `Type::waiting` without the steps that wait for their tenant's quota.
+  [[nodiscard]] std::size_t waiting_for_slots(const Type& type) const;
   /// So many steps may wait beyond the free slots, so that no slot idles during a claim.
   [[nodiscard]] std::size_t reserve(const Type& type, SteadyPoint now) const;
 
@@ -143,6 +149,7 @@ class WorkerSlots {
   std::size_t waiting_ = 0;
   std::size_t running_ = 0;
   std::uint64_t starts_ = 0;
+  std::size_t tenants_at_quota_ = 0;
 };
 
 }  // namespace stepd::engine

@@ -381,7 +381,8 @@ void Connection::begin_source(std::shared_ptr<Source> source, const std::string&
 void Connection::reply(const Reply& reply, bool may_keep_alive) {
   if (body_) body_->let_go();
   const bool is_read = may_keep_alive && body_->finished();
-  const bool keeps_alive = is_read && head_.keeps_alive && !scope_.ending;
+  const bool keeps_alive =
+      is_read && head_.keeps_alive && !scope_.ending && !reply.closes_connection;
   lingers_ = !keeps_alive && (!is_read || !wire_.buffered().empty());
   phase_ = keeps_alive ? Phase::replied : Phase::closing;
 

@@ -18,6 +18,8 @@ struct Problem {
   std::string id{};                  // the job that is in the way, where there is one
   std::vector<std::string> hints{};  // where to go on; `detail` has them as commands
   std::string tenant{};              // of a job that was asked for under another tenant
+  int retry_after_seconds = 0;       // If it is not zero, the reply has the header Retry-After.
+  bool closes_connection = false;
 };
 
 /// Ends a request wherever its trouble is noticed; answered by the connection that reads it.

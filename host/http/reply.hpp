@@ -20,12 +20,16 @@ struct Reply {
   std::string_view content_type = "application/json";  // empty: it has no content
   std::string fields{};     // further header fields, each ending with CR LF
   bool is_endless = false;  // the head of a stream
+  bool closes_connection = false;
 };
 
 [[nodiscard]] inline Reply reply_to(const Problem& problem) {
+  const int seconds = problem.retry_after_seconds;
   return {.status = problem.status,
           .body = to_json(problem),
-          .content_type = "application/problem+json"};
+          .content_type = "application/problem+json",
+          .fields = seconds == 0 ? "" : "Retry-After: " + std::to_string(seconds) + "\r\n",
+          .closes_connection = problem.closes_connection};
 }
 
 /// Asks for another turn. Any thread, at any time, also after the request has ended; never blocks.

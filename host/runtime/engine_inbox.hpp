@@ -22,6 +22,7 @@ struct EngineMail {
   bool winding_down = false;  // ShutdownAsked is among the events
   std::vector<std::promise<StepsByType>> asked_for_steps;
   std::vector<std::promise<engine::JobsInMemory>> asked_for_jobs;
+  std::vector<std::promise<engine::CallsByTenant>> asked_for_calls;
 
   [[nodiscard]] std::size_t size() const { return events.size(); }
   void clear() {
@@ -30,6 +31,7 @@ struct EngineMail {
     winding_down = false;
     asked_for_steps.clear();
     asked_for_jobs.clear();
+    asked_for_calls.clear();
   }
 };
 

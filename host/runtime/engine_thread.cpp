@@ -83,6 +83,10 @@ std::optional<engine::JobsInMemory> EngineThread::jobs_in_memory() {
   return ask(at_.inbox, &EngineMail::asked_for_jobs);
 }
 
+engine::CallsByTenant EngineThread::calls_by_tenant() {
+  return ask(at_.inbox, &EngineMail::asked_for_calls).value_or(engine::CallsByTenant{});
+}
+
 void EngineThread::run() {
   EngineMail mail;
   try {
@@ -116,6 +120,7 @@ void EngineThread::turn(EngineMail& mail) {
   } while (!rest.empty());
   for (auto& asked : mail.asked_for_steps) asked.set_value(engine_->steps_now());
   for (auto& asked : mail.asked_for_jobs) asked.set_value(engine_->jobs_in_memory());
+  for (auto& asked : mail.asked_for_calls) asked.set_value(engine_->calls_by_tenant());
   const auto load = engine_->load();
   jobs_.store(load.jobs, std::memory_order_relaxed);
   calls_.store(load.calls, std::memory_order_relaxed);

@@ -46,6 +46,7 @@ class EngineThread {
   /// Any other thread: waits for the engine to look; nothing when it has ended or is very busy.
   [[nodiscard]] StepsByType steps_now();
   [[nodiscard]] std::optional<engine::JobsInMemory> jobs_in_memory();
+  [[nodiscard]] engine::CallsByTenant calls_by_tenant();
 
   /// Any other thread. The time since the last turn. It causes another turn, so the answer stays
   /// below the interval between two calls unless the engine hangs.

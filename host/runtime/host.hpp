@@ -180,6 +180,8 @@ class Host {
   [[nodiscard]] virtual std::optional<engine::JobsInMemory> jobs_in_memory() = 0;
   /// Counts the jobs that have settled on this host since it started. Null: it does not count them.
   [[nodiscard]] virtual SettledJobs* settled_jobs() { return nullptr; }
+  /// It is empty if the engine has not started or does not answer within a second.
+  [[nodiscard]] virtual engine::CallsByTenant calls_by_tenant() { return {}; }
   /// A reader met damage: from here on nothing more is taken in, and the health says why. What runs
   /// goes on for as long as the committer meets none.
   virtual void found_damage(const std::string& what) = 0;

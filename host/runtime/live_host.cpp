@@ -407,6 +407,16 @@ void LiveHost::slots_changed(engine::SlotsChanged change) {
   inbox_.put([&](EngineMail& mail) { mail.events.emplace_back(std::move(change)); });
 }
 
+void LiveHost::quotas_changed(engine::Quotas quotas) {
+  inbox_.put([&](EngineMail& mail) {
+    mail.events.emplace_back(engine::QuotasChanged{std::move(quotas)});
+  });
+}
+
+engine::CallsByTenant LiveHost::calls_by_tenant() {
+  return !waiting_.load() && is_up() ? engine_->calls_by_tenant() : engine::CallsByTenant{};
+}
+
 void LiveHost::progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
                           std::string note) {
   if (!feed_.heard()) return;

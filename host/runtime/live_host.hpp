@@ -110,6 +110,9 @@ class LiveHost final : public Host, public AttemptSink {
   /// The slots of workers have changed (U3).
   void slots_changed(engine::SlotsChanged change);
 
+  /// Gives the engine new quotas of calls and of priority. See `http::TenantQuotas::replace`.
+  void quotas_changed(engine::Quotas quotas);
+
   /// Saves a call's blob without waiting, before anything that is reported later. Another thread
   /// calls `then`, which must not block. Returns false instead if the host has ended.
   bool save_then(engine::BlobOffered offered, ReplyDesk::OnSaved then);
@@ -179,6 +182,7 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] std::vector<StepLoad> step_loads() override;
   [[nodiscard]] std::optional<engine::JobsInMemory> jobs_in_memory() override;
   [[nodiscard]] SettledJobs* settled_jobs() override { return settled_.get(); }
+  [[nodiscard]] engine::CallsByTenant calls_by_tenant() override;
   void found_damage(const std::string& what) override;
   [[nodiscard]] engine::Now now() const override { return at_.clock.now(); }
   [[nodiscard]] std::unique_ptr<Subscription> subscribe(

@@ -141,4 +141,13 @@ std::vector<std::vector<JobEnd>> MemorySurvey::latest_ends(const std::vector<Ten
   return all;
 }
 
+JobsByTenant MemorySurvey::unsettled_jobs() {
+  const MemoryRecord record = store_.snapshot();
+  JobsByTenant counts;
+  for (const auto& [id, job] : record.jobs) {
+    if (!job->kept.head.settled_at) ++counts[job->kept.tenant];
+  }
+  return counts;
+}
+
 }  // namespace stepd::storage

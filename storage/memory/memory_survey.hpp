@@ -23,6 +23,7 @@ class MemorySurvey final : public Survey {
   [[nodiscard]] std::optional<TimePoint> earliest_due(std::span<const JobId> held) override;
   [[nodiscard]] std::vector<std::vector<JobEnd>> latest_ends(const std::vector<TenantTag>& tags,
                                                              std::size_t limit) override;
+  [[nodiscard]] JobsByTenant unsettled_jobs() override;
 
  private:
   MemoryStore& store_;

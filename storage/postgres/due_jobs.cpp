@@ -44,7 +44,8 @@ bool is_for_others(const ClaimGroup& group, const engine::ClaimJobs& ask) {
 bool may_get_job(const ClaimGroup& group, const engine::ClaimJobs& ask) {
   const auto held = std::ranges::lower_bound(ask.held, group.tenant, {}, &engine::HeldJobs::tenant);
   const bool holds_some = held != ask.held.end() && held->tenant == group.tenant;
-  return ask.limit != 0 && !is_for_others(group, ask) &&
+  const bool has_room = !ask.quotas || ask.quotas->room_of(group.tenant) != 0;
+  return ask.limit != 0 && has_room && !is_for_others(group, ask) &&
          (holds_some ? held->jobs : 0) < ask.held_max;
 }
 

@@ -108,6 +108,7 @@ class PostgresReader final : public Reader, public Survey, public JobLogReader {
   [[nodiscard]] std::optional<TimePoint> earliest_due(std::span<const JobId> held) override;
   [[nodiscard]] std::vector<std::vector<JobEnd>> latest_ends(const std::vector<TenantTag>& tags,
                                                              std::size_t limit) override;
+  [[nodiscard]] JobsByTenant unsettled_jobs() override;
   [[nodiscard]] std::vector<engine::EventNumber> dead_letter_numbers(
       const DeadLetterFilter& filter, std::optional<engine::EventNumber> before,
       std::size_t limit) override;

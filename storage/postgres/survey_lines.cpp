@@ -140,4 +140,15 @@ std::vector<std::vector<JobEnd>> PostgresReader::latest_ends(const std::vector<T
   return all;
 }
 
+JobsByTenant PostgresReader::unsettled_jobs() {
+  // The words from 7 on are settled.
+  constexpr const char* select =
+      "SELECT tenant, count(*) FROM job WHERE shown BETWEEN 0 AND 6 GROUP BY tenant";
+  JobsByTenant counts;
+  for (const postgres::Row& row : source_.query(select)) {
+    counts[row.get<std::string>(0)] = row.get<std::size_t>(1);
+  }
+  return counts;
+}
+
 }  // namespace stepd::storage

@@ -387,4 +387,8 @@ std::vector<std::vector<JobEnd>> SqliteReader::latest_ends(const std::vector<Ten
   return Borrowed { *this } -> survey.latest_ends(tags, limit);
 }
 
+JobsByTenant SqliteReader::unsettled_jobs() {
+  return Borrowed { *this } -> survey.unsettled_jobs();
+}
+
 }  // namespace stepd::storage

@@ -69,6 +69,14 @@ FROM job_tag CROSS JOIN job ON job.id = job_tag.job
 WHERE job_tag.tenant = ? AND job_tag.tag = ? ORDER BY job_tag.job DESC LIMIT ?)sql";
 }
 
+// The first part follows its index and sorts nothing. Word 3 is `waiting`.
+std::string select_unsettled_counts() {
+  return "SELECT tenant, count(*) FROM" + open_jobs() + R"sql(GROUP BY priority, tenant
+UNION ALL SELECT tenant, count(*) FROM job INDEXED BY job_word
+WHERE word <> 1 AND word <> 2 AND word = 3 AND settled_at IS NULL AND due IS NULL
+GROUP BY tenant)sql";
+}
+
 template <class Value>
 std::optional<std::int64_t> nullable_integer(const std::optional<Value>& value) {
   return value ? std::optional(static_cast<std::int64_t>(*value)) : std::nullopt;
@@ -205,6 +213,15 @@ std::vector<std::vector<JobEnd>> SurveyLines::latest_ends(const std::vector<Tena
     }
   }
   return all;
+}
+
+JobsByTenant SurveyLines::unsettled_jobs() {
+  JobsByTenant counts;
+  Statement select(database_, select_unsettled_counts());
+  for (Rows found = select.query(); found.next();) {
+    counts[found.bytes(0)] += static_cast<std::size_t>(found.integer(1));
+  }
+  return counts;
 }
 
 }  // namespace stepd::storage::sqlite

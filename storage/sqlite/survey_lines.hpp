@@ -25,6 +25,7 @@ class SurveyLines {
   [[nodiscard]] std::optional<TimePoint> earliest_due(std::span<const JobId> held);
   [[nodiscard]] std::vector<std::vector<JobEnd>> latest_ends(const std::vector<TenantTag>& tags,
                                                              std::size_t limit);
+  [[nodiscard]] JobsByTenant unsettled_jobs();
 
  private:
   Statement jobs_;

@@ -175,6 +175,7 @@ class FakeSurvey final : public storage::Survey {
                                                         std::size_t) override {
     return std::vector<std::vector<storage::JobEnd>>(tags.size());
   }
+  storage::JobsByTenant unsettled_jobs() override { return {}; }
 
  private:
   storage::Reader& reader_;

@@ -7,6 +7,7 @@
 #include "host/api/job_refused.hpp"
 #include "host/api/json_body.hpp"
 #include "host/api/posting.hpp"
+#include "host/api/quotas/quota_checks.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/http/text.hpp"
@@ -191,8 +192,10 @@ Answer run_schedule(const Scope& scope, Request& request) {
   std::string request_id = body.name("request_id");
   if (request_id.empty()) request_id = fresh_id();
   const auto now = std::chrono::floor<std::chrono::seconds>(scope.host.now().wall);
-  const auto answers = scope.host.submit(
-      {firings.offer({now}, schedule::key_of_request(request.subject, request_id))});
+  const runtime::JobOffer offer =
+      firings.offer({now}, schedule::key_of_request(request.subject, request_id));
+  const auto reservation = reserve_job(scope, offer);
+  const auto answers = scope.host.submit({offer});
   const engine::JobId job = firings.job_in(answers.front());
   if (std::holds_alternative<runtime::JobAccepted>(answers.front())) {
     scope.settings.note("schedule run job=" + engine::to_text(job) + asked_by);
@@ -224,7 +227,7 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
       offers.push_back(firings.offer({instant, true}, std::move(key)));
       bytes += offers.back().encoded.size();
     }
-    for (const runtime::SubmitAnswer& answer : scope.host.submit(std::move(offers))) {
+    for (const runtime::SubmitAnswer& answer : submit_within_quota(scope, std::move(offers))) {
       firings.job_in(answer);
       if (std::holds_alternative<runtime::JobAccepted>(answer)) ++submitted;
     }
