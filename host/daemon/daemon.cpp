@@ -86,6 +86,7 @@ class Daemon {
              .secrets = secrets_,
              .crashed = mark_.found().build,
              .offer = [this](runtime::LiveHost::Plugins all) { workers_.offer(std::move(all)); }}),
+        job_logs_({storage.log_writer(), storage.log_reader(), *secrets_, clock_}),
         host_({.store = storage.store(),
                .reader = reader_,
                .clock = clock_,
