@@ -34,8 +34,10 @@ def _(daemon):
 
         # The page also polls, so the stream is read here through the page's own function.
         event = page.value(f"""import("/stepd/dashboard/access.js").then(({{ follow }}) =>
-          Promise.race([new Promise((resolve) => follow("/v1/jobs/{job}:watch", undefined, resolve)),
-            new Promise((resolve) => setTimeout(resolve, 30000, null))]))""")
+          new Promise((resolve) => {{
+            follow("/v1/jobs/{job}:watch", undefined, resolve);
+            setTimeout(resolve, 30000, null);
+          }}))""")
         require(event == "journal", f"the stream has delivered {event}")
 
         page.open(at(daemon, f"/jobs/{job}"))

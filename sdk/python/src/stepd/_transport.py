@@ -198,8 +198,8 @@ class Transport:
             parts = NETWORK_ADDRESS.fullmatch(server)
             if not parts or not (parts[3] or "//" in parts[1]) or int(parts[3] or 0) > 65535:
                 raise errors.Refused(f'"{server}" is not an address of stepd: use unix:PATH, '
-                                     "tcp:HOST:PORT, tls:HOST:PORT or http(s)://HOST[:PORT][/PREFIX]",
-                                     "bad_address")
+                                     "tcp:HOST:PORT, tls:HOST:PORT or "
+                                     "http(s)://HOST[:PORT][/PREFIX]", "bad_address")
             secure = parts[1] in ("tls:", "https://")
             self.host = parts[2].strip("[]")
             self.port = int(parts[3] or (443 if secure else 80))
