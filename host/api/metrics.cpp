@@ -4,12 +4,10 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
-#include <initializer_list>
 #include <map>
 #include <optional>
 #include <string>
@@ -17,102 +15,26 @@
 
 #include "host/api/definitions/admission_figures.hpp"
 #include "host/api/figures/figure_routes.hpp"
+#include "host/api/figures/metrics_page.hpp"
+#include "host/api/figures/waiting_times.hpp"
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/schedules/failed_jobs.hpp"
 #include "host/api/upkeep.hpp"
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/api/workers/worker_figures.hpp"
 #include "host/model/names.hpp"
 #include "host/runtime/logs/job_logs.hpp"
+#include "host/runtime/metrics/settled_jobs.hpp"
 
 /// The daemon's numbers in Prometheus' text format. Labels have few values: none says whose a job
 /// is or which.
 namespace stepd::http {
 namespace {
 
-using std::chrono::microseconds;
+using Page = MetricsPage;
 
 constexpr std::size_t types_max = 200;
-
-/// What is longer counts for the last one, which has no end. Each ends a class of SpanHistogram.
-constexpr std::array<std::uint64_t, 10> bounds_us{
-    1U << 7U,  1U << 10U, 1U << 13U, 1U << 16U, 1U << 19U,
-    1U << 22U, 1U << 25U, 1U << 28U, 1U << 31U, std::uint64_t{1} << 34U};
-
-struct Label {
-  std::string_view name;
-  std::string_view value;
-};
-using Labels = std::initializer_list<Label>;
-
-class Page {
- public:
-  /// What the samples after it are of.
-  void family(std::string_view name, std::string_view type, std::string_view help) {
-    name_ = name;
-    text_ += "# HELP stepd_" + name_ + " " + std::string(help) + "\n";
-    text_ += "# TYPE stepd_" + name_ + " " + std::string(type) + "\n";
-  }
-  template <class Number>
-  void sample(Number value, Labels labels = {}, std::string_view suffix = {}) {
-    text_ += "stepd_" + name_;
-    text_ += suffix;
-    char opens = '{';
-    for (const auto& [name, label] : labels) {
-      text_ += opens;
-      text_ += std::string(name) + "=\"" + escaped(label) + "\"";
-      opens = ',';
-    }
-    if (labels.size() != 0) text_ += '}';
-    std::array<char, 40> digits{};
-    const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), value).ptr;
-    text_ += ' ';
-    text_.append(digits.data(), end);
-    text_ += '\n';
-  }
-  template <class Number>
-  void gauge(std::string_view name, std::string_view help, Number value) {
-    family(name, "gauge", help);
-    sample(value);
-  }
-
-  /// Of the family that has begun.
-  void histogram(const runtime::SpanHistogram& spans, Label label) {
-    const auto classes = spans.classes();
-    std::uint64_t count = 0;
-    auto next = classes.begin();
-    for (const std::uint64_t bound : bounds_us) {
-      for (; next != classes.end() && next->below_us <= bound; ++next) count += next->count;
-      const std::string seconds = in_seconds(microseconds(bound));
-      sample(count, {label, {"le", seconds}}, "_bucket");
-    }
-    for (; next != classes.end(); ++next) count += next->count;
-    sample(count, {label, {"le", "+Inf"}}, "_bucket");
-    sample(std::chrono::duration<double>(spans.sum()).count(), {label}, "_sum");
-    sample(count, {label}, "_count");
-  }
-
-  [[nodiscard]] std::string text() && { return std::move(text_); }
-
- private:
-  static std::string in_seconds(microseconds span) {
-    std::array<char, 40> digits{};
-    const double seconds = std::chrono::duration<double>(span).count();
-    return {digits.data(),
-            std::to_chars(digits.data(), digits.data() + digits.size(), seconds).ptr};
-  }
-  static std::string escaped(std::string_view text) {
-    std::string out;
-    for (const char each : text) {
-      if (each == '\\' || each == '"') out += '\\';
-      out += each == '\n' ? ' ' : each;
-    }
-    return out;
-  }
-
-  std::string name_;
-  std::string text_;
-};
 
 void write_jobs(Page& page, runtime::Host& host) {
   const storage::Facts facts = host.reader().facts();
@@ -138,16 +60,50 @@ void write_jobs_without_bodies(Page& page, JobFigures& figures) {
   }
 }
 
-void write_queues(Page& page, storage::Reader& reader) {
-  const auto queues = semaphore_figures(reader, engine::DefinitionKind::queue);
+void write_settled_jobs(Page& page, const runtime::SettledJobs::Counts& counts) {
+  page.family("jobs_settled_total", "counter",
+              "Jobs and named sub-workflows that have settled on this host, by end state.");
+  for (const auto& [workflow, count] : counts) {
+    for (std::size_t state = 0; state < count.by_state.size(); ++state) {
+      page.sample(count.by_state.at(state),
+                  {{"workflow", workflow},
+                   {"state", engine::name_of(static_cast<engine::SettledState>(state))}});
+    }
+  }
+  page.family("job_duration_seconds", "histogram",
+              "Time from the submit or the start time of those jobs until they settled.");
+  for (const auto& [workflow, count] : counts) page.histogram(count, {"workflow", workflow});
+}
+
+using SemaphoresByName = std::map<std::string, SemaphoreFigures>;
+
+void write_waiting_times(Page& page, const WaitingTimes& times, const SemaphoresByName& queues,
+                         const SemaphoresByName& limits, engine::TimePoint now) {
+  page.family("oldest_waiting_job_age_seconds", "gauge",
+              "How long a job that could run has been waiting; 0 if none waits.");
+  const auto write = [&](std::string_view waits_for, engine::TimePoint since) {
+    const std::chrono::duration<double> age = now - std::min(since, now);
+    page.sample(age.count(), {{"waits_for", waits_for}});
+  };
+  const auto earliest = [](const SemaphoresByName& semaphores) {
+    engine::TimePoint since = engine::TimePoint::max();
+    for (const auto& [name, each] : semaphores) since = std::min(since, each.waiting_since);
+    return since;
+  };
+  if (times.for_slot) write("slot", *times.for_slot);
+  write("step_type", times.for_step_type);
+  write("queue", earliest(queues));
+  write("limit", earliest(limits));
+}
+
+void write_queues(Page& page, const SemaphoresByName& queues) {
   page.family("queue_waiting", "gauge", "Jobs that wait for a permit of a queue.");
   for (const auto& [name, queue] : queues) page.sample(queue.waiting, {{"queue", name}});
   page.family("queue_running", "gauge", "Jobs that use a permit of a queue.");
   for (const auto& [name, queue] : queues) page.sample(queue.running, {{"queue", name}});
 }
 
-void write_limits(Page& page, storage::Reader& reader) {
-  const auto limits = semaphore_figures(reader, engine::DefinitionKind::limit);
+void write_limits(Page& page, const SemaphoresByName& limits) {
   page.family("limit_waiting", "gauge", "Calls that wait for a permit of a limit.");
   for (const auto& [name, limit] : limits) page.sample(limit.waiting, {{"limit", name}});
   page.family("limit_running", "gauge", "Calls that use a permit of a limit.");
@@ -165,6 +121,19 @@ void write_schedules(Page& page, const ScheduleFigures& figures) {
   for (const auto& [name, count] : figures.skipped) page.sample(count, {{"schedule", name}});
   page.gauge("schedules_failing", "Schedules whose last firing was refused.",
              figures.failing.size());
+}
+
+void write_failed_schedule_jobs(Page& page, const std::vector<FailedJobs>& schedules) {
+  std::map<std::string_view, std::size_t> by_name;
+  for (const FailedJobs& failed : schedules) {
+    const std::string_view name = failed.schedule.name;
+    const bool is_listed = by_name.size() < figure_names_max || by_name.contains(name);
+    std::size_t& most = by_name[is_listed ? name : other_names];
+    most = std::max(most, failed.in_a_row);
+  }
+  page.family("schedule_consecutive_failures", "gauge",
+              "Latest jobs of a schedule that have failed in a row; absent while there are none.");
+  for (const auto& [name, jobs] : by_name) page.sample(jobs, {{"schedule", name}});
 }
 
 void write_webhooks(Page& page, const Webhooks* webhooks) {
@@ -229,12 +198,19 @@ std::optional<Page> recorded_figures(const Scope& scope,
   Page page;
   write_jobs(page, host);
   if (JobFigures* figures = scope.settings.figures) write_jobs_without_bodies(page, *figures);
-  write_queues(page, host.reader());
-  write_limits(page, host.reader());
+  if (runtime::SettledJobs* settled = host.settled_jobs()) settled->expect_workflows(host.reader());
+  const engine::TimePoint now = host.now().wall;
+  const auto queues = semaphore_figures(host.reader(), engine::DefinitionKind::queue, now);
+  const auto limits = semaphore_figures(host.reader(), engine::DefinitionKind::limit, now);
+  write_queues(page, queues);
+  write_limits(page, limits);
   write_schedules(page, schedule_figures(host.reader()));
+  write_failed_schedule_jobs(page, schedules_with_failed_jobs(scope));
   write_hosts(page, host);
   write_workers(page, listed_workers(scope));
-  write_backlogs(page, backlog_figures(scope, loads));
+  const std::vector<BacklogFigures> backlogs = backlog_figures(scope, loads);
+  write_backlogs(page, backlogs);
+  write_waiting_times(page, waiting_times(scope, backlogs), queues, limits, now);
   return page;
 } catch (const storage::StoreError& error) {
   if (error.kind != storage::StoreError::Kind::away) throw;
@@ -390,6 +366,7 @@ Answer show_metrics(const Scope& scope, Request&) {
   page.family("build_info", "gauge", "1; its label tells the version.");
   page.sample(1, {{"version", scope.settings.version}});
   write_health(page, health);
+  if (const auto* settled = scope.host.settled_jobs()) write_settled_jobs(page, settled->counts());
   write_plugins(page, scope.host.plugins());
   write_calls(page, busiest(std::move(loads)));
   write_requests(page, scope);

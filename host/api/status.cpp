@@ -4,6 +4,7 @@
 #include "host/api/hosts/host_state.hpp"
 #include "host/api/resources.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/schedules/failed_jobs.hpp"
 #include "host/api/search/tenants.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
@@ -12,6 +13,8 @@
 
 namespace stepd::http {
 namespace {
+
+constexpr std::size_t schedules_listed_max = 10;
 
 void write_storage(JsonWriter& json, const storage::Facts& facts, const std::string& trouble) {
   json.key("storage");
@@ -41,14 +44,27 @@ void write_warnings(JsonWriter& json, const std::vector<plugin::PluginLine>& lin
 }
 
 void write_failing_schedules(JsonWriter& json, const std::vector<engine::DefinitionKey>& failing) {
-  constexpr std::size_t listed_max = 10;
   json.member("schedules_failing", failing.size());
   json.key("failing_schedules");
   json.begin_array();
-  for (std::size_t at = 0; at < std::min(failing.size(), listed_max); ++at) {
+  for (std::size_t at = 0; at < std::min(failing.size(), schedules_listed_max); ++at) {
     json.begin_object();
     json.member("tenant", failing[at].tenant);
     json.member("name", failing[at].name);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_failed_schedule_jobs(JsonWriter& json, const std::vector<FailedJobs>& failed) {
+  json.member("schedules_with_failed_jobs", failed.size());
+  json.key("failed_schedule_jobs");
+  json.begin_array();
+  for (std::size_t at = 0; at < std::min(failed.size(), schedules_listed_max); ++at) {
+    json.begin_object();
+    json.member("tenant", failed[at].schedule.tenant);
+    json.member("name", failed[at].schedule.name);
+    json.member("job", engine::to_text(failed[at].latest));
     json.end_object();
   }
   json.end_array();
@@ -129,6 +145,7 @@ Answer show_status(const Scope& scope, Request&) {
   json.member("early_letters", facts.early_letters);
   json.member("breakers_open", count_open_breakers(scope.host.reader()));
   write_failing_schedules(json, schedule_figures(scope.host.reader()).failing);
+  write_failed_schedule_jobs(json, schedules_with_failed_jobs(scope));
   json.member("jobs_in_memory", health.jobs_in_memory);
   json.member("calls_running", health.calls_running);
   json.member("plugins", count(plugin::Standing::loaded));

@@ -169,10 +169,10 @@ export function replayAllCommand({ subscriber, type, correlation, early }) {
 }
 
 /** A verb of a queue, a limit or a schedule. Only `run` needs an id to be repeatable. */
-export function definitionCommand(kind, verb, name) {
+export function definitionCommand(kind, verb, name, key = undefined) {
   const path = `/v1/${kind}s/${encodeURIComponent(name)}`;
   const fieldsOf = ({ from, to, force, even_if_busy: evenIfBusy, reason }) =>
-    ({ from: instantOf(from), to: instantOf(to), force: force ?? evenIfBusy, reason });
+    ({ from: instantOf(from), to: instantOf(to), force: force ?? evenIfBusy, key, reason });
   const typed = kind === "limit" || kind === "host" ? hostLine : line;
   return {
     line: (values) => typed([kind, verb, name], Object.fromEntries(

@@ -93,11 +93,11 @@ function hostsFinding(key, n) {
   return finding("bad", make("a", { href: "/hosts" }, say(key, { n })));
 }
 
-function failingSchedules(status) {
-  const links = status.failing_schedules.map(({ tenant: owner, name }, place) => [
+function failingSchedules(key, n, schedules) {
+  const links = schedules.map(({ tenant: owner, name }, place) => [
     place > 0 && " · ", make("a", { href: ofTenant(owner, "/schedules", { name }) },
       owner === tenant() ? name : `${name} (${owner})`)]);
-  return finding("bad", say("need.schedules", { n: status.schedules_failing }), links);
+  return finding("bad", say(key, { n }), links);
 }
 
 /** Calls are counted for all tenants together. */
@@ -126,7 +126,10 @@ function daemonFindings({ status, plugins, tenants }) {
     status.hosts?.silent > 0 && hostsFinding("need.silent_hosts", status.hosts.silent),
     status.hosts?.active === 0 && hostsFinding("need.no_active_host", 0),
     status.breakers_open > 0 && openBreakers(status),
-    status.schedules_failing > 0 && failingSchedules(status),
+    status.schedules_failing > 0 &&
+      failingSchedules("need.schedules", status.schedules_failing, status.failing_schedules),
+    status.schedules_with_failed_jobs > 0 && failingSchedules("need.schedule_jobs",
+      status.schedules_with_failed_jobs, status.failed_schedule_jobs),
     plugins.filter((plugin) => plugin.state === "refused").map((plugin) =>
       finding("bad", make("a", { href: "/plugins" }, say("need.plugin", { file: plugin.file })),
         plugin.refused)),

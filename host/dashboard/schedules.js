@@ -10,19 +10,27 @@ import { distance, moment } from "./times.js";
 /**
  * @typedef {import("./definitions.js").Definition & {next_at: ?string, last_at: ?string,
  *   last_job: ?string, missed: number, skipped: number, error: ?string,
+ *   consecutive_failures: number, last_failed_job: ?string,
  *   next: string[], next_starts?: string[]}} Schedule
  * @typedef {{id: string, state: string, waits_for: ?string}} JobLine
  * @typedef {{newest: JobLine[], unsettled: JobLine[]}} ScheduleJobs
  */
 
 /** @param {Schedule} schedule */
-function scheduleState({ paused, attention, next_at: next }) {
+function firingState({ paused, attention, next_at: next }) {
   if (paused || attention) {
     return [paused && stateMark("paused"), " ",
       attention && stateMark("failed", say("schedule.failing"))];
   }
   return next ? stateMark("running", say("definition.active"))
     : stateMark("cancelled", say("schedule.ended"));
+}
+
+/** @param {Schedule} schedule */
+function scheduleState(schedule) {
+  const n = schedule.consecutive_failures;
+  return [firingState(schedule),
+    n > 0 && [" ", stateMark("failed", say("schedule.failed", { n }))]];
 }
 
 /** @param {Schedule} schedule */
@@ -65,7 +73,7 @@ function jobLines(id, jobs) {
 
 /** @param {Schedule & ScheduleJobs} schedule */
 function scheduleDetails(schedule) {
-  const { definition, last_at: last, last_job: job } = schedule;
+  const { definition, last_at: last, last_job: job, last_failed_job: failed } = schedule;
   const { workflow } = definition.job;
   const settings = ["start", "end", "overlap", "catch_up", "catch_up_window"].map((name) =>
     definition[name] && [name, make("code", {}, definition[name])]);
@@ -76,6 +84,8 @@ function scheduleDetails(schedule) {
       make("a", { href: address("/workflows", { name: workflow }) }, workflow)],
     last && ["last", moment(last), " · ", distance(last)],
     job && ["last_job", make("a", { class: "id", href: `/jobs/${job}` }, job)],
+    failed && ["failed_job",
+      make("a", { id: "failed-job", class: "id", href: `/jobs/${failed}` }, failed)],
     ["missed", number(schedule.missed)], ["skipped", number(schedule.skipped)],
     ["applied", moment(schedule.applied_at)],
     ["jobs", taggedJobsLink("schedule", schedule.name)]]),

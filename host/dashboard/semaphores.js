@@ -1,11 +1,13 @@
 // Queues and limits: their numbers, the jobs that hold their permits, and their keys.
 
-import { address } from "./access.js";
+import { address, ALL_TENANTS, ofTenant } from "./access.js";
 import { columnTable, definitionFacts, definitionsView, taggedJobsLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { number, say } from "./language.js";
 import { stateMark } from "./marks.js";
+import { errorText, folded } from "./texts.js";
 import { distance, moment } from "./times.js";
+import { askAboutDefinition, verbButton } from "./verb_dialog.js";
 
 /**
  * @typedef {{open: boolean, failures: number, retry_at: ?string}} Breaker
@@ -13,7 +15,9 @@ import { distance, moment } from "./times.js";
  *   next_at?: ?string}} Usage
  * @typedef {import("./definitions.js").Definition & Usage & {open_breakers: number,
  *   holders: {job: string, step?: string, key?: string}[], keys: (Usage & {key: string})[],
- *   more_keys: boolean}} Semaphore
+ *   more_keys: boolean, failed_calls?: Call[], blocked?: Call[]}} Semaphore
+ * @typedef {{job: string, tenant?: string, step?: string, key?: string, at?: string,
+ *   error?: {code: string, message: string}}} Call
  * @typedef {import("./definitions.js").PageContext} PageContext
  * @typedef {import("./definitions.js").Column} Column
  */
@@ -67,10 +71,41 @@ function keyText(key) {
 /** @type {Column} */
 const RUNNING = ["running", "n", ({ running }) => number(running)];
 
+/** A limit's jobs may belong to any tenant. @param {Call} call */
+function jobLink({ job, tenant }) {
+  const path = `/jobs/${job}`;
+  return make("a", { class: "id", href: tenant ? ofTenant(tenant, path) : path }, job);
+}
+
+/**
+ * The errors behind the open breakers, the jobs that wait at them, and the button for a trial call.
+ * @param {Semaphore} limit @param {PageContext} page
+ */
+function openBreakers({ name, paused, open_breakers: open, failed_calls: failed, blocked }, page) {
+  if (open === 0 || !failed || !blocked) return null;
+  const key = page.query.get("key") || undefined;
+  /** @type {Column[]} */
+  const columns = [["job", "", jobLink], ["tenant", "", ({ tenant }) => tenant],
+    ["step", "", ({ step }) => step]];
+  /** @type {Column[]} */
+  const errors = [["failed_at", "n", ({ at }) => distance(at)],
+    ["error", "wide", ({ error }) => make("span", { lang: "en" }, folded(errorText(error)))]];
+  const tagged = ofTenant(ALL_TENANTS, "/jobs", { tag: `failed_limit=${name}` });
+  return [make("section", { id: "failed-calls" }, make("h2", {}, say("semaphore.failed_calls")),
+    make("div", { class: "verbs" }, verbButton("definition_verb", "try",
+      paused ? "semaphore.no_trial" : null,
+      () => askAboutDefinition("limit", "try", name, page, key))),
+    failed.length === 0 ? make("p", { class: "quiet" }, say("semaphore.no_failed_calls"))
+      : [columnTable([...columns, ...errors], failed, ({ job }) => job),
+        make("p", {}, make("a", { href: tagged }, say("semaphore.all_failed")))]),
+  blocked.length > 0 && make("section", { id: "blocked" }, make("h2", {}, say("semaphore.blocked")),
+    columnTable(columns, blocked, ({ job, step }) => `${job} ${step}`))];
+}
+
 /** @param {Semaphore} semaphore */
 function holders({ holders: all, definition }) {
   /** @type {Column[]} */
-  const columns = [["job", "", ({ job }) => make("a", { class: "id", href: `/jobs/${job}` }, job)]];
+  const columns = [["job", "", jobLink]];
   if (definition.step) columns.push(["step", "", ({ step }) => step]);
   if (definition.per_key) columns.push(["key", "key wide", ({ key }) => keyText(key)]);
   return make("section", { id: "holders" }, make("h2", {}, say("semaphore.holders")),
@@ -117,7 +152,7 @@ function semaphoresView(kind, page) {
     each.breaker && ["breaker", breakerState(each)],
     ["applied", moment(each.applied_at)],
     kind === "queue" && ["jobs", taggedJobsLink(kind, each.name)]]),
-  holders(each), keys(kind, each, page)];
+  openBreakers(each, page), holders(each), keys(kind, each, page)];
   /** @type {Column[]} */
   const columns = [RUNNING, ["waiting", "n", ({ waiting }) => number(waiting)],
     ["policy", "wide", policy]];

@@ -167,7 +167,7 @@ export function askAboutLetter(verb, letter, page) {
     command: letterCommand(verb, letter) });
 }
 
-export function askAboutDefinition(kind, verb, name, page) {
+export function askAboutDefinition(kind, verb, name, page, key = undefined) {
   const outcomes = {
     delete: () => {
       page.go(`/${kind}s`);
@@ -177,12 +177,17 @@ export function askAboutDefinition(kind, verb, name, page) {
       page.look();
       return say("schedule.backfilled", answer);
     },
+    try: ({ breakers, under_way: underWay, waiting }) => {
+      page.look();
+      if (breakers > 0) return waiting > 0 ? "" : say("semaphore.next_is_trial");
+      return say(underWay > 0 ? "semaphore.trial_under_way" : "semaphore.none_open");
+    },
   };
   const fields = { delete: ["limit", "webhook"].includes(kind) ? [] : ["even_if_busy"],
     backfill: ["from!", "to!", "force", "reason"] }[verb] ?? ["reason"];
   ask({ title: `${say(`definition_verb.${verb}`)}: ${name}`, does: say(`${kind}_does.${verb}`),
     fields, outcome: outcomes[verb] ?? after(page),
-    command: definitionCommand(kind, verb, name) });
+    command: definitionCommand(kind, verb, name, key) });
 }
 
 function bulkOutcome(done) {

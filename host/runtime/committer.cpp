@@ -7,7 +7,7 @@
 
 #include "host/runtime/bodies/flow_records.hpp"
 #include "host/runtime/logs/job_logs.hpp"
-#include "host/runtime/settled_jobs.hpp"
+#include "host/runtime/metrics/settled_jobs.hpp"
 #include "storage/bundle.hpp"
 
 namespace stepd::runtime {

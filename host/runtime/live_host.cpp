@@ -4,8 +4,8 @@
 #include <iterator>
 #include <utility>
 
+#include "host/runtime/metrics/settled_jobs.hpp"
 #include "host/runtime/recorded_settings.hpp"
-#include "host/runtime/settled_jobs.hpp"
 #include "host/runtime/store_name.hpp"
 
 namespace stepd::runtime {

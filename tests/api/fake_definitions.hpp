@@ -1,5 +1,6 @@
 #pragma once
 
+#include "host/runtime/host.hpp"
 #include "storage/store.hpp"
 
 namespace stepd::http::testing {
@@ -43,6 +44,17 @@ class ReaderWithoutDefinitions : public storage::Reader {
     return {};
   }
   std::optional<engine::TimePoint> next_admission() override { return {}; }
+};
+
+/// The part of a fake host that refuses to change definitions or their breakers.
+class HostWithoutDefinitions : public runtime::Host {
+ public:
+  runtime::EventAnswer try_breakers(std::vector<engine::BreakerName>) override {
+    return runtime::NotStored{"this host has no breakers"};
+  }
+  runtime::EventAnswer define(engine::DefinitionEdit) override {
+    return runtime::NotStored{"this host stores no definitions"};
+  }
 };
 
 }  // namespace stepd::http::testing

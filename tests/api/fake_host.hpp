@@ -20,7 +20,7 @@
 namespace stepd::http::testing {
 
 /// A host that keeps jobs and runs none: the test appends what happens to them. Any thread.
-class FakeHost final : public runtime::Host, private ReaderWithoutDefinitions {
+class FakeHost final : public HostWithoutDefinitions, private ReaderWithoutDefinitions {
  public:
   FakeHost() : catalogue_(std::make_shared<engine::Catalogue>()) {}
 
@@ -211,12 +211,6 @@ class FakeHost final : public runtime::Host, private ReaderWithoutDefinitions {
   runtime::EventAnswer edit(engine::SubscriptionEdit subscription) override {
     const std::lock_guard lock(mutex_);
     return script_.messages.edit(subscription);
-  }
-  runtime::EventAnswer try_breakers(std::vector<engine::BreakerName>) override {
-    return runtime::NotStored{"this host has no breakers"};
-  }
-  runtime::EventAnswer define(engine::DefinitionEdit) override {
-    return runtime::NotStored{"this host stores no definitions"};
   }
 
   engine::Duration keys_kept() const override { return std::chrono::days(1); }

@@ -39,8 +39,12 @@ def set_up(daemon):
 @case("Q5 S1: queues and limits and schedules are shown in both languages",
       plugins=("demo", "wait"))
 def _(daemon):
-    holder, waiter, _ = set_up(daemon)
+    holder, waiter, failing = set_up(daemon)
     apply_failing_schedule(daemon, "broken", "acme")
+    export = DEFINITIONS[2] | {"name": "export", "job": {"steps": [step("it", "demo.refuse")]}}
+    daemon.stepctl("apply", "-", given=json.dumps(export))
+    failed = daemon.stepctl("schedule", "run", "export").stdout.strip()
+    wait_for_state(daemon, failed, "failed")
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{waiter}"))
@@ -61,6 +65,18 @@ def _(daemon):
         page.click("#needs a", "1 circuit breaker is open")
         page.click("#limits a", "partner")
         page.wait_for_text("#keys", "open · 2 failures in a row · trial call in ")
+        page.wait_for_text("#blocked", failing)
+        page.wait_for_text("#failed-calls", "flaky: attempt 2 of 9 that fail")
+        page.click("#failed-calls button", "Try now")
+        page.wait_for_text("dialog .typed", "stepctl limit try partner")
+        confirm(page, reason="it is back")
+        page.wait_for_text("#failed-calls", "flaky: attempt 3 of 9 that fail")
+        page.click("#failed-calls a", "Show all jobs")
+        page.wait("document.querySelectorAll('#jobs .row').length === 1")
+        page.open(at(daemon, "/"))
+        page.click("#needs a", "export")
+        page.wait_for_text("h1", "last job failed")
+        page.wait_for_text("#failed-job", failed)
         page.press("1")
         page.click("#needs a", "broken (acme)")
         page.wait_for_text("#refusal", "The last firing was refused")

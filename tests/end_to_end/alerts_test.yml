@@ -94,3 +94,35 @@ tests:
         exp_samples:
           - {labels: '{alertname="StepdWorkerBacklog",type="a.grows"}', value: 1}
           - {labels: '{alertname="StepdNoWorker",type="a.gone"}', value: 1}
+  # The failures of a workflow are summed over hosts. The first failure of a rare workflow is seen,
+  # because its series starts at 0. Occasional failures and cancelled jobs are not reported.
+  - interval: 1m
+    input_series:
+      - {series: 'stepd_jobs_settled_total{workflow="order",state="succeeded",instance="a"}', values: 0+10x60}
+      - {series: 'stepd_jobs_settled_total{workflow="order",state="compensated",instance="b"}', values: 0+1x30 30+20x30}
+      - {series: 'stepd_jobs_settled_total{workflow="rare",state="failed"}', values: 0x40 1x20}
+      - {series: 'stepd_jobs_settled_total{workflow="calm",state="succeeded"}', values: 0+10x60}
+      - {series: 'stepd_jobs_settled_total{workflow="calm",state="failed"}', values: 0+1x60}
+      - {series: 'stepd_jobs_settled_total{workflow="calm",state="cancelled"}', values: 0+50x60}
+      - {series: 'stepd_jobs_settled_total{workflow="idle",state="failed"}', values: 3x60}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 30m, exp_samples: []}
+      - expr: count by (alertname, workflow) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="StepdWorkflowFails",workflow="order"}', value: 1}
+          - {labels: '{alertname="StepdWorkflowFails",workflow="rare"}', value: 1}
+  # A long wait in a queue, and a schedule that recovers with its next job, are not reported.
+  - interval: 1m
+    input_series:
+      - {series: 'stepd_oldest_waiting_job_age_seconds{waits_for="slot"}', values: 0x20 0+60x40}
+      - {series: 'stepd_oldest_waiting_job_age_seconds{waits_for="queue"}', values: 9000+60x60}
+      - {series: 'stepd_schedule_consecutive_failures{schedule="nightly"}', values: _x31 1x30}
+      - {series: 'stepd_schedule_consecutive_failures{schedule="often"}', values: _x40 1x4 stale}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 30m, exp_samples: []}
+      - expr: count by (alertname, waits_for, schedule) (ALERTS{alertstate="firing"})
+        eval_time: 58m
+        exp_samples:
+          - {labels: '{alertname="StepdJobsWaitLong",waits_for="slot"}', value: 1}
+          - {labels: '{alertname="StepdScheduledJobsFail",schedule="nightly"}', value: 1}

@@ -51,7 +51,8 @@ def _(daemon):
     require_in(['stepd_jobs{state="parked"} 0', 'stepd_jobs{state="succeeded"} 1',
                 'stepd_http_requests_total{route="submit_job",code="2xx"} 1'], page)
     labels = set(re.findall(r'(\w+)="', page))
-    require(labels == {"version", "state", "type", "outcome", "le", "route", "code"}, labels)
+    require(labels == {"version", "state", "type", "outcome", "le", "route", "code", "workflow",
+                       "waits_for"}, labels)
 
     alerts = (MONITORING / "alerts.yml").read_text()
     promtool("test", "rules", HERE / "alerts_test.yml")

@@ -4,6 +4,8 @@
 #include <functional>
 #include <utility>
 
+#include "storage/semaphore_rules.hpp"
+
 namespace stepd::http {
 namespace {
 
@@ -24,13 +26,15 @@ FiguresByName busiest_semaphores(FiguresByName all) {
     others.waiting += each->second.waiting;
     others.running += each->second.running;
     others.breakers_open += each->second.breakers_open;
+    others.waiting_since = std::min(others.waiting_since, each->second.waiting_since);
   }
   return listed;
 }
 
 }  // namespace
 
-FiguresByName semaphore_figures(storage::Reader& reader, engine::DefinitionKind kind) {
+FiguresByName semaphore_figures(storage::Reader& reader, engine::DefinitionKind kind,
+                                engine::TimePoint now) {
   FiguresByName all;
   for (const engine::StoredDefinition& definition : reader.definitions_of_kind(kind)) {
     const engine::DefinitionKey& key = definition.key;
@@ -39,6 +43,12 @@ FiguresByName semaphore_figures(storage::Reader& reader, engine::DefinitionKind 
     if (!overall) continue;
     figures.waiting += overall->counts.waiting + overall->counts.waiting_for_keys;
     figures.running += overall->counts.used;
+    if (overall->counts.waiting == 0 || definition.paused) continue;
+    const engine::SemaphorePolicy policy = storage::policy_in_force(reader, overall->name.owner);
+    if (storage::quiet_until(*overall, policy.overall) > now) continue;
+    for (const engine::Permit& first : reader.waiters(overall->name, 1)) {
+      figures.waiting_since = std::min(figures.waiting_since, first.since);
+    }
   }
   if (kind == engine::DefinitionKind::limit) {
     for (const storage::Semaphore& open : reader.open_breakers(counted_breakers_max)) {

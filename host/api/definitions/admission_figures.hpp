@@ -20,11 +20,14 @@ struct SemaphoreFigures {
   std::int64_t waiting = 0;  // overall and at keys
   std::int64_t running = 0;
   std::int64_t breakers_open = 0;
+  /// The next request in line has waited since then, apart from pauses and quiet periods (X61).
+  engine::TimePoint waiting_since = engine::TimePoint::max();
 };
 
 /// By name, of queues or of limits; the listed names are the busiest ones.
-[[nodiscard]] std::map<std::string, SemaphoreFigures> semaphore_figures(
-    storage::Reader& reader, engine::DefinitionKind kind);
+[[nodiscard]] std::map<std::string, SemaphoreFigures> semaphore_figures(storage::Reader& reader,
+                                                                        engine::DefinitionKind kind,
+                                                                        engine::TimePoint now);
 
 /// Of all limits and their keys; it counts up to 10,000.
 [[nodiscard]] std::size_t count_open_breakers(storage::Reader& reader);

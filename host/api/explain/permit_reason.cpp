@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "host/api/definitions/documents.hpp"
+#include "host/api/semaphores/failed_calls.hpp"
+#include "host/http/text.hpp"
 #include "host/model/names.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/span.hpp"
@@ -19,6 +21,7 @@ using storage::Semaphore;
 
 constexpr std::size_t holders_read_max = 20;
 constexpr std::size_t holders_named_max = 3;
+constexpr std::size_t failed_jobs_read_max = 3;
 
 /// Collects the facts about one waiting request.
 class PermitFacts {
@@ -37,6 +40,7 @@ class PermitFacts {
     const SemaphoreLevel& level = is_at_key ? policy.per_key : policy.overall;
     breaker(overall, policy.overall);
     if (is_at_key) breaker(awaited, level);
+    if (overall.open || awaited.open) last_error(permit, awaited.open ? awaited : overall);
     if (!permit.first) debounce(awaited, level);
     concurrency(awaited, level);
     rate(awaited, level);
@@ -50,6 +54,7 @@ class PermitFacts {
 
   std::string text;
   bool is_paused = false;
+  bool awaits_trial = false;  // An open breaker has not admitted its trial call yet.
   std::optional<engine::JobId> stopped_holder;  // one that is parked or paused
   std::optional<engine::TimePoint> until;       // when time alone allows the next grant
 
@@ -69,7 +74,20 @@ class PermitFacts {
     add(std::string(semaphore.name.key ? "the key's" : "the") + " circuit breaker is open after " +
         std::to_string(semaphore.failures) + (semaphore.failures == 1 ? " failure" : " failures") +
         (semaphore.trial != 0 ? ", and a trial call is under way" : ""));
-    if (semaphore.trial == 0) not_before(semaphore.failed_at + level.breaker_pause);
+    if (semaphore.trial != 0) return;
+    awaits_trial = true;
+    not_before(semaphore.failed_at + level.breaker_pause);
+  }
+
+  /// Tenants share a breaker, but see only the errors of their own jobs (Q11).
+  void last_error(const engine::Permit& permit, const Semaphore& open) {
+    const std::vector<FailedCall> calls = failed_calls(
+        reader_, {{owner_.name, open.name.key}, {tenant_}, failed_jobs_read_max, {&permit, 1}});
+    if (calls.empty()) return;
+    const FailedCall& call = calls.front();
+    add("last error, in " +
+        (call.job == permit.job ? "this job" : "job " + engine::to_text(call.job)) + " at " +
+        to_text(call.at) + ": " + engine::in_words(call.error));
   }
 
   void debounce(const Semaphore& semaphore, const SemaphoreLevel& level) {
@@ -148,8 +166,9 @@ class PermitFacts {
   bool is_full_ = false;
 };
 
-engine::Hints hints_for(const engine::SemaphoreOwner& owner, bool is_paused,
+engine::Hints hints_for(const engine::SemaphoreOwner& owner, const PermitFacts& facts,
                         const access::Caller& caller) {
+  const bool is_paused = facts.is_paused;
   if (owner.kind == DefinitionKind::schedule) {
     return {{is_paused ? "resume_schedule" : "show_schedule", owner.name}};
   }
@@ -157,6 +176,8 @@ engine::Hints hints_for(const engine::SemaphoreOwner& owner, bool is_paused,
     return {{is_paused ? "resume_queue" : "show_queue", owner.name}};
   }
   if (caller.role < access::Role::administer || !caller.tenants.empty()) return {};
+  if (facts.awaits_trial && !is_paused)
+    return {{"show_limit", owner.name}, {"try_limit", owner.name}};
   return {{is_paused ? "resume_limit" : "show_limit", owner.name}};
 }
 
@@ -177,7 +198,7 @@ engine::Reason with_semaphore(engine::Reason reason, const engine::Permit& permi
   const PermitFacts facts(permit, scope, tenant);
   reason.message += facts.text;
   reason.until = facts.until;
-  reason.hints = hints_for(permit.owner, facts.is_paused, scope.caller);
+  reason.hints = hints_for(permit.owner, facts, scope.caller);
   if (facts.stopped_holder && !facts.is_paused) {
     reason.hints = {{"show_why", engine::to_text(*facts.stopped_holder)}};
   }

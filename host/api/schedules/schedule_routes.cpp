@@ -10,6 +10,7 @@
 #include "host/api/quotas/quota_checks.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/schedules/failed_jobs.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
@@ -25,7 +26,8 @@ constexpr std::size_t firings_shown = 5;
 constexpr std::uint64_t backfill_instants_max = 10'000;
 constexpr std::size_t backfill_jobs_per_submit = 500;
 
-void write_schedule_fields(JsonWriter& json, const engine::StoredDefinition& row) {
+void write_schedule_fields(JsonWriter& json, const Scope& scope,
+                           const engine::StoredDefinition& row) {
   const engine::ScheduleProgress& progress = row.progress;
   json.member("name", row.key.name);
   json.member("paused", row.paused);
@@ -38,6 +40,9 @@ void write_schedule_fields(JsonWriter& json, const engine::StoredDefinition& row
   json.member("skipped", progress.skipped);
   json.member_or_null("error", progress.error);
   json.member("attention", !progress.error.empty());
+  const std::optional<FailedJobs> failed = failed_jobs_of(scope, row);
+  json.member("consecutive_failures", failed ? failed->in_a_row : 0);
+  write_job_id(json, "last_failed_job", failed ? std::optional(failed->latest) : std::nullopt);
 }
 
 /// Makes and submits the jobs of one schedule that an operator asks for.
@@ -140,7 +145,9 @@ std::string asked_of_schedule(const Request& request, const JsonBody& body) {
 }  // namespace
 
 Answer list_schedules(const Scope& scope, Request& request) {
-  return definition_page(scope, request, schedule_kind, write_schedule_fields);
+  return definition_page(
+      scope, request, schedule_kind,
+      [&scope](JsonWriter& json, const auto& row) { write_schedule_fields(json, scope, row); });
 }
 
 Answer show_schedule(const Scope& scope, Request& request) {
@@ -150,7 +157,7 @@ Answer show_schedule(const Scope& scope, Request& request) {
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
-  write_schedule_fields(json, row);
+  write_schedule_fields(json, scope, row);
   std::optional<engine::TimePoint> at;
   if (parsed.problems.empty()) {
     at = timetable.first_from(row.progress.due.value_or(scope.host.now().wall));

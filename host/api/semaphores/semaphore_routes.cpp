@@ -1,10 +1,13 @@
 #include <algorithm>
+#include <iterator>
+#include <span>
 #include <utility>
 
 #include "host/api/definitions/definition_verbs.hpp"
 #include "host/api/definitions/deployment.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/semaphores/failed_calls.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "storage/semaphore_rules.hpp"
@@ -18,6 +21,8 @@ using storage::Semaphore;
 
 constexpr std::size_t holders_max = 20;
 constexpr std::size_t keys_max = 100;
+constexpr std::size_t affected_max = 10;
+constexpr std::size_t tenants_searched_max = 100;
 constexpr std::size_t breakers_counted_max = 10'000;
 
 std::vector<Semaphore> open_breakers_of(storage::Reader& reader, DefinitionKind kind) {
@@ -77,7 +82,48 @@ class SemaphoreJson {
     json_.end_array();
   }
 
+  /// Writes the errors behind the open breakers and the jobs that wait at them; with a key, behind
+  /// its breaker and the overall one (Q11).
+  void write_affected_jobs(std::vector<Semaphore> open, const std::optional<std::string>& key) {
+    std::erase_if(open, [&](const Semaphore& each) {
+      return each.name.owner != owner_ || (key && each.name.key && each.name.key != key);
+    });
+    std::vector<engine::Permit> waiters;
+    for (std::size_t at = 0; at < std::min(open.size(), affected_max); ++at) {
+      const std::size_t room = affected_max - waiters.size();
+      if (room != 0)
+        std::ranges::move(reader_.waiters(open[at].name, room), std::back_inserter(waiters));
+    }
+    json_.key("failed_calls");
+    json_.begin_array();
+    if (!open.empty())
+      write_failed_calls({owner_.name, overall_.open ? std::nullopt : key}, waiters);
+    json_.end_array();
+    json_.key("blocked");
+    json_.begin_array();
+    for (const engine::Permit& waiter : waiters) write_holder(waiter);
+    json_.end_array();
+  }
+
  private:
+  void write_failed_calls(engine::BreakerName breaker, std::span<const engine::Permit> waiters) {
+    FailedCallSearch search{std::move(breaker), {}, affected_max, waiters};
+    for (storage::TenantLine& tenant : reader_.tenants({}, tenants_searched_max)) {
+      search.tenants.push_back(std::move(tenant.name));
+    }
+    std::vector<FailedCall> calls = failed_calls(reader_, search);
+    calls.resize(std::min(calls.size(), affected_max));
+    for (const FailedCall& call : calls) {
+      json_.begin_object();
+      write_job_id(json_, "job", call.job);
+      json_.member("tenant", call.tenant);
+      json_.member("step", call.step);
+      write_time(json_, "at", call.at);
+      write_error(json_, "error", call.error);
+      json_.end_object();
+    }
+  }
+
   void write_state(const Semaphore& semaphore, const SemaphoreLevel& level) {
     json_.member("running", semaphore.counts.used);
     json_.member("granted", semaphore.counts.granted);
@@ -110,6 +156,7 @@ class SemaphoreJson {
                              : std::nullopt) {
       const StepIds steps = step_ids(engine::decode_definition(job->definition));
       if (permit.slot < steps.ids.size()) json_.member("step", steps.id_of(permit.slot));
+      json_.member("tenant", job->tenant);
     }
     json_.end_object();
   }
@@ -136,8 +183,11 @@ Reply show_semaphore(const Scope& scope, const Request& request, DefinitionKind 
   JsonWriter json(reply.body);
   SemaphoreJson semaphore(json, scope, row);
   json.begin_object();
-  semaphore.write_summary(open_breakers_of(scope.host.reader(), kind));
-  semaphore.write_details(request.query.one("key"));
+  std::vector<Semaphore> open_breakers = open_breakers_of(scope.host.reader(), kind);
+  const std::optional<std::string> key = request.query.one("key");
+  semaphore.write_summary(open_breakers);
+  semaphore.write_details(key);
+  if (kind == DefinitionKind::limit) semaphore.write_affected_jobs(std::move(open_breakers), key);
   json.end_object();
   return reply;
 }

@@ -83,6 +83,7 @@ std::vector<BacklogFigures> backlog_figures(const Scope& scope,
     const engine::TimePoint created = engine::created_at(line.oldest);
     backlog.jobs += line.jobs;
     backlog.oldest_created_at = std::min(created, backlog.oldest_created_at.value_or(created));
+    backlog.oldest_job = std::min(line.oldest, backlog.oldest_job.value_or(line.oldest));
   }
   for (const runtime::StepLoad& load : loads) {
     const engine::StepType* type = catalogue->find(load.type);

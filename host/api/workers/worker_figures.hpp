@@ -38,6 +38,7 @@ struct BacklogFigures {
   std::string_view waits_for{};  // It is "slot", "worker", "type" or "build".
   std::uint64_t jobs = 0;
   std::optional<engine::TimePoint> oldest_created_at{};  // Only jobs on disk count for this.
+  std::optional<engine::JobId> oldest_job{};             // That job has this id.
 };
 
 /// Counts the jobs on disk, and the ready steps of workers' types among this host's `loads`. The

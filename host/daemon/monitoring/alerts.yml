@@ -82,6 +82,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "more than half the calls of {{ $labels.type }} fail: the log says why"
+      # Each host counts the jobs that it has settled. Cancelled and discarded jobs do not count.
+      - alert: StepdWorkflowFails
+        expr: >-
+          sum by (job, workflow) (increase(stepd_jobs_settled_total{state=~"failed|compensated"}[15m]))
+          / sum by (job, workflow) (increase(stepd_jobs_settled_total{state=~"succeeded|failed|compensated"}[15m])) > 0.2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "more than a fifth of the jobs of the workflow {{ $labels.workflow }} fail: stepctl job failures --all-tenants --since 1h"
+      # Queues and limits make jobs wait on purpose, and StepdNoWorker reports a missing step type.
+      - alert: StepdJobsWaitLong
+        expr: stepd_oldest_waiting_job_age_seconds{waits_for="slot"} > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a job that could run has waited for more than 15 minutes: stepctl top, stepctl worker list"
       - alert: StepdQueueBacklog
         expr: stepd_queue_waiting > 100 and stepd_queue_waiting >= stepd_queue_waiting offset 30m
         for: 15m
@@ -111,7 +127,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "a circuit breaker of {{ $labels.limit }} stays open: stepctl limit list"
+          summary: "a circuit breaker of {{ $labels.limit }} stays open: stepctl limit show {{ $labels.limit }}"
       # Not increase(): the series begins with the first miss, and has a gap while stepd is down.
       - alert: StepdFiringsMissed
         expr: >-
@@ -126,6 +142,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the last firing of a schedule was refused: stepctl status"
+      - alert: StepdScheduledJobsFail
+        expr: stepd_schedule_consecutive_failures > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the latest jobs of the schedule {{ $labels.schedule }} have failed: stepctl status"
       - alert: StepdPluginRefused
         expr: stepd_plugins{state="refused"} > 0
         for: 5m

@@ -72,6 +72,7 @@ constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>
     {"resume_queue", view_pause},
     {"resume_limit", view_pause},
     {"resume_schedule", view_pause},
+    {"try_limit", view_limit_tried},
     {"run_schedule", view_schedule_run},
     {"backfill_schedule", view_backfill},
     {"list_webhooks", view_webhooks},

@@ -24,6 +24,8 @@ void print_facts(const Session& session, const Table& facts);
 /// As `refuse`, but an error about the period names the flag instead of the field.
 [[nodiscard]] ExitCode refuse_backfill(const Session& session, const Answer& answer);
 
+[[nodiscard]] ExitCode view_limit_tried(const Session& session, const Answered& answered);
+
 /// Appends a part to a list that is separated by commas; an empty part is left out.
 void append_part(std::string& list, const std::string& part);
 

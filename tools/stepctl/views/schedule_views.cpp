@@ -14,12 +14,21 @@ std::string timing_text(const json::object& definition) {
   return text;
 }
 
-Cell state_cell(const json::object& schedule) {
+Cell firing_state_cell(const json::object& schedule) {
   const bool paused = true_at(schedule, "paused");
   if (true_at(schedule, "attention")) return {paused ? "paused, failing" : "failing", Tone::bad};
   if (paused) return {"paused", Tone::warn};
   if (member(schedule, "next_at") == nullptr) return {"ended", Tone::dim};
   return {"active", Tone::good};
+}
+
+/// "active (last 3 jobs failed)".
+Cell state_cell(const json::object& schedule) {
+  Cell state = firing_state_cell(schedule);
+  const std::int64_t failed = number_at(schedule, "consecutive_failures");
+  if (failed == 0) return state;
+  const std::string jobs = failed == 1 ? "job" : counted(failed, "job");
+  return {state.text + " (last " + jobs + " failed)", Tone::bad};
 }
 
 Cell distance_cell(const json::object& schedule, std::string_view name,
@@ -53,11 +62,12 @@ json::object fetched(const Session& session, const std::string& path) {
 }
 
 /// The state shows whether the overlap policy has dropped the firing.
-void add_last_job(Table& table, const Session& session, const std::string& id) {
+void add_job(Table& table, const Session& session, const std::string& label,
+             const std::string& id) {
   if (id.empty()) return;
   const json::object job = fetched(session, "/v1/jobs/" + encoded(id));
   const std::string state = text_at(job, "state");
-  add_line(table, "last job", state.empty() ? id : id + " (" + state + ")", tone_of_state(state));
+  add_line(table, label, state.empty() ? id : id + " (" + state + ")", tone_of_state(state));
   add_line(table, "reason", text_at(job, "reason"));
 }
 
@@ -94,7 +104,10 @@ Table facts_of(const Session& session, const json::object& schedule, std::option
   add_line(table, "job", job_text(object_at(definition, "job")));
   add_line(table, "applied", moment(schedule, "applied_at", now));
   add_line(table, "last firing", moment(schedule, "last_at", now));
-  add_last_job(table, session, text_at(schedule, "last_job"));
+  const std::string last = text_at(schedule, "last_job");
+  const std::string failed = text_at(schedule, "last_failed_job");
+  add_job(table, session, "last job", last);
+  if (failed != last) add_job(table, session, "failed job", failed);
   if (const std::int64_t missed = number_at(schedule, "missed"); missed > 0) {
     add_line(table, "missed", counted(missed, "firing"), Tone::warn);
   }

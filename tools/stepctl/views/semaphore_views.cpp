@@ -114,6 +114,10 @@ Table facts_of(const Answered& answered) {
   add_line(table, "next permit", next_permit_text(semaphore, now));
   const Cell breaker = breaker_cell(semaphore, now);
   add_line(table, "breaker", breaker.text, breaker.tone);
+  const json::array& failed = list_at(semaphore, "failed_calls");
+  if (!failed.empty() && failed.front().is_object()) {
+    add_line(table, "last error", error_text(failed.front().get_object()), Tone::bad);
+  }
   return table;
 }
 
@@ -173,6 +177,38 @@ void print_keys(const Session& session, const Answered& answered) {
   }
 }
 
+/// Prints the jobs behind an open breaker, and the commands that lead on.
+void print_affected_jobs(const Session& session, const Answered& answered) {
+  const json::object& limit = answered.document;
+  Table failed({"FAILED CALL OF JOB", "TENANT", "STEP", "WHEN", "ERROR"});
+  for (const json::value& entry : list_at(limit, "failed_calls")) {
+    if (!entry.is_object()) continue;
+    const json::object& call = entry.get_object();
+    const std::optional<Instant> at = parse_instant(text_at(call, "at"));
+    failed.add({{text_at(call, "job")},
+                {text_at(call, "tenant")},
+                {text_at(call, "step")},
+                {at ? relative_text(*at, answered.answer.at) : ""},
+                {error_text(call), Tone::bad}});
+  }
+  if (!list_at(limit, "failed_calls").empty()) {
+    session.output.print("\n" + failed.text(session.output.out()));
+  }
+  Table blocked({"BLOCKED JOB", "TENANT", "STEP"});
+  for (const json::value& entry : list_at(limit, "blocked")) {
+    if (!entry.is_object()) continue;
+    const json::object& call = entry.get_object();
+    blocked.add({{text_at(call, "job")}, {text_at(call, "tenant")}, {text_at(call, "step")}});
+  }
+  if (!list_at(limit, "blocked").empty()) {
+    session.output.print("\n" + blocked.text(session.output.out()));
+  }
+  const std::string name = printable(text_at(limit, "name"));
+  session.output.note("\nall jobs with a failed call: " +
+                      session.command("job list --all-tenants --tag failed_limit=" + name) +
+                      "\nmake a trial call now: " + session.command("limit try " + name) + "\n");
+}
+
 }  // namespace
 
 ExitCode view_queues(const Session& session, const Answered& answered) {
@@ -191,10 +227,29 @@ ExitCode view_semaphore(const Session& session, const Answered& answered) {
   print_facts(session, facts_of(answered));
   print_holders(session, answered.document);
   print_keys(session, answered);
+  if (number_at(answered.document, "open_breakers") > 0) print_affected_jobs(session, answered);
   if (kind_asked(answered) == "queue") {
     const std::string name = printable(text_at(answered.document, "name"));
     session.output.note("\nits jobs: " + session.command("job list --tag queue=" + name) + "\n");
   }
+  return ExitCode::done;
+}
+
+ExitCode view_limit_tried(const Session& session, const Answered& answered) {
+  const json::object& answer = answered.document;
+  const std::string name = printable(text_at(answer, "name"));
+  const std::int64_t breakers = number_at(answer, "breakers");
+  std::string fact = "no such breaker is open";
+  if (breakers > 0) {
+    fact = "ended the pause of " + counted(breakers, "breaker");
+    if (number_at(answer, "waiting") == 0) fact += "; no call waits, so the next one is the trial";
+  } else if (number_at(answer, "under_way") > 0) {
+    fact = "a trial call is already under way";
+  } else if (answered.asked.text("key").empty()) {
+    fact = "no breaker is open";
+  }
+  session.output.note("limit " + name + ": " + fact +
+                      " (see: " + session.command("limit show " + name) + ")\n");
   return ExitCode::done;
 }
 

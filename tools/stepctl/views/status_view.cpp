@@ -45,23 +45,34 @@ std::string dead_letter_lines(const json::object& status, const Screen& screen) 
   return text;
 }
 
-std::string breaker_and_schedule_lines(const json::object& status, const Screen& screen) {
-  std::string text;
-  if (const std::int64_t open = number_at(status, "breakers_open"); open > 0) {
-    const std::string fact = counted(open, "circuit breaker") + " open (see: stepctl limit list)";
-    text += line("breakers", paint(fact, Tone::bad, screen), screen);
-  }
-  const std::int64_t failing = number_at(status, "schedules_failing");
-  if (failing == 0) return text;
-  const std::string fact = "the last firing of " + counted(failing, "schedule") + " was refused";
-  text += line("schedules", paint(fact, Tone::bad, screen), screen);
-  for (const json::value& entry : list_at(status, "failing_schedules")) {
+/// The fact, and a command for each schedule of the list.
+std::string schedule_lines(const std::string& fact, const json::array& schedules,
+                           const Screen& screen) {
+  std::string text = line("schedules", paint(fact, Tone::bad, screen), screen);
+  for (const json::value& entry : schedules) {
     if (!entry.is_object()) continue;
     const std::string tenant = text_at(entry.get_object(), "tenant");
     std::string command = "see: stepctl ";
     if (tenant != "default") command.append("--tenant ").append(tenant).append(" ");
     command.append("schedule show ").append(text_at(entry.get_object(), "name"));
     text += line("", printable(command), screen);
+  }
+  return text;
+}
+
+std::string breaker_and_schedule_lines(const json::object& status, const Screen& screen) {
+  std::string text;
+  if (const std::int64_t open = number_at(status, "breakers_open"); open > 0) {
+    const std::string fact = counted(open, "circuit breaker") + " open (see: stepctl limit list)";
+    text += line("breakers", paint(fact, Tone::bad, screen), screen);
+  }
+  if (const std::int64_t refused = number_at(status, "schedules_failing"); refused > 0) {
+    text += schedule_lines("the last firing of " + counted(refused, "schedule") + " was refused",
+                           list_at(status, "failing_schedules"), screen);
+  }
+  if (const std::int64_t failed = number_at(status, "schedules_with_failed_jobs"); failed > 0) {
+    text += schedule_lines("the last job of " + counted(failed, "schedule") + " failed",
+                           list_at(status, "failed_schedule_jobs"), screen);
   }
   return text;
 }

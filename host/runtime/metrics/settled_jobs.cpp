@@ -1,4 +1,4 @@
-#include "host/runtime/settled_jobs.hpp"
+#include "host/runtime/metrics/settled_jobs.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,0 +1,86 @@
+#include "host/api/schedules/failed_jobs.hpp"
+
+#include <algorithm>
+#include <span>
+#include <utility>
+
+#include "host/model/tags.hpp"
+#include "host/schedule/schedule.hpp"
+#include "host/schedule/scheduled_job.hpp"
+#include "storage/survey.hpp"
+
+namespace stepd::http {
+namespace {
+
+using engine::StoredDefinition;
+
+constexpr std::size_t counted_max = 20;
+constexpr std::size_t instants_tried_max = 20;
+
+std::vector<std::vector<storage::JobEnd>> latest_ends(storage::Survey& survey,
+                                                      std::span<const StoredDefinition> schedules,
+                                                      std::size_t limit) {
+  std::vector<storage::TenantTag> tags;
+  tags.reserve(schedules.size());
+  for (const StoredDefinition& each : schedules) {
+    tags.push_back({each.key.tenant, engine::tag_text(engine::schedule_tag, each.key.name)});
+  }
+  return survey.latest_ends(tags, limit);
+}
+
+/// Retention may remove a successful job before an older one that has failed. The key of its
+/// instant then still tells that it has succeeded.
+bool has_removed_success(const Scope& scope, const StoredDefinition& row, engine::JobId failed) {
+  if (!row.progress.last_job || *row.progress.last_job <= failed) return false;
+  const schedule::ParsedSchedule parsed = schedule::parse_schedule(row.content.view());
+  if (!parsed.problems.empty()) return false;
+  storage::Reader& reader = scope.host.reader();
+  std::optional<engine::TimePoint> instant = engine::created_at(failed);
+  for (std::size_t tried = 0; tried < instants_tried_max; ++tried) {
+    instant = parsed.schedule.timetable.next(*instant);
+    if (!instant || instant > row.progress.last_at) break;
+    engine::SubmitKey key = schedule::key_of_instant(row.key.name, *instant);
+    key.rerun_unsuccessful = true;
+    const auto holder = reader.job_of_key(row.key.tenant, key, scope.host.now().wall);
+    if (holder && reader.journal(holder->id, 0, 1).empty()) return true;
+  }
+  return false;
+}
+
+std::vector<FailedJobs> failed_jobs_among(const Scope& scope,
+                                          std::span<const StoredDefinition> schedules) {
+  std::vector<FailedJobs> found;
+  if (scope.settings.survey == nullptr) return found;
+  const auto all = latest_ends(*scope.settings.survey, schedules, counted_max);
+  for (std::size_t at = 0; at < schedules.size(); ++at) {
+    const std::vector<storage::JobEnd>& ends = all.at(at);
+    const auto failed =
+        std::ranges::find(ends, true, &storage::JobEnd::has_succeeded) - ends.begin();
+    if (failed == 0 || has_removed_success(scope, schedules[at], ends.front().job)) continue;
+    found.push_back({schedules[at].key, static_cast<std::size_t>(failed), ends.front().job});
+  }
+  return found;
+}
+
+}  // namespace
+
+std::optional<FailedJobs> failed_jobs_of(const Scope& scope, const StoredDefinition& schedule) {
+  std::vector<FailedJobs> found = failed_jobs_among(scope, {&schedule, 1});
+  return found.empty() ? std::nullopt : std::optional(std::move(found.front()));
+}
+
+/// A first pass reads one job of each schedule, since most of them are well.
+std::vector<FailedJobs> schedules_with_failed_jobs(const Scope& scope) {
+  if (scope.settings.survey == nullptr) return {};
+  auto schedules = scope.host.reader().definitions_of_kind(engine::DefinitionKind::schedule);
+  std::erase_if(schedules, [](const StoredDefinition& each) { return each.paused; });
+  const auto latest = latest_ends(*scope.settings.survey, schedules, 1);
+  std::vector<StoredDefinition> suspects;
+  for (std::size_t at = 0; at < schedules.size(); ++at) {
+    if (latest.at(at).empty() || latest[at].front().has_succeeded) continue;
+    suspects.push_back(std::move(schedules[at]));
+  }
+  return failed_jobs_among(scope, suspects);
+}
+
+}  // namespace stepd::http
