@@ -28,7 +28,7 @@ SHARED = ("CMakeLists.txt", "CMakePresets.json", "plugins/CMakeLists.txt", "sdk/
           "sdk/cmake/version.cmake", "sdk/include/stepd/*.h*",
           "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py")
 DECLARATION = re.compile(r'^STEPD_(?:PLUGIN|NOTE)\(\s*"([^"]+)",\s*"(\d+(?:\.\d+)*)"', re.MULTILINE)
-INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+)/', re.MULTILINE)
+INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+|host/network)/', re.MULTILINE)
 
 
 class Plugin(NamedTuple):

@@ -124,10 +124,15 @@ ListenAddress parse_listen_address(std::string_view text, Carries carries) {
 
 void try_listen_address(const ListenAddress& address) {
   if (address.is_unix()) return require_free(address.path);
+  // Bound alone it answers nobody, and keeps nobody else from the port.
+  static_cast<void>(hold_port(address));
+}
+
+Poco::Net::ServerSocket hold_port(const ListenAddress& address) {
   try {
-    // Bound alone it answers nobody, and keeps nobody else from the port.
-    Poco::Net::ServerSocket let_go_at_once;
-    bind_port(let_go_at_once, address);
+    Poco::Net::ServerSocket socket;
+    bind_port(socket, address);
+    return socket;
   } catch (const Poco::Exception& error) {
     throw untaken(address, error);
   }

@@ -40,6 +40,10 @@ enum class Carries : std::uint8_t { tokens, proxied_tokens, no_tokens };
 /// which that makes, is not looked at.
 void try_listen_address(const ListenAddress& address);
 
+/// Binds a TCP address without listening. While the socket is open, the kernel assigns its port to
+/// no other, but a Listener can take it. Throws ListenError.
+[[nodiscard]] Poco::Net::ServerSocket hold_port(const ListenAddress& address);
+
 /// A socket that connections come in at. The file of a unix socket lives as long as it does, in a
 /// folder that was there or is made for its owner alone; the file itself is its owner's alone.
 class Listener {

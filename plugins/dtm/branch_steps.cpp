@@ -79,14 +79,18 @@ class SagaBranch : public stepd::SagaStep<Branch> {
     const bool is_ongoing = reply.verdict == Verdict::ongoing;
     if (is_ongoing && !manner.retry_limit) context.suspend_for(wait_after(manner, attempt - 1));
     if (!is_ongoing) alert(context, question, reply, attempt);
+    const bool no_effect = reply.denied == Denied::before_sending;
     if (manner.retry_limit && attempt > *manner.retry_limit) {
-      throw stepd::Failed{"retry_limit",
-                          "RetryCount is greater than RetryLimit, RetryLimit: " +
-                              std::to_string(*manner.retry_limit),
-                          {{"last_error", reply.words}}};
+      const std::string message = "RetryCount is greater than RetryLimit, RetryLimit: " +
+                                  std::to_string(*manner.retry_limit);
+      if (no_effect) throw stepd::Refused{"retry_limit", message, {{"last_error", reply.words}}};
+      throw stepd::Failed{"retry_limit", message, {{"last_error", reply.words}}};
     }
     throw stepd::RetryAfter{wait_after(manner, is_ongoing ? 0 : attempt),
-                            is_ongoing ? "ongoing" : "not_done", reply.words};
+                            retry_code(reply, is_ongoing ? "ongoing" : "not_done"),
+                            reply.words,
+                            {},
+                            no_effect};
   }
 
   void compensate(stepd::Context& context, const Branch& branch,
@@ -117,7 +121,11 @@ Known committed(stepd::Context& context, const Asked& asked) {
   if (reply.verdict == Verdict::success) return {.committed = true};
   if (reply.verdict == Verdict::failure) return {.committed = false};
   const std::uint32_t errors = reply.verdict == Verdict::ongoing ? 0 : context.attempt();
-  throw stepd::RetryAfter{wait_after(asked.manner, errors), "no_answer", reply.words};
+  throw stepd::RetryAfter{wait_after(asked.manner, errors),
+                          retry_code(reply, "no_answer"),
+                          reply.words,
+                          {},
+                          reply.denied == Denied::before_sending};
 }
 
 /// Its job has the key that the branch's own would have.

@@ -102,7 +102,7 @@ void add_metadata(GrpcRequest& request, std::string name, std::string value) {
   return request;
 }
 
-/// Throws http::ExchangeFailed and Poco::Exception.
+/// Throws http::ExchangeFailed, network::AddressDenied and Poco::Exception.
 [[nodiscard]] GrpcStatus call_grpc(const GrpcTarget& target, const GrpcRequest& request,
                                    http::Interruption& interruption) {
   static GrpcPool pool;
@@ -119,8 +119,9 @@ void add_metadata(GrpcRequest& request, std::string name, std::string value) {
       if (failed.cause() != http::ExchangeFailed::Cause::unreachable) throw;
     }
   }
-  return call_on(std::make_unique<GrpcConnection>(
-      http::connect(http::addresses_of(target.host), target.port, interruption)));
+  const auto addresses = http::permitted_addresses(target.host, target.port, participant_egress());
+  return call_on(
+      std::make_unique<GrpcConnection>(http::connect(addresses, target.port, interruption)));
 }
 
 [[nodiscard]] std::string name_of_status(int code) {
@@ -161,6 +162,8 @@ Reply ask_grpc(const stepd::Context& context, const Question& question) {
   } catch (const http::ExchangeFailed& failed) {
     if (interruption.cause() == http::Interruption::Cause::stopped) throw stepd::Cancelled{};
     return {.words = about(std::string{": "} + failed.what())};
+  } catch (const stepd::network::AddressDenied& denied) {
+    return {.words = about(std::string{": "} + denied.what()), .denied = Denied::before_sending};
   } catch (const Poco::Exception& error) {
     return {.words = about(": " + error.displayText())};
   }

@@ -5,6 +5,7 @@
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <stdexcept>
+#include <string_view>
 #include <utility>
 
 #include "plugins/dtm/participant.hpp"
@@ -27,12 +28,21 @@ namespace json = boost::json;
   return number.size() < 2 ? "0" + number : number;
 }
 
+/// `steps_at` is stepd's token-free port, so a job must not choose another path or a query there.
+[[nodiscard]] std::string url_of_step(const std::string& steps_at, const std::string& type) {
+  constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyz0123456789._-";
+  if (type.starts_with('.') || type.find_first_not_of(allowed) != std::string::npos) {
+    throw stepd::Refused{"bad_step", "/steps: \"" + type + "\" is not the name of a step type"};
+  }
+  return steps_at + "/" + type;
+}
+
 [[nodiscard]] std::string transaction_of(const HandedSaga& saga, const std::string& gid,
                                          const std::string& steps_at) {
   json::array steps;
   json::array payloads;
   for (const HandedStep& each : saga.steps) {
-    const std::string url = steps_at + "/" + each.step;
+    const std::string url = url_of_step(steps_at, each.step);
     steps.push_back(json::object{{"action", url}, {"compensate", url}});
     payloads.emplace_back(each.args.text());
   }
@@ -60,12 +70,14 @@ HandedOver HandOver::execute(stepd::Context& context, const HandedSaga& saga) {
   // DTM calls the branches of a saga again that is submitted again.
   context.remember("submitted", [&] {
     const Heard heard = send(context, {.url = settings_->server + "/submit",
-                                       .body = transaction_of(saga, gid, settings_->steps_at)});
+                                       .body = transaction_of(saga, gid, settings_->steps_at),
+                                       .is_configured = true});
     // 409: an earlier call has submitted it, and it is over or being undone.
     if (heard.status != 200 && heard.status != 409)
       throw stepd::Retry{"not_submitted", heard.words};
   });
-  const Heard heard = send(context, {.url = settings_->server + "/query?gid=" + gid});
+  const Heard heard =
+      send(context, {.url = settings_->server + "/query?gid=" + gid, .is_configured = true});
   const std::string status = heard.status == 200 ? status_in(heard.body) : "";
   if (status == "succeed") return {gid};
   if (status == "failed") {
@@ -81,12 +93,14 @@ void HandOver::compensate(stepd::Context& context, const HandedSaga& saga,
   const std::string gid = over ? over->gid : gid_of(context);
   if (!over && settings_->steps_at.empty()) return;
   for (std::size_t index = saga.steps.size(); index-- > 0;) {
-    const Reply reply = ask(context, {.url = settings_->steps_at + "/" + saga.steps[index].step,
-                                      .gid = gid,
-                                      .trans_type = "saga",
-                                      .branch_id = branch_id(index),
-                                      .op = "compensate",
-                                      .payload = saga.steps[index].args.text()});
+    const Reply reply =
+        ask(context, {.url = url_of_step(settings_->steps_at, saga.steps[index].step),
+                      .gid = gid,
+                      .trans_type = "saga",
+                      .branch_id = branch_id(index),
+                      .op = "compensate",
+                      .payload = saga.steps[index].args.text(),
+                      .is_configured = true});
     if (reply.verdict == Verdict::ongoing) context.suspend_for(1s);
     if (reply.verdict != Verdict::success) throw stepd::Retry{"not_undone", reply.words};
   }

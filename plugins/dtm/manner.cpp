@@ -51,10 +51,17 @@ void alert(stepd::Context& context, const Question& question, const Reply& reply
                                  {"retry_count", errors}};
   const std::string key =
       std::string(context.idempotency_key()) + "/alert/" + std::to_string(context.facts().call());
-  const Heard heard =
-      send(context, {.url = url, .body = boost::json::serialize(body), .idempotency_key = key});
+  const Heard heard = send(context, {.url = url,
+                                     .body = boost::json::serialize(body),
+                                     .idempotency_key = key,
+                                     .is_configured = true});
   // The path of a webhook is often its secret.
   if (heard.status / 100 != 2) context.warning("alert webhook failed", {{"status", heard.status}});
+}
+
+std::string retry_code(const Reply& reply, std::string usual) {
+  if (reply.denied == Denied::no) return usual;
+  return stepd::network::AddressDenied::code;
 }
 
 void demand(stepd::Context& context, const Question& question, const Manner& manner,
@@ -63,8 +70,14 @@ void demand(stepd::Context& context, const Question& question, const Manner& man
   if (reply.verdict == Verdict::success) return;
   if (reply.verdict == Verdict::ongoing) context.suspend_for(wait_after(manner, attempt - 1));
   alert(context, question, reply, attempt);
-  throw stepd::RetryAfter{wait_after(manner, attempt),
-                          reply.verdict == Verdict::failure ? "refused" : "not_done", reply.words};
+  // The second phase of TCC and XA may have reached other branches in this call.
+  const bool no_effect = reply.denied == Denied::before_sending && question.op == "action";
+  throw stepd::RetryAfter{
+      wait_after(manner, attempt),
+      retry_code(reply, reply.verdict == Verdict::failure ? "refused" : "not_done"),
+      reply.words,
+      {},
+      no_effect};
 }
 
 }  // namespace dtm

@@ -41,6 +41,9 @@ BOOST_DESCRIBE_STRUCT(Manner, (),
 void alert(stepd::Context& context, const Question& question, const Reply& reply,
            std::uint32_t errors);
 
+/// Returns the code of a retry: `address_denied` if that is the cause, else the usual one.
+[[nodiscard]] std::string retry_code(const Reply& reply, std::string usual);
+
 /// Returns if the participant succeeds, else ends the call until the next try. `attempt` is 1 plus
 /// the errors in a row that this branch has had. The code of the retry is `refused` or `not_done`.
 void demand(stepd::Context& context, const Question& question, const Manner& manner,

@@ -7,10 +7,12 @@
 #include <Poco/URI.h>
 
 #include <algorithm>
+#include <array>
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <optional>
 #include <sstream>
+#include <stdexcept>
 #include <stepd/outcome.hpp>
 #include <string_view>
 #include <utility>
@@ -114,20 +116,33 @@ void take_credentials(http::Outgoing& outgoing) {
 }
 
 /// The server must prove its name.
-[[nodiscard]] const http::Surroundings& surroundings() {
-  static const http::Surroundings shared = [] {
-    Poco::Net::initializeSSL();
-    Poco::Net::Context::Params params;
-    params.loadDefaultCAs = true;
-    params.verificationMode = Poco::Net::Context::VERIFY_STRICT;
-    Poco::Net::Context::Ptr tls{new Poco::Net::Context{Poco::Net::Context::TLS_CLIENT_USE, params}};
-    tls->requireMinimumProtocol(Poco::Net::Context::PROTO_TLSV1_2);
-    static http::KeptConnections kept;  // made after TLS, so that it ends before
-    return http::Surroundings{
-        .tls = std::move(tls), .proxies = http::proxy_variables(), .kept = &kept};
-  }();
-  return shared;
+[[nodiscard]] Poco::Net::Context::Ptr strict_tls() {
+  Poco::Net::initializeSSL();
+  Poco::Net::Context::Params params;
+  params.loadDefaultCAs = true;
+  params.verificationMode = Poco::Net::Context::VERIFY_STRICT;
+  Poco::Net::Context::Ptr tls{new Poco::Net::Context{Poco::Net::Context::TLS_CLIENT_USE, params}};
+  tls->requireMinimumProtocol(Poco::Net::Context::PROTO_TLSV1_2);
+  return tls;
 }
+
+/// Connections to configured URLs are not checked, so no other request may reuse them.
+[[nodiscard]] const http::Surroundings& surroundings(bool is_configured) {
+  static const Poco::Net::Context::Ptr tls = strict_tls();
+  static std::array<http::KeptConnections, 2> kept;  // made after TLS, so that it ends before
+  static const http::Surroundings unchecked{
+      .tls = tls, .proxies = http::proxy_variables(), .kept = &kept.front()};
+  static const http::Surroundings checked{.tls = tls,
+                                          .proxies = unchecked.proxies,
+                                          .kept = &kept.back(),
+                                          .egress = participant_egress()};
+  return is_configured ? unchecked : checked;
+}
+
+/// A server has received the request, and has redirected it to an address that is denied.
+struct RedirectDenied : std::runtime_error {
+  using std::runtime_error::runtime_error;
+};
 
 /// In the order in which DTM looks at them.
 [[nodiscard]] Verdict verdict_of(int status, const std::string& body) {
@@ -211,12 +226,17 @@ void take_credentials(http::Outgoing& outgoing) {
     const Sent& sent = later ? *later : first;
     if (!is_web(sent.url)) throw Poco::SyntaxException{"not an http:// or https:// URL"};
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(end - Clock::now());
-    http::Incoming incoming =
-        http::exchange(outgoing_of(sent, context),
-                       {.timeout = std::max(left, std::chrono::milliseconds{1}),
-                        .body_bytes_max = body_bytes_max,
-                        .stop_fd = context.stop_fd()},
-                       surroundings());
+    http::Incoming incoming;
+    try {
+      incoming = http::exchange(outgoing_of(sent, context),
+                                {.timeout = std::max(left, std::chrono::milliseconds{1}),
+                                 .body_bytes_max = body_bytes_max,
+                                 .stop_fd = context.stop_fd()},
+                                surroundings(first.is_configured && count == 1));
+    } catch (const stepd::network::AddressDenied& denied) {
+      if (count == 1) throw;
+      throw RedirectDenied{std::string{"its redirect was not followed: "} + denied.what()};
+    }
     if (incoming.head.status / 100 != 3 || count == redirects_max) return incoming;
     later = redirected(sent, incoming.head);
     if (!later) return incoming;
@@ -258,12 +278,14 @@ void take_credentials(http::Outgoing& outgoing) {
                                .is_posted = question.trans_type == "xa",
                                .headers = question.headers,
                                .timeout = question.timeout,
-                               .idempotency_key = question.idempotency_key});
+                               .idempotency_key = question.idempotency_key,
+                               .is_configured = question.is_configured});
   Verdict verdict = heard.status == 0 ? Verdict::error : verdict_of(heard.status, heard.body);
   if (is_rpc && verdict == Verdict::success) verdict = verdict_of_rpc(heard.body);
   return {.verdict = verdict,
           .words = question.op + " of branch " + question.branch_id + ": " + heard.words,
-          .text = std::move(heard.body)};
+          .text = std::move(heard.body),
+          .denied = heard.denied};
 }
 
 [[nodiscard]] Reply ask_by_protocol(const stepd::Context& context, const Question& question) {
@@ -272,6 +294,11 @@ void take_credentials(http::Outgoing& outgoing) {
 }
 
 }  // namespace
+
+const stepd::network::EgressGuard& participant_egress() {
+  static const auto guard = stepd::network::EgressGuard::of_plugin("dtm");
+  return guard;
+}
 
 std::string subject_of(const std::string& url) {
   std::string subject = url.substr(0, url.find_first_of("?#"));
@@ -286,8 +313,8 @@ std::string subject_of(const std::string& url) {
 
 Heard send(const stepd::Context& context, const Sent& sent) {
   context.throw_if_stop_requested();
-  const auto silent = [&](const std::string& why) {
-    return Heard{.body = {}, .words = subject_of(sent.url) + ": " + why};
+  const auto silent = [&](const std::string& why, Denied denied = Denied::no) {
+    return Heard{.body = {}, .words = subject_of(sent.url) + ": " + why, .denied = denied};
   };
   try {
     auto [head, body, is_cut] = follow_redirects(context, sent);
@@ -310,6 +337,10 @@ Heard send(const stepd::Context& context, const Sent& sent) {
   } catch (const http::ExchangeFailed& failed) {
     if (failed.cause() == http::ExchangeFailed::Cause::stopped) throw stepd::Cancelled{};
     return silent(failed.what());
+  } catch (const stepd::network::AddressDenied& denied) {
+    return silent(denied.what(), Denied::before_sending);
+  } catch (const RedirectDenied& denied) {
+    return silent(denied.what(), Denied::after_redirect);
   } catch (const Poco::Exception& error) {
     return silent(error.displayText());
   }
@@ -321,7 +352,8 @@ Reply ask(const stepd::Context& context, const Question& question) {
   if (reply.verdict == Verdict::success) return {.verdict = Verdict::success, .words = {}};
   return {.verdict = reply.verdict,
           .words = showable(std::move(reply.words), reason_bytes_max, question.headers),
-          .text = showable(std::move(reply.text), reason_bytes_max, question.headers)};
+          .text = showable(std::move(reply.text), reason_bytes_max, question.headers),
+          .denied = reply.denied};
 }
 
 }  // namespace dtm

@@ -1,11 +1,20 @@
 #pragma once
 
 #include <chrono>
+#include <cstdint>
 #include <map>
 #include <stepd/context.hpp>
 #include <string>
 
+#include "host/network/egress_guard.hpp"
+
 namespace dtm {
+
+/// Whether the egress rule has stopped a request, and whether anything was sent before.
+enum class Denied : std::uint8_t { no, before_sending, after_redirect };
+
+/// Says which addresses participants may have.
+[[nodiscard]] const stepd::network::EgressGuard& participant_egress();
 
 struct Sent {
   std::string url;
@@ -14,11 +23,13 @@ struct Sent {
   std::map<std::string, std::string> headers{};
   std::chrono::milliseconds timeout = std::chrono::seconds(3);
   std::string idempotency_key{};  // empty: the call's
+  bool is_configured = false;     // The operator chose the URL, so only its redirects are checked.
 };
 struct Heard {
   int status = 0;  // 0: there was no whole answer
   std::string body;
   std::string words;  // for people
+  Denied denied = Denied::no;
 };
 
 /// One request with its redirects, and what came of it. Throws stepd::Cancelled.
@@ -37,6 +48,7 @@ struct Question {
   bool is_json_rpc = false;       // counts where the URL has a parameter `method`
   bool is_grpc = false;           // counts where the URL is neither http:// nor https://
   std::string idempotency_key{};  // empty: the call's
+  bool is_configured = false;     // See Sent.
 };
 
 /// `failure` counts where the protocol has a use for it; `error` is everything else, and no answer.
@@ -44,8 +56,9 @@ enum class Verdict { success, failure, ongoing, error };
 
 struct Reply {
   Verdict verdict = Verdict::error;
-  std::string words;   // for people
-  std::string text{};  // the participant's own: the body, or the message of the gRPC status
+  std::string words;           // for people
+  std::string text{};          // the participant's own: the body, or the message of the gRPC status
+  Denied denied = Denied::no;  // A denial is an `error`, and never the participant's `failure`.
 };
 
 /// The URL without credentials and query, which can hold secrets.

@@ -8,6 +8,8 @@
 #include <stdexcept>
 #include <string>
 
+#include "host/network/egress_guard.hpp"
+
 /// Calls of gRPC methods that are known only when the program runs, with JSON for messages. The
 /// library's own headers stay behind this one. (The namespace `grpc` is that library's.)
 namespace rpc {
@@ -20,6 +22,7 @@ struct Endpoint {
   std::string certificate;    // PEM, of the client; empty: it has none
   std::string key;            // PEM, of the client's certificate
   std::string descriptors{};  // a serialized FileDescriptorSet; empty: the server is asked
+  const stepd::network::EgressGuard* egress = nullptr;  // borrowed; null: all is permitted
   friend bool operator==(const Endpoint&, const Endpoint&) = default;
 };
 
@@ -63,6 +66,7 @@ class CallFailed : public std::runtime_error {
  public:
   enum class Cause {
     stopped,
+    denied,          // the address is not permitted; nothing was called
     no_schema,       // nobody tells what the server's methods take; nothing was called
     unknown_method,  // nothing was called
     bad_message,     // nothing was called

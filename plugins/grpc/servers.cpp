@@ -92,6 +92,7 @@ Reached Servers::reach(const std::string& name) {
   const auto found = settings_.servers.find(name);
   if (found != settings_.servers.end()) {
     auto endpoint = endpoint_of(found->second);
+    endpoint.egress = &egress_;
     const std::lock_guard lock{mutex_};
     auto& client = clients_[name];
     if (!client || client->endpoint() != endpoint) {
@@ -107,9 +108,9 @@ Reached Servers::reach(const std::string& name) {
   }
   const auto target = target_of(name);
   if (!target) refuse("bad_address", "/server: " + std::string{shape});
-  return {
-      std::make_shared<const Client>(Endpoint{.target = target->text, .is_safe = target->is_safe}),
-      {}};
+  return {std::make_shared<const Client>(
+              Endpoint{.target = target->text, .is_safe = target->is_safe, .egress = &egress_}),
+          {}};
 }
 
 }  // namespace rpc

@@ -53,6 +53,7 @@ class Servers final {
 
  private:
   const Settings settings_;
+  const stepd::network::EgressGuard egress_ = stepd::network::EgressGuard::of_plugin("grpc");
   std::mutex mutex_;
   std::map<std::string, std::shared_ptr<const Client>> clients_;  // of the configured servers
 };

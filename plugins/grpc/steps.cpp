@@ -61,6 +61,8 @@ using Cause = CallFailed::Cause;
   switch (failed.cause()) {
     case Cause::stopped:
       throw stepd::Cancelled{};
+    case Cause::denied:
+      refuse(stepd::network::AddressDenied::code, message);
     case Cause::no_schema:
       refuse("no_schema", message);
     case Cause::unknown_method:

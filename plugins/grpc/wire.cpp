@@ -10,12 +10,14 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <mutex>
 #include <optional>
 #include <string_view>
 #include <system_error>
 #include <utility>
 #include <vector>
 
+#include "plugins/grpc/checked_target.hpp"
 #include "plugins/grpc/retry_delay.hpp"
 
 namespace rpc {
@@ -36,8 +38,16 @@ constexpr int keepalive_ms = 6 * 60 * 1000;
 /// the words in which a server complains of a message, and the number tells whose limit it is.
 constexpr int answer_bytes_max = 4 * 1024 * 1024 - 3;
 
-[[nodiscard]] std::shared_ptr<grpc::Channel> open(const Endpoint& endpoint) {
+/// A name is resolved again after this time, if its addresses have to be checked.
+constexpr std::chrono::seconds target_checked_for{5};
+
+[[nodiscard]] std::shared_ptr<grpc::Channel> open(const Endpoint& endpoint,
+                                                  const CheckedTarget& checked) {
   grpc::ChannelArguments arguments;
+  if (!checked.authority.empty()) {
+    arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, checked.authority);
+    arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+  }
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, reconnect_ms_first);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, reconnect_ms_max);
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, keepalive_ms);
@@ -46,7 +56,7 @@ constexpr int answer_bytes_max = 4 * 1024 * 1024 - 3;
       endpoint.is_safe
           ? grpc::SslCredentials({endpoint.authorities, endpoint.key, endpoint.certificate})
           : grpc::InsecureChannelCredentials();
-  return grpc::CreateCustomChannel(endpoint.target, credentials, arguments);
+  return grpc::CreateCustomChannel(checked.target, credentials, arguments);
 }
 
 [[nodiscard]] std::string bytes_of(const grpc::ByteBuffer& buffer) {
@@ -120,14 +130,44 @@ class Bell final {
 
 class Wire::Channel final {
  public:
-  explicit Channel(const Endpoint& endpoint) : stub{open(endpoint)} {}
-  grpc::GenericStub stub;
+  explicit Channel(Endpoint endpoint) : endpoint_{std::move(endpoint)} {}
+
+  /// The stub is owned by this and by the calls that use it. Throws CallFailed.
+  [[nodiscard]] std::shared_ptr<grpc::GenericStub> stub() {
+    const auto now = std::chrono::steady_clock::now();
+    std::unique_lock lock{mutex_};
+    if (stub_ && now < checked_until_) return stub_;
+    checked_until_ = now + target_checked_for;  // Other calls do not wait for the resolver.
+    lock.unlock();
+    CheckedTarget target{.target = endpoint_.target};
+    try {
+      if (endpoint_.egress != nullptr) target = checked_target(endpoint_.target, *endpoint_.egress);
+    } catch (const CallFailed&) {
+      lock.lock();
+      checked_until_ = now;
+      throw;
+    }
+    lock.lock();
+    if (!stub_ || target != target_) {
+      stub_ = std::make_shared<grpc::GenericStub>(open(endpoint_, target));
+      target_ = std::move(target);
+    }
+    return stub_;
+  }
+
+ private:
+  const Endpoint endpoint_;
+  std::mutex mutex_;  // It guards the members below.
+  CheckedTarget target_;
+  std::chrono::steady_clock::time_point checked_until_;
+  std::shared_ptr<grpc::GenericStub> stub_;
 };
 
 Wire::Wire(const Endpoint& endpoint) : channel_{std::make_unique<Channel>(endpoint)} {}
 Wire::~Wire() = default;
 
 std::string Wire::exchange(const Exchange& exchange, int stop_fd) const {
+  const auto stub = channel_->stub();
   grpc::ClientContext context;
   context.set_deadline(time_left(exchange.end));
   for (const auto& [name, value] : exchange.metadata) context.AddMetadata(name, value);
@@ -136,11 +176,10 @@ std::string Wire::exchange(const Exchange& exchange, int stop_fd) const {
   grpc::ByteBuffer answer;
   grpc::Status status;
   const Bell ended;
-  channel_->stub.UnaryCall(&context, "/" + exchange.method, {}, &request, &answer,
-                           [&](grpc::Status end) {
-                             status = std::move(end);
-                             ended.ring();
-                           });
+  stub->UnaryCall(&context, "/" + exchange.method, {}, &request, &answer, [&](grpc::Status end) {
+    status = std::move(end);
+    ended.ring();
+  });
   const bool is_stopped = !ended.wait(stop_fd);
   if (is_stopped) {
     context.TryCancel();

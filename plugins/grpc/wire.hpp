@@ -25,7 +25,7 @@ class Wire final {
   Wire(const Wire&) = delete;
   Wire& operator=(const Wire&) = delete;
 
-  /// Throws CallFailed: stopped, status, or bad_answer for one over 4 MiB.
+  /// Throws CallFailed: stopped, denied, status, or bad_answer for one over 4 MiB.
   [[nodiscard]] std::string exchange(const Exchange& exchange, int stop_fd) const;
 
  private:

@@ -2,7 +2,7 @@
 stepd_add_plugin_library(stepd_http_exchange
   answer.cpp connection.cpp exchange.cpp interruption.cpp kept_connections.cpp
   plain_bytes.cpp proxy.cpp url.cpp)
-target_link_libraries(stepd_http_exchange PUBLIC stepd_build_options
+target_link_libraries(stepd_http_exchange PUBLIC stepd_build_options stepd_network
   Poco::NetSSL Poco::Net Poco::Foundation Threads::Threads)
 
 # All but the entry point, so that tests reach it without loading a module.

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <utility>
 
 namespace http {
 namespace {
@@ -40,12 +41,15 @@ namespace {
 
 }  // namespace
 
-Client::Client(const Settings& settings)
+Client::Client(const Settings& settings, stepd::network::EgressGuard egress)
     : timeout_{settings.timeout},
       body_bytes_max_{static_cast<std::size_t>(settings.body_bytes_max)},
       secrets_{secrets_in(settings)},
       kept_{std::make_unique<KeptConnections>()},
-      surroundings_{.tls = {}, .proxies = proxy_variables(), .kept = kept_.get()} {
+      surroundings_{.tls = {},
+                    .proxies = proxy_variables(),
+                    .kept = kept_.get(),
+                    .egress = std::move(egress)} {
   if (settings.timeout.count() <= 0) {
     throw stepd::Refused{"bad_configuration", "timeout must be above zero"};
   }

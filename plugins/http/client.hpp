@@ -30,7 +30,7 @@ BOOST_DESCRIBE_STRUCT(Settings, (), (ca_file, timeout, body_bytes_max, secrets, 
 class Client {
  public:
   /// Throws stepd::Refused when a setting cannot be.
-  explicit Client(const Settings& settings);
+  explicit Client(const Settings& settings, stepd::network::EgressGuard egress = {});
 
   [[nodiscard]] Incoming send(const Outgoing& outgoing,
                               std::optional<std::chrono::milliseconds> timeout, int stop_fd) const;

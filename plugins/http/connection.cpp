@@ -40,6 +40,24 @@ std::vector<Poco::Net::IPAddress> addresses_of(const std::string& host) {
   return Poco::Net::DNS::hostByName(host).addresses();
 }
 
+std::vector<Poco::Net::IPAddress> permitted_addresses(const std::string& host, std::uint16_t port,
+                                                      const stepd::network::EgressGuard& guard) {
+  using stepd::network::IpAddress;
+  auto addresses = addresses_of(host);
+  if (!guard.restricts(port)) return addresses;
+  const auto converted = [port](const Poco::Net::IPAddress& address) {
+    const Poco::Net::SocketAddress target{address, port};
+    return stepd::network::ip_address_of(*target.addr()).value_or(IpAddress{});
+  };
+  std::vector<IpAddress> all;
+  std::ranges::transform(addresses, std::back_inserter(all), converted);
+  const std::vector<IpAddress> permitted = guard.permitted(host, all, port);
+  std::erase_if(addresses, [&](const Poco::Net::IPAddress& address) {
+    return std::ranges::find(permitted, converted(address)) == permitted.end();
+  });
+  return addresses;
+}
+
 StreamSocket connect(const std::vector<Poco::Net::IPAddress>& addresses, std::uint16_t port,
                      Interruption& interruption) {
   std::string trouble = "it has no address";

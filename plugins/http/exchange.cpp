@@ -27,8 +27,10 @@ using Sent = ExchangeFailed::Sent;
 /// To the server, or to the proxy before it.
 [[nodiscard]] Poco::Net::StreamSocket connect(const Outgoing& outgoing,
                                               const std::optional<Proxy>& proxy,
+                                              const stepd::network::EgressGuard& egress,
                                               Interruption& interruption) {
   if (!outgoing.socket.empty()) {
+    egress.check_socket(outgoing.socket);
     try {
       return connect(outgoing.socket, interruption);
     } catch (const ExchangeFailed& failed) {
@@ -39,8 +41,10 @@ using Sent = ExchangeFailed::Sent;
   const Poco::URI& url = outgoing.url;
   const auto host = proxy ? proxy->host : url.getHost();
   const auto port = proxy ? proxy->port : url.getPort();
+  if (proxy) egress.check_behind_proxy(url.getHost(), url.getPort());
   try {
-    return connect(addresses_of(host), port, interruption);
+    return connect(proxy ? addresses_of(host) : permitted_addresses(host, port, egress), port,
+                   interruption);
   } catch (const ExchangeFailed& failed) {
     throw ExchangeFailed{failed.cause(), "could not connect to " +
                                              std::string{proxy ? "the proxy " : ""} + host + ":" +
@@ -152,7 +156,7 @@ class Conversation {
     if (bounds_.is_each) interruption_.restart();
   }
   [[nodiscard]] Poco::Net::StreamSocket new_connection() const {
-    auto connection = connect(outgoing_, proxy_, interruption_);
+    auto connection = connect(outgoing_, proxy_, surroundings_.egress, interruption_);
     next_wait();
     return connection;
   }

@@ -10,6 +10,7 @@
 #include <stdexcept>
 #include <string>
 
+#include "host/network/egress_guard.hpp"
 #include "plugins/http/answer.hpp"
 #include "plugins/http/kept_connections.hpp"
 #include "plugins/http/proxy.hpp"
@@ -39,6 +40,8 @@ struct Surroundings {
   ProxyVariables proxies;
   // Borrowed: connections go there and come from there; null: each exchange has one of its own.
   KeptConnections* kept = nullptr;
+  // It checks each new connection, so `kept` must not be shared with another guard.
+  stepd::network::EgressGuard egress{};
 };
 
 struct Incoming {
@@ -65,7 +68,7 @@ class ExchangeFailed : public std::runtime_error {
 };
 
 /// Sends one request, once, and reads the answer whole (RFC 9112). Redirects are answers like any
-/// other. Any thread.
+/// other. Throws ExchangeFailed, or network::AddressDenied before it connects. Any thread.
 [[nodiscard]] Incoming exchange(const Outgoing& outgoing, const Bounds& bounds,
                                 const Surroundings& surroundings);
 

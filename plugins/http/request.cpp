@@ -359,6 +359,8 @@ Response Request::execute(stepd::Context& context, const RequestArguments& argum
     incoming = (*client_)->send(outgoing, arguments.timeout, context.stop_fd());
   } catch (const ExchangeFailed& failed) {
     throw_failed(failed, request, arguments.method);
+  } catch (const stepd::network::AddressDenied& denied) {
+    refuse(stepd::network::AddressDenied::code, request + ": " + denied.what());
   }
   if (incoming.head.status / 100 != 2) {
     throw_unsuccessful(incoming, request, arguments, context.now());
@@ -367,7 +369,9 @@ Response Request::execute(stepd::Context& context, const RequestArguments& argum
 }
 
 void describe(stepd::Plugin& plugin, const SharedClient& client) {
-  plugin.on_init<Settings>([client](const Settings& settings) { client->emplace(settings); });
+  plugin.on_init<Settings>([client](const Settings& settings) {
+    client->emplace(settings, stepd::network::EgressGuard::of_plugin("http"));
+  });
   plugin.step<Request>("http.request", client)
       .title("Send an HTTP request")
       .description(

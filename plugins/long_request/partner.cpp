@@ -42,7 +42,8 @@ namespace {
 }
 
 [[nodiscard]] Answer send(const stepd::Context& context, const Message& message,
-                          http::Outgoing outgoing, std::chrono::milliseconds timeout) {
+                          http::Outgoing outgoing, std::chrono::milliseconds timeout,
+                          const stepd::network::EgressGuard& egress) {
   outgoing.method = message.method;
   outgoing.headers = {{"Content-Type", "application/json"},
                       {"Idempotency-Key", std::string{context.idempotency_key()}}};
@@ -52,8 +53,8 @@ namespace {
                             .body_bytes_max = Answer::body_bytes_max,
                             .stop_fd = context.stop_fd(),
                             .is_each = true};
-  auto [head, body, body_cut] =
-      http::exchange(outgoing, bounds, {.tls = {}, .proxies = http::proxy_variables()});
+  auto [head, body, body_cut] = http::exchange(
+      outgoing, bounds, {.tls = {}, .proxies = http::proxy_variables(), .egress = egress});
   return {head.status, is_printable(head.reason) ? head.reason : "", std::move(body),
           head.cut || body_cut};
 }
@@ -76,10 +77,12 @@ Answer Partner::exchange(const stepd::Context& context, const Message& message) 
   records.audit(context, {Direction::out, message.correlation_id, subject});
   Answer answer;
   try {
-    answer = send(context, message, std::move(outgoing), timeout_);
+    answer = send(context, message, std::move(outgoing), timeout_, egress_);
   } catch (const http::ExchangeFailed& failed) {
     if (failed.cause() == http::ExchangeFailed::Cause::stopped) throw stepd::Cancelled{};
     throw stepd::Retry{"no_answer", subject + ": " + failed.what()};
+  } catch (const stepd::network::AddressDenied& denied) {
+    throw stepd::Refused{stepd::network::AddressDenied::code, subject + ": " + denied.what()};
   }
   records.audit(context, {Direction::in, message.correlation_id,
                           std::to_string(answer.status) + " " + answer.reason});

@@ -6,6 +6,8 @@
 #include <stepd/context.hpp>
 #include <string>
 
+#include "host/network/egress_guard.hpp"
+
 namespace long_request {
 
 struct Message {
@@ -29,8 +31,8 @@ class Partner {
   Partner(std::filesystem::path database, std::chrono::milliseconds timeout);
 
   /// Sends one message over a connection of its own, with the step's Idempotency-Key, and reads the
-  /// answer whole. Throws Refused for what is no http URL and without a correlation id, Retry when
-  /// no whole answer came.
+  /// answer whole. Throws Refused for what is no http URL, for a denied address and without a
+  /// correlation id, Retry when no whole answer came.
   [[nodiscard]] Answer exchange(const stepd::Context& context, const Message& message) const;
 
   [[nodiscard]] const std::filesystem::path& database() const { return database_; }
@@ -38,6 +40,7 @@ class Partner {
  private:
   std::filesystem::path database_;
   std::chrono::milliseconds timeout_;
+  stepd::network::EgressGuard egress_ = stepd::network::EgressGuard::of_plugin("long_request");
 };
 
 }  // namespace long_request

@@ -131,6 +131,7 @@ class GrpcServer final : public Transport {
     if (client_) return *client_;
     auto endpoint = endpoint_;
     endpoint.descriptors = descriptors();
+    endpoint.egress = &egress_;
     if (!ca_file_.empty() && endpoint.is_safe) {
       std::ifstream file{ca_file_};
       endpoint.authorities.assign(std::istreambuf_iterator<char>{file}, {});
@@ -160,6 +161,7 @@ class GrpcServer final : public Transport {
       if (!left || left->count() > 0) throw stepd::Cancelled{};
       return {.outcome = Outcome::effect_unknown, .code = "timed_out", .message = message};
     }
+    if (failed.cause() == Cause::denied) return denied_answer(message);
     if (failed.cause() == Cause::status) {
       return {
           .outcome = outcome_of(failed),
@@ -175,6 +177,7 @@ class GrpcServer final : public Transport {
   const std::string token_;
   const std::chrono::milliseconds timeout_;
   const std::string ca_file_;
+  const stepd::network::EgressGuard egress_ = remote_egress();
   mutable std::mutex mutex_;
   mutable std::unique_ptr<const rpc::Client> client_;
 };

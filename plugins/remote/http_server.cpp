@@ -97,6 +97,8 @@ class HttpServer final : public Transport {
     } catch (const http::ExchangeFailed& failed) {
       const auto left_now = context.time_left();
       throw_unanswered(failed, name_, left_now && left_now->count() <= 0);
+    } catch (const stepd::network::AddressDenied& denied) {
+      return denied_answer(name_ + ": " + denied.what());
     }
     return answer_of(incoming, name_, context.now());
   }

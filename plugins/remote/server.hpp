@@ -39,6 +39,18 @@ class Transport : public Server {
 };
 using SharedTransport = std::shared_ptr<const Transport>;  // owned like a SharedServer
 
+/// Says which addresses the servers may have.
+[[nodiscard]] inline stepd::network::EgressGuard remote_egress() {
+  return stepd::network::EgressGuard::of_plugin("remote");
+}
+
+/// Stands for a call that was not made because its address is denied. A compensation then parks,
+/// and a probe stays without a result.
+[[nodiscard]] inline Answer denied_answer(const std::string& message) {
+  return {
+      .outcome = Outcome::refused, .code = stepd::network::AddressDenied::code, .message = message};
+}
+
 /// By HTTP. The client is filled when the plugin starts. Throws stepd::Refused when the address is
 /// none, as does the next.
 [[nodiscard]] SharedTransport http_server(const StepSettings& settings, http::SharedClient client);

@@ -186,8 +186,10 @@ void add(stepd::Plugin& plugin, const std::string& type, const StepSettings& set
 
 void describe(stepd::Plugin& plugin, const http::SharedClient& client) {
   plugin.on_init<Settings>([client](const Settings& settings) {
-    client->emplace(http::Settings{
-        .ca_file = settings.ca_file, .body_bytes_max = settings.body_bytes_max, .secrets = {}});
+    client->emplace(
+        http::Settings{
+            .ca_file = settings.ca_file, .body_bytes_max = settings.body_bytes_max, .secrets = {}},
+        remote_egress());
   });
   plugin.on_configuration<Settings>([client](stepd::Plugin& configured, const Settings& settings) {
     for (const auto& [type, step] : settings.steps) {

@@ -1,0 +1,56 @@
+#pragma once
+
+#include <cstdint>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "host/network/egress_rule.hpp"
+
+namespace stepd::network {
+
+/// The rule denies a destination, and no connection was made.
+struct AddressDenied : std::runtime_error {
+  using std::runtime_error::runtime_error;
+  /// The error code of a step that fails for this reason.
+  static constexpr const char* code = "address_denied";
+};
+
+/// Applies an EgressRule before a connection is made. The rule never changes, so a connection that
+/// was permitted may be reused. Any thread.
+class EgressGuard final {
+ public:
+  /// Permits everything.
+  EgressGuard() = default;
+  explicit EgressGuard(EgressRule rule) : rule_(std::move(rule)) {}
+  /// Has the rule that the daemon has passed to this plugin. Outside a daemon there is none.
+  [[nodiscard]] static EgressGuard of_plugin(std::string_view plugin);
+
+  /// False if every address is permitted with this port. Port 0 asks about all ports.
+  [[nodiscard]] bool restricts(std::uint16_t port) const;
+
+  /// Returns those of the host's addresses that are permitted; connect to no others. Throws
+  /// AddressDenied if all are denied, or if one is a listener of stepd.
+  [[nodiscard]] std::vector<IpAddress> permitted(const std::string& host,
+                                                 const std::vector<IpAddress>& addresses,
+                                                 std::uint16_t port) const;
+
+  /// A proxy chooses the address itself, so this throws AddressDenied unless all addresses of the
+  /// host are permitted. It resolves the name if it has to.
+  void check_behind_proxy(const std::string& host, std::uint16_t port) const;
+
+  /// Throws AddressDenied.
+  void check_socket(const std::string& path) const;
+
+ private:
+  [[nodiscard]] std::optional<Denial> denial_at(Destination destination) const;
+
+  EgressRule rule_;
+};
+
+/// Returns the addresses of a name in the resolver's order, or none if it does not resolve.
+[[nodiscard]] std::vector<IpAddress> resolve(const std::string& host);
+
+}  // namespace stepd::network
