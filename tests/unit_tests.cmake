@@ -104,6 +104,7 @@ add_subdirectory(workshop)
 add_subdirectory(abi)
 stepd_add_test(runtime THREADS LIBRARIES stepd_cluster stepd_runtime stepd_storage)
 add_subdirectory(runtime/modules)
+stepd_add_test(network PCH plain LIBRARIES stepd_network)
 stepd_add_test(http THREADS PCH plain LIBRARIES stepd_http)
 stepd_add_test(api MORE_THREADS LIBRARIES stepd_api stepd_storage_sqlite)
 set_source_files_properties(api/released_test.cpp

@@ -5,6 +5,7 @@ stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contai
   stepd_storage_move stepd_storage_postgres stepd_storage_sqlite stepd_version stepd_workers
   spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 target_sources(stepd_daemon PRIVATE
+  egress/egress_config.cpp egress/token_free_listeners.cpp
   functions/function_registry.cpp functions/hello_gate.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
   reload/config_changes.cpp reload/config_reloader.cpp)

@@ -15,6 +15,7 @@
 #include "host/daemon/config_variables.hpp"
 #include "host/daemon/database_config.hpp"
 #include "host/daemon/door_config.hpp"
+#include "host/daemon/egress/egress_config.hpp"
 #include "host/daemon/process_config.hpp"
 #include "host/daemon/quota_config.hpp"
 #include "host/daemon/secret_config.hpp"
@@ -193,6 +194,7 @@ void read_all(TomlReader& at, Config& config, const fs::path& base) {
                 [&](TomlReader& table) { read_retry(table, config.retry.compensate, true); });
   });
   read_doors(at, config, base);
+  at.table("egress", [&](TomlReader& table) { read_egress(table, config); });
   at.table("traces", [&](TomlReader& table) { read_traces(table, config.traces); });
   at.table("quotas", [&](TomlReader& table) { read_quotas(table, config); });
   at.table("rehearsal", [&](TomlReader& table) {
@@ -402,6 +404,7 @@ std::string to_toml(const Config& config) {
   text += retry_table("saga", config.retry.saga);
   text += retry_table("compensate", config.retry.compensate);
   text += door_tables(config);
+  text += egress_tables(config);
   text += traces_table(config.traces);
   text += quota_tables(config.quotas);
   text +=

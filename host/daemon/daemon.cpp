@@ -12,6 +12,8 @@
 #include "host/api/http_server.hpp"
 #include "host/api/quotas/tenant_quotas.hpp"
 #include "host/daemon/connection_check.hpp"
+#include "host/daemon/egress/egress_config.hpp"
+#include "host/daemon/egress/token_free_listeners.hpp"
 #include "host/daemon/end_watch.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/live_upkeep.hpp"
@@ -64,10 +66,11 @@ void log_summary_failure(const std::string& reason) {
 class Daemon {
  public:
   Daemon(const Config& config, const ConfigSource& source, const RaisedFileLimit& files,
-         EndWatch& ends, OpenStore& storage)
+         const TokenFreeListeners& listeners, EndWatch& ends, OpenStore& storage)
       : config_(config),
         current_config_(config),
         files_(files),
+        listeners_(listeners),
         ends_(ends),
         storage_(storage),
         reader_(storage.reader()),
@@ -120,7 +123,8 @@ class Daemon {
         figures_(storage.survey(), clock_, log_summary_failure),
         quotas_(config.quotas, storage.survey(), clock_,
                 std::bind_front(&runtime::LiveHost::quotas_changed, &host_)),
-        webhooks_(host_, secrets_->places(), webhook_settings(config, certificate_.get())),
+        webhooks_(host_, secrets_->places(),
+                  webhook_settings(config, listeners.webhooks(), certificate_.get())),
         reloader_({source, current_config_, storage, host_, member_.get(), *secrets_, plugins_,
                    step_servers_, standing_jobs_, webhooks_.webhooks()}),
         upkeep_({current_config_, reloader_, host_, storage.access(), spans_, connections_,
@@ -151,6 +155,7 @@ class Daemon {
   const Config& config_;  // It is that of the start.
   CurrentConfig current_config_;
   const RaisedFileLimit& files_;
+  const TokenFreeListeners& listeners_;
   EndWatch& ends_;
   OpenStore& storage_;
   storage::Reader& reader_;
@@ -197,6 +202,7 @@ Daemon::~Daemon() {
 
 http::HttpSettings Daemon::server_settings() {
   http::HttpSettings settings = http_settings(config_, tested_, upkeep_, certificate_.get());
+  settings.listen_dtm = listeners_.dtm();
   settings.connections_max =
       connections_within(files_.now(), config_, plugins_.registry().lines().size());
   if (settings.connections_max < config_.connections_max) {
@@ -262,7 +268,7 @@ void Daemon::listen() {
     http::HttpSettings settings = http_settings(config_, tested_, upkeep_, certificate_.get());
     settings.api.quotas = &quotas_;
     dtm_grpc_ = std::make_unique<dtm_grpc::DtmGrpcService>(
-        host_, access_, config_.listen_dtm_grpc, std::move(settings.api), settings.report);
+        host_, access_, listeners_.dtm_grpc(), std::move(settings.api), settings.report);
   }
   webhooks_.start();
   startup_probes_->stop();
@@ -393,6 +399,8 @@ Ended Daemon::end(const End& end) {
 }  // namespace
 
 Ended run_daemon(const Config& config, const ConfigSource& source, const RaisedFileLimit& files) {
+  const TokenFreeListeners listeners(config);
+  export_egress_rules(config, listeners);
   // All are leaked on every way out but the orderly one: with calls under way nothing can be taken
   // down.
   auto ends = std::make_unique<EndWatch>();
@@ -401,7 +409,7 @@ Ended run_daemon(const Config& config, const ConfigSource& source, const RaisedF
   std::unique_ptr<Daemon> daemon;
   const auto construct = [&] {
     if (!storage) storage = std::make_unique<OpenStore>(config);
-    daemon = std::make_unique<Daemon>(config, source, files, *ends, *storage);
+    daemon = std::make_unique<Daemon>(config, source, files, listeners, *ends, *storage);
     return true;
   };
   const auto asked = repeat_until_done(*ends, construct);

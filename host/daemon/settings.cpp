@@ -6,6 +6,7 @@
 #include "host/daemon/proxy/proxy_config.hpp"
 #include "host/daemon/suspect_file.hpp"
 #include "host/dtm/dtm_mount.hpp"
+#include "host/network/egress_rule.hpp"
 #include "host/version/version.hpp"
 
 namespace stepd::daemon {
@@ -55,6 +56,7 @@ contained::ProcessSettings process_settings(const Config& config, std::uint64_t 
   settings.record = config.state_dir / "processes";
   settings.scratch = config.state_dir / "scratch";
   settings.environment = config.environment;
+  settings.environment.push_back(network::egress_variable("*"));
   settings.files = files;
   settings.process = config.process;
   settings.process_of = config.process_of;
@@ -117,7 +119,6 @@ http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& co
                                  http::Upkeep& upkeep, http::Certificate* certificate) {
   http::HttpSettings settings;
   settings.listen = config.listen;
-  settings.listen_dtm = config.listen_dtm;
   settings.certificate = certificate;
   settings.api = http::settings_within(config.limits);
   settings.carries = api_carries(config.proxy);
@@ -144,8 +145,9 @@ http::HttpSettings http_settings(const Config& config, rehearsal::CalledCode& co
   return settings;
 }
 
-http::WebhookSettings webhook_settings(const Config& config, http::Certificate* certificate) {
-  return {.listen = config.webhooks.listen,
+http::WebhookSettings webhook_settings(const Config& config, const std::string& listen,
+                                       http::Certificate* certificate) {
+  return {.listen = listen,
           .url = config.webhooks.url,
           .certificate = certificate,
           .limits = config.limits,

@@ -27,6 +27,7 @@ namespace stepd::daemon {
                                                http::Upkeep& upkeep,
                                                http::Certificate* certificate);
 [[nodiscard]] http::WebhookSettings webhook_settings(const Config& config,
+                                                     const std::string& listen,
                                                      http::Certificate* certificate);
 
 }  // namespace stepd::daemon

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from case import (case, main, require, require_in, shown, step, submit, wait_for,
                   wait_for_state)
+from connector import require_refused
 from dtm_client import BASE, Participant, ask, saga, status_of, wait_for_status
 
 
@@ -140,6 +141,8 @@ steps = ["bank.open", "bank.transfer_out", "bank.transfer_in"]
 [plugin.dtm]
 server = "http://127.0.0.1:{port}{BASE}"
 steps_at = "http://127.0.0.1:{port}/api/dtmsteps"
+[egress.dtm]
+allow_own_ports = true
 [plugin.bank]
 folder = "{daemon.place}/ledgers"
 """, encoding="utf-8")
@@ -172,8 +175,10 @@ folder = "{daemon.place}/ledgers"
 
 
 def hand_over_to(daemon, server):
-    """Starts the daemon and a job of two branches; the server also stands for stepd's steps."""
+    """Starts the daemon and a job of two branches; the server also stands for stepd's steps. The
+    lists of addresses do not apply to these configured URLs."""
     (daemon.place / "stepd.toml").write_text(
+        '[egress]\ndeny = ["*"]\n'
         f'[plugin.dtm]\nserver = "{server.at("")}"\nsteps_at = "{server.at("")}"\n',
         encoding="utf-8")
     daemon.start()
@@ -202,6 +207,14 @@ def handed_over_and_cancelled(daemon):
     undone = [(path, asked["gid"]) for path, asked, _, _ in server.calls
               if asked.get("op") == "compensate"]
     require(undone == [("/a.in", gid), ("/a.out", gid)], server.calls)
+
+    # A job can neither choose another path there nor borrow the connection.
+    sideways = {"steps": [{"step": "a.out?gid=other&op=compensate", "args": {}}]}
+    require_refused(daemon, "dtm.saga", sideways, "bad_step", "not the name of a step type")
+    answer = ask(daemon, "POST", "submit", {"gid": "m", "trans_type": "msg", "wait_result": True,
+                                            "steps": [{"action": server.at("/a.out")}],
+                                            "payloads": ["{}"]})
+    require_in("egress.deny", answer[1]["message"])
 
 
 @case("D2: no transaction of a DTM client is lost over kills", plugins=("dtm",))

@@ -1,11 +1,11 @@
-#include "host/daemon/egress_config.hpp"
+#include "host/daemon/egress/egress_config.hpp"
 
 #include <array>
 #include <cerrno>
 #include <cstdlib>
 #include <system_error>
 
-#include "host/daemon/token_free_listeners.hpp"
+#include "host/daemon/egress/token_free_listeners.hpp"
 #include "host/daemon/toml_reader.hpp"
 #include "host/network/egress_rule.hpp"
 

@@ -1,4 +1,4 @@
-#include "host/daemon/token_free_listeners.hpp"
+#include "host/daemon/egress/token_free_listeners.hpp"
 
 #include <filesystem>
 
