@@ -89,6 +89,25 @@ void take_credentials(http::Outgoing& outgoing) {
   outgoing.url.setUserInfo("");
 }
 
+/// A proxy would take what follows a line break, or a body with the wrong framing, for a second
+/// request, whose address nobody has checked. Throws Poco::SyntaxException.
+void keep_to_one_request(http::Outgoing& outgoing) {
+  const auto breaks_line = [](const std::string& text) {
+    return text.find_first_of(std::string_view{"\r\n\0", 3}) != std::string::npos;
+  };
+  if (breaks_line(outgoing.url.getHost()) ||
+      std::ranges::any_of(outgoing.headers, [&](const auto& header) {
+        return breaks_line(header.first) || breaks_line(header.second) ||
+               header.first.find_first_of(": \t") != std::string::npos;
+      })) {
+    throw Poco::SyntaxException{"the host or a header has a character that HTTP forbids"};
+  }
+  std::erase_if(outgoing.headers, [](const auto& header) {
+    const std::string name = Poco::toLower(header.first);
+    return name == "content-length" || name == "transfer-encoding";
+  });
+}
+
 /// Path and query keep their escapes: Poco::URI would decode them.
 [[nodiscard]] http::Outgoing outgoing_of(const Sent& sent, const stepd::Context& context) {
   const auto path = sent.url.find_first_of("/?", sent.url.find("://") + 3);
@@ -112,6 +131,7 @@ void take_credentials(http::Outgoing& outgoing) {
   add_header(outgoing, "Idempotency-Key",
              sent.idempotency_key.empty() ? context.idempotency_key() : sent.idempotency_key);
   context.facts().add_traceparent(outgoing.headers);
+  keep_to_one_request(outgoing);
   return outgoing;
 }
 

@@ -151,7 +151,8 @@ def start_tls_server(daemon, calls):
     return server, port
 
 
-@case("X55: each plugin obeys its lists and a proxy is no way around them", ("http", "remote"))
+@case("X55: each plugin obeys its lists and a proxy is no way around them",
+      ("http", "remote", "dtm"))
 def _(daemon):
     shop, closed, proxy, calls = Participant(), Participant(), Participant(), []
     server, port = start_tls_server(daemon, calls)
@@ -179,6 +180,10 @@ steps."closed.http".url = "{closed.at("/")}"
         require_refused(daemon, "http.request", {"url": url}, DENIED, "in egress.http.deny")
     for kind in ("closed.grpc", "closed.http"):
         require_refused(daemon, kind, {}, DENIED, f'add "{place_of(closed)}" to egress.allow')
+    manner = {"gid": "g", "headers": {"A": "x\r\nB: y"}}
+    split = {"branch_id": "01", "action": shop.at("/split"), "payload": "", "manner": manner}
+    done = finish(daemon, begin(daemon, "dtm.message", split, retry={"attempts_max": 1}))
+    require_in("a character that HTTP forbids", done["error"]["message"])
     wrong = finish(daemon, begin(daemon, "wrong.name", {}, retry={"attempts_max": 1}))
     require(wrong["error"]["code"] == "grpc_unavailable" and not calls, wrong)
     begin(daemon, "by.tls", {})
