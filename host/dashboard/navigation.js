@@ -14,6 +14,7 @@ import { say } from "./language.js";
 import { messages } from "./messages.js";
 import { overview } from "./overview.js";
 import { plugins } from "./plugins.js";
+import { quotas } from "./quotas.js";
 import { sagas } from "./sagas.js";
 import { schedules } from "./schedules.js";
 import { search } from "./search.js";
@@ -53,6 +54,7 @@ const GROUPS = [
     { path: "/connections", word: "connections", view: connections },
     { path: "/plugins", word: "plugins", view: plugins, isOpen: hasAllTenants },
     { path: "/workers", word: "workers", view: workers, isOpen: hasAllTenants },
+    { path: "/quotas", word: "quotas", view: quotas },
     { path: "/hosts", word: "hosts", view: hosts, isOpen: hasAllTenants, isListed: mayListHosts },
     { path: "/audit", word: "audit", view: audit, isOpen: isAdministrator },
     { path: "/tokens", word: "tokens", view: tokens, isOpen: isAdministrator }]]];

@@ -386,6 +386,12 @@ export default {
   "role.operate": "operate: also retry, cancel and delete",
   "role.administer": "administer: everything", "role.work": "work: only connect as a worker",
   "field.steps": "For the role work: prefixes of step types, such as shop.",
+  "nav.quotas": "Quotas", "quotas.tenant": "Tenant", "quotas.calls": "Running calls",
+  "quotas.unsettled_jobs": "Unsettled jobs", "quotas.connections": "Connections",
+  "quotas.priority": "Priority", "quotas.refused": "Refused",
+  "quotas.note": "Quotas are set in the table [quotas] of the configuration. Calls, connections " +
+    "and refusals are those of this host.",
+  "quotas.more": "“stepctl quota list” shows further tenants.",
   "nav.workers": "Workers", "workers.pools": "Pools", "workers.backlogs": "Backlogs",
   "workers.none": "No worker is connected. Start one with “python -m stepd worker” or " +
     "“stepd-node worker”.",

@@ -332,6 +332,7 @@ TEST_CASE("every answer about access is as the OpenAPI document says") {
       {{"/v1/session", "post"}, served.post("/v1/session", "")},
       {{"/v1/session", "get"}, served.get("/v1/session")},
       {{"/v1/tenants", "get"}, served.get("/v1/tenants")},
+      {{"/v1/quotas", "get"}, served.get("/v1/quotas")},
       {{"/v1/audit", "get"}, served.get("/v1/audit?limit=3")},
       {{"/v1/audit:verify", "get"}, served.get("/v1/audit:verify")},
       {{"/v1/doctor", "get"}, served.get("/v1/doctor")}};

@@ -56,7 +56,7 @@ TEST_CASE("the command tree holds every command of the command line") {
         "job message\n"
         "event send\nevent list\nmessage publish\nmessage list\nmessage show\n"
         "message dead\nmessage replay\nmessage replay-all\nmessage discard\nsaga list\n"
-        "saga show\ntenant list\ndatabase list\n"
+        "saga show\ntenant list\nquota list\ndatabase list\n"
         "database test\ndatabase tidy\ndatabase table\nbroker list\n"
         "subscription list\nsubscription add\n"
         "subscription delete\napply\nworkflow list\nworkflow show\nworkflow delete\n"
@@ -72,10 +72,11 @@ TEST_CASE("the command tree holds every command of the command line") {
 }
 
 TEST_CASE("bash completes commands and flags and values") {
-  CHECK(offered("stepctl ") ==
-        "job event message saga tenant database broker subscription apply workflow queue limit "
-        "schedule webhook plugin step status host worker top dashboard token audit backup doctor "
-        "health completion\n");
+  CHECK(
+      offered("stepctl ") ==
+      "job event message saga tenant quota database broker subscription apply workflow queue limit "
+      "schedule webhook plugin step status host worker top dashboard token audit backup doctor "
+      "health completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun reschedule\n");

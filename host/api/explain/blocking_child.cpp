@@ -10,6 +10,7 @@
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
+#include "host/api/quotas/quota_usage.hpp"
 #include "host/model/damage.hpp"
 #include "host/runtime/child_undo.hpp"
 #include "host/runtime/flow_progress.hpp"
@@ -301,7 +302,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     found->timeout->step = reason.step;
     reasons.push_back(*std::move(found->timeout));
   }
-  return reasons;
+  return with_quota_wait(scope, *job.definition, std::move(reasons));
 }
 
 }  // namespace stepd::http

@@ -21,6 +21,8 @@ const ERROR_TYPES = {
   409: errors.WrongState, 413: errors.Refused, 422: errors.Refused, 503: errors.Unreachable,
   507: errors.NotStored,
 };
+const QUOTA_ERROR_TYPES = new Map([["priority_quota", errors.Refused],
+  ["unsettled_jobs_quota", errors.Unreachable], ["connections_quota", errors.Unreachable]]);
 
 /** @param {unknown} error */
 function messageOf(error) {
@@ -76,7 +78,7 @@ function errorIn(status, body) {
       "connection_lost", { status });
   }
   const Type = status === 409 && code.endsWith("_taken")
-    ? errors.KeyTaken : ERROR_TYPES[status] ?? errors.StepdError;
+    ? errors.KeyTaken : QUOTA_ERROR_TYPES.get(code) ?? ERROR_TYPES[status] ?? errors.StepdError;
   const message = remarks.map((one) => `${one.pointer || one.code} ${one.message}`).join("; ");
   return new Type(message || detail || `stepd answered with status ${status}`, code,
     { status, job: id, errors: remarks });

@@ -9,6 +9,7 @@
 #include "tools/stepctl/commands/job_input.hpp"
 #include "tools/stepctl/views/config_views.hpp"
 #include "tools/stepctl/views/definition_lists.hpp"
+#include "tools/stepctl/views/quota_views.hpp"
 #include "tools/stepctl/views/views.hpp"
 
 namespace stepd::stepctl {
@@ -91,6 +92,7 @@ constexpr auto operation_views = std::to_array<std::pair<std::string_view, View>
     {"add_token", view_new_token},
     {"list_tokens", view_tokens},
     {"list_tenants", view_tenants},
+    {"list_quotas", view_quotas},
     {"revoke_token", view_revoked},
     {"list_audit", view_audit},
     {"verify_audit", view_audit_verdict},

@@ -135,6 +135,7 @@ CLI::App* Parser::group(const std::string& name) {
       {"host", "List, drain and bury the hosts that share a PostgreSQL store"},
       {"worker", "List workers, their pools, and the backlogs of step types"},
       {"tenant", "List tenants"},
+      {"quota", "Show the tenants' quotas and their usage"},
       {"token", "Manage access tokens"},
       {"config", "Reload the configuration of the daemon"},
       {"audit", "Read and verify the audit log"},

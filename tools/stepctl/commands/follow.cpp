@@ -22,7 +22,8 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr milliseconds frame(100);
-constexpr int ending = 503;  // the daemon goes down, or is not ready yet
+constexpr int ending = 503;      // the daemon goes down, or is not ready yet
+constexpr int over_quota = 429;  // The tenant has too many connections just now.
 constexpr int no_such_job = 404;
 
 // A signal handler can reach nothing but what has static storage.
@@ -174,7 +175,7 @@ Answer follow(const Session& session, const std::string& id, Follower& follower)
     try {
       const auto opened =
           session.client.open_events(path + ":watch?after=" + std::to_string(last_row));
-      if (opened.answer.status == ending) {
+      if (opened.answer.status == ending || opened.answer.status == over_quota) {
         if (!patience.wait_again()) return opened.answer;
         follower.draw(true);
         continue;

@@ -91,7 +91,7 @@ class Census final {
       record(*job);
     } else if (answer.status == 404 && open_.erase(id) > 0) {
       ends_[id] = "gone";  // deleted meanwhile
-    } else if (answer.status >= 500) {
+    } else if (answer.status >= 500 || answer.status == 429) {
       throw ConnectionLost("the daemon answers " + std::to_string(answer.status) + " for job " +
                            id);
     } else if (answer.status >= 400 && answer.status != 404) {

@@ -71,7 +71,7 @@ class Batch {
       // A batch that is refused half-way says so in its last line, which stands for all after it.
       if (end > 0) answer = object_in(std::string(rest.substr(0, end)));
       rest.remove_prefix(std::min(end + 1, rest.size()));
-      if (take(answers_[line], answer) == 503) again.push_back(line);
+      if (is_temporary(take(answers_[line], answer), answer)) again.push_back(line);
     }
     return again;
   }

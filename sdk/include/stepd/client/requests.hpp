@@ -134,9 +134,20 @@ inline constexpr std::size_t configurable_depth_max = 1000;
   return !trouble && value.is_object() ? std::move(value.get_object()) : boost::json::object();
 }
 
+/// Says whether stepd may take the same request in a moment.
+[[nodiscard]] inline bool is_temporary(int status, const boost::json::object& problem) {
+  if (status != 429) return status == 503;
+  const std::string code = text_at(problem, "code");
+  return code == "unsettled_jobs_quota" || code == "connections_quota";
+}
+[[nodiscard]] inline bool is_temporary(const HttpAnswer& answer) {
+  return answer.status == 429 ? is_temporary(429, object_in(answer.body)) : answer.status == 503;
+}
+
 [[noreturn]] inline void throw_refusal(Refusal refusal) {
   const std::string& code = refusal.code;
   const bool taken = code.size() > 6 && code.compare(code.size() - 6, 6, "_taken") == 0;
+  if (code == "priority_quota") throw Refused(std::move(refusal));
   switch (refusal.status) {
     case 400:
     case 413:
@@ -189,7 +200,7 @@ class Requests {
     for (;;) {
       HttpAnswer answer = exchange(asked.request, time.now());
       const bool answered = answer.end == HttpAnswer::End::answered;
-      if (answered && answer.status != 503) {
+      if (answered && !is_temporary(answer)) {
         // These refusals come before stepd looks for the key.
         const bool is_early = answer.status >= 500 || answer.status == 401 || answer.status == 403;
         if (is_early && unsure && !asked.key.empty()) throw_unsure(refusal_of(answer), asked.key);

@@ -81,7 +81,7 @@ class Watch {
       if (settled_) return std::move(settled_);
       const bool answered = answer.end == HttpAnswer::End::answered;
       if (answered && answer.status == 204) return record();
-      if (answered && answer.status >= 400 && answer.status != 503) {
+      if (answered && answer.status >= 400 && !is_temporary(answer)) {
         throw_refusal(requests_.refusal_of(answer));
       }
       if (time.now() <= Span(0)) return std::nullopt;
@@ -100,7 +100,7 @@ class Watch {
   std::optional<JobRecord> record_if_settled() {
     const HttpAnswer answer =
         requests_.exchange({"GET", "/v1/jobs/" + job_, {}, {}, {}}, first_answer_within);
-    if (answer.end != HttpAnswer::End::answered || answer.status == 503) return std::nullopt;
+    if (answer.end != HttpAnswer::End::answered || is_temporary(answer)) return std::nullopt;
     if (answer.status >= 400) throw_refusal(requests_.refusal_of(answer));
     JobRecord found(object_in(answer.body));
     if (!found.settled()) return std::nullopt;

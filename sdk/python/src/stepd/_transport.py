@@ -27,6 +27,10 @@ ERROR_TYPES: dict[int, type[errors.Error]] = {
     409: errors.WrongState, 413: errors.Refused, 422: errors.Refused, 503: errors.Unreachable,
     507: errors.NotStored,
 }
+QUOTA_ERROR_TYPES: dict[str, type[errors.Error]] = {
+    "priority_quota": errors.Refused, "unsettled_jobs_quota": errors.Unreachable,
+    "connections_quota": errors.Unreachable,
+}
 
 
 def encode(value: Any) -> bytes:
@@ -59,7 +63,7 @@ def error_in(status: int, body: bytes) -> errors.Error:
                                   "connection_lost", status=status)
     details = problem.get("errors") or []
     message = "; ".join(f"{one.get('pointer') or one['code']} {one['message']}" for one in details)
-    kind = ERROR_TYPES.get(status, errors.Error)
+    kind = QUOTA_ERROR_TYPES.get(code) or ERROR_TYPES.get(status, errors.Error)
     if status == 409 and code.endswith("_taken"):
         kind = errors.KeyTaken
     return kind(message or problem.get("detail") or f"stepd answered with status {status}", code,
