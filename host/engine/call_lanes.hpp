@@ -121,7 +121,7 @@ class CallLanes {
     return steady_.waiting - (tenants_at_quota_ == 0 ? 0 : waiting_for_quota(steady_));
   }
 
-  /// The steps of a tenant that is at its quota get no slot and set no priority (Q11).
+  /// The steps of a tenant that is at its quota get no slot and set no priority (Q12).
   void set_at_quota(Tenant& tenant, bool is_at_quota);
 
  private:

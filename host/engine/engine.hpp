@@ -188,7 +188,7 @@ struct SlotsChanged {
   std::vector<PoolSlots> pools{};
 };
 
-/// Replaces the quotas of all tenants. Running calls go on (Q11).
+/// Replaces the quotas of all tenants. Running calls go on (Q12).
 struct QuotasChanged {
   Quotas quotas{};
 };

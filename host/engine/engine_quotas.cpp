@@ -5,7 +5,7 @@
 
 #include "host/engine/engine_state.hpp"
 
-/// The quotas of calls and of priority (Q11, Q12). A tenant at its quota of calls gets no slot.
+/// The quotas of calls and of priority (Q12, Q13). A tenant at its quota of calls gets no slot.
 /// Only as many of its jobs are in memory as will start next, and claims pass over the others.
 namespace stepd::engine {
 

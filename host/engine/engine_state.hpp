@@ -187,7 +187,7 @@ struct Engine::State {
   void raise_fencing_token(Epoch token);
 
   // Quotas of calls and of priority (engine_quotas.cpp)
-  /// Returns the priority that the job is scheduled with (Q12).
+  /// Returns the priority that the job is scheduled with (Q13).
   [[nodiscard]] std::int32_t priority_of(const JobState& job) const {
     const auto& quotas = tenants.quotas();
     return quotas ? quotas->of(job.definition->tenant).capped(job.priority) : job.priority;

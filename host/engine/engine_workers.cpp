@@ -13,7 +13,7 @@ namespace {
 constexpr std::uint32_t suspect_after_losses = 3;
 constexpr Duration lines_checked_every = std::chrono::seconds(1);
 
-/// Such a tenant has enough steps in memory to use its quota again at once (Q11).
+/// Such a tenant has enough steps in memory to use its quota again at once (Q12).
 bool has_steps_to_spare(const TenantLoad& tenant) {
   return tenant.is_at_quota() && tenant.worker_calls.waiting >= tenant.quota.calls_max;
 }

@@ -101,7 +101,7 @@ class WorkerSlots {
   /// Learns from a call's report. It comes before `give_back`.
   void measure(const Slot& slot, const CallReported& report, SteadyPoint now);
   void give_back(const Slot& slot);
-  /// The steps of a tenant that is at its quota get no slot and take no room (Q11).
+  /// The steps of a tenant that is at its quota get no slot and take no room (Q12).
   void set_at_quota(Tenant& tenant, bool is_at_quota);
   [[nodiscard]] std::size_t running() const { return running_; }
   [[nodiscard]] bool has_waiting() const { return !lines_.empty(); }

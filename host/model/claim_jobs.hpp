@@ -26,7 +26,7 @@ struct BacklogRoom {
   std::size_t jobs = 0;
 };
 
-/// How the quotas of tenants restrict one claim (Q11, Q12).
+/// How the quotas of tenants restrict one claim (Q12, Q13).
 struct ClaimQuotas {
   std::shared_ptr<const Quotas> quotas{};  // The engine shares them. They never change.
   std::size_t steps_per_call = 1;  // A tenant may have so many steps for each call of its quota.

@@ -10,7 +10,7 @@
 
 namespace stepd::engine {
 
-/// What one tenant may use (Q11 to Q14). A count of zero means no limit.
+/// What one tenant may use (Q12 to Q15). A count of zero means no limit.
 struct Quota {
   std::size_t calls_max = 0;  // These run at once on one host, in plugins and on workers together.
   std::optional<std::int32_t> priority_max{};

@@ -15,7 +15,7 @@ namespace stepd::http {
 /// Says whether a submit may read the store for a quota, and so may block.
 [[nodiscard]] bool counts_unsettled_jobs(const ApiSettings& settings);
 
-/// Returns the job with a reservation, or else the problem in its place (Q12, Q13). A job whose key
+/// Returns the job with a reservation, or else the problem in its place (Q13, Q14). A job whose key
 /// is taken always passes, because it will be answered with the first job.
 [[nodiscard]] Judged within_quotas(const Scope& scope, Judged judged);
 
@@ -34,7 +34,7 @@ namespace stepd::http {
 void require_priority_within_quota(const Scope& scope, const std::string& tenant,
                                    std::int32_t priority);
 
-/// An operator's verbs and requests about the whole host are under no tenant's quota (Q14).
+/// An operator's verbs and requests about the whole host are under no tenant's quota (Q15).
 [[nodiscard]] bool is_under_connection_quota(const Scope& scope, const Request& request);
 /// Counts the connection as busy until `work` has replied, or its stream has ended. Throws Refusal.
 [[nodiscard]] Answer within_connection_quota(const Scope& scope, const std::string& tenant,

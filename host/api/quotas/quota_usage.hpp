@@ -22,7 +22,7 @@ struct QuotaFigures {
 [[nodiscard]] QuotaFigures quota_figures(const Scope& scope, bool is_store_away);
 
 /// Puts `waiting_for_quota` first if a step waits for a slot while the tenant is at its quota of
-/// calls on this host (Q11).
+/// calls on this host (Q12).
 [[nodiscard]] std::vector<engine::Reason> with_quota_wait(const Scope& scope,
                                                           const engine::JobDefinition& job,
                                                           std::vector<engine::Reason> reasons);

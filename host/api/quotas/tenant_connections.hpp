@@ -8,7 +8,7 @@
 
 namespace stepd::http {
 
-/// Counts the connections of the tenants that have a quota for them (Q14). Any thread.
+/// Counts the connections of the tenants that have a quota for them (Q15). Any thread.
 class TenantConnections {
  public:
   struct Counts {

@@ -13,7 +13,7 @@ namespace stepd::http {
 
 class JobReservation;
 
-/// Estimates each tenant's unsettled jobs as the store's last count plus the submits since (Q13).
+/// Estimates each tenant's unsettled jobs as the store's last count plus the submits since (Q14).
 /// Requests renew the count, and spend at most a tenth of the time on that. Any thread.
 class UnsettledCounts {
  public:
