@@ -220,6 +220,25 @@ def restart(daemon, app):
         require(jobs_named(daemon, "interrupted") == [ran["id"]], "the retry had another key")
 
 
+def quotas(daemon, app):
+    """A tenant's first job fills its quota."""
+    def refusals():
+        return daemon.get("/v1/quotas?after=s")["tenants"][0]["refused"]["unsettled_jobs"]
+
+    app.ask("connect", tenant="small", timeout_ms=2000)
+    app.fails("Refused", "priority_quota", "submit", job={**NOOP, "priority": 1})
+    app.ask("submit", job=waiting_for("room"))
+    app.fails("Unreachable", "unsettled_jobs_quota", "submit", job=NOOP, says="tenant small")
+
+    app.ask("connect", tenant="small")
+    before = refusals()
+    app.send("run", job=NOOP)
+    wait_for("the submit is refused", lambda: refusals() > before)
+    daemon.stepctl("--tenant", "small", "event", "send", "room")
+    require(app.result()["state"] == "succeeded", "the submit was not repeated")
+    app.ask("connect")
+
+
 def scenarios(daemon, language):
     if language != "c++":
         subprocess.run(
@@ -228,10 +247,12 @@ def scenarios(daemon, language):
             cwd=daemon.place, check=True, capture_output=True)
         (daemon.place / "stepd.toml").write_text(
             '[tls]\ncertificate = "cert.pem"\nkey = "key.pem"\n', "utf-8")
+    with (daemon.place / "stepd.toml").open("a", encoding="utf-8") as config:
+        config.write("[quotas.tenants.small]\npriority_max = 0\nunsettled_jobs_max = 1\n")
     port = listen_on_port(daemon, "tcp" if language == "c++" else "tls")
     with Application(daemon, language) as app:
         app.ask("connect")
-        for scenario in (jobs_and_errors, events_and_messages, actions, lost_responses):
+        for scenario in (jobs_and_errors, events_and_messages, actions, lost_responses, quotas):
             scenario(daemon, app)
         if language != "c++":  # its client has only `get` for this
             search(daemon, app)

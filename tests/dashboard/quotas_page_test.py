@@ -21,7 +21,7 @@ def _(daemon: Daemon) -> None:
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{jobs[1]}"))
-        page.wait_for_text("#why", "quota of 1 running call")
+        page.wait_for_text("#why", "quota of 1 for running calls")
         page.open(at(daemon, "/quotas"))
         page.wait_for_text("#quotas", "1 / 1")
         require_in(["acme", "0 / 50", "≤ 5", "Priority: 1"], page.text("#quotas"))

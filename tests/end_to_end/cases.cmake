@@ -57,6 +57,8 @@ set(quick_on_postgres
   "G1: an operation's compensate"
   "G1 G2 G3 G4: a kill"
   "Q9: the keys of a full limit"
+  "Q12: a flood of urgent jobs"
+  "Q14: the quota of unsettled jobs"
   "U3: a backlog obeys verbs"
   "U3 L1: a loop wider"
   "D8: a wrong call is not made"

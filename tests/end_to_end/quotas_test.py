@@ -82,7 +82,7 @@ def _(daemon):
 
     run_as_calm(daemon, call("calm"))
     for job in (loop, jobs[-1]):
-        require_in(["tenant default", "2 running calls", "calls_max"],
+        require_in(["tenant default", "2 for running calls", "calls_max"],
                    reason(daemon, job, "waiting_for_quota")["message"])
     require_in("2/2", daemon.stepctl("quota", "list").stdout)
     require_metric(daemon, 'quota_tenants_at_limit{quota="calls"} 1')
@@ -157,7 +157,7 @@ def _(daemon):
 
     for path, body in (("/v1/jobs", urgent("refused")), ("/v1/jobs", {"workflow": "urgent"}),
                        (f"/v1/jobs/{earlier}:priority", {"priority": 1}),
-                       ("/v1/jobs:bulk", {"verb": "priority", "priority": 1, "filter": {}})):
+                       ("/v1/jobs:act", {"verb": "priority", "priority": 1, "filter": {}})):
         require_over_quota(request(daemon, "POST", path, body), "priority", 0)
     require(submit(daemon, keyed) == earlier, "a repeated key got another job")
     require_metric(daemon, 'quota_refusals_total{quota="priority"} 4')

@@ -172,6 +172,43 @@ STORE_TEST_CASE("Q8: the earliest turn sets the priority of a claim and higher o
   CHECK(numbers_of(store.claim(epoch, noon, 9).jobs) == Order{12, 13, 31, 21});
 }
 
+STORE_TEST_CASE("Q12 Q13: a claim keeps each tenant within its quotas") {
+  using stepd::engine::ClaimQuotas;
+  using stepd::engine::Quotas;
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch,
+         {job_of_tenant("a", 11, queued(), 100), job_of_tenant("a", 12, queued(), 100),
+          job_of_tenant("a", 13, queued(), 100), job_of_tenant("b", 21),
+          job_of_tenant("c", 31, queued(), 50), job_of_tenant("c", 32, queued(), 50)});
+  const auto quotas = std::make_shared<const Quotas>(
+      Quotas{.tenants = {{"a", {.calls_max = 2}}, {"c", {.priority_max = 0}}}});
+  const auto one_used =
+      std::make_shared<const ClaimQuotas>(ClaimQuotas{.quotas = quotas, .steps = {{"a", 1}}});
+
+  const Claim limited = store.claim(epoch, noon, {.limit = 9, .quotas = one_used});
+
+  CHECK(numbers_of(limited.jobs) == Order{11, 21, 31, 32});
+  CHECK(numbers_of(store.claim(epoch, noon, 9).jobs) == Order{12, 13});
+}
+
+STORE_TEST_CASE("Q14: unsettled jobs are counted by tenant whatever they wait for") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  const JobHead without_end{.word = JobWord::waiting};
+  const JobHead until_later{.word = JobWord::waiting, .due = noon + 1h};
+  submit(store, epoch,
+         {job_of_tenant("a", 1), job_of_tenant("a", 2, queued(), 7),
+          job_of_tenant("a", 3, without_end), job_of_tenant("b", 4, until_later),
+          job_of_tenant("b", 5, {.word = JobWord::paused}), job_of_tenant("c", 6)});
+
+  change(store, epoch, {row(6, 2, settled(JobWord::cancelled))});
+
+  CHECK(backend.survey().unsettled_jobs() == JobsByTenant{{"a", 3}, {"b", 2}});
+}
+
 STORE_TEST_CASE("Q8: a claim finds every due job of every tenant however it became due") {
   TestType backend;
   RandomClaims claims(backend.store(), backend.reader());

@@ -39,7 +39,7 @@ Problem priority_too_high(const Scope& scope, const std::string& tenant, std::in
 Problem too_many_jobs(const Scope& scope, const std::string& tenant, std::size_t max) {
   return quota_exceeded(scope, tenant, RefusingQuota::unsettled_jobs,
                         "has reached its quota of " + std::to_string(max) +
-                            " unsettled jobs: try again when some have settled, cancel some");
+                            " for unsettled jobs: try again when some have settled, cancel some");
 }
 
 bool is_key_taken(const Scope& scope, const runtime::JobOffer& offer) {
@@ -144,8 +144,8 @@ Answer within_connection_quota(const Scope& scope, const std::string& tenant, co
   if (!seat->begin_request(scope.settings.quotas->connections(), tenant, max)) {
     throw Refusal(quota_exceeded(scope, tenant, RefusingQuota::connections,
                                  "has reached its quota of " + std::to_string(max) +
-                                     " connections with a request, a wait or a stream in progress: "
-                                     "try again when one has ended"));
+                                     " for connections with a request, a wait or a stream in "
+                                     "progress: try again when one has ended"));
   }
   const auto finish = [seat](Reply reply) {
     if (!seat->end_request()) reply.closes_connection = true;

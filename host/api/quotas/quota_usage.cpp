@@ -157,7 +157,7 @@ std::vector<engine::Reason> with_quota_wait(const Scope& scope, const engine::Jo
   reasons.insert(reasons.begin(),
                  engine::Reason{.code = "waiting_for_quota",
                                 .message = "tenant " + job.tenant + " has reached its quota of " +
-                                           std::to_string(max) + " running calls" + where +
+                                           std::to_string(max) + " for running calls" + where +
                                            ": wait until one ends, or raise calls_max in [quotas]",
                                 .hints = {{"list_quotas"}}});
   return reasons;
