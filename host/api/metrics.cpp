@@ -18,6 +18,7 @@
 #include "host/api/figures/metrics_page.hpp"
 #include "host/api/figures/waiting_times.hpp"
 #include "host/api/hosts/host_state.hpp"
+#include "host/api/quotas/quota_usage.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/schedules/failed_jobs.hpp"
 #include "host/api/upkeep.hpp"
@@ -300,6 +301,14 @@ void write_connections(Page& page, const ConnectionFigures& figures) {
   page.sample(figures.streams_refused, {{"code", "too_many_streams"}});
 }
 
+void write_quotas(Page& page, const QuotaFigures& figures) {
+  page.family("quota_refusals_total", "counter", "Jobs and requests that a quota has refused.");
+  for (const auto& [quota, count] : figures.refusals) page.sample(count, {{"quota", quota}});
+  page.family("quota_tenants_at_limit", "gauge", "Tenants that use all of a quota.");
+  for (const auto& [quota, count] : figures.tenants_at_limit)
+    page.sample(count, {{"quota", quota}});
+}
+
 void write_upkeep(Page& page, const Scope& scope) {
   const Upkeep::Figures figures = scope.settings.upkeep->figures();
   const auto seconds = [](engine::TimePoint time) {
@@ -372,6 +381,7 @@ Answer show_metrics(const Scope& scope, Request&) {
   write_requests(page, scope);
   write_webhooks(page, scope.settings.webhooks);
   write_connections(page, scope.settings.connections());
+  write_quotas(page, quota_figures(scope, health.store_away));
   write_upkeep(page, scope);
   write_job_logs(page, scope.settings.job_logs);
   write_process(page, health, scope.host.now().wall);
