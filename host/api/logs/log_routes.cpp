@@ -141,7 +141,7 @@ void write_log_lines(JsonWriter& json, const std::vector<ShownChunk>& chunks) {
 }
 
 storage::LogRange log_range_in(const Query& query, engine::JobId job) {
-  constexpr std::uint64_t highest = std::numeric_limits<std::int64_t>::max();
+  static constexpr std::uint64_t highest = std::numeric_limits<std::int64_t>::max();
   const auto number = [&query](std::string_view name, std::uint64_t otherwise) {
     return static_cast<std::int64_t>(std::min(query.number(name).value_or(otherwise), highest));
   };
