@@ -296,7 +296,7 @@ std::variant<Described, LiveProcess::Fault> LiveProcess::open(const std::filesys
                                                               const plugin::SecretPlaces& secrets) {
   auto filled = plugin::with_secrets(text::value_of(configuration).as_object(), secrets);
   if (auto* missing = std::get_if<plugin::MissingSecret>(&filled)) {
-    return Fault{std::move(missing->fact), "put it there, then restart stepd"};
+    return Fault{std::move(missing->fact), "put it there, then run stepctl config reload"};
   }
   const std::string text = text::text_of(std::get<boost::json::object>(filled));
   return ask<Described>(OpenModule{module.string(), text, ::getpid(), limits_}, "load",

@@ -253,7 +253,7 @@ inline constexpr FindingText host_settings_differ{
     "host_settings_differ", warning,
     "host {host} differs from this configuration in [retention], [limits], [retry], [audit], "
     "[database], [broker] or [secret]",
-    "compare the output of `stepd --check-config`, and restart the host that is wrong"};
+    "compare the output of `stepd --check-config`, and reload or restart the host that is wrong"};
 inline constexpr FindingText host_types_unreadable{
     "host_types_unreadable", warning, "the step types of host {host} cannot be read: {error}",
     "finish the upgrade, or restart that host"};

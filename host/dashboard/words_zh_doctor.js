@@ -142,7 +142,7 @@ export default {
   "remedy.host_version_differs": "完成升级",
   "finding.host_settings_differ":
     "宿主 {host} 的 [retention]、[limits]、[retry]、[audit]、[database]、[broker] 或 [secret] 与本机配置不同",
-  "remedy.host_settings_differ": "比较 `stepd --check-config` 的输出，并重启配置有误的宿主",
+  "remedy.host_settings_differ": "比较 `stepd --check-config` 的输出，并重新加载或重启配置有误的宿主",
   "finding.host_types_unreadable": "无法读取宿主 {host} 的步骤类型：{error}",
   "remedy.host_types_unreadable": "完成升级，或重启该宿主",
   "finding.step_type_clash":

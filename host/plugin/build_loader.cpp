@@ -16,7 +16,7 @@ namespace {
 constexpr std::string_view report_cure =
     "rebuild it with the stepd SDK, or tell its author; then copy the new file here";
 
-constexpr std::string_view put_secret_there = "put it there, then restart stepd";
+constexpr std::string_view put_secret_there = "put it there, then run stepctl config reload";
 
 std::vector<std::string> type_names(const PluginDescription& description) {
   std::vector<std::string> names;
@@ -216,8 +216,9 @@ std::string BuildLoader::start(const std::shared_ptr<PluginBuild>& build,
   if (!build->contained) return start_here(build, candidate);
   const auto fact = build->contained->start();
   if (!fact) return {};
-  return sentence(candidate.file, *fact,
-                  "correct its configuration, or copy a corrected build here, then restart stepd");
+  return sentence(
+      candidate.file, *fact,
+      "correct its configuration and run stepctl config reload, or copy a corrected build here");
 }
 
 std::string BuildLoader::start_here(const std::shared_ptr<PluginBuild>& build,
