@@ -125,8 +125,8 @@ class Daemon {
                 std::bind_front(&runtime::LiveHost::quotas_changed, &host_)),
         webhooks_(host_, secrets_->places(),
                   webhook_settings(config, listeners.webhooks(), certificate_.get())),
-        reloader_({source, current_config_, storage, host_, member_.get(), *secrets_, plugins_,
-                   step_servers_, standing_jobs_, webhooks_.webhooks()}),
+        reloader_({source, current_config_, storage, member_.get(), *secrets_, plugins_,
+                   step_servers_, standing_jobs_, webhooks_.webhooks(), quotas_}),
         upkeep_({current_config_, reloader_, host_, storage.access(), spans_, connections_,
                  certificate_.get()}),
         server_(host_, access_, server_settings()) {

@@ -33,10 +33,13 @@ def _(daemon):
     require_sqlite("the SQLite file")
     daemon.start()
     daemon.stop()  # The first start has then reached the file, and is not lost with the log.
+    daemon.command = ["env", "STEPD_CONFIG_DATABASE__SHOP={driver = 'sqlite', file = 'shop.db'}",
+                      *daemon.command]
     daemon.start()
 
     break_store(daemon)
 
+    require(daemon.get("/v1/databases")["databases"], "the restart has lost the variables")
     require_in(["cannot go on", "beginning anew restarts=1"],
                daemon.log.read_text(encoding="utf-8"))
     require(not daemon.ended(within=0), "the process ended")

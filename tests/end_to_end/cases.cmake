@@ -80,6 +80,7 @@ set(with_thread_sanitizer
   "X2: over TLS large jobs"
   "X11: a certificate is taken up"
   "X45: slow uploads"
+  "X70: a reload applies secrets"
   "X6 X7 X12: tokens and what they did"
   "R4 R6: figures of yesterday"
   "Y3: DTM's clients and participants see over gRPC"

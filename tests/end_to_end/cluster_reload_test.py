@@ -32,7 +32,7 @@ def _(daemon):
         require(differing_hosts(first) == differing_hosts(second) == [], "the hosts still differ")
 
         file = first.place / "stepd.toml"
-        file.write_text(file.read_text("utf-8").replace("stepd@", "stepd:sesame@"), "utf-8")
+        file.write_text(file.read_text("utf-8").replace("@/", "-sesame@/"), "utf-8")
         answer = first.ask("POST", "/v1/config:reload")[1]
         require(json.loads(answer)["needs_restart"] == ["store.url"] and "sesame" not in answer,
                 answer)

@@ -75,8 +75,18 @@ def check_secrets(daemon):
     require(daemon.ask("POST", "/v1/events", json.dumps({"key": "go"}))[0] < 300, "no event")
     wait_for_reason(daemon, waiting, "there is no [secret.bank]")
     refused = submit(daemon, ("demo.refuse", {"code": "no", "message": "open-sesame-4711"}))
-    require_in("[secret]", json.dumps(wait_for_state(daemon, refused, "failed")["steps"][0]["error"]))
+    failed = wait_for_state(daemon, refused, "failed")["steps"][0]
+    require_in("[secret]", json.dumps(failed["error"]))
     require("sesame" not in daemon.log.read_text(), "a removed secret is in the log")
+
+
+def check_quotas(daemon):
+    """One job is unsettled already."""
+    answer = reload(daemon, "[quotas]\nunsettled_jobs_max = 1\n")
+    require(answer["changes"] == ["added quotas"], answer)
+    wait_for("the quota refuses", lambda: post(daemon, step("it", "demo.noop"))[0] == 429)
+    reload(daemon, "")
+    output_of(daemon, "demo.noop")
 
 
 def check_restart_keys(daemon):
@@ -95,11 +105,12 @@ def check_restart_keys(daemon):
     require_in("configuration reloaded", daemon.log.read_text()[len(logged):])
 
 
-@case("X70: a reload applies secrets and the log level or nothing", ("demo", "wait"))
+@case("X70: a reload applies secrets and quotas and the log level or nothing", ("demo", "wait"))
 def _(daemon):
     daemon.start()
     check_invalid_files(daemon)
     check_secrets(daemon)
+    check_quotas(daemon)
     check_restart_keys(daemon)
 
 
@@ -145,7 +156,8 @@ def check_step_servers(daemon):
         return web_server(steps.wsgi)
 
     with serving("first") as first, serving("second") as second:
-        require_in("added plugin.remote.servers.shop", reload(daemon, tables(shop=first))["changes"])
+        answer = reload(daemon, tables(shop=first))
+        require_in("added plugin.remote.servers.shop", answer["changes"])
         wait_for_types(daemon, "shop.greet")
         require(output_of(daemon, "shop.greet") == "first", "the new server is not called")
         reload(daemon, "")
@@ -177,20 +189,22 @@ def check_databases(daemon):
         shop.executescript(f"CREATE TABLE named (name); INSERT INTO named VALUES ('{file}')")
         answer = reload(daemon, LISTENER + database("shop", file))
         require(answer["plugins"] == ["sqlite"] and databases(daemon) == ["shop"], answer)
-        require_in(file, json.dumps(
-            output_of(daemon, "sqlite.query", {"database": "shop", "sql": "SELECT * FROM named"})))
+        shop.executescript(daemon.stepctl("database", "table", "shop").stdout)
+        query = {"database": "shop", "statements": [{"sql": "SELECT * FROM named"}]}
+        require_in(file, json.dumps(output_of(daemon, "sqlite.sql", query)))
         return shop
 
     name_in("first.db")
     shop = name_in("second.db")
+    reload(daemon, LISTENER + database("shop", "second.db", "outbox = true"))
     shop.executescript(daemon.stepctl("database", "table", "shop").stdout)
     shop.execute("INSERT INTO stepd_outbox (id, kind, content) VALUES ('1', 'job', ?)",
                  [json.dumps({"name": "fetched", "steps": [step("it", "demo.noop")]})])
-    reload(daemon, LISTENER + database("shop", "second.db", "outbox = true"))
     wait_for("the new outbox is read", lambda: daemon.get("/v1/jobs?name=fetched")["jobs"])
 
     def checked():
-        return [each for each in daemon.get("/v1/doctor")["findings"] if each["check"] == "databases"]
+        findings = daemon.get("/v1/doctor")["findings"]
+        return [each for each in findings if each["check"] == "databases"]
 
     require(checked(), "the doctor does not know the new database")
     require(reload(daemon, LISTENER)["changes"] == ["removed database.shop"], "it is not removed")
@@ -261,7 +275,7 @@ def _(daemon):
     require(greeting == {"text": "hello [secret]"}, greeting)
     plugin, = children_of(daemon.process_id())
     inherited = Path(f"/proc/{plugin}/environ").read_bytes()
-    require(b"BANK=open" in inherited and b"STEPD_CONFIG_" not in inherited, "it has inherited them")
+    require(b"BANK=open" in inherited and b"STEPD_CONFIG_" not in inherited, "it inherits them")
 
 
 if __name__ == "__main__":

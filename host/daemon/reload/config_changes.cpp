@@ -111,6 +111,7 @@ Config reloadable_part(const Config& running, const Config& wanted,
                        const std::set<std::string>& in_process) {
   Config next = running;
   next.log_level = wanted.log_level;
+  next.quotas = wanted.quotas;
   next.secrets = wanted.secrets;
   next.databases = reloadable_databases(running, wanted, in_process);
   std::erase_if(next.plugin, [&](const auto& each) { return !in_process.contains(each.first); });

@@ -94,6 +94,7 @@ http::ConfigReload ConfigReloader::reload() {
 void ConfigReloader::apply(const Config& next) {
   at_.config.replace(next);
   log::set_level(next.log_level);
+  at_.quotas.replace(next.quotas);
   at_.webhooks.replace_secrets(at_.secrets.places());
   at_.step_servers.watch_only(step_server_names(next));
   at_.standing_jobs.start();

@@ -3,10 +3,11 @@
 #include <atomic>
 #include <map>
 #include <mutex>
-#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "host/api/quotas/tenant_quotas.hpp"
 #include "host/api/upkeep.hpp"
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/daemon/daemon.hpp"
@@ -28,13 +29,13 @@ class ConfigReloader {
     const ConfigSource& source;
     CurrentConfig& config;
     OpenStore& storage;
-    runtime::LiveHost& host;
     const cluster::Member* member = nullptr;  // It is null on SQLite.
     runtime::CallSecrets& secrets;
     PluginService& plugins;
     StepServerWatch& step_servers;
     StandingJobs& standing_jobs;
     http::Webhooks& webhooks;
+    http::TenantQuotas& quotas;
   };
   explicit ConfigReloader(Parts parts);
 
