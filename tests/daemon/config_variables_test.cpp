@@ -1,6 +1,4 @@
-#include <catch2/catch_test_macros.hpp>
-#include <catch2/generators/catch_generators.hpp>
-#include <catch2/matchers/catch_matchers_string.hpp>
+#include <catch2/catch.hpp>
 
 #include "tests/daemon/config_files.hpp"
 
@@ -119,10 +117,9 @@ TEST_CASE("X71: a bad variable is refused by its name and without a secret value
                                           {{"STEPD_CONFIG_" + name, value}});
 
   REQUIRE(loaded.problems.size() == 1);
-  using Catch::Matchers::ContainsSubstring;
-  CHECK_THAT(to_text(loaded.problems.front()), ContainsSubstring("STEPD_CONFIG_" + name) &&
-                                                   ContainsSubstring(says) &&
-                                                   !ContainsSubstring("sesame"));
+  using Catch::Matchers::Contains;
+  CHECK_THAT(to_text(loaded.problems.front()),
+             Contains("STEPD_CONFIG_" + name) && Contains(says) && !Contains("sesame"));
 }
 
 }  // namespace stepd::daemon

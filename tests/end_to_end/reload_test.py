@@ -10,8 +10,8 @@ from case import (case, children_of, deeds, lives, main, require, require_in, ru
                   submit, wait_for, wait_for_state)
 from held_calls import Service, call
 from recorder import Recorder
-from step_server_support import (Steps, configure, output_of, post, tables, wait_for_reason,
-                                 wait_for_types, web_server)
+from step_server_support import (Steps, configure, output_of, post, remote_line, tables,
+                                 wait_for_reason, wait_for_types, web_server)
 from webhook_sender import (apply, require_accepted, require_refused, sender_to, webhook,
                             write_secret)
 
@@ -172,7 +172,7 @@ def _(daemon):
     old, new = Service(), Service()
     configure(daemon, remote_step("nonsense"))
     daemon.start()
-    require(post(daemon, call("refused"))[0] == 422, "the plugin has loaded")
+    require(remote_line(daemon)["state"] == "refused", "the plugin has loaded")
     reload(daemon, remote_step(old.url))
     check_running_call(daemon, old, new)
     check_rotated_token(daemon)
