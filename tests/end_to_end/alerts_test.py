@@ -9,6 +9,7 @@ import time
 from alert_figures import ages, apply, flaky_job, samples, settled_counts, wait_until_blocked
 from case import (
     case, deeds, main, require, require_in, shown, step, submit, wait_for, wait_for_state,
+    wait_for_step,
 )
 from step_server_support import configure, reserved_port, tables, url_of
 
@@ -30,7 +31,7 @@ def made_by(daemon, *words):
 @case("X60: settled jobs are counted by workflow from zero and without their bodies")
 def _(daemon):
     daemon.start()
-    apply(daemon, workflow("pack", step("it", "demo.undoable")),
+    apply(daemon, workflow("pack", step("it", "demo.undoable", {"note": "pack"})),
           workflow("order", {"id": "each", "for_each": "[1, 2, 3]", "step": "demo.noop"},
                    {"id": "pack", "workflow": "pack"},
                    step("pay", "demo.refuse", **{"if": "has(args.declined)"})))
@@ -75,7 +76,7 @@ def _(daemon):
         submit(daemon, ("demo.noop",), "--delay", "2h")
         submit(daemon, ("demo.greet", {"name": "Ann"}), "--wait")
         for job in (holder, sleeper):
-            wait_for_state(daemon, job, "waiting")
+            wait_for_step(daemon, job, "it", "suspended")
         runner = submit(daemon, ("demo.sleep", {"milliseconds": 600_000}))
         wait_for("the only slot is taken", lambda: daemon.get("/v1/status")["calls_running"] == 1
                  and shown(daemon, runner)["steps"][0]["state"] == "running")
@@ -103,8 +104,8 @@ def _(daemon):
     schedule = {"kind": "schedule", "name": "export", "every": "1d", "overlap": "allow",
                 "start": "2090-01-01T00:00:00Z"}
 
-    def run(kind, *states):
-        apply(daemon, schedule | {"job": {"steps": [step("it", kind)]}}, tenant="acme")
+    def run(kind, *states, **args):
+        apply(daemon, schedule | {"job": {"steps": [step("it", kind, args)]}}, tenant="acme")
         job = made_by(daemon, "--tenant", "acme", "schedule", "run", "export")
         if states:
             wait_for(f"{job} settles", lambda: json.loads(daemon.ask(
@@ -114,7 +115,7 @@ def _(daemon):
     def acme(*words):
         return said(daemon, "--tenant", "acme", *words)
 
-    done = run("demo.undoable", "succeeded")
+    done = run("demo.undoable", "succeeded", note="export")
     acme("job", "undo", done, "--wait")
     require_in("export active in ", acme("schedule", "list"))
     run("demo.refuse", "failed")
@@ -154,8 +155,8 @@ def _(daemon):
     apply(daemon, schedule | {"job": {"steps": [step("it", "demo.noop")]}})
     wait_for("a job succeeds", lambda: not failures())
     daemon.stepctl("schedule", "pause", "often")
-    wait_for("only failed and skipped jobs are left", lambda: all(
-        job["state"] in ("failed", "cancelled") for job in daemon.get("/v1/jobs")["jobs"]))
+    wait_for("the successful jobs are removed", lambda: all(
+        job["state"] in ("failed", "cancelled", "waiting") for job in daemon.get("/v1/jobs")["jobs"]))
 
     require(not failures(), "the old failure is reported again")
 

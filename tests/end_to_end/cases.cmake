@@ -28,6 +28,7 @@ set(quick_on_postgres
   "K2 K4: run and backfill"
   "K4: a pause holds a backfill"
   "K4: overlap applies again"
+  "K7: a schedule says that"
   "R1 R2: jobs are found"
   "R2: a bulk rerun leaves out"
   "B2: a parked body"

@@ -54,7 +54,7 @@ class PermitFacts {
 
   std::string text;
   bool is_paused = false;
-  bool awaits_trial = false;  // An open breaker has not admitted its trial call yet.
+  bool awaits_trial = false;                    // The pause of an open breaker has not ended.
   std::optional<engine::JobId> stopped_holder;  // one that is parked or paused
   std::optional<engine::TimePoint> until;       // when time alone allows the next grant
 
@@ -75,7 +75,7 @@ class PermitFacts {
         std::to_string(semaphore.failures) + (semaphore.failures == 1 ? " failure" : " failures") +
         (semaphore.trial != 0 ? ", and a trial call is under way" : ""));
     if (semaphore.trial != 0) return;
-    awaits_trial = true;
+    awaits_trial = awaits_trial || semaphore.failed_at + level.breaker_pause > now_;
     not_before(semaphore.failed_at + level.breaker_pause);
   }
 
@@ -176,8 +176,7 @@ engine::Hints hints_for(const engine::SemaphoreOwner& owner, const PermitFacts& 
     return {{is_paused ? "resume_queue" : "show_queue", owner.name}};
   }
   if (caller.role < access::Role::administer || !caller.tenants.empty()) return {};
-  if (facts.awaits_trial && !is_paused)
-    return {{"show_limit", owner.name}, {"try_limit", owner.name}};
+  if (facts.awaits_trial && !is_paused) return {{"try_limit", owner.name}};
   return {{is_paused ? "resume_limit" : "show_limit", owner.name}};
 }
 

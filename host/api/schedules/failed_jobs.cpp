@@ -4,6 +4,8 @@
 #include <span>
 #include <utility>
 
+#include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
 #include "host/model/tags.hpp"
 #include "host/schedule/schedule.hpp"
 #include "host/schedule/scheduled_job.hpp"
@@ -28,23 +30,39 @@ std::vector<std::vector<storage::JobEnd>> latest_ends(storage::Survey& survey,
   return survey.latest_ends(tags, limit);
 }
 
+/// Returns the schedule's last instant, and the first ones after that of the job.
+std::vector<engine::TimePoint> later_instants(storage::Reader& reader, const StoredDefinition& row,
+                                              engine::JobId id) {
+  const std::optional<engine::TimePoint> last = row.progress.last_at;
+  if (!last) return {};
+  std::vector<engine::TimePoint> instants{*last};
+  const schedule::ParsedSchedule parsed = schedule::parse_schedule(row.content.view());
+  const auto job = engine::unless_damaged(reader.find(id));
+  if (!parsed.problems.empty() || !job) return instants;
+  const engine::JobDefinition definition = engine::decode_definition(job->definition);
+  if (!definition.admission || !definition.admission->schedule) return instants;
+  const schedule::Timetable& timetable = parsed.schedule.timetable;
+  for (auto at = timetable.next(definition.admission->schedule->scheduled_at);
+       at && *at < *last && instants.size() < instants_tried_max; at = timetable.next(*at)) {
+    instants.push_back(*at);
+  }
+  return instants;
+}
+
 /// Retention may remove a successful job before an older one that has failed. The key of its
 /// instant then still tells that it has succeeded.
-bool has_removed_success(const Scope& scope, const StoredDefinition& row, engine::JobId failed) {
+bool has_removed_success(const Scope& scope, const StoredDefinition& row,
+                         engine::JobId failed) try {
   if (!row.progress.last_job || *row.progress.last_job <= failed) return false;
-  const schedule::ParsedSchedule parsed = schedule::parse_schedule(row.content.view());
-  if (!parsed.problems.empty()) return false;
   storage::Reader& reader = scope.host.reader();
-  std::optional<engine::TimePoint> instant = engine::created_at(failed);
-  for (std::size_t tried = 0; tried < instants_tried_max; ++tried) {
-    instant = parsed.schedule.timetable.next(*instant);
-    if (!instant || instant > row.progress.last_at) break;
-    engine::SubmitKey key = schedule::key_of_instant(row.key.name, *instant);
+  return std::ranges::any_of(later_instants(reader, row, failed), [&](engine::TimePoint instant) {
+    engine::SubmitKey key = schedule::key_of_instant(row.key.name, instant);
     key.rerun_unsuccessful = true;
     const auto holder = reader.job_of_key(row.key.tenant, key, scope.host.now().wall);
-    if (holder && reader.journal(holder->id, 0, 1).empty()) return true;
-  }
-  return false;
+    return holder && holder->id > failed && reader.journal(holder->id, 0, 1).empty();
+  });
+} catch (const engine::UnreadableRecord&) {
+  return false;  // The job has failed, even if its definition cannot be read.
 }
 
 std::vector<FailedJobs> failed_jobs_among(const Scope& scope,
