@@ -72,13 +72,13 @@ def _(daemon):
     service = start_with_service(daemon)
     service.hold("flood", "undo flood")
     urgent = {"priority": 100, "steps": [call("flood")]}
-    apply(daemon, {"kind": "subscription", "name": "hear", "type": "noise", "job": urgent})
+    apply(daemon, {"kind": "subscription", "name": "hear", "type": "shop.noise", "job": urgent})
     loop = submit(daemon, {"priority": 100, "steps": [
         {"id": "rows", "for_each": "[1, 2, 3]", "as": "row", "parallel": 3, "steps": [
             {"id": "cells", "for_each": "[1, 2]", "parallel": 2, "steps": [call("flood")]}]}]})
     service.wait_for_active("flood", "flood")
     jobs = [line["id"] for line in batch(daemon, [urgent] * 10)]
-    daemon.stepctl("message", "publish", "noise")
+    daemon.stepctl("message", "publish", "shop.noise")
 
     run_as_calm(daemon, call("calm"))
     for job in (loop, jobs[-1]):
@@ -146,7 +146,7 @@ def _(daemon):
     service = start_with_service(daemon)
     service.hold("blocker")
     apply(daemon, {"kind": "workflow", "name": "urgent", **urgent("workflow")},
-          {"kind": "subscription", "name": "hear", "type": "noise", "job": urgent("message")},
+          {"kind": "subscription", "name": "hear", "type": "shop.noise", "job": urgent("message")},
           {"kind": "schedule", "name": "yearly", "cron": "0 0 1 1 *", "job": urgent("schedule")})
     settled = wait_for_state(daemon, submit(daemon, urgent("rerun")), "succeeded")["id"]
     submit(daemon, {"steps": [call("blocker")]}, *CALM)
@@ -162,7 +162,7 @@ def _(daemon):
     require(submit(daemon, keyed) == earlier, "a repeated key got another job")
     require_metric(daemon, 'quota_refusals_total{quota="priority"} 4')
 
-    daemon.stepctl("message", "publish", "noise")
+    daemon.stepctl("message", "publish", "shop.noise")
     daemon.stepctl("schedule", "run", "yearly")
     daemon.stepctl("job", "rerun", settled)
     submit(daemon, {"priority": 10, "steps": [call("calm")]}, *CALM)
@@ -177,9 +177,9 @@ def _(daemon):
 def _(daemon):
     noop = {"steps": [step("it", "demo.noop")]}
     daemon.start()
-    apply(daemon, {"kind": "subscription", "name": "hear", "type": "noise", "job": noop},
+    apply(daemon, {"kind": "subscription", "name": "hear", "type": "shop.noise", "job": noop},
           {"kind": "schedule", "name": "yearly", "cron": "0 0 1 1 *", "job": noop})
-    daemon.stepctl("message", "publish", "noise", "--id", "first")
+    daemon.stepctl("message", "publish", "shop.noise", "--id", "first")
     wait_until_all_settled(daemon)
     daemon.stepctl("message", "publish", "demo.tick", '{"by": 1}', "--correlation", "c")
     parent = submit(daemon, {"steps": [step("go", "wait.event", {"key": "go"}),
@@ -187,7 +187,7 @@ def _(daemon):
 
     lines = batch(daemon, [{**WAITING, "key": f"k{number}"} for number in range(4)])
     require([line["status"] for line in lines] == [201, 201, 429, 429], lines)
-    for path, body in (("/v1/jobs", noop), ("/v1/messages", {"type": "noise"}),
+    for path, body in (("/v1/jobs", noop), ("/v1/messages", {"type": "shop.noise"}),
                        ("/v1/schedules/yearly:run", {"request_id": "r"}),
                        ("/api/dtmsvr/prepare", {"gid": "g", "trans_type": "tcc"})):
         require_over_quota(request(daemon, "POST", path, body), "unsettled_jobs", 4)
@@ -197,7 +197,7 @@ def _(daemon):
 
     require(submit(daemon, {**WAITING, "key": "k0"}) == lines[0]["id"], "a key got another job")
     require(request(daemon, "POST", "/v1/jobs", {**noop, "key": "k0"}).status == 409, "no conflict")
-    daemon.stepctl("message", "publish", "noise", "--id", "first")
+    daemon.stepctl("message", "publish", "shop.noise", "--id", "first")
     daemon.stepctl("message", "publish", "demo.tick", '{"by": 1}', "--correlation", "c")
     apply(daemon, {"kind": "schedule", "name": "often", "every": "1s",
                    "job": {**noop, "name": "fired"}})

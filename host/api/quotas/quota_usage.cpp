@@ -151,15 +151,22 @@ std::vector<engine::Reason> with_quota_wait(const Scope& scope, const engine::Jo
   const auto lacks_slot = [](const engine::Reason& reason) {
     return reason.code == "ready" || reason.code == "waiting_for_slot";
   };
-  if (max == 0 || std::ranges::none_of(reasons, lacks_slot)) return reasons;
+  // The reasons name only one job below a step, and the others may lack a slot.
+  const auto has_work_below = [](const engine::Reason& reason) {
+    return (reason.code == "running" && reason.child) || reason.code == "waiting_for_children";
+  };
+  const bool is_cause = std::ranges::any_of(reasons, lacks_slot);
+  if (max == 0 || (!is_cause && std::ranges::none_of(reasons, has_work_below))) return reasons;
   if (usage_of(scope.host.calls_by_tenant(), job.tenant).running < max) return reasons;
   const std::string where = scope.host.hosts() != nullptr ? " on this host" : "";
-  reasons.insert(reasons.begin(),
-                 engine::Reason{.code = "waiting_for_quota",
-                                .message = "tenant " + job.tenant + " has reached its quota of " +
-                                           std::to_string(max) + " for running calls" + where +
-                                           ": wait until one ends, or raise calls_max in [quotas]",
-                                .hints = {{"list_quotas"}}});
+  reasons.insert(
+      is_cause ? reasons.begin() : reasons.end(),
+      engine::Reason{
+          .code = "waiting_for_quota",
+          .message = "tenant " + job.tenant + " has reached its quota of " + std::to_string(max) +
+                     " for running calls" + where +
+                     ", so further steps wait until one ends or calls_max is raised in [quotas]",
+          .hints = {{"list_quotas"}}});
   return reasons;
 }
 

@@ -21,8 +21,8 @@ struct QuotaFigures {
 /// The tenants at their quota of unsettled jobs are left out if the store cannot be read.
 [[nodiscard]] QuotaFigures quota_figures(const Scope& scope, bool is_store_away);
 
-/// Puts `waiting_for_quota` first if a step waits for a slot while the tenant is at its quota of
-/// calls on this host (Q12).
+/// Adds `waiting_for_quota` if a step or a job below it may wait for a slot, and the tenant is at
+/// its quota of calls on this host (Q12).
 [[nodiscard]] std::vector<engine::Reason> with_quota_wait(const Scope& scope,
                                                           const engine::JobDefinition& job,
                                                           std::vector<engine::Reason> reasons);
