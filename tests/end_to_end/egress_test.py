@@ -115,7 +115,8 @@ def _(daemon):
     check_back = denied_branch(daemon, message | soon, "prepare")
     ask(daemon, "POST", "submit", saga(closed, "ends", "/no", retry_limit=1, **soon))
     wait_for_status(daemon, "ends", "failed")
-    wait_for_state(daemon, job, "parked")
+    trouble = wait_for("the undo parks", lambda: shown(daemon, job)["trouble"])
+    require(trouble["park_reason"] and trouble["error"]["code"] == DENIED, trouble)
 
     for denied in (branch, check_back):
         require(denied["effect"] == "none", denied)
