@@ -83,7 +83,8 @@ def _(daemon):
 
 
 def connection_to(daemon, host, source):
-    port = re.search(rf"tcp:{host}:(\d+)", daemon.log.read_text(encoding="utf-8"))[1]
+    log = daemon.log.read_text(encoding="utf-8")
+    port = re.search(rf"listening on=.*? tcp:{host}:(\d+)", log)[1]
     return HTTPConnection(host, int(port), source_address=(source, 0), timeout=60)
 
 
