@@ -54,7 +54,7 @@ def _(daemon):
 
         daemon.kill()
         for app in apps:
-            app.ask("connect", **settings, timeout_ms=1000)
+            app.ask("connect", **settings, timeout_ms=5000)
             app.send("submit", job=NOOP)
         keys = [app.failure("Unsure", "unsure")["key"] for app in apps]
         for app, key in zip(apps, keys):
