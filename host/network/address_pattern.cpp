@@ -95,9 +95,8 @@ bool AddressPattern::matches(const Destination& destination) const {
 
 std::optional<std::uint16_t> parse_port(std::string_view text) {
   std::uint16_t port = 0;
-  const char* const end = text.data() + text.size();
-  const auto read = std::from_chars(text.data(), end, port);
-  if (read.ec != std::errc{} || read.ptr != end || port == 0) return std::nullopt;
+  const auto read = std::from_chars(text.begin(), text.end(), port);
+  if (read.ec != std::errc{} || read.ptr != text.end() || port == 0) return std::nullopt;
   return port;
 }
 
