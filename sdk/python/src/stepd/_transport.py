@@ -63,7 +63,7 @@ def error_in(status: int, body: bytes) -> errors.Error:
                                   "connection_lost", status=status)
     details = problem.get("errors") or []
     message = "; ".join(f"{one.get('pointer') or one['code']} {one['message']}" for one in details)
-    kind = QUOTA_ERROR_TYPES.get(code) or ERROR_TYPES.get(status, errors.Error)
+    kind = QUOTA_ERROR_TYPES.get(code, ERROR_TYPES.get(status, errors.Error))
     if status == 409 and code.endswith("_taken"):
         kind = errors.KeyTaken
     return kind(message or problem.get("detail") or f"stepd answered with status {status}", code,
