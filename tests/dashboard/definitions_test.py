@@ -71,7 +71,7 @@ def _(daemon):
         page.wait_for_text("dialog .typed", "stepctl limit try partner")
         confirm(page, reason="it is back")
         page.wait_for_text("#failed-calls", "flaky: attempt 3 of 9 that fail")
-        page.click("#failed-calls a", "Show all jobs")
+        page.click("#failed-calls a", "Show all jobs with a failed call")
         page.wait("document.querySelectorAll('#jobs .row').length === 1")
         page.open(at(daemon, "/"))
         page.click("#needs a", "export")
