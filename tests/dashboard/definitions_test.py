@@ -73,7 +73,7 @@ def _(daemon):
         page.wait_for_text("#failed-calls", "flaky: attempt 3 of 9 that fail")
         page.click("#failed-calls a", "Show all jobs with a failed call")
         page.wait("document.querySelectorAll('#jobs .row').length === 1")
-        page.open(at(daemon, "/"))
+        page.open(at(daemon, "/?tenant=default"))
         page.click("#needs a", "export")
         page.wait_for_text("h1", "last job failed")
         page.wait_for_text("#failed-job", failed)

@@ -52,7 +52,7 @@ def _(daemon):
                 'stepd_http_requests_total{route="submit_job",code="2xx"} 1'], page)
     labels = set(re.findall(r'(\w+)="', page))
     require(labels == {"version", "state", "type", "outcome", "le", "route", "code", "workflow",
-                       "waits_for"}, labels)
+                       "waits_for", "quota"}, labels)
 
     alerts = (MONITORING / "alerts.yml").read_text()
     promtool("test", "rules", HERE / "alerts_test.yml")
