@@ -65,6 +65,8 @@ def check_secrets(daemon):
     write_secret(daemon.place, "bank", "open-sesame-4711")
     answer = reload(daemon, secret("bank", "demo.greet"))
     require(answer["changes"] == ["added secret.bank"], answer)
+    schema = daemon.get("/v1/openapi.json")["components"]["schemas"]["ConfigReload"]
+    require(set(answer) == set(schema["required"]) == set(schema["properties"]), schema)
     require(metric(daemon, "last_reload_successful") == 1, "the metric shows a failure")
     require_in("added secret.bank", deeds(daemon, "reload_config")[0]["details"])
     require(output_of(daemon, "demo.greet", greets["args"]) == {"text": "hello [secret]"}, "unread")
@@ -167,6 +169,21 @@ def check_step_servers(daemon):
         require(output_of(daemon, "shop.greet") == "second", "the old address is called")
 
 
+def check_replaced_build(daemon, old, new):
+    reload(daemon, remote_step(old.url, "compensate = true"))
+    saga = submit(daemon, {"steps": [call("pinned"), step("gate", "nobody.serves")]})
+    wait_for("the first build is called", lambda: old.names("pinned"))
+    version, file = remote_line(daemon)["version"].encode(), daemon.place / "plugins/remote.so"
+    newer = daemon.place / "newer.so"
+    newer.write_bytes(file.read_bytes().replace(version + b"\0", b"9" + version[1:] + b"\0"))
+    newer.rename(file)
+    wait_for("it is replaced", lambda: remote_line(daemon)["version"][0] == "9", interval=0.1)
+
+    reload(daemon, remote_step(new.url, "compensate = true"))
+    daemon.stepctl("job", "cancel", saga)
+    wait_for("the replaced build uses the new address", lambda: new.names("undo pinned"))
+
+
 @case("X70: a call ends in the old process while a reload changes step servers", ("remote",))
 def _(daemon):
     old, new = Service(), Service()
@@ -177,6 +194,7 @@ def _(daemon):
     check_running_call(daemon, old, new)
     check_rotated_token(daemon)
     check_step_servers(daemon)
+    check_replaced_build(daemon, old, new)
     require(daemon.stop() == 0, daemon.last_words())
 
 
