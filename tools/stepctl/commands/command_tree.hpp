@@ -4,6 +4,10 @@
 #include <string>
 #include <vector>
 
+namespace CLI {
+class App;
+}
+
 namespace stepd::stepctl {
 
 /// What a word of a command line stands for, so that a shell can offer some.
@@ -43,5 +47,8 @@ struct CommandTree {
   std::vector<PlaceNode> places;
   std::vector<CommandTree> children;
 };
+
+/// Returns the commands and flags that the parser has at `app` and below it.
+[[nodiscard]] CommandTree tree_of(const CLI::App* app);
 
 }  // namespace stepd::stepctl
