@@ -60,8 +60,11 @@ access::Caller Guard::admit(const Head& head) const {
 }
 
 /// The user of a proxy that connects to the Unix socket does not vouch for its clients (X52).
+/// Without the table `[proxy]`, the socket's permissions alone decide (X3).
 bool Guard::is_local(const Head& head) const {
-  if (!address_.is_unix() || is_forwarded(head)) return false;
+  if (!address_.is_unix()) return false;
+  if (settings_.public_url.origin.empty() && settings_.trusted_proxies.empty()) return true;
+  if (is_forwarded(head)) return false;
   const std::string_view host = head.host.value_or("");
   // The local clients send this name, even if the public URL has it too.
   return host == "localhost" || !settings_.public_url.is_named_by(host);

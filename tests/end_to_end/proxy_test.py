@@ -166,6 +166,14 @@ def _(daemon):
         require(deliveries[0]["from"] == client, deliveries)
 
 
+@case("X3 X52: without the table proxy the socket ignores forwarded headers", ())
+def _(daemon):
+    daemon.start()
+    response = exchange(UnixConnection(daemon.socket, 60), "GET", "/v1/tokens",
+                        {"X-Forwarded-For": "203.0.113.9"})
+    require(response.status == 200, response.text)
+
+
 @case("X50 X51: a bad public URL or range is refused at the start by name", ())
 def _(daemon):
     def check(table, *flags):
