@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """The daemon behind TLS, with certificates that change while it runs."""
 
+import contextlib
 import http.client
 import json
+import re
 import shutil
 import socket
 import ssl
@@ -118,6 +120,52 @@ def _(daemon):
     require(retry_after == "1" and len(kept) >= 5, f"{retry_after} at connection {len(kept)}")
     require_in(["too_many_connections", "limit of 5 "], text.decode())
     require_in("stepd_http_connections_limit 5\n", daemon.ask("GET", "/metrics")[1])
+
+
+@case("X46 X48: probes and metrics are answered at the connection limit", ("wait",),
+      config="connections_max = 5\n" + TLS)
+def _(daemon):
+    make_pair(daemon, "shown")
+    daemon.command += ["--listen", "tls:127.0.0.1:0"]
+    listen_on_port(daemon)
+    logged = wait_for("the ports are logged",
+                      lambda: re.search(" listening .*\n", daemon.log.read_text("utf-8")))
+    ports = {kind: int(port) for kind, port in re.findall(r"(tcp|tls):[\d.]+:(\d+)", logged[0])}
+    trust = ssl.create_default_context(cafile=daemon.place / "shown.crt")
+    observer = daemon.stepctl("token", "add", "prometheus", "--role", "observe").stdout.strip()
+    client = daemon.stepctl("token", "add", "ann", "--role", "submit").stdout.strip()
+
+    def get(kind, path, token=None, **fields):
+        connection = (http.client.HTTPSConnection("127.0.0.1", ports[kind], context=trust)
+                      if kind == "tls" else http.client.HTTPConnection("127.0.0.1", ports[kind]))
+        connection.request("GET", path, headers=fields | (
+            {"Authorization": f"Bearer {token}"} if token else {}))
+        return connection.getresponse()
+
+    # A stream and four waiting requests fill both the limit and the ports' reserve.
+    stream = get("tcp", "/v1/jobs:watch", client)
+    require(stream.status == 200, "the stream is refused")
+    job = json.dumps({"key": "held", "steps": [step("it", "wait.event", {"key": "never"})]})
+    waiting = [http.client.HTTPConnection("127.0.0.1", ports["tcp"]) for _ in range(4)]
+    for connection in waiting:
+        connection.request("POST", "/v1/jobs?wait=10m", job, {"Authorization": f"Bearer {client}"})
+    with contextlib.ExitStack() as crowd:
+        for kind in ("tcp", "tls"):
+            for number in range(100):
+                held = crowd.enter_context(socket.create_connection(("127.0.0.1", ports[kind])))
+                held.sendall(b"" if number % 2 else b"GET /" if kind == "tcp" else b"\x16\x03")
+
+            answers = [get(kind, "/v1/health/live"), get(kind, "/v1/health"),
+                       get(kind, "/v1/health/ready", "a-wrong-token", Host="10.0.0.7"),
+                       get(kind, "/metrics", observer), get(kind, "/metrics")]
+
+            statuses = [answer.status for answer in answers]
+            require(statuses == [200, 200, 200, 200, 401], f"{kind}: {statuses}")
+            require_in("stepd_http_connections_limit 5\n", answers[3].read().decode())
+            require_in("too_many_connections", get(kind, "/v1/jobs", client).read().decode())
+    daemon.server = f"tls:127.0.0.1:{ports['tls']}"
+    for check in ("live", "ready"):
+        daemon.stepctl("--ca-file", daemon.place / "shown.crt", "health", check)
 
 
 if __name__ == "__main__":
