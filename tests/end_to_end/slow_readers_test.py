@@ -34,7 +34,8 @@ def _(daemon):
         for begun in (over_tcp.sock, *(pipe.stdout for pipe in pipes)):
             require(select.select([begun], [], [], 60)[0], "a download does not begin")
 
-        require(not daemon.ended(within=12), "the daemon ended during the pause")
+        # Other responses are cut off after 10 s, or after 20 s if the socket took a last piece.
+        require(not daemon.ended(within=22), "the daemon ended during the pause")
 
         export, *backups = (pipe.communicate()[0] for pipe in pipes)
         require(all(pipe.returncode == 0 for pipe in pipes), "a download is cut off")
