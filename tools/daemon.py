@@ -21,7 +21,7 @@ class Trouble(Exception):
 
 
 class Unreachable(Trouble):
-    """The daemon did not answer: it is dead, or died while it was asked."""
+    """The daemon did not answer: it is dead or starting, or died while it was asked."""
 
 
 class UnixConnection(http.client.HTTPConnection):
@@ -148,7 +148,10 @@ class Daemon:
                 headers["X-Stepd-Tenant"] = tenant
             connection.request(method, path, body=body, headers=headers)
             answer = connection.getresponse()
-            return answer.status, answer.getheader("Content-Type", ""), answer.read().decode()
+            text = answer.read().decode()
+            if answer.status == 503 and '"code":"starting"' in text and path != "/v1/health/ready":
+                raise Unreachable("stepd is still starting")
+            return answer.status, answer.getheader("Content-Type", ""), text
         except (OSError, http.client.HTTPException) as error:
             raise Unreachable(str(error)) from error
         finally:

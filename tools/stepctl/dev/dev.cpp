@@ -69,12 +69,13 @@ void prepare_state_folder(const fs::path& state) {
   }
 }
 
-bool answers(const Client& client) try {
-  return client.get("/v1/health").status != 0;
+/// Absent: no daemon answers. One that is still starting answers, but is not ready.
+std::optional<bool> readiness(const Client& client) try {
+  return client.get("/v1/health/ready").is_good();
 } catch (const Unreachable&) {
-  return false;
+  return std::nullopt;
 } catch (const ConnectionLost&) {
-  return false;
+  return std::nullopt;
 }
 
 /// Keeps the daemon's definitions equal to the folder's, and announces the workflows.
@@ -219,7 +220,7 @@ ExitCode develop(const RunDev& dev, Output& output) try {
   Address address;
   address.path = (state / "stepd.sock").string();
   const Client client(address, {});
-  if (answers(client)) {
+  if (readiness(client).has_value()) {
     throw CannotRead("a stepd is already running on " + state.string() +
                      ": stop it, or give another --state-dir");
   }
@@ -232,7 +233,7 @@ ExitCode develop(const RunDev& dev, Output& output) try {
                    (state / "stepd.toml").string(), "--listen", to_text(address), "--listen",
                    "tcp:127.0.0.1:" + std::to_string(dev.port), "--dev", "--real-steps"},
        .environment = private_environment(address)});
-  while (!daemon.ending() && !answers(client)) {
+  while (!daemon.ending() && !readiness(client).value_or(false)) {
     if (stop_is_requested(20ms)) return ExitCode::done;
   }
   if (!daemon.ending()) {
