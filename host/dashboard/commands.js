@@ -169,7 +169,7 @@ export function replayAllCommand({ subscriber, type, correlation, early }) {
 }
 
 /** A verb of a queue, a limit or a schedule. Only `run` needs an id to be repeatable. */
-export function definitionCommand(kind, verb, name, key = undefined) {
+export function definitionCommand(kind, verb, name, key = "") {
   const path = `/v1/${kind}s/${encodeURIComponent(name)}`;
   const fieldsOf = ({ from, to, force, even_if_busy: evenIfBusy, reason }) =>
     ({ from: instantOf(from), to: instantOf(to), force: force ?? evenIfBusy, key, reason });

@@ -83,7 +83,7 @@ function jobLink({ job, tenant }) {
  */
 function openBreakers({ name, paused, open_breakers: open, failed_calls: failed, blocked }, page) {
   if (open === 0 || !failed || !blocked) return null;
-  const key = page.query.get("key") || undefined;
+  const key = page.query.get("key") ?? "";
   /** @type {Column[]} */
   const columns = [["job", "", jobLink], ["tenant", "", ({ tenant }) => tenant],
     ["step", "", ({ step }) => step]];

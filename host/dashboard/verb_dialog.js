@@ -167,7 +167,7 @@ export function askAboutLetter(verb, letter, page) {
     command: letterCommand(verb, letter) });
 }
 
-export function askAboutDefinition(kind, verb, name, page, key = undefined) {
+export function askAboutDefinition(kind, verb, name, page, key = "") {
   const outcomes = {
     delete: () => {
       page.go(`/${kind}s`);

@@ -156,7 +156,8 @@ def _(daemon):
     wait_for("a job succeeds", lambda: not failures())
     daemon.stepctl("schedule", "pause", "often")
     wait_for("the successful jobs are removed", lambda: all(
-        job["state"] in ("failed", "cancelled", "waiting") for job in daemon.get("/v1/jobs")["jobs"]))
+        job["state"] in ("failed", "cancelled", "waiting")
+        for job in daemon.get("/v1/jobs")["jobs"]))
 
     require(not failures(), "the old failure is reported again")
 
