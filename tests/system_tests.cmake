@@ -11,7 +11,7 @@ function(stepd_add_system_test name script)
     TIMEOUT 240 SKIP_RETURN_CODE 77 LABELS "${labels}" ${arg_PROPERTIES})
 endfunction()
 
-foreach(module carts features witness)
+foreach(module carts features talker witness)
   stepd_add_test_plugin(${module} end_to_end/modules/${module}.cpp)
 endforeach()
 # Tests replace the version in these files' bytes, which an optimiser would split into instructions.

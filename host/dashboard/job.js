@@ -4,6 +4,7 @@ import { address, inTenant, read } from "./access.js";
 import { make } from "./dom.js";
 import { Children } from "./job_children.js";
 import { factsList, journalTable, valueBlock } from "./job_facts.js";
+import { Logs } from "./job_logs.js";
 import { stepsTable } from "./job_steps.js";
 import { stepsWithBodies } from "./job_tree.js";
 import { say } from "./language.js";
@@ -100,6 +101,7 @@ export function job({ subject, query, redraw, look, go }) {
       redraw();
     } };
   const kin = new Children(path, look);
+  const logs = new Logs(path, look);
   let origin = null;
   let hasJournal = false;
   const toggleJournal = () => {
@@ -121,11 +123,12 @@ export function job({ subject, query, redraw, look, go }) {
         journal.next === null && journal.readOn()]);
       origin = start;
       state.chosen ??= stepInNeed(found, why);
-      const [children, tree] = await Promise.all([found.children && kin.load(found),
+      const [logged, children, tree] = await Promise.all([logs.load(),
+        found.children && kin.load(found),
         stepsWithBodies(found).length > 0 ? readTree(found, pages, state) : null]);
-      return { found, why, children, tree };
+      return { found, why, logged, children, tree };
     },
-    draw: ({ found, why, children, tree }) => [
+    draw: ({ found, why, logged, children, tree }) => [
       make("section", { id: "job" }, make("h1", {}, found.name || found.id, " ",
         stateMark(found.state),
         found.settles_as && make("small", { class: "quiet" }, " ", say("job.in_finally"))),
@@ -133,6 +136,7 @@ export function job({ subject, query, redraw, look, go }) {
       stepsTable(found, journal.rows, state, page, tree),
       journal.next !== null && make("p", { class: "verbs" }, say("job.calls_cut"),
         make("button", { onclick: readOn }, say("job.more_journal"))),
+      logs.draw(logged, found.id),
       children && kin.draw(children),
       make("div", { class: "columns", "data-id": "about" },
         make("section", {}, make("h2", {}, say("job.facts")), factsList(found)),

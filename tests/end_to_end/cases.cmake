@@ -36,6 +36,7 @@ set(quick_on_postgres
   "B5: a loop stores"
   "B4: show and why name"
   "B4: a loop is one span"
+  "R8: a job shows its own lines"
   "R3: an export is imported"
   "R4 R6: figures of yesterday"
   "R7 M21: an operator follows messages"

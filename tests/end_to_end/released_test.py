@@ -192,6 +192,11 @@ def check_limits(daemon, jobs):
     require((filled["submitted"], filled["skipped"]) == (1, 1), filled)
 
 
+def check_logs(daemon, job):
+    said = [(line["path"], line["text"]) for line in daemon.get(f"/v1/jobs/{job}/logs")["lines"]]
+    require(len(said) == 1 and said[0][0].startswith("it[") and said[0][1] == "did tea", said)
+
+
 def open_whole(daemon, version):
     require_sqlite("a released SQLite file")
     if platform.machine() != "x86_64":
@@ -236,6 +241,8 @@ def open_whole(daemon, version):
         check_workflows(daemon, jobs["loop"])
     if version >= 15:
         check_limits(daemon, jobs)
+    if version >= 21:
+        check_logs(daemon, jobs["logged"])
 
 
 @case("a state folder of schema version 6 opens whole and what was open goes on", **WITH)
@@ -311,6 +318,11 @@ def _(daemon):
 @case("a state folder of schema version 20 opens whole and what was open goes on", **WITH)
 def _(daemon):
     open_whole(daemon, 20)
+
+
+@case("a state folder of schema version 21 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 21)
 
 
 @case("a program written for the routes of the released stepd works", plugins=("demo", "wait"))

@@ -116,6 +116,8 @@ def _(test):
     logged = wait_for("the log has the line", lambda: [
         line for line in daemon.log.read_text("utf-8").splitlines() if "paper is low" in line])
     require_in([job, "warn"], logged[0])
+    kept = wait_for("the job has the line", lambda: daemon.get(f"/v1/jobs/{job}/logs")["lines"])
+    require([(line["level"], line["text"]) for line in kept] == [("warning", "paper is low")], kept)
 
     # The second checkpoint comes too soon for a beat of its own.
     call.ask("beat", progress=0.5, note="page 2", checkpoint=2)

@@ -113,7 +113,7 @@ class RunningCall {
     const fields = given ? logFields(given) : undefined;
     const line = JSON.stringify({ type: "log", call: this.number,
       level: level === "warn" ? "warning" : level, message: textOf(message), fields });
-    this.#runner.post({ type: "log", line });
+    this.#runner.post({ type: "log", call: this.number, line });
   }
 
   /** @param {object} message */
@@ -128,6 +128,9 @@ class RunningCall {
    */
   answerTo(error) {
     const reason = this.stopReason();
+    if (!reason && !(error instanceof Outcome)) {
+      this.log("error", "a step threw an exception", { stack: error });
+    }
     if (!reason || error instanceof Outcome) return thrown(error);
     return { outcome: reason === "interrupted" ? "interrupted" : "cancelled" };
   }

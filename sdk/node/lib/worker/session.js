@@ -16,11 +16,20 @@ const { now } = require("./cells.js");
  * @property {number} beatEvery
  * @property {number} beatAt When the next beat may be sent.
  * @property {Record<string, string> | undefined} beat The unsent fields, each as JSON.
+ * @property {HeldLog} [held]
+ */
+
+/**
+ * @typedef {object} HeldLog The last lines of a call, for which the backlog has had no room.
+ * @property {string[]} lines
+ * @property {number} length
+ * @property {number} dropped So many lines before them are lost.
  */
 
 const SLOT_WAIT_MS = 100;
 const FRAME_LENGTH = 1 << 20;
 const BACKLOG_LENGTH_MAX = 16 << 20;
+const HELD_LOG_LENGTH_MAX = 64 << 10;
 const TICKET_MAX = 2 ** 30;
 
 class Session {
@@ -71,9 +80,30 @@ class Session {
     this.#backlogLength += line.length;
   }
 
-  /** @param {string} line */
-  log(line) {
-    if (this.#backlogLength < BACKLOG_LENGTH_MAX) this.write(line);
+  /** @param {{ call: number, line: string }} log */
+  log({ call: number, line }) {
+    const call = this.calls.get(number);
+    if (!call) return;
+    const held = (call.held ??= { lines: [], length: 0, dropped: 0 });
+    held.lines.push(line);
+    held.length += line.length;
+    while (held.length > HELD_LOG_LENGTH_MAX && held.lines.length > 1) {
+      held.length -= held.lines.shift()?.length ?? 0;
+      held.dropped += 1;
+    }
+    if (this.#backlogLength < BACKLOG_LENGTH_MAX) this.#writeHeldLog(call);
+  }
+
+  /**
+   * A call that ends or is stopped sends its last lines in any case.
+   * @param {OpenCall} call
+   */
+  #writeHeldLog(call) {
+    if (!call.held) return;
+    const { lines, dropped } = call.held;
+    call.held = undefined;
+    if (dropped > 0) lines[0] = `${lines[0].slice(0, -1)},"dropped":${dropped}}`;
+    for (const line of lines) this.write(line);
   }
 
   /** @param {number} count */
@@ -127,7 +157,10 @@ class Session {
    */
   end(number, result) {
     const call = this.calls.get(number);
-    if (call) this.#freeCells.push(call.cell);
+    if (call) {
+      this.#freeCells.push(call.cell);
+      this.#writeHeldLog(call);
+    }
     this.calls.delete(number);
     this.write(result);
     this.#lastResult = this.written;
@@ -141,6 +174,7 @@ class Session {
     const call = this.calls.get(number);
     if (!call || this.#withdraw(call) || !this.#cells.stop(call, reason)) return;
     call.stoppedAt = now();
+    this.#writeHeldLog(call);
     this.#post({ type: "stop", call: number });
   }
 

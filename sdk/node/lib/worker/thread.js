@@ -25,7 +25,7 @@ const { Session } = require("./session.js");
  * @typedef {{ type: "results", calls: number[], lines: string }
  *   | { type: "beat", call: number, fields: Record<string, string> }
  *   | { type: "ask", call: number, ask: number, checkpoint?: string }
- *   | { type: "log", line: string }
+ *   | { type: "log", call: number, line: string }
  *   | { type: "leave", graceMs?: number }} ToThread
  */
 /**
@@ -100,7 +100,7 @@ class Link {
       message.calls.forEach((call, index) => session?.end(call, lines[index]));
     } else if (message.type === "beat") session?.beat(message);
     else if (message.type === "ask") session?.ask(message);
-    else if (message.type === "log") session?.log(message.line);
+    else if (message.type === "log") session?.log(message);
     else this.#leave(message.graceMs ?? this.#settings.graceMs);
     this.#advanceSoon();
   }

@@ -6,6 +6,7 @@ import time
 import traceback
 from collections.abc import Mapping
 from concurrent.futures import Future
+from contextvars import ContextVar
 from dataclasses import dataclass, fields
 from typing import Any, ClassVar
 
@@ -49,8 +50,12 @@ class Channel:
                      "stepd.Worker, or publish with a Client")
 
 
+#: The call that gets the records of `logging` which are made in this context.
+logging_channel: ContextVar[Channel | None] = ContextVar("stepd_logging_channel", default=None)
+
+
 class CallLog:
-    """Writes to the logger `stepd.steps`, and in a worker also to stepd's log.
+    """Writes to the logger `stepd.steps`, and in a worker also to the job's log.
 
     Positional arguments fill the message as in `logging`. Keyword arguments become fields.
     """
@@ -81,8 +86,12 @@ class CallLog:
         except (TypeError, ValueError):  # A mistake in a log line must not fail the step.
             text = f"{message} {arguments}"
         if _log.isEnabledFor(level):
-            _log.log(level, "%s job=%s step=%s%s", text, self._call.job, self._call.step,
-                     "".join(f" {name}={value!r}" for name, value in values.items()))
+            token = logging_channel.set(None)  # The job gets the line below, with its fields.
+            try:
+                _log.log(level, "%s job=%s step=%s%s", text, self._call.job, self._call.step,
+                         "".join(f" {name}={value!r}" for name, value in values.items()))
+            finally:
+                logging_channel.reset(token)
         self._call._channel.log(logging.getLevelName(level).lower(), text, values)
 
 

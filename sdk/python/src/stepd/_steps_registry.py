@@ -209,6 +209,7 @@ class Registry:
     """Steps and their hooks: the base of `Worker` and `Steps`."""
 
     _serves_workflows = False
+    _forwards_logging = False
 
     def __init__(self) -> None:
         self._steps: dict[str, Step[Any, Any]] = {}

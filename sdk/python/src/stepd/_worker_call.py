@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import logging
 import threading
+from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Future
 from typing import Any
@@ -12,7 +13,7 @@ from typing import Any
 from . import errors
 from ._flow_errors import WorkflowBug, WorkflowChanged
 from ._flow_function import Workflow
-from ._steps_call import Call, Cancelled, Channel, call_of
+from ._steps_call import Call, Cancelled, Channel, call_of, logging_channel
 from ._steps_outcomes import Outcome, Retry
 from ._steps_registry import Registry, answer_for_error, answer_for_result
 from ._transport import Json
@@ -22,6 +23,7 @@ from ._worker_link import Link, encode, now, post
 INTERRUPTED = "interrupted"
 RESULT = b'{"type":"result"'
 _TEXT_CHARACTERS_MAX = 8000
+_HELD_LOG_BYTES_MAX = 64 << 10
 _CANCELLATIONS = (Cancelled, asyncio.CancelledError, concurrent.futures.CancelledError)
 _log = logging.getLogger("stepd.worker")
 
@@ -45,6 +47,8 @@ class WorkerCall(Channel):
     _beat: dict[bytes, bytes] | None = None  # the fields of the heartbeat that is not sent yet
     _next_beat = 0.0
     _last_ask = 0
+    _held_log: deque[bytes] | None = None  # the last lines for which the link has had no room
+    _held_log_bytes = _dropped_lines = 0
 
     def __init__(self, request: Json, registry: Registry, link: Link,
                  loop: asyncio.AbstractEventLoop, functions: FunctionCache) -> None:
@@ -76,17 +80,21 @@ class WorkerCall(Channel):
         began = now()
         if isinstance(self._step, Workflow):
             return self._run_turn(self._step) + b',"duration_us":%d' % ((now() - began) * 1e6)
+        token = logging_channel.set(self if self._registry._forwards_logging else None)
         try:
             call, function = self._bind()
             hooks = self._registry._hooks_of[call.step_type]
             answer = answer_for_result(call.phase, hooks.run(call, stoppable, lambda: self._loop))
         except BaseException as error:
             answer = self._answer_for(error)
+        finally:
+            logging_channel.reset(token)
         return self._fields(answer, began)
 
     async def run_async(self) -> bytes:
         began = now()
         self._task = asyncio.current_task()
+        logging_channel.set(self if self._registry._forwards_logging else None)  # for this task
         try:
             call, function = self._bind()
             hooks = self._registry._hooks_of[call.step_type]
@@ -100,6 +108,8 @@ class WorkerCall(Channel):
         """Queues the result, with a checkpoint that was held back. It needs the lock."""
         if self._beat and b"checkpoint" in self._beat:
             fields += b',"checkpoint":' + self._beat[b"checkpoint"]
+        if self._held_log:
+            self._send_held_log()
         self._link.lines.append(b'%b,"call":%d,%b}' % (RESULT, self.number, fields))
         self.has_ended = True
         self._beat = None
@@ -110,6 +120,8 @@ class WorkerCall(Channel):
         if self.stop_reason is None:
             self.stop_reason = reason
             post(self._loop, self._cancel)
+            if self._held_log:
+                self._send_held_log()
             if self._stopped:
                 self._stopped.set()
         if reason == INTERRUPTED:
@@ -182,9 +194,25 @@ class WorkerCall(Channel):
             line = encode(entry | {"fields": {_text(name): _text(value)
                                               for name, value in values.items()}}, "the line")
         with self._link.lock:
-            if not self.has_ended and len(line) <= self._link.log_bytes_left:
-                self._link.log_bytes_left -= len(line)
-                self._link.lines.append(line)
+            if self.has_ended:
+                return
+            held = self._held_log = self._held_log or deque()
+            held.append(line)
+            self._held_log_bytes += len(line)
+            while self._held_log_bytes > _HELD_LOG_BYTES_MAX and len(held) > 1:
+                self._held_log_bytes -= len(held.popleft())
+                self._dropped_lines += 1
+            if self._held_log_bytes <= self._link.log_bytes_left:
+                self._send_held_log()
+
+    def _send_held_log(self) -> None:
+        """It needs the lock. A call that ends or is stopped sends its last lines in any case."""
+        held, self._held_log = self._held_log or deque(), None
+        if self._dropped_lines:
+            held[0] = b'%b,"dropped":%d}' % (held[0][:-1], self._dropped_lines)
+        self._link.log_bytes_left -= self._held_log_bytes
+        self._held_log_bytes = self._dropped_lines = 0
+        self._link.lines += held
         self._link.wake_soon()
 
     def _run_turn(self, workflow: Workflow[Any, Any]) -> bytes:

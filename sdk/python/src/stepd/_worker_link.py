@@ -50,8 +50,8 @@ class Link:
         self.frame_bytes_max = self.output_bytes_max = self.checkpoint_bytes_max = FRAME_BYTES_MAX
         #: No call starts after this time, which is half of the lease.
         self.leased_until = 0.0
-        #: It guards the members below and the state of all calls.
-        self.lock = threading.Lock()
+        #: It guards the members below and the state of all calls. A finalizer may log under it.
+        self.lock = threading.RLock()
         self.lines: list[bytes] = []
         self.log_bytes_left = 0
         self._is_woken = self._is_timed = False

@@ -30,6 +30,7 @@ from ._steps_registry import Registry, Step
 from ._transport import Json
 from ._worker_connection import Connection
 from ._worker_link import encode, post
+from ._worker_logging import enable_info_unless_configured, install_forwarding
 from ._worker_socket import new_framing
 
 __all__ = ["Worker"]
@@ -54,6 +55,8 @@ class Worker(Registry):
     overlap instead.
 
     It keeps up to `workflow_cache` blocked workflow functions in memory, and replays the others.
+
+    With `forward_logging`, what a step writes to Python's `logging` also goes to its job's log.
     """
 
     _serves_workflows = True
@@ -62,7 +65,7 @@ class Worker(Registry):
                  *, name: str | None = None, build: str | None = None, grace: float = 20,
                  stop_limit: float = 60, token_file: str | os.PathLike[str] | None = None,
                  ca_file: str | None = None, exits: bool = True,
-                 workflow_cache: int = 1000) -> None:
+                 workflow_cache: int = 1000, forward_logging: bool = True) -> None:
         super().__init__()
         self.address, self.ca_file = address, ca_file
         self.token, self.token_file = token, token_file
@@ -70,6 +73,7 @@ class Worker(Registry):
         self.name, self.build = name, build
         self.grace, self.stop_limit, self.exits = grace, stop_limit, exits
         self.workflow_cache = workflow_cache
+        self._forwards_logging = forward_logging
         self._connection: Connection | None = None
         self._check_options()
 
@@ -89,6 +93,8 @@ class Worker(Registry):
         if threading.current_thread() is not threading.main_thread():
             raise RuntimeError("run handles signals, so it needs the main thread: use start")
         _log_to_stderr()
+        if self._forwards_logging:
+            enable_info_unless_configured()
         process, signals = os.getpid(), []
 
         def leave(number: int, frame: object) -> None:
@@ -193,6 +199,8 @@ class Worker(Registry):
         settings = transport_for(self.address, token=self.token, token_file=self.token_file,
                                  ca_file=self.ca_file)
         new_framing(settings)  # The caller learns here that `websockets` is missing.
+        if self._forwards_logging:
+            install_forwarding()
         loop = callers_loop or asyncio.new_event_loop()
         self._connection = Connection(self, settings, hello, loop, grace=self.grace,
                                       exits=self.exits, workflow_cache=self.workflow_cache)

@@ -1,0 +1,36 @@
+#!/usr/bin/env python3
+"""The logs on a job's page. Pictures: BUILD/results/dashboard."""
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+from case import case, listen_on_port, main, require, step, submit, wait_for_state  # noqa: E402
+
+from browser import Browser, Page, at, look_at_all, require_calm  # noqa: E402
+
+
+@case("R8: a job's page shows its last lines as text and turns to earlier ones")
+def _(daemon):
+    listen_on_port(daemon)
+    steps = [step(f"s{number}", "demo.undoable", {"note": f"n{number}."}) for number in range(100)]
+    job = submit(daemon, {"steps": [
+        *steps, step("each", "demo.undoable", {"note": "<b>tea</b>"}, for_each="[1]")]})
+    wait_for_state(daemon, job, "succeeded")
+
+    with Browser() as browser:
+        page = Page(browser)
+        page.open(at(daemon, f"/jobs/{job}"))
+        page.wait_for_text("#logs", "did <b>tea</b>")
+        require("did n0." not in page.text("#logs"), "the first line is shown")
+        page.click("#logs button", "Earlier")
+        page.wait_for_text("#logs", "did n0.")
+        page.click("#logs button", "Later")
+        page.wait_for_text("#logs a", "each[0]")
+        body = page.value("document.querySelector('#logs a').pathname")
+        require_calm(page)
+        look_at_all(browser, daemon, {"job-logs": (body, "#logs")})
+
+
+if __name__ == "__main__":
+    sys.exit(main())
