@@ -67,8 +67,8 @@ def talk(name, text, lines=1, then="", **more):
     return step(name, "talker.talk", {"text": text, "lines": lines, "then": then}, **more)
 
 
-def post(daemon, *steps, tenant=None):
-    status, text = daemon.ask("POST", "/v1/jobs", json.dumps({"steps": steps}), tenant=tenant)
+def post(daemon, *steps):
+    status, text = daemon.ask("POST", "/v1/jobs", json.dumps({"steps": steps}))
     require(status == 201, text)
     return json.loads(text)["id"]
 
@@ -135,7 +135,7 @@ def _(daemon):
     require_in("stepd_job_log_lines_total 7\n", daemon.ask("GET", "/metrics")[1])
 
     for name, flags, refusal in (("ann", ["--role", "observe"], "role"),
-                                 ("bob", ["--role", "read", "--tenants", "acme"], "no job")):
+                                 ("bob", ["--role", "read", "--tenant", "acme"], "no job")):
         token = daemon.place / name
         token.write_text(daemon.stepctl("token", "add", name, *flags).stdout, encoding="utf-8")
         answer = daemon.stepctl("--token-file", token, "--tenant", "acme", "job", "logs", job,
@@ -175,7 +175,7 @@ def _(daemon):
 
 
 @case("R8 R9: the logging and exceptions of Python and Node steps reach their jobs",
-      config=WITH_SECRET + "[plugin.talker]\n[process.talker]\nin_process = true\n")
+      config='in_process = ["talker"]\n' + WITH_SECRET)
 def _(daemon):
     start_with_talker(daemon)
     install_node_modules()
@@ -230,7 +230,8 @@ def _(daemon):
         require([line["text"] for line in lines_of(other, new)] == ["did tea"], "a line is missing")
         for each in other.get("/v1/jobs")["jobs"]:
             other.ask("DELETE", f"/v1/jobs/{each['id']}")
-        left = cluster.server.sql("SELECT (SELECT count(*) FROM job_log), count(*) FROM job_log_link")
+        left = cluster.server.sql(
+            "SELECT (SELECT count(*) FROM job_log), count(*) FROM job_log_link")
         require(left == "0|0", f"the rows {left} are left")
 
 
