@@ -25,7 +25,7 @@ def install_forwarding() -> None:
         call_handlers(self, record)
         _forward(record)
 
-    logging.Logger.callHandlers = call_handlers_and_forward  # type: ignore[method-assign]
+    logging.Logger.callHandlers = call_handlers_and_forward  # type: ignore[assignment]
 
 
 def enable_info_unless_configured() -> None:
