@@ -19,6 +19,7 @@ from ._steps_registry import Registry, answer_for_error, answer_for_result
 from ._transport import Json
 from ._worker_cache import FunctionCache
 from ._worker_link import Link, encode, now, post
+from ._worker_logging import traceback_of
 
 INTERRUPTED = "interrupted"
 RESULT = b'{"type":"result"'
@@ -252,6 +253,8 @@ class WorkerCall(Channel):
             _log.warning("%s does not fit its history: %s", self, error)
             return Retry("workflow_changed", str(error))._answer
         _log.error("the workflow function %s has a bug", self, exc_info=error)
+        if self._registry._forwards_logging:
+            self.log("error", "the workflow function has a bug", {"traceback": traceback_of(error)})
         if isinstance(error, WorkflowBug):
             return Retry("workflow_bug", str(error))._answer
         return Retry("exception", f"{type(error).__name__}: {error}")._answer

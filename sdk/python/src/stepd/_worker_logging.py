@@ -35,6 +35,11 @@ def enable_info_unless_configured() -> None:
         root.setLevel(logging.INFO)
 
 
+def traceback_of(error: BaseException) -> str:
+    """A long one loses its beginning."""
+    return "".join(traceback.format_exception(error))[-_TRACEBACK_CHARACTERS_MAX:]
+
+
 def _forward(record: logging.LogRecord) -> None:
     # The worker's own callbacks inherit the context of whichever step has scheduled them.
     if (channel := logging_channel.get()) is None or record.name == "stepd.worker":
@@ -44,8 +49,7 @@ def _forward(record: logging.LogRecord) -> None:
         with contextlib.suppress(Exception):  # A mistake in a log line must not fail the step.
             fields = {"logger": record.name}
             if record.exc_info and record.exc_info[1]:
-                text = "".join(traceback.format_exception(record.exc_info[1]))
-                fields["traceback"] = text[-_TRACEBACK_CHARACTERS_MAX:]
+                fields["traceback"] = traceback_of(record.exc_info[1])
             level = _LEVELS[min(record.levelno // 10, len(_LEVELS) - 1)]
             channel.log(level, record.getMessage(), fields)
     finally:
