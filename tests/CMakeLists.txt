@@ -5,6 +5,7 @@
 #   threads       also runs under the thread sanitizer
 #   more_threads  likewise, in a long run
 #   long          runs only in a long run
+#   images        tests deploy/ on the release build in a long run; needs `tools/setup images`
 #   long_in_dev   runs on the release build, and on dev only in a long run
 
 # These targets build what the tests of those labels need.

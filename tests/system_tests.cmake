@@ -26,6 +26,15 @@ include(crash/storms.cmake)
 include(end_to_end/cases.cmake)
 include(workers/scenarios.cmake)
 include(functions/functions.cmake)
+stepd_add_system_test(install/portable ${CMAKE_CURRENT_SOURCE_DIR}/install/portable_test.py
+  LABELS release)
+stepd_add_system_test(long/install/bare_system
+  ${CMAKE_CURRENT_SOURCE_DIR}/install/bare_system_test.py
+  LABELS long release images PROPERTIES TIMEOUT 3600)
+# Its first line names the interpreter that has Debian's Python packages.
+add_test(NAME long/install/manifests
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/manifests_test.py ${CMAKE_BINARY_DIR})
+set_tests_properties(long/install/manifests PROPERTIES LABELS "long;release;images")
 
 # The release is built whole, with every module and helper program, but without most unit tests
 # and the daemon with planted bugs, whose link would take minutes.

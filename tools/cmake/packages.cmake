@@ -1,4 +1,4 @@
-# What tools/package makes: the Debian packages `stepd`, the daemon with its tools and plugins,
+# The Debian packages of tools/package: `stepd`, the daemon with its tools and plugins,
 # `stepd-dev`, the SDK, and `stepd-examples`, the plugins that production must not load.
 set(CPACK_GENERATOR DEB)
 set(CPACK_DEB_COMPONENT_INSTALL ON)
@@ -63,7 +63,7 @@ endforeach()
 # The manual with the files that it uses, at the same relative paths as in the tree.
 set(pages ${CMAKE_INSTALL_DATADIR}/doc/stepd)
 file(GLOB_RECURSE manual_files RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS
-  docs/* plugins/*.json plugins/*.toml plugins/*.proto plugins/remote/example/*)
+  docs/* deploy/*.yaml plugins/*.json plugins/*.toml plugins/*.proto plugins/remote/example/*)
 list(FILTER manual_files EXCLUDE REGEX "/(__pycache__|build)/")
 list(APPEND manual_files README.md CHANGELOG.md host/engine/RULES.md host/dashboard/dashboard.png)
 foreach(file IN LISTS manual_files)

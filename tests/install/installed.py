@@ -1,0 +1,97 @@
+"""What must work in every installation of stepd, wherever its programs are."""
+
+import json
+import shlex
+import socket
+import struct
+import subprocess
+import sys
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+TREE = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TREE / "tests/end_to_end"))
+from case import Daemon, require, require_in, step, submit, wait_for_state  # noqa: E402
+
+PYTHON = "/usr/bin/python3"  # It has Debian's packages.
+EXAMPLES = {"demo", "orders"}
+CONFIG = """
+[plugin.bank]
+folder = "ledgers"
+[plugin.program.commands.env]
+run = ["env"]
+"""
+
+
+def attempt(*command, **options):
+    return subprocess.run([*map(str, command)], capture_output=True, text=True, check=False,
+                          timeout=1800, **options)
+
+
+def run(*command, **options):
+    ran = attempt(*command, **options)
+    require(ran.returncode == 0, f"{shlex.join(map(str, command))}:\n{ran.stdout}{ran.stderr}")
+    return ran.stdout
+
+
+class Installed(Daemon):
+    """`stepd` and `stepctl` are the words that start those programs. It finds its own plugins."""
+
+    def __init__(self, place, stepd, stepctl, config=""):
+        super().__init__(place, place)
+        self.state.mkdir(parents=True, exist_ok=True)
+        (self.state / "stepd.toml").write_text(
+            CONFIG.replace('"ledgers"', f'"{self.state}/ledgers"') + config, "utf-8")
+        self.command = [*map(str, stepd), "--state-dir", str(self.state)]
+        self.client = [*stepctl, "--server", self.server]
+
+    def __enter__(self):
+        try:
+            self.start()
+        except BaseException:
+            self.kill()
+            raise
+        return self
+
+    def __exit__(self, *error):
+        self.stop()
+
+    def stepctl(self, *arguments, given=""):
+        return subprocess.CompletedProcess(
+            arguments, 0, run(*self.client, *arguments, input=given))
+
+    def daemon_process(self):
+        """The id of the process that listens, whatever has started it."""
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.connect(str(self.socket))
+            credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+        return struct.unpack("3i", credentials)[0]
+
+
+def output_of(daemon, kind, args):
+    return wait_for_state(daemon, submit(daemon, (kind, args)), "succeeded")["output"]
+
+
+def require_working(daemon, build, examples=frozenset()):
+    """All plugins of the build load, a job rolls back, and time zones are known."""
+    bundled = {file.stem for file in build.glob("plugins/*.so")} - EXAMPLES
+    listed = daemon.get("/v1/plugins")["plugins"]
+    require({(one.get("id"), one["state"]) for one in listed}
+            == {(name, "loaded") for name in bundled | examples}, listed)
+
+    transfer = submit(daemon, {"steps": [
+        step("open", "bank.open", {"account": "A-01", "cents": 100}),
+        step("out", "bank.transfer_out", {"account": "A-01", "cents": 25}),
+        step("in", "bank.transfer_in", {"account": "A-99", "cents": 25})]})
+    wait_for_state(daemon, transfer, "compensated")
+
+    daemon.stepctl("apply", "-", given=json.dumps({
+        "kind": "schedule", "name": "nine", "cron": "0 9 * * *", "zone": "Europe/Berlin",
+        "start": "2045-07-15T00:00:00Z",
+        "job": {"steps": [step("it", "wait.sleep", {"time": "1s"})]}}))
+    require_in("2045-07-15T09:00:00+02:00", daemon.get("/v1/schedules/nine")["next"][0])
+
+    environment = output_of(daemon, "program.run", {"command": "env"})
+    require_in("STEPD_JOB=", environment)
+    for name in ("LD_", "TZDIR", "STEPD_ADMIN_TOKEN", "STEPD_CONFIG_"):
+        require(f"\n{name}" not in f"\n{environment}", f"a program got {name}:\n{environment}")

@@ -1,0 +1,106 @@
+"""Copies what an installed tree loads at run time into that tree, with the licences."""
+
+import re
+import shutil
+import subprocess
+from collections.abc import Iterable
+from pathlib import Path
+
+LIBRARIES = "lib/stepd/libraries"
+LICENCES = "share/doc/stepd/licenses"
+ZONES = Path("/usr/share/zoneinfo")
+# Every system that fits the wheel's manylinux tag has these.
+SYSTEM_PACKAGES = {"libc6", "libgcc-s1", "libstdc++6"}
+# The code of these packages is compiled into the programs, so the loader does not list it.
+COMPILED_IN = {"libboost1.81-dev", "libboost-container1.81-dev", "libboost-json1.81-dev",
+               "libcli11-dev", "libprotozero-dev", "libre2-dev", "libsqlite3-dev"}
+NOTICE = """\
+This installation of stepd contains files or compiled code of the Debian packages below. Each has
+its licence in PACKAGE/copyright. The texts that those files cite as /usr/share/common-licenses are
+in common-licenses/. The shared libraries in lib/stepd/libraries are unmodified, and you may replace
+them. Debian publishes their source code: apt-get source SOURCE=VERSION
+
+PACKAGE SOURCE=VERSION [other sources that it was built with]
+"""
+
+
+class PackagingError(Exception):
+    """Its text tells the person who is packaging what is wrong."""
+
+
+def run(*command: str | Path, environment: dict[str, str] | None = None) -> str:
+    """Returns the output of a command that must succeed."""
+    try:
+        ran = subprocess.run(command, capture_output=True, text=True, check=False, env=environment)
+    except FileNotFoundError:
+        raise PackagingError(f"{command[0]} is not installed; run: tools/setup packages") from None
+    if ran.returncode != 0:
+        raise PackagingError(f"{command[0]} failed:\n{ran.stdout}{ran.stderr}")
+    return ran.stdout
+
+
+def needed_libraries(files: Iterable[Path]) -> dict[str, Path]:
+    """Maps the name of each direct or indirect dependency to its file on this machine."""
+    listing = run("ldd", *files, environment={"PATH": "/usr/bin:/bin", "LC_ALL": "C"})
+    if missing := sorted(set(re.findall(r"(\S+) => not found", listing))):
+        raise PackagingError(f"the build needs {', '.join(missing)}; run: tools/setup")
+    return {name: Path(file).resolve() for name, file in re.findall(r"(\S+) => (/\S+)", listing)}
+
+
+def owning_packages(files: set[Path]) -> dict[Path, str]:
+    """Raises PackagingError for a file that is not Debian's, because its licence is unknown."""
+    # dpkg knows some files of /usr/lib by their older path below /lib, and fails on the other path.
+    paths = {path for file in files for path in (str(file), str(file).removeprefix("/usr"))}
+    listing = subprocess.run(["dpkg-query", "--search", *paths], capture_output=True, text=True,
+                             check=False).stdout
+    packages = {Path(file).resolve(): package
+                for package, file in re.findall(r"(?m)^([^:\s]+)\S*: (/.*)$", listing)}
+    if foreign := files - set(packages):
+        raise PackagingError(f"{min(foreign)} is in no Debian package, so its licence is unknown; "
+                             "build with the libraries that tools/setup installs")
+    return packages
+
+
+def copy(source: Path, target: Path) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    shutil.copyfile(source, target)
+
+
+def bundle_libraries(root: Path) -> set[str]:
+    """Makes the programs below `root` use copies of their libraries. Returns those packages."""
+    programs = [*root.glob("bin/*"), *root.glob("libexec/stepd/*")]
+    # libmariadb loads these to log in; plugins/databases/mariadb.cpp names their folder.
+    client = needed_libraries([root / "lib/stepd/plugins/mariadb.so"])["libmariadb.so.3"]
+    logins = {str(file.relative_to(client.parent)): file
+              for file in client.parent.glob("libmariadb3/plugin/*.so")}
+    files = logins | needed_libraries([*programs, *root.glob("lib/stepd/*/*.so"), *logins.values()])
+    packages = owning_packages(set(files.values()))
+    for name, file in files.items():
+        if packages[file] not in SYSTEM_PACKAGES:
+            copy(file, root / LIBRARIES / name)
+    for program in programs:
+        to_root = "../" * len(program.parent.relative_to(root).parts)
+        run("patchelf", "--force-rpath", "--set-rpath", f"$ORIGIN/{to_root}{LIBRARIES}", program)
+    return {packages[file] for file in files.values()} - SYSTEM_PACKAGES
+
+
+def bundle_zones(root: Path) -> None:
+    """Copies the zones and aliases that the database's own index names."""
+    index = (ZONES / "tzdata.zi").read_text("utf-8")
+    for name in re.findall(r"(?m)^(?:Z|L \S+) (\S+)", index):
+        copy(ZONES / name, root / "share/stepd/zoneinfo" / name)
+
+
+def bundle_licences(root: Path, packages: set[str]) -> None:
+    for package in packages:
+        copy(Path("/usr/share/doc", package, "copyright"), root / LICENCES / package / "copyright")
+    shutil.copytree("/usr/share/common-licenses", root / LICENCES / "common-licenses")
+    sources = run("dpkg-query", "--show", "--showformat",
+                  "${Package} ${source:Package}=${source:Version} ${Built-Using}\n", *packages)
+    (root / LICENCES / "README").write_text(NOTICE + sources.replace(" \n", "\n"), "utf-8")
+
+
+def bundle(root: Path) -> None:
+    packages = bundle_libraries(root)
+    bundle_zones(root)
+    bundle_licences(root, packages | COMPILED_IN | {"tzdata"})
