@@ -9,7 +9,8 @@ import select
 import sys
 
 from case import (
-    case, main, require, require_in, run_stepd, shown, step, submit, wait_for, wait_for_state,
+    SETTLED, case, main, require, require_in, run_stepd, shown, step, submit, wait_for,
+    wait_for_state,
 )
 from daemon import UnixConnection
 from held_calls import PLUGINS, apply, call, reason, start_with_service, wait_for_all
@@ -63,7 +64,10 @@ def reload_with(daemon, old, new):
 
 
 def wait_until_all_settled(daemon):
-    wait_for("all jobs have settled", lambda: usage(daemon)["unsettled_jobs"] == 0, interval=0.05)
+    def has_settled():
+        return all(job["state"] in SETTLED for job in daemon.get("/v1/jobs?limit=200")["jobs"])
+
+    wait_for("all jobs have settled", has_settled, interval=0.1)
 
 
 @case("Q12: a flood of urgent jobs and loops and deliveries leaves slots to another tenant",
@@ -173,14 +177,13 @@ def _(daemon):
 
 
 @case("Q14: the quota of unsettled jobs refuses new work and lets accepted work finish",
-      (*PLUGINS, "dtm"), "[quotas.tenants.default]\nunsettled_jobs_max = 4\n")
+      (*PLUGINS, "dtm"), "[quotas.tenants.default]\nunsettled_jobs_max = 5\n")
 def _(daemon):
     noop = {"steps": [step("it", "demo.noop")]}
     daemon.start()
-    apply(daemon, {"kind": "subscription", "name": "hear", "type": "shop.noise", "job": noop},
+    apply(daemon, {"kind": "subscription", "name": "hear", "type": "shop.noise", "job": WAITING},
           {"kind": "schedule", "name": "yearly", "cron": "0 0 1 1 *", "job": noop})
     daemon.stepctl("message", "publish", "shop.noise", "--id", "first")
-    wait_until_all_settled(daemon)
     daemon.stepctl("message", "publish", "demo.tick", '{"by": 1}', "--correlation", "c")
     parent = submit(daemon, {"steps": [step("go", "wait.event", {"key": "go"}),
                                        step("split", "demo.split", {"subtasks": 20})]})
@@ -190,10 +193,15 @@ def _(daemon):
     for path, body in (("/v1/jobs", noop), ("/v1/messages", {"type": "shop.noise"}),
                        ("/v1/schedules/yearly:run", {"request_id": "r"}),
                        ("/api/dtmsvr/prepare", {"gid": "g", "trans_type": "tcc"})):
-        require_over_quota(request(daemon, "POST", path, body), "unsettled_jobs", 4)
-    require(usage(daemon)["refused"]["unsettled_jobs"] == 6, usage(daemon))
+        require_over_quota(request(daemon, "POST", path, body), "unsettled_jobs", 5)
+    used = usage(daemon)
+    require((used["unsettled_jobs"], used["refused"]["unsettled_jobs"]) == (5, 6), used)
     require_metric(daemon, 'quota_tenants_at_limit{quota="unsettled_jobs"} 1')
     run_as_calm(daemon, *noop["steps"])
+    token = daemon.place / "calm.token"
+    token.write_text(daemon.stepctl("token", "add", "calm", "--role", "read", *CALM).stdout)
+    listed = daemon.stepctl("--token-file", token, "-q", "quota", "list").stdout
+    require(listed == "calm\n", f"a token of one tenant sees {listed}")
 
     require(submit(daemon, {**WAITING, "key": "k0"}) == lines[0]["id"], "a key got another job")
     require(request(daemon, "POST", "/v1/jobs", {**noop, "key": "k0"}).status == 409, "no conflict")
@@ -209,7 +217,7 @@ def _(daemon):
     wait_for("a job is taken", lambda: request(daemon, "POST", "/v1/jobs", WAITING).status == 201)
     daemon.kill()
     daemon.start()
-    require_over_quota(request(daemon, "POST", "/v1/jobs", noop), "unsettled_jobs", 4)
+    require_over_quota(request(daemon, "POST", "/v1/jobs", noop), "unsettled_jobs", 5)
 
 
 @case("Q15: streams and waits use the quota of connections and idle connections are closed",

@@ -64,7 +64,9 @@ std::shared_ptr<JobReservation> UnsettledCounts::reserve(const std::string& tena
 storage::JobsByTenant UnsettledCounts::counts() {
   renew(false);
   const std::scoped_lock lock(mutex_);
-  return counted_;
+  storage::JobsByTenant counts = counted_;
+  for (const auto& [tenant, jobs] : submitted_) counts[tenant] += jobs;
+  return counts;
 }
 
 void UnsettledCounts::invalidate() {

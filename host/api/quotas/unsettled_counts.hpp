@@ -23,7 +23,7 @@ class UnsettledCounts {
 
   /// Returns null if the tenant has `max` jobs or more. Throws StoreError.
   [[nodiscard]] std::shared_ptr<JobReservation> reserve(const std::string& tenant, std::size_t max);
-  /// Returns the store's count, renewed if the time allows. Throws StoreError.
+  /// Returns the estimates, after a new count if the time allows. Throws StoreError.
   [[nodiscard]] storage::JobsByTenant counts();
   /// The next request waits for a new count.
   void invalidate();
