@@ -108,7 +108,10 @@ class Container(Installed):
         variables["STEPD_CONFIG_LISTEN"] = json.dumps(
             ["unix:/var/lib/stepd/stepd.sock", f"tls:127.0.0.1:{port}"])
         variables["STEPD_CONFIG_PLUGIN__PROGRAM__COMMANDS__ENV__RUN"] = '["env"]'
-        inside = images.inside(images.container(image), f"--volume={volume}:/var/lib/stepd",
+        container = images.container(image)
+        # With both, buildah 1.28 mounts either the image's anonymous volume or ours, at random.
+        run(*images.buildah, "config", "--volume=/var/lib/stepd-", container)
+        inside = images.inside(container, f"--volume={volume}:/var/lib/stepd",
                                *(f"--env={name}={value}" for name, value in variables.items()))
         super().__init__(volume.parent, [], [])
         (volume / "stepd.toml").unlink()
