@@ -17,7 +17,8 @@ from case import (  # noqa: E402
 )
 from examples import blocks_of, shell, start_shell  # noqa: E402
 
-SHOP, START, SUBMIT = (block.text for block in blocks_of(TREE / "docs/guides/development.md"))
+SHOP, START, SUBMIT = (block.text for block in blocks_of(TREE / "docs/start.md")
+                       if block.heading == "Run a workflow")
 WORKFLOW = "kind: workflow\nname: {}\nsteps:\n  - {{id: {}, step: shop.charge}}\n"
 
 
@@ -44,7 +45,7 @@ def dev(daemon, command):
     wait_for("the private daemon has ended", lambda: not processes_of(f"{daemon.place}/.stepd"))
 
 
-@case("stepctl dev runs the guide's workflow to its compensation", ())
+@case("stepctl dev runs the start page's workflow to its compensation", ())
 def _(daemon):
     (daemon.place / "shop.py").write_text(SHOP, "utf-8")
     # The schedule is refused until the worker has offered its function.

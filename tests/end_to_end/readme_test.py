@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from case import Daemon, case, main, require, submit, wait_for, wait_for_state
+from case import Daemon, case, main, require
 
 TREE = Path(__file__).resolve().parents[2]
 BANK = '[plugin.bank]\nfolder = "PLACE/ledgers"\n'
@@ -49,47 +49,13 @@ def job_states(daemon: Daemon) -> dict[str, str]:
     return {job["name"]: job["state"] for job in daemon.get("/v1/jobs")["jobs"]}
 
 
-@case("the first commands of the README do what it says", ("bank",), BANK)
+@case("the job of the README succeeds", ("bank",), BANK)
 def readme_job(daemon: Daemon) -> None:
     daemon.start()
     text = section(page("README.md"), "A job")
-    run_commands(daemon, text, [line.removeprefix("sudo ") for line in commands(text)
-                                if line.startswith("sudo stepctl ")])
+    run_commands(daemon, text, [line.replace("unix:.stepd/stepd.sock", daemon.server)
+                                for line in commands(text)])
     require(job_states(daemon) == {"transfer": "succeeded"}, f"the jobs are {job_states(daemon)}")
-
-
-def transfer_twice(daemon: Daemon) -> None:
-    """Cancels one run of the README's function and approves one that needs all the money."""
-    opened = submit(daemon, json.loads(blocks(page("README.md"), "json")[0]))
-    wait_for_state(daemon, opened, "succeeded")
-    cancelled = submit(daemon, ("hello.transfer", {"cents": 7500}))
-    wait_for("it awaits approval",
-             lambda: "approve/" in daemon.ask("GET", f"/v1/jobs/{cancelled}/why")[1])
-    daemon.stepctl("job", "cancel", cancelled)
-    wait_for_state(daemon, cancelled, "compensated", "cancelled")
-    approved = submit(daemon, ("hello.transfer", {"cents": 7500}))
-    daemon.stepctl("event", "send", f"approve/{approved}")
-    wait_for_state(daemon, approved, "succeeded")
-
-
-@case("the worker of the README greets and runs its function", ("bank", "wait"), BANK)
-def readme_worker(daemon: Daemon) -> None:
-    daemon.start()
-    text = section(page("README.md"), "A step")
-    function, = blocks(section(page("README.md"), "A workflow function"), "python")
-    (daemon.place / "hello.py").write_text(blocks(text, "python")[0] + function, encoding="utf-8")
-    command = re.findall(r"`python3 (.*?)`", text)[0].split()
-    environment = {**os.environ, "STEPD_SERVER": daemon.server,
-                   "PYTHONPATH": str(TREE / "sdk/python/src")}
-    with subprocess.Popen(["/usr/bin/python3", "-B", *command], cwd=daemon.place,
-                          env=environment) as worker:
-        try:
-            job = submit(daemon, ("hello.greet", {"name": "Ada"}))
-            output = wait_for_state(daemon, job, "succeeded")["output"]
-            transfer_twice(daemon)
-        finally:
-            worker.kill()
-    require(output == {"text": "hello Ada"}, output)
 
 
 @case("the jobs of the start page print what it shows", ("bank", "hash", "wait"), BANK)
@@ -109,6 +75,12 @@ def start_jobs(daemon: Daemon) -> None:
 def repeated_code(_: Daemon) -> None:
     require(blocks(page("docs/start.md"), "cpp") == blocks(page("README.md"), "cpp")[:1],
             "the plugin of the start page differs from the README's")
+    # dev_test.py runs this section of the start page.
+    readme, start = (section(page(path), "Run a workflow")
+                     for path in ("README.md", "docs/start.md"))
+    require((blocks(readme, "python"), commands(readme))
+            == (blocks(start, "python"), commands(start)),
+            "the workflow of the README differs from the start page's")
     for path in ("README.md", "docs/start.md"):
         original, translated = page(path), page(f"docs/zh-CN/{Path(path).name}")
         require(blocks(original, r"\w+") == blocks(translated, r"\w+"),

@@ -28,7 +28,6 @@ from postgres import Postgres  # noqa: E402
 PAGE_RUN_BY = {
     "guides/asyncio.md": "tests/clients/python_async_test.py",
     "guides/testing-applications.md": "tests/clients/testing_test.py",
-    "guides/development.md": "tests/end_to_end/dev_test.py",
     "guides/django.md": "tests/clients/python_django_test.py",
     "guides/functions.md": "tests/manual/function_guide_test.py",
     "guides/node.md": "tests/clients/projects_test.py",
@@ -47,10 +46,10 @@ SECTIONS_RUN_BY = {
 }
 # Page, and the language or first words of the block: why this file does not run it.
 NOT_RUN = {
+    ("../README.md", "tools/package"): "installs on the machine",
     ("../README.md", "tools/quickstart"): "builds the project and runs these tests",
     ("../README.md", "cpp"): "compiled and run by tests/sdk/sdk_checks.cmake",
     ("start.md", "tools/"): "installs on the machine",
-    ("start.md", "stepd --state-dir"): "loads the plugins installed on the machine",
     ("start.md", "cpp"): "equals the README's, says tests/end_to_end/readme_test.py",
     ("start.md", "cmake"): "needs the installed SDK; the tutorial's test does the same",
     ("start.md", "install -m"): "needs the plugin built with the installed SDK",
