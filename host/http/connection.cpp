@@ -373,7 +373,8 @@ void Connection::begin_source(std::shared_ptr<Source> source, const std::string&
                               Phase phase) {
   wire_.send("HTTP/1.1 200 OK\r\n" + date_field() + fields +
              "Cache-Control: no-store\r\nConnection: close\r\n\r\n");
-  wire_.allow_pauses(!scope_.ending);
+  // A download that may pause takes the place of a stream, so that it cannot lock out requests.
+  wire_.allow_pauses(!scope_.ending && (phase == Phase::stream || place_->become_stream()));
   source_ = std::move(source);
   phase_ = phase;
 }

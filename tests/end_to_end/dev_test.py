@@ -88,8 +88,13 @@ def _(daemon):
         (daemon.place / name).parent.mkdir(parents=True, exist_ok=True)
         (daemon.place / name).write_text(text, "utf-8")
 
-    command = "env STEPD_CONFIG_WORKERS=none stepctl dev --worker 'exit 7'"
-    with dev(daemon, command) as (_process, printed):
+    # This worker outlives the shell that starts it, and needs the daemon while it stops.
+    (daemon.place / "slow.sh").write_text(
+        "trap 'sleep 1; stepctl health ready && touch drained; exit' TERM\n"
+        "echo slow is up\nsleep 600 & wait\n", "utf-8")
+    command = ("env STEPD_CONFIG_WORKERS=none stepctl dev --worker 'exit 7' "
+               "--worker 'sh slow.sh; true'")
+    with dev(daemon, command) as (process, printed):
         printed("workflow one@1 created")
         printed("queue two created")
         printed("'exit 7' ended with status 7")
@@ -107,12 +112,20 @@ def _(daemon):
         printed("queue two deleted")
         wait_for("the workflow is deleted", lambda: not daemon.get("/v1/workflows")["workflows"])
 
+        printed("slow is up")
+        process.terminate()
+        process.wait(timeout=120)
+        require((daemon.place / "drained").exists(), "the daemon stopped before the worker")
+
 
 @case("stepctl dev names what keeps it from starting", ())
 def _(daemon):
     (daemon.place / ".stepd").mkdir()
     (daemon.place / ".stepd/stepd.toml").write_text("wokers = 2\n", "utf-8")
+    (daemon.place / "real").mkdir()
+    (daemon.place / "real/stepd.db").touch()
     for arguments, words in {
+        "--state-dir real": ["not from stepctl dev"],
         "": ["wokers", "stepd ended with status 2"],
         "nowhere": ["nowhere is not a folder"],
         f"--state-dir {'x' * 100}": ["too long", "--state-dir"],

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/json/serialize.hpp>
+#include <boost/json/serialize.hpp>
 #include <iterator>
 
 #include "host/access/secret_text.hpp"
@@ -79,7 +80,8 @@ std::vector<http::ConfigChange> differences(const json::object& before, const js
                         std::back_inserter(changes));
     } else if (was_set != is_set) {
       changes.push_back({.key = path, .kind = is_set ? Kind::added : Kind::removed});
-    } else if (old_value != new_value) {
+    } else if (old_value != new_value && serialize(old_value) != serialize(new_value)) {
+      // The texts are compared too, because `nan` differs from itself.
       changes.push_back({.key = path, .kind = Kind::changed});
     }
   }

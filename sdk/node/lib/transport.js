@@ -72,8 +72,10 @@ function objectIn(text) {
  */
 function errorIn(status, body) {
   /** @type {{code?: string, detail?: string, id?: string} & import("./errors.js").Details} */
-  const { code = "", detail, id, errors: remarks = [] } = objectIn(body) ?? {};
-  if ((status === 502 || status === 504) && !code) {
+  const problem = objectIn(body) ?? {};
+  const { code = "", detail, id, errors: remarks = [] } = problem;
+  const isHealth = "status" in problem && typeof problem.status === "string";
+  if ([502, 503, 504].includes(status) && !code && !isHealth) {
     return new errors.Unreachable(`no response from stepd: a proxy answered with status ${status}`,
       "connection_lost", { status });
   }

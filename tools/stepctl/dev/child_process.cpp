@@ -61,6 +61,8 @@ ChildProcess::ChildProcess(Plan plan) {
   const std::vector<char*> command = pointers_to(plan.command);
   const std::vector<char*> environment = pointers_to(plan.environment);
   const pid_t parent = ::getpid();
+  // A shell may end before its command. As the subreaper, this process can still wait for that.
+  ::prctl(PR_SET_CHILD_SUBREAPER, 1);
   id_ = ::fork();
   if (id_ < 0) {
     throw std::system_error(errno, std::generic_category(), "cannot start " + plan.command.front());
@@ -75,9 +77,13 @@ ChildProcess::ChildProcess(Plan plan) {
 }
 
 ChildProcess::~ChildProcess() {
-  if (ending()) return;
-  ::kill(-id_, SIGTERM);
-  while (!ending()) {
+  const auto group_lives = [this] {
+    pid_t reaped = 1;
+    while (reaped > 0) reaped = ::waitpid(-id_, nullptr, WNOHANG);
+    return reaped == 0;
+  };
+  if (group_lives()) ::kill(-id_, SIGTERM);
+  while (group_lives()) {
     if (stop_is_requested(std::chrono::milliseconds(20))) ::kill(-id_, SIGKILL);
   }
 }

@@ -29,7 +29,7 @@ class ChildProcess final {
   explicit ChildProcess(Plan plan);
   ChildProcess(const ChildProcess&) = delete;
   ChildProcess& operator=(const ChildProcess&) = delete;
-  /// Sends SIGTERM to the group and waits for the program. A further stop signal kills the group.
+  /// Sends SIGTERM to the group and waits for all its processes. A further stop signal kills them.
   ~ChildProcess();
 
   /// Returns how the program ended, such as "status 1", or nothing while it runs.

@@ -53,6 +53,17 @@ std::vector<std::string> private_environment(const Address& address) {
   return variables;
 }
 
+/// Returns whether another daemon has used the folder, whose definitions the first apply would
+/// delete. A folder of `stepctl dev` has a marker file.
+bool is_foreign(const fs::path& state) {
+  std::error_code missing;
+  if (fs::exists(state / "dev", missing)) return false;
+  return std::ranges::any_of(fs::directory_iterator(state, missing), [](const auto& entry) {
+    const fs::path name = entry.path().filename();
+    return name != "stepd.toml" && name != "plugins" && name != ".gitignore";
+  });
+}
+
 /// The folder gets a configuration file, because stepd would otherwise read the machine's.
 void prepare_state_folder(const fs::path& state) {
   std::error_code error;
@@ -64,6 +75,7 @@ void prepare_state_folder(const fs::path& state) {
     throw CannotRead("cannot create the state folder " + state.string() + ": " + error.message() +
                      "; give another with --state-dir");
   }
+  std::ofstream(state / "dev") << "This state folder belongs to `stepctl dev`.\n";
   if (!fs::exists(state / "stepd.toml", error)) {
     std::ofstream(state / "stepd.toml") << first_configuration;
   }
@@ -209,6 +221,10 @@ fs::path state_folder_of(const RunDev& dev) {
   if ((state / "stepd.sock").string().size() >= sizeof(sockaddr_un::sun_path)) {
     throw CannotRead("the path of the state folder " + state.string() +
                      " is too long for a Unix socket: give a shorter one with --state-dir");
+  }
+  if (is_foreign(state)) {
+    throw CannotRead(state.string() + " has files that are not from stepctl dev, which would " +
+                     "replace the definitions there: give a new folder with --state-dir");
   }
   return state;
 }

@@ -161,12 +161,15 @@ class HttpConnection {
     }
   }
 
-  /// Says whether a proxy reports that it got no response. stepd's own 504 is a problem document.
+  /// Says whether a proxy reports that it got no response. stepd's own 503 and 504 are problem
+  /// documents, apart from the JSON of its health.
   [[nodiscard]] bool is_gateway_error(long status) const {
-    if (status != 502 && status != 504) return false;
+    if (status < 502 || status > 504) return false;
     const char* type = nullptr;
     curl_easy_getinfo(curl_.get(), CURLINFO_CONTENT_TYPE, &type);
-    return type == nullptr || !begins_with(type, "application/problem+json");
+    if (type == nullptr) return true;
+    if (status == 503 && begins_with(type, "application/json")) return false;
+    return !begins_with(type, "application/problem+json");
   }
 
   static std::size_t on_bytes(char* bytes, std::size_t size, std::size_t count, void* self) {

@@ -58,7 +58,8 @@ def error_in(status: int, body: bytes) -> errors.Error:
     except (TypeError, ValueError):
         problem = {}
     code = str(problem.get("code", ""))
-    if status in (502, 504) and not code:
+    is_health = isinstance(problem.get("status"), str)
+    if status in (502, 503, 504) and not code and not is_health:
         return errors.Unreachable(f"no response from stepd: a proxy answered with status {status}",
                                   "connection_lost", status=status)
     details = problem.get("errors") or []
