@@ -1,6 +1,5 @@
 """The real daemon as a script holds it: started, asked, stopped, or killed without warning."""
 
-import contextlib
 import http.client
 import json
 import re
@@ -21,7 +20,7 @@ class Trouble(Exception):
 
 
 class Unreachable(Trouble):
-    """The daemon did not answer: it is dead or starting, or died while it was asked."""
+    """The daemon did not answer: it is dead, or died while it was asked."""
 
 
 class UnixConnection(http.client.HTTPConnection):
@@ -76,13 +75,14 @@ class Daemon:
         self.launch()
         end = time.monotonic() + 60
         while True:
-            with contextlib.suppress(Unreachable):
-                if self.ask("GET", "/v1/health")[1] != '{"status":"starting"}':
-                    return
-            if self.ended(within=0.01):
-                raise Trouble(f"stepd ended by itself:\n{self.last_words()}")
-            if time.monotonic() > end:
-                raise Trouble(f"stepd does not answer:\n{self.last_words()}")
+            try:
+                self.ask("GET", "/v1/health")
+                return
+            except Unreachable:
+                if self.ended(within=0.01):
+                    raise Trouble(f"stepd ended by itself:\n{self.last_words()}") from None
+                if time.monotonic() > end:
+                    raise Trouble(f"stepd does not answer:\n{self.last_words()}") from None
 
     def ended(self, within):
         """Whether it has ended, or does within so many seconds."""
@@ -148,10 +148,7 @@ class Daemon:
                 headers["X-Stepd-Tenant"] = tenant
             connection.request(method, path, body=body, headers=headers)
             answer = connection.getresponse()
-            text = answer.read().decode()
-            if answer.status == 503 and '"code":"starting"' in text and path != "/v1/health/ready":
-                raise Unreachable("stepd is still starting")
-            return answer.status, answer.getheader("Content-Type", ""), text
+            return answer.status, answer.getheader("Content-Type", ""), answer.read().decode()
         except (OSError, http.client.HTTPException) as error:
             raise Unreachable(str(error)) from error
         finally:

@@ -2,6 +2,8 @@
 """Liveness and readiness of hosts on PostgreSQL, and a host that drains itself."""
 
 import json
+import re
+import subprocess
 import sys
 
 from case import case, main, require, require_in, submit, wait_for, wait_for_state
@@ -15,19 +17,29 @@ def readiness(host):
     return json.loads(text)["status" if status == 200 else "code"]
 
 
+def require_starting(host):
+    port = wait_for("it answers probes",
+                    lambda: re.search(r'answering probes on="?(tcp:[\d.:]+)', host.last_words()))[1]
+
+    def stepctl(*words):
+        return subprocess.run([host.build / "bin/stepctl", "--server", port, *words],
+                              capture_output=True, text=True, check=False, timeout=60)
+
+    require(stepctl("health", "live").returncode == 0, "it is not live")
+    for words in (("health", "ready"), ("status",)):
+        refused = stepctl(*words)
+        require(refused.returncode == 1 and "is starting" in refused.stderr, refused)
+    require(not host.socket.exists(), "a script that waits for the socket would go on")
+
+
 @case("X48 N9: a host is live but not ready while it starts or drains or has no database")
 def _(daemon):
     with Cluster(daemon) as cluster:
         host = cluster.add_behind_proxy(lease=120)
+        host.command += ["--listen", host.server, "--listen", "tcp:127.0.0.1:0"]
         host.proxy.cut(refuse=True)
         host.launch()
-        wait_for("it answers probes", lambda: "answering probes" in host.last_words())
-        require(readiness(host) == "starting", readiness(host))
-        host.stepctl("health", "live")
-        for words in (("health", "ready"), ("status",)):
-            refused = host.stepctl(*words, check=False)
-            require(refused.returncode == 1 and "is starting" in refused.stderr, refused)
-        require(host.ask("GET", "/v1/health") == (503, '{"status":"starting"}'), "it is healthy")
+        require_starting(host)
         host.proxy.restore()
         wait_for("it listens", lambda: " listening " in host.last_words())
         host.stepctl("health", "ready")

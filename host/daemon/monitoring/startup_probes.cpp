@@ -37,6 +37,7 @@ StartupProbes::StartupProbes(const Config& config)
       public_url_(public_url(config.proxy)),
       carries_(api_carries(config.proxy)),
       unbound_(config.listen) {
+  std::erase_if(unbound_, [](const std::string& address) { return address.starts_with("unix:"); });
   thread_ = std::jthread([this](const std::stop_token& stop) {
     constexpr std::chrono::seconds between_tries(3);
     std::mutex mutex;
@@ -54,7 +55,7 @@ void StartupProbes::stop() {
   servers_.clear();
 }
 
-/// Each address has its own server, because a full disk may have no room for the socket file.
+/// Each address has its own server, so that one that is taken does not keep the others closed.
 bool StartupProbes::try_address(const std::string& address) try {
   constexpr std::size_t connections_max = 128;
   if (address.starts_with("tls:") && !certificate_) {

@@ -13,9 +13,10 @@ namespace stepd::daemon {
 
 struct Config;
 
-/// Answers at the daemon's addresses while a start takes long, for example because it waits for
+/// Answers at the daemon's ports while a start takes long, for example because it waits for
 /// the database: liveness is good, and all else gets 503 (X48). It begins after a few seconds, so
-/// that in a usual start an open address means a daemon that serves. One thread uses it.
+/// that in a usual start an open port means a daemon that serves. The Unix socket always means
+/// that, because scripts wait for it. One thread uses it.
 class StartupProbes {
  public:
   explicit StartupProbes(const Config& config);
