@@ -233,7 +233,8 @@ Answer Api::answer(const Head& head, Body& body, const access::Caller& caller,
   return answer;
 }
 
-/// A submit reads the store only for workflows and queues. A wrong guess costs a few milliseconds.
+/// A submit reads the store only for workflows, queues and quotas. A wrong guess costs a few
+/// milliseconds.
 Lane Api::lane_of(const Head& head, std::optional<std::string_view> body) const {
   if (is_probe(head.path)) return Lane::probe;
   if (head.path == "/v1/health") return head.field("Authorization") ? Lane::monitor : Lane::probe;
@@ -241,7 +242,8 @@ Lane Api::lane_of(const Head& head, std::optional<std::string_view> body) const 
   const bool is_plain_submit = head.method == "POST" && head.path == "/v1/jobs" && body &&
                                !settings_.audits_submits && !counts_unsettled_jobs(settings_) &&
                                body->find("\"workflow\"") == std::string_view::npos &&
-                               body->find("\"queue\"") == std::string_view::npos;
+                               body->find("\"queue\"") == std::string_view::npos &&
+                               !may_exceed_priority_quota(settings_, *body);
   return is_plain_submit ? Lane::quick : Lane::request;
 }
 

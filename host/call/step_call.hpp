@@ -36,6 +36,9 @@ class CallPorts {
   virtual void progress(std::uint32_t permille, std::string note) = 0;
   /// `fields_json` is an object or empty.
   virtual void log(std::int32_t level, std::string_view message, std::string_view fields_json) = 0;
+  /// Logs a line that the plugin's process printed while it ran only this call. The line may
+  /// concern another tenant, for example if a background thread printed it.
+  virtual void log_process_output(std::string_view line) { log(STEPD_LOG_INFO, line, {}); }
   [[nodiscard]] virtual engine::Now now() = 0;
 };
 

@@ -25,7 +25,7 @@ PrintOwners::Call::~Call() {
 bool PrintOwners::log(std::string_view line) {
   const std::scoped_lock lock(mutex_);
   if (calls_.size() != 1 || calls_.front() == nullptr) return false;
-  calls_.front()->log(STEPD_LOG_INFO, line, {});
+  calls_.front()->log_process_output(line);
   return true;
 }
 

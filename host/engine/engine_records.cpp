@@ -430,6 +430,8 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   if (!active.near_bodies.empty() && !is_handed_over(active) && !ending) return false;
   const auto look_at = active.look_at();
   if (!look_at || is_handed_over(active)) return true;
+  // On disk, a job of stepd's own would wait behind the backlog of its tenant's quota (Q12).
+  if (job.definition->is_own && active.tenant->quota.calls_max != 0) return false;
   if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;
   const bool crowded = jobs_in_window() * 2 > settings.window && store_has_more;
   return *look_at - now.steady > (crowded ? set_aside_when_crowded : settings.set_aside_after);

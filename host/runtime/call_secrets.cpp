@@ -43,6 +43,9 @@ class BlottingPorts final : public plugin::CallPorts {
     ports_.log(level, blotter_.blotted(std::string(message)),
                blotter_.blotted(text::JsonText(std::string(fields_json))).view());
   }
+  void log_process_output(std::string_view line) override {
+    ports_.log_process_output(blotter_.blotted(std::string(line)));
+  }
   void heartbeat() override { ports_.heartbeat(); }
   void begins(const std::function<plugin::CpuClock()>& clock) override { ports_.begins(clock); }
   engine::Now now() override { return ports_.now(); }

@@ -229,7 +229,11 @@ void Committer::commit_next() {
 void Committer::write_job_logs(bool last) {
   const auto due = at_.job_logs != nullptr ? at_.job_logs->due() : std::nullopt;
   if (!due || (!last && at_.clock.steady() < *due)) return;
-  at_.job_logs->write(settings_.epoch);
+  // The last turn writes the whole buffer, but does not wait for a call that goes on logging.
+  constexpr std::size_t writes_at_end = 2 * JobLogs::buffered_bytes_max / JobLogs::write_bytes_max;
+  for (std::size_t left = last ? writes_at_end : 1; left > 0 && at_.job_logs->due(); --left) {
+    at_.job_logs->write(settings_.epoch);
+  }
   tidy_soon();
 }
 

@@ -56,6 +56,10 @@ class SinkPorts final : public plugin::CallPorts {
     if (floor_.log) floor_.log({request_, level, message, fields_json});
   }
 
+  void log_process_output(std::string_view line) override {
+    if (floor_.log) floor_.log({request_, STEPD_LOG_INFO, line, {}, true});
+  }
+
   engine::Now now() override { return floor_.clock.now(); }
 
  private:

@@ -27,6 +27,7 @@ struct CallLogLine {
   std::int32_t level = 0;  // the plugin ABI's: 0 debug, 1 info, 2 warning, 3 error
   std::string_view message;
   std::string_view fields_json;
+  bool is_process_output = false;  // It may not be the call's, so the job does not keep it.
 };
 
 /// What all workers share, and how one of them runs one call.

@@ -119,6 +119,7 @@ def _(daemon):
         ("door", "[secret]"), ("door", "printed"), ("each[0]", "did a"), ("each[1]", "did b"),
         ("odd", "one\n\x1b[31mtwo"), ("each[undo:1]", "undid b"), ("each[undo:0]", "undid a"),
     ], said(daemon, job))
+    wait_for("stepd logs it", lambda: "of another thread" in daemon.log.read_text("utf-8"))
     require(len(said(daemon, job, "children=false")) == 3, "the children's lines are there")
     last = daemon.get(f"/v1/jobs/{job}/logs?last=true&limit=1")
     before = daemon.get(f"/v1/jobs/{job}/logs?last=true&limit=1&before={last['before']}")

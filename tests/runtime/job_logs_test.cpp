@@ -84,6 +84,20 @@ TEST_CASE("R9: a store that is full or refuses the lines still gets the change")
   CHECK(jobs.logs.counts().dropped == 1);
 }
 
+TEST_CASE("R8 N17: a large buffer is written in several transactions") {
+  LoggedJobs jobs;
+  const std::string large(8000, 'x');
+  for (std::uint64_t call = 1; call <= 200; ++call) jobs.log(1, large, call);
+
+  jobs.logs.write(jobs.epoch);
+
+  CHECK(jobs.logs.counts().written == 131);
+  REQUIRE(jobs.logs.due());
+  jobs.logs.write(jobs.epoch);
+  CHECK(jobs.logs.counts().written == 200);
+  CHECK_FALSE(jobs.logs.due());
+}
+
 TEST_CASE("R8: lines outlast an outage of the database") {
   LoggedJobs jobs;
   jobs.failure = storage::StoreError::Kind::away;

@@ -70,6 +70,11 @@ bool counts_unsettled_jobs(const ApiSettings& settings) {
   return settings.quotas != nullptr && settings.quotas->counts_jobs();
 }
 
+bool may_exceed_priority_quota(const ApiSettings& settings, std::string_view job) {
+  return settings.quotas != nullptr && settings.quotas->is_used() &&
+         job.find("\"priority\"") != std::string_view::npos;
+}
+
 Judged within_quotas(const Scope& scope, Judged judged) {
   const auto* offer = std::get_if<runtime::JobOffer>(&judged.result);
   if (offer == nullptr) return judged;

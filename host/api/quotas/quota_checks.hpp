@@ -15,6 +15,9 @@ namespace stepd::http {
 /// Says whether a submit may read the store for a quota, and so may block.
 [[nodiscard]] bool counts_unsettled_jobs(const ApiSettings& settings);
 
+/// Says whether submitting this job text may read the store, to find a taken key (Q13).
+[[nodiscard]] bool may_exceed_priority_quota(const ApiSettings& settings, std::string_view job);
+
 /// Returns the job with a reservation, or else the problem in its place (Q13, Q14). A job whose key
 /// is taken always passes, because it will be answered with the first job.
 [[nodiscard]] Judged within_quotas(const Scope& scope, Judged judged);

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <boost/json/serialize.hpp>
-#include <boost/json/serialize.hpp>
 #include <iterator>
 
 #include "host/access/secret_text.hpp"

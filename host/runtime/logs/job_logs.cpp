@@ -73,7 +73,7 @@ void JobLogs::schedule(engine::SteadyPoint now) {
 
 decltype(WorkFloor::log) JobLogs::adding_before(decltype(WorkFloor::log) next) {
   return [this, pass_on = std::move(next)](const CallLogLine& line) {
-    add(line);
+    if (!line.is_process_output) add(line);
     pass_on(line);
   };
 }
@@ -98,9 +98,17 @@ void JobLogs::write(engine::Epoch epoch) {
   Calls calls;
   {
     const std::scoped_lock lock(mutex_);
-    calls.swap(calls_);
-    bytes_ = 0;
-    is_scheduled_.store(false);
+    // The jobs take turns, because the next write goes on where this one ends.
+    auto next = calls_.lower_bound(write_from_);
+    std::size_t bytes = 0;
+    while (!calls_.empty() && bytes < write_bytes_max) {
+      if (next == calls_.end()) next = calls_.begin();
+      bytes += next->second.bytes;
+      calls.insert(calls_.extract(next++));
+    }
+    write_from_ = next == calls_.end() ? engine::CallId{} : next->first;
+    bytes_ -= bytes;
+    is_scheduled_.store(!calls_.empty());
   }
   if (calls.empty()) return;
   hand_over(std::move(calls), [&](std::span<const storage::LogChunk> chunks) {

@@ -30,6 +30,9 @@ class JobLogs {
   /// Beyond this, each call that logs keeps only one chunk's worth of lines.
   static constexpr std::size_t buffered_bytes_max = 4U << 20U;
 
+  /// A transaction of lines alone ends with the call that reaches this size (N17).
+  static constexpr std::size_t write_bytes_max = 1U << 20U;
+
   /// These are borrowed, and outlive it.
   struct Surroundings {
     storage::JobLogWriter& writer;
@@ -56,7 +59,8 @@ class JobLogs {
   void on_due(std::function<void()> wake);
   /// When `write` should be called.
   [[nodiscard]] std::optional<engine::SteadyPoint> due() const;
-  /// Writes all lines in a transaction of their own. It throws as `commit` does.
+  /// Writes lines in a transaction of their own, and stays due if some are left. It throws as
+  /// `commit` does.
   void write(engine::Epoch epoch);
   /// Does what `store.commit` does, and writes the lines of the changed jobs with it. If the store
   /// is full or refuses, the lines are dropped and the rest is committed without them.
@@ -93,6 +97,7 @@ class JobLogs {
 
   mutable std::mutex mutex_;  // This guards the rest.
   Calls calls_;
+  engine::CallId write_from_{};
   std::size_t bytes_ = 0;
   engine::SteadyPoint due_{};
   std::function<void()> wake_;

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <stepd/plugin.hpp>
 #include <string>
+#include <thread>
 
 struct Talk {
   std::string text;
@@ -19,6 +20,7 @@ void talk(stepd::Context& context, const Talk& args) {
     context.warning(args.text, {{"number", number}});
   }
   if (args.then == "print") std::puts("printed");
+  if (args.then == "print") std::thread([] { std::fputs("of another thread\n", stderr); }).join();
   if (args.then == "crash") std::abort();
   if (args.then == "hang") context.sleep(std::chrono::hours(1));
 }
