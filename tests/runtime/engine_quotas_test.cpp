@@ -76,6 +76,23 @@ TEST_CASE("Q12: the jobs that stepd runs for itself are outside the quota") {
   CHECK(host.running("flood") == 3);
 }
 
+TEST_CASE("Q12: after a long wait a job of stepd's own passes the backlog of its tenant") {
+  HostWithQuotas host({.calls_max = 1});
+  host.is_own = true;
+  host.offer_jobs("flood", 1);
+  host.settle();
+  host.is_own = false;
+  host.offer_jobs("flood", 50);
+  host.settle();
+  host.end_call(host.started.front().id, sleeps(1min));
+  host.settle();
+  const std::size_t calls = host.started.size();
+
+  host.pass(1min);
+
+  CHECK(host.started.size() == calls + 1);
+}
+
 TEST_CASE("Q13: a stored backlog loses the priority that is above a new quota") {
   HostWithQuotas host({});
   host.offer_jobs("flood", 60, 100);

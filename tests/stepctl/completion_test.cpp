@@ -62,14 +62,14 @@ TEST_CASE("the command tree holds every command of the command line") {
       "subscription list\nsubscription add\n"
       "subscription delete\napply\nworkflow list\nworkflow show\nworkflow delete\n"
       "queue list\nqueue show\nqueue delete\nqueue pause\nqueue resume\n"
-      "limit list\nlimit show\nlimit delete\nlimit pause\nlimit resume\n"
+      "limit list\nlimit show\nlimit delete\nlimit pause\nlimit resume\nlimit try\n"
       "schedule list\nschedule show\nschedule delete\nschedule pause\nschedule resume\n"
       "schedule run\nschedule backfill\nwebhook list\nwebhook show\nwebhook delete\n"
       "plugin list\nplugin show\nplugin keygen\nplugin sign\n"
       "plugin lock\nplugin new\nplugin validate\nstep list\nstep show\nstep run\n"
       "step bench\nstatus\nhost list\nhost show\nhost drain\nhost resume\nhost bury\n"
       "worker list\ntop\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
-      "list\naudit verify\nbackup\nconfig reload\ndoctor\nhealth live\nhealth ready\ncompletion\n");
+      "list\naudit verify\nbackup\nconfig reload\ndoctor\nhealth live\nhealth ready\ndev\ncompletion\n");
 }
 
 TEST_CASE("bash completes commands and flags and values") {
@@ -77,7 +77,7 @@ TEST_CASE("bash completes commands and flags and values") {
       offered("stepctl ") ==
       "job event message saga tenant quota database broker subscription apply workflow queue limit "
       "schedule webhook plugin step status host worker top dashboard token audit backup config "
-      "doctor health completion\n");
+      "doctor health dev completion\n");
   CHECK(offered("stepctl plugin s") == "show sign\n");
   CHECK(offered("stepctl plugin sign a.so --k") == "--key\n");
   CHECK(offered("stepctl job re") == "resume retry resolve rerun reschedule\n");
