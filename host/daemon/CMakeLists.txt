@@ -4,12 +4,12 @@ include(GNUInstallDirs)
 stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contained stepd_cluster
   stepd_storage_move stepd_storage_postgres stepd_storage_sqlite stepd_version stepd_workers
   spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
+file(GLOB tables CONFIGURE_DEPENDS tables/*.cpp)
 target_sources(stepd_daemon PRIVATE
   egress/egress_config.cpp egress/token_free_listeners.cpp
   functions/function_registry.cpp functions/hello_gate.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
-  reload/config_changes.cpp reload/config_reloader.cpp)
-target_sources(stepd_daemon PRIVATE monitoring/startup_probes.cpp proxy/proxy_config.cpp)
+  monitoring/startup_probes.cpp reload/config_changes.cpp reload/config_reloader.cpp ${tables})
 stepd_optimise_lightly(stepd_daemon)
 target_compile_definitions(stepd_daemon PRIVATE
   STEPD_PLUGINS_FROM_PROGRAM="../${CMAKE_INSTALL_LIBDIR}/stepd/plugins")

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "host/daemon/exit_codes.hpp"
-#include "host/daemon/store_config.hpp"
+#include "host/daemon/tables/store_config.hpp"
 #include "host/text/spelling.hpp"
 #include "host/version/version.hpp"
 

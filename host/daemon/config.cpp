@@ -11,17 +11,17 @@
 #include <system_error>
 #include <utility>
 
-#include "host/daemon/broker_config.hpp"
 #include "host/daemon/config_variables.hpp"
-#include "host/daemon/database_config.hpp"
-#include "host/daemon/door_config.hpp"
 #include "host/daemon/egress/egress_config.hpp"
-#include "host/daemon/process_config.hpp"
-#include "host/daemon/quota_config.hpp"
-#include "host/daemon/secret_config.hpp"
-#include "host/daemon/store_config.hpp"
+#include "host/daemon/tables/broker_config.hpp"
+#include "host/daemon/tables/database_config.hpp"
+#include "host/daemon/tables/door_config.hpp"
+#include "host/daemon/tables/process_config.hpp"
+#include "host/daemon/tables/quota_config.hpp"
+#include "host/daemon/tables/secret_config.hpp"
+#include "host/daemon/tables/store_config.hpp"
+#include "host/daemon/tables/traces_config.hpp"
 #include "host/daemon/toml_reader.hpp"
-#include "host/daemon/traces_config.hpp"
 #include "host/http/text.hpp"
 
 namespace stepd::daemon {

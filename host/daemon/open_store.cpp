@@ -9,7 +9,7 @@
 #include "host/daemon/integrity/damaged_records.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
-#include "host/daemon/store_config.hpp"
+#include "host/daemon/tables/store_config.hpp"
 #include "host/system/durable_files.hpp"
 #include "host/version/version.hpp"
 #include "storage/move/move_jobs.hpp"

@@ -1,10 +1,10 @@
 #include "host/daemon/settings.hpp"
 
 #include "host/contained/plugin_program.hpp"
-#include "host/daemon/database_config.hpp"
 #include "host/daemon/log.hpp"
-#include "host/daemon/proxy/proxy_config.hpp"
 #include "host/daemon/suspect_file.hpp"
+#include "host/daemon/tables/database_config.hpp"
+#include "host/daemon/tables/proxy_config.hpp"
 #include "host/dtm/dtm_mount.hpp"
 #include "host/network/egress_rule.hpp"
 #include "host/version/version.hpp"

@@ -7,7 +7,7 @@
 
 #include "host/daemon/finding_texts.hpp"
 #include "host/daemon/remembered_store.hpp"
-#include "host/daemon/store_config.hpp"
+#include "host/daemon/tables/store_config.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/shared_catalogue.hpp"

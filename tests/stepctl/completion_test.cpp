@@ -46,30 +46,30 @@ TEST_CASE("the command tree holds every command of the command line") {
 
   std::string paths;
   for (const auto& [path, node] : leaves) paths += path + "\n";
-  CHECK(
-      paths ==
-      "job submit\njob plan\njob test\njob list\njob show\njob watch\njob logs\njob children\n"
-      "job operations\njob why\njob cancel\njob pause\njob resume\njob retry\njob abandon\njob "
-      "skip\n"
-      "job resolve\njob rerun\njob undo\njob write-off\n"
-      "job priority\njob reschedule\njob committed\njob check\n"
-      "job delete\njob export\njob import\njob count\njob history\njob failures\n"
-      "job message\n"
-      "event send\nevent list\nmessage publish\nmessage list\nmessage show\n"
-      "message dead\nmessage replay\nmessage replay-all\nmessage discard\nsaga list\n"
-      "saga show\ntenant list\nquota list\ndatabase list\n"
-      "database test\ndatabase tidy\ndatabase table\nbroker list\n"
-      "subscription list\nsubscription add\n"
-      "subscription delete\napply\nworkflow list\nworkflow show\nworkflow delete\n"
-      "queue list\nqueue show\nqueue delete\nqueue pause\nqueue resume\n"
-      "limit list\nlimit show\nlimit delete\nlimit pause\nlimit resume\nlimit try\n"
-      "schedule list\nschedule show\nschedule delete\nschedule pause\nschedule resume\n"
-      "schedule run\nschedule backfill\nwebhook list\nwebhook show\nwebhook delete\n"
-      "plugin list\nplugin show\nplugin keygen\nplugin sign\n"
-      "plugin lock\nplugin new\nplugin validate\nstep list\nstep show\nstep run\n"
-      "step bench\nstatus\nhost list\nhost show\nhost drain\nhost resume\nhost bury\n"
-      "worker list\ntop\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
-      "list\naudit verify\nbackup\nconfig reload\ndoctor\nhealth live\nhealth ready\ndev\ncompletion\n");
+  CHECK(paths ==
+        "job submit\njob plan\njob test\njob list\njob show\njob watch\njob logs\njob children\n"
+        "job operations\njob why\njob cancel\njob pause\njob resume\njob retry\njob abandon\njob "
+        "skip\n"
+        "job resolve\njob rerun\njob undo\njob write-off\n"
+        "job priority\njob reschedule\njob committed\njob check\n"
+        "job delete\njob export\njob import\njob count\njob history\njob failures\n"
+        "job message\n"
+        "event send\nevent list\nmessage publish\nmessage list\nmessage show\n"
+        "message dead\nmessage replay\nmessage replay-all\nmessage discard\nsaga list\n"
+        "saga show\ntenant list\nquota list\ndatabase list\n"
+        "database test\ndatabase tidy\ndatabase table\nbroker list\n"
+        "subscription list\nsubscription add\n"
+        "subscription delete\napply\nworkflow list\nworkflow show\nworkflow delete\n"
+        "queue list\nqueue show\nqueue delete\nqueue pause\nqueue resume\n"
+        "limit list\nlimit show\nlimit delete\nlimit pause\nlimit resume\nlimit try\n"
+        "schedule list\nschedule show\nschedule delete\nschedule pause\nschedule resume\n"
+        "schedule run\nschedule backfill\nwebhook list\nwebhook show\nwebhook delete\n"
+        "plugin list\nplugin show\nplugin keygen\nplugin sign\n"
+        "plugin lock\nplugin new\nplugin validate\nstep list\nstep show\nstep run\n"
+        "step bench\nstatus\nhost list\nhost show\nhost drain\nhost resume\nhost bury\n"
+        "worker list\ntop\ndashboard\ntoken add\ntoken list\ntoken revoke\naudit "
+        "list\naudit verify\nbackup\nconfig reload\ndoctor\nhealth live\nhealth "
+        "ready\ndev\ncompletion\n");
 }
 
 TEST_CASE("bash completes commands and flags and values") {

@@ -9,7 +9,7 @@
 #include "host/api/hosts/probes.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/log.hpp"
-#include "host/daemon/proxy/proxy_config.hpp"
+#include "host/daemon/tables/proxy_config.hpp"
 
 namespace stepd::daemon {
 namespace {

@@ -5,7 +5,7 @@
 #include <iterator>
 
 #include "host/access/secret_text.hpp"
-#include "host/daemon/database_config.hpp"
+#include "host/daemon/tables/database_config.hpp"
 #include "host/daemon/toml_reader.hpp"
 #include "host/text/utf8.hpp"
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "host/daemon/log.hpp"
-#include "host/daemon/store_config.hpp"
+#include "host/daemon/tables/store_config.hpp"
 #include "host/http/problem.hpp"
 
 namespace stepd::daemon {

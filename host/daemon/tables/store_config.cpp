@@ -1,4 +1,4 @@
-#include "host/daemon/store_config.hpp"
+#include "host/daemon/tables/store_config.hpp"
 
 #include <unistd.h>
 

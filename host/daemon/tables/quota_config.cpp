@@ -1,4 +1,4 @@
-#include "host/daemon/quota_config.hpp"
+#include "host/daemon/tables/quota_config.hpp"
 
 #include <cstdint>
 #include <string_view>

@@ -1,4 +1,4 @@
-#include "host/daemon/proxy/proxy_config.hpp"
+#include "host/daemon/tables/proxy_config.hpp"
 
 #include <variant>
 

@@ -1,11 +1,11 @@
-#include "host/daemon/database_config.hpp"
+#include "host/daemon/tables/database_config.hpp"
 
 #include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/string.hpp>
 
-#include "host/daemon/broker_config.hpp"
-#include "host/daemon/store_config.hpp"
+#include "host/daemon/tables/broker_config.hpp"
+#include "host/daemon/tables/store_config.hpp"
 #include "host/daemon/toml_reader.hpp"
 
 namespace stepd::daemon {

@@ -1,4 +1,4 @@
-#include "host/daemon/traces_config.hpp"
+#include "host/daemon/tables/traces_config.hpp"
 
 #include <Poco/Exception.h>
 #include <Poco/URI.h>

@@ -1,4 +1,4 @@
-#include "host/daemon/broker_config.hpp"
+#include "host/daemon/tables/broker_config.hpp"
 
 #include <boost/json/array.hpp>
 

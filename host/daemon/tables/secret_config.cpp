@@ -1,4 +1,4 @@
-#include "host/daemon/secret_config.hpp"
+#include "host/daemon/tables/secret_config.hpp"
 
 #include <boost/json/array.hpp>
 #include <boost/json/value.hpp>

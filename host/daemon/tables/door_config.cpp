@@ -1,8 +1,8 @@
-#include "host/daemon/door_config.hpp"
+#include "host/daemon/tables/door_config.hpp"
 
 #include <algorithm>
 
-#include "host/daemon/proxy/proxy_config.hpp"
+#include "host/daemon/tables/proxy_config.hpp"
 #include "host/daemon/token_file.hpp"
 #include "host/daemon/toml_reader.hpp"
 #include "host/http/listener.hpp"

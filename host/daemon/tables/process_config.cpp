@@ -1,4 +1,4 @@
-#include "host/daemon/process_config.hpp"
+#include "host/daemon/tables/process_config.hpp"
 
 #include <algorithm>
 #include <chrono>
