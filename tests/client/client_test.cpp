@@ -140,7 +140,10 @@ TEST_CASE("what is thrown says what to do next") {
   CHECK(thrown_for<NotAllowed>(problem(401, "no_token")).status() == 401);
   CHECK(thrown_for<NotStored>(problem(507, "not_stored")).status() == 507);
   CHECK(std::string(thrown_for<Error>(problem(500, "refused")).what()) == "said in a sentence");
-  CHECK(thrown_for<Error>({502, "<html>no stepd</html>"}).status() == 502);
+  CHECK(thrown_for<Error>({500, "<html>no stepd</html>"}).status() == 500);
+  for (const int gateway : {502, 503, 504}) {
+    CHECK(thrown_for<Unsure>({gateway, "<html>no stepd</html>"}).code() == "unsure");
+  }
 }
 
 TEST_CASE("a client tells whether what got no answer may have been recorded") {
@@ -207,7 +210,9 @@ TEST_CASE("an address is a socket or a host with a port") {
   CHECK(server_at("/run/stepd.sock").socket == "/run/stepd.sock");
   CHECK(server_at("http://localhost:7000/").url == "http://localhost:7000");
   CHECK(server_at("tcp:127.0.0.1:7000").url == "http://127.0.0.1:7000");
-  for (const char* wrong : {"", "unix:", "https://localhost:1", "localhost:7000", "http://host"}) {
+  CHECK(server_at("tls:localhost:7000").url == "https://localhost:7000");
+  CHECK(server_at("https://host/stepd/").url == "https://host/stepd");
+  for (const char* wrong : {"", "unix:", "https://", "localhost:7000", "tcp:host"}) {
     CHECK_THROWS_AS(server_at(wrong), stepd::client::Refused);
   }
 }

@@ -106,9 +106,11 @@ class PlayedStepd {
         ::shutdown(peer, SHUT_RDWR);
         return;
       }
-      const std::string reply = "HTTP/1.1 " + std::to_string(said.status) +
-                                " Said\r\nContent-Length: " + std::to_string(said.body.size()) +
-                                "\r\n\r\n" + said.body;
+      const bool is_problem = said.status >= 400 && said.body.starts_with('{');
+      const std::string reply = "HTTP/1.1 " + std::to_string(said.status) + " Said\r\n" +
+                                (is_problem ? "Content-Type: application/problem+json\r\n" : "") +
+                                "Content-Length: " + std::to_string(said.body.size()) + "\r\n\r\n" +
+                                said.body;
       static_cast<void>(::send(peer, reply.data(), reply.size(), MSG_NOSIGNAL));
     }
   }

@@ -190,6 +190,8 @@ def _(daemon):
     require_in([f"last error, in job {own} at ", "attempt 2 of 3 that fail",
                 "stepctl limit try partner"], said(daemon, "job", "why", fresh))
 
+    require_in(["neither calls nor a breaker", "nobody"],
+               daemon.stepctl("limit", "try", "partner", "--key", "nobody", check=False).stderr)
     require_in("ended the pause of 1 breaker",
                said(daemon, "limit", "try", "partner", "--key", "acme", "--reason", "it is back"))
     wait_for("the key's breaker closes", lambda: daemon.get("/v1/status")["breakers_open"] == 1)

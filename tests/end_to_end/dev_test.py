@@ -133,6 +133,7 @@ def _(daemon):
         "--server unix:other.sock": ["omit --server"],
     }.items():
         require_in(words, shell(daemon, f"! stepctl dev {arguments}"))
+    require((daemon.place / ".stepd/.gitignore").exists(), "git would list the state")
 
 
 if __name__ == "__main__":

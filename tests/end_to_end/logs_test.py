@@ -169,6 +169,9 @@ def _(daemon):
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as follower:
         try:
             require_in("under way", follower.stdout.readline())
+            daemon.kill()
+            daemon.start()
+            require_in("under way", follower.stdout.readline())  # This is the call's second run.
             daemon.stepctl("job", "cancel", job)
             require(follower.wait(60) == 0 and not follower.stdout.read(), "it repeats or fails")
         finally:

@@ -49,7 +49,13 @@ Answer try_limit(const Scope& scope, Request& request) {
   const std::string_view key = body.member("key");
   if (key.starts_with('"')) name.key = text::unquoted(key);
   storage::Reader& reader = scope.host.reader();
-  const storage::PermitCounts counts = reader.semaphore(name).value_or(Semaphore{}).counts;
+  const std::optional<Semaphore> named = reader.semaphore(name);
+  if (name.key && !named) {
+    refuse(404, "no_such_key",
+           "the limit " + limit + " has neither calls nor a breaker for the key " +
+               in_quotes(*name.key) + ": give one of its keys, or none to try all its breakers");
+  }
+  const storage::PermitCounts counts = named.value_or(Semaphore{}).counts;
   const std::vector<Semaphore> open = open_breakers_of(reader, name);
   std::vector<engine::BreakerName> pausing;
   for (const Semaphore& each : open) {

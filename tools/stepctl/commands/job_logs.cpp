@@ -4,6 +4,7 @@
 
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
+#include "tools/stepctl/commands/follow.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -92,25 +93,42 @@ class LogPrinter {
   bool has_printed_ = false;
 };
 
+/// Waits out a restart of the daemon and the tenant's quota of connections, as `job watch` does.
+Answer next_page_patiently(const Client& client, const Asked& asked) {
+  constexpr int over_quota = 429;
+  constexpr int unavailable = 503;
+  Patience patience;
+  while (true) {
+    try {
+      Answer answer = send(client, asked);
+      const bool is_temporary = answer.status == unavailable || answer.status == over_quota;
+      if (!is_temporary || !patience.wait_again()) return answer;
+    } catch (const Unreachable&) {
+      if (!patience.wait_again()) throw;
+    } catch (const ConnectionLost&) {
+      if (!patience.wait_again()) throw;
+    }
+  }
+}
+
 }  // namespace
 
 ExitCode run(const Session& session, const ShowLogs& command) {
   constexpr std::chrono::milliseconds between_looks(250);
-  constexpr int unavailable = 503;
   Asked asked = command.asked;
   asked.set("limit", "1000");
   LogPrinter printer(session.output, session.json || command.json);
-  while (true) {
-    const Answer answer = send(session.client, asked);
-    if (!command.follow || answer.status != unavailable) {
-      const std::optional<json::object> page = parse_object(answer.body);
-      if (!answer.is_good() || !page) return refuse(session, answer);
-      printer.print(list_at(*page, "lines"));
-      asked.set("after", text_at(*page, "after"));
-      if (true_at(*page, "more")) continue;
+  // The first request fails at once, so that a wrong address is reported without a wait.
+  for (Answer answer = send(session.client, asked);;) {
+    const std::optional<json::object> page = parse_object(answer.body);
+    if (!answer.is_good() || !page) return refuse(session, answer);
+    printer.print(list_at(*page, "lines"));
+    asked.set("after", text_at(*page, "after"));
+    if (!true_at(*page, "more")) {
       if (!command.follow || true_at(*page, "settled")) break;
+      std::this_thread::sleep_for(between_looks);
     }
-    std::this_thread::sleep_for(between_looks);
+    answer = next_page_patiently(session.client, asked);
   }
   if (!printer.has_printed()) {
     const std::string step = printable(asked.text("step"));

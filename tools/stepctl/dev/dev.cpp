@@ -67,15 +67,13 @@ bool is_foreign(const fs::path& state) {
 /// The folder gets a configuration file, because stepd would otherwise read the machine's.
 void prepare_state_folder(const fs::path& state) {
   std::error_code error;
-  if (fs::create_directories(state, error)) {
-    fs::permissions(state, fs::perms::owner_all, error);
-    std::ofstream(state / ".gitignore") << "*\n";
-  }
+  if (fs::create_directories(state, error)) fs::permissions(state, fs::perms::owner_all, error);
   if (error) {
     throw CannotRead("cannot create the state folder " + state.string() + ": " + error.message() +
                      "; give another with --state-dir");
   }
   std::ofstream(state / "dev") << "This state folder belongs to `stepctl dev`.\n";
+  if (!fs::exists(state / ".gitignore", error)) std::ofstream(state / ".gitignore") << "*\n";
   if (!fs::exists(state / "stepd.toml", error)) {
     std::ofstream(state / "stepd.toml") << first_configuration;
   }
