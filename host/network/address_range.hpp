@@ -7,7 +7,7 @@
 #include <string_view>
 #include <variant>
 
-struct sockaddr;
+struct sockaddr;  // NOLINT(readability-identifier-naming)
 
 namespace stepd::network {
 

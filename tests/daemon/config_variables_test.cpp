@@ -62,8 +62,8 @@ TEST_CASE("X71: variables give the same configuration as the keys of a file") {
   const auto from_variable = load_with_variables(files, "", {{"STEPD_CONFIG_" + name, value}});
   const auto from_file = files.load(toml);
 
-  CHECK(texts_of(from_variable.problems) == std::vector<std::string>{});
-  CHECK(texts_of(from_file.problems) == std::vector<std::string>{});
+  CHECK(texts_of(from_variable.problems).empty());
+  CHECK(texts_of(from_file.problems).empty());
   CHECK(to_toml(from_variable.config) == to_toml(from_file.config));
 }
 

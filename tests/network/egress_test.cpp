@@ -11,7 +11,11 @@ namespace {
 using Catch::Contains;
 using Entries = std::vector<std::string>;
 
-IpAddress ip(const std::string& text) { return parse_ip_address(text).value(); }
+IpAddress ip(const std::string& text) {
+  const auto address = parse_ip_address(text);
+  REQUIRE(address);
+  return address.value_or(IpAddress{});
+}
 
 std::vector<AddressPattern> patterns(const Entries& entries) {
   std::vector<AddressPattern> parsed;

@@ -33,7 +33,7 @@ bool is_host(std::string_view host) {
 std::optional<std::uint16_t> parse_port(std::string_view digits) {
   const char* const end = digits.data() + digits.size();
   std::uint16_t port = 0;
-  const auto read = std::from_chars(digits.data(), end, port);
+  const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), port);
   if (read.ec != std::errc() || read.ptr != end || port == 0) return std::nullopt;
   return port;
 }

@@ -196,7 +196,8 @@ void serve(const Session& session, const RunDev& dev, ChildProcess& daemon) {
     try {
       definitions.poll();
     } catch (const Unreachable&) {
-      // The daemon is ending, which the loop's condition will see.
+      pause = poll_interval;
+      continue;  // The daemon is ending, which the loop's condition will see.
     } catch (const ConnectionLost& lost) {
       session.output.say(error_line(lost.what(), session.output.err()));
     }
