@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What programs written against release 16cae557 use: its packages, settings and names."""
+"""What programs written against a release use: its packages, settings and names."""
 
 import lzma
 import subprocess
@@ -55,14 +55,15 @@ def _(daemon):
                        "stepd accepts every TOML block of the manual")
 
 
-@case("the routes and fields and commands and metrics of release 16cae557 exist")
+@case("the routes and fields and commands and metrics of every release exist")
 def _(daemon):
-    released = lzma.decompress((TREE / f"tests/released/names/{RELEASE}.txt.xz").read_bytes())
     daemon.start()
+    names = names_of(daemon)
 
-    missing = set(released.decode().splitlines()) - names_of(daemon)
-
-    require(not missing, "these are gone:\n" + "\n".join(sorted(missing)))
+    for release in (RELEASE, "1.0.0"):
+        released = lzma.decompress((TREE / f"tests/released/names/{release}.txt.xz").read_bytes())
+        missing = set(released.decode().splitlines()) - names
+        require(not missing, f"these names of {release} are gone:\n" + "\n".join(sorted(missing)))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Lists the names that programs rely on: routes, fields, commands, options and metrics.
 
-    tests/released/names.py BUILD | xz > tests/released/names/COMMIT.txt.xz
+    tests/released/names.py BUILD | xz > tests/released/names/RELEASE.txt.xz
 """
 
 import re
