@@ -14,6 +14,7 @@ from urllib.parse import quote
 from case import (
     Skip, case, main, require, require_in, shown, step, submit, wait_for_state, wait_for_step,
 )
+from connector import finish
 from daemon import UnixConnection
 from recorder import collector_of
 
@@ -92,6 +93,20 @@ def _(daemon):
         told = daemon.get(f"/v1/messages?type={name}.told")["messages"][0]
         message = daemon.get(f"/v1/messages/{quote(told['id'], safe='')}")
         require(message["headers"] == {"trace": "shop=1"}, message)
+
+
+@case("plugins of ABI 1.3 declare calls without effect and offer workflow functions", plugins=(),
+      config=GREETINGS)
+def _(daemon):
+    start_with_all(daemon)
+    for name in (name for name in PLUGINS if not name.startswith(("v1_0.", "v1_1.", "v1_2."))):
+        for word, effect in (("read", "none"), ("nothing", "none"), ("write", "possible")):
+            job = submit(daemon, (f"{name}.look", {"word": word}))
+            looked = finish(daemon, job)
+            require(looked["effect"] == effect, f"{name}, {word}: {looked}")
+        planned = wait_for_state(daemon, submit(daemon, (f"{name}.plan", {"word": "x"})),
+                                 "succeeded")
+        require(planned["steps"][0]["output"] == {"word": "x"}, planned)
 
 
 if __name__ == "__main__":
