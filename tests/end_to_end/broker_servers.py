@@ -116,7 +116,10 @@ class Redis:
             stdout=subprocess.DEVNULL, **who)
 
     def __enter__(self):
-        wait_for("Redis is there", self.socket.exists)
+        # The socket's file exists before the server listens on it.
+        ping = ["redis-cli", "-s", self.socket, "PING"]
+        wait_for("Redis answers", lambda: subprocess.run(
+            ping, capture_output=True, check=False).stdout.strip() == b"PONG")
         return self
 
     def __exit__(self, *_):
