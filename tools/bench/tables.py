@@ -127,6 +127,8 @@ def number_text(value: float) -> str:
 def quantity_text(value: float, unit: str) -> str:
     if unit == "us":
         value, unit = (value / 1000, "ms") if value >= 1000 else (value, "µs")
+    if unit == "ms" and value >= 1000:
+        value, unit = value / 1000, "s"
     return f"{number_text(value)}{'' if unit.startswith('/') else ' '}{unit}"
 
 
