@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from case import Skip, case, main, require
+from case import Skip, case, main, require, require_sqlite
 
 TREE = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TREE / "tests/clients"), str(TREE / "tests/released")]
@@ -57,6 +57,7 @@ def _(daemon):
 
 @case("the routes and fields and commands and metrics of every release exist")
 def _(daemon):
+    require_sqlite("names that were recorded on SQLite, such as the metric of backups")
     daemon.start()
     names = names_of(daemon)
 
