@@ -2,7 +2,6 @@
 """The benchmarks at tiny sizes. Nothing is asserted about their timings."""
 
 import json
-import math
 import re
 import subprocess
 import sys
@@ -64,8 +63,9 @@ def rows_of(page):
 
 
 def quantity(cell):
+    """Returns the figure of a cell; a duration is in seconds, whichever unit the cell uses."""
     number, unit = re.search(r"([\d,.]+) ?(\S+)$", cell).groups()
-    return float(number.replace(",", "")) * (1000 if unit == "ms" else 1)
+    return float(number.replace(",", "")) * {"ms": 1e-3, "µs": 1e-6}.get(unit, 1)
 
 
 @case("the report replaces every figure of the pages with those of one run", ())
@@ -88,8 +88,11 @@ def _(daemon):
         require(runs == "1" and (quantity(value) > 0 or "check-backs" in measurement), f"{row}")
         has_baseline = not any(words in measurement for words in WITHOUT_BASELINE)
         require(bool(baseline) == bool(ratio) == has_baseline, f"the baseline of {row} is wrong")
-        require(not baseline or math.isclose(float(ratio), quantity(value) / quantity(baseline),
-                                             rel_tol=0.02, abs_tol=0.007), f"{row} is no quotient")
+        if baseline:
+            # The page rounds a ratio to two decimals, and each figure to three digits.
+            quotient = quantity(value) / quantity(baseline)
+            require(abs(float(ratio) - quotient) < 0.005 + 0.011 * quotient,
+                    f"{row} is no quotient")
     by_name = {row[0]: row for row in rows}
     for store, others in (("SQLite", ["three steps in Node.js", "three steps in Python"]),
                           ("PostgreSQL", [])):
