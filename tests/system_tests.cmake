@@ -37,13 +37,16 @@ add_test(NAME long/install/manifests
 set_tests_properties(long/install/manifests PROPERTIES LABELS "long;release;images")
 
 # The release is built whole, with every module and helper program, but without most unit tests
-# and the daemon with planted bugs, whose link would take minutes.
+# and the daemon with planted bugs, whose link would take minutes. Only a long run needs the
+# benchmarks.
 function(stepd_add_to_release_tests folder)
   get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
   foreach(target IN LISTS targets)
     get_target_property(type ${target} TYPE)
     get_target_property(is_excluded ${target} EXCLUDE_FROM_ALL)
-    if(type MATCHES "EXECUTABLE|MODULE" AND NOT is_excluded
+    if(target MATCHES "^stepd-bench")
+      add_dependencies(long_release_tests ${target})
+    elseif(type MATCHES "EXECUTABLE|MODULE" AND NOT is_excluded
         AND NOT target MATCHES "_tests?$|^stepd-planted$")
       add_dependencies(release_tests ${target})
     endif()

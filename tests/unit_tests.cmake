@@ -86,23 +86,23 @@ set_source_files_properties(definition/job_schema_test.cpp rules/step_matrix_tes
 stepd_add_test(schedule LIBRARIES stepd_schedule)
 set_source_files_properties(schedule/reference_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
-stepd_add_test(storage THREADS EXCEPT *InPostgres [postgres] LIBRARIES stepd_storage)
+stepd_add_test(storage MORE_THREADS EXCEPT *InPostgres [postgres] LIBRARIES stepd_storage)
 add_test(NAME "storage/the conformance suite on PostgreSQL"
   COMMAND storage_test -w NoTests *InPostgres)
 add_test(NAME "storage/hosts on one PostgreSQL" COMMAND storage_test -w NoTests [postgres])
 set_tests_properties("storage/the conformance suite on PostgreSQL" "storage/hosts on one PostgreSQL"
   PROPERTIES COST 300 TIMEOUT 600)
 stepd_add_test(call THREADS LIBRARIES stepd_call Threads::Threads)
-stepd_add_test(plugin THREADS LIBRARIES stepd_plugin_host)
+stepd_add_test(plugin MORE_THREADS LIBRARIES stepd_plugin_host)
 add_subdirectory(plugin)
-stepd_add_test(contained THREADS LIBRARIES stepd_contained stepd_runtime)
+stepd_add_test(contained MORE_THREADS LIBRARIES stepd_contained stepd_runtime)
 add_subdirectory(contained)
 stepd_add_test(hostile LIBRARIES stepd_contained)
 add_subdirectory(hostile)
 stepd_add_test(workshop LIBRARIES stepd_workshop)
 add_subdirectory(workshop)
 add_subdirectory(abi)
-stepd_add_test(runtime THREADS LIBRARIES stepd_cluster stepd_runtime stepd_storage)
+stepd_add_test(runtime MORE_THREADS LIBRARIES stepd_cluster stepd_runtime stepd_storage)
 add_subdirectory(runtime/modules)
 stepd_add_test(network PCH plain LIBRARIES stepd_network)
 stepd_add_test(http THREADS PCH plain LIBRARIES stepd_http)
@@ -159,16 +159,16 @@ target_compile_definitions(stepctl_test PRIVATE STEPCTL_PATH="$<TARGET_FILE:step
 add_subdirectory(planted)
 add_subdirectory(simulation/many EXCLUDE_FROM_ALL)
 stepd_add_test(enumeration RELEASE FULL LIBRARIES stepd_planted)
-# These two cases test the random tests and not the product, and each takes a minute.
-set(long_in_flow "B1: planted bugs in the marks*")
-set(long_in_limits "*the random stories find every planted bug")
-foreach(folder simulation flow limits sagas transactions)
-  stepd_add_test(${folder} FULL EXCEPT ${long_in_${folder}} LIBRARIES stepd_planted)
-  if(long_in_${folder})
-    set(name "long/${folder}: random tests find the planted bugs")
-    add_test(NAME ${name} COMMAND ${folder}_test -w NoTests ${long_in_${folder}})
-    set_tests_properties(${name} PROPERTIES LABELS long)
-  endif()
+stepd_add_test(simulation FULL LIBRARIES stepd_planted)
+foreach(folder flow limits sagas transactions)
+  stepd_add_test(${folder} FULL EXCEPT *planted* LIBRARIES stepd_planted)
+endforeach()
+stepd_add_test(cluster EXCEPT *planted* LIBRARIES stepd_cluster stepd_storage_memory)
+# The cases with planted bugs test the random tests and not the product.
+foreach(folder flow limits sagas transactions cluster)
+  set(name "long/${folder}: random tests find the planted bugs")
+  add_test(NAME ${name} COMMAND ${folder}_test -w NoTests *planted*)
+  set_tests_properties(${name} PROPERTIES LABELS long)
 endforeach()
 add_test(NAME "long/B1: five hundred random trees obey their verbs on every store"
   COMMAND flow_test -w NoTests "B1: random verbs*")
@@ -178,7 +178,6 @@ add_test(NAME "long/Q2: ten thousand random stories keep every limit"
   COMMAND limits_test -w NoTests "*random stories keep*")
 set_tests_properties("long/Q2: ten thousand random stories keep every limit"
   PROPERTIES ENVIRONMENT STEPD_SEEDS=10000 TIMEOUT 7200 LABELS long)
-stepd_add_test(cluster LIBRARIES stepd_cluster stepd_storage_memory)
 add_test(NAME "long/N1: two thousand random stories of several hosts keep every rule"
   COMMAND cluster_test -w NoTests "*random stories of*")
 set_tests_properties("long/N1: two thousand random stories of several hosts keep every rule"

@@ -1,14 +1,15 @@
 # The storms: the real programs are killed or cut off again and again, and judged from outside.
 
 # stepd_add_storm(<name> <script> <argument>...): a name that begins with `long/` is for long runs.
+# Those storms run on the release build, because one of them can take hours under the sanitizers.
 function(stepd_add_storm name script)
   set(options LABELS storm PROPERTIES TIMEOUT 1200 COST 1000 PROCESSORS 2)
   # The time of P2 and D11 goes into databases or a model of the disk, which are not sanitized.
-  # The storms N1 and M9 would add minutes under the sanitizers.
-  if(name MATCHES "^crash/(P2|D11|N1|M9)")
+  # The storms J2, N1 and M9 would add minutes under the sanitizers.
+  if(name MATCHES "^crash/(P2|D11|J2|N1|M9)")
     list(INSERT options 1 long_in_dev)
   elseif(name MATCHES "^long/")
-    set(options LABELS long PROPERTIES TIMEOUT 7200 PROCESSORS 2)
+    set(options LABELS long release PROPERTIES TIMEOUT 7200 PROCESSORS 2)
   endif()
   stepd_add_system_test("${name}" ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${script} ${ARGN} ${options})
 endfunction()

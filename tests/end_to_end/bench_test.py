@@ -8,7 +8,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from case import case, main, require, require_in, require_sqlite
+from case import case, main, require, require_in
 
 TREE = Path(__file__).resolve().parents[2]
 PAGE = "docs/reference/performance.md"
@@ -31,7 +31,7 @@ OTHER_FIGURES = {"floor", "resident with the timers", "idle, resident", "idle, o
 
 def run(*command, code=0):
     ran = subprocess.run([str(word) for word in command], capture_output=True, text=True,
-                         check=False, timeout=220)
+                         check=False, timeout=1000)
     require(ran.returncode == code, f"it ended with {ran.returncode}:\n{ran.stdout}{ran.stderr}")
     return ran
 
@@ -70,7 +70,6 @@ def quantity(cell):
 
 @case("the report replaces every figure of the pages with those of one run", ())
 def _(daemon):
-    require_sqlite("the benchmarks, which choose their own stores")
     before = copy_pages(daemon.place)
 
     report(daemon, "--scale", "0.01", "--rounds", "1", "--skip", "waits", "failover")
@@ -119,8 +118,6 @@ def _(daemon):
 
 @case("the bench gives the figures that the report leaves out", ("demo", "sqlite"))
 def _(daemon):
-    require_sqlite("the benchmarks, which choose their own stores")
-
     def figures_of(scenarios):
         ran = run(daemon.build / "bin/stepd-bench", "--jobs", 12000, "--backlog", 12000,
                   "--unsettled", 12000, "--timers", 7999, "--copies", 3, "--prepared", 80,

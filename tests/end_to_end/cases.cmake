@@ -66,10 +66,10 @@ set(quick_on_postgres
   "D8: a wrong call is not made"
   "D8: a wrong permit count")
 
-# All cases run on the release build. The address sanitizer gets every eighth case of each file, and
-# all cases of these files, which feed the daemon with bad, old or foreign input.
+# All cases run on the release build. The address sanitizer gets an eighth of them, chosen by a hash
+# of their names, and all cases of these files, whose input is bad, old or foreign.
 set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|frozen_abi|tls|upgrade)_test\\.py$")
-set(share_in_dev 8)
+set(hashes_in_dev "^[01]")
 # These run under the thread sanitizer too. They may load only the plugins of `threaded_tests`.
 set(with_thread_sanitizer
   "submit prints the id alone"
@@ -116,20 +116,21 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${scripts})
 foreach(script IN LISTS scripts)
   file(STRINGS ${script} cases REGEX "^@case")
   string(REGEX REPLACE ".*/(.*)/.*" "\\1" folder ${script})
-  set(number 0)
   foreach(case IN LISTS cases)
     if(NOT case MATCHES "^@case\\(\"([^\"]+)\"")
       message(FATAL_ERROR "${script}: `${case}` does not name its case on the same line")
     endif()
     set(name "${CMAKE_MATCH_1}")
-    math(EXPR place "${number} % ${share_in_dev}")
-    math(EXPR number "${number} + 1")
-    set(labels)
     if(script MATCHES "bench_test\\.py$")
-      set(labels release)
-    elseif(script MATCHES "assertions_test\\.py$" AND NOT name MATCHES "wrong permit count")
+      stepd_add_system_test("long/bench/${name}" ${script} "${name}" LABELS long release
+        PROPERTIES TIMEOUT 1200)
+      continue()
+    endif()
+    string(MD5 hash "${name}")
+    set(labels)
+    if(script MATCHES "assertions_test\\.py$" AND NOT name MATCHES "wrong permit count")
       set(labels dev)  # Only that build has the daemon with planted bugs.
-    elseif(NOT place EQUAL 0 AND NOT script MATCHES "${whole_in_dev}")
+    elseif(NOT hash MATCHES "${hashes_in_dev}" AND NOT script MATCHES "${whole_in_dev}")
       set(labels long_in_dev)
     endif()
     set(builds ${labels})

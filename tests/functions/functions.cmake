@@ -13,7 +13,7 @@ set_target_properties(commit_gate PROPERTIES
 set(every_commit ${CMAKE_CURRENT_LIST_DIR}/every_commit.py)
 set(random_programs ${CMAKE_CURRENT_LIST_DIR}/random_programs.py)
 set(in_release LABELS release PROPERTIES TIMEOUT 1200 COST 1000)
-set(in_long_run LABELS long PROPERTIES TIMEOUT 7200 PROCESSORS 2)
+set(in_long_run LABELS long release PROPERTIES TIMEOUT 7200 PROCESSORS 2)
 
 stepd_add_system_test("functions/H1 H2 H4: the scenarios agree with plain runs over two kills"
   ${random_programs} --programs 0 --kills 2 --variants python_uncached node cpp

@@ -49,6 +49,7 @@ find_program(STEPD_CLANG NAMES clang clang-22)
 find_program(STEPD_CLANGXX NAMES clang++ clang++-22)
 if(STEPD_CLANG AND STEPD_CLANGXX)
   add_outside_test(clang ${STEPD_CLANG} ${STEPD_CLANGXX})
+  set_tests_properties(sdk/outside_the_tree/clang PROPERTIES LABELS long)
 endif()
 
 get_directory_property(stepd_sdk_VERSION DIRECTORY ${PROJECT_SOURCE_DIR}/sdk
@@ -67,7 +68,8 @@ set(reader CMAKE_PREFIX_PATH=${installed} CMAKE_GENERATOR=${CMAKE_GENERATOR}
   CMAKE_CXX_COMPILER_LAUNCHER=${CMAKE_CXX_COMPILER_LAUNCHER})
 set_tests_properties("sdk/the tutorial can be followed to its end" PROPERTIES
   FIXTURES_REQUIRED sdk_package
-  TIMEOUT 600
+  LABELS long
+  TIMEOUT 1200
   ENVIRONMENT "${reader}"
   ENVIRONMENT_MODIFICATION PATH=path_list_prepend:${PROJECT_BINARY_DIR}/bin)
 
@@ -84,6 +86,7 @@ foreach(kind plain saga)
     -D LAUNCHER=${CMAKE_CXX_COMPILER_LAUNCHER} -P ${CMAKE_CURRENT_LIST_DIR}/template/check.cmake)
   set_tests_properties(sdk/new_project/${kind} PROPERTIES FIXTURES_REQUIRED sdk_package)
 endforeach()
+set_tests_properties(sdk/new_project/plain PROPERTIES LABELS long)
 
 # The plugin that the project's README shows, as it stands there.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/README.md)
