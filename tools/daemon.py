@@ -184,13 +184,17 @@ class Daemon:
         return "\n".join(self.log.read_text(encoding="utf-8", errors="replace").splitlines()[-25:])
 
 
-def wait_for(what, fact, patience=60, interval=0.01):
-    """Looks until `fact()` is true, and answers what it found; Trouble when it stays untrue."""
-    end = time.monotonic() + patience
+def wait_for(what, fact, patience=60, interval=None):
+    """Looks until `fact()` is true, and answers what it found; Trouble when it stays untrue.
+
+    Without an `interval`, the pauses grow from 10 to 50 ms, so that long waits cost less.
+    """
+    began = time.monotonic()
     while True:
         found = fact()
         if found:
             return found
-        if time.monotonic() > end:
+        waited = time.monotonic() - began
+        if waited > patience:
             raise Trouble(f"not within {patience} s: {what}")
-        time.sleep(interval)
+        time.sleep(min(max(waited / 10, 0.01), 0.05) if interval is None else interval)

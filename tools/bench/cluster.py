@@ -133,7 +133,7 @@ def wait_until_done(host: Daemon, succeeded: int) -> None:
             raise Trouble(f"some jobs do not succeed: {jobs}\n{host.last_words()}")
         return bool(sum(jobs.values()) == jobs.get("succeeded", 0) >= succeeded)
 
-    wait_for("all jobs succeed", is_done, patience=300)
+    wait_for("all jobs succeed", is_done, patience=300, interval=0.01)
 
 
 def resume(host: Daemon, number: int) -> None:
@@ -212,7 +212,7 @@ def failover_time(bench: Bench) -> float:
         time.sleep(0.5 + secrets.randbelow(500) / 1000)  # anywhere between two heartbeats
         victim.kill()
         killed = time.monotonic()
-        wait_for("the second host runs all jobs", lambda: runs_all(survivor))
+        wait_for("the second host runs all jobs", lambda: runs_all(survivor), interval=0.01)
         return time.monotonic() - killed
 
 

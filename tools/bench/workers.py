@@ -87,7 +87,7 @@ def rate(daemon: Daemon, job: object, jobs: int, operations: int = 0) -> float:
         before, began = succeeded(daemon), time.monotonic()
         submit(daemon, job, count)
         wait_for("all jobs succeed", lambda: succeeded(daemon) >= before + count * records,
-                 patience=300)
+                 patience=300, interval=0.01)
     seconds = time.monotonic() - began
     if (more := succeeded(daemon) - before) != jobs * records:
         raise Trouble(f"{jobs} jobs have left {more} records, not {records} each: {job}")
