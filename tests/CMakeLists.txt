@@ -2,7 +2,8 @@
 #
 #   system        drives the real programs; most of its time is spent waiting
 #   dev, release  runs only on that build
-#   threads       also runs under the thread sanitizer
+#   simulation    runs on the release build in a full run
+#   threads       also runs under the thread sanitizer in a full run
 #   more_threads  likewise, in a long run
 #   long          runs only in a long run: on dev, or on the release build if labelled so too
 #   images        tests deploy/ on the release build in a long run; needs `tools/setup images`
@@ -10,6 +11,7 @@
 
 # These targets build what the tests of those labels need.
 add_custom_target(release_tests)
+add_custom_target(simulation_tests)
 add_custom_target(long_release_tests)
 add_custom_target(threaded_tests)
 add_custom_target(more_threaded_tests)

@@ -19,7 +19,7 @@ stepd_add_pch(plugin_test <catch2/catch.hpp> <stepd/plugin.hpp> LIBRARIES Catch2
 # in EXCEPT. PCH defaults to `engine`.
 # THREADS, MORE_THREADS: the thread sanitizer runs it too. TOGETHER: all cases are one test, for
 # they share servers that take seconds to start. FULL: compiled as the product is, because the code
-# under test is in headers. RELEASE: it runs on the release build, and on dev only in a long run.
+# under test is in headers. RELEASE: a full run has it on the release build, a long run on dev too.
 function(stepd_add_test folder)
   cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS;MORE_THREADS;RELEASE;TOGETHER;FULL" "PCH"
     "EXCEPT;LIBRARIES")
@@ -45,8 +45,8 @@ function(stepd_add_test folder)
     add_dependencies(more_threaded_tests ${folder}_test)
     set(properties PROPERTIES LABELS more_threads)
   elseif(arg_RELEASE)
-    add_dependencies(release_tests ${folder}_test)
-    set(properties PROPERTIES LABELS release)
+    add_dependencies(simulation_tests ${folder}_test)
+    set(properties PROPERTIES LABELS simulation)
     add_test(NAME long/${folder} COMMAND ${folder}_test)
     set_tests_properties(long/${folder} PROPERTIES TIMEOUT 7200 LABELS long)
   endif()

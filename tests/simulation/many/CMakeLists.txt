@@ -6,6 +6,7 @@ add_executable(simulate simulate.cpp ${sources}
   ${PROJECT_SOURCE_DIR}/tests/transactions/transaction_story.cpp)
 target_link_libraries(simulate PRIVATE stepd_planted)
 stepd_use_pch(simulate engine)
+add_dependencies(simulation_tests simulate)
 set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/transactions/transaction_story.cpp
   PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 stepd_group_sources(simulate 10)
@@ -19,4 +20,4 @@ add_test(NAME "simulation/D2: every planted bug is found by a story of chance"
 add_test(NAME "simulation/P2 P5 P6 P7 P9 P10 P11: no story of 2000 orders breaks a promise"
   COMMAND simulate --orders --from 0 --seeds 2000)
 get_directory_property(tests TESTS)
-set_tests_properties(${tests} PROPERTIES LABELS release PROCESSORS 2 TIMEOUT 600)
+set_tests_properties(${tests} PROPERTIES LABELS simulation PROCESSORS 2 TIMEOUT 600)
