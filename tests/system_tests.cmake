@@ -37,8 +37,8 @@ add_test(NAME long/install/manifests
 set_tests_properties(long/install/manifests PROPERTIES LABELS "long;release;images")
 
 # The release is built whole, with every module and helper program, but without most unit tests
-# and the daemon with planted bugs, whose link would take minutes. Only a long run needs the
-# benchmarks.
+# and the daemon with planted bugs, whose link would take minutes. The simulation and the
+# benchmarks belong to the targets of the full and the long run.
 function(stepd_add_to_release_tests folder)
   get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
   foreach(target IN LISTS targets)
