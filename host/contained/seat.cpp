@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <utility>
+#include <variant>
 
 #include "host/contained/live_process.hpp"
 
@@ -35,7 +36,15 @@ PacketLine::Received LiveProcess::Seat::receive_together(BoardReader& answers) {
     // After the look at the line: what is there may be the next call's word, or the end of the
     // process, and then this call's answer stands on the board already.
     if (const auto answer = answers.answer_to(serial())) return PacketLine::Message{*answer, {}};
-    if (has_arrived || answers.is_closed()) return line().receive();
+    if (has_arrived || answers.is_closed()) {
+      auto received = line().receive();
+      if (std::holds_alternative<PacketLine::Message>(received)) return received;
+      // The process may outlive its line. An open board would let it finish this call and begin
+      // the next, and this call would be blamed for what the next one does.
+      answers.close();
+      if (const auto last = answers.answer_to(serial())) return PacketLine::Message{*last, {}};
+      return received;
+    }
     if (has_waited) {
       // The call takes its time: from now on each says on the line that it is over.
       answers.close();

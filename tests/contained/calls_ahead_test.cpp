@@ -1,6 +1,8 @@
 #include <catch2/catch.hpp>
+#include <chrono>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "host/contained/call_gate.hpp"
@@ -89,6 +91,25 @@ TEST_CASE("A7: a crash takes neither what was over nor what had not begun") {
   CHECK(calls.next()->kind == OutcomeKind::crashed);
   CHECK_FALSE(calls.next());
   CHECK(hosted.call("steady.echo").kind == OutcomeKind::succeeded);
+}
+
+TEST_CASE("A7: a call that loses its line is not blamed for the crash of the next call") {
+  Hosted hosted;
+  Ahead calls(hosted, {"trespass.shut_line_and_linger", "trouble.segfault"});
+  // The host is to find the line shut before the first call has answered.
+  std::this_thread::sleep_for(std::chrono::milliseconds(50));
+
+  const auto first = calls.next();
+  const auto second = calls.next();
+
+  REQUIRE(first);
+  if (first->kind == OutcomeKind::succeeded) {  // On a loaded machine the answer may come first.
+    REQUIRE(second);
+    CHECK(second->kind == OutcomeKind::crashed);
+  } else {
+    CHECK_THAT(first->error.message, Catch::Contains("line to stepd"));
+    CHECK_FALSE(second);
+  }
 }
 
 TEST_CASE("calls that are taken back never run and their line goes on") {

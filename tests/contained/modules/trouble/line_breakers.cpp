@@ -6,10 +6,12 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstdint>
 #include <fstream>
 #include <string>
 #include <string_view>
+#include <thread>
 
 #include "host/contained/line_messages.hpp"
 #include "tests/contained/modules/trouble/trouble.hpp"
@@ -51,6 +53,12 @@ stepd_outcome shuts_its_line(void*, stepd_context*) {
   return STEPD_SUCCEEDED;
 }
 
+stepd_outcome shuts_its_line_and_lingers(void* self, stepd_context* context) {
+  const stepd_outcome outcome = shuts_its_line(self, context);
+  std::this_thread::sleep_for(std::chrono::milliseconds(200));
+  return outcome;
+}
+
 /// That tells stepd of threads, stops and last words; empty: there is none.
 std::span<char> find_page() {
   std::ifstream maps("/proc/self/maps");
@@ -84,6 +92,7 @@ constexpr std::array all{
     Step{"trouble.forged_outcome", forges_an_outcome},
     Step{"trouble.close_all", closes_everything},
     Step{"trouble.shut_line", shuts_its_line},
+    Step{"trespass.shut_line_and_linger", shuts_its_line_and_lingers},
     Step{"trouble.scribble", scribbles},
     Step{"trouble.scribble_and_die", scribbles_and_dies},
 };
