@@ -147,7 +147,7 @@ class Mariadb(Server):
         return [program, "--no-defaults", f"--datadir={self.place}/data", "--skip-networking",
                 f"--socket={self.address}", "--innodb-buffer-pool-size=16M",
                 "--innodb-log-file-size=8M", "--innodb-flush-log-at-trx-commit=2",
-                "--innodb-flush-method=nosync"]
+                "--innodb-flush-method=nosync", f"--tmpdir={self.place}"]
 
 
 class Mysql(database_servers.Mysql):

@@ -17,6 +17,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import tempfile
 from pathlib import Path
 
 from broker_servers import free_ports
@@ -181,13 +182,14 @@ class Mariadb(Server):
         return Path("/usr/sbin/mariadbd")
 
     def options(self):
-        return [*self.settings(), f"--datadir={self.data}", f"--socket={self.socket}",
+        return [*self.settings(self.folder), f"--datadir={self.data}", f"--socket={self.socket}",
                 "--bind-address=127.0.0.1", f"--port={self.port}"]
 
-    def settings(self):
+    def settings(self, scratch):
+        """A starting server deletes all temporary tables in `scratch`, so no other may use it."""
         return ["--no-defaults", *(["--user=root"] if os.geteuid() == 0 else []),
                 "--innodb-buffer-pool-size=16M", "--innodb-flush-log-at-trx-commit=2",
-                "--innodb-flush-method=nosync", *self.own_options()]
+                "--innodb-flush-method=nosync", f"--tmpdir={scratch}", *self.own_options()]
 
     def own_options(self):
         return ["--innodb-log-file-size=8M"]
@@ -268,8 +270,10 @@ class Mysql(Mariadb):
         if kept.exists():
             return kept
         made = Path(f"{kept}.{os.getpid()}").resolve()
-        command = [program, *self.settings(), f"--datadir={made}", "--initialize-insecure"]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        with tempfile.TemporaryDirectory() as scratch:
+            done = subprocess.run(
+                [program, *self.settings(scratch), f"--datadir={made}", "--initialize-insecure"],
+                capture_output=True, text=True, check=False)
         if done.returncode != 0:
             raise Trouble(f"{program} failed:\n{done.stderr}")
         try:

@@ -90,6 +90,7 @@ class MariadbServer {
             : detail::found({"/usr/sbin/mariadbd", "/usr/sbin/mysqld"}, "mariadb-server-core"),
         "--no-defaults",
         "--datadir=" + (folder_ / "data").string(),
+        "--tmpdir=" + folder_.string(),
         "--innodb-buffer-pool-size=16M",
         on_mysql() ? "--innodb-redo-log-capacity=8M" : "--innodb-log-file-size=8M",
         "--innodb-flush-log-at-trx-commit=2",

@@ -90,7 +90,7 @@ class Mariadb(Server):
         data.mkdir()
         if self.user:
             os.chown(data, self.user["user"], self.user["group"])
-        server = [self.program, "--no-defaults", f"--datadir={data}",
+        server = [self.program, "--no-defaults", f"--datadir={data}", f"--tmpdir={self.folder}",
                   "--innodb-buffer-pool-size=16M", "--innodb-log-file-size=8M"]
         with first.open("rb") as given:
             self.run(*server, "--bootstrap", given=given)
