@@ -7,7 +7,10 @@ import re
 import sys
 from pathlib import Path
 
-from case import case, deeds, listen_on_port, main, require, require_in, shown, submit, wait_for
+from case import (
+    case, deeds, listen_on_port, main, require, require_in, shown, submit, wait_for,
+    wait_for_state,
+)
 from stores import store_contents
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/operating/access.md"
@@ -101,6 +104,7 @@ def _(daemon):
     foreign = submit(daemon, ("wait.event", {"key": "never"}))
     daemon.kill()
     daemon.start()
+    wait_for_state(daemon, foreign, "waiting")
 
     own = submit(daemon, ("wait.event", {"key": "never"}), *ann)
     daemon.stepctl(*ann, "job", "pause", own)
