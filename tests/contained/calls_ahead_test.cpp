@@ -1,8 +1,6 @@
 #include <catch2/catch.hpp>
-#include <chrono>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "host/contained/call_gate.hpp"
@@ -96,8 +94,9 @@ TEST_CASE("A7: a crash takes neither what was over nor what had not begun") {
 TEST_CASE("A7: a call that loses its line is not blamed for the crash of the next call") {
   Hosted hosted;
   Ahead calls(hosted, {"trespass.shut_line_and_linger", "trouble.segfault"});
-  // The host is to find the line shut before the first call has answered.
-  std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  REQUIRE(hosted.heard.wait_until([](const std::string& printed) {
+    return printed.find("all sockets are shut") != std::string::npos;
+  }));
 
   const auto first = calls.next();
   const auto second = calls.next();

@@ -6,12 +6,10 @@
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <cstdint>
 #include <fstream>
 #include <string>
 #include <string_view>
-#include <thread>
 
 #include "host/contained/line_messages.hpp"
 #include "tests/contained/modules/trouble/trouble.hpp"
@@ -55,7 +53,9 @@ stepd_outcome shuts_its_line(void*, stepd_context*) {
 
 stepd_outcome shuts_its_line_and_lingers(void* self, stepd_context* context) {
   const stepd_outcome outcome = shuts_its_line(self, context);
-  std::this_thread::sleep_for(std::chrono::milliseconds(200));
+  constexpr std::string_view sign = "all sockets are shut\n";
+  if (::write(STDERR_FILENO, sign.data(), sign.size()) < 0) return STEPD_FAILED;
+  context->host->sleep_ms(context, 200);
   return outcome;
 }
 
