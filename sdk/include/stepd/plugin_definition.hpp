@@ -115,7 +115,8 @@ class Plugin {
   ///     });
   ///
   /// It runs before on_init, in each process of the plugin. What it throws refuses the plugin, as
-  /// there. A changed configuration counts from the next start of the daemon on.
+  /// there. A changed configuration applies at the next reload, or for an `in_process` plugin at
+  /// the next start of the daemon.
   template <class Settings, class Describe>
   void on_configuration(Describe describe) {
     static_assert(std::is_invocable_v<Describe&, Plugin&, Settings>,

@@ -184,7 +184,7 @@ void Parser::add_flags_of(CLI::App* app, SubmitJobs& submit) {
   app->add_option("FILE", submit.file, "YAML, one JSON object, or JSON Lines; - is stdin")
       ->type_name("");
   add_options(app, submit.workflow,
-              "Run this stored workflow, NAME or NAME@VERSION, instead of a file");
+              "Run this stored workflow, NAME or NAME@VERSION, or this workflow function");
   add_options(app, submit.wait, "Wait until the jobs settle; exit 0 only if all succeeded");
   app->add_option("--key", key,
                   "Idempotency key: resubmitting returns the same job, even if it failed (see: "
