@@ -75,6 +75,8 @@ void Judge::defined(const DefinitionSpec& spec) {
 void Judge::committed(storage::Reader& reader, Duration asked_at) {
   ++commit_;
   asked_at_ = asked_at;
+  // A host's first commit corrects the times from before the clock was set back.
+  if (!std::exchange(has_committed_, true) && clock_.was_set_back) upset_at_ = clock_.now.steady;
   News news;
   for (const storage::JobLine& line : reader.page({}, {}, jobs_max)) {
     const auto known = jobs_.find(line.id);
@@ -185,7 +187,11 @@ void Judge::check_quiet_period(const Job& job, const Name& name) {
     const bool is_of_key =
         queue_named(admission_in(other).queue, definition.tenant) == name.owner &&
         (!name.key || name.key == key_in(definition.args));
-    if (!is_of_key || !other.was_dropped || !queue.spec.max_wait) continue;
+    // A job that is cancelled in the commit that drops it is never seen as dropped.
+    const bool was_replaced =
+        other.was_dropped || (other.waited_in != 0 && !other.was_granted &&
+                              asked_in_.contains({name, other.waited_in + 1}));
+    if (!is_of_key || !was_replaced || !queue.spec.max_wait) continue;
     if (clock_.elapsed() - other.asked_at < queue.spec.max_wait) continue;
     ++seen["starts at max_wait"];
     return;

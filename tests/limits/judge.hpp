@@ -45,7 +45,10 @@ class Judge {
   /// An operator or a refused record may have changed when the job starts.
   void disturbed(engine::JobId job) { disturbed_.insert(job); }
   void clock_leapt() { upset_at_ = clock_.now.steady; }
-  void restarted() { upset_at_ = restarted_at_ = clock_.now.steady; }
+  void restarted() {
+    upset_at_ = restarted_at_ = clock_.now.steady;
+    has_committed_ = false;
+  }
 
   /// The host has nothing to do until time passes or a call ends. `is_idle`: nor is it short of
   /// memory or call slots.
@@ -64,6 +67,7 @@ class Judge {
     /// It replaces the start of the definition, and the three times above are then the verb's.
     std::optional<engine::NewStart> moved{};
     std::int64_t queue_ticket = 0;  // of its latest request
+    std::uint64_t waited_in = 0;    // the last commit after which that request was waiting
     bool was_granted = false;       // by its queue
     bool was_dropped = false;
     bool is_closed = false;  // it has settled, and is not read again
@@ -143,6 +147,7 @@ class Judge {
   Duration asked_at_{};
   engine::SteadyPoint upset_at_{};  // by a restart, a leap or a changed definition
   engine::SteadyPoint restarted_at_ = engine::SteadyPoint::min();
+  bool has_committed_ = true;  // since the last restart
   std::uint64_t limits_reshaped_in_ = 0;
   std::map<engine::SemaphoreOwner, Definition> definitions_;
   std::map<engine::SemaphoreOwner, ScheduleSpec> schedules_;
@@ -153,7 +158,8 @@ class Judge {
   std::map<engine::CallId, Call> calls_;
   std::map<std::tuple<engine::JobId, engine::StepIndex, engine::Phase>, std::uint32_t> attempts_;
   std::map<Name, Gauge> gauges_;
-  std::map<Name, storage::PermitCounts> counts_;  // from the permit rows
+  std::set<std::pair<Name, std::uint64_t>> asked_in_;  // the commits with a request for a queue
+  std::map<Name, storage::PermitCounts> counts_;       // from the permit rows
 };
 
 /// That of the job's definition, with the start that an operator has moved it to.

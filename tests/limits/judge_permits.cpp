@@ -64,8 +64,10 @@ void Judge::check_counts(storage::Reader& reader) {
 void Judge::note_queue_request(Job& job, const Permit& permit) {
   job.was_granted = job.was_granted || permit.state == PermitState::granted;
   job.was_dropped = job.was_dropped || permit.state == PermitState::dropped;
+  if (is_waiting(permit.state)) job.waited_in = commit_;
   if (std::exchange(job.queue_ticket, permit.ticket) == permit.ticket) return;
   gauge_of({permit.owner, permit.key}).asked_at = clock_.now.steady;
+  asked_in_.emplace(Name{permit.owner, permit.key}, commit_);
 }
 
 /// A grant that was taken back may wait beside a newer request.
