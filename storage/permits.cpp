@@ -39,6 +39,13 @@ bool is_schedule(const engine::SemaphoreOwner& owner) {
 
 bool ignores_overlap(const Permit& permit) { return permit.first || permit.patient; }
 
+/// A waiter may have the trial's ticket, because tickets can repeat after a restart with a clock
+/// that was set back.
+void end_trial(Semaphore& semaphore, const Permit& permit) {
+  const bool has_passed = permit.state > waiting_state_at(semaphore.name);
+  if (has_passed && semaphore.trial == permit.ticket) semaphore.trial = 0;
+}
+
 void assert_may_use(const PermitCounts& counts, const SemaphoreLevel& level, const Permit& permit) {
   assert_that(permit.state == PermitState::granted && counts.granted > 0, permit.job,
               "a permit is used only after its semaphore has granted it");
@@ -85,9 +92,8 @@ bool Permits::allows(engine::JobId job, const engine::PermitChanges& changes) {
 }
 
 void Permits::send_back(const Permit& permit, std::int64_t round) {
-  for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel&) {
-    if (semaphore.trial == permit.ticket) semaphore.trial = 0;
-  });
+  for_semaphores(
+      permit, [&](Semaphore& semaphore, const SemaphoreLevel&) { end_trial(semaphore, permit); });
   Permit waiter = in_state(permit, first_state(permit));
   waiter.round = round;
   waiter.passed_at = {};
@@ -137,9 +143,8 @@ void Permits::recount_holders(Semaphore& semaphore) {
 
 void Permits::remove(const Permit& permit) {
   count(permit, -1);
-  for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel&) {
-    if (semaphore.trial == permit.ticket) semaphore.trial = 0;
-  });
+  for_semaphores(
+      permit, [&](Semaphore& semaphore, const SemaphoreLevel&) { end_trial(semaphore, permit); });
   news_.erase({permit.job, permit.slot});
   if (unwritten_.erase({permit.job, permit.slot}) == 0) rows_.remove(permit);
 }

@@ -250,7 +250,8 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   } else if (accepted.derivation) {
     JobState state = fresh(id, accepted.submission.definition);
     apply(state, JournalRow{1, now.wall, accepted.first_row});
-    head.word = word_of(state);
+    // A job that is `waiting` would not stay due if the clock were set back (T1).
+    if (const JobWord word = word_of(state); word != JobWord::waiting) head.word = word;
   } else if (first_worker_type(accepted) != nullptr) {
     head.word = JobWord::waiting;
     head.due.reset();

@@ -183,9 +183,25 @@ EventAnswer answer_of(const engine::Posting& posting, const storage::EventResult
   return std::visit([&result](const auto& one) { return answer_of(one, result); }, posting);
 }
 
+/// After the clock was set back, the store limits the times of semaphores to the posting's. That
+/// must not move back the times that a later turn sets in the same commit (Q4, Q5, Q10).
+void catch_up(engine::AdmissionsDue& due, const engine::Turn& later) {
+  const auto advance = [&due](const auto& items) {
+    for (const auto& item : items) {
+      if (item.permits) due.now = std::max(due.now, item.permits->now);
+    }
+  };
+  advance(later.submits);
+  advance(later.changes);
+}
+
 }  // namespace
 
 void Batch::add(engine::Turn turn, std::vector<engine::JobId> lost) {
+  for (engine::Posting& posting : postings_) {
+    auto* due = std::get_if<engine::AdmissionsDue>(&posting);
+    if (due != nullptr && due->clock_set_back) catch_up(*due, turn);
+  }
   Part part;
   part.id = turn.batch;
   part.first_submit = submits_.size();

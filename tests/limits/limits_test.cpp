@@ -161,6 +161,50 @@ TEST_CASE("K5 T1: a job that waits in memory keeps to its latest start time") {
   CHECK(host.timeline() == "a@200");
 }
 
+TEST_CASE("Q5 T1: a clock that was set back earlier in the same commit does not shorten a pause") {
+  using namespace std::chrono_literals;
+  TestHost host({});
+  host.define(SemaphoreSpec{.owner = limit_named("net"),
+                            .step = "net.*",
+                            .overall = {.breaker_failures = 1, .breaker_pause = 1s}});
+  host.settle();
+  host.submit({.name = "a", .steps = {{"net.get"}}});
+  host.settle();
+
+  host.leap(-1h);
+  host.turn();
+  host.pass(500ms);
+  host.end_call(0, engine::OutcomeKind::retry);
+  host.settle();
+  for (const Duration time : {999ms, 1ms}) {
+    host.pass(time);
+    host.settle();
+  }
+  CHECK(host.timeline() == "a@0 a@1500");
+}
+
+TEST_CASE("Q7 T1: a rerun whose queue is deleted stays due when the clock is set back") {
+  using namespace std::chrono_literals;
+  TestHost host({});
+  SemaphoreSpec queue{.owner = queue_named("q"), .overall = {.concurrency = 1}};
+  host.define(queue);
+  host.settle();
+  host.submit({.name = "a", .queue = "q", .steps = {{"local"}}});
+  host.settle();
+  host.end_call(0, engine::OutcomeKind::refused);
+  queue.deleted = true;
+  host.define(queue);
+  host.settle();
+
+  host.ask(host.judge().jobs().begin()->first, {.kind = engine::Verb::Kind::rerun});
+  host.turn();
+  host.commit(1);
+  host.turn();
+  host.leap(-1h);
+  host.settle();
+  CHECK(host.timeline() == "a@0 a@0");
+}
+
 TEST_CASE("L1: the longest pattern applies and then one with a condition and then the first name") {
   engine::QueuesAndLimits limits;
   const auto put = [&limits](const std::string& name, const std::string& fields) {

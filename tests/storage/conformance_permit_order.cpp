@@ -108,5 +108,25 @@ STORE_TEST_CASE("Q5: the trial goes to the fewest attempts and alternates betwee
   }
 }
 
+STORE_TEST_CASE("Q5: a waiter with the ticket of the trial does not end the trial") {
+  const auto key = GENERATE(std::optional<std::string>(), std::optional<std::string>("a"));
+  const engine::SemaphoreLevel level{.concurrency = 1, .breaker_failures = 1, .breaker_pause = 1s};
+  QueueInStore<TestType> queue(key ? SemaphorePolicy{.per_key = level}
+                                   : SemaphorePolicy{.overall = level});
+  queue.ask({permit_of(1, key), permit_of(2, key)});
+  queue.apply({permit_use(1), permit_release(1, noon, CallHealth::failing)});
+  const TimePoint now = noon + 1s;
+  queue.admit(now);
+
+  NewJob twin = job_asking({permit_of(3, key)}, now);
+  twin.permits.ensure().requests.at(0).permit.ticket = 2;
+  queue.commit({twin});
+  Change withdrawal = permit_release(3, now);
+  withdrawal.permits.ensure().updates.at(0).ticket = 2;
+  queue.apply({withdrawal});
+
+  CHECK(queue.apply({permit_use(2, now)}).changes.at(0) != conflict);
+}
+
 }  // namespace
 }  // namespace stepd::storage::testing
