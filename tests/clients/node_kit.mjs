@@ -140,6 +140,18 @@ const tests = {
     assert.deepEqual([output, compensated], [[3, "busy", true, "StepFailed"], ["shop.lost#2"]]);
   },
 
+  async "a sub-workflow is in doubt if one of its operations was"() {
+    const inner = shop.workflow("shop.gives_up", async (flow, { step }) => {
+      await flow.run(step).catch(() => {});
+      throw new Failed("gave_up");
+    });
+    const { output } = await run(async (flow) => [
+      await flow.workflow(inner, { step: "shop.refuse" }).catch(({ name }) => name),
+      await flow.workflow(inner, { step: "shop.lost" }).catch(({ name }) => name),
+    ], { stubs: { "shop.lost": throwing(new Failed("lost")) } });
+    assert.deepEqual(output, ["StepFailed", "StepInDoubt"]);
+  },
+
   async "time, ids, secrets, messages and logs are the same in every replay"() {
     const { output, logs, messages } = await run(async (flow) => {
       flow.log.info("once");

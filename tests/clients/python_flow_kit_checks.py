@@ -188,6 +188,31 @@ def check_options_values_and_doubt():
     assert ran.messages == [{"type": "shop.paid", "body": {"order": 7, "amount": "9.90"}}]
 
 
+def check_a_sub_workflow_is_in_doubt_if_one_of_its_operations_was():
+    async def function(flow):
+        found = []
+        for step in "test.after1", "test.lost":
+            try:
+                await flow.workflow(inner, step=step)
+            except (StepFailed, StepInDoubt) as error:
+                found.append(f"{type(error).__name__} {error.code}")
+        return found
+
+    def lose():
+        raise Failed("lost")
+
+    kit, workflow = kit_for(function)
+    kit.stub("test.lost", lose)
+
+    @kit._worker.workflow("test.inner")
+    async def inner(flow, step):
+        with contextlib.suppress(StepInDoubt):
+            await flow.run(step)
+        raise Failed("gave_up")
+
+    assert kit.run(workflow).output == ["StepFailed gave_up", "StepInDoubt gave_up"]
+
+
 def check_bugs_cannot_be_caught():
     async def elsewhere(flow):
         await other.create_future()

@@ -29,6 +29,7 @@ class Function:
     past: set  # the events that have happened for certain
     kept: list = field(default_factory=list)  # the effects that a rollback would undo
     patches: dict = field(default_factory=dict)
+    has_doubt: bool = False  # It has caught StepInDoubt.
 
 
 class PlainRun:
@@ -77,8 +78,10 @@ class PlainRun:
         inner = Function(function.past)
         try:
             result = self.block(node["body"], seen, inner)
-        except Stop:
+        except Stop as stop:
             self.undo(inner.kept, inner)
+            if inner.has_doubt and stop.kind == "failed":
+                stop.kind = "in_doubt"
             raise
         function.kept += inner.kept
         return result
@@ -131,6 +134,7 @@ class PlainRun:
         except Stop as stop:
             if stop.kind != node["catch"]:
                 raise
+            function.has_doubt |= stop.kind == "in_doubt"
             return f"{'!' if stop.kind == 'failed' else '?'}{stop.code}."
 
     def do_fail(self, node, seen, function):

@@ -53,6 +53,8 @@ SCENARIOS = {
     "race": [first("f", step("a"), FOREVER), step("b")],
     "caught_failure": [step("a"), attempt(step("b", "failed", undo="revert")), step("c")],
     "in_doubt": [step("a"), attempt(attempt(doubt("b")), catch="in_doubt"), doubt("c")],
+    "caught_doubt": [attempt(attempt(workflow(attempt(doubt("a"), catch="in_doubt"), FAIL)),
+                             catch="in_doubt"), step("b")],
     "cancel": [step("a", undo="revert"), *wait_for_cancel()],
     "sub_workflow": [workflow(step("a"), step("b")), FAIL],
     "patch": [patch("p", [step("old")], [step("never")]), deploy(),

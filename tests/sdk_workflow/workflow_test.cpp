@@ -57,6 +57,15 @@ std::string pack(Flow& flow, const Item& item) {
   return flow.run<Reserve>(item);
 }
 
+void give_up(Flow& flow, const Item& item) {
+  try {
+    flow.run<ship>(item);
+  } catch (const stepd::StepInDoubt&) {
+    flow.warning("it may have been shipped");
+  }
+  throw stepd::Failed{"gave_up", "it gives up"};
+}
+
 using Body = std::function<json::value(Flow&)>;
 Body& current_body() {
   static Body body;
@@ -68,6 +77,7 @@ stepd::Plugin& described(stepd::Plugin& plugin, Names* stock) {
   plugin.saga<Reserve>("shop.reserve", stock);
   plugin.step<ship>("shop.ship");
   plugin.workflow<pack>("shop.pack");
+  plugin.workflow<give_up>("shop.give_up");
   plugin.workflow<order>("shop.order");
   return plugin;
 }
@@ -226,6 +236,20 @@ TEST_CASE_METHOD(Shop, "H4: StepFailed can be caught and does not catch StepInDo
   CHECK(done.ending.workflow_answer == R"({"failed":3})");
   CHECK(done.compensated == Names{"shop.reserve#2", "shop.reserve#3"});
   CHECK(stock.empty());
+}
+
+TEST_CASE_METHOD(Shop, "H4: a sub-workflow is in doubt if one of its operations was") {
+  const auto done = run([](Flow& flow) -> json::value {
+    try {
+      flow.workflow<give_up>({.id = "a"});
+    } catch (const stepd::StepFailed&) {
+      flow.workflow<give_up>({.id = "lost"});
+    }
+    return {};
+  });
+
+  CHECK(states_of(done) == Names{"failed", "succeeded", "in_doubt", "in_doubt"});
+  CHECK(done.ending.code == "gave_up");
 }
 
 TEST_CASE_METHOD(Shop, "H4: a function that returns names the results that it has not taken") {

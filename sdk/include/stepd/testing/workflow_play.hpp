@@ -2,6 +2,7 @@
 
 #include <stepd/plugin.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -151,9 +152,14 @@ class WorkflowPlay final {
               now_, start_.depth + 1}));
     const auto ending = inner.play();
     PlayedOperation played{.duration = ending ? std::optional(inner.elapsed()) : std::nullopt};
-    if (ending) played.end_as(*ending, ending->outcome == testing::Outcome::failed);
+    if (ending) played.end_as(*ending, inner.is_in_doubt());
     if (played.result.succeeded()) played.undo = [&inner] { inner.roll_back(); };
     return played;
+  }
+
+  [[nodiscard]] bool is_in_doubt() const {
+    return std::ranges::any_of(
+        entries_, [](const Entry& entry) { return entry.played.result.state == "in_doubt"; });
   }
 
   [[nodiscard]] std::function<void()> compensation_of(const JsonText& json,

@@ -2,7 +2,6 @@
 // The test kit's stand-in for stepd's side of one workflow function (rules H1 to H4).
 
 const { parse } = require("../json.js");
-const { StepInDoubt } = require("../workflow/errors.js");
 const { copyOf, executionOf, requireSameReplay, takeTurn } = require("./replays.js");
 const { recorded } = require("./world.js");
 
@@ -104,7 +103,8 @@ class FunctionRun {
   async #finish(end) {
     if ("error" in end) {
       await this.rollBack();
-      const state = end.error instanceof StepInDoubt ? "in_doubt" : "failed";
+      const isInDoubt = this.#children.some(({ report }) => report.state === "in_doubt");
+      const state = isInDoubt ? "in_doubt" : "failed";
       return this.#onEnd({ state, error: recorded(end.error) }, end.error);
     }
     await this.#stop();

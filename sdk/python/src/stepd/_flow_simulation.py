@@ -339,9 +339,8 @@ class Function:
                     self._simulation.discard(body)
             return self._simulation.succeed(self._body, answer["output"])
         self.roll_back()
-        number = answer.get("workflow", {}).get("failed")
-        self._simulation.fail(
-            self._body, "failed" if number is None else self._numbered[number].state, answer)
+        is_in_doubt = any(body.state == "in_doubt" for body in self._numbered)
+        self._simulation.fail(self._body, "in_doubt" if is_in_doubt else "failed", answer)
 
     def roll_back(self) -> None:
         self._discard_open()
