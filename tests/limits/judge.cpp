@@ -75,8 +75,10 @@ void Judge::defined(const DefinitionSpec& spec) {
 void Judge::committed(storage::Reader& reader, Duration asked_at) {
   ++commit_;
   asked_at_ = asked_at;
-  // A host's first commit corrects the times from before the clock was set back.
-  if (!std::exchange(has_committed_, true) && clock_.was_set_back) upset_at_ = clock_.now.steady;
+  // Times from before the clock was set back are corrected by a host's first commit, and by the
+  // commit of the turn that sees the leap.
+  const bool corrects_times = !std::exchange(has_committed_, true) || asked_at <= leapt_at_;
+  if (corrects_times && clock_.was_set_back) upset_at_ = clock_.now.steady;
   News news;
   for (const storage::JobLine& line : reader.page({}, {}, jobs_max)) {
     const auto known = jobs_.find(line.id);

@@ -44,7 +44,10 @@ class Judge {
   void call_ends(engine::CallId id);
   /// An operator or a refused record may have changed when the job starts.
   void disturbed(engine::JobId job) { disturbed_.insert(job); }
-  void clock_leapt() { upset_at_ = clock_.now.steady; }
+  void clock_leapt() {
+    upset_at_ = clock_.now.steady;
+    leapt_at_ = clock_.elapsed();
+  }
   void restarted() {
     upset_at_ = restarted_at_ = clock_.now.steady;
     has_committed_ = false;
@@ -147,6 +150,7 @@ class Judge {
   Duration asked_at_{};
   engine::SteadyPoint upset_at_{};  // by a restart, a leap or a changed definition
   engine::SteadyPoint restarted_at_ = engine::SteadyPoint::min();
+  Duration leapt_at_{};        // by `elapsed`
   bool has_committed_ = true;  // since the last restart
   std::uint64_t limits_reshaped_in_ = 0;
   std::map<engine::SemaphoreOwner, Definition> definitions_;
