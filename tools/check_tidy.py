@@ -27,6 +27,7 @@ SDK_FLAGS = ["-std=c++20", f"-I{TREE}", f"-I{TREE}/sdk/include",
              "-isystem/usr/include/libmongoc-1.0", "-isystem/usr/include/libbson-1.0"]
 NEEDS_PROTOC = TREE / "tools/bench/connectors/grpc.cpp"
 MUST_NOT_COMPILE = TREE / "tests/sdk/refused"
+FROZEN = TREE / "tests/abi"  # The build compiles only the newest version, and none may change.
 # The analyzer takes minutes over one file of tests.
 CHECKS = "-clang-analyzer-*"
 # Catch2's macros chain comparisons, and a test may end if one of its constants throws.
@@ -77,7 +78,7 @@ def units_for(files: set[Path], built: list[Unit], build: Path) -> list[Unit]:
             headers.setdefault(file.parent, []).append(file)
         elif file == NEEDS_PROTOC:
             units.append(([file], [*SDK_FLAGS, f"-isystem{protoc_headers(build)}"]))
-        elif file.parent != MUST_NOT_COMPILE:
+        elif file.parent != MUST_NOT_COMPILE and FROZEN not in file.parents:
             units.append(([file], SDK_FLAGS))
     return units + [(own, by_folder.get(folder, SDK_FLAGS)) for folder, own in headers.items()]
 

@@ -140,9 +140,10 @@ void BatchWriter::want(const Change& change) {
     want(child);
     for (const engine::Ancestor& above : child.ancestors)
       children_.want_brood(above.job, above.step);
-    if (!child.parent) continue;
-    children_.want(*child.parent);
-    children_.want_brood(child.parent->job, child.parent->step);
+    if (const auto& parent = child.parent) {
+      children_.want(*parent);
+      children_.want_brood(parent->job, parent->step);
+    }
   }
   for (const engine::StepIndex step : change.cancelled_children) {
     children_.want_brood(change.job, step);
