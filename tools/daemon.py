@@ -19,6 +19,10 @@ class Trouble(Exception):
     """What went wrong, as a sentence for the person who ran the script."""
 
 
+class OutOfTime(Trouble):
+    """Something did not happen in time, and nothing wrong was seen. A busy machine may cause it."""
+
+
 class Unreachable(Trouble):
     """The daemon did not answer: it is dead, or died while it was asked."""
 
@@ -82,7 +86,7 @@ class Daemon:
                 if self.ended(within=0.01):
                     raise Trouble(f"stepd ended by itself:\n{self.last_words()}") from None
                 if time.monotonic() > end:
-                    raise Trouble(f"stepd does not answer:\n{self.last_words()}") from None
+                    raise OutOfTime(f"stepd does not answer:\n{self.last_words()}") from None
 
     def ended(self, within):
         """Whether it has ended, or does within so many seconds."""
@@ -95,7 +99,7 @@ class Daemon:
     def exit_code(self, within=60):
         """Waits for its end; below zero: the signal that ended it."""
         if not self.ended(within):
-            raise Trouble(f"stepd does not end:\n{self.last_words()}")
+            raise OutOfTime(f"stepd does not end:\n{self.last_words()}")
         return self._process.returncode
 
     def process_id(self):
@@ -185,7 +189,7 @@ class Daemon:
 
 
 def wait_for(what, fact, patience=60, interval=None):
-    """Looks until `fact()` is true, and answers what it found; Trouble when it stays untrue.
+    """Looks until `fact()` is true, and answers what it found; OutOfTime if it stays untrue.
 
     Without an `interval`, the pauses grow from 10 to 50 ms, so that long waits cost less.
     """
@@ -196,5 +200,5 @@ def wait_for(what, fact, patience=60, interval=None):
             return found
         waited = time.monotonic() - began
         if waited > patience:
-            raise Trouble(f"not within {patience} s: {what}")
+            raise OutOfTime(f"not within {patience} s: {what}")
         time.sleep(min(max(waited / 10, 0.01), 0.05) if interval is None else interval)

@@ -23,7 +23,7 @@ import traceback
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
-from daemon import Daemon, Trouble, wait_for  # noqa: E402
+from daemon import Daemon, OutOfTime, Trouble, wait_for  # noqa: E402
 from stores import chosen_store, on_postgres  # noqa: E402
 
 SKIPPED = 77
@@ -46,6 +46,12 @@ def case(name, plugins=("demo",), config=""):
 def require(holds, what):
     if not holds:
         raise AssertionError(what)
+
+
+def require_in_time(holds, what):
+    """Checks an upper bound on wall time. A case that fails only this is repeated once, alone."""
+    if not holds:
+        raise OutOfTime(what)
 
 
 def require_sqlite(subject):
