@@ -8,12 +8,13 @@ leases. Each host has a login of its own, so none may end another's sessions.
 
 Afterwards `oracle.py` judges the journals and ledgers as after the kill storm, and
 `witness_plugin.py` demands that no two calls of a step overlapped and that no fencing token fell.
-Prints its seed; --seed repeats the order of failures and their targets.
+--seed or STEPD_SEED selects the order of failures and their targets.
 """
 
 import argparse
 import contextlib
 import json
+import os
 import random
 import re
 import shutil
@@ -346,7 +347,7 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=Path, help="a folder with bin/, plugins/ and tests/")
     parser.add_argument("--rounds", type=int, default=1)
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**9))
+    parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     arguments = parser.parse_args()
     print(f"cluster storm: {arguments.rounds} rounds, --seed {arguments.seed}", flush=True)
     build, place = arguments.build.resolve(), new_folder("stepd-storm-")

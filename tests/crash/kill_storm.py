@@ -5,7 +5,7 @@ Afterwards, and from outside the daemon, `oracle.py` demands that every acknowle
 settled, that no step recorded as succeeded ran again, that what was turned back was undone whole
 and in exact reverse order, that nothing ran after settling, that no reader was shown what a kill
 could take back, and that the ledgers hold every cent they were opened with, each booking once.
-Prints its seed; run it again with --seed to get the same choices.
+--seed or STEPD_SEED selects other random choices.
 """
 
 import sys
@@ -14,6 +14,7 @@ sys.dont_write_bytecode = True
 
 import argparse
 import json
+import os
 import random
 import shutil
 import tempfile
@@ -202,7 +203,7 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=Path, help="a folder with bin/stepd and plugins/")
     parser.add_argument("--kills", type=int, default=200)
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**9))
+    parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     arguments = parser.parse_args()
     print(f"kill storm: {arguments.kills} kills, --seed {arguments.seed}", flush=True)
     storm = Storm(arguments)

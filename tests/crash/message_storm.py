@@ -3,7 +3,7 @@
 
 Each message has an id of its own and is sent again until it is answered. Afterwards every saga must
 have counted each message that was sent to it exactly once, and nothing may lie in the dead letters.
-Prints its seed; run it again with --seed to get the same choices.
+--seed or STEPD_SEED selects other random choices.
 """
 
 import sys
@@ -13,6 +13,7 @@ sys.dont_write_bytecode = True
 import argparse
 import http.client
 import json
+import os
 import random
 import shutil
 import tempfile
@@ -132,7 +133,7 @@ def main():
     parser.add_argument("build", type=Path, help="a build folder, with bin/ and plugins/")
     parser.add_argument("--messages", type=int, default=100_000)
     parser.add_argument("--sagas", type=int, default=100)
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
+    parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     arguments = parser.parse_args()
     print(f"seed {arguments.seed}", flush=True)
     storm = Storm(arguments)

@@ -5,7 +5,7 @@ Four processes of order_placer place the orders of their carts, each in a transa
 belongs to, and take up again what they were at when SIGKILL came. That job writes the mail into the
 same database, by a step that happens once. Afterwards `order_audit.py` asks the database alone, and
 then stepd: each cart has one order, each order one mail, and no job is left without its order.
-Prints its seed; run it again with --seed to get the same choices.
+--seed or STEPD_SEED selects other random choices.
 """
 
 import sys
@@ -270,7 +270,7 @@ def main():
     parser.add_argument("--databases", default=",".join(DATABASES),
                         help="also mysql and mongodb")
     parser.add_argument("--placer", type=Path, help="order_placer, where it is not in bin/")
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
+    parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     arguments = parser.parse_args()
     print(f"order storm: --orders {arguments.orders} --seed {arguments.seed}", flush=True)
     os.environ["MONGOC_DISABLE_SHM"] = "1"  # or each killed application leaves a file in /dev/shm

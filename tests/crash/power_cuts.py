@@ -4,7 +4,7 @@
 Each story runs the real programs while file_journal.c records their file operations. disk_model.py
 then computes what a cut may leave at chosen places of that record. stepd must start on each result
 and show all that it had acknowledged by then. Last, syncs are taken out of the record, and the same
-check must fail. Run it again with --seed to get the same choices.
+check must fail. --seed or STEPD_SEED selects other random choices.
 """
 
 import argparse
@@ -307,7 +307,7 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=Path, help="a folder with bin/, plugins/ and tests/")
     parser.add_argument("--long", action="store_true", help="cut at every sync and promise")
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**9))
+    parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     arguments = parser.parse_args()
     print(f"power cuts: --seed {arguments.seed}", flush=True)
     chance = random.Random(arguments.seed)

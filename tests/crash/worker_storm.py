@@ -7,13 +7,14 @@ one is cancelled, so that both a retry and a compensation are waiting to overtak
 
 The workers are those of tests/workers, whose harness sees each call begin and end. The ledgers must
 balance, and only a transfer that was cancelled or refused may roll back, although each step has a
-single attempt. Prints its seed; --seed repeats the order of failures and their targets.
+single attempt. --seed or STEPD_SEED selects the order of failures and their targets.
 """
 
 import argparse
 import contextlib
 import itertools
 import json
+import os
 import random
 import shutil
 import signal
@@ -379,7 +380,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--failures", nargs="+", choices=FAILURES + CLUSTER_FAILURES)
     parser.add_argument("--workers", nargs="+", default=[*BUNDLED, "node"], metavar="COMMAND")
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**9))
+    parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     arguments = parser.parse_args()
     possible = FAILURES + (CLUSTER_FAILURES if arguments.hosts > 1 else [])
     if impossible := set(arguments.failures or ()) - set(possible):

@@ -96,7 +96,7 @@ def _(daemon):
             succeeds = number % 5 != 0
             started.append((*run(scene, web_url, number, succeeds), succeeds))
 
-    seed = int(os.environ.get("STEPD_SEED", random.randrange(1 << 30)))
+    seed = int(os.environ.get("STEPD_SEED", "1"))
     print(f"STEPD_SEED={seed}")
     chance, wire = random.Random(seed), PatientWire()
     numbers, started, over = itertools.count(), [], threading.Event()

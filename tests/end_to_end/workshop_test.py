@@ -197,6 +197,8 @@ CONDUCT = ["valid", "wrong", "empty", "huge", "non_utf8", "cancel", "heartbeat",
 
 def validated(daemon, file, *flags):
     """Exit code, and what was found, by check."""
+    if "--reproduce" not in flags or ":" not in flags[flags.index("--reproduce") + 1]:
+        flags = (*flags, "--seed", os.environ.get("STEPD_SEED", "1"))
     told = stepctl(daemon, "plugin", "validate", daemon.build / file, "--output", "json", *flags)
     require(told.stdout, told.stderr)
     document = json.loads(told.stdout)

@@ -55,6 +55,7 @@ class Sweep:
     def __init__(self, rig, options):
         self.rig, self.victim, self.host = rig, options.kill, rig.hosts[0]
         self.cases = [Case(name, variant) for name in options.scenarios for variant in rig.variants]
+        self.chance = random.Random(options.seed)
         self.store = StoreStates(rig)
         self.gate = rig.place / "gate"
         self.host.command[:0] = ["env", f"LD_PRELOAD={self.host.build}/tests/commit_gate.so",
@@ -113,9 +114,10 @@ class Sweep:
 
     def age_for(self, ages):
         """Guesses when a job is in the state that had these ages, judging by the last crash."""
-        age = random.triangular(ages[0], ages[-1])
-        nearest = sorted(self.drifts, key=lambda drift: abs(drift[0] - age) + random.random())
-        return age + (random.choice(nearest[:10])[1] if nearest else 0)
+        age = self.chance.triangular(ages[0], ages[-1])
+        nearest = sorted(self.drifts,
+                         key=lambda drift: abs(drift[0] - age) + self.chance.random())
+        return age + (self.chance.choice(nearest[:10])[1] if nearest else 0)
 
     def run_with_crash(self):
         """Starts a job for each missing state, and more if there is room, and then crashes."""
@@ -170,6 +172,7 @@ def main():
     parser.add_argument("--scenarios", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))
     parser.add_argument("--kill", choices=("host", "workers"), default="host")
     options = parser.parse_args()
+    print(f"seed {options.seed}", flush=True)
     if options.kill == "workers":
         options.variants = [variant for variant in options.variants if variant in WORKERS]
     with rig_of(options) as rig:

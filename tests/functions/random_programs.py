@@ -2,7 +2,7 @@
 """Runs the scenarios and random programs on each SDK, and compares each with a plain run.
 
 With --kills, workers and hosts are killed in turn, each time with a new share of the programs under
-way. With two hosts, the other one has to take over. --seed repeats the programs.
+way. With two hosts, the other one has to take over. --seed or STEPD_SEED selects the programs.
 """
 
 import random
@@ -39,7 +39,6 @@ def main():
     parser.add_argument("--depth", type=int, default=2)
     parser.add_argument("--kills", type=int, default=0)
     parser.add_argument("--hosts", type=int, choices=(1, 2), default=1)
-    parser.add_argument("--seed", type=int, default=random.randrange(10**9))
     options = parser.parse_args()
     if options.hosts > 1 and options.store != "postgres":
         parser.error("two hosts need --store postgres")

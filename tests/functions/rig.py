@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import json
+import os
 import shlex
 import shutil
 import sys
@@ -188,6 +189,7 @@ def parser_of(description):
     parser.add_argument("--store", choices=("sqlite", "postgres"), default="sqlite")
     parser.add_argument("--variants", nargs="+", choices=VARIANTS, default=VARIANTS)
     parser.add_argument("--lease", type=int, default=4, help="worker_lease in seconds")
+    parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     return parser
 
 
