@@ -81,7 +81,7 @@ def _(daemon):
 def _(daemon):
     run("dpkg-deb", "--extract", sdk_package(daemon), daemon.place / "root")
     requests = {"": 1, "0.1": 1, "0.1.0": 1, "0.1.0 EXACT": 1, "0.1...<0.2": 1, "0.1...<2": 1,
-                NUMBER: int(NUMBER == VERSION), "99": 0}
+                "1.0": 1, NUMBER: int(NUMBER == VERSION), "99": 0}
     (daemon.place / "CMakeLists.txt").write_text("".join([
         "cmake_minimum_required(VERSION 3.25)\nproject(user NONE)\n",
         *(f'find_package(stepd {request} QUIET)\nmessage(STATUS "[{request}] ${{stepd_FOUND}}")\n'
@@ -133,7 +133,7 @@ def _(daemon):
     require(version == f"{VERSION}+{second}", version)
     require(built == ["commit_version.cpp.o", "program"], built)
     require(run(build / "unit_test") == VERSION, "the unit test has a commit")
-    require_ascending("0.1.0", first_package, second_package)
+    require_ascending("0.1.0", "1.0.0+20261231000000.4543852f", first_package, second_package)
     if NUMBER != VERSION:
         require_ascending(second_package, NUMBER)
 
