@@ -3,6 +3,7 @@
 
 #include "tests/cluster/cluster_story.hpp"
 #include "tests/cluster/test_cluster.hpp"
+#include "tests/support/seeds.hpp"
 
 using namespace stepd::cluster_tests;
 using namespace std::chrono_literals;
@@ -28,7 +29,7 @@ TEST_CASE("N1 N2 N4 N5 N6 N7 N8 N9 N14: random stories of several hosts keep eve
     for (const auto& [situation, count] : result.seen) seen[situation] += count;
   }
 
-  if (stories < 48) return;
+  if (stories < 48 || !stepd::tests::uses_default_seeds()) return;
   for (const char* situation :
        {"burials", "changes of holder", "compensations", "conflicts", "fenced hosts",
         "forwarded verbs", "full limits", "heard notes", "jobs of draining hosts",

@@ -14,7 +14,7 @@ sys.dont_write_bytecode = True
 
 import argparse
 import json
-import os
+import os  # noqa: E402
 import random
 import shutil
 import tempfile

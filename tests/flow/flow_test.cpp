@@ -7,6 +7,7 @@
 #include "tests/planted/planted_bug.hpp"
 #include "tests/storage/backends.hpp"
 #include "tests/support/chance.hpp"
+#include "tests/support/seeds.hpp"
 
 namespace stepd::flow_tests {
 namespace {
@@ -175,7 +176,7 @@ TEST_CASE("F7 F8: random nested flows keep the rules and end as the reference in
     const std::string breach = breach_with(seed, seen);
     if (!breach.empty()) FAIL(breach);
   }
-  if (count < usual_seeds) return;
+  if (count < usual_seeds || !tests::uses_default_seeds()) return;
   CHECK(seen["compared"] > count / 2);
   for (const auto& [what, times] : seen) {
     INFO(what);
@@ -199,7 +200,7 @@ Tally play_with_all_verbs(std::uint64_t usual_count) {
 TEST_CASE("B1: random verbs on jobs and paths and bodies act on the whole tree") {
   Tally seen = play_with_all_verbs<storage::testing::InMemory>(verb_seeds);
 
-  if (setting("STEPD_SEED", 1) != 1) return;
+  if (!tests::uses_default_seeds()) return;
   for (const std::string verb :
        {"cancel", "pause", "resume", "retry", "priority", "skip", "abandon", "path", "too early",
         "undo of a body", "rerun", "delete", "skip beside a pivot"}) {
@@ -209,11 +210,13 @@ TEST_CASE("B1: random verbs on jobs and paths and bodies act on the whole tree")
 }
 
 TEST_CASE("B1: random verbs act on the whole tree on SQLite") {
-  CHECK(play_with_all_verbs<storage::testing::InSqlite>(store_seeds)["B1 pause"] != 0);
+  Tally seen = play_with_all_verbs<storage::testing::InSqlite>(store_seeds);
+  if (tests::uses_default_seeds()) CHECK(seen["B1 pause"] != 0);
 }
 
 TEST_CASE("B1: random verbs act on the whole tree on PostgreSQL") {
-  CHECK(play_with_all_verbs<storage::testing::InPostgres>(store_seeds)["B1 pause"] != 0);
+  Tally seen = play_with_all_verbs<storage::testing::InPostgres>(store_seeds);
+  if (tests::uses_default_seeds()) CHECK(seen["B1 pause"] != 0);
 }
 
 TEST_CASE("B1: planted bugs in the marks of bodies are caught") {

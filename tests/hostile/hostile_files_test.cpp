@@ -14,6 +14,7 @@
 #include "host/system/file_descriptor.hpp"
 #include "tests/hostile/damage.hpp"
 #include "tests/hostile/hostile_folder.hpp"
+#include "tests/support/seeds.hpp"
 
 using namespace stepd;
 using namespace stepd::tests;
@@ -154,7 +155,7 @@ TEST_CASE("plugins with damaged sections and notes and dynamic segments harm nob
 TEST_CASE("plugins with damage anywhere harm only their own process") {
   HostileFolder folder;
   judge_many(folder, Damage::anywhere, 250);
-  if (folder.count().judged > 1) {
+  if (folder.count().judged > 1 && uses_default_seeds()) {
     CHECK(folder.count().tried > 30);
     CHECK(folder.count().loaded > 0);
   }

@@ -2,15 +2,19 @@
 
 #include "tests/planted/planted_bug.hpp"
 #include "tests/sagas/saga_story.hpp"
+#include "tests/support/seeds.hpp"
 
 using namespace stepd::testing;
 using stepd::engine::PlantedBug;
+using stepd::tests::Seeds;
 
 namespace {
 
-/// The first complaint of so many stories; empty: none has one.
-std::string first_complaint(std::uint64_t stories) {
-  for (std::uint64_t seed = 0; seed < stories; ++seed) {
+constexpr Seeds saga_seeds{.first = 0, .count = 1000};
+
+/// Returns the first complaint about these stories, or an empty text.
+std::string first_complaint(Seeds seeds) {
+  for (std::uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
     if (std::string complaint = play_saga(seed); !complaint.empty()) return complaint;
   }
   return {};
@@ -27,7 +31,7 @@ struct Planted {
 
 TEST_CASE("M2 M6 M8 M9 M11 M14 M15 M16 M17: a saga keeps its promises whatever happens",
           "[simulation]") {
-  CHECK(first_complaint(1000) == "");
+  CHECK(first_complaint(saga_seeds.unless_overridden()) == "");
 }
 
 TEST_CASE("every bug that is planted in sagas is found by a story of chance", "[simulation]") {
@@ -46,5 +50,5 @@ TEST_CASE("every bug that is planted in sagas is found by a story of chance", "[
   }));
   const Planted planted(bug);
   INFO(name);
-  CHECK(first_complaint(1000) != "");
+  CHECK(first_complaint(saga_seeds) != "");
 }

@@ -5,6 +5,7 @@
 
 #include "tests/planted/planted_bug.hpp"
 #include "tests/simulation/story.hpp"
+#include "tests/support/seeds.hpp"
 
 using stepd::simulation::missing_from;
 using stepd::simulation::play_story;
@@ -28,6 +29,7 @@ TEST_CASE("D2: no story of chance breaks a promise under the sanitizers") {
     const auto broken = play_story(seed, sum);
     if (broken) FAIL(*broken);
   }
+  if (!stepd::tests::uses_default_seeds()) return;
   if (count > 100) {
     CHECK(sum.seen["jobs"] > count * 2);
     CHECK(sum.crashes > count);
