@@ -5,6 +5,7 @@ make_flows runs the same functions with the release itself, and records their re
 
 import json
 import platform
+import subprocess
 import tarfile
 from pathlib import Path
 
@@ -35,12 +36,22 @@ def unpack(archive, place, folder="."):
                 file.write_bytes(opened.extractfile(member).read())
 
 
+def unpack_sources(commit, place):
+    """Returns a new folder with the release's packages and those of its tests that are kept."""
+    tree = place / commit
+    tree.mkdir()
+    subprocess.run(["tar", "-xmf", ARCHIVES.parent / f"sources/{commit}.tar.xz", "-C", tree],
+                   check=True)
+    return tree
+
+
 def calls_in(daemon):
     """The ledger's calls as [phase, key, arguments], in order, by the first word of their notes."""
     calls = {}
     file = daemon.place / "ledger"
-    for line in file.read_text("utf-8").splitlines() if file.exists() else ():
-        phase, key, text = line.split(" ", 2)
+    # Another job may be writing the last line.
+    for line in file.read_bytes().split(b"\n")[:-1] if file.exists() else ():
+        phase, key, text = line.decode().split(" ", 2)
         args = json.loads(text)
         calls.setdefault(args["note"].split()[0], []).append([phase, key, args])
     return calls
@@ -56,13 +67,14 @@ def seen_keys(daemon, count):
 
 
 def outcome_of(daemon, job):
-    done = wait_for_state(daemon, job, *SETTLED)
+    done = wait_for_state(daemon, job, "parked", *SETTLED)
+    require(done["state"] != "parked", f"a job is parked: {json.dumps(done)}")
     return {"state": done["state"], "output": done["output"],
             "steps": {each["id"]: each["state"] for each in done["steps"]}}
 
 
-def finish(daemon, server=None):
-    """Starts the daemon on the unpacked store, and returns what each job does from then on."""
+def start_restored(daemon, server):
+    """Starts the daemon on the unpacked store. `server` is a PostgreSQL, or None for SQLite."""
     if server:
         server.sql((daemon.place / "dump.sql").read_text("utf-8"), role="stepd")
         daemon.command += ["--store", server.url, "--host-name", "restored"]
@@ -70,6 +82,10 @@ def finish(daemon, server=None):
     require(moved.returncode == 0, moved.stderr)
     daemon.start()
 
+
+def finish(daemon, server=None):
+    """Starts the daemon on the unpacked store, and returns what each job does from then on."""
+    start_restored(daemon, server)
     jobs = json.loads((daemon.place / "jobs.json").read_text("utf-8"))
     daemon.stepctl("job", "resume", jobs.pop("witness"))
     daemon.stepctl("job", "resume", jobs["paused"])
@@ -89,6 +105,10 @@ def require_same_end(daemon, commit, server=None):
     now = finish(daemon, server)
 
     require(now["saga"] == told["saga"], f"the saga's keys are {now['saga']}, not {told['saga']}")
+    require_same_jobs(now, told)
+
+
+def require_same_jobs(now, told):
     for part in ("outcomes", "calls"):
         for name in sorted(told[part].keys() | now[part].keys()):
             was, found = told[part].get(name), now[part].get(name)

@@ -174,7 +174,7 @@ class Operations:
 
     def _request(self, step: object, values: tuple[Any, ...], args: Json) -> Json:
         refuse = self._replay.refuse
-        if isinstance(step, Step):
+        if isinstance(step, Step) and step._type:
             target = step._type
         elif isinstance(step, str) and step:
             target = step

@@ -7,7 +7,7 @@ import re
 import traceback
 import typing
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
 from . import errors
 from ._steps_call import Call, call_of
@@ -65,8 +65,22 @@ class Step(Generic[_P, _R]):
 
     _leading = 0  # how many of the first parameters are not arguments
 
+    @overload
     def __init__(self, step_type: str, function: Callable[_P, _R],
-                 settings: Mapping[str, Any]) -> None:
+                 settings: Mapping[str, Any]) -> None: ...
+
+    @overload
+    def __init__(self, function: Callable[_P, _R], settings: Mapping[str, Any]) -> None: ...
+
+    def __init__(self, *values: Any, **named: Any) -> None:
+        """A step without a type can be called directly, but a flow cannot run it."""
+        has_type = "step_type" in named or (values and isinstance(values[0], str))
+        if not has_type and len(values) + len(named) < 3:
+            values = ("", *values)
+        self._define(*values, **named)
+
+    def _define(self, step_type: str, function: Callable[_P, _R],
+                settings: Mapping[str, Any]) -> None:
         functools.update_wrapper(self, function)
         self._type = step_type
         self._function = function

@@ -6,6 +6,7 @@ from typing import Any, Self, TypeVar, overload
 
 from . import _watch
 from ._flow_function import Workflow, job_of
+from ._requests import HOLD_SECONDS as HOLD_SECONDS  # noqa: F401  It was released in this module.
 from ._requests import Requests, hold_of_run, search_path
 from ._transport import Json, duration, job_path
 from .results import Job, Submitted, Transacted, Update

@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+"""The Python and Node packages keep every public name and every valid call of each release."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from case import case, main, require, require_in
+from released_flows import unpack_sources
+
+TREE = Path(__file__).resolve().parents[2]
+sys.path[:0] = [str(TREE / "tests/clients"), str(TREE / "sdk/python/src")]
+from applications import NODE_MODULES, require_node_modules  # noqa: E402
+from stepd.steps import Step  # noqa: E402
+
+RELEASES = ("16cae557", "4543852f")
+# Each break is a file of 4543852f, a text in it, its replacement, and what the check must report.
+PYTHON_BREAKS = (
+    ("__init__.py", "import from_json", "import to_json", "stepd.from_json is gone"),
+    ("steps.py", "def wsgi(", "def as_wsgi(", "Steps.wsgi is gone"),
+    ("steps.py", "*, token:", "*, secret:", "Steps.__init__ no longer"),
+    ("steps.py", "start(self, port", "start(self, backlog=5, port", "Steps.start no longer"),
+    ("steps.py", "serve(self, port: int = 7070", "serve(self, port=80", "Steps.serve no longer"),
+    ("_flow.py", "sleep(self, ", "sleep(self, *, ", "Flow.sleep no longer"),
+    ("_flow.py", "def now(self", "def now(self, zone", "Flow.now no longer"),
+    ("_flow.py", "def random(", "async def random(", "Flow.random no longer"),
+    ("_flow.py", "@property\n    def job", "def job", "Flow.job has become a function"),
+    ("_steps_call.py", "def info(", "def inform(", "Flow.log().info is gone"),
+    ("errors.py", "self.code =", "self.kind =", "Error.code is gone"),
+    ("errors.py", "RowTaken(DatabaseFailed", "RowTaken(Error", "subclass of DatabaseFailed"),
+    ("django.py", "def enqueue(", "def submit(", "stepd.django.enqueue is gone"),
+)
+NAME_BREAKS = (
+    ("package.json", '"./testing"', '"./kit"', "stepd/testing.WorkflowKit is gone"),
+    ("lib/index.js", "Client, Outbox,", "Client,", "stepd.Outbox is gone"),
+    ("lib/worker.js", " connected(", " ready(", "Worker.connected is gone"),
+    ("lib/errors.js", "extends DatabaseFailed", "extends Error", "subclass of DatabaseFailed"),
+)
+TYPE_BREAKS = (
+    ("worker.d.ts", "Duration, Event,", "Event,", "stepd/worker.Duration is gone"),
+    ("worker.d.ts", "workflowCache?", "cache?", ".workflowCache is gone"),
+    ("worker.d.ts", "concurrency?", "concurrency", ".concurrency is now required"),
+    ("worker.d.ts", "ended()", "ended(limit: number)", ".ended needs more arguments"),
+    ("worker.d.ts", "start(overrides?: WorkerOptions)", "start()", ".start(overrides) is gone"),
+    ("workflow.d.ts", "(duration: Duration", "(duration: number", "no longer takes string"),
+    ("workflow.d.ts", "uuid(): string", "uuid(): string | null", ".uuid() may now be null"),
+    ("workflow.d.ts", "heartbeat?", "pulse?", ".heartbeat is gone"),
+    ("steps.d.ts", "readonly executeKey:", "readonly key:", ".executeKey is gone"),
+    ("steps.d.ts", "close(): Promise<void>", "close(): void", ".close() may now be void"),
+)
+
+
+def breaks_of(check, released, today):
+    program, package = (sys.executable, "python") if check.endswith(".py") else ("node", "node")
+    ended = subprocess.run(
+        [program, TREE / "tests/released/signatures" / check, released / "sdk" / package,
+         today / "sdk" / package], env=os.environ | {"NODE_PATH": str(NODE_MODULES)},
+        capture_output=True, text=True, check=False)
+    require(ended.returncode == 0, ended.stderr)
+    return ended.stdout
+
+
+def require_no_break(daemon, check):
+    for commit in RELEASES:
+        breaks = breaks_of(check, unpack_sources(commit, daemon.place), TREE)
+        require(not breaks, f"these changes break programs written against {commit}:\n{breaks}")
+
+
+def require_reported(daemon, check, folder, planted):
+    released = unpack_sources("4543852f", daemon.place)
+    broken = shutil.copytree(released, daemon.place / "broken")
+    for name, old, new, _ in planted:
+        file = broken / folder / name
+        text = file.read_text("utf-8")
+        require(old in text, f'"{old}" is not in {name}')
+        file.write_text(text.replace(old, new), "utf-8")
+
+    require_in([report for *_, report in planted], breaks_of(check, released, broken))
+
+
+@case("the Python package keeps the signatures of every release", ())
+def _(daemon):
+    require_no_break(daemon, "python_signatures.py")
+
+
+@case("the check of Python signatures reports planted breaks", ())
+def _(daemon):
+    require_reported(daemon, "python_signatures.py", "sdk/python/src/stepd", PYTHON_BREAKS)
+
+
+@case("the Node package keeps the names of every release", ())
+def _(daemon):
+    require_no_break(daemon, "node_names.mjs")
+
+
+@case("the check of Node names reports planted breaks", ())
+def _(daemon):
+    require_reported(daemon, "node_names.mjs", "sdk/node", NAME_BREAKS)
+
+
+@case("TypeScript: the Node package keeps the signatures of every release", ())
+def _(daemon):
+    require_node_modules()
+    require_no_break(daemon, "node_types.mjs")
+
+
+@case("TypeScript: the check of Node signatures reports planted breaks", ())
+def _(daemon):
+    require_node_modules()
+    require_reported(daemon, "node_types.mjs", "sdk/node/types", TYPE_BREAKS)
+
+
+@case("a Python Step is made with or without a step type", ())
+def _(daemon):
+    def double(number: int) -> int:
+        return 2 * number
+
+    steps = [Step(double, {}), Step(double, settings={}), Step(function=double, settings={}),
+             Step("a.double", double, {}), Step("a.double", function=double, settings={}),
+             Step(step_type="a.double", function=double, settings={})]
+
+    require([step(21) for step in steps] == [42] * 6, "a step does not call its function")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
