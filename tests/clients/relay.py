@@ -4,7 +4,7 @@ import contextlib
 import socket
 import threading
 
-from case import require
+from case import require_in_time
 
 
 class Trap:
@@ -16,7 +16,8 @@ class Trap:
         self._forward = False
 
     def wait(self):
-        require(self._sprung.wait(60), f"no {self.on} for {self.pattern} has passed the relay")
+        require_in_time(self._sprung.wait(60),
+                        f"no {self.on} for {self.pattern} has passed the relay")
 
     def release(self, forward):
         """Without `forward`, the message is lost and its connection closed."""

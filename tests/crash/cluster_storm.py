@@ -27,7 +27,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
-from case import Daemon, Trouble, require, wait_for  # noqa: E402
+from case import Daemon, Trouble, require, require_in_time, wait_for  # noqa: E402
 from daemon import Unreachable  # noqa: E402
 from kill_storm import ACCOUNTS, OPENED_WITH, Storm  # noqa: E402
 from oracle import judge  # noqa: E402
@@ -114,7 +114,8 @@ class ClusterStorm:
         self.ledgers = place / "ledgers"
         self.witness = Witness(place / "witness")
         for number in range(1, HOSTS + 1):
-            self.witness.install(cluster.add_behind_proxy(cluster.server.new_login(number)))
+            login = cluster.server.new_login(number)
+            self.witness.install(cluster.add_behind_proxy(login, lease=LEASE))
         self.customers = Customers(cluster.hosts, seed)
         self.sending = None
         self.left_down = None
@@ -229,7 +230,8 @@ class ClusterStorm:
         began = time.monotonic()
         self.wait_for_takeover(host, held)
         took = time.monotonic() - began
-        require(took < 2 * LEASE + SLACK, f"the job of {host.name} went on after {took:.1f} s")
+        require_in_time(took < 2 * LEASE + SLACK,
+                        f"the job of {host.name} went on after {took:.1f} s")
 
     @contextlib.contextmanager
     def altered(self, hosts, change, undo):

@@ -33,7 +33,7 @@ from case import SETTLED, Daemon, Trouble, require, shown, step, wait_for  # noq
 from cluster_storm import EXPECTED_ENDS, Customers, own_line  # noqa: E402
 from daemon import Unreachable  # noqa: E402
 from kill_storm import ACCOUNTS, CLOSED  # noqa: E402
-from postgres import Cluster, new_folder  # noqa: E402
+from postgres import LEASE, Cluster, new_folder  # noqa: E402
 from worker_bank import Banks  # noqa: E402
 
 WORKERS = 4
@@ -361,7 +361,7 @@ def running_hosts(daemon, count):
     if count > 1:
         with Cluster(daemon) as cluster:
             for _ in range(count):
-                cluster.add_behind_proxy()
+                cluster.add_behind_proxy(lease=LEASE)
             yield cluster.start()
         return
     daemon.name = "host1"

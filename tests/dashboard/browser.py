@@ -137,7 +137,7 @@ class Page:
                      PATIENCE)
         except Trouble as trouble:
             seen = self.value("location.pathname + '\\n' + document.body.innerText.slice(0, 2000)")
-            raise Trouble(f"{trouble}; it shows {seen}") from None
+            raise type(trouble)(f"{trouble}; it shows {seen}") from None
 
     def text(self, selector):
         return self.value(f"document.querySelector({json.dumps(selector)})?.textContent ?? ''")

@@ -28,7 +28,7 @@ DELAY_HOST_DETAILS = """{
 def _(daemon):
     results = daemon.build / "results" / "dashboard"
     with Cluster(daemon) as cluster, Browser() as browser:
-        one, two = cluster.add(lease=120), cluster.add(lease=120)
+        one, two = cluster.add(), cluster.add()
         listen_on_port(one)
         two.start()
         page = Page(browser)

@@ -9,14 +9,15 @@ import struct
 import subprocess
 
 from case import Skip, require, shown, step, submit, wait_for, wait_for_state
+from ports import reserved_port
 
 RETRY = {"initial": "200ms", "max": "1s"}
+_reservations = contextlib.ExitStack()
 
 
 def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
-                for _ in range(count)]
+    """Ports that no other test gets until this process ends. A server needs SO_REUSEADDR."""
+    return [_reservations.enter_context(reserved_port()) for _ in range(count)]
 
 
 @contextlib.contextmanager

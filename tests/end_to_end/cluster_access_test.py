@@ -8,7 +8,7 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from case import case, deeds, listen_on_port, main, require, require_in, wait_for
+from case import case, deeds, listen_on_port, main, require, require_in, require_in_time, wait_for
 from postgres import Cluster, Proxy
 
 FILE_TOKEN = "0123456789abcdef" * 4
@@ -82,7 +82,7 @@ def _(daemon):
             require(not admits(one, ann["token"]), "the token outlives its revocation")
             with contextlib.suppress(http.client.IncompleteRead):
                 stream.read()
-            require(time.monotonic() - revoked < SOON, "the stream goes on")
+            require_in_time(time.monotonic() - revoked < SOON, "the stream goes on")
         require(not admits(two, ann["token"]) and not admits(two, session), "ann is still admitted")
         require(second.get("/v1/tokens")["tokens"][0]["state"] == "revoked", "it is not listed so")
 
@@ -118,7 +118,7 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         proxy = cluster.enter(Proxy(cluster.server))
-        cut_off, other = cluster.add(url=proxy.url, lease=60), cluster.add(lease=60)
+        cut_off, other = cluster.add(url=proxy.url), cluster.add()
         port = listen_on_port(cut_off)
         other.start()
         ann, bob, scraper = (add_token(other, name, role) for name, role in (

@@ -134,8 +134,8 @@ def _(daemon):
         require_in("pg_dump", backup.stderr)
         says(first, 1, "pg_dump", "--restore", daemon.place / "stepd.toml")
 
-        second = cluster.add(config='workers = 3\n[retention]\nsucceeded = "1d"\n', lease=120)
-        third = cluster.add(config="workers = 3\n", plugins=(), lease=120)
+        second = cluster.add(config='workers = 3\n[retention]\nsucceeded = "1d"\n')
+        third = cluster.add(config="workers = 3\n", plugins=())
         second.start()
         third.start()
         differing = wait_for_finding(first, "hosts", "warning", "host2 differs")

@@ -20,7 +20,7 @@ def _(daemon):
         config = (f'[broker.b]\ndriver = "redis"\nurl = "redis://localhost?socket={redis.socket}"\n'
                   '[broker.b.receive]\n"in" = "in.come"\n')
         for _ in range(2):
-            cluster.add(config=config, lease=120)
+            cluster.add(config=config)
         first, second = cluster.start()
 
         for number, (verb, name) in enumerate([(None, "host1"), ("drain", "host2"),

@@ -7,11 +7,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from case import (case, main, require, require_in, shown, step, submit, wait_for, wait_for_state,
-                  wait_for_step)
-from failover_support import (LONG_LEASE, SLACK, accepted, add_hosts, calls_of, log_of, outcomes,
-                              post, require_sound, run_on, start)
-from postgres import LEASE, Cluster, Proxy, Standby, failover_url, host_states
+from case import (case, main, require, require_in, require_in_time, shown, step, submit, wait_for,
+                  wait_for_state, wait_for_step)
+from failover_support import (SLACK, accepted, add_hosts, calls_of, log_of, outcomes, post,
+                              require_sound, run_on, start)
+from postgres import LEASE, LONG_LEASE, Cluster, Proxy, Standby, failover_url, host_states
 from witness_plugin import Witness, judge_calls
 
 
@@ -30,7 +30,7 @@ def _(daemon):
 
         wait_for("the orphan is called again", lambda: len(calls_of(witness, orphan)) == 2)
         took = time.monotonic() - killed_at
-        require(LEASE - 1 < took < LEASE + 1 + SLACK, f"it went on after {took:.1f} s")
+        require(took > LEASE - 1, f"it went on after {took:.1f} s")
         wait_for_state(survivor, orphan, "succeeded")
         wait_for_state(survivor, resumed, "succeeded")
         require_in('host buried host="host2"', log_of(restarted))
@@ -39,6 +39,7 @@ def _(daemon):
                 survivor.journal(orphan))
         require(host_states(survivor) == {"host2": "active", "host3": "active"}, "wrong hosts")
         require(judge_calls(witness.calls())[1] == [], witness.calls())
+        require_in_time(took < LEASE + 1 + SLACK, f"it went on after {took:.1f} s")
 
 
 @case("N3: a host that starts among dead ones waits for their leases and buries them")
@@ -85,8 +86,8 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         proxies = [cluster.enter(Proxy(cluster.server)) for _ in range(2)]
-        mute, deaf = (cluster.add(proxy.url) for proxy in proxies)
-        survivor = cluster.add(lease=LONG_LEASE)
+        mute, deaf = (cluster.add(proxy.url, lease=LEASE) for proxy in proxies)
+        survivor = cluster.add()
         witness = start(daemon, cluster)
         jobs = run_on(mute, witness), run_on(deaf, witness, stubborn=True)
 
@@ -95,7 +96,8 @@ def _(daemon):
         began = time.monotonic()
         status, text = post(mute, "/v1/jobs", {"key": "doubt", "steps": [step("it", "demo.noop")]})
 
-        require(status == 503 and time.monotonic() - began < 5 + SLACK, f"{status} {text}")
+        require(status == 503, f"{status} {text}")
+        require_in_time(time.monotonic() - began < 5 + SLACK, "the answer took more than 5 s")
         require_in("ask again with the same key", text)
         require(deaf.exit_code() == -signal.SIGKILL, "a call outlived the lease")
         for job in jobs:
@@ -149,7 +151,7 @@ def _(daemon):
 @case("calls that read the store wait while it refuses connections and are not charged")
 def _(daemon):
     with Cluster(daemon) as cluster:
-        host, server = cluster.add(lease=LONG_LEASE), cluster.server
+        host, server = cluster.add(), cluster.server
         witness = start(daemon, cluster)
         witness.hold(host)
         jobs = [submit(host, {"steps": [step("first", "witness.visit", {"stubborn": False}), it]})
@@ -179,7 +181,7 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         proxy = cluster.enter(Proxy(cluster.server))
-        host = cluster.add(proxy.url)
+        host = cluster.add(proxy.url, lease=LEASE)
         host.start()
 
         proxy.silence()
@@ -215,7 +217,7 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         standby = cluster.enter(Standby(cluster.server))
-        host = cluster.add(failover_url(cluster.server, standby), lease=LONG_LEASE)
+        host = cluster.add(failover_url(cluster.server, standby))
         witness = start(daemon, cluster)
         kept = accepted(host, "kept")
         wait_for_state(host, kept, "succeeded")
@@ -257,7 +259,7 @@ def _(daemon):
             require(pause(one, jobs[two][1], {"request_id": jobs[two][1]})[0] == 200, "refused")
             return time.monotonic() - began
 
-        require(any(repeat() < 1 for _ in range(5)), "it always takes more than a second")
+        require_in_time(any(repeat() < 1 for _ in range(5)), "it always takes more than a second")
         refusals = [post(host, f"/v1/jobs/{jobs[two][0]}:skip", {"step": "it", "reason": "why"})
                     for host in (one, two)]
         require(refusals[0] == refusals[1] and refusals[0][0] == 409, refusals)
@@ -274,7 +276,7 @@ def _(daemon):
         two.stepctl("event", "send", "go")
         began = time.monotonic()
         wait_for_step(two, job, "wait", "succeeded")
-        require(time.monotonic() - began < 1 + SLACK, "it took more than a second")
+        require_in_time(time.monotonic() - began < 1 + SLACK, "it took more than a second")
 
         # A verb for a dead holder's job is carried out after the burial.
         one.kill()

@@ -9,9 +9,10 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
+from case import (case, main, require, require_in, require_in_time, shown, step, submit, wait_for,
+                  wait_for_state)
 from daemon import Unreachable
-from failover_support import LONG_LEASE, SLACK, accepted, log_of, outcomes, post, run_on, start
+from failover_support import SLACK, accepted, log_of, outcomes, post, run_on, start
 from postgres import LEASE, Cluster, postgres_program, submit_large_jobs
 from step_server_support import (PLUGINS, output_of, reserved_port, running, tables, url_of,
                                  wait_for_types)
@@ -40,8 +41,8 @@ def fail_writes(server, table, state, condition="true"):
 @case("N16: a host that has lost only its writing connection gives way")
 def _(daemon):
     with Cluster(daemon) as cluster:
-        stale = cluster.add_behind_proxy(cluster.server.new_login("stale"))
-        other = cluster.add(lease=LONG_LEASE)
+        stale = cluster.add_behind_proxy(cluster.server.new_login("stale"), lease=LEASE)
+        other = cluster.add()
         witness = start(daemon, cluster)
         job = run_on(stale, witness)
 
@@ -53,7 +54,7 @@ def _(daemon):
         require_in(["store_away", "password authentication failed"], health(stale))
         require_in("host host1 cannot use the database", doctor(other).stdout)
         require(wait_for_state(other, job, "succeeded")["output"] == "host2", "wrong host")
-        require(time.monotonic() - began < 2 * LEASE + SLACK, "it took more than two leases")
+        require_in_time(time.monotonic() - began < 2 * LEASE + SLACK, "it took over two leases")
         require(stale.exit_code() == 1, "a buried host went on")
         require_in('host asked to give way host="host1"', log_of(other))
 
@@ -61,8 +62,8 @@ def _(daemon):
 @case("N16: a host whose every write stalls under the lock gives way")
 def _(daemon):
     with Cluster(daemon) as cluster:
-        stalling = cluster.add_behind_proxy(cluster.server.new_login("stalling"))
-        other = cluster.add(lease=LONG_LEASE)
+        stalling = cluster.add_behind_proxy(cluster.server.new_login("stalling"), lease=LEASE)
+        other = cluster.add()
         witness = start(daemon, cluster)  # It holds the call only while it exists.
         job = run_on(stalling, witness)
 
@@ -76,7 +77,7 @@ def _(daemon):
 @case("N16: no host gives way while none can write")
 def _(daemon):
     with Cluster(daemon) as cluster, ThreadPoolExecutor() as pool:
-        busy, idle = cluster.add(lease=LEASE + 4), cluster.add(lease=LONG_LEASE)
+        busy, idle = cluster.add(lease=LEASE + 4), cluster.add()
         witness, server = start(daemon, cluster), cluster.server
         job = run_on(busy, witness)
 
@@ -101,9 +102,9 @@ def _(daemon):
         server = cluster.server
         shared = server.new_login("shared")
         server.sql(f"ALTER ROLE {shared} SET statement_timeout = '500ms'")
-        alike = cluster.add_behind_proxy(shared, lease=LONG_LEASE)
-        apart = cluster.add_behind_proxy(server.new_login("own"))
-        survivor = cluster.add(server.url_of(role=shared), lease=LONG_LEASE)
+        alike = cluster.add_behind_proxy(shared)
+        apart = cluster.add_behind_proxy(server.new_login("own"), lease=LEASE)
+        survivor = cluster.add(server.url_of(role=shared))
         start(daemon, cluster)
 
         for host, logged in ((alike, "ended session"), (apart, "this host may not end it")):
@@ -114,7 +115,7 @@ def _(daemon):
                 host.signal(signal.SIGSTOP)
                 began = time.monotonic()
                 accepted(survivor, f"after {host.name}")
-                require(time.monotonic() - began < LEASE + SLACK, "it took more than a lease")
+                require_in_time(time.monotonic() - began < LEASE + SLACK, "it took over a lease")
                 require_in([logged, f"of host {host.name}"], log_of(survivor))
                 if host is apart:
                     require(host.exit_code() == -signal.SIGKILL, "the frozen host lives")
@@ -124,7 +125,7 @@ def _(daemon):
 @case("N17: hosts on slow links finish large jobs and end none of each other's sessions")
 def _(daemon):
     with Cluster(daemon) as cluster:
-        one, two = (cluster.add_behind_proxy(lease=LONG_LEASE) for _ in range(2))
+        one, two = (cluster.add_behind_proxy() for _ in range(2))
         cluster.start()
         for host in cluster.hosts:
             one.stepctl("host", "drain", host.name, "--wait")
@@ -148,7 +149,7 @@ def _(daemon):
               "40001 40P01 44000 53200 53300 54000 55000 57014 57P01 58030 72000 F0000 HV000 P0001 "
               "XX000").split()
     with Cluster(daemon) as cluster:
-        host = cluster.add(lease=LONG_LEASE)
+        host = cluster.add()
         host.start()
         for state in states:
             fail_writes(cluster.server, "journal", state)
@@ -169,7 +170,7 @@ def _(daemon):
 @case("N18: an internal error that one job gets stops no other")
 def _(daemon):
     with Cluster(daemon) as cluster:
-        host, server = cluster.add(lease=LONG_LEASE), cluster.server
+        host, server = cluster.add(), cluster.server
         witness = start(daemon, cluster)
 
         def number_of(name):
@@ -214,7 +215,7 @@ def _(daemon):
 @case("N18: wraparound protection is an outage, and the jobs go on afterwards", ("demo", "wait"))
 def _(daemon):
     with Cluster(daemon) as cluster:
-        host, server = cluster.add(lease=LONG_LEASE), cluster.server
+        host, server = cluster.add(), cluster.server
         host.start()
         host.stop()
         # A replication slot keeps vacuum from freezing. 150 transaction ids are left.

@@ -9,10 +9,8 @@ import sys
 
 import notes_plugin
 import stores
-from case import (
-    CASES, case, main, require, require_in, run_stepd, shown, step, submit, wait_for,
-    wait_for_state,
-)
+from case import (CASES, case, main, require, require_in, require_in_time, run_stepd, shown, step,
+                  submit, wait_for, wait_for_state)
 from postgres import PASSWORD, Cluster, Proxy
 from released_test import WITH, open_whole
 
@@ -147,7 +145,7 @@ def _(daemon):
         def cut_off(command, statement, deliver=False):
             sprung = proxy.cut_at(statement, deliver)
             refused(daemon, "PostgreSQL", command, proxy.url)
-            require(sprung.wait(10), f"{command} sends no {statement}")
+            require_in_time(sprung.wait(10), f"{command} sends no {statement}")
 
         cut_off("--move-jobs", b"BEGIN")
         require(not is_marked(daemon), "it is marked for a database that was never reached")

@@ -35,7 +35,7 @@ def require_starting(host):
 @case("X48 N9: a host is live but not ready while it starts or drains or has no database")
 def _(daemon):
     with Cluster(daemon) as cluster:
-        host = cluster.add_behind_proxy(lease=120)
+        host = cluster.add_behind_proxy()
         host.command += ["--listen", host.server, "--listen", "tcp:127.0.0.1:0"]
         host.proxy.cut(refuse=True)
         host.launch()
@@ -49,7 +49,7 @@ def _(daemon):
         host.proxy.restore()
         wait_for("it recovers", lambda: readiness(host) == "ok")
 
-        namesake = cluster.add(lease=120, options=("--host-name", host.name))
+        namesake = cluster.add(options=("--host-name", host.name))
         namesake.start()
         drained = namesake.stepctl("host", "drain", "--self", "--wait")
         require_in("host1 is drained", drained.stdout + drained.stderr)

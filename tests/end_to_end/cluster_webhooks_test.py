@@ -22,7 +22,7 @@ def _(daemon):
         moved = run_stepd(daemon, "--move-jobs", cluster.server.url)
         require(moved.returncode == 0, moved.stderr)
         cluster.add()
-        cluster.add_behind_proxy(lease=60)
+        cluster.add_behind_proxy()
         first, second = cluster.start()
         senders = [sender_to(host, "moved") for host in (first, second)]
         require_accepted(senders[1].github("moved", "0"), repeated=True)

@@ -11,7 +11,7 @@ from pathlib import Path
 from case import (
     case, main, processes_of, require, require_in, step, submit, wait_for, wait_for_state,
 )
-from postgres import Cluster, PgBouncer, host_states
+from postgres import LEASE, Cluster, PgBouncer, host_states
 from witness_plugin import Witness, judge_calls
 
 STORY = Path(__file__).resolve().parents[2] / "tools/cluster_story.py"
@@ -46,7 +46,7 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         bouncer = cluster.enter(PgBouncer(cluster.server, pool_size=4))
-        first, second = cluster.add(bouncer.url), cluster.add(bouncer.url)
+        first, second = cluster.add(bouncer.url, lease=LEASE), cluster.add(bouncer.url)
         witness = start_with_witness(daemon, cluster)
 
         token = daemon.place / "ann.token"

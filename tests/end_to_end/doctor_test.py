@@ -41,7 +41,7 @@ def wait_for_finding(daemon, check, state, *words):
     try:
         return wait_for(f"{state} of {check}: {words}", matching)[0]
     except Trouble as trouble:
-        raise Trouble(f"{trouble}; the doctor says {seen}") from None
+        raise type(trouble)(f"{trouble}; the doctor says {seen}") from None
 
 
 def jobs_of(daemon, tenant):

@@ -10,7 +10,7 @@ import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
-from case import require, wait_for
+from case import OutOfTime, require, require_in_time, wait_for
 
 BASE = "/api/dtmsvr"
 HOUR = 3600
@@ -253,10 +253,12 @@ def run_side_by_side(daemon, wire, checks):
         try:
             with wire.serve(scene) as scene.url:
                 check(scene)
-        except Exception:
-            return f"{check.__name__}: {traceback.format_exc(limit=3, chain=False)}"
+        except Exception as error:
+            return error, f"{check.__name__}: {traceback.format_exc(limit=3, chain=False)}"
         return None
 
     with ThreadPoolExecutor(len(checks)) as pool:
         failures = [failure for failure in pool.map(run, checks) if failure]
-    require(not failures, "\n".join(failures))
+    report = "\n".join(text for _, text in failures)
+    require(all(isinstance(error, OutOfTime) for error, _ in failures), report)
+    require_in_time(not failures, report)

@@ -11,7 +11,9 @@ import threading
 import uuid
 from pathlib import Path
 
-from case import case, children_of, deeds, main, require, require_in, run_stepd, wait_for
+from broker_servers import free_ports
+from case import (case, children_of, deeds, main, require, require_in, require_in_time, run_stepd,
+                  wait_for)
 from dtm_checks import CHECKS, HOUR, hurry
 from dtm_client import HttpWire, Participant, run_checks, same
 from dtm_grpc import (FILES, SERVICE, Code, GrpcWire, call_of, descriptor_pb2, grpc, grpc_server,
@@ -156,12 +158,13 @@ def connections(scene):
             request_timeout=60))
 
     peers = []
-    with grpc_server(participant) as (server, address):
+    port, = free_ports(1)
+    with grpc_server(participant, f"127.0.0.1:{port}") as (server, address):
         run_saga("first")
         run_saga("second")
         same((len(peers), len(set(peers))), (10, 1))
         # This implementation waits 20 s for a client that does not answer its ping.
-        require(server.stop(HOUR).wait(18), "an idle connection delays a graceful shutdown")
+        require_in_time(server.stop(HOUR).wait(18), "an idle connection delays a graceful shutdown")
     for gid in ("restarted", "restarted again"):
         with grpc_server(participant, address):
             run_saga(gid)
@@ -372,7 +375,7 @@ def _(daemon):
         before = threads_of(daemon)
         calls = [submit(number) for number in range(60)]
         require(threads_of(daemon) < before + 30, f"{before} threads became {threads_of(daemon)}")
-        require(called.wait(60), "the participant is not called")
+        require_in_time(called.wait(60), "the participant is not called")
         for process in (daemon.process_id(), *children_of(daemon.process_id())):
             maps = Path(f"/proc/{process}/maps").read_text(encoding="utf-8")
             require("libgrpc" not in maps and "libprotobuf" not in maps, maps)
@@ -383,7 +386,7 @@ def _(daemon):
 
         same({(call.code(), call.details()) for call in calls},
              {(Code.FAILED_PRECONDITION, "ONGOING")})
-        require(cancelled.wait(60), "the participant's call goes on")
+        require_in_time(cancelled.wait(60), "the participant's call goes on")
 
 
 @case("an HTTP transaction of DTM calls gRPC participants if it names that protocol",

@@ -3,12 +3,12 @@
 import http.client
 import json
 import re
-import socket
 import sqlite3
 import sys
 import urllib.parse
 from pathlib import Path
 
+from broker_servers import free_ports
 from case import (case, main, require, require_in, shown, step, submit, wait_for,
                   wait_for_state)
 from connector import require_refused
@@ -128,9 +128,7 @@ def topics(daemon):
 
 @case("a DTM server runs and undoes a saga of steps that stepd offers", plugins=("dtm", "bank"))
 def handed_over(daemon):
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
+    port, = free_ports(1)
     # It is its own DTM server: what that asks for is all the same to both sides.
     (daemon.place / "stepd.toml").write_text(f"""
 [audit]

@@ -6,7 +6,6 @@ from case import require, step, submit, wait_for
 from witness_plugin import Witness, judge_calls
 
 SLACK = 3  # seconds that a busy machine may add to a promised time
-LONG_LEASE = 60  # of hosts that are not meant to fail, so that a slow heartbeat stops no call
 
 
 def start(daemon, cluster):

@@ -134,7 +134,7 @@ def wait_for_counts(daemon, path, running, waiting, tenant=None):
     try:
         wait_for(f"{path} has {running} running and {waiting} waiting", matches)
     except Trouble as trouble:
-        raise Trouble(f"{trouble}; it is {seen}") from None
+        raise type(trouble)(f"{trouble}; it is {seen}") from None
     return seen
 
 

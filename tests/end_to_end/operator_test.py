@@ -7,6 +7,7 @@ import sys
 from case import (
     case, main, require, require_in, shown, step, submit, wait_for, wait_for_state, wait_for_step,
 )
+from witness_plugin import VISIT, hold_visits
 
 LONG = 600_000  # milliseconds: longer than any test
 SMALL_OUTPUT = "[limits]\noutput_bytes_max = 64\n"
@@ -54,12 +55,14 @@ def _(daemon):
 
 @case("O1: a paused job lets its call end and starts nothing until it is resumed")
 def _(daemon):
+    witness = hold_visits(daemon)
     daemon.start()
     job = submit(daemon, {"name": "trip", "steps": [
-        step("first", "demo.sleep", {"milliseconds": 2000}), step("second", "demo.noop")]})
-    wait_for_step(daemon, job, "first", "running")
+        step("first", *VISIT), step("second", "demo.noop")]})
+    wait_for("the call runs", witness.calls)
 
     daemon.stepctl("job", "pause", job, "--reason", "the bank is being moved")
+    witness.release(daemon)
     wait_for_step(daemon, job, "first", "succeeded")
     daemon.kill()
     daemon.start()

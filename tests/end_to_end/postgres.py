@@ -30,6 +30,9 @@ from private_postgres import (PASSWORD, PrivatePostgres, hand_over, launch_in,  
                               postgres_program)
 
 LEASE = 6  # seconds; the shortest that stepd accepts
+# With this default, a slow heartbeat stops no call (N4). It exceeds the patience of `wait_for`, so
+# a case that waits for it by mistake fails.
+LONG_LEASE = 120
 
 
 def new_folder(prefix):
@@ -379,8 +382,11 @@ class Cluster:
         """Starts a Proxy, Standby or PgBouncer that ends with the cluster, and returns it."""
         return self._stack.enter_context(part)
 
-    def add(self, url=None, plugins=None, config=None, lease=LEASE, options=()):
-        """One more host, not yet started. Plugins and configuration default to the case's."""
+    def add(self, url=None, plugins=None, config=None, lease=LONG_LEASE, options=()):
+        """One more host, not yet started. Plugins and configuration default to the case's.
+
+        Pass `lease=LEASE` only if the lease is meant to expire, and see expiry_cases.cmake.
+        """
         name = f"host{len(self.hosts) + 1}"
         case, build = self._daemon.place, self._daemon.build
         place = case / name

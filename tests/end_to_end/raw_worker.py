@@ -19,6 +19,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from case import OutOfTime, require_in_time
+
 Message = dict[str, Any]
 PATIENCE = 60
 UNCOUNTED = {"hello", "welcome", "error", "ping", "pong", "bye"}
@@ -150,9 +152,11 @@ class RawWorker:
             return next((message for message in self.inbox if message["type"] in types), None)
 
         with self._changed:
-            self._changed.wait_for(lambda: first() or self._closed.is_set(), PATIENCE)
+            in_time = self._changed.wait_for(lambda: first() or self._closed.is_set(), PATIENCE)
+            if not in_time:
+                raise OutOfTime(f"no {types} came; the worker has {self.inbox}")
             message = first()
-            assert message, f"no {types} came; closed: {self._closed.is_set()}; has {self.inbox}"
+            assert message, f"no {types} came before the connection closed; has {self.inbox}"
             self.inbox.remove(message)
             return message
 
@@ -160,8 +164,9 @@ class RawWorker:
         """Returns once each side has read all that the other had sent."""
         number = self._ping()
         with self._changed:
-            self._changed.wait_for(lambda: self.ponged >= number or self._closed.is_set(),
-                                   PATIENCE)
+            in_time = self._changed.wait_for(lambda: self.ponged >= number or self._closed.is_set(),
+                                             PATIENCE)
+            require_in_time(in_time, "no pong came")
             assert self.ponged >= number, f"no pong came; the worker has {self.inbox}"
 
     def cut(self) -> None:
@@ -174,7 +179,7 @@ class RawWorker:
         self.wait_until_closed()
 
     def wait_until_closed(self) -> None:
-        assert self._closed.wait(PATIENCE), "the connection stays open"
+        require_in_time(self._closed.wait(PATIENCE), "the connection stays open")
 
     def _ping(self) -> int:
         with self._sending:

@@ -9,7 +9,8 @@ import sqlite3
 import sys
 import time
 
-from case import case, deeds, main, require, require_in, shown, step, submit, wait_for_state
+from case import (case, deeds, main, require, require_in, require_in_time, shown, step, submit,
+                  wait_for_state)
 from stores import edit_store, on_postgres, remove_store
 
 
@@ -293,7 +294,8 @@ def _(daemon):
 
     inline, nested = export_seconds({"steps": noop}), export_seconds({"workflow": "inner"})
 
-    require(nested < 2 * inline, f"{nested:.2f} s for sub-workflows, {inline:.2f} s for steps")
+    require_in_time(nested < 2 * inline,
+                    f"{nested:.2f} s for sub-workflows, {inline:.2f} s for steps")
 
 
 if __name__ == "__main__":

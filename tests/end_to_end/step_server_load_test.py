@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 
-from case import case, main, require, require_in, step, wait_for
+from case import case, main, require, require_in, require_in_time, step, wait_for
 from step_server_support import (
     PLUGINS, Call, Steps, configure, first_step, output_of, post, reserved_port, running, start,
     tables, url_of, wait_for_types, web_server,
@@ -99,7 +99,7 @@ def _(daemon):
         wait_for_types(daemon, "shop.long", "shop.note")
         once = {"retry": {"attempts_max": 1}}
         blocker = start(daemon, step("it", "shop.long"))
-        require(began.wait(60), "the long call does not begin")
+        require_in_time(began.wait(60), "the long call does not begin")
         expired = start(daemon, step("it", "shop.note", {"word": "late"}, timeout="300ms", **once))
         first_step(daemon, expired, "failed")
         released.set()

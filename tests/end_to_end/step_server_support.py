@@ -11,6 +11,7 @@ import wsgiref.simple_server
 from pathlib import Path
 
 from case import require, step, wait_for, wait_for_state
+from ports import reserved_port  # noqa: F401
 
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "sdk/python/src"))
@@ -18,15 +19,6 @@ from stepd.steps import Call, Steps  # noqa: E402, F401
 
 SHOPS = Path(__file__).resolve().parent / "step_servers"
 PLUGINS = ("demo", "remote")
-
-
-@contextlib.contextmanager
-def reserved_port():
-    """A port that refuses connections until a server listens, and that no other test gets."""
-    with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        yield holder.getsockname()[1]
 
 
 def url_of(port):

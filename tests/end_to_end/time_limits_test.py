@@ -7,6 +7,7 @@ import sys
 from case import (
     case, main, require, require_in, shown, step, submit, wait_for, wait_for_state, wait_for_step,
 )
+from witness_plugin import VISIT, hold_visits
 
 LONG = 600_000  # milliseconds: longer than any test
 
@@ -47,11 +48,12 @@ def _(daemon):
 
 @case("C3: a cancel asks a running call to stop and then undoes what was done")
 def _(daemon):
+    witness = hold_visits(daemon)
     daemon.start()
     job = submit(daemon, {"name": "busy", "steps": [
         step("first", "demo.undoable", {"note": "first"}),
-        step("busy", "demo.sleep", {"milliseconds": LONG})]})
-    wait_for_step(daemon, job, "busy", "running")
+        step("busy", *VISIT)]})
+    wait_for("the call runs", witness.calls)
 
     daemon.stepctl("job", "cancel", job)
 

@@ -7,6 +7,7 @@ import sys
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
 from recorder import Recorder
 from trees import WITH, effects, require_paused_tree_stands_still, undoable, why_has
+from witness_plugin import VISIT, hold_visits
 
 NOW = ("--reason", "a test")
 
@@ -23,13 +24,11 @@ def bodies(daemon, state):
 
 @case("B1: a paused tree starts no call and goes on after a kill and a resume", **WITH)
 def _(daemon):
-    daemon.start()
-
     def restart():
         daemon.kill()
         daemon.start()
 
-    require_paused_tree_stands_still([daemon], restart)
+    require_paused_tree_stands_still(daemon, [daemon], daemon.start, restart)
 
 
 @case("B1: a cancel stops a loop in a loop whose iterations wait for workers", **WITH)
@@ -56,15 +55,19 @@ def _(daemon):
 
 @case("B1: a skipped step finishes its calls and starts none and is undone in a rollback", **WITH)
 def _(daemon):
+    witness = hold_visits(daemon)
     daemon.start()
-    body = [undoable("first", "first"), step("slow", "demo.sleep", {"milliseconds": 2000}),
-            undoable("charge", "charge")]
+    body = [undoable("first", "first"), step("slow", *VISIT), undoable("charge", "charge")]
     job = submit(daemon, {"steps": [
         {"id": "pay", "steps": [{"id": "inner", "steps": body}]},
         undoable("ship", "ship"), step("no", "demo.refuse")]})
+    wait_for("the call runs", witness.calls)
     why_has(daemon, job, "step slow")
 
     daemon.stepctl("job", "skip", job, "pay", *NOW)
+    submit(daemon, ("demo.noop",), "--wait")
+    require(effects(daemon) == ["did first"], "a later step has not waited for the call")
+    witness.release(daemon)
 
     wait_for_state(daemon, job, "compensated")
     found = effects(daemon)

@@ -1,6 +1,7 @@
 """Nested jobs for the cases of rules B1 and B4, on one host and on several."""
 
-from case import require, require_in, step, submit, wait_for, wait_for_state
+from case import require, require_in, shown, step, submit, wait_for, wait_for_state
+from witness_plugin import VISIT, hold_visits
 
 WITH = {"plugins": ("demo", "wait"),
         "config": 'workers = 4\n[plugin.demo]\nundoable_file = "PLACE/deeds"\n'}
@@ -39,31 +40,38 @@ def order_with_parked_body(daemon):
     return job
 
 
-def run_other_job(daemon):
-    submit(daemon, ("demo.sleep", {"milliseconds": 1000}), "--wait")
+def has_running_body(daemon):
+    return any(each["state"] == "running" for body in daemon.get("/v1/jobs?child=true")["jobs"]
+               for each in shown(daemon, body["id"])["steps"])
 
 
-def require_paused_tree_stands_still(hosts, meanwhile=lambda: None, case=None):
-    """Pauses a loop in a loop on the first host, and resumes it on the last."""
-    first, last, case = hosts[0], hosts[-1], case or hosts[0]
+def require_paused_tree_stands_still(case, hosts, start, meanwhile=lambda: None):
+    """Calls `start`, pauses a loop in a loop on the first host, and resumes it on the last."""
+    first, last = hosts[0], hosts[-1]
+    witness = hold_visits(case, hosts)
+    start()
     work = [each for number in range(6) for each in (
-        undoable(f"it{number}", "it"), step(f"nap{number}", "demo.sleep", {"milliseconds": 150}))]
+        undoable(f"it{number}", "it"), step(f"gate{number}", *VISIT))]
     inner = {"id": "inner", "for_each": "[1, 2, 3, 4]", "parallel": 4, "steps": work}
     job = submit(first, {"expressions": True, "steps": [
         {"id": "outer", "for_each": "[1, 2, 3]", "as": "row", "parallel": 3, "steps": [inner]}]})
-    wait_for("a first effect", lambda: effects(case, "did"))
+    wait_for("a call is held", witness.calls)
 
     first.stepctl("job", "pause", job)
 
-    run_other_job(first)  # Another host may take this long to learn of the pause.
+    for host in hosts:
+        submit(host, ("demo.noop",))  # A host learns of the pause with its next write (N7).
+        witness.release(host)
+    wait_for("the calls have ended", lambda: not has_running_body(first))
     before = len(effects(case, "did"))
     meanwhile()
     body = wait_for("a body is paused",
                     lambda: last.get("/v1/jobs?state=paused&child=true")["jobs"])[0]["id"]
     require_in([job, "resume"], last.stepctl("job", "resume", body, check=False).stderr)
     require("job why" not in last.stepctl("job", "why", job).stdout, "why refers to itself")
-    run_other_job(last)
-    require(len(effects(case, "did")) == before < 72, "calls go on during the pause")
+    # This leaves time for a call that wrongly starts.
+    submit(last, ("demo.sleep", {"milliseconds": 1000}), "--wait")
+    require(len(effects(case, "did")) == before <= 12, "calls go on during the pause")
     last.stepctl("job", "resume", job)
     wait_for_state(last, job, "succeeded")
     require(len(effects(case)) == 72, effects(case))

@@ -9,6 +9,8 @@ import json
 import shutil
 import sys
 
+VISIT = ("witness.visit", {"stubborn": False})
+
 
 class Witness:
     """Keeps the records of all hosts in a new folder."""
@@ -23,9 +25,10 @@ class Witness:
 
     def install(self, host):
         shutil.copy(host.build / "tests/witness.so", host.place / "plugins")
-        self._holds[host] = (self.folder / f"hold-{host.name}").open("wb")
+        name = getattr(host, "name", "host1")  # Only the hosts of a cluster have names.
+        self._holds[host] = (self.folder / f"hold-{name}").open("wb")
         with (host.place / "stepd.toml").open("a", encoding="utf-8") as config:
-            config.write(f'[plugin.witness]\nfolder = "{self.folder}"\nhost = "{host.name}"\n')
+            config.write(f'[plugin.witness]\nfolder = "{self.folder}"\nhost = "{name}"\n')
 
     def hold(self, host):
         """Calls that begin on this host from now on run until `release`."""
@@ -42,6 +45,18 @@ class Witness:
         self._read += sum(len(line) + 1 for line in lines)
         self._calls += map(json.loads, lines)
         return self._calls
+
+
+def hold_visits(daemon, hosts=None):
+    """Returns a Witness that holds the calls of `witness.visit` on the daemon, or on these hosts.
+
+    Call it before they start. Keep the result: the calls go on once it is garbage-collected.
+    """
+    witness = Witness(daemon.place / "witness")
+    for host in hosts or [daemon]:
+        witness.install(host)
+        witness.hold(host)
+    return witness
 
 
 def judge_calls(calls):

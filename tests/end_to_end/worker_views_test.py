@@ -170,7 +170,7 @@ def _(daemon: Daemon) -> None:
 @case("U2: every host lists the workers and pools of all hosts")
 def _(daemon: Daemon) -> None:
     with Cluster(daemon) as cluster:
-        one, two = cluster.add(lease=120), cluster.add(lease=120)
+        one, two = cluster.add(), cluster.add()
         one.start()
         two.start()
         token = add_token(one, "work", "--steps", "shop.")

@@ -14,6 +14,7 @@ sys.dont_write_bytecode = True
 from idle import wait_until_idle  # noqa: E402
 from programs import SCENARIOS  # noqa: E402
 from rig import WORKERS, parser_of, require, rig_of  # noqa: E402
+from case import require_in_time  # noqa: E402
 from store_states import StoreStates  # noqa: E402
 
 PATIENCE = 300  # seconds without a commit, or without one that changes a job
@@ -99,7 +100,8 @@ class Sweep:
                 unsettled = [key for key in self.jobs if not states.get(key, (None, False))[1]]
                 if not unsettled:
                     break
-                require(time.monotonic() < changed_at + PATIENCE, f"{unsettled} make no progress")
+                require_in_time(time.monotonic() < changed_at + PATIENCE,
+                                f"{unsettled} make no progress")
         for run in self.rig.open_runs:
             trace = traces[run.ledger.name]
             self.jobs[run.ledger.name].traces.append(trace)

@@ -75,7 +75,7 @@ class Recipe:
             wait_for(f"`{commands}` prints {expected}",
                      lambda: matches(expected, self.shell(commands).stdout))
         except Trouble as trouble:
-            raise Trouble(f"{trouble}; it prints:\n{self.shell(commands).stdout}") from None
+            raise type(trouble)(f"{trouble}; it prints:\n{self.shell(commands).stdout}") from None
 
     def start_stepd(self, number):
         command, _ = self.block("Start", number)

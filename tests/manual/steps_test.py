@@ -11,6 +11,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+from broker_servers import free_ports  # noqa: E402
 from case import case, main, require, wait_for, wait_for_state  # noqa: E402
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
@@ -79,8 +80,7 @@ def _(daemon):
 
 @case("the guide to other languages runs as written", plugins=("remote", "program", "wait"))
 def _(daemon):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port, = free_ports(1)
     text = (DOCS / "guides/other-languages.md").read_text(encoding="utf-8")
     text = text.replace("7070", str(port)).replace("~/.local/state/stepd", str(daemon.state))
     (daemon.place / "stepd.toml").write_text("\n".join(blocks(text, "toml")), encoding="utf-8")
