@@ -103,7 +103,8 @@ bool Body::read_framing_line() {
   constexpr int trailer_lines_max = 100;
   const auto end = wire_.buffered().substr(0, bytes_max + 2).find("\r\n");
   if (end == std::string_view::npos) {
-    if (wire_.buffered().size() > bytes_max) bad_chunk();
+    // The CR of the longest line may arrive before its LF.
+    if (wire_.buffered().size() > bytes_max + 1) bad_chunk();
     return false;
   }
   const std::string_view line = wire_.buffered().substr(0, end);
