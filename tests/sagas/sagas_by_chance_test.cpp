@@ -31,7 +31,7 @@ struct Planted {
 
 TEST_CASE("M2 M6 M8 M9 M11 M14 M15 M16 M17: a saga keeps its promises whatever happens",
           "[simulation]") {
-  CHECK(first_complaint(saga_seeds.unless_overridden()) == "");
+  CHECK_THAT(first_complaint(saga_seeds.unless_overridden()), Catch::Equals(""));
 }
 
 TEST_CASE("every bug that is planted in sagas is found by a story of chance", "[simulation]") {
@@ -50,5 +50,5 @@ TEST_CASE("every bug that is planted in sagas is found by a story of chance", "[
   }));
   const Planted planted(bug);
   INFO(name);
-  CHECK(first_complaint(saga_seeds) != "");
+  CHECK_FALSE(first_complaint(saga_seeds).empty());
 }
