@@ -5,6 +5,7 @@ import shutil
 import sys
 
 import released_flows as flows
+import released_functions as functions
 from case import CASES, case, main, require, require_in, run_stepd
 from postgres import Cluster
 from released_test import WITH, kept, open_whole
@@ -87,6 +88,29 @@ def _(daemon):
 def _(daemon):
     with Cluster(daemon) as cluster:
         flows.require_same_end(daemon, "16cae557", cluster.server)
+
+
+@case("A11: loops and catches and rollbacks that 4543852f began on PostgreSQL end with their keys",
+      flows.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        flows.require_same_end(daemon, "4543852f", cluster.server)
+
+
+@case("H2: functions that 4543852f began on PostgreSQL end with their keys on today's SDKs",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        functions.require_same_end(daemon, "4543852f", functions.LANGUAGES, cluster.server,
+                                   released_sdks=False)
+
+
+@case("H2: functions that 4543852f began on PostgreSQL end with their keys on its own SDKs",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        functions.require_same_end(daemon, "4543852f", functions.LANGUAGES, cluster.server,
+                                   released_sdks=True)
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ class Participant:
     """Services that take part in transactions. `answers` has lists of (status, body) or (status,
     body, location), by path; what is not there, or used up, is answered with success."""
 
-    def __init__(self, answers=None):
+    def __init__(self, answers=None, port=0):
         self.calls = []
         self.headers = []
         self.connections = set()
@@ -50,7 +50,7 @@ class Participant:
             def log_message(self, *_):
                 pass
 
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Service)
+        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Service)
         self.server.handle_error = lambda *_: None  # a daemon that is killed resets its lines
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 

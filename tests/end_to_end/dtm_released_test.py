@@ -17,10 +17,12 @@ SHORT_EVENTS = '[retention]\nevents = "1s"\n'  # Y4 keeps those of an open trans
 def finish_released(daemon, commit, topic_branches):
     """See tests/released/upgrade/make_dtm for what the folder holds."""
     require_sqlite("a released SQLite file")
-    bank = Participant({"/saga2": [(409, "")]})
     with tarfile.open(RELEASED / f"{commit}-dtm.tar.xz") as archive:
         old_address = archive.extractfile("address").read()
         store = archive.extractfile("stepd.db").read()
+    # The address can be replaced only in a store without checksums.
+    port = 0 if commit in ("a7f0a74", "16cae557") else int(old_address.rpartition(b":")[2])
+    bank = Participant({"/saga2": [(409, "")]}, port)
     address = bank.at("").encode()
     same(len(address), len(old_address))
     daemon.state.mkdir(mode=0o700)
@@ -81,6 +83,12 @@ def _(daemon):
       plugins=("dtm",), config=SHORT_EVENTS)
 def _(daemon):
     finish_released(daemon, "16cae557", ["01-01", "01-02", "02"])
+
+
+@case("DTM transactions that release 4543852f has begun finish with their branch ids",
+      plugins=("dtm",), config=SHORT_EVENTS)
+def _(daemon):
+    finish_released(daemon, "4543852f", ["01-01", "01-02", "02"])
 
 
 if __name__ == "__main__":

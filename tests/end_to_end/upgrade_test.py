@@ -11,6 +11,7 @@ import sys
 import uuid
 
 import released_flows as flows
+import released_functions as functions
 from case import (
     case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state,
 )
@@ -90,11 +91,60 @@ def _(daemon):
     upgrade_from(daemon, "16cae557")
 
 
+@case("A11: an upgrade from 4543852f runs the new bundled plugins and sagas and outbox go on",
+      BUNDLED, CONFIG)
+def _(daemon):
+    upgrade_from(daemon, "4543852f")
+
+
 @case("A11: loops and catches and rollbacks that 16cae557 began end with their keys",
       flows.PLUGINS, flows.CONFIG)
 def _(daemon):
     require_sqlite("a released SQLite file")
     flows.require_same_end(daemon, "16cae557")
+
+
+@case("A11: loops and catches and rollbacks that 4543852f began end with their keys",
+      flows.PLUGINS, flows.CONFIG)
+def _(daemon):
+    require_sqlite("a released SQLite file")
+    flows.require_same_end(daemon, "4543852f")
+
+
+@case("H2: C++ functions that 4543852f began end with their keys on today's SDK",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "4543852f", ["cpp"], released_sdks=False)
+
+
+@case("H2: C++ functions that 4543852f began end with their keys on its own SDK",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "4543852f", ["cpp"], released_sdks=True)
+
+
+@case("H2: Python functions that 4543852f began end with their keys on today's SDK",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "4543852f", ["python"], released_sdks=False)
+
+
+@case("H2: Python functions that 4543852f began end with their keys on its own SDK",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "4543852f", ["python"], released_sdks=True)
+
+
+@case("H2: Node functions that 4543852f began end with their keys on today's SDK",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "4543852f", ["node"], released_sdks=False)
+
+
+@case("H2: Node functions that 4543852f began end with their keys on its own SDK",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "4543852f", ["node"], released_sdks=True)
 
 
 def rebuild_under_a_waiting_job(daemon, file):
