@@ -17,8 +17,8 @@ function(stepd_add_pch name)
   target_link_libraries(${target} PRIVATE stepd_build_options Boost::json ${arg_LIBRARIES})
   target_precompile_headers(${target} PRIVATE
     <algorithm> <atomic> <chrono> <condition_variable> <cstdint> <deque> <filesystem> <fstream>
-    <functional> <map> <memory> <mutex> <optional> <set> <span> <sstream> <string> <string_view>
-    <thread> <unordered_map> <utility> <variant> <vector> <boost/json.hpp>
+    <functional> <future> <map> <memory> <mutex> <optional> <ranges> <set> <span> <sstream> <string>
+    <string_view> <thread> <unordered_map> <utility> <variant> <vector> <boost/json.hpp>
     ${arg_UNPARSED_ARGUMENTS})
   if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     # Clang's PCH names its headers by absolute path, so each checkout makes its own. ccache hashes
@@ -28,8 +28,31 @@ function(stepd_add_pch name)
   endif()
 endfunction()
 
+# In a debug build with clang, the inline functions and templates of this PCH are compiled once,
+# into a library that its users link.
+function(stepd_share_pch_code name)
+  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
+    return()
+  endif()
+  set(target stepd_pch_${name})
+  target_precompile_headers(${target} PRIVATE <tools/cmake/shared_instantiations.hpp>)
+  target_compile_options(${target} PRIVATE -fpch-codegen -ffunction-sections -fdata-sections)
+  set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/${target}.cpp PROPERTIES
+    COMPILE_OPTIONS "-Xclang;-building-pch-with-obj")
+  add_library(${target}_code STATIC EXCLUDE_FROM_ALL $<TARGET_OBJECTS:${target}>)
+  # Functions that a program does not use may call libraries that it does not link.
+  target_link_options(${target}_code INTERFACE LINKER:--gc-sections)
+endfunction()
+
 # Compiles the C++ sources of the target with the PCH of that name, and so with its options.
 function(stepd_use_pch target name)
+  # The shared code saves more than the smaller PCH would.
+  if(name STREQUAL "store" AND TARGET stepd_pch_engine_code)
+    set(name engine)
+  endif()
+  if(TARGET stepd_pch_${name}_code)
+    target_link_libraries(${target} PRIVATE stepd_pch_${name}_code)
+  endif()
   target_link_libraries(${target} PRIVATE stepd_build_options)
   target_compile_definitions(${target} PRIVATE BOOST_CONTAINER_NO_LIB BOOST_JSON_NO_LIB)
   target_precompile_headers(${target} REUSE_FROM stepd_pch_${name})
@@ -47,6 +70,7 @@ set(stepd_engine_headers ${stepd_store_headers} <host/engine/engine.hpp>
 stepd_add_pch(plain)
 stepd_add_pch(store ${stepd_store_headers})
 stepd_add_pch(engine ${stepd_engine_headers})
+stepd_share_pch_code(engine)
 stepd_add_pch(plugin <stepd/plugin.hpp> LIBRARIES stepd_sdk)
 set_target_properties(stepd_pch_plugin PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON INTERPROCEDURAL_OPTIMIZATION OFF)

@@ -22,6 +22,15 @@ target_link_options(stepd_build_options INTERFACE
 target_compile_definitions(stepd_build_options INTERFACE BOOST_DLL_USE_STD_FS)
 target_include_directories(stepd_build_options INTERFACE ${PROJECT_SOURCE_DIR})
 
+# g++ collects no garbage below 1 GB, which saves compile time and does not change the code.
+add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=1048576>)
+if(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=[a-z,]*undefined" AND CMAKE_GENERATOR STREQUAL "Ninja")
+  # The path is relative to Ninja's working folder, so that checkouts share the compiler cache.
+  file(RELATIVE_PATH ignorelist ${CMAKE_BINARY_DIR}
+    ${CMAKE_CURRENT_LIST_DIR}/sanitizer_ignorelist.txt)
+  add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,Clang>:-fsanitize-ignorelist=${ignorelist}>)
+endif()
+
 include(${CMAKE_CURRENT_LIST_DIR}/precompiled_headers.cmake)
 
 # Some tests link copies of these in their place. A caller that was compiled together with one
