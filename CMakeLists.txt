@@ -7,6 +7,8 @@ project(stepd
   LANGUAGES C CXX)
 
 option(STEPD_BUILD_TESTS "Build the tests" ${PROJECT_IS_TOP_LEVEL})
+option(STEPD_CONNECTORS
+  "Build the plugins for databases, brokers, mail, SMS, gRPC and step servers" ON)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -18,6 +20,9 @@ set(Boost_USE_STATIC_LIBS ON)
 find_package(Boost 1.81 REQUIRED COMPONENTS json)
 find_package(Threads REQUIRED)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
+# A wrapper such as pyenv's takes longer to start than Python, so the interpreter itself is run.
+execute_process(COMMAND ${Python3_EXECUTABLE} -c "import sys; print(sys.executable, end='')"
+  OUTPUT_VARIABLE Python3_EXECUTABLE COMMAND_ERROR_IS_FATAL ANY)
 find_package(SQLite3 REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(Poco 1.11 REQUIRED COMPONENTS Foundation Net NetSSL Crypto Util)
@@ -43,15 +48,11 @@ pkg_check_modules(yaml REQUIRED IMPORTED_TARGET yaml-0.1)
 find_package(CURL REQUIRED)
 find_package(ZLIB REQUIRED)
 pkg_check_modules(libpq REQUIRED IMPORTED_TARGET libpq)
-pkg_check_modules(mariadb REQUIRED IMPORTED_TARGET libmariadb)
-pkg_check_modules(mongoc REQUIRED IMPORTED_TARGET libmongoc-1.0)
-pkg_check_modules(grpcpp REQUIRED IMPORTED_TARGET grpc++ protobuf)
 pkg_check_modules(nghttp2 REQUIRED IMPORTED_TARGET libnghttp2>=1.49)
 find_path(protozero_headers protozero/pbf_reader.hpp REQUIRED)
-pkg_check_modules(librabbitmq REQUIRED IMPORTED_TARGET librabbitmq)
-pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
-set_target_properties(PkgConfig::hiredis PROPERTIES INTERFACE_COMPILE_OPTIONS "")  # as above
-pkg_check_modules(libnats REQUIRED IMPORTED_TARGET libnats)
+if(STEPD_CONNECTORS)
+  include(tools/cmake/connector_libraries.cmake)
+endif()
 
 include(tools/cmake/rooms.cmake)
 

@@ -1,9 +1,11 @@
-# Every preset declares all tests. CMakePresets.json chooses among them by these labels:
+# CMakePresets.json chooses among the tests by these labels:
 #
 #   system        drives the real programs; most of its time is spent waiting
+#   core          a system test that tools/test runs; it needs no connector and no server
+#   integration   runs only with --integration
 #   dev, release  runs only on that build
-#   simulation    runs on the release build in a full run
-#   threads       also runs under the thread sanitizer in a full run
+#   simulation    runs on the release build with --integration
+#   threads       also runs under the thread sanitizer with --integration
 #   more_threads  likewise, in a long run
 #   long          runs only in a long run: on dev, or on the release build if labelled so too
 #   images        tests deploy/ on the release build in a long run; needs `tools/setup images`
@@ -16,10 +18,6 @@ add_custom_target(long_release_tests)
 add_custom_target(threaded_tests)
 add_custom_target(more_threaded_tests)
 
-# A wrapper such as pyenv's takes longer to start than Python, so tests run the interpreter itself.
-execute_process(COMMAND ${Python3_EXECUTABLE} -c "import sys; print(sys.executable, end='')"
-  OUTPUT_VARIABLE Python3_EXECUTABLE COMMAND_ERROR_IS_FATAL ANY)
-
 # stepd_add_test_plugin(<name> <source>...): a plugin in C++ that only tests load.
 function(stepd_add_test_plugin name)
   set(CMAKE_INTERPROCEDURAL_OPTIMIZATION OFF)
@@ -28,6 +26,18 @@ function(stepd_add_test_plugin name)
   stepd_optimise_lightly(${name})
 endfunction()
 
+# The speed of a helper program does not matter.
+function(stepd_compile_quickly target)
+  target_compile_options(${target} PRIVATE -O0)
+  set_target_properties(${target} PROPERTIES INTERPROCEDURAL_OPTIMIZATION OFF)
+endfunction()
+
 include(unit_tests.cmake)
+# The integration run configures the connectors, so the default run builds none of these tests.
+if(STEPD_CONNECTORS)
+  include(connector_tests.cmake)
+  include(search_tests.cmake)
+endif()
+add_subdirectory(fuzz)
 include(checks.cmake)
 include(system_tests.cmake)

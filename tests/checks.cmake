@@ -10,7 +10,7 @@ add_test(NAME format COMMAND ${PROJECT_SOURCE_DIR}/tools/check_format)
 add_test(NAME lint COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/check_lint.py)
 add_test(NAME lint_self_test
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/lint/lint_test.py)
-set_tests_properties(lint lint_self_test PROPERTIES SKIP_RETURN_CODE 77 RESOURCE_LOCK node_modules)
+set_tests_properties(lint lint_self_test PROPERTIES SKIP_RETURN_CODE 77)
 add_test(NAME release_without_tests
   COMMAND ${CMAKE_COMMAND} -D SOURCE=${PROJECT_SOURCE_DIR}
           -D WORK=${CMAKE_CURRENT_BINARY_DIR}/release_without_tests
@@ -18,9 +18,13 @@ add_test(NAME release_without_tests
 # Every run checks the lines that have changed since a commit up to which all were checked. Move
 # that commit forward to keep the run short. A long run checks all lines since linting began.
 set(tidy ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/check_tidy.py ${CMAKE_BINARY_DIR})
-add_test(NAME tidy COMMAND ${tidy} ac38eaad)
+add_test(NAME tidy COMMAND ${tidy} 4543852f)
 add_test(NAME long/tidy COMMAND ${tidy})
 set_tests_properties(tidy PROPERTIES TIMEOUT 1800 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 set_tests_properties(long/tidy PROPERTIES TIMEOUT 7200 SKIP_RETURN_CODE 77 LABELS long)
+set_tests_properties(format lint lint_self_test release_without_tests tidy
+  PROPERTIES LABELS integration)
+add_test(NAME test_runner
+  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/runner/runner_test.py)
 
 add_subdirectory(model_checking)

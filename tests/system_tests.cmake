@@ -1,12 +1,16 @@
 # The tests that drive the real programs from Python.
 
 # stepd_add_system_test(<name> <script> <argument>... [LABELS <label>...] [PROPERTIES ...]): the
-# script gets the build folder as its first argument.
+# script gets the build folder as its first argument. Without the label `core`, it is an
+# integration test.
 function(stepd_add_system_test name script)
   cmake_parse_arguments(PARSE_ARGV 2 arg "" "" "LABELS;PROPERTIES")
   add_test(NAME "${name}"
     COMMAND ${Python3_EXECUTABLE} ${script} ${CMAKE_BINARY_DIR} ${arg_UNPARSED_ARGUMENTS})
   set(labels system ${arg_LABELS})
+  if(NOT "core" IN_LIST labels)
+    list(APPEND labels integration)
+  endif()
   set_tests_properties("${name}" PROPERTIES
     TIMEOUT 240 SKIP_RETURN_CODE 77 LABELS "${labels}" ${arg_PROPERTIES})
 endfunction()
@@ -14,6 +18,7 @@ endfunction()
 foreach(module carts features talker witness)
   stepd_add_test_plugin(${module} end_to_end/modules/${module}.cpp)
 endforeach()
+stepd_add_test_plugin(released_functions released/upgrade/functions.cpp)
 # Tests replace the version in these files' bytes, which an optimiser would split into instructions.
 foreach(module checkout notes)
   stepd_add_plugin(${module} end_to_end/modules/${module}.cpp)
@@ -21,10 +26,17 @@ foreach(module checkout notes)
   set_target_properties(${module} PROPERTIES INTERPROCEDURAL_OPTIMIZATION OFF)
 endforeach()
 add_subdirectory(manual)
-add_subdirectory(clients)
+if(STEPD_CONNECTORS)
+  add_subdirectory(clients)
+endif()
 include(crash/storms.cmake)
 include(end_to_end/cases.cmake)
 include(workers/scenarios.cmake)
+foreach(list IN LISTS case_lists)
+  if(unmatched_${list})
+    message(FATAL_ERROR "tests/end_to_end: in ${list}, no test matches: ${unmatched_${list}}")
+  endif()
+endforeach()
 include(functions/functions.cmake)
 stepd_add_system_test(install/portable ${CMAKE_CURRENT_SOURCE_DIR}/install/portable_test.py
   LABELS release)
@@ -38,7 +50,7 @@ set_tests_properties(long/install/manifests PROPERTIES LABELS "long;release;imag
 
 # The release is built whole, with every module and helper program, but without most unit tests
 # and the daemon with planted bugs, whose link would take minutes. The simulation and the
-# benchmarks belong to the targets of the full and the long run.
+# benchmarks have targets of their own.
 function(stepd_add_to_release_tests folder)
   get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
   foreach(target IN LISTS targets)
@@ -47,7 +59,7 @@ function(stepd_add_to_release_tests folder)
     if(target MATCHES "^stepd-bench")
       add_dependencies(long_release_tests ${target})
     elseif(type MATCHES "EXECUTABLE|MODULE" AND NOT is_excluded
-        AND NOT target MATCHES "_tests?$|^(simulate|stepd-planted)$")
+        AND NOT target MATCHES "_tests?$|^(simulate|stepd-planted|readme_hello)$")
       add_dependencies(release_tests ${target})
     endif()
   endforeach()

@@ -1,4 +1,7 @@
 # stepctl and the bench.
 add_subdirectory(stepctl)
-add_subdirectory(bench)
-add_subdirectory(bench/connectors EXCLUDE_FROM_ALL)
+# The benchmarks measure the connectors too.
+if(STEPD_CONNECTORS)
+  add_subdirectory(bench)
+  add_subdirectory(bench/connectors EXCLUDE_FROM_ALL)
+endif()

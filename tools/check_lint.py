@@ -59,20 +59,10 @@ def check_python(tree: Path, files: list[str]) -> str:
     return found
 
 
-def install_node_tools() -> None:
-    """Debian 12's eslint cannot parse current JavaScript, so these come from npm."""
-    installed = NODE_MODULES / ".package-lock.json"
-    wanted = NODE_TOOLS / "package-lock.json"
-    if not installed.exists() or installed.stat().st_mtime < wanted.stat().st_mtime:
-        failure = findings(NODE_TOOLS, ["npm", "ci", "--ignore-scripts", "--no-audit"], ["--quiet"])
-        if failure:
-            raise SystemExit(f"lint: cannot install eslint and tsc:\n{failure}")
-
-
 def check_node(tree: Path, files: list[str]) -> str:
     if not files:
         return ""
-    install_node_tools()
+    # Debian 12's eslint cannot parse current JavaScript, so tools/setup takes these from npm.
     programs = NODE_MODULES / ".bin"
     found = findings(tree, [str(programs / "eslint"), "--max-warnings=0",
                             f"--config={NODE_TOOLS / 'eslint.config.mjs'}"], files)

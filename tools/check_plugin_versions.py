@@ -26,7 +26,8 @@ SOURCES = (".c", ".cpp", ".h", ".hpp", ".proto", ".txt", ".cmake")
 SHARED = ("CMakeLists.txt", "CMakePresets.json", "plugins/CMakeLists.txt", "sdk/CMakeLists.txt",
           "sdk/cmake/json.cpp", "sdk/cmake/plugin.map", "sdk/cmake/stepdPlugin.cmake",
           "sdk/cmake/version.cmake", "sdk/include/stepd/*.h*",
-          "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py")
+          "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py",
+          "tools/cmake/connector_libraries.cmake")
 DECLARATION = re.compile(r'^STEPD_(?:PLUGIN|NOTE)\(\s*"([^"]+)",\s*"(\d+(?:\.\d+)*)"', re.MULTILINE)
 INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+|host/network)/', re.MULTILINE)
 

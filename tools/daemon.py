@@ -13,6 +13,10 @@ from pathlib import Path
 # A daemon goes on after a data race or a failed assertion, so only its log shows them.
 DEFECT = re.compile(rb"WARNING: ThreadSanitizer|assertion failed|: runtime error: "
                     rb"|ERROR: AddressSanitizer: [a-z]+-(?:use|buffer)")
+# This also matches crashes that a test has asked for.
+SANITIZER_REPORT = re.compile(rb"(ERROR|WARNING|SUMMARY): \w+Sanitizer")
+# A test prints this line to let run_tests.py repeat it.
+OUT_OF_TIME = "the case only ran out of time"
 
 
 class Trouble(Exception):
@@ -42,6 +46,7 @@ class Daemon:
     """The stepd of `build` (a folder with bin/ and plugins/), with its state and log in `place`."""
 
     store_flags = ()  # of every daemon; tests set them to run on PostgreSQL
+    any_has_crashed = False  # A daemon has failed, or has logged a report of a sanitizer.
 
     def __init__(self, build, place, options=(), plugins=None):
         self.build = Path(build)
@@ -111,7 +116,7 @@ class Daemon:
     def kill(self):
         if self._process:
             self._process.send_signal(signal.SIGKILL)
-            self._process.wait()
+            Daemon.any_has_crashed |= self._process.wait() not in (0, -signal.SIGKILL)
             self.check_log()
 
     def check_log(self):
@@ -122,6 +127,7 @@ class Daemon:
             log.seek(self._checked_bytes)
             text = log.read()
         self._checked_bytes += len(text)
+        Daemon.any_has_crashed |= bool(SANITIZER_REPORT.search(text))
         if defect := DEFECT.search(text):
             start = text.rfind(b"\n", 0, defect.start()) + 1
             report = text[start:start + 20000].decode(errors="replace")

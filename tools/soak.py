@@ -248,9 +248,9 @@ def main() -> int:
     parser.add_argument("minutes", type=float, metavar="MINUTES")
     parser.add_argument("--jobs", type=int, default=1, metavar="N",
                         help="how many tests run at once (default: 1)")
-    for build in ("dev", "release"):
-        parser.add_argument(f"--{build}", type=Path, default=TESTS.parent / "build" / build,
-                            metavar="FOLDER", help=f"the {build} build (default: build/{build})")
+    for build, folder in (("dev", "dev"), ("release", "release-fast")):
+        parser.add_argument(f"--{build}", type=Path, default=TESTS.parent / "build" / folder,
+                            metavar="FOLDER", help=f"the {build} build (default: build/{folder})")
     parser.add_argument("--only", nargs="+", default=[""], metavar="TEXT",
                         help="run the tests whose names contain one of these, such as fuzz/")
     options = parser.parse_args()

@@ -7,7 +7,7 @@ stepd_add_plugin_library(stepd_grpc_call
   any_types.cpp call.cpp checked_target.cpp editions.cpp reflection.cpp retry_delay.cpp schema.cpp
   wire.cpp)
 target_link_libraries(stepd_grpc_call PUBLIC stepd_build_options stepd_network Boost::headers
-  PRIVATE PkgConfig::grpcpp)
+  PRIVATE stepd_grpcpp)
 
 # All but the entry point, so that tests reach it without loading a module.
 stepd_add_plugin_library(stepd_grpc_steps servers.cpp steps.cpp)

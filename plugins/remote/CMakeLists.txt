@@ -12,7 +12,7 @@ stepd_add_plugin_library(stepd_remote
   start_deadlines.cpp step_servers.cpp steps.cpp)
 target_include_directories(stepd_remote PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(stepd_remote PUBLIC stepd_http_request stepd::sdk Boost::headers
-  PRIVATE stepd_grpc_call PkgConfig::grpcpp)
+  PRIVATE stepd_grpc_call stepd_grpcpp)
 
 stepd_add_bundled_plugin(remote plugin.cpp)
 target_link_libraries(remote PRIVATE stepd_remote)

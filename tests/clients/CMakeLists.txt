@@ -1,4 +1,4 @@
 add_executable(client_driver driver.cpp)
 target_link_libraries(client_driver PRIVATE stepd_client stepd_build_options SQLite::SQLite3
   PkgConfig::libpq PkgConfig::mariadb PkgConfig::mongoc)
-target_compile_options(client_driver PRIVATE -O0)
+stepd_compile_quickly(client_driver)

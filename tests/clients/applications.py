@@ -5,7 +5,6 @@ A command is a line of JSON with the name of a function in `do`. The reply is {"
 that point, and waits for another line.
 """
 
-import fcntl
 import json
 import os
 import subprocess
@@ -24,13 +23,8 @@ EXACT = {"max": 2**63 - 1, "min": -2**63, "odd": 2**53 + 1, "safe": 2**53 - 1, "
          "text": "9007199254740993 \"Zoë\" \\ 订单 😀 \u2028 % ? '"}
 
 
-def install_node_modules():
-    with (HERE / "package-lock.json").open("rb") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        installed = NODE_MODULES / ".package-lock.json"
-        if not installed.exists() or installed.stat().st_mtime < os.stat(lock.name).st_mtime:
-            subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--quiet"],
-                           cwd=HERE, check=True)
+def require_node_modules():
+    require(NODE_MODULES.is_dir(), "npm packages are missing: run tools/setup core-tests")
 
 
 def environment_of(daemon):
@@ -44,7 +38,7 @@ class Application:
     def __init__(self, daemon, language, stderr=None):
         self.language = language
         if language == "node":
-            install_node_modules()
+            require_node_modules()
         command = {"c++": [daemon.build / "bin/client_driver"],
                    "python": [PYTHON, "-B", HERE / "driver.py"],
                    "node": ["node", HERE / "driver.mjs"]}[language]

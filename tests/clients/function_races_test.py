@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 sys.dont_write_bytecode = True
-from applications import NODE_MODULES, PYTHON, TREE, install_node_modules  # noqa: E402
+from applications import NODE_MODULES, PYTHON, TREE, require_node_modules  # noqa: E402
 from case import case, main, require, shown, submit, wait_for, wait_for_state  # noqa: E402
 from raw_worker_support import SOON, join  # noqa: E402
 
@@ -44,7 +44,7 @@ def running(daemon, command):
 
 @case("H4 G3: the loser of a race is undone if its result comes with the winner's", ())
 def _(daemon):
-    install_node_modules()
+    require_node_modules()
     daemon.start()
     steps = join(daemon, {"shop.hold": {"compensate": True, **SOON}})
     for language, command in WORKERS.items():

@@ -5,7 +5,7 @@ import shutil
 import sys
 
 sys.dont_write_bytecode = True
-from applications import NODE_MODULES, TREE, install_node_modules  # noqa: E402
+from applications import NODE_MODULES, TREE, require_node_modules  # noqa: E402
 from case import case, main  # noqa: E402
 from node_test import run_script  # noqa: E402
 
@@ -27,7 +27,7 @@ def _(daemon):
 @case("H1: a Node function runs and rolls back and survives deploys and bugs",
       ("wait", "message", "sqlite"), CONFIG)
 def _(daemon):
-    install_node_modules()
+    require_node_modules()
     (daemon.place / "shop.db").touch()
     daemon.start()
     run_script(daemon, "node_functions.mjs", NODE_PATH=str(NODE_MODULES),

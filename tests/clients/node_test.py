@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 sys.dont_write_bytecode = True
-from applications import HERE, NODE_MODULES, environment_of, install_node_modules  # noqa: E402
+from applications import HERE, NODE_MODULES, environment_of, require_node_modules  # noqa: E402
 from case import case, main, require  # noqa: E402
 from database_servers import Mariadb  # noqa: E402
 from postgres import Postgres  # noqa: E402
@@ -18,7 +18,7 @@ def run_script(daemon, name, **variables):
 
 
 def check_frameworks(daemon, dialect, url, sql):
-    install_node_modules()
+    require_node_modules()
     (daemon.place / "stepd.toml").write_text(
         f'[database.shop]\ndriver = "{dialect}"\nurl = "{url}"\noutbox = true\n', "utf-8")
     daemon.start()
@@ -39,7 +39,7 @@ def _(daemon):
 
 @case("U7: an embedded Node worker stops and starts and shares steps with a server", ("remote",))
 def _(daemon):
-    install_node_modules()
+    require_node_modules()
     run_script(daemon, "node_worker.mjs", STEPD_PROGRAM=str(daemon.build / "bin/stepd"),
                PLUGINS=str(daemon.place / "plugins"), NODE_PATH=str(NODE_MODULES))
 

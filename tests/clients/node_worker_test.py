@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 sys.dont_write_bytecode = True
-from applications import NODE_MODULES, TREE, environment_of, install_node_modules  # noqa: E402
+from applications import NODE_MODULES, TREE, environment_of, require_node_modules  # noqa: E402
 from case import (  # noqa: E402
     case, children_of, listen_on_port, lives, main, require, require_in, submit, wait_for,
     wait_for_state,
@@ -35,7 +35,7 @@ export const worker = new Worker({ concurrency: 4 })
 def make_project(daemon, with_ws=True):
     shutil.copytree(TREE / "sdk/node", daemon.place / "node_modules/stepd")
     if with_ws:
-        install_node_modules()
+        require_node_modules()
         (daemon.place / "node_modules/ws").symlink_to(NODE_MODULES / "ws")
     (daemon.place / "shop.mjs").write_text(SHOP, "utf-8")
     (daemon.place / "parts").mkdir()

@@ -14,7 +14,7 @@ import sys
 
 sys.dont_write_bytecode = True
 from applications import (  # noqa: E402
-    HERE, NODE_MODULES, PYTHON, TREE, environment_of, install_node_modules,
+    HERE, NODE_MODULES, PYTHON, TREE, environment_of, require_node_modules,
 )
 from broker_servers import free_ports  # noqa: E402
 from case import case, main, require, require_in, wait_for  # noqa: E402
@@ -118,7 +118,7 @@ def job_fields(schema):
 @case("a new Node project places an order and serves a compensated step and has types",
       ("postgres",))
 def _(daemon):
-    install_node_modules()
+    require_node_modules()
     with Postgres(daemon.build, fsync="off") as server:
         url = server.new_database("shop")
         project = Project(daemon, DATABASE_URL=url, npm_config_offline="true",

@@ -3,7 +3,7 @@
 import sys
 
 sys.dont_write_bytecode = True
-from applications import NODE_MODULES, TREE, install_node_modules  # noqa: E402
+from applications import NODE_MODULES, TREE, require_node_modules  # noqa: E402
 from case import case, main, processes_of, require, require_in  # noqa: E402
 from python_projects import Project  # noqa: E402
 
@@ -24,7 +24,7 @@ def _(daemon):
                  PYTEST_PLUGINS="stepd.pytest_plugin") as project:
         (project.folder / "node_modules").mkdir()
         (project.folder / "node_modules/stepd").symlink_to(TREE / "sdk/node")
-        install_node_modules()
+        require_node_modules()
         (project.folder / "node_modules/ws").symlink_to(NODE_MODULES / "ws")
 
         project.follow("testing-applications.md", {})

@@ -4,10 +4,15 @@
 # Those storms run on the release build, because one of them can take hours under the sanitizers.
 function(stepd_add_storm name script)
   set(options LABELS storm PROPERTIES TIMEOUT 1200 COST 1000 PROCESSORS 2)
+  if(name MATCHES "^crash/N1")  # Its hosts have short leases.
+    list(APPEND options RUN_SERIAL ON)
+  endif()
   # The time of P2 and D11 goes into databases or a model of the disk, which are not sanitized.
   # The storms J2, N1 and M9 would add minutes under the sanitizers.
   if(name MATCHES "^crash/(P2|D11|J2|N1|M9)")
     list(INSERT options 1 long_in_dev)
+  elseif(name MATCHES "^crash/D2")
+    list(INSERT options 1 core)
   elseif(name MATCHES "^long/")
     set(options LABELS long release PROPERTIES TIMEOUT 7200 PROCESSORS 2)
   endif()
@@ -42,10 +47,12 @@ stepd_add_storm("long/M9: a hundred thousand messages are counted once over kill
   message_storm.py --messages 100000)
 
 # Orders with their mails, while the application, stepd and the database are killed in turn.
-add_executable(order_placer ${CMAKE_CURRENT_LIST_DIR}/order_placer.cpp)
-target_link_libraries(order_placer PRIVATE stepd_client stepd_build_options SQLite::SQLite3
-  PkgConfig::libpq PkgConfig::mariadb PkgConfig::mongoc)
-target_compile_options(order_placer PRIVATE -O0)
+if(STEPD_CONNECTORS)
+  add_executable(order_placer ${CMAKE_CURRENT_LIST_DIR}/order_placer.cpp)
+  target_link_libraries(order_placer PRIVATE stepd_client stepd_build_options SQLite::SQLite3
+    PkgConfig::libpq PkgConfig::mariadb PkgConfig::mongoc)
+  stepd_compile_quickly(order_placer)
+endif()
 stepd_add_storm("crash/P2: no kill leaves an order without its job or a job without its order"
   order_storm.py --orders 300)
 stepd_add_storm("crash/P2: no kill separates an order from its job on MongoDB"
@@ -71,7 +78,7 @@ stepd_add_system_test("crash/U4 U5 U6 U7: workers move money through a deploy an
   kill_and_restart_host ${worker_storm_options})
 stepd_add_system_test("crash/U4 U6 U7: workers move money while three hosts fail"
   ${worker_storm} --hosts 3 --failures kill_host silence_database drain_host cut_connections
-  ${worker_storm_options})
+  ${worker_storm_options} RUN_SERIAL ON)
 stepd_add_storm("long/U4 U5 U6 U7: workers move money through ten rounds of failures"
   worker_storm.py --rounds 10)
 stepd_add_storm("long/U4 U5 U6 U7: workers of three hosts move money through ten rounds"

@@ -23,7 +23,7 @@ import traceback
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
-from daemon import Daemon, OutOfTime, Trouble, wait_for  # noqa: E402
+from daemon import OUT_OF_TIME, Daemon, OutOfTime, Trouble, Unreachable, wait_for  # noqa: E402
 from stores import chosen_store, on_postgres  # noqa: E402
 
 SKIPPED = 77
@@ -81,6 +81,12 @@ def shown(daemon, job):
     return daemon.get(f"/v1/jobs/{job}")
 
 
+def with_job(trouble, job):
+    """A job that has settled or parked in another state is a wrong result, and not a late one."""
+    kind = Trouble if job["state"] in {*SETTLED, "parked"} else type(trouble)
+    return kind(f"{trouble}; it is {json.dumps(job)}")
+
+
 def wait_for_state(daemon, job, *states):
     """The job once it is in one of these states."""
     def in_state():
@@ -90,7 +96,7 @@ def wait_for_state(daemon, job, *states):
     try:
         return wait_for(f"job {job} is {' or '.join(states)}", in_state)
     except Trouble as trouble:
-        raise Trouble(f"{trouble}; it is {json.dumps(shown(daemon, job))}") from None
+        raise with_job(trouble, shown(daemon, job)) from None
 
 
 def wait_for_step(daemon, job, name, state):
@@ -98,7 +104,10 @@ def wait_for_step(daemon, job, name, state):
         found = next(step for step in shown(daemon, job)["steps"] if step["id"] == name)
         return found if found["state"] == state else None
 
-    return wait_for(f"step {name} of job {job} is {state}", in_state)
+    try:
+        return wait_for(f"step {name} of job {job} is {state}", in_state)
+    except OutOfTime as trouble:
+        raise with_job(trouble, shown(daemon, job)) from None
 
 
 @contextlib.contextmanager
@@ -196,6 +205,14 @@ def attempt(build, place, function):
     return None
 
 
+def only_ran_out_of_time(error):
+    """A timeout during the cleanup after another failure does not hide that failure."""
+    is_late = isinstance(error, (OutOfTime, subprocess.TimeoutExpired))
+    while is_late and (error := error.__context__):
+        is_late = isinstance(error, (OutOfTime, subprocess.TimeoutExpired, Unreachable, OSError))
+    return is_late and not Daemon.any_has_crashed
+
+
 def run(build, name):
     function, plugins, config = CASES[name]
     # A socket's path may have 107 bytes: the folder stays short wherever the tree lies.
@@ -212,6 +229,8 @@ def run(build, name):
               f"all is kept in {place}; the daemon's last words:")
         daemon = Daemon(build, place)
         print(daemon.last_words() if daemon.log.exists() else "none")
+        if only_ran_out_of_time(error):
+            print(OUT_OF_TIME)
         return 1
     shutil.rmtree(place)
     print(f"SKIPPED {name}: {skip}" if skip else f"passed {name}")

@@ -66,9 +66,24 @@ set(quick_on_postgres
   "D8: a wrong call is not made"
   "D8: a wrong permit count")
 
-# All cases run on the release build. The address sanitizer gets an eighth of them, chosen by a hash
-# of their names, and all cases of these files, whose input is bad, old or foreign.
-set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|frozen_abi|tls|upgrade)_test\\.py$")
+# tools/test runs all cases of these files, and the cases of the list after them, on dev. They may
+# need no connector, and nothing that `tools/setup core-tests` does not install.
+set(core_files bad_input control_flow cpp_functions crash frozen_abi links readme replacement
+  stepctl tools)
+set(core_cases
+  "H2: C++ functions that 4543852f began end with their keys on today"
+  "H2: Python functions that 4543852f began end with their keys on today"
+  "H2: Node functions that 4543852f began end with their keys on today"
+  "V1 V5: apply stores a folder"
+  "O1: cancel turns a waiting job back"
+  "M6: an order is paid and packed"
+  "K2 K4: run and backfill"
+  "X6 X7 X12: tokens and what they did")
+
+# The integration run has all cases on the release build. The address sanitizer gets an eighth of
+# them, chosen by a hash of their names, and all cases of these files, whose input is bad, old or
+# foreign.
+set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|tls|upgrade)_test\\.py$")
 set(hashes_in_dev "^[01]")
 # These run under the thread sanitizer too. They may load only the plugins of `threaded_tests`.
 set(with_thread_sanitizer
@@ -108,14 +123,20 @@ macro(stepd_find_case result list name)
   endforeach()
 endmacro()
 
-set(unmatched_quick_on_postgres ${quick_on_postgres})
-set(unmatched_with_thread_sanitizer ${with_thread_sanitizer})
+include(${CMAKE_CURRENT_LIST_DIR}/expiry_cases.cmake)
+set(case_lists about_expiry core_cases core_files quick_on_postgres with_thread_sanitizer)
+foreach(list IN LISTS case_lists)
+  set(unmatched_${list} ${${list}})
+endforeach()
+
 file(GLOB scripts CONFIGURE_DEPENDS
   end_to_end/*_test.py dashboard/*_test.py manual/*_test.py clients/*_test.py)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${scripts})
 foreach(script IN LISTS scripts)
   file(STRINGS ${script} cases REGEX "^@case")
   string(REGEX REPLACE ".*/(.*)/.*" "\\1" folder ${script})
+  string(REGEX REPLACE ".*/(.*)_test\\.py" "\\1" subject ${script})
+  list(REMOVE_ITEM unmatched_core_files ${subject})
   foreach(case IN LISTS cases)
     if(NOT case MATCHES "^@case\\(\"([^\"]+)\"")
       message(FATAL_ERROR "${script}: `${case}` does not name its case on the same line")
@@ -127,18 +148,24 @@ foreach(script IN LISTS scripts)
       continue()
     endif()
     string(MD5 hash "${name}")
+    stepd_find_case(is_alone about_expiry name)
     set(labels)
     if(script MATCHES "assertions_test\\.py$" AND NOT name MATCHES "wrong permit count")
       set(labels dev)  # Only that build has the daemon with planted bugs.
-    elseif(NOT hash MATCHES "${hashes_in_dev}" AND NOT script MATCHES "${whole_in_dev}")
+    elseif(is_alone OR NOT (hash MATCHES "${hashes_in_dev}" OR script MATCHES "${whole_in_dev}"))
       set(labels long_in_dev)
     endif()
     set(builds ${labels})
+    stepd_find_case(is_core core_cases name)
+    if(is_core OR subject IN_LIST core_files)
+      set(labels core)
+    endif()
     stepd_find_case(is_threaded with_thread_sanitizer name)
     if(is_threaded)
       list(APPEND labels threads)
     endif()
-    stepd_add_system_test("${folder}/${name}" ${script} "${name}" LABELS ${labels})
+    stepd_add_system_test("${folder}/${name}" ${script} "${name}" LABELS ${labels}
+      PROPERTIES RUN_SERIAL ${is_alone})
 
     if(NOT folder STREQUAL "end_to_end" OR script MATCHES "/cluster_[^/]*$")
       continue()
@@ -151,10 +178,6 @@ foreach(script IN LISTS scripts)
       set(labels postgres ${builds})
     endif()
     stepd_add_system_test("${test}" ${script} "${name}" LABELS ${labels}
-      PROPERTIES ENVIRONMENT STEPD_TEST_STORE=postgres)
+      PROPERTIES ENVIRONMENT STEPD_TEST_STORE=postgres RUN_SERIAL ${is_alone})
   endforeach()
 endforeach()
-if(unmatched_quick_on_postgres OR unmatched_with_thread_sanitizer)
-  message(FATAL_ERROR "${CMAKE_CURRENT_LIST_FILE}: no case begins with: "
-    "${unmatched_quick_on_postgres} ${unmatched_with_thread_sanitizer}")
-endif()

@@ -16,7 +16,7 @@ from postgres import Cluster
 
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/clients"))
-from applications import NODE_MODULES, PYTHON, environment_of, install_node_modules  # noqa: E402
+from applications import NODE_MODULES, PYTHON, environment_of, require_node_modules  # noqa: E402
 
 SECRET = "open-sesame-42"
 ONCE = {"retry": {"attempts_max": 1}}
@@ -182,7 +182,7 @@ def _(daemon):
       config='in_process = ["talker"]\n' + WITH_SECRET)
 def _(daemon):
     start_with_talker(daemon)
-    install_node_modules()
+    require_node_modules()
     with running(daemon, PYTHON, "-B", "-c", PYTHON_WORKER), running(
             daemon, "node", "-e", NODE_WORKER, TREE / "sdk/node/lib/worker.js"):
         wait_for("both connect", lambda: all(daemon.ask("GET", f"/v1/step-types/{kind}")[0] == 200

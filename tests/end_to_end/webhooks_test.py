@@ -22,7 +22,7 @@ from webhook_sender import (
 
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/clients"))
-from applications import install_node_modules  # noqa: E402
+from applications import require_node_modules  # noqa: E402
 
 MORE_SECRETS = """
 [secret.other]
@@ -49,7 +49,7 @@ def stored(daemon):
 
 
 def signed_by_libraries(ages):
-    install_node_modules()
+    require_node_modules()
     ran = subprocess.run(["node", TREE / "tests/clients/webhook_signer.mjs"], capture_output=True,
                          input=json.dumps({"secret": SECRET, "body": BODY, "ages": ages}),
                          text=True, check=False, timeout=120)

@@ -17,7 +17,7 @@ set(in_long_run LABELS long release PROPERTIES TIMEOUT 7200 PROCESSORS 2)
 
 stepd_add_system_test("functions/H1 H2 H4: the scenarios agree with plain runs over two kills"
   ${random_programs} --programs 0 --kills 2 --variants python_uncached node cpp
-  LABELS dev PROPERTIES TIMEOUT 1200)
+  LABELS core dev PROPERTIES TIMEOUT 1200 COST 1000)
 stepd_add_system_test("functions/H2 H3 H4: a race and a patch survive a crash at every commit"
   ${every_commit} --scenarios race patch --variants python node_uncached cpp ${in_release})
 stepd_add_system_test("functions/H2 H4 G3: random programs agree with plain runs on two hosts"

@@ -15,7 +15,7 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "workers"))
 from harness import Worker  # noqa: E402
 from applications import (NODE_MODULES, PYTHON, TREE, environment_of,  # noqa: E402
-                          install_node_modules)
+                          require_node_modules)
 from case import SETTLED, Daemon, Trouble, require, shown, step, wait_for  # noqa: E402
 from daemon import Unreachable  # noqa: E402
 from oracle import faults_of  # noqa: E402
@@ -67,7 +67,7 @@ class Rig:
         self._pending = []
 
     def start(self):
-        install_node_modules()
+        require_node_modules()
         for host in self.hosts:
             host.start()
             require("plugin refused" not in host.last_words(), host.last_words())
@@ -168,7 +168,7 @@ class Rig:
                 wait_for(f"{left[0].ledger} settles", progresses, patience=300, interval=0.05)
             except Trouble as trouble:
                 why = self.hosts[0].stepctl("job", "why", left[0].job, check=False).stdout
-                raise Trouble(f"{trouble}\n{why}{left[0].document()}") from None
+                raise type(trouble)(f"{trouble}\n{why}{left[0].document()}") from None
         self.judged += len(self.open_runs)
         self.open_runs = []
 

@@ -12,9 +12,9 @@ add_custom_command(OUTPUT ${made} shop.pb
   DEPENDS ${protos})
 add_executable(grpc_shop server/main.cpp ${made})
 target_include_directories(grpc_shop SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
-target_link_libraries(grpc_shop PRIVATE ${grpcpp_reflection_library} PkgConfig::grpcpp
+target_link_libraries(grpc_shop PRIVATE ${grpcpp_reflection_library} stepd_grpcpp
   Threads::Threads)
-target_compile_options(grpc_shop PRIVATE -O0)
+stepd_compile_quickly(grpc_shop)
 add_dependencies(grpc_test grpc_shop)
 target_compile_definitions(grpc_test PRIVATE STEPD_GRPC_SHOP="$<TARGET_FILE:grpc_shop>"
   STEPD_GRPC_DESCRIPTORS="${CMAKE_CURRENT_BINARY_DIR}/shop.pb")

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/clients"))
-from applications import NODE_MODULES, PYTHON, environment_of, install_node_modules  # noqa: E402
+from applications import NODE_MODULES, PYTHON, environment_of, require_node_modules  # noqa: E402
 from case import require, wait_for  # noqa: E402
 
 BLOCK = re.compile(r"^#+ (?P<heading>[^\n]*)"
@@ -47,7 +47,7 @@ def matches(expected, printed):
 
 def install_node_package(place):
     """Does what `npm install` of stepd, ws and typescript would do."""
-    install_node_modules()
+    require_node_modules()
     modules = place / "node_modules"
     shutil.copytree(TREE / "sdk/node", modules / "stepd")
     (modules / "ws").symlink_to(NODE_MODULES / "ws")

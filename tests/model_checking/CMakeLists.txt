@@ -18,6 +18,8 @@ add_test(NAME "model_checking/the search comes across what it must"
   COMMAND ${model_check} sights)
 add_test(NAME "model_checking/a search cut short is not taken for a complete one"
   COMMAND ${model_check} self_test)
+get_directory_property(tests TESTS)
+set_tests_properties(${tests} PROPERTIES LABELS integration)
 # No change of the product's code can break the model, so its two largest searches run only
 # in a long run.
 set_tests_properties("model_checking/D3: two hosts and three crashes break no promise"

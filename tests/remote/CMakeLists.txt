@@ -9,8 +9,8 @@ add_custom_command(OUTPUT ${made}
   DEPENDS ${folder}/remote.proto)
 add_executable(remote_steps server/main.cpp ${made})
 target_include_directories(remote_steps SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
-target_link_libraries(remote_steps PRIVATE PkgConfig::grpcpp Threads::Threads)
-target_compile_options(remote_steps PRIVATE -O0)
+target_link_libraries(remote_steps PRIVATE stepd_grpcpp Threads::Threads)
+stepd_compile_quickly(remote_steps)
 add_dependencies(remote_test remote_steps)
 target_compile_definitions(remote_test PRIVATE
   STEPD_EXAMPLE_SERVER="${folder}/example/shop.py"

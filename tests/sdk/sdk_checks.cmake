@@ -101,3 +101,5 @@ set_tests_properties("sdk/the plugin of the README greets"
 
 add_test(NAME "sdk/everything public in the headers is described"
   COMMAND ${PROJECT_SOURCE_DIR}/tools/reference ${CMAKE_CURRENT_BINARY_DIR}/reference)
+set_tests_properties("sdk/everything public in the headers is described"
+  sdk/outside_the_tree/fetch_content sdk/outside_the_tree/gcc PROPERTIES LABELS integration)

@@ -16,7 +16,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "clients"))
 from applications import (NODE_MODULES, PYTHON, TREE, environment_of,  # noqa: E402
-                          install_node_modules)
+                          require_node_modules)
 from case import case, require, step, wait_for, wait_for_state  # noqa: E402
 from postgres import Proxy  # noqa: E402
 from private_postgres import PR_SET_PDEATHSIG  # noqa: E402
@@ -167,7 +167,7 @@ class Fleet:
             "CHECK": json.dumps(settings), "PYTHONPATH": str(TREE / "sdk/python/src"),
             "NODE_PATH": str(NODE_MODULES)}
         if command == "node":
-            install_node_modules()
+            require_node_modules()
         if proxy:
             variables["STEPD_SERVER"] = f"http://127.0.0.1:{proxy.port}"
         self.workers[name] = Worker(command, name, self.daemon.place / f"{name}.log",

@@ -1,6 +1,8 @@
 # Each `@scenario` is a test for each bundled worker.
 
-# Only these run on the dev build by default, and only with the Node worker.
+# tools/test runs these, with the Python and the Node worker.
+set(core_scenarios "every outcome of execute|compensations and probes")
+# The integration run has only these on the dev build, and only with the Node worker.
 set(scenarios_in_dev "U8|cut connection|sent ahead|orderly restart")
 # Coroutines differ from threads mainly in how they are stopped.
 set(scenarios_with_asyncio "nothing overtakes|SIGTERM")
@@ -14,19 +16,23 @@ foreach(script IN LISTS scripts)
   file(STRINGS ${script} scenarios REGEX "^@scenario")
   list(TRANSFORM scenarios REPLACE "^@scenario\\(\"([^\"]+)\".*" "\\1")
   foreach(name IN LISTS scenarios)
+    stepd_find_case(is_alone about_expiry name)
     foreach(worker python asyncio node)
       set(test "workers/${worker}/${name}")
       set(labels long_in_dev)
-      if(worker STREQUAL "node" AND name MATCHES "${scenarios_in_dev}")
+      if(NOT worker STREQUAL "asyncio" AND name MATCHES "${core_scenarios}")
+        set(labels core)
+      elseif(worker STREQUAL "node" AND name MATCHES "${scenarios_in_dev}")
         set(labels)
       elseif((worker STREQUAL "python" AND name MATCHES "${scenarios_only_with_node}")
           OR (worker STREQUAL "asyncio" AND NOT name MATCHES "${scenarios_with_asyncio}"))
         set(test "long/${test}")
         set(labels long)
       endif()
-      stepd_add_system_test("${test}" ${check_worker} ${worker} "${name}" LABELS ${labels})
+      stepd_add_system_test("${test}" ${check_worker} ${worker} "${name}" LABELS ${labels}
+        PROPERTIES RUN_SERIAL ${is_alone})
     endforeach()
     stepd_add_system_test("long/postgres/workers/${name}" ${check_worker} node "${name}"
-      LABELS long PROPERTIES ENVIRONMENT STEPD_TEST_STORE=postgres)
+      LABELS long PROPERTIES ENVIRONMENT STEPD_TEST_STORE=postgres RUN_SERIAL ${is_alone})
   endforeach()
 endforeach()

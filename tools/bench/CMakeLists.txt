@@ -4,9 +4,11 @@ add_executable(stepd-bench main.cpp calls.cpp floor.cpp letter_floor.cpp letters
 # SQLite comes with stepd_storage. SQLite::SQLite3 would replace it with the slower shared library.
 target_link_libraries(stepd-bench PRIVATE stepd_client stepd_storage stepd_contained stepd_runtime
   CLI11::CLI11 Threads::Threads)
-stepd_group_sources(stepd-bench 12)
+stepd_use_pch(stepd-bench engine)
+stepd_group_sources(stepd-bench 30)
 add_executable(stepd-bench-load load.c)
 target_link_libraries(stepd-bench-load PRIVATE ${CMAKE_DL_LIBS})
 add_dependencies(stepd-bench stepd-bench-load)
 add_executable(stepd-bench-claims claims.cpp)
 target_link_libraries(stepd-bench-claims PRIVATE stepd_storage_postgres)
+stepd_use_pch(stepd-bench-claims store)

@@ -15,7 +15,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 TREE = Path(__file__).resolve().parents[2]
 sys.path += [str(TREE / "tools"), str(TREE / "tests/clients")]
-from applications import NODE_MODULES, PYTHON, install_node_modules  # type: ignore # noqa: E402
+from applications import NODE_MODULES, PYTHON, require_node_modules  # type: ignore # noqa: E402
 from cluster import NOOP, Bench, require_built, submit  # noqa: E402
 from daemon import Daemon, Trouble, wait_for  # noqa: E402
 from figures import Figure, print_figures  # noqa: E402
@@ -151,7 +151,7 @@ def occupied(bench: Bench, slots: int, waiting: int) -> Iterator[Daemon]:
 
 
 def measure(bench: Bench, only: Collection[str]) -> Iterator[Figure]:
-    install_node_modules()  # The package `ws` is among those of the tests.
+    require_node_modules()  # The package `ws` is among those of the tests.
     sizes, jobs = sizes_of(bench), bench.scaled(JOBS["plain"])
     for _ in range(bench.rounds):
         with new_daemon(bench, "demo", "") as daemon:

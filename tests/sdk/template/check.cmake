@@ -19,7 +19,7 @@ run(${CMAKE_COMMAND} -S orchard -B build -G ${GENERATOR}
 run(${CMAKE_COMMAND} --build build)
 run(${CMAKE_CTEST_COMMAND} --test-dir build --output-on-failure --no-tests=error)
 # In its own words: both tests were there, and no check of a call was left out for its arguments.
-execute_process(COMMAND ${STEPCTL} --output json plugin validate build/orchard.so
+execute_process(COMMAND ${STEPCTL} --output json plugin validate build/orchard.so --seed 1
   WORKING_DIRECTORY ${WORK} OUTPUT_VARIABLE told COMMAND_ERROR_IS_FATAL ANY)
 if(told MATCHES "others: --args" OR NOT told MATCHES "after a crash before and after each")
   message(FATAL_ERROR "the example arguments show nothing:\n${told}")

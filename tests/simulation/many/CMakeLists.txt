@@ -20,4 +20,4 @@ add_test(NAME "simulation/D2: every planted bug is found by a story of chance"
 add_test(NAME "simulation/P2 P5 P6 P7 P9 P10 P11: no story of 2000 orders breaks a promise"
   COMMAND simulate --orders --from 0 --seeds 2000)
 get_directory_property(tests TESTS)
-set_tests_properties(${tests} PROPERTIES LABELS simulation PROCESSORS 2 TIMEOUT 600)
+set_tests_properties(${tests} PROPERTIES LABELS simulation TIMEOUT 600)

@@ -13,7 +13,7 @@ add_executable(stepd-bench-bare main.cpp brokers.cpp grpc.cpp http.cpp mail.cpp 
 set_target_properties(stepd-bench-bare PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 target_include_directories(stepd-bench-bare SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(stepd-bench-bare PRIVATE stepd_build_options grpc++_reflection mosquitto
-  PkgConfig::grpcpp PkgConfig::librabbitmq PkgConfig::hiredis PkgConfig::libnats CURL::libcurl
+  stepd_grpcpp PkgConfig::librabbitmq PkgConfig::hiredis PkgConfig::libnats CURL::libcurl
   Poco::Net Threads::Threads)
 
 add_custom_target(connector-bench)
