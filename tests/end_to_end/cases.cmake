@@ -68,8 +68,7 @@ set(quick_on_postgres
 
 # tools/test runs all cases of these files, and the cases of the list after them, on dev. They may
 # need no connector, and nothing that `tools/setup core-tests` does not install.
-set(core_files bad_input control_flow cpp_functions crash frozen_abi links readme replacement
-  stepctl tools)
+set(core_files bad_input control_flow cpp_functions crash readme replacement stepctl tools)
 set(core_cases
   "H2: C++ functions that 4543852f began end with their keys on today"
   "H2: Python functions that 4543852f began end with their keys on today"
@@ -83,7 +82,7 @@ set(core_cases
 # The integration run has all cases on the release build. The address sanitizer gets an eighth of
 # them, chosen by a hash of their names, and all cases of these files, whose input is bad, old or
 # foreign.
-set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|tls|upgrade)_test\\.py$")
+set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|frozen_abi|tls|upgrade)_test\\.py$")
 set(hashes_in_dev "^[01]")
 # These run under the thread sanitizer too. They may load only the plugins of `threaded_tests`.
 set(with_thread_sanitizer

@@ -21,8 +21,9 @@ set_source_files_properties(${copies} PROPERTIES HEADER_FILE_ONLY ON)
 stepd_add_groups(stepd_planted_objects 12 ../copies/ ${stepd_replaced_paths})
 
 add_library(stepd_planted INTERFACE)
+# The C++ library comes first, or a copy of one of its functions would pull in a sound object.
 target_link_libraries(stepd_planted INTERFACE $<TARGET_OBJECTS:stepd_planted_objects>
-  stepd_rehearsal stepd_runtime stepd_storage)
+  stdc++ stepd_rehearsal stepd_runtime stepd_storage)
 
 # The daemon with one of these bugs, for the tests of its assertions.
 add_executable(stepd-planted bug_from_environment.cpp $<TARGET_OBJECTS:stepd>)

@@ -16,14 +16,15 @@ set(precompiled ${CMAKE_CURRENT_BINARY_DIR}/precompiled)
 file(MAKE_DIRECTORY ${precompiled}/stepd)
 add_test(NAME sdk/compiler_reads COMMAND ${STEPD_GXX} -std=c++20 -w -I${headers}
   -x c++-header ${headers}/stepd/plugin.hpp -o ${precompiled}/stepd/plugin.hpp.gch)
-set_tests_properties(sdk/compiler_reads PROPERTIES FIXTURES_SETUP sdk_headers)
+set_tests_properties(sdk/compiler_reads PROPERTIES FIXTURES_SETUP sdk_headers LABELS integration)
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/refused/*.cpp)
 foreach(source IN LISTS sources)
   cmake_path(GET source STEM name)
   add_test(NAME sdk/compiler_says/${name} COMMAND ${CMAKE_COMMAND}
     -D COMPILER=${STEPD_GXX} -D INCLUDE=${headers} -D PRECOMPILED=${precompiled}
     -D SOURCE=${source} -P ${CMAKE_CURRENT_LIST_DIR}/refused/expect.cmake)
-  set_tests_properties(sdk/compiler_says/${name} PROPERTIES FIXTURES_REQUIRED sdk_headers)
+  set_tests_properties(sdk/compiler_says/${name} PROPERTIES
+    FIXTURES_REQUIRED sdk_headers LABELS integration)
 endforeach()
 
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
