@@ -11,6 +11,7 @@ import os
 import re
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 from new_code import BASE, SKIPPED, NewCode
@@ -51,11 +52,14 @@ def findings(tree: Path, command: list[str], files: list[str]) -> str:
 def check_python(tree: Path, files: list[str]) -> str:
     found = findings(tree, ["flake8", f"--config={TOOLS.parent / '.flake8'}"], files)
     mypy = ["mypy", "--disallow-untyped-defs", "--disallow-incomplete-defs", "--no-error-summary",
-            "--follow-imports=silent", "--scripts-are-modules", f"--cache-dir={os.devnull}"]
+            "--follow-imports=silent", "--scripts-are-modules"]
     sources = [name for name in files if not is_test(name)]
-    # Scripts in different folders may have the same module name.
-    for folder in sorted({Path(name).parent for name in sources}):
-        found += findings(tree, mypy, [name for name in sources if Path(name).parent == folder])
+    # Scripts in different folders may have the same module name. The runs share a cache, so that
+    # mypy reads the standard library once.
+    with tempfile.TemporaryDirectory() as cache:
+        for folder in sorted({Path(name).parent for name in sources}):
+            found += findings(tree, [*mypy, f"--cache-dir={cache}"],
+                              [name for name in sources if Path(name).parent == folder])
     return found
 
 
