@@ -100,7 +100,9 @@ def check_keys(daemon, jobs, version):
 
 
 def send(daemon, key, event):
-    daemon.stepctl("event", "send", key, "--id", event, "--data", '{"by":"bob"}')
+    body = json.dumps({"key": key, "id": event, "data": {"by": "bob"}}, separators=(",", ":"))
+    status, text = daemon.ask("POST", "/v1/events", body)
+    require(status < 300, text)
 
 
 def check_messages(daemon):
@@ -154,7 +156,8 @@ def check_bundles(daemon):
         found = daemon.get("/v1/messages/news")["letters"]
         return found if len({letter["subscriber"] for letter in found}) == 300 else None
 
-    greeted = wait_for_state(daemon, wait_for("all letters", letters)[-1]["job"], "succeeded")
+    last = wait_for("all letters", letters, interval=0.25)[-1]
+    greeted = wait_for_state(daemon, last["job"], "succeeded")
     require((greeted["name"], greeted["output"]) == ("reader299", {"text": "hello all"}), greeted)
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Step types that the configuration names, served by the example of plugins/remote."""
 
+import contextlib
 import signal
 import sqlite3
 import subprocess
@@ -10,6 +11,8 @@ from pathlib import Path
 from case import (
     case, main, require, require_in, shown, step, submit, wait_for, wait_for_state,
 )
+from ports import reserved_port
+from step_server_support import start, wait_for_reason
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "plugins/remote/example"
 
@@ -20,7 +23,8 @@ class Shop:
     def __init__(self, daemon):
         self.ledger = daemon.place / "shop.sqlite"
         self.log = daemon.place / "shop.log"
-        self.port = 0
+        self._reservation = contextlib.ExitStack()
+        self.port = self._reservation.enter_context(reserved_port())
         self.start()
 
     def start(self):
@@ -30,8 +34,6 @@ class Shop:
                 [sys.executable, EXAMPLE / "shop.py", str(self.port), self.ledger],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         wait_for("the shop says where it is", lambda: "/\n" in self.log.read_text("utf-8"))
-        line = self.log.read_text("utf-8").splitlines()[0]
-        self.port = int(line.rstrip("/").rpartition(":")[2])
 
     def kill(self):
         self.process.send_signal(signal.SIGKILL)
@@ -50,6 +52,7 @@ class Shop:
 
     def __exit__(self, *_):
         self.kill()
+        self._reservation.close()
 
 
 def configure(daemon, shop, first="", name="shop.charge"):
@@ -102,9 +105,9 @@ def _(daemon):
         daemon.start()
         jobs = []
         for _ in range(3):
-            jobs += [submit(daemon, {"name": "one", "steps": [charge(7)]}) for _ in range(15)]
+            jobs += [start(daemon, charge(7)) for _ in range(15)]
             shop.kill()
-            jobs += [submit(daemon, {"name": "one", "steps": [charge(7)]}) for _ in range(5)]
+            jobs += [start(daemon, charge(7)) for _ in range(5)]
             shop.start()
             daemon.kill()
             daemon.start()
@@ -122,13 +125,12 @@ def _(daemon):
         shop.kill()
         job = submit(daemon, {"name": "one", "steps": [charge(7)]})
         wait_for("it was tried", lambda: shown(daemon, job)["steps"][0]["attempts"] > 0)
-        require_in("could not connect", daemon.stepctl("job", "why", job).stdout)
+        wait_for_reason(daemon, job, "could not connect")
         daemon.stop()
         shop.start()
         configure(daemon, shop, name="shop.other")
         daemon.start()
-        require_in("shop.charge", wait_for("it waits", lambda: daemon.stepctl(
-            "job", "why", job).stdout))
+        wait_for_reason(daemon, job, "shop.charge")
         require(shown(daemon, job)["state"] not in ("succeeded", "failed"), "it has settled")
         daemon.stop()
         configure(daemon, shop)

@@ -4,8 +4,8 @@
 import os
 import sys
 
-from case import (case, main, require, require_in, step, submit, wait_for, wait_for_state,
-                  wait_for_step)
+from case import (case, children_of, main, require, require_in, step, submit, wait_for,
+                  wait_for_state, wait_for_step)
 from daemon import Daemon
 
 BUILT_AS = b"1.000000.0"
@@ -42,8 +42,7 @@ def modules_of(daemon, job):
 
 def process_count(daemon):
     """How many processes run the plugin."""
-    return len([name for name in os.listdir("/proc") if name.isdigit()
-                and b"test.versions" in command_line(name)])
+    return sum(b"test.versions" in command_line(each) for each in children_of(daemon.process_id()))
 
 
 def command_line(process):
@@ -173,7 +172,7 @@ def _(daemon):
     require(calls[:3] == [failing] * 3 and calls[-1] == first, f"its calls went to {calls}")
     said = plugins(daemon, "refused")[version(2)]["refused"]
     require_in([f"was taken back for {version(1)}", "copy a corrected build here"], said)
-    require_in("taken back", daemon.log.read_text(encoding="utf-8"))
+    wait_for("it is logged", lambda: "taken back" in daemon.log.read_text(encoding="utf-8"))
     daemon.kill()
     daemon.start()
     require(wait_until_loaded(daemon, 1)["module"] == first, "the first build did not come back")

@@ -2,12 +2,14 @@
 """Jobs made from settled ones, and verbs about many jobs, against the real daemon."""
 
 import json
+import os
 import sqlite3
 import sys
 import threading
 
 from case import (
-    case, main, require, require_in, shown, step, submit, wait_for, wait_for_state, wait_for_step,
+    case, children_of, lives, main, require, require_in, shown, step, submit, wait_for,
+    wait_for_state, wait_for_step,
 )
 
 LONG = 600_000  # milliseconds: longer than any test
@@ -156,14 +158,14 @@ def _(daemon):
                refused(daemon, "job", "undo", old, "--request-id", "r-1"))
 
 
-def out_of_reach(daemon):
+def out_of_reach(daemon, make=os.mkdir, remove=os.rmdir):
     """The file in which deeds are undone, made unwritable; answers what puts it back."""
     file, aside = daemon.place / "deeds", daemon.place / "deeds.aside"
     file.rename(aside)
-    file.mkdir()
+    make(file)
 
     def put_back():
-        file.rmdir()
+        remove(file)
         aside.rename(file)
     return put_back
 
@@ -187,8 +189,13 @@ def _(daemon):
     said = refused(daemon, "job", "undo", job)
     require_in([first, "did not undo everything", f"stepctl job rerun {first}"], said)
     require_in(["rerun the whole job"], refused(daemon, "job", "rerun", first, "--from", "flight"))
+    # A pipe without a reader holds the call before its effect, so the kill cannot repeat that.
+    put_back = out_of_reach(daemon, os.mkfifo, os.unlink)
     second = made(daemon, "rerun", first, "--request-id", "r-2")
+    plugins = children_of(daemon.process_id())
     daemon.kill()
+    wait_for("the plugin's process has ended", lambda: not any(map(lives, plugins)))
+    put_back()
     daemon.start()
 
     done = wait_for_state(daemon, second, "compensated")
@@ -320,6 +327,8 @@ def _(daemon):
 
     again = daemon.stepctl("-q", "job", "rerun", "--name", "many", "--yes").stdout.split()
     require(len(set(again) - set(waiting)) == 5, f"made {again}")
+    for job in again:
+        wait_for_step(daemon, job, "it", "suspended")
     mixed = daemon.stepctl("job", "delete", "--name", "many", "--yes", check=False)
     require(mixed.returncode == 1, "deleting what is unsettled was no trouble")
     require_in(["has not settled", "5 jobs refused"], mixed.stderr)

@@ -172,7 +172,8 @@ def _(daemon):
 
     publish(daemon, "notes.say", "chain")
 
-    wait_for("attention", lambda: needing_attention(daemon) == [job], 200)
+    wait_for("attention", lambda: daemon.get("/v1/status")["attention"], 200, interval=0.25)
+    require(needing_attention(daemon) == [job], "it is not listed")
     require_in(["chain_limit", "retry"], daemon.stepctl("job", "why", job).stdout)
     wait_for("the warning", lambda: 'tenant="default"' in daemon.log.read_text()
              or "tenant=default" in daemon.log.read_text())

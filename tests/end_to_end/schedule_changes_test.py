@@ -2,7 +2,6 @@
 """Schedules that are paused, edited or late, or whose zone files differ."""
 
 import json
-import os
 import shutil
 import subprocess
 import sys
@@ -18,8 +17,10 @@ CASES.clear()  # those of schedules_test
 
 
 def start_with_zones(daemon, folder):
-    daemon.launch(lambda: os.environ.update(TZDIR=str(folder)))
-    wait_for("stepd answers", lambda: daemon.stepctl("status", check=False).returncode == 0)
+    plain = daemon.command
+    daemon.command = ["env", f"TZDIR={folder}", *plain]
+    daemon.start()
+    daemon.command = plain
 
 
 def finish(daemon, job):

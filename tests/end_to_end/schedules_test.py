@@ -231,20 +231,28 @@ def _(daemon):
     require(noted(daemon, "fired", 5)[4]["key"] not in keys, "a rerun has repeated a key")
 
 
+def refuses_ballast(daemon, size):
+    job = {**NOOP, "delay": "1h", "args": {"a": "A" * size}}
+    status, text = daemon.ask("POST", "/v1/jobs", json.dumps(job))
+    require(status in (201, 507), text)
+    return status == 507
+
+
 @case("S1 D4: firings that find the disk full are caught up as after downtime")
 def _(daemon):
     with small_disk(daemon, daemon.state):
         daemon.start()
         filler = daemon.state / "filler"
-        tick = {"every": "1s", "overlap": "allow", "job": {**NOOP, "args": {"a": "A" * 900_000}}}
+        tick = {"every": "1s", "overlap": "allow", "job": {**NOOP, "args": {"a": "A" * 30_000}}}
         apply(daemon, latest=tick, all={**tick, "catch_up": "all"})
         with contextlib.suppress(OSError), filler.open("wb", buffering=0) as file:
             while True:
                 file.write(bytes(1 << 20))
-        # The write-ahead log may still have room for some.
-        wait_for("firings find no room",
-                 lambda: time.time() - 3 > seconds(schedule(daemon, "latest")["next_at"]))
-        require_in("storage held", daemon.log.read_text())
+        # The store's files still have room, which other jobs use up faster than the firings.
+        wait_for("a large job finds no room", lambda: refuses_ballast(daemon, 300_000))
+        wait_for("firings find no room", lambda: refuses_ballast(daemon, 30_000)
+                 and time.time() - 3 > seconds(schedule(daemon, "latest")["next_at"]), interval=0.2)
+        wait_for("the full disk is logged", lambda: "storage held" in daemon.log.read_text())
         filler.unlink()
         freed_at = int(time.time())
 

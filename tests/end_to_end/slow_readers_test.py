@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 
-from case import case, listen_on_port, main, require, step, submit
+from case import case, listen_on_port, main, require, require_in_time, step, submit
 from stores import on_postgres
 
 
@@ -32,7 +32,7 @@ def _(daemon):
         over_tcp = http.client.HTTPConnection("127.0.0.1", port)
         over_tcp.request("GET", "/v1/jobs:export", headers={"Authorization": f"Bearer {token}"})
         for begun in (over_tcp.sock, *(pipe.stdout for pipe in pipes)):
-            require(select.select([begun], [], [], 60)[0], "a download does not begin")
+            require_in_time(select.select([begun], [], [], 60)[0], "a download does not begin")
 
         # Other responses are cut off after 10 s, or after 20 s if the socket took a last piece.
         require(not daemon.ended(within=22), "the daemon ended during the pause")

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """What the daemon gets from whoever starts it: signals, descriptors, limits, variables, places."""
 
+import contextlib
+import json
 import os
 import resource
 import signal
@@ -9,16 +11,22 @@ import subprocess
 import sys
 
 from case import (
-    case, children_of, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state,
+    case, children_of, main, require, require_in, require_sqlite, step, submit, wait_for,
+    wait_for_state,
 )
-from daemon import Daemon
+from daemon import Daemon, Unreachable
 from stores import on_postgres
 
 
 def start_prepared(daemon, prepare):
     """Starts it after `prepare` has run in its process."""
+    def answers():
+        with contextlib.suppress(Unreachable):
+            return daemon.ask("GET", "/v1/status")[0] == 200
+        return False
+
     daemon.launch(prepare)
-    wait_for("it answers", lambda: daemon.stepctl("status", check=False).returncode == 0)
+    wait_for("it answers", answers)
 
 
 def ignore(*signals):
@@ -86,6 +94,12 @@ def _(daemon):
     require((data / "stepd-bank").is_dir(), "the ledger is not there")
 
 
+def submit_noop(daemon):
+    status, text = daemon.ask("POST", "/v1/jobs", json.dumps({"steps": [step("it", "demo.noop")]}))
+    require(status == 201, text)
+    return json.loads(text)["id"]
+
+
 @case("D2: a plugin in the daemon's process that reads its files does not cost a job",
       plugins=("demo", "hash"), config='in_process = ["hash"]')
 def _(daemon):
@@ -93,14 +107,14 @@ def _(daemon):
     daemon.start()
     state = daemon.state
     wait_for_state(daemon, submit(daemon, ("hash.tree", {"path": str(state)})), "succeeded")
-    jobs = [submit(daemon, ("demo.noop",)) for _ in range(20)]
+    jobs = [submit_noop(daemon) for _ in range(20)]
 
     looked = "import sqlite3, sys; print(sqlite3.connect(sys.argv[1]).execute(" \
              "'SELECT count(*) FROM job').fetchone()[0])"
     subprocess.run([sys.executable, "-c", looked, state / "stepd.db"], check=True,
                    stdout=subprocess.DEVNULL)
     require((state / "stepd.db-wal").exists(), "the log was removed")
-    jobs += [submit(daemon, ("demo.noop",)) for _ in range(20)]
+    jobs += [submit_noop(daemon) for _ in range(20)]
     daemon.kill()
 
     daemon.start()

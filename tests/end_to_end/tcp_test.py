@@ -6,7 +6,7 @@ import json
 import re
 import sys
 
-from case import case, main, require, require_in
+from case import case, main, require, require_in, wait_for
 
 TOKEN = "0123456789abcdef0123456789abcdef"
 
@@ -32,7 +32,8 @@ def _(daemon):
     token.chmod(0o600)
     daemon.command += ["--listen", "tcp:127.0.0.1:0", "--listen", daemon.server]
     daemon.start()
-    address = re.search(r"tcp:127\.0\.0\.1:(\d+)", daemon.log.read_text(encoding="utf-8"))
+    address = wait_for("the port is logged", lambda: re.search(
+        r"tcp:127\.0\.0\.1:(\d+)", daemon.log.read_text(encoding="utf-8")))
     port = int(address[1])
     bearer = {"Authorization": f"Bearer {TOKEN}"}
 

@@ -77,6 +77,8 @@ def _(daemon):
 
     daemon.stepctl(*publish, "notes.start", "--correlation", "a", "--headers", '{"hop": 2}')
     require(daemon.get("/v1/status")["early_letters"] == 0, "it still waits")
+    wait_for("the instance has taken a message", lambda: json.loads(
+        daemon.ask("GET", "/v1/sagas/notes.saga?correlation=a", tenant="acme")[1])["saved"])
     job = json_of(daemon, "--tenant", "acme", "saga", "show", "notes.saga", "a")["job"]
     require_in('"headers":{"hop":2}',
                daemon.ask("GET", f"/v1/jobs/{job}/journal", tenant="acme")[1])

@@ -175,7 +175,8 @@ def many_tenants(daemon):
         job = {**MAILS, "transaction": {"database": f"orders-{name}", "check_after": "1s"}}
         with contextlib.closing(sqlite3.connect(daemon.place / f"orders-{name}.db",
                                                 isolation_level=None)) as orders:
-            orders.executescript("PRAGMA synchronous = OFF;" + sql.replace("default", name))
+            orders.executescript("PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY;"
+                                 + sql.replace("default", name))
             orders.execute("BEGIN EXCLUSIVE")  # a check-back waits for its end
             status, text = daemon.ask("POST", "/v1/jobs", json.dumps(job), tenant=name)
             require(status == 201, text)
@@ -243,7 +244,11 @@ def outbox(daemon):
     daemon.start()
     said = [f"hello {name}" for name in names]
     for kind in ("mail", "demo.greet"):
-        wait_for(f"all that {kind} has to say", lambda: outputs(daemon, kind) == said)
+        path = f"/v1/jobs?name={kind}&state=succeeded&limit=1000"
+        wait_for(f"all jobs of {kind} succeed", lambda: len(daemon.get(path)["jobs"]) >= len(said),
+                 interval=0.5)
+        found = outputs(daemon, kind)
+        require(found == said, found)
     wait_for("the outbox is empty", lambda: left() == 0)
     refused_job(daemon, "/key")
 

@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 
-from case import Skip, case, lives, main, require, require_in, wait_for
+from case import Skip, case, lives, main, require, require_in, require_in_time, wait_for
 
 MODULES = "tests/workshop/modules"
 GREET = ("plugins/demo.so", "demo.greet", "--args", '{"name": "Ada"}')
@@ -88,7 +88,7 @@ def read_until(terminal, words):
     """All that is said up to these words, or to the end."""
     text = b""
     while words.encode() not in text:
-        require(select.select([terminal], [], [], 60)[0], f"it says nothing after: {text}")
+        require_in_time(select.select([terminal], [], [], 60)[0], f"it says nothing after: {text}")
         try:
             text += os.read(terminal, 4096)
         except OSError:

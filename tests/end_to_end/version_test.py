@@ -10,7 +10,7 @@ import sys
 import tomllib
 from pathlib import Path
 
-from case import case, main, require, require_in, run_stepd
+from case import case, main, require, require_in, run_stepd, wait_for
 
 TREE = Path(__file__).resolve().parents[2]
 VERSION = re.search(r"set\(STEPD_VERSION (\S+)\)",
@@ -67,6 +67,7 @@ def _(daemon):
                 *(host["version"] for host in daemon.get("/v1/hosts")["hosts"])]
     require(set(reported) == {version}, f"{reported} are not {version}")
     require_in(f'stepd_build_info{{version="{version}"}} 1', daemon.ask("GET", "/metrics")[1])
+    wait_for("the start is logged", lambda: " listening " in daemon.log.read_text("utf-8"))
     require_in(f"version={version}", daemon.log.read_text("utf-8"))
 
     python = tomllib.loads((TREE / "sdk/python/pyproject.toml").read_text("utf-8"))["project"]

@@ -99,10 +99,10 @@ def _(daemon):
       plugins=("demo", "wait"))
 def _(daemon):
     daemon.start()
-    waiting = [submit(daemon, {"name": "w", "steps": [step("it", "wait.event", {"key": "go"})]})
-               for _ in range(2)]
-    for job in waiting:
-        wait_for_step(daemon, job, "it", "suspended")
+    waiting = []
+    for _ in range(2):
+        waiting.append(submit(daemon, ("wait.event", {"key": "go"})))
+        wait_for_step(daemon, waiting[-1], "it", "suspended")
 
     sender = submit(daemon, {"name": "s", "steps": [
         step("it", "wait.send", {"key": "go", "data": {"n": 1}})]}, "--wait")
