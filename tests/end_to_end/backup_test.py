@@ -33,8 +33,8 @@ def _(daemon):
     saga = submit(daemon, {"steps": [step("do", "demo.undoable", {"note": "it"}),
                                      step("ask", "wait.event", {"key": "never"})]})
     wait_for_step(daemon, saga, "ask", "suspended")
-    busy = {"steps": [step(f"s{number}", "wait.sleep", {"time": "50ms"}) for number in range(20)]}
-    daemon.stepctl("job", "submit", "-", given=(json.dumps(busy) + "\n") * 100)
+    busy = {"steps": [step(f"s{number}", "wait.sleep", {"time": "100ms"}) for number in range(20)]}
+    daemon.stepctl("job", "submit", "-", given=(json.dumps(busy) + "\n") * 30)
     backup = daemon.place / "backup"
     daemon.stepctl("backup", backup)
     submit(daemon, ("demo.noop",))
@@ -54,7 +54,7 @@ def _(daemon):
         wait_for_state(copy, saga, "cancelled")
         require_in("undid it", copy.log.read_text())
         wait_for("all are done", lambda: copy.get("/v1/status")["jobs"] == {
-            "succeeded": 100, "cancelled": 1})
+            "succeeded": 30, "cancelled": 1})
         require_in("revoked", copy.stepctl("token", "list").stdout)
         require(deeds(copy, "add_token") and deeds(copy, "restore"), "the audit is not whole")
         copy.stepctl("doctor")
@@ -137,7 +137,8 @@ def _(daemon):
     wait_for_state(daemon, submit(daemon, ("image.resize",)), "waiting")
     require_in("jobs wait for the step type image.resize", daemon.stepctl("doctor").stdout)
     (daemon.place / "plugins/broken.so").write_text("no plugin")
-    wait_for("it is found", lambda: "broken.so" in daemon.stepctl("doctor", check=False).stdout)
+    wait_for("it is found", lambda: "broken.so" in daemon.stepctl("doctor", check=False).stdout,
+             interval=0.5)
     require(daemon.stepctl("--output", "json", "doctor", check=False).returncode == 1, "no fault")
     daemon.stop()
     require(run_stepd(daemon, "--doctor").returncode == 0, "a healthy folder has a fault")

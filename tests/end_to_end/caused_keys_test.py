@@ -4,6 +4,7 @@
 import json
 import shutil
 import sys
+import time
 
 from case import case, main, require, require_sqlite, step, submit, wait_for, wait_for_state
 from notes_plugin import CONFIG, all_notes, dead_letters, instance, noted, publish, start
@@ -153,7 +154,8 @@ def _(daemon):
     start(daemon)
     sender = submit(daemon, ("notes.act", {"what": "sender"}))
     noted(daemon, "named")
-    submit(daemon, ("wait.sleep", {"time": "1500ms"}), "--wait")
+    sent = time.monotonic()
+    wait_for("the retention has passed", lambda: time.monotonic() > sent + 1.5)
     publish(daemon, "shop.later", id="later")
     daemon.stop()
     edit_store(daemon, "UPDATE message SET at = at - 5000000")

@@ -15,8 +15,7 @@ PRIMES = ["1000000007", "1000000009", "998244353", "2147483647"]
 
 
 def children_of(daemon, job):
-    answer = daemon.stepctl("--output", "json", "job", "children", job)
-    return json.loads(answer.stdout)["children"]
+    return daemon.get(f"/v1/jobs/{job}/children?limit=200")["children"]
 
 
 def make_tree(root, folders, files):
@@ -57,7 +56,8 @@ def _(daemon):
     done = wait_for_state(daemon, job, "succeeded")
 
     require(done["output"] == wanted, f"the output is {done['output']}, not {wanted}")
-    children = children_of(daemon, job)
+    listed = daemon.stepctl("--output", "json", "job", "children", job)
+    children = json.loads(listed.stdout)["children"]
     require(len(children) == wanted["folders"], f"{len(children)} folders were started")
     require(all(child["state"] == "succeeded" for child in children), "a folder did not succeed")
 
@@ -106,6 +106,7 @@ def _(daemon):
         step("first", "demo.undoable", {"note": "first"}),
         step("all", "factor.all", {"numbers": [long] * 10})]})
     wait_for("the numbers are at work", lambda: len(children_of(daemon, job)) == 10)
+    wait_for_step(daemon, job, "all", "suspended")
     require_in(["waiting until another child job"], daemon.stepctl("job", "why", job).stdout)
 
     daemon.stepctl("job", "cancel", job)

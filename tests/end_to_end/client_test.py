@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import sqlite3
 import subprocess
 import sys
@@ -15,10 +16,16 @@ CONFIG = '[database."orders-{tenant}"]\ndriver = "sqlite"\nfile = "orders-{tenan
 
 def compiled(daemon, source, *libraries):
     program = daemon.place / source.stem
-    built = subprocess.run(
-        [os.environ.get("CXX", "c++"), "-std=c++17", f"-I{TREE}/sdk/include", source, "-o", program,
-         *libraries, "-lcurl", "-lboost_json"], text=True, capture_output=True, check=False)
-    require(built.returncode == 0, built.stderr)
+    compiler = os.environ.get("CXX", "c++")
+    launcher = ["ccache"] if shutil.which("ccache") else []
+    # A hit in ccache needs a command that does not link, with the same paths in every run.
+    shutil.copy(source, daemon.place / "main.cpp")
+    (daemon.place / "include").symlink_to(TREE / "sdk/include")
+    for command in ([*launcher, compiler, "-std=c++17", "-Iinclude", "-c", "main.cpp"],
+                    [compiler, "main.o", "-o", program, *libraries, "-lcurl", "-lboost_json"]):
+        built = subprocess.run(command, cwd=daemon.place, text=True, capture_output=True,
+                               check=False)
+        require(built.returncode == 0, built.stderr)
     return program
 
 

@@ -37,7 +37,7 @@ def die_publishing(daemon, name):
     publisher = threading.Thread(target=try_to_publish)
     publisher.start()
     while publisher.is_alive() and not count_in_store(daemon, "bundle"):
-        pass
+        publisher.join(0.002)
     daemon.kill()
     publisher.join()
     return count_in_store(daemon, "bundle") > 0

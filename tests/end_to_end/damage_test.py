@@ -52,6 +52,11 @@ def faults(daemon, *flags):
             if each["check"] == "store" and each["state"] == "fault"]
 
 
+def require_faults(daemon, count, *flags):
+    found = faults(daemon, *flags)
+    require(len(found) == count, found)
+
+
 def refusal(daemon, *command, given=None):
     said = daemon.stepctl(*command, check=False, given=given)
     require(said.returncode != 0, f"{command} is accepted: {said.stdout}")
@@ -60,7 +65,7 @@ def refusal(daemon, *command, given=None):
 
 def wait_until_parked(daemon, job):
     wait_for(f"job {job} is parked", lambda: job in daemon.stepctl(
-        "-q", "job", "list", "--state", "parked", "--attention").stdout)
+        "-q", "job", "list", "--state", "parked", "--attention").stdout, interval=0.3)
 
 
 def waiting_body(daemon, job):
@@ -101,7 +106,7 @@ def _(daemon):
     wait_for_state(daemon, behind, "succeeded")
     require_in("refunded by hand", json.dumps(daemon.journal(job)))
     require_in("written off", refusal(daemon, "job", "rerun", job))
-    require(not faults(daemon, "--deep"), faults(daemon, "--deep"))
+    require_faults(daemon, 0, "--deep")
 
 
 @case("D10: a deep doctor finds a damaged job that has settled and that can be deleted", PLUGINS)
@@ -281,11 +286,12 @@ def _(daemon):
     flip(daemon, "subscription", "workflow")
 
     require_in(["record damaged", 'queue \\"accounts\\"'], daemon.log.read_text(encoding="utf-8"))
-    require(len(faults(daemon)) == 5, faults(daemon))
+    require_faults(daemon, 5)
     for job in jobs:
         require_in("is damaged", refusal(daemon, "job", "submit", "-", given=json.dumps(job)))
     wait_for("the schedule says so",
-             lambda: "is damaged" in daemon.stepctl("schedule", "show", "often").stdout)
+             lambda: "is damaged" in daemon.stepctl("schedule", "show", "often").stdout,
+             interval=0.5)
     require_in("is damaged", refusal(daemon, "schedule", "run", "often"))
     daemon.stepctl("job", "retry", delayed)
     require_parked_step(daemon, delayed, "pay", 'queue "accounts" is damaged')
@@ -294,7 +300,7 @@ def _(daemon):
 
     apply(daemon, *documents)
 
-    require(not faults(daemon), faults(daemon))
+    require_faults(daemon, 0)
     daemon.stepctl("message", "replay", letter["number"])
     daemon.stepctl("job", "retry", delayed)
     wait_for_state(daemon, delayed, "succeeded")

@@ -39,7 +39,7 @@ def wait_for_finding(daemon, check, state, *words):
                 if each["state"] == state and all(word in each["fact"] for word in words)]
 
     try:
-        return wait_for(f"{state} of {check}: {words}", matching)[0]
+        return wait_for(f"{state} of {check}: {words}", matching, interval=0.5)[0]
     except Trouble as trouble:
         raise type(trouble)(f"{trouble}; the doctor says {seen}") from None
 

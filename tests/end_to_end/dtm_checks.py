@@ -99,7 +99,7 @@ def saga_concurrent(scene):
         return "success"
 
     scene.answers = {"A": meet, "B": meet, "C": "failure"}
-    saga = scene.transaction("saga", "a", "A", "B", "C", wait_result=True, request_timeout=60,
+    saga = scene.transaction("saga", "a", "A", "B", "C", wait_result=True,
                              custom_data='{"concurrent": true, "orders": {"2": [0, 1]}}')
 
     scene.expect("failure", "submit", saga)
@@ -146,8 +146,7 @@ def saga_limits(scene):
 @check
 def saga_recovers_within_its_limit(scene):
     scene.answers = {"Flaky": ["error"]}
-    saga = scene.transaction("saga", "a", "Flaky", retry_limit=3, retry_interval=1,
-                             request_timeout=60)
+    saga = scene.transaction("saga", "a", "Flaky", retry_limit=3, retry_interval=1)
 
     scene.expect("success", "submit", saga, wait_result=True)
 
@@ -346,9 +345,9 @@ def stopped_during_a_call(scene):
 
     over = threading.Event()
     scene.answers = {"Slow": answer_late}
-    saga = scene.transaction("saga", "a", "Out", "Slow", request_timeout=60)
+    saga = scene.transaction("saga", "a", "Out", "Slow")
     message = scene.transaction("msg", "b", "Mail", query_prepared=scene.url("Slow"),
-                                request_timeout=60, retry_interval=HOUR, timeout_to_fail=1)
+                                retry_interval=HOUR, timeout_to_fail=1)
     try:
         scene.expect("success", "submit", saga)
         scene.called(saga, 2)

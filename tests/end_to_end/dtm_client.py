@@ -181,6 +181,7 @@ class Scene:
                   **({"compensate": self.url(name + "Undo")} if trans_type == "saga" else {})}
                  for name in names]
         return {"gid": f"{self.name}-{gid}", "trans_type": trans_type, "steps": steps,
+                "request_timeout": 60,  # A busy machine can exceed the default of 3 s.
                 "payloads": [f'{{"step": {number}}}' for number in range(len(names))], **more}
 
     def expect(self, kind, method, fields, **more):

@@ -125,7 +125,7 @@ def tcc_races(scene):
 @check
 def tcc_large(scene):
     for method, op in (("submit", "confirm"), ("abort", "cancel")):
-        tcc = scene.transaction("tcc", method, timeout_to_fail=HOUR, request_timeout=60)
+        tcc = scene.transaction("tcc", method, timeout_to_fail=HOUR)
         scene.expect("success", "prepare", tcc)
         for number in range(5):
             scene.register(tcc, f"0{number}", data="x" * 300_000)

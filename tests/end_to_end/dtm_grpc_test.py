@@ -93,10 +93,9 @@ def stepping(scene):
 def raw_payloads(scene):
     payloads = [ALL_BYTES, b"", b"\x00", ALL_BYTES * 1200]  # the last exceeds HTTP/2's window
     saga = scene.transaction("saga", "a", *"ABCD", payloads=payloads, wait_result=True,
-                             request_timeout=60, branch_headers={
+                             branch_headers={
                                  "Key-Bin": "é", "Content-Type": "text/plain", "Padded": " x "})
-    tcc = scene.transaction("tcc", "tcc", wait_result=True, timeout_to_fail=HOUR, steps="",
-                            request_timeout=60)
+    tcc = scene.transaction("tcc", "tcc", wait_result=True, timeout_to_fail=HOUR, steps="")
     flow = scene.transaction("workflow", "flow", retry_interval=HOUR)
 
     scene.expect("success", "submit", saga)
@@ -125,7 +124,7 @@ def statuses(scene):
     with grpc_server(participant) as (_, address):
         for number, (code, text, kind) in enumerate(cases):
             tcc = scene.transaction("tcc", number, retry_interval=HOUR, timeout_to_fail=HOUR,
-                                    wait_result=True, request_timeout=60)
+                                    wait_result=True)
             scene.expect("success", "prepare", tcc)
             scene.register(tcc, "01", confirm=f"{address}/a.B/C", data=bytes([number]))
             told = "error" if kind == "error" and text != "FAILURE" else "ongoing"
@@ -143,7 +142,7 @@ def unusable_participants(scene):
                        ("busi.Busi", "HOST:PORT"),
                        (web.at("/a.B/C").removeprefix("http://"), "gRPC server")):
         message = scene.transaction("msg", words, "In", steps=[{"action": url}], wait_result=True,
-                                    retry_interval=HOUR, request_timeout=60)
+                                    retry_interval=HOUR)
         require_in(words, scene.expect("error", "submit", message).message)
 
 
@@ -154,8 +153,7 @@ def connections(scene):
 
     def run_saga(gid):
         scene.expect("success", "submit", scene.transaction(
-            "saga", gid, *"ABCDE", steps=[{"action": f"{address}/a.B/C"}] * 5, wait_result=True,
-            request_timeout=60))
+            "saga", gid, *"ABCDE", steps=[{"action": f"{address}/a.B/C"}] * 5, wait_result=True))
 
     peers = []
     port, = free_ports(1)
@@ -173,7 +171,7 @@ def connections(scene):
 
 def traced(scene):
     trace = "0af7651916cd43dd8448eb211c80319c"
-    saga = scene.transaction("saga", "a", "Out", wait_result=True, request_timeout=60)
+    saga = scene.transaction("saga", "a", "Out", wait_result=True)
 
     scene.wire.call_on(scene.wire.channel, "submit", saga, metadata=[
         ("traceparent", f"00-{trace}-b7ad6b7169203331-01"), ("tracestate", "shop=1")])
@@ -394,8 +392,7 @@ def _(daemon):
 def _(daemon):
     def mixed(scene):
         with GrpcWire().serve(scene) as by_grpc:
-            saga = scene.transaction("saga", "a", "Web", "Rpc", protocol="grpc", wait_result=True,
-                                     request_timeout=60)
+            saga = scene.transaction("saga", "a", "Web", "Rpc", protocol="grpc", wait_result=True)
             saga["steps"][1] = {"action": by_grpc("Rpc"), "compensate": by_grpc("RpcUndo")}
             scene.answers = {"Rpc": "failure"}
 

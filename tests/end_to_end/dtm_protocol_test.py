@@ -24,6 +24,8 @@ def _(daemon):
 def http_participants(scene):
     daemon = scene.daemon
     bank = Participant()
+    # No retry may add a call, or take the answer that is meant for another message.
+    once = {"trans_type": "msg", "wait_result": True, "retry_interval": HOUR, "request_timeout": 60}
     bank.answers = {"/307": [(307, "", "/kept?x=1")], "/302": [(302, "", bank.at("/got"))],
                     "/loop": [(308, "", "/loop")] * 20, "/204": [(204, "")],
                     "/busy": [(409, "ONGOING")], "/no": [(200, "余额不足 FAILURE")]}
@@ -43,18 +45,16 @@ def http_participants(scene):
     same(bank.headers[4]["Authorization"], "Basic " + base64.b64encode(b"ann:p@ss").decode())
     same(ask(daemon, "GET", "query?gid=a+b%26c")[1]["transaction"]["payloads"][3], "old")
     for path, kind in (("/loop", "error"), ("/204", "error"), ("/busy", "ongoing")):
-        scene.expect(kind, "submit", saga(bank, path, path, trans_type="msg", wait_result=True))
+        scene.expect(kind, "submit", saga(bank, path, path, **once))
     same(sum(path == "/loop" for path, *_ in bank.calls), 10)
     refused = scene.expect("failure", "submit", saga(bank, "no", "/no", wait_result=True))
     same(refused.message, f"url:{bank.at('/no')} return failed: 余额不足 FAILURE")
     for megabytes, kind in ((2, "ongoing"), (17, "error")):
         bank.answers["/long"] = [(200, "x" * (megabytes << 20) + "FAILURE")]
-        scene.expect(kind, "submit", saga(bank, f"long-{kind}", "/long", trans_type="msg",
-                                          wait_result=True, request_timeout=60))
+        scene.expect(kind, "submit", saga(bank, f"long-{kind}", "/long", **once))
     calls = len(bank.calls)
     bare = [{"action": bank.at("/a.B/C").removeprefix("http://")}]
-    scene.expect("error", "submit", saga(bank, "bare", "/", trans_type="msg", wait_result=True),
-                 steps=bare)
+    scene.expect("error", "submit", saga(bank, "bare", "/", **once), steps=bare)
     same(len(bank.calls), calls)
 
 

@@ -6,22 +6,21 @@ import re
 import sqlite3
 import sys
 import urllib.parse
-from pathlib import Path
 
 from broker_servers import free_ports
 from case import (case, main, require, require_in, shown, step, submit, wait_for,
                   wait_for_state)
 from connector import require_refused
-from dtm_client import BASE, Participant, ask, saga, status_of, wait_for_status
+from dtm_client import BASE, HOUR, Participant, ask, saga, status_of, wait_for_status
 
 
 @case("a message of a DTM client leaves when its transaction is committed", plugins=("dtm",))
 def message_two_phases(daemon):
     daemon.start()
-    shop = Participant({"/committed": [(500, "not now")]})
+    shop = Participant({"/committed": [(500, "not now")] * 100})
 
-    def message(gid):
-        return {"gid": gid, "trans_type": "msg", "timeout_to_fail": 1, "retry_interval": 1,
+    def message(gid, seconds=HOUR):
+        return {"gid": gid, "trans_type": "msg", "timeout_to_fail": seconds, "retry_interval": 1,
                 "steps": [{"action": shop.at("/mail")}], "payloads": ['{"to": "a"}'],
                 "query_prepared": shop.at("/committed")}
 
@@ -33,12 +32,14 @@ def message_two_phases(daemon):
     require(shop.heard() == [("/mail", "action")], shop.heard())
 
     # The application dies before it submits: its database is asked, until it answers.
-    require(ask(daemon, "POST", "prepare", message("two"))[0] == 200, "not prepared")
+    require(ask(daemon, "POST", "prepare", message("two", 1))[0] == 200, "not prepared")
     daemon.kill()
+    shop.answers["/committed"] = [(500, "not now")]
     daemon.start()
     wait_for_status(daemon, "two", "succeed")
-    require(shop.heard()[1:] == [("/committed", "msg"), ("/committed", "msg"), ("/mail", "action")],
-            shop.heard())
+    _, *asked, sent = shop.heard()  # The killed daemon may have asked, too.
+    require(len(asked) >= 2 and set(asked) == {("/committed", "msg")}
+            and sent == ("/mail", "action"), shop.heard())
 
     shop.answers["/committed"] = [(409, '{"dtm_result":"FAILURE"}')]
     require(ask(daemon, "POST", "prepare", message("three"))[0] == 200, "not prepared")
@@ -260,8 +261,8 @@ def refusals(daemon):
       config='[dtm]\nlisten_without_token = "tcp:127.0.0.1:0"\n')
 def own_port(daemon):
     daemon.start()
-    log = Path(daemon.log).read_text(encoding="utf-8")
-    port = int(re.search(r"tcp:127\.0\.0\.1:(\d+)", log)[1])
+    port = int(wait_for("stepd logs its port", lambda: re.search(
+        r"tcp:127\.0\.0\.1:(\d+)", daemon.log.read_text(encoding="utf-8")))[1])
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
     for path, status in ((f"{BASE}/newGid", 200), (f"{BASE}/version", 200), ("/api/ping", 200),
                          ("/api/metrics", 200), ("/v1/jobs", 403), ("/v1/health", 403)):
