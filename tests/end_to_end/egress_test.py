@@ -32,7 +32,7 @@ def place_of(server):
 def denied_step(daemon, job):
     return wait_for(f"a step of {job} is denied", lambda: next(
         (each for each in shown(daemon, job)["steps"]
-         if (each.get("error") or {}).get("code") == DENIED), None))
+         if each["state"] != "running" and (each.get("error") or {}).get("code") == DENIED), None))
 
 
 def denied_branch(daemon, transaction, verb="submit"):

@@ -41,6 +41,7 @@ def _(daemon):
     follower = follow(daemon, "job", "submit", str(file), "--wait")
     (job,) = wait_for("the job is accepted", lambda: daemon.get("/v1/jobs?key=wait")["jobs"])
     wait_for_step(daemon, job["id"], "it", "suspended")
+    wait_for("somebody watches it", lambda: handles_interrupts(follower.pid))
 
     daemon.kill()
     daemon.start()

@@ -11,9 +11,7 @@ import sys
 from pathlib import Path
 from urllib.parse import quote
 
-from case import (
-    Skip, case, main, require, require_in, shown, step, submit, wait_for_state, wait_for_step,
-)
+from case import Skip, case, main, require, require_in, step, wait_for_state, wait_for_step
 from connector import finish
 from daemon import UnixConnection
 from recorder import collector_of
@@ -32,6 +30,16 @@ def start_with_all(daemon):
     for name, file in {**FROZEN, "today": daemon.build / "tests/abi/today.so"}.items():
         shutil.copy(file, daemon.place / f"plugins/{name}.so")
     daemon.start()
+
+
+def post(daemon, job):
+    status, text = daemon.ask("POST", "/v1/jobs", json.dumps(job))
+    require(status < 300, text)
+    return json.loads(text)["id"]
+
+
+def post_step(daemon, kind, **args):
+    return post(daemon, {"steps": [step("it", kind, args)]})
 
 
 def everything(plugin):
@@ -54,11 +62,12 @@ def check_everything(daemon, job):
 
 def run_all(daemon):
     start_with_all(daemon)
-    lingering = {name: submit(daemon, (f"{name}.linger", {"number": 600_000})) for name in PLUGINS}
-    jobs = [submit(daemon, everything(name)) for name in PLUGINS]
+    lingering = {name: post_step(daemon, f"{name}.linger", number=600_000) for name in PLUGINS}
+    jobs = [post(daemon, everything(name)) for name in PLUGINS]
     for job in lingering.values():
         wait_for_step(daemon, job, "it", "running")
-        daemon.stepctl("job", "cancel", job)
+        status, text = daemon.ask("POST", f"/v1/jobs/{job}:cancel", "{}")
+        require(status < 300, text)
     for job in jobs:
         check_everything(daemon, job)
     for job in lingering.values():
@@ -101,11 +110,10 @@ def _(daemon):
     start_with_all(daemon)
     for name in (name for name in PLUGINS if not name.startswith(("v1_0.", "v1_1.", "v1_2."))):
         for word, effect in (("read", "none"), ("nothing", "none"), ("write", "possible")):
-            job = submit(daemon, (f"{name}.look", {"word": word}))
+            job = post_step(daemon, f"{name}.look", word=word)
             looked = finish(daemon, job)
             require(looked["effect"] == effect, f"{name}, {word}: {looked}")
-        planned = wait_for_state(daemon, submit(daemon, (f"{name}.plan", {"word": "x"})),
-                                 "succeeded")
+        planned = wait_for_state(daemon, post_step(daemon, f"{name}.plan", word="x"), "succeeded")
         require(planned["steps"][0]["output"] == {"word": "x"}, planned)
 
 

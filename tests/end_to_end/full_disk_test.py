@@ -131,7 +131,7 @@ def _(daemon):
             daemon.stepctl("job", "delete", "--state", "succeeded", "--yes", check=False)
             return not daemon.get("/v1/jobs")["jobs"]
 
-        wait_for("all jobs are deleted", is_empty)
+        wait_for("all jobs are deleted", is_empty, interval=0.5)
 
         require_room_again(daemon)
 
@@ -195,7 +195,8 @@ def _(daemon):
                  lambda: "cannot start before there is room" in daemon.last_words())
         require(not daemon.ended(within=0), "it ended instead of waiting")
         filler.unlink()
-        wait_for("it answers", lambda: daemon.stepctl("status", check=False).returncode == 0)
+        wait_for("it answers", lambda: daemon.stepctl("status", check=False).returncode == 0,
+                 interval=0.5)
 
 
 @case("D4: a daemon that was killed on a full disk answers reads after its restart")
@@ -252,7 +253,7 @@ def _(daemon):
 def _(daemon):
     if os.geteuid() != 0:
         raise Skip("only root may mount a file system")
-    readers = 200
+    readers = 130  # Their letters take three bundles.
     with small_disk(daemon, daemon.state, "400m"):
         daemon.start()
         for number in range(readers):
@@ -291,7 +292,8 @@ def _(daemon):
         job = submit(daemon, {"transaction": {"database": "shop", "check_after": "1ms"},
                               "steps": [step("it", "demo.noop")]})
 
-        wait_for("it says why", lambda: "full" in daemon.stepctl("job", "why", job).stdout)
+        wait_for("it says why", lambda: "full" in daemon.stepctl("job", "why", job).stdout,
+                 interval=0.5)
         require(shown(daemon, job)["state"] == "prepared", "it is decided")
         tested = daemon.stepctl("database", "test", "shop", check=False)
         require(tested.returncode == 1 and "full" in tested.stderr, tested)

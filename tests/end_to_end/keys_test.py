@@ -12,6 +12,12 @@ def order(path):
         step("read", "hash.file", {"path": str(path)})]}
 
 
+def post(daemon, job):
+    status, text = daemon.ask("POST", "/v1/jobs", json.dumps(job))
+    require(status < 300, text)
+    return json.loads(text)["id"]
+
+
 @case("J3: an order that a rerun has done is not done again", plugins=("hash",))
 def _(daemon):
     daemon.start()
@@ -45,9 +51,9 @@ def _(daemon):
     sent = order(daemon.place / "stepd.toml")
 
     def is_free_beside_its_job():
-        first = submit(daemon, sent)
+        first = post(daemon, sent)
         second = wait_for("the key is free", lambda: (
-            found if (found := submit(daemon, sent)) != first else None))
+            found if (found := post(daemon, sent)) != first else None))
         listed = daemon.get("/v1/jobs?key=order-42")["jobs"]
         return [job["id"] for job in listed[:2]] == [second, first]
 

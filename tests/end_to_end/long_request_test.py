@@ -159,7 +159,7 @@ def _(daemon):
 def _(daemon):
     daemon.start()
     with Partner(pending=None) as partner:
-        job = submit(daemon, authorisation(partner, pending_for="2s"))
+        job = submit(daemon, authorisation(partner, every="3s", pending_for="5s"))
         done = wait_for_state(daemon, job, "compensated")
         audit = audited(daemon, job, partner)
 

@@ -29,9 +29,8 @@ def publish_order(daemon):
 
 
 def dead_letter(daemon):
-    letter, = wait_for("a dead letter", lambda: daemon.stepctl("-q", "message",
-                                                               "dead").stdout.split())
-    return letter
+    letter, = wait_for("a dead letter", lambda: daemon.get("/v1/dead-letters")["letters"])
+    return str(letter["number"])
 
 
 @case("M17: an address that is down gets its message signed once it is back and after a kill",
@@ -133,6 +132,7 @@ def _(daemon):
     daemon.start()
     daemon.stepctl("message", "publish", "shop.ordered", '{"name":"Ada"}', "--to", "demo.greet")
     letter = dead_letter(daemon)
+    require(daemon.stepctl("-q", "message", "dead").stdout.split() == [letter], "it is not listed")
 
     refused = daemon.stepctl("message", "replay", letter, check=False)
 

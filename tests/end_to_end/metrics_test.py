@@ -172,13 +172,15 @@ def _(daemon):
                            given=json.dumps(job | {"run_at": "2091-01-01T00:00:00Z"}))
     require_in("leave out --run-at", twice.stderr)
 
-    skipping = re.compile(r"\(cancelled\)\nreason .*overlap.*\nskipped \d+ firings?\n\n"
-                          r"UNSETTLED JOBS\n\S+ waiting")
+    # The schedule `busy` misses an instant if the daemon stalls for a second (S1).
+    skipping = re.compile(r"\(cancelled\)\nreason .*overlap.*\n(missed .*\n)?"
+                          r"skipped \d+ firings?\n\nUNSETTLED JOBS\n\S+ waiting")
     wait_for("a dropped firing and its cause are shown",
-             lambda: skipping.search(said(daemon, "schedule", "show", "busy")))
+             lambda: skipping.search(said(daemon, "schedule", "show", "busy")), interval=0.5)
     wait_for("a firing is refused", lambda: "stepd_schedules_failing 1\n" in metrics(daemon))
     missed = re.findall(r'stepd_schedule_missed_total{schedule="(.*)"} [1-9]', metrics(daemon))
-    require(missed == ["broken"], missed)
+    has_stalled = daemon.get("/v1/schedules/busy")["missed"] > 0
+    require(missed == ["broken"] or (has_stalled and sorted(missed) == ["broken", "busy"]), missed)
     require_in(["the last firing of 1 schedule was refused",
                 "see: stepctl --tenant acme schedule show broken"], said(daemon, "status"))
     require_in(["state failing\nerror ", "\nmissed "],

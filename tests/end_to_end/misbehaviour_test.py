@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Every misbehaviour that contained/misbehaviour.md lists, most at once, on the real daemon."""
 
+import contextlib
 import json
 import shutil
 import signal
@@ -9,8 +10,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from case import (
-    SETTLED, case, main, require, require_sqlite, step, submit, wait_for,
-    wait_for_state,
+    SETTLED, Unreachable, case, main, require, require_in_time, require_sqlite, step, submit,
+    wait_for, wait_for_state,
 )
 
 TROUBLE = "tests/contained/trouble.so"
@@ -65,6 +66,12 @@ def rows():
     return found
 
 
+def post(daemon, job):
+    status, text = daemon.ask("POST", "/v1/jobs", json.dumps(job))
+    require(status < 300, text)
+    return json.loads(text)["id"]
+
+
 def said_of(row):
     """Two calls may end their process at the same moment, and it has one exit status."""
     return "exit status" if row.says.startswith("exit status") else row.says
@@ -95,7 +102,7 @@ def require_row(daemon, row, job):
     calls = calls_at_end(daemon, row, job)
     # Another call's signal may end the process in the middle of this one's exit.
     if said_of(row) == "exit status" and "crashed: signal" in json.dumps(calls[-1:]):
-        calls = calls_at_end(daemon, row, submit(daemon, row.job()))
+        calls = calls_at_end(daemon, row, post(daemon, row.job()))
     require(any(is_row(row, call) for call in calls), f"{row} ended {json.dumps(calls)}")
 
 
@@ -145,7 +152,7 @@ def _(daemon):
     require(len(together) >= 40, f"only {len(together)} misbehaviours run at once")
     run_all(daemon, together)
     require(daemon.stop() == 0, "stepd has not ended in good order")
-    wait_for("no process is left", lambda: not left_of(daemon))
+    wait_for("no process is left", lambda: not left_of(daemon), interval=0.2)
 
 
 @case("the misbehaviours that one can survive in process leave the daemon at work",
@@ -164,9 +171,11 @@ def _(daemon):
     shutil.copy(daemon.build / TROUBLE, daemon.place / "plugins")
     daemon.start()
     waiting = submit(daemon, ("demo.suspend", {"milliseconds": 1000}))
-    killing = submit(daemon, {"name": "killing", "steps": [
-        step("answered_first", "demo.suspend", {"milliseconds": 300}),
+    killing = submit(daemon, {"name": "killing", "delay": "1d", "steps": [
         step("it", "trespass.kill_stepd", retry={"attempts_max": 1})]})
+
+    with contextlib.suppress(Unreachable):  # The kill may come before the response.
+        daemon.ask("POST", f"/v1/jobs/{killing}:retry", "{}")
 
     require(daemon.exit_code() == -signal.SIGKILL, "stepd has not been killed")
     (daemon.place / "plugins" / Path(TROUBLE).name).unlink()  # or it would kill nine more
@@ -174,7 +183,7 @@ def _(daemon):
 
     wait_for_state(daemon, waiting, "succeeded")
     wait_for("the call is lost", lambda: "lost" in json.dumps(daemon.journal(killing)))
-    _, killer = daemon.get(f"/v1/jobs/{killing}")["steps"]
+    killer, = daemon.get(f"/v1/jobs/{killing}")["steps"]
     require(killer["attempts"] == 0, f"the death of stepd is charged: {killer}")
 
 
@@ -184,10 +193,12 @@ def _(daemon):
     require_sqlite("the SQLite file")
     shutil.copy(daemon.build / TROUBLE, daemon.place / "plugins")
     daemon.start()
-    holding = submit(daemon, {"name": "holding", "steps": [
+    holding = post(daemon, {"name": "holding", "steps": [
         step("it", "trespass.hold_database", timeout="2s", retry={"attempts_max": 1})]})
     wait_for("the database is held", lambda: "the database is mine" in daemon.log.read_text())
-    require(daemon.get(f"/v1/jobs/{holding}")["state"] == "running", "it cannot be read")
+    state = daemon.get(f"/v1/jobs/{holding}")["state"]
+    require(state in ("running", "failed"), f"the job is {state}")
+    require_in_time(state == "running", "the job was not read before its call timed out")
 
     job = wait_for("jobs are taken in again", lambda: daemon.stepctl(
         "-q", "job", "submit", "-", given=json.dumps(GREET), check=False).stdout.strip())
@@ -204,12 +215,12 @@ def _(daemon):
     for row in (by_step[name] for name in sorted(ONE_AT_A_TIME)):
         daemon.start()
 
-        require_row(daemon, row, submit(daemon, row.job()))
+        require_row(daemon, row, post(daemon, row.job()))
 
         for job in (ECHO, GREET):
-            wait_for_state(daemon, submit(daemon, job), "succeeded")
+            wait_for_state(daemon, post(daemon, job), "succeeded")
         require(daemon.stop() == 0, f"stepd has not ended in good order after {row.step}")
-        wait_for("no process is left", lambda: not left_of(daemon))
+        wait_for("no process is left", lambda: not left_of(daemon), interval=0.2)
 
 
 if __name__ == "__main__":

@@ -54,8 +54,9 @@ def write_barrier(client, job, database="orders_default"):
          "call_number": 0, "at_unix_ms": time.time() * 1000}]})
 
 
-def check(daemon, job, *flags):
-    daemon.stepctl(*flags, "job", "check", job["id"], "--wait", "0s")
+def check(daemon, job):
+    status, text = daemon.ask("POST", f"/v1/jobs/{job['id']}:check", '{"wait": "0s"}')
+    require(status < 300, text)
 
 
 def require_no_answer(daemon, job, code):
@@ -193,7 +194,8 @@ def _(daemon):
         require_no_answer(daemon, jobs["orders_default"], "cannot_connect")
         server.start()
         require_decision(daemon, jobs["orders_default"], "succeeded")
-        check(daemon, jobs["orders_acme"], "--tenant", "acme")
+        daemon.stepctl("--tenant", "acme", "job", "check", jobs["orders_acme"]["id"], "--wait",
+                       "0s")
         wait_for("the other tenant's job succeeds", lambda: '"succeeded"' in daemon.ask(
             "GET", "/v1/jobs?name=mail", tenant="acme")[1])
 
@@ -346,7 +348,9 @@ def outbox_reads(server):
 
 
 def wait_until_fetched(server, left=0):
-    wait_for("the outbox is fetched", lambda: len(server.find("shop", "stepd_outbox")) == left,
+    # Without a query, MongoDB would only estimate the count.
+    count = {"count": "stepd_outbox", "query": {"_id": {"$exists": True}}}
+    wait_for("the outbox is fetched", lambda: server.command("shop", count)["n"] == left,
              interval=0.1)
 
 

@@ -155,6 +155,7 @@ def _(daemon):
     require_in(job, daemon.stepctl("job", "list", "--attention").stdout)
     require(daemon.get("/v1/status")["attention"] == 1, "the status counts others")
     require(shown(daemon, job)["attention"], "the job does not say so itself")
+    wait_for("the log warns of it", lambda: "job needs a person" in daemon.last_words())
     require_in([" warning job needs a person", f"job={job}", 'step="big"', "reason=bad_answer"],
                daemon.last_words())
 

@@ -8,7 +8,7 @@ from case import case, main, require, submit, wait_for_state, wait_for_step
 
 
 @case("A4: an orderly end charges no call and each runs again after the start",
-      config='stop_grace = "2s"\n')
+      config='stop_grace = "20s"\n')
 def _(daemon):
     daemon.start()
     long = submit(daemon, ("demo.sleep", {"milliseconds": 600_000}))

@@ -19,7 +19,7 @@ def start(daemon):
     """Until the plugin's sagas hear their messages."""
     daemon.start()
     wait_for("somebody hears orders.place", lambda: "orders.place" in {
-        one["type"] for one in told(daemon, "subscription", "list")["subscriptions"]})
+        one["type"] for one in daemon.get("/v1/subscriptions")["subscriptions"]})
 
 
 def publish(daemon, kind, correlation, body):
@@ -29,8 +29,7 @@ def publish(daemon, kind, correlation, body):
 def body_of(daemon, kind, correlation):
     """What the message of this type says, once there is one."""
     def published():
-        return told(daemon, "message", "list", "--type", kind, "--correlation",
-                    correlation)["messages"]
+        return daemon.get(f"/v1/messages?type={kind}&correlation={correlation}")["messages"]
 
     message = wait_for(f"{kind} is published for {correlation}", published)[0]
     return told(daemon, "message", "show", message["id"])["body"]
@@ -43,6 +42,8 @@ def _(daemon):
     publish(daemon, "orders.place", "order-1", {"article": "cup", "cents": 1200})
     completed = body_of(daemon, "orders.completed", "order-1")
     require(completed == {"parcel": "a parcel with a cup"}, completed)
+    listed = told(daemon, "message", "list", "--type", "orders.place", "--correlation", "order-1")
+    require(len(listed["messages"]) == 1, listed)
     require_in("stepctl saga list", daemon.stepctl("step", "show", "orders.order").stdout)
 
 

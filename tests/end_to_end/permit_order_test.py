@@ -57,10 +57,12 @@ def _(daemon):
     apply(daemon, {**QUEUE, "concurrency": 1, "per_key": {"key": "args.key", "concurrency": 1}})
     daemon.stepctl("queue", "pause", "accounts")
     jobs = submit_keyed(daemon, "a0 a1 b0 b1", queue="accounts")
+    wait_for_counts(daemon, "queues/accounts", running=0, waiting=4)
     daemon.kill()
     edit_store(daemon, "UPDATE permit SET since = since - 3600000000, turn = turn - 3600000000")
     daemon.start()
     jobs |= submit_keyed(daemon, "b2 b3", queue="accounts", priority=1)
+    wait_for_counts(daemon, "queues/accounts", running=0, waiting=6)
     require_in("a higher priority goes first",
                reason(daemon, jobs["a0"], "waiting_for_queue")["message"])
     daemon.stepctl("queue", "resume", "accounts")

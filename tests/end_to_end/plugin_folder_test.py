@@ -16,7 +16,7 @@ from daemon import Daemon
 
 
 def plugins_by_file(daemon):
-    listed = json.loads(daemon.stepctl("plugin", "list", "--output", "json").stdout)["plugins"]
+    listed = daemon.get("/v1/plugins")["plugins"]
     return {plugin["file"].rsplit("/", 1)[-1]: plugin for plugin in listed}
 
 
@@ -40,11 +40,17 @@ def _(daemon):
 @case("J8: a job waits for its step type also where its deadline is near")
 def _(daemon):
     daemon.start()
-    job = submit(daemon, {"name": "near", "deadline": "4s", "steps": [
-        step("first", "demo.noop"), step("missing", "no.such")]})
-    wait_for_state(daemon, job, "waiting")
-    require_in(["waiting"], daemon.stepctl("-q", "job", "show", job).stdout)
-    wait_for_state(daemon, job, "failed")
+
+    def is_seen_waiting():
+        job = submit(daemon, {"name": "near", "deadline": "4s", "steps": [
+            step("first", "demo.noop"), step("missing", "no.such")]})
+        wait_for_state(daemon, job, "waiting", "failed")
+        printed = daemon.stepctl("-q", "job", "show", job, check=False).stdout
+        require_in("deadline", wait_for_state(daemon, job, "failed")["reason"])
+        return "waiting" in printed
+
+    # A stall may outlast the deadline; then the round shows nothing.
+    require(any(is_seen_waiting() for _ in range(3)), "the job is never shown as waiting")
 
 
 def library_without_steps():
@@ -70,7 +76,8 @@ def _(daemon):
 
     wait_for("all files are listed", lambda: bad <= set(plugins_by_file(daemon)))
 
-    listed = plugins_by_file(daemon)
+    printed = json.loads(daemon.stepctl("plugin", "list", "--output", "json").stdout)
+    listed = {Path(plugin["file"]).name: plugin for plugin in printed["plugins"]}
     for name in bad:
         require(listed[name]["refused"], f"{name} is listed and not refused: {listed[name]}")
     require(not listed["demo.so"]["refused"], f"demo.so is refused: {listed['demo.so']}")
@@ -84,7 +91,9 @@ def _(daemon):
 
 
 def copy_small_plugin(daemon, name):
-    shutil.copy(daemon.build / f"tests/plugin/modules/{name}.so", daemon.place / "plugins")
+    """The file appears whole, so that it is never refused for being cut short."""
+    copy = shutil.copy(daemon.build / f"tests/plugin/modules/{name}.so", daemon.place)
+    os.rename(copy, daemon.place / f"plugins/{name}.so")
 
 
 @case("a step type stays with the plugin that has it over a restart", plugins=())

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Whose plugins a daemon loads: signatures and the lock, with the keys that people make."""
 
-import json
 import shutil
 import subprocess
 import sys
@@ -24,7 +23,7 @@ def make_keys(daemon):
 
 
 def demo(daemon):
-    listed = json.loads(daemon.stepctl("plugin", "list", "--output", "json").stdout)["plugins"]
+    listed = daemon.get("/v1/plugins")["plugins"]
     return next(plugin for plugin in listed if plugin["file"].endswith("/demo.so"))
 
 

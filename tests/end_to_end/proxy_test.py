@@ -136,6 +136,7 @@ def _(daemon):
     for address in (daemon.server, "tcp:127.0.0.1:0", f"tcp:{INTERFACE}:0"):
         daemon.command += ["--listen", address]
     daemon.start()
+    wait_for("stepd logs its ports", lambda: "listening on=" in daemon.log.read_text("utf-8"))
     token = bearer(token_file(daemon, "ann", "--role", "administer"))
 
     for host, source, path, headers, code in (
