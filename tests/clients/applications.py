@@ -5,8 +5,10 @@ A command is a line of JSON with the name of a function in `do`. The reply is {"
 that point, and waits for another line.
 """
 
+import contextlib
 import json
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -29,7 +31,9 @@ def require_node_modules():
 
 def environment_of(daemon):
     """Nothing in it leads a client anywhere but to this daemon."""
-    return {name: value for name, value in os.environ.items() if not name.startswith("STEPD_")} | {
+    # With extra certificates, Node.js takes more than twice as long to start.
+    return {name: value for name, value in os.environ.items()
+            if not name.startswith("STEPD_") and name != "NODE_EXTRA_CA_CERTS"} | {
         "STEPD_SERVER": daemon.server, "no_proxy": "*",
         "MONGOC_DISABLE_SHM": "1"}  # a killed libmongoc would leave a file in /dev/shm
 
@@ -96,3 +100,22 @@ class Application:
 
     def __str__(self):
         return f"{self.language}, {json.dumps(self._command)[:600]}"
+
+
+class ForkingApplication(Application):
+    """A Python application that is restarted without importing `module` and stepd again."""
+
+    def __init__(self, daemon, module):
+        super().__init__(daemon, "python")
+        self._child = self.ask("fork", module=module)
+
+    def kill_and_replace(self):
+        os.kill(self._child, signal.SIGKILL)
+        self._child = self.result()
+
+    def kill(self):
+        if self._process.poll() is None:
+            self._process.kill()
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self._child, signal.SIGKILL)
+        super().kill()

@@ -2,6 +2,8 @@
 
 import dataclasses
 import json
+import os
+import signal
 import sys
 from datetime import datetime, timedelta
 
@@ -120,6 +122,15 @@ def open_shop(driver, url, autocommit):
 
 
 class Application:
+    def fork(self, c):
+        """A child takes over and replies with its id. After each SIGKILL, a new child does so."""
+        __import__(c["module"])
+        while child := os.fork():
+            status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+            if status != -signal.SIGKILL:
+                sys.exit(status)
+        return os.getpid()
+
     def connect(self, c):
         self.client = stepd.Client(c.get("server"), timeout=c.get("timeout_ms", 60_000) / 1000,
                                    tenant=c.get("tenant"), token_file=c.get("token_file"),

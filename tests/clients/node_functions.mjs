@@ -93,7 +93,8 @@ assert.deepEqual([done.name, done.steps[0].id, done.output, callsOf("a"), runs],
 console.log("a function starts from a transaction and from the outbox");
 const SQLITE = `import sqlite3, sys
 with sqlite3.connect(sys.argv[1], timeout=60) as db: print(db.execute(sys.argv[2]).rowcount)`;
-const runSql = (sql) => Number(execFileSync("python3", ["-c", SQLITE, process.env.SHOP_DB, sql]));
+const runSql = (sql) =>
+  Number(execFileSync(process.env.PYTHON, ["-c", SQLITE, process.env.SHOP_DB, sql]));
 for (const statement of tableStatements("sqlite", "shop")) runSql(statement);
 const prepared = await client.prepare("shop", order.job({ order: "row" }));
 await prepared.writeRow(runSql);

@@ -5,7 +5,7 @@ import shutil
 import sys
 
 sys.dont_write_bytecode = True
-from applications import NODE_MODULES, TREE, require_node_modules  # noqa: E402
+from applications import NODE_MODULES, PYTHON, TREE, require_node_modules  # noqa: E402
 from case import case, main  # noqa: E402
 from node_test import run_script  # noqa: E402
 
@@ -30,7 +30,7 @@ def _(daemon):
     require_node_modules()
     (daemon.place / "shop.db").touch()
     daemon.start()
-    run_script(daemon, "node_functions.mjs", NODE_PATH=str(NODE_MODULES),
+    run_script(daemon, "node_functions.mjs", NODE_PATH=str(NODE_MODULES), PYTHON=PYTHON,
                STEPCTL=str(daemon.build / "bin/stepctl"), SHOP_DB=str(daemon.place / "shop.db"))
 
 

@@ -130,13 +130,13 @@ def _(daemon):
     wait_for("the worker follows its killed reloader", lambda: not lives(child))
 
 
-@case("U6: a blocked event loop keeps its Node worker's session", (), 'worker_lease = "6s"')
+@case("U6: a blocked event loop keeps its Node worker's session", (), 'worker_lease = "12s"')
 def _(daemon):
     make_project(daemon)
     (daemon.place / "release").touch()
     daemon.start()
     with worker(daemon):
-        job = wait_for_state(daemon, submit(daemon, ("shop.block", {"ms": 6500})), "succeeded")
+        job = wait_for_state(daemon, submit(daemon, ("shop.block", {"ms": 12500})), "succeeded")
 
     require(printed(daemon).count("blocking") == 1 and "lease" not in printed(daemon),
             f"{job}\n{printed(daemon)}")

@@ -4,7 +4,7 @@ import contextvars
 import sys
 
 sys.dont_write_bytecode = True
-from applications import TREE  # noqa: E402, F401
+from applications import TREE  # noqa: E402
 from case import case, main, require, require_in, step, wait_for_state  # noqa: E402
 from python_projects import Project  # noqa: E402
 from step_server_support import (  # noqa: E402
@@ -107,6 +107,7 @@ VALUES = r'''
 import dataclasses, datetime as dt, http.client, sqlite3, sys
 from decimal import Decimal
 import pydantic, stepd
+from daemon import wait_for
 from stepd.steps import Steps
 
 class Line(pydantic.BaseModel):
@@ -138,8 +139,7 @@ def no(own: bool) -> None:
 
 no.compensate(lambda: None)
 server = steps.start(int(sys.argv[1]))
-while "shop.no" not in str(client.request("GET", "/v1/step-types")):
-    pass
+wait_for("stepd knows the steps", lambda: "shop.no" in str(client.request("GET", "/v1/step-types")))
 
 def job(kind, **args):
     return {"steps": [{"id": "it", "step": kind, "args": args}], "deadline": dt.timedelta(hours=1)}
@@ -190,6 +190,7 @@ def _(daemon):
                   + f'[database.shop]\ndriver = "sqlite"\nfile = "{file}"\n')
         daemon.start()
         project.write("program.py", VALUES)
+        project.environment["PYTHONPATH"] += f":{TREE}/tools"
         project.shell(f"python3 program.py {project.port} {file}")
 
 

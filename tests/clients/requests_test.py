@@ -225,9 +225,10 @@ def quotas(daemon, app):
     def refusals():
         return daemon.get("/v1/quotas?after=s")["tenants"][0]["refused"]["unsettled_jobs"]
 
-    app.ask("connect", tenant="small", timeout_ms=2000)
+    app.ask("connect", tenant="small")
     app.fails("Refused", "priority_quota", "submit", job={**NOOP, "priority": 1})
     app.ask("submit", job=waiting_for("room"))
+    app.ask("connect", tenant="small", timeout_ms=5000)
     app.fails("Unreachable", "unsettled_jobs_quota", "submit", job=NOOP, says="tenant small")
 
     app.ask("connect", tenant="small")

@@ -10,7 +10,7 @@ import sqlite3
 import sys
 
 sys.dont_write_bytecode = True
-from applications import EXACT, Application  # noqa: E402
+from applications import EXACT, Application, ForkingApplication  # noqa: E402
 from case import SETTLED, case, main, require, shown, step, wait_for, wait_for_state  # noqa: E402
 from database_servers import Mariadb, Mongodb, Mysql  # noqa: E402
 from mongodb_wire import MongoError  # noqa: E402
@@ -118,10 +118,18 @@ class Seller:
     def __init__(self, shop, language, driver):
         self.shop, self.language, self.driver = shop, language, driver
         self.is_pool = driver.endswith("pool")
-        self.start()
+        self.app = (ForkingApplication(shop.daemon, driver.split()[0]) if language == "python"
+                    else Application(shop.daemon, language))
+        self.connect()
 
-    def start(self):
-        self.app = Application(self.shop.daemon, self.language)
+    def kill_and_replace(self):
+        if self.language == "python":
+            self.app.kill_and_replace()
+        else:
+            self.app.kill()
+            self.app = Application(self.shop.daemon, self.language)
+
+    def connect(self):
         self.app.ask("connect", server=self.shop.to_stepd.address)
         self.open()
 
@@ -276,15 +284,15 @@ def deaths(shop, seller, turn):
         if isinstance(point, str):
             seller.app.send(**order, pause=point)
             seller.app.paused()
-            seller.app.kill()
+            seller.kill_and_replace()
         else:
             trap = shop.to_stepd.trap(*point)
             seller.app.send(**order)
             trap.wait()
-            seller.app.kill()
+            seller.kill_and_replace()
             trap.release(forward=False)
         shop.abort_abandoned()
-        seller.start()
+        seller.connect()
         if committed:
             shop.expect(order)
         if form == "outbox":

@@ -12,7 +12,7 @@ import tempfile
 from case import Skip, Trouble, require, wait_for
 
 PROGRAMS = ("chromium-headless-shell", "chromium")
-PATIENCE = 30  # seconds
+PATIENCE = 60  # seconds
 
 
 class Browser:
@@ -34,8 +34,9 @@ class Browser:
 
         self._process = subprocess.Popen(
             [program, "--headless", "--disable-gpu", "--hide-scrollbars",
+             "--disable-features=SpareRendererForSitePerProcess,BackForwardCache",
              "--disable-background-networking", *(["--no-sandbox"] if os.geteuid() == 0 else []),
-             "--remote-debugging-pipe", f"--user-data-dir={self._profile}", "about:blank"],
+             "--remote-debugging-pipe", f"--user-data-dir={self._profile}"],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
             close_fds=False, preexec_fn=begin, start_new_session=True)
         os.close(ours)
@@ -106,6 +107,12 @@ class Page:
 
     def open(self, address):
         self._ask("Page.navigate", url=address)
+
+    def visit(self, path):
+        """Changes the view of a dashboard that has logged in. This costs far less than `open`."""
+        self.value(f"history.pushState(null, '', {json.dumps(path)});"
+                   "dispatchEvent(new PopStateEvent('popstate'))")
+        self.wait("!document.querySelector('dialog')")
 
     def live_on_day_after(self, instant):
         """From the next address on, its clock runs from noon of the day after this UTC time."""
@@ -178,7 +185,8 @@ class Page:
         size = self._ask("Page.getLayoutMetrics")["cssContentSize"]
         area = {"x": 0, "y": 0, "width": size["width"], "height": min(size["height"], 2000),
                 "scale": 1}
-        answer = self._ask("Page.captureScreenshot", captureBeyondViewport=True, clip=area)
+        answer = self._ask("Page.captureScreenshot", captureBeyondViewport=True, clip=area,
+                           optimizeForSpeed=True)
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(base64.b64decode(answer["data"]))
 
@@ -210,8 +218,7 @@ def look_at_all(browser, daemon, views):
         page.open(origin + "/workflows")
         page.wait("document.querySelector('main h1')")
         for name, (path, part) in views.items():
-            page.value(f"history.pushState(null, '', {json.dumps(path)});"
-                       "dispatchEvent(new PopStateEvent('popstate'))")
+            page.visit(path)
             page.wait(f"document.querySelector({json.dumps('main ' + part)})")
             look = f"{name}-{language[:2]}-{width}"
             page.picture(daemon.build / "results" / "dashboard" / f"{look}.png")

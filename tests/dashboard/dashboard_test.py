@@ -174,18 +174,19 @@ def _(daemon):
 
     with Browser() as browser:
         page = Page(browser)
+        page.open(at(daemon, "/workflows"))
+        page.wait(SHOWN)
         for path, part in (("/", HOSTILE), ("/jobs", HOSTILE), (f"/jobs/{refused}", HOSTILE),
                            (f"/jobs/{refused}?step=told", HOSTILE), (f"/jobs/{greeted}", HOSTILE),
                            (f"/jobs/{greeted}?step=it", HOSTILE[:60]), (f"/jobs/{parked}", HOSTILE),
                            ("/messages", HOSTILE), ("/dead-letters", HOSTILE),
                            ("/plugins", "<img src=x onerror='harmed=1'>")):
-            page.open("about:blank")
-            page.open(at(daemon, path))
+            page.visit(path)
             page.wait_for_text("main", part)
             page.value("document.querySelector('#journal button')?.click()")
             found = page.value("document.querySelectorAll('main img, main script').length")
             require(found == 0, f"{path} has made elements of text")
-        page.open(at(daemon, f"/jobs/{parked}"))
+        page.visit(f"/jobs/{parked}")
         page.click("#verbs button", "Retry")
         page.write("dialog #field-reason", HOSTILE)
         page.wait_for_text("dialog .typed", "<img")
@@ -219,8 +220,12 @@ def _(daemon):
                                       ("zh-CN", False, 1280), ("en-US", True, 360)):
             page = Page(browser, width, dark, language)
             for name, path in views.items():
-                page.open("about:blank")
-                page.open(at(daemon, path))
+                # The first tab loads each address, and the others load only the first.
+                if path == "/" or (language, dark) == ("en-US", False):
+                    page.open("about:blank")
+                    page.open(at(daemon, path))
+                else:
+                    page.visit(path)
                 page.wait(SHOWN)
                 look = f"{name}-{language[:2]}-{'dark' if dark else 'light'}-{width}"
                 page.picture(results / f"{look}.png")
@@ -302,12 +307,13 @@ def _(daemon):
     wait_for_step(daemon, waiting, "ask", "suspended")
     with Browser() as browser:
         page = Page(browser)
+        page.open(at(daemon, "/workflows"))
+        page.wait(SHOWN)
         for job, verb, fields, state in (
                 (skipped, "Skip", {"reason": "printed by hand"}, "succeeded"),
                 (abandoned, "Abandon", {"reason": "no paper"}, "compensated"),
                 (f"{waiting}?step=ask", "Send event", {"event": '{"by": "ann"}'}, "succeeded")):
-            page.open("about:blank")
-            page.open(at(daemon, f"/jobs/{job}"))
+            page.visit(f"/jobs/{job}")
             page.click(".details button", verb)
             confirm(page, **fields)
             page.wait_for_text("h1", state)
@@ -317,7 +323,7 @@ def _(daemon):
         many = [submit(daemon, ("demo.suspend", {"milliseconds": LONG})) for _ in range(3)]
         for job in many:
             wait_for_step(daemon, job, "it", "suspended")
-        page.open(at(daemon, "/jobs?name=one&state=waiting"))
+        page.visit("/jobs?name=one&state=waiting")
         page.click("#jobs button", "Cancel")
         page.wait_for_text("dialog", "default job cancel --state waiting --name one")
         page.click("dialog .confirm", "Cancel: 3 jobs")
@@ -330,7 +336,7 @@ def _(daemon):
             for account, code in (("A 1", "declined"), ("A 1", "other"), ("B", "declined"))]
         for job in tagged:
             wait_for_state(daemon, job, "failed")
-        page.open(at(daemon, f"/jobs/{tagged[0]}"))
+        page.visit(f"/jobs/{tagged[0]}")
         page.click(".facts a", "account=A 1")
         page.wait("document.querySelectorAll('#jobs .row').length === 2")
         page.write("#jobs input[name=error]", "declined")
@@ -346,7 +352,7 @@ def _(daemon):
         require(kept == [404, 200, 200], f"after the delete the jobs answer {kept}")
 
         daemon.stepctl("message", "publish", "shop.ordered", "{}", "--to", "shop.nobody")
-        page.open(at(daemon, "/dead-letters"))
+        page.visit("/dead-letters")
         page.click("#dead .row a")
         page.click("#deliveries button", "Discard")
         confirm(page)

@@ -40,7 +40,7 @@ def _(daemon):
         confirm(page, reason="maintenance")
         page.wait_for_text("#hosts", "drained")
         job = submit(one, ("demo.sleep", {"milliseconds": 600_000}))
-        page.open(at(one, f"/jobs/{job}"))
+        page.visit(f"/jobs/{job}")
         page.wait_for_text("#holder", "Held by host host2")
 
         two.kill()
@@ -49,19 +49,22 @@ def _(daemon):
         page.wait_for_text("h1", "silent for")
         for language, dark, width in (("en-US", False, 1280), ("zh-CN", True, 360)):
             other = Page(browser, width, dark, language)
+            other.open(at(one, "/hosts"))
+            other.wait_for_text("#hosts", "host2")
             epoch = one.get("/v1/hosts/host2")["epoch"]
             for name, path, part in (("hosts", "/hosts", ".row"), ("silent", "/", "#needs li"),
                                      ("host", f"/hosts?epoch={epoch}", "#types"),
                                      ("held", f"/jobs/{job}", "#holder")):
-                other.open("about:blank")
-                other.open(at(one, path))
+                other.visit(path)
                 other.wait(f"document.querySelector('{part}')")
                 look = f"{name}-{language[:2]}-{width}"
                 other.picture(results / f"{look}.png")
                 wide = other.value("document.documentElement.scrollWidth")
                 require(wide <= width, f"{look} is {wide} pixels wide")
             require_calm(other)
-        require_in(["宿主已失联", "持有宿主"], other.text("#why"))
+            why = other.text("#why")
+            other.close()
+        require_in(["宿主已失联", "持有宿主"], why)
 
         require_calm(page)
         page.value(DELAY_HOST_DETAILS)

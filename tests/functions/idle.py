@@ -34,4 +34,4 @@ def wait_until_idle():
         return looks[-2:] == [False, False]
 
     with contextlib.suppress(Trouble):
-        wait_for("all processes are idle", was_idle_twice, patience=2, interval=0.005)
+        wait_for("all processes are idle", was_idle_twice, patience=2, interval=0.01)

@@ -16,10 +16,12 @@ from rig import parser_of, rig_of, wait_for  # noqa: E402
 def kill_under_way(rig, runs, victim, chance):
     """Kills when a random share of the jobs has called a step."""
     wanted = chance.uniform(0.3, 0.9) * len(runs)
+    waiting = list(runs)
 
     def are_under_way():
         rig.tend()
-        return sum(any("name" in line for line in run.lines()) for run in runs) >= wanted
+        waiting[:] = [run for run in waiting if not any("name" in line for line in run.lines())]
+        return len(runs) - len(waiting) >= wanted
 
     wait_for("the jobs are under way", are_under_way, patience=300)
     if victim == "workers":

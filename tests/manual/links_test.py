@@ -63,16 +63,15 @@ def _(daemon):
         text = page.read_text(encoding="utf-8")
         for line in COMMAND.findall(text):
             command = ()
-            for word in line.split():
+            for word in re.findall(r"(?<!\S)[a-z][a-z-]*(?!\S)", line):
                 commands = help_of(command).partition("ubcommands:")[2]
                 if re.search(rf"(?m)^  {re.escape(word)}\s", commands):
                     command += (word,)
                 elif commands and command and re.fullmatch(r"[a-z]+", word):
                     wrong.append(f"{page.name}: stepctl {line}")
-            known = help_of(command) + help_of(())
             wrong += [f"{page.name}: stepctl {line}: {option}"
                       for option in re.findall(r"(?<= )--[a-z-]+", " " + line)
-                      if not re.search(rf"{option}\b", known)]
+                      if not any(re.search(rf"{option}\b", help_of(of)) for of in ((), command))]
     require(len(helps) > 20 and not wrong, "\n".join(wrong))
 
 

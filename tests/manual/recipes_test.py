@@ -73,7 +73,7 @@ class Recipe:
         commands, expected = self.block(heading, number)
         try:
             wait_for(f"`{commands}` prints {expected}",
-                     lambda: matches(expected, self.shell(commands).stdout))
+                     lambda: matches(expected, self.shell(commands).stdout), interval=0.3)
         except Trouble as trouble:
             raise type(trouble)(f"{trouble}; it prints:\n{self.shell(commands).stdout}") from None
 

@@ -200,7 +200,7 @@ def require_stopping(test, job, call):
 def _(test):
     test.worker()
 
-    job, call = test.begin("saga", attempts=2, timeout="2s")
+    job, call = test.begin("saga", attempts=2, timeout="5s")
     require_stopping(test, job, call)
     call.end("await_stop")
     test.next_call(job, phase="execute", attempt=2).end("await_stop")

@@ -41,7 +41,7 @@ def _(test):
     test.ends(long_job, "succeeded", "succeeded")
 
 
-@scenario("U6: calls end before the lease on a silent link but not on a blocked worker", lease=6)
+@scenario("U6: calls end before the lease on a silent link but not on a blocked worker", lease=12)
 def _(test):
     proxy = test.proxy()
     obedient = test.worker(proxy=proxy, slots=1)
@@ -106,17 +106,18 @@ def _(test):
         while test.new_calls:
             test.next_call()
         running = {call["job"]: call for call in test.calls if call.runs()}
-        is_suspected = min(test.outcomes(job).count("lost") for job in (killer, victim)) >= 3
+        of_killer, of_victim = test.outcomes(killer), test.outcomes(victim)
+        is_suspected = min(of_killer.count("lost"), of_victim.count("lost")) >= 3
         require(len(running) < 2 or not is_suspected, "two suspected calls run side by side")
         if killer in running and (is_suspected or victim in running):
             workers[-1].kill()
         elif victim in running and is_suspected:
             running[victim].end()
-        return test.outcomes(killer).count("lost") >= 10 and "succeeded" in test.outcomes(victim)
+        return of_killer.count("lost") >= 10 and "succeeded" in of_victim
 
     workers = [test.worker()]
     killer, victim = test.submit(), test.submit()
-    wait_for("the two calls are separated", supervise, patience=150, interval=0.05)
+    wait_for("the two calls are separated", supervise, patience=150, interval=0.2)
 
     test.ends(killer, "parked", *["lost"] * 10)
     wait_for_state(test.daemon, victim, "succeeded")
@@ -165,7 +166,7 @@ def _(test):
     test.ends(job, "succeeded", "cancelled", "succeeded")
 
 
-@scenario("U6: a daemon that was killed waits for the calls that still run", lease=6)
+@scenario("U6: a daemon that was killed waits for the calls that still run", lease=12)
 def _(test):
     obedient = test.worker(slots=1)
     first, call = test.begin()
