@@ -120,9 +120,13 @@ class Storm:
                 self.database.command("shop", {"create": collection})
             return
         statements = [part for part in once.split(";\n") if part.strip()]
-        wait_for("the database answers", lambda: self.sql("SELECT 1", check=False) is not None)
+        self.wait_for_database()
         self.sql(f"CREATE TABLE orders (id {self.database.number}, cart INTEGER)",
                  "CREATE TABLE mails (order_id INTEGER, cart INTEGER)", *statements)
+
+    def wait_for_database(self):
+        wait_for("the database answers", lambda: self.sql("SELECT 1", check=False) is not None,
+                 interval=0.2)
 
     def sql(self, *statements, check=True):
         """The rows, of texts; None where the database cannot be asked and need not be."""
@@ -211,6 +215,7 @@ class Storm:
         def order_in(output):
             return json.loads(base64.b64decode(output))["order"] if output else None
 
+        self.wait_for_database()  # The last kill may have come after the last order.
         rows = self.sql("SELECT job, state, output FROM stepd_once "
                         "WHERE execute_key LIKE '%/transaction/%'")
         return Shop(self.carts, numbers("SELECT id, cart FROM orders"),

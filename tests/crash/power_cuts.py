@@ -33,11 +33,22 @@ CONFIG = '[retention]\nsucceeded = "36500d"\nunsuccessful = "36500d"\n'
 STEPS = [{"id": name, "step": "demo.noop"} for name in "abc"]
 # SQLite maps the first into memory and rebuilds it, and the second is only allocated.
 NOT_JOURNALED = ("-shm", "reserve")
+ZEROS = bytes(1 << 16)
 
 
 def require(holds, what):
     if not holds:
         raise AssertionError(what)
+
+
+def write_sparsely(file, content):
+    """Leaves holes for zeros, of which the reserve and the write-ahead log have many megabytes."""
+    with file.open("wb") as written:
+        for at in range(0, len(content), len(ZEROS)):
+            if not content.startswith(ZEROS, at):
+                written.seek(at)
+                written.write(content[at:at + len(ZEROS)])
+        written.truncate(len(content))
 
 
 class Story:
@@ -59,6 +70,7 @@ class Story:
         self.promises = []  # Each is a function that raises an error if it is broken.
         self.recover = lambda: None  # This is what an operator does after a cut, before the start.
         self.restored_again = False
+        self.patience = 60  # A job has so many seconds to go on after a cut.
         self.sent = 0
 
     def record(self):
@@ -109,7 +121,7 @@ class Story:
                        for kind, path, _, _ in read_journal(self.journal))
         before = syncs()
         self.load(1)
-        wait_for("a checkpoint", lambda: syncs() > before, interval=0.1)
+        wait_for("a checkpoint", lambda: syncs() > before, interval=0.5)
 
     def kill(self):
         with between_operations(self.journal):
@@ -141,7 +153,7 @@ class Story:
                 continue
             if self.root / path == self.daemon.state / "stepd.db":
                 os.link(self.place / "inode", self.root / path)
-            (self.root / path).write_bytes(content)
+            write_sparsely(self.root / path, content)
         self.recover()
         try:
             self.daemon.start()
@@ -216,7 +228,8 @@ def deployment(story):
 
     def can_be_compensated():
         story.daemon.stepctl("job", "cancel", job)
-        wait_for("the build in the state folder compensates", lambda: is_in("cancelled"), 20)
+        wait_for("the build in the state folder compensates", lambda: is_in("cancelled"),
+                 story.patience)
 
     wait_for("the job waits", lambda: is_in("waiting"))
     story.promise(can_be_compensated)
@@ -273,9 +286,14 @@ STORIES = {first_start: ["/disk"], under_load: ["/stepd.db-wal", "/stepd.db"], f
 
 
 def cut(story, operations, chance, cuts):
-    """Cuts the power just before syncs and just after promises, and returns how often."""
+    """Cuts the power just before syncs and just after promises, and returns how often.
+
+    Besides `cuts` random places, it takes the last one and the promise after each failed sync.
+    """
     places = [at for at, (kind, *_) in enumerate(operations) if kind in "sfm"]
     chosen = set(chance.sample(places, min(cuts, len(places)))) | {places[-1]}
+    marks = [at for at in places if operations[at][0] != "s"]
+    chosen |= {at for before, at in zip(marks, marks[1:]) if operations[before][0] == "f"}
     disk, promises = Disk(story.root, story.before), []
     for at, (kind, path, number, data) in enumerate(operations):
         if kind == "m":
@@ -294,9 +312,10 @@ def cut(story, operations, chance, cuts):
 def require_sync_needed(story, operations, chance, ending):
     without = [each for each in operations if each[0] != "s" or not each[1].endswith(ending)]
     require(len(without) < len(operations), f"{ending} is never synced")
+    story.patience = 3  # A job that has lost its plugin never goes on.
     try:
-        for _ in range(30):
-            cut(story, without, chance, 3)
+        for attempt in range(40):  # The last place alone shows most losses.
+            cut(story, without, chance, min(attempt // 3, 3))
     except AssertionError:
         return
     raise AssertionError(f"no cut shows that the syncs of {ending} are taken out")
@@ -306,6 +325,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=Path, help="a folder with bin/, plugins/ and tests/")
+    parser.add_argument("--cuts", type=int, default=15, help="at random places of each story")
     parser.add_argument("--long", action="store_true", help="cut at every sync and promise")
     parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     arguments = parser.parse_args()
@@ -317,7 +337,8 @@ def main():
         try:
             tell(story)
             operations = story.end()
-            cuts = cut(story, operations, chance, len(operations) if arguments.long else 15)
+            cuts = cut(story, operations, chance,
+                       len(operations) if arguments.long else arguments.cuts)
             for ending in needed_syncs:
                 require_sync_needed(story, operations, chance, ending)
         except (AssertionError, Trouble) as error:

@@ -32,7 +32,7 @@ set_target_properties(file_journal PROPERTIES
   PREFIX "" C_VISIBILITY_PRESET default INTERPROCEDURAL_OPTIMIZATION OFF
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 stepd_add_storm("crash/D11: what was acknowledged outlives power cuts and failed syncs"
-  power_cuts.py)
+  power_cuts.py --cuts 4)
 stepd_add_storm("long/D11: what was acknowledged outlives a power cut at every sync"
   power_cuts.py --long)
 
@@ -71,14 +71,15 @@ stepd_add_storm("long/N1 N4 N5 N6: four hosts move money through twenty rounds o
   cluster_storm.py --rounds 20)
 
 # Python and Node workers. These storms mostly wait for leases, so they count as one processor.
+# The first runs beside other tests, and no stall may end a lease during its deploy.
 set(worker_storm ${CMAKE_CURRENT_LIST_DIR}/worker_storm.py)
 set(worker_storm_options LABELS storm long_in_dev PROPERTIES TIMEOUT 1200 COST 1000)
 stepd_add_system_test("crash/U4 U5 U6 U7: workers move money through a deploy and failures"
   ${worker_storm} --failures kill_worker freeze_worker cut_connections replace_host freeze_host
-  kill_and_restart_host ${worker_storm_options})
+  kill_and_restart_host --lease 6 ${worker_storm_options})
 stepd_add_system_test("crash/U4 U6 U7: workers move money while three hosts fail"
   ${worker_storm} --hosts 3 --failures kill_host silence_database drain_host cut_connections
-  ${worker_storm_options} RUN_SERIAL ON)
+  --no-deploy ${worker_storm_options} RUN_SERIAL ON)
 stepd_add_storm("long/U4 U5 U6 U7: workers move money through ten rounds of failures"
   worker_storm.py --rounds 10)
 stepd_add_storm("long/U4 U5 U6 U7: workers of three hosts move money through ten rounds"

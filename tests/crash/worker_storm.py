@@ -37,7 +37,7 @@ from postgres import LEASE, Cluster, new_folder  # noqa: E402
 from worker_bank import Banks  # noqa: E402
 
 WORKERS = 4
-CONFIG = 'worker_lease = "4s"\nstop_grace = "500ms"\n'
+CONFIG = 'worker_lease = "{lease}s"\nstop_grace = "500ms"\n'
 
 
 def payment_steps(source, **more):
@@ -79,12 +79,12 @@ class Payers(Customers):
 class Replica:
     """A worker under a supervisor, behind a load balancer that picks a host for each connection."""
 
-    def __init__(self, fleet, command, hosts, seed):
+    def __init__(self, fleet, command, hosts, seed, build):
         self._fleet, self.command, self._hosts = fleet, command, hosts
         self._chance = random.Random(seed)
         self.host = None  # of the latest connection
         self.proxy = fleet.proxy(self)
-        self.launch(build="1")
+        self.launch(build)
 
     @property
     def socket(self):
@@ -119,7 +119,8 @@ class Hold:
 
 
 class WorkerStorm:
-    def __init__(self, daemon, hosts, seed):
+    def __init__(self, daemon, hosts, seed, lease):
+        self.lease = lease
         self.chance = random.Random(seed)
         self.hosts = hosts
         self.banks = Banks(daemon.place / "ledgers")
@@ -253,7 +254,7 @@ class WorkerStorm:
         if len(self.hosts) > 1:
             self.wait_for_takeover()
         else:
-            self.pass_time(1.5, 5)
+            self.pass_time(0.375 * self.lease, 1.25 * self.lease)
         host.signal(signal.SIGCONT)
 
     def kill_host(self, _):
@@ -309,17 +310,19 @@ class WorkerStorm:
         require(max(calls.values()) == 1, f"the deploy repeated steps: {calls.most_common(3)}")
         print(f"  deploy: {len(calls)} steps, each called once", flush=True)
 
-    def run(self, commands, failures, rounds):
+    def run(self, commands, failures, rounds, deploys):
         payers, first = self.payers, self.hosts[0]
         with self.fleet, ThreadPoolExecutor(1) as thread:
-            self.replicas = [Replica(self.fleet, command, self.hosts, self.chance.random())
+            self.replicas = [Replica(self.fleet, command, self.hosts, self.chance.random(),
+                                     build="1" if deploys else "2")
                              for command in itertools.islice(itertools.cycle(commands), WORKERS)]
             wait_for("all hosts know the step type",
                      lambda: all(offers(host, "order") for host in self.hosts))
             first.stepctl("apply", "-", given=json.dumps(PAYROLL))
             self.sending = thread.submit(payers.keep_sending)
             try:
-                self.deploy()
+                if deploys:
+                    self.deploy()
                 payers.share_refused, self.restarts_workers = 0.1, True
                 for _ in range(rounds):
                     for failure in self.chance.sample(failures, len(failures)):
@@ -378,6 +381,8 @@ def main():
     parser.add_argument("build", type=Path, help="a folder with bin/")
     parser.add_argument("--hosts", type=int, default=1, help="one uses SQLite, more PostgreSQL")
     parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--lease", type=int, default=4, help="of a worker, in seconds")
+    parser.add_argument("--no-deploy", action="store_true", help="begin with the failures")
     parser.add_argument("--failures", nargs="+", choices=FAILURES + CLUSTER_FAILURES)
     parser.add_argument("--workers", nargs="+", default=[*BUNDLED, "node"], metavar="COMMAND")
     parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
@@ -388,13 +393,14 @@ def main():
     print(f"worker storm: {arguments.rounds} rounds, --seed {arguments.seed}", flush=True)
     place = new_folder("stepd-storm-")
     (place / "plugins").mkdir()
-    (place / "stepd.toml").write_text(CONFIG, encoding="utf-8")
+    (place / "stepd.toml").write_text(CONFIG.format(lease=arguments.lease), encoding="utf-8")
     daemon = Daemon(arguments.build.resolve(), place, ["--config", place / "stepd.toml"],
                     place / "plugins")
     try:
         with running_hosts(daemon, arguments.hosts) as hosts:
-            print(WorkerStorm(daemon, hosts, arguments.seed).run(
-                arguments.workers, arguments.failures or possible, arguments.rounds))
+            print(WorkerStorm(daemon, hosts, arguments.seed, arguments.lease).run(
+                arguments.workers, arguments.failures or possible, arguments.rounds,
+                deploys=not arguments.no_deploy))
     except (AssertionError, Trouble) as error:
         print(f"\nFAILED: {error}\nall is kept in {place}")
         return 1

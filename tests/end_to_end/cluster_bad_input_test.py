@@ -34,7 +34,7 @@ def findings(host, check, state):
 
 def wait_for_finding(host, check, state, fact):
     return wait_for(f"{state} of {check}: {fact}",
-                    lambda: fact in (found := findings(host, check, state)) and found)
+                    lambda: fact in (found := findings(host, check, state)) and found, interval=0.5)
 
 
 def shadow(server, function, result):
@@ -94,7 +94,7 @@ def _(daemon):
         host.start()
         require(host.get("/v1/hosts/named")["this_host"], host.get("/v1/hosts"))
         wait_for("status reports the clock",
-                 lambda: "clock" in host.stepctl("status", check=False).stdout)
+                 lambda: "clock" in host.stepctl("status", check=False).stdout, interval=0.5)
         require_in("1h behind", findings(host, "clock", "warning"))
         wait_for_state(host, submit(host, ("demo.noop", {})), "succeeded")
 

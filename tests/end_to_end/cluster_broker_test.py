@@ -27,7 +27,8 @@ def _(daemon):
                                                ("resume", "host1")], 1):
             if verb:
                 second.stepctl("host", verb, "host1")
-            wait_for(f"{name} receives", lambda name=name: receiving_host(first) == name)
+            wait_for(f"{name} receives", lambda name=name: receiving_host(first) == name,
+                     interval=0.5)
             redis.ask("XADD", "in", "*", "body", f'{{"n": {number}}}')
             bodies = [message["body"]["n"] for message in received(second, number)]
             require(bodies == list(range(1, number + 1)), bodies)

@@ -4,14 +4,16 @@
 import json
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 
-from case import (case, deeds, main, require, require_in, require_sqlite, step, submit, wait_for,
-                  wait_for_state)
+from case import (case, deeds, main, require, require_in, require_in_time, require_sqlite, step,
+                  submit, wait_for, wait_for_state)
 from dtm_client import Participant, ask, branch, saga, wait_for_status
 from held_calls import (PLUGINS, Service, apply, call, reason, submit_all, wait_for_all,
                         wait_for_counts)
-from postgres import Cluster, host_states
+from postgres import Cluster, heard_states, host_states
 
 
 def service_for(daemon):
@@ -72,7 +74,7 @@ def _(daemon):
 
         require_in("not drained after 300ms: 1 job held, 1 call running",
                    said(two, "host", "drain", "host1", "--wait", "--timeout", "300ms", code=1))
-        require(host_states(one) == {"host1": "draining", "host2": "active"}, host_states(one))
+        require(heard_states(one) == {"host1": "draining", "host2": "active"}, host_states(one))
         require_in(['stepd_hosts{state="draining"} 1', "stepd_host_jobs_held 1"],
                    metrics := one.ask("GET", "/metrics")[1])
         require("stepd_backup" not in metrics, "the backup alert would fire")
@@ -114,6 +116,8 @@ def _(daemon):
                        said(host, "job", "why", sleeps))
         said(one, "host", "resume", "host2")
         wait_for_state(one, sleeps, "succeeded")
+        wait_for("host1 knows the type again",
+                 lambda: one.ask("GET", "/v1/step-types/wait.sleep")[0] == 200)
         require_in("(on other hosts)", said(one, "step", "show", "wait.sleep"))
         real = one.stepctl("job", "test", "-", "--real", "--yes", check=False,
                            given=json.dumps({"steps": [step("it", "wait.sleep", {"time": "1ms"})]}))
@@ -123,7 +127,11 @@ def _(daemon):
         held = submit(two, {"steps": [call("held")]})
         service.wait_for_active("held")
         require_in("cannot bury itself", said(one, "host", "bury", "host1", code=1))
-        require_in("heartbeat within the last 2s", said(one, "host", "bury", "host2", code=1))
+        beat = datetime.fromisoformat(one.get("/v1/hosts/host2")["last_beat_at"]).timestamp()
+        burial = one.stepctl("host", "bury", "host2", check=False)
+        require_in_time(burial.returncode != 0 or time.time() - beat < 2, "host2 stalled for 2 s")
+        require(burial.returncode == 1, burial)
+        require_in("heartbeat within the last 2s", " ".join(burial.stderr.split()))
         require_in('did you mean "host', said(one, "host", "bury", "host22", code=1))
 
         two.kill()

@@ -11,7 +11,8 @@ from case import (case, main, require, require_in, require_in_time, shown, step,
                   wait_for_state, wait_for_step)
 from failover_support import (SLACK, accepted, add_hosts, calls_of, log_of, outcomes, post,
                               require_sound, run_on, start)
-from postgres import LEASE, LONG_LEASE, Cluster, Proxy, Standby, failover_url, host_states
+from postgres import (LEASE, LONG_LEASE, Cluster, Proxy, Standby, failover_url, heard_states,
+                      host_states)
 from witness_plugin import Witness, judge_calls
 
 
@@ -165,11 +166,12 @@ def _(daemon):
         sessions = "FROM pg_stat_activity WHERE usename = 'stepd'"
         wait_for("the connections for reads have ended", lambda: int(server.sql(
             f"SELECT pg_terminate_backend(pid) {sessions} AND state_change < now() - interval '3s';"
-            f"SELECT count(*) {sessions}").split()[-1]) <= 3)
+            f"SELECT count(*) {sessions}").split()[-1]) <= 3, interval=0.5)
         witness.release(host)
         wait_for("reads are refused again and again",
                  lambda: server.last_words().count("not permitted to log in") > 20)
-        wait_for("both calls wait", lambda: server.sql("SELECT calls_running FROM host") == "2")
+        wait_for("both calls wait", lambda: server.sql("SELECT calls_running FROM host") == "2",
+                 interval=0.5)
         server.sql("ALTER ROLE stepd LOGIN")
 
         for job in jobs:
@@ -242,7 +244,7 @@ def _(daemon):
 @case("N7: verbs and events reach a job on another host within a second", ("demo", "wait"))
 def _(daemon):
     with Cluster(daemon) as cluster, ThreadPoolExecutor() as pool:
-        one, two = add_hosts(cluster, LEASE + 2, LONG_LEASE)
+        one, two = add_hosts(cluster, LEASE + 2 * SLACK, LONG_LEASE)
         witness = start(daemon, cluster)
         jobs = {host: [run_on(host, witness, name="held") for _ in range(4)] for host in (one, two)}
 
@@ -317,7 +319,7 @@ def _(daemon):
         require(wait_for_state(two, job, "succeeded")["output"] == "host2", "wrong host")
         require_sound(witness, 1)
         one.start()
-        require(host_states(two)["host1"] == "active", host_states(two))
+        require(heard_states(two)["host1"] == "active", host_states(two))
 
 
 @case("N11: time comes from the database and setting it back prolongs no wait")

@@ -87,7 +87,7 @@ def _(daemon):
             "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1")
         busy.stepctl("event", "send", "go", check=False)
         wait_for("it reports trouble", lambda: server.sql("SELECT count(write_trouble) FROM host")
-                 == "1")
+                 == "1", interval=0.5)
         outage.result()
         wait_for("it recovers", lambda: health(busy) == "ok")
         witness.release(busy)
@@ -103,7 +103,8 @@ def _(daemon):
         shared = server.new_login("shared")
         server.sql(f"ALTER ROLE {shared} SET statement_timeout = '500ms'")
         alike = cluster.add_behind_proxy(shared)
-        apart = cluster.add_behind_proxy(server.new_login("own"), lease=LEASE)
+        # The survivor must see the session between 2 s of silence and half of this lease.
+        apart = cluster.add_behind_proxy(server.new_login("own"), lease=2 * LEASE)
         survivor = cluster.add(server.url_of(role=shared))
         start(daemon, cluster)
 
@@ -115,7 +116,8 @@ def _(daemon):
                 host.signal(signal.SIGSTOP)
                 began = time.monotonic()
                 accepted(survivor, f"after {host.name}")
-                require_in_time(time.monotonic() - began < LEASE + SLACK, "it took over a lease")
+                allowed = 2 * LEASE if host is apart else LEASE + SLACK
+                require_in_time(time.monotonic() - began < allowed, "it took over a lease")
                 require_in([logged, f"of host {host.name}"], log_of(survivor))
                 if host is apart:
                     require(host.exit_code() == -signal.SIGKILL, "the frozen host lives")
@@ -136,7 +138,7 @@ def _(daemon):
             one.stepctl("host", "resume", host.name)
 
         wait_for("all are done", lambda: cluster.server.sql(
-            f"SELECT count(settled_at) FROM job WHERE name = '{name}'") == "16", interval=0.2)
+            f"SELECT count(settled_at) FROM job WHERE name = '{name}'") == "16", interval=0.5)
         largest = cluster.server.sql("SELECT count(*) FROM journal WHERE number = 0 "
                                      "GROUP BY xmin::text ORDER BY 1 DESC LIMIT 1")
         require(largest == "2", f"one commit had {largest} jobs")

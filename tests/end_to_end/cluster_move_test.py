@@ -94,7 +94,7 @@ def _(daemon):
     noop = json.dumps({"name": "many", "steps": [step("it", "demo.noop")]})
     daemon.ask("POST", "/v1/jobs:batch", "\n".join([noop] * 510), "application/x-ndjson")
     wait_for("more than a page of jobs", lambda: len(
-        daemon.get("/v1/jobs?name=many&state=succeeded&limit=1000")["jobs"]) == 510)
+        daemon.get("/v1/jobs?name=many&state=succeeded&limit=1000")["jobs"]) == 510, interval=0.5)
     for job in (parent, needy):
         wait_for_state(daemon, job, "waiting")
     before = everything_listed(daemon) | {"large": shown(daemon, large)}

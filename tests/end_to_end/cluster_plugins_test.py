@@ -7,7 +7,7 @@ import sys
 
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
 from notes_plugin import CONFIG, all_notes, publish
-from postgres import Cluster
+from postgres import Cluster, bury
 
 
 @contextlib.contextmanager
@@ -74,7 +74,8 @@ def rests_while_limits_are_paused(cluster):
     before = int(cluster.server.sql("SELECT max(number) FROM commit_log"))
     beats = int(cluster.server.sql("SELECT sum(beat) FROM host"))
     wait_for("a second of heartbeats",
-             lambda: int(cluster.server.sql("SELECT sum(beat) FROM host")) > beats + 4)
+             lambda: int(cluster.server.sql("SELECT sum(beat) FROM host")) > beats + 4,
+             interval=0.5)
     writes = int(cluster.server.sql("SELECT max(number) FROM commit_log")) - before
     require(writes < 8, f"{writes} writes for a job that cannot go on")
     for name in ("notes", "versions"):
@@ -106,8 +107,7 @@ def _(daemon):
         job = submit(first, ("notes.act", {"what": "late"}))
         reason = wait_for_reasons(first, job, "waiting_for_host")[0]
         require_in(["notes.act", "notes 9.55.1", "host2"], reason["message"])
-        wait_for("host2 is buried",
-                 lambda: first.stepctl("host", "bury", "host2", check=False).returncode == 0)
+        bury(first, "host2")
         wait_for_reasons(first, job, "waiting_for_type")
         wait_for_state(first, job, "waiting")
         second.start()

@@ -5,7 +5,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from case import case, main, require, require_in, shown, step, submit, wait_for, wait_for_state
-from postgres import Cluster
+from postgres import Cluster, bury
 from trees import WITH, effects, require_paused_tree_stands_still, undoable
 
 
@@ -38,8 +38,7 @@ def _(daemon):
         require_in(["each[0].note", "each[13].no", "sold_out"],
                    second.stepctl("job", "show", job).stdout)
         # If the dead host holds the job, the skip waits for its burial.
-        burial = pool.submit(wait_for, "host1 is buried", lambda: second.stepctl(
-            "host", "bury", "host1", check=False).returncode == 0, interval=0.2)
+        burial = pool.submit(bury, second, "host1")
         wait_for("the skip is accepted", lambda: second.stepctl(
             "job", "skip", job, "each[13].no", "--reason", "a test", check=False).returncode == 0)
         burial.result()

@@ -12,7 +12,10 @@ The case's own daemon only lends its build, folder, plugins and configuration. S
 the main thread: they end with the thread that started them.
 """
 
+import base64
 import contextlib
+import hashlib
+import hmac
 import json
 import os
 import shutil
@@ -33,20 +36,43 @@ LEASE = 6  # seconds; the shortest that stepd accepts
 # With this default, a slow heartbeat stops no call (N4). It exceeds the patience of `wait_for`, so
 # a case that waits for it by mistake fails.
 LONG_LEASE = 120
+MEMORY_FOLDER = "/dev/shm"
+MEMORY_FREE_MIN = 2 << 30  # bytes
 
 
-def new_folder(prefix):
+def new_folder(prefix, parent="/tmp"):
     """Not inside the case's folder, which a server that runs as `nobody` cannot enter."""
-    return Path(tempfile.mkdtemp(prefix=prefix, dir="/tmp"))
+    return Path(tempfile.mkdtemp(prefix=prefix, dir=parent))
+
+
+def parent_of_servers():
+    """Memory if it has room, because a sync to a busy disk costs time and delays heartbeats."""
+    has_room = (os.access(MEMORY_FOLDER, os.W_OK)
+                and shutil.disk_usage(MEMORY_FOLDER).free > MEMORY_FREE_MIN)
+    return MEMORY_FOLDER if has_room else "/tmp"
+
+
+def quick_verifier():
+    """The password as SCRAM stores it, with 2 rounds. The usual 4,096 cost each login 30 ms."""
+    salt, rounds = b"sixteen bytes...", 2
+    salted = hashlib.pbkdf2_hmac("sha256", PASSWORD.encode(), salt, rounds)
+    stored_key = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
+    server_key = hmac.digest(salted, b"Server Key", "sha256")
+    parts = (base64.b64encode(part).decode() for part in (salt, stored_key, server_key))
+    return "SCRAM-SHA-256${}:{}${}:{}".format(rounds, *parts)
 
 
 def template(build):
     """The data folder of a new server. It is made once for each build folder."""
     recipe = Path(private_postgres.__file__).read_bytes() + bytes(postgres_program("postgres"))
-    kept = Path(build) / f"postgres-template-{zlib.crc32(recipe):08x}"
+    quicken = f"ALTER ROLE stepd PASSWORD '{quick_verifier()}'"
+    kept = Path(build) / f"postgres-template-{zlib.crc32(recipe + quicken.encode()):08x}"
     if not kept.exists():
         server = PrivatePostgres(new_folder("stepd-postgres-"))
         server.create()
+        server.start(fsync="off")
+        server.sql(quicken)
+        server.stop()
         copy = shutil.copytree(server.data, f"{kept}.{os.getpid()}")
         shutil.rmtree(server.folder)
         try:
@@ -64,7 +90,7 @@ class Postgres(PrivatePostgres):
     """
 
     def __init__(self, build, **settings):
-        super().__init__(new_folder("stepd-postgres-"))
+        super().__init__(new_folder("stepd-postgres-", parent_of_servers()))
         self._build = build
         self._settings = settings
 
@@ -78,7 +104,11 @@ class Postgres(PrivatePostgres):
         if kind is None:
             shutil.rmtree(self.folder)
         else:
-            print(f"PostgreSQL is kept in {self.folder}; its last words:\n{self.last_words()}")
+            self.socket.unlink(missing_ok=True)  # A socket cannot be copied out of memory.
+            last_words = self.last_words()
+            kept = Path("/tmp") / self.folder.name
+            shutil.move(self.folder, kept)
+            print(f"PostgreSQL is kept in {kept}; its last words:\n{last_words}")
 
     def _fill(self):
         self.copy_from(template(self._build))
@@ -94,7 +124,7 @@ class Postgres(PrivatePostgres):
 
     def new_login(self, name):
         """Creates the login stepd_NAME, which acts as the role `stepd`, and returns its name."""
-        self.sql(f"CREATE ROLE stepd_{name} LOGIN PASSWORD '{PASSWORD}' IN ROLE stepd;"
+        self.sql(f"CREATE ROLE stepd_{name} LOGIN PASSWORD '{quick_verifier()}' IN ROLE stepd;"
                  f"ALTER ROLE stepd_{name} SET role = stepd")
         return f"stepd_{name}"
 
@@ -424,6 +454,18 @@ class Cluster:
 def host_states(host):
     """What this host says of each: {name: state}."""
     return {line["name"]: line["state"] for line in host.get("/v1/hosts")["hosts"]}
+
+
+def heard_states(host):
+    """Like `host_states`, once none is silent. A host that stalls for 2 s is shown as silent."""
+    return wait_for("no host is silent",
+                    lambda: "silent" not in (states := host_states(host)).values() and states)
+
+
+def bury(host, name):
+    """Has this host bury a dead one, as soon as that has been silent for long enough."""
+    wait_for(f"{name} is buried",
+             lambda: host.ask("POST", f"/v1/hosts/{name}:bury", "{}")[0] == 200, interval=0.5)
 
 
 def submit_large_jobs(host, count):
