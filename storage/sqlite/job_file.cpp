@@ -76,24 +76,17 @@ bool JobFile::checkpoint_if_there_is_room() {
   }
 }
 
-// Writing the version anew puts one page into the WAL, whereas an update that changes nothing puts
-// none. These commits are not synced, but the new header of the WAL is: with the old header, a
-// power cut could replay a part of the old WAL. On a full disk the commits that come will say so.
 void JobFile::fill_wal() {
-  // A WAL that cannot be emptied keeps its last room for commits.
+  // The first commit then starts at the beginning of the WAL.
   if (!checkpoint_if_there_is_room()) return;
-  const int version = migrations().back().version;
-  Statement touch{database_, "PRAGMA user_version = " + std::to_string(version)};
   const std::uint64_t free_pages = disk_size(database_.file().parent_path()).free / page_bytes;
-  const std::uint64_t pages = std::min(wal_pages_max_, free_pages / 2);
-  database_.run("PRAGMA synchronous = NORMAL");
   try {
-    for (std::uint64_t page = 0; page < pages; ++page) touch.run();
+    TransactionWords words{database_};
+    const Transaction write_lock{words, Transaction::Kind::write};
+    extend_log(database_.file(), std::min(wal_pages_max_, free_pages / 2));
   } catch (const StoreError& error) {
     if (error.kind != StoreError::Kind::full) throw;
   }
-  database_.run("PRAGMA synchronous = FULL");
-  checkpoint_if_there_is_room();
 }
 
 void JobFile::checkpoint_when_idle(Lull lull) {

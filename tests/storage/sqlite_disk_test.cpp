@@ -178,6 +178,21 @@ TEST_CASE("a full disk keeps the store from nothing but writing when it is opene
   CHECK(store.claim(epoch, noon, 1).jobs.empty());
 }
 
+TEST_CASE("D2: a log that holds only padding loses no job", "[storage]") {
+  const TemporaryFolder folder;
+  {
+    SqliteStore store{folder.path(), quick_start};
+    submit(store, store.acquire(), {job(1)});
+  }
+  const std::string wal = sqlite_file(folder.path()).string() + "-wal";
+  REQUIRE_FALSE(std::filesystem::exists(wal));
+  std::ofstream(wal) << std::string(std::size_t{200} * 4096, '\0');
+
+  SqliteStore store{folder.path(), {.wal_pages_max = 200}};
+
+  CHECK(store.claim(store.acquire(), noon, 10).jobs.size() == 1);
+}
+
 TEST_CASE("a folder that cannot be written is refused by name", "[storage]") {
   const TemporaryFolder folder;
   const auto& path = folder.path();

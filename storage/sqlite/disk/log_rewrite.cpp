@@ -33,7 +33,8 @@ std::string read_log(const OpenFile& log, off_t offset, std::size_t count,
 
 void rewrite_frames(const OpenFile& log, const std::filesystem::path& path) {
   const std::string header = read_log(log, 0, log_header_bytes, path);
-  if (header.size() < log_header_bytes) return;
+  // A log that was extended before its first commit lacks the magic number.
+  if (header.size() < log_header_bytes || !header.starts_with("\x37\x7f\x06")) return;
   const auto byte = [&header](std::size_t at) -> std::size_t {
     return static_cast<unsigned char>(header[at]);
   };
@@ -71,6 +72,24 @@ std::filesystem::path with_rewritten_log(std::filesystem::path file) {
     fail_rewrite(SQLITE_IOERR_DIR_FSYNC, parent);
   }
   return file;
+}
+
+void extend_log(const std::filesystem::path& file, std::uint64_t frames) {
+  const std::filesystem::path path = file.string() + "-wal";
+  const OpenFile log(path, O_RDWR);
+  if (log.number() < 0) fail_rewrite(SQLITE_CANTOPEN, path);
+  // Pages often end in zeros, so zeros could complete a frame that a full disk has cut short.
+  std::string padding(frame_header_bytes + 4096, '\xa5');
+  const auto end = static_cast<off_t>(log_header_bytes + frames * padding.size());
+  off_t offset = ::lseek(log.number(), 0, SEEK_END);
+  if (offset < 0) fail_rewrite(SQLITE_IOERR_SEEK, path);
+  while (offset < end) {
+    const ssize_t written = ::pwrite(log.number(), padding.data(), padding.size(), offset);
+    if (written <= 0) break;  // The commit that needs this room will report the error.
+    offset += written;
+    padding.assign(padding.size(), '\0');
+  }
+  if (::fdatasync(log.number()) != 0) fail_rewrite(SQLITE_IOERR_FSYNC, path);
 }
 
 }  // namespace stepd::storage::sqlite
