@@ -22,10 +22,12 @@ Member::Place place_named(std::string_view name) {
 }
 
 /// The parameters, then the members of the body.
-void read_members(Operation& operation, const json::object& described) {
+void read_members(Operation& operation, const json::value& entry, const json::object& document) {
+  const json::object& described = entry.as_object();
   if (const json::value* parameters = described.if_contains("parameters")) {
     for (const json::value& each : parameters->as_array()) {
-      const json::object& parameter = each.as_object();
+      const json::value resolved = without_references(each, document);
+      const json::object& parameter = resolved.as_object();
       Member member{.name = text_at(parameter, "name"),
                     .place = place_named(text_at(parameter, "in")),
                     .schema = parameter.at("schema").as_object(),
@@ -36,8 +38,8 @@ void read_members(Operation& operation, const json::object& described) {
   }
   const json::value* body = described.if_contains("requestBody");
   if (body == nullptr) return;
-  const json::value& schema =
-      body->at("content").as_object().begin()->value().as_object().at("schema");
+  const json::value schema =
+      without_references(body->at("content").as_object().begin()->value().at("schema"), document);
   const json::value* properties = schema.as_object().if_contains("properties");
   if (properties == nullptr) return;
   operation.body = schema;
@@ -109,7 +111,7 @@ std::vector<Operation> read_table() {
                         .audited = !at.starts_with("GET") && !entry.contains("audited")};
     for (const auto& [method, described] : document.at("paths").at(operation.path).as_object()) {
       if (described.at("operationId") != id) continue;
-      read_members(operation, without_references(described, document).as_object());
+      read_members(operation, described, document);
     }
     operation.of_a_tenant = operation.find("X-Stepd-Tenant") != nullptr;
     operation.command = command_of(entry, operation);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <span>
 
 #include "host/text/spelling.hpp"
 #include "host/version/version.hpp"
@@ -28,7 +29,9 @@ CLI::App* command(CLI::App* parent, const std::string& name, const std::string& 
 /// The parser and where it puts what it reads. It stays where it is made: the parser points into
 /// it.
 struct Parser {
-  Parser();
+  /// Given a command line, the parser omits the flags of the operations that it does not name,
+  /// because adding all flags would take most of a short command's time.
+  explicit Parser(std::span<char* const> arguments = {});
   Parser(const Parser&) = delete;
   Parser& operator=(const Parser&) = delete;
 
@@ -47,7 +50,7 @@ struct Parser {
   }
   void add_globals();
   CLI::App* group(const std::string& name);
-  void add(const operations::Operation& operation);
+  void add(const operations::Operation& operation, std::span<char* const> arguments);
   void add_flags_of(CLI::App* app, SubmitJobs& submit);
   void add_flags_of(CLI::App* app, PlanJob& plan);
   void add_flags_of(CLI::App* app, ApplyFiles& apply) { add_options(app, apply); }
@@ -77,7 +80,7 @@ struct Parser {
   }
 };
 
-Parser::Parser() {
+Parser::Parser(std::span<char* const> arguments) {
   root.name("stepctl");
   root.fallthrough();
   root.require_subcommand(1);
@@ -92,7 +95,7 @@ Parser::Parser() {
       "Exit codes: 0 success · 1 rejected, or a job did not succeed · 2 usage error · 3 no daemon");
   add_globals();
   for (const operations::Operation& operation : operations::all()) {
-    if (!operation.command.name.empty()) add(operation);
+    if (!operation.command.name.empty()) add(operation, arguments);
   }
   add_what_asks_nothing();
 }
@@ -149,7 +152,7 @@ CLI::App* Parser::group(const std::string& name) {
 }
 
 /// What has flags or a course of its own is told apart here; all else follows from the table.
-void Parser::add(const operations::Operation& operation) {
+void Parser::add(const operations::Operation& operation, std::span<char* const> arguments) {
   using Add = void (Parser::*)(CLI::App*);
   static const std::map<std::string, Add, std::less<>> own{
       {"submit_job", &Parser::add_own<SubmitJobs>},
@@ -171,6 +174,8 @@ void Parser::add(const operations::Operation& operation) {
   CLI::App* parent = blank == std::string::npos ? &root : group(name.substr(0, blank));
   CLI::App* app =
       command(parent, name.substr(blank + 1), operation.command.does, operation.command.examples);
+  const auto names_it = [app](std::string_view word) { return word == app->get_name(); };
+  if (!arguments.empty() && std::ranges::none_of(arguments, names_it)) return;
   if (const auto found = own.find(operation.id); found != own.end()) {
     (this->*found->second)(app);
   } else if (operation.method != "GET" && operation.path.starts_with("/v1/jobs/{id}")) {
@@ -399,7 +404,7 @@ std::string empty_value(const CLI::App* app) {
 }  // namespace
 
 std::variant<Invocation, Finished> parse_command_line(int argc, char** argv) {
-  Parser parser;
+  Parser parser({argv, static_cast<std::size_t>(argc)});
   try {
     parser.root.parse(argc, argv);
   } catch (const CLI::CallForHelp&) {
