@@ -19,10 +19,9 @@ set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME stepd)  # all but the SDK
 set(Boost_USE_STATIC_LIBS ON)
 find_package(Boost 1.81 REQUIRED COMPONENTS json)
 find_package(Threads REQUIRED)
+# The system's Python goes first: it has the packages of tools/setup, and no wrapper slows its start.
+find_program(Python3_EXECUTABLE python3 HINTS /usr/bin REQUIRED)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
-# A wrapper such as pyenv's takes longer to start than Python, so the interpreter itself is run.
-execute_process(COMMAND ${Python3_EXECUTABLE} -c "import sys; print(sys.executable, end='')"
-  OUTPUT_VARIABLE Python3_EXECUTABLE COMMAND_ERROR_IS_FATAL ANY)
 find_package(SQLite3 REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(Poco 1.11 REQUIRED COMPONENTS Foundation Net NetSSL Crypto Util)

@@ -22,7 +22,7 @@ function(stepd_add_plugin_library name)
   set_target_properties(${name} PROPERTIES
     CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
   stepd_use_pch(${name} plugin)
-  stepd_group_sources(${name} 12)
+  stepd_group_sources(${name} 16)
 endfunction()
 
 foreach(folder bank demo dtm factor hash http long_request message orders plain_c program wait)

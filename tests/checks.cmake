@@ -23,7 +23,7 @@ add_test(NAME long/tidy COMMAND ${tidy})
 set_tests_properties(tidy PROPERTIES TIMEOUT 1800 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 set_tests_properties(long/tidy PROPERTIES TIMEOUT 7200 SKIP_RETURN_CODE 77 LABELS long)
 set_tests_properties(format lint lint_self_test release_without_tests tidy
-  PROPERTIES LABELS integration)
+  PROPERTIES LABELS integration COST 500)
 add_test(NAME test_runner
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/runner/runner_test.py)
 

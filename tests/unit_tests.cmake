@@ -9,17 +9,20 @@ target_compile_options(stepd_test_options_light INTERFACE -O0 -fno-sanitize=unde
 
 stepd_add_pch(plain_test <catch2/catch.hpp> LIBRARIES Catch2::Catch2)
 stepd_add_pch(engine_test <catch2/catch.hpp> ${stepd_engine_headers} LIBRARIES Catch2::Catch2)
-stepd_share_pch_code(engine_test)
+stepd_share_pch_code(engine_test <tools/cmake/shared_instantiations.hpp>)
 stepd_add_pch(plugin_test <catch2/catch.hpp> <stepd/plugin.hpp> LIBRARIES Catch2::Catch2 stepd_sdk)
+stepd_share_pch_code(plugin_test)
 
 # stepd_add_test(<folder> [THREADS|MORE_THREADS|RELEASE] [INTEGRATION] [TOGETHER] [FULL]
 # [PCH plain|plugin|engine] [EXCEPT <spec>...] LIBRARIES <library>...):
 # every .cpp in tests/<folder> is one executable,
 # <folder>_test, whose test cases ctest knows one by one, except those that match a Catch2 test spec
 # in EXCEPT. PCH defaults to `engine`.
-# THREADS, MORE_THREADS: the thread sanitizer runs it too. TOGETHER: all cases are one test, for
-# they share servers that take seconds to start. FULL: compiled as the product is, because the code
-# under test is in headers. RELEASE: it runs with the simulation, and on dev only in a long run.
+# THREADS, MORE_THREADS: the thread sanitizer runs it too.
+# TOGETHER: all cases are one test, which prints the times of the slow ones. This is for cases that
+# share servers, or that mostly take less time than the start of a sanitized process.
+# FULL: compiled as the product is, because the code under test is in headers.
+# RELEASE: it runs on release-fast with --full, and on dev with --long.
 # INTEGRATION: only `tools/test --integration` runs it.
 function(stepd_add_test folder)
   cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS;MORE_THREADS;RELEASE;INTEGRATION;TOGETHER;FULL"
@@ -50,14 +53,14 @@ function(stepd_add_test folder)
     list(APPEND labels more_threads)
   elseif(arg_RELEASE)
     set_target_properties(${folder}_test PROPERTIES EXCLUDE_FROM_ALL ON)
-    add_dependencies(simulation_tests ${folder}_test)
     list(APPEND labels simulation)
     add_test(NAME long/${folder} COMMAND ${folder}_test)
     set_tests_properties(long/${folder} PROPERTIES TIMEOUT 7200 LABELS long)
   endif()
+  list(TRANSFORM arg_EXCEPT PREPEND "~")
   if(arg_TOGETHER)
-    add_test(NAME ${folder} COMMAND ${folder}_test)
-    set_tests_properties(${folder} PROPERTIES COST 500 TIMEOUT 900 LABELS "${labels}")
+    add_test(NAME ${folder}_test COMMAND ${folder}_test -w NoTests --min-duration 1 ${arg_EXCEPT})
+    set_tests_properties(${folder}_test PROPERTIES COST 500 TIMEOUT 900 LABELS "${labels}")
     return()
   endif()
   set(properties)
@@ -66,28 +69,27 @@ function(stepd_add_test folder)
   elseif(labels)
     set(properties PROPERTIES LABELS ${labels})
   endif()
-  list(TRANSFORM arg_EXCEPT PREPEND "~")
   # Without NoTests a name that matches no test case would pass.
   catch_discover_tests(${folder}_test TEST_SPEC ${arg_EXCEPT} TEST_PREFIX "${folder}/"
     EXTRA_ARGS -w NoTests ${properties})
 endfunction()
 
-stepd_add_test(sdk MORE_THREADS FULL PCH plugin
+stepd_add_test(sdk TOGETHER MORE_THREADS FULL PCH plugin
   LIBRARIES stepd_sdk SQLite::SQLite3 Threads::Threads ${CMAKE_DL_LIBS})
 include(sdk/sdk_checks.cmake)
-stepd_add_test(sdk_workflow PCH plugin LIBRARIES stepd_sdk)
-stepd_add_test(text PCH plain LIBRARIES stepd_text stepd_sdk)
-stepd_add_test(expression PCH plain LIBRARIES stepd_expression)
+stepd_add_test(sdk_workflow TOGETHER PCH plugin LIBRARIES stepd_sdk)
+stepd_add_test(text TOGETHER PCH plain LIBRARIES stepd_text stepd_sdk)
+stepd_add_test(expression TOGETHER PCH plain LIBRARIES stepd_expression)
 set_source_files_properties(expression/conformance_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
 add_test(NAME "expression/F1: the conformance vectors of CEL pass or are refused"
   COMMAND expression_test -w NoTests "F1: the conformance vectors*")
 set_tests_properties("expression/F1: the conformance vectors of CEL pass or are refused"
   PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: ")
-stepd_add_test(model PCH plain LIBRARIES stepd_model)
-stepd_add_test(definition PCH plain LIBRARIES stepd_definition)
+stepd_add_test(model TOGETHER PCH plain LIBRARIES stepd_model)
+stepd_add_test(definition TOGETHER PCH plain LIBRARIES stepd_definition)
 set(name "C1 C2 C3 C4: every state a small job can reach is sound")
-stepd_add_test(rules EXCEPT ${name} LIBRARIES stepd_rules)
+stepd_add_test(rules TOGETHER EXCEPT ${name} LIBRARIES stepd_rules)
 add_test(NAME rules/${name} COMMAND rules_test -w NoTests ${name})
 set_tests_properties(rules/${name} PROPERTIES LABELS integration COST 500)
 stepd_add_test(engine LIBRARIES stepd_engine)
@@ -97,29 +99,30 @@ set_source_files_properties(definition/job_schema_test.cpp rules/step_matrix_tes
 stepd_add_test(schedule LIBRARIES stepd_schedule)
 set_source_files_properties(schedule/reference_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
-stepd_add_test(storage MORE_THREADS EXCEPT *InPostgres [postgres] LIBRARIES stepd_storage)
+stepd_add_test(storage TOGETHER MORE_THREADS EXCEPT *InPostgres [postgres] LIBRARIES stepd_storage)
+set_tests_properties(storage_test PROPERTIES COST 900)
 add_test(NAME "storage/the conformance suite on PostgreSQL"
   COMMAND storage_test -w NoTests *InPostgres)
 add_test(NAME "storage/hosts on one PostgreSQL" COMMAND storage_test -w NoTests [postgres])
 set_tests_properties("storage/the conformance suite on PostgreSQL" "storage/hosts on one PostgreSQL"
   PROPERTIES LABELS integration COST 300 TIMEOUT 600)
-stepd_add_test(call THREADS LIBRARIES stepd_call Threads::Threads)
-stepd_add_test(plugin MORE_THREADS LIBRARIES stepd_plugin_host)
+stepd_add_test(call TOGETHER THREADS PCH plain LIBRARIES stepd_call Threads::Threads)
+stepd_add_test(plugin TOGETHER MORE_THREADS LIBRARIES stepd_plugin_host)
 add_subdirectory(plugin)
 stepd_add_test(contained MORE_THREADS LIBRARIES stepd_contained stepd_runtime)
 add_subdirectory(contained)
 stepd_add_test(workshop LIBRARIES stepd_workshop)
 add_subdirectory(workshop)
 add_subdirectory(abi)
-stepd_add_test(runtime MORE_THREADS LIBRARIES stepd_cluster stepd_runtime stepd_storage)
+stepd_add_test(runtime TOGETHER MORE_THREADS LIBRARIES stepd_cluster stepd_runtime stepd_storage)
 add_subdirectory(runtime/modules)
 stepd_add_test(network PCH plain LIBRARIES stepd_network)
 stepd_add_test(http THREADS PCH plain LIBRARIES stepd_http)
-stepd_add_test(api MORE_THREADS LIBRARIES stepd_api stepd_storage_sqlite)
+stepd_add_test(api TOGETHER MORE_THREADS LIBRARIES stepd_api stepd_storage_sqlite)
 set_source_files_properties(api/released_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
-stepd_add_test(daemon MORE_THREADS LIBRARIES stepd_daemon)
-stepd_add_test(plugins MORE_THREADS PCH plugin
+stepd_add_test(daemon TOGETHER MORE_THREADS LIBRARIES stepd_daemon)
+stepd_add_test(plugins TOGETHER MORE_THREADS PCH plugin
   LIBRARIES stepd_bank stepd_http_request stepd_long_request
   OpenSSL::Crypto ${CMAKE_DL_LIBS})
 add_dependencies(plugins_test message orders)
@@ -139,7 +142,7 @@ set_tests_properties("plugins/a transfer where there is no bank is told to be at
 stepd_add_job_test("plugins/a transfer has no path that breaks a promise"
   JOB plugins/transfer.json PLUGINS bank)
 add_subdirectory(stepctl/canned)
-stepd_add_test(stepctl MORE_THREADS PCH plain LIBRARIES stepd_stepctl stepctl_canned)
+stepd_add_test(stepctl TOGETHER MORE_THREADS PCH plain LIBRARIES stepd_stepctl stepctl_canned)
 # Its `using namespace stepd` would make the name `stepctl` ambiguous in the files after it.
 set_source_files_properties(stepctl/operations_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 add_dependencies(stepctl_test stepctl)

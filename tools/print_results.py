@@ -7,7 +7,7 @@ tools/test runs it last, because a log that is cut short keeps only its end.
 import re
 import sys
 from collections import Counter
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -45,6 +45,12 @@ def main(folder: Path) -> None:
             print(f"{verdict.upper()} in {part}: {test.get('name')}")
             for line in lines if verdict != "skipped" else filter(SKIP_REASON.search, lines):
                 print(f"    {line}")
+    # A log that is cut short may lose the reports above, so each failure gets one more line.
+    for verdict, part, test in tests:
+        if verdict == "failed":
+            lines = excerpt(test.findtext("system-out", "").splitlines())
+            reason = next((after for line, after in pairwise(lines) if FAILURE.search(line)), "")
+            print(f"failed: {part}: {test.get('name')}: {reason[:COLUMNS_SHOWN]}")
     counts = Counter(verdict for verdict, _, _ in tests)
     if counts["flaky"]:
         print(f"{counts['flaky']} flaky: ran out of time, and passed when repeated alone")

@@ -56,6 +56,7 @@ STORIES = {
     "limits_sqlite": ("limits_test", "*random stories hold*", 20),
     "cluster": ("cluster_test", "*random stories of*", 24),
     "sagas": ("sagas_test", "*a saga keeps its promises whatever*", 500),
+    "unfiled_rows": ("storage_test", "*rows that wait to be filed are read*", 12),
     "damaged_plugins": ("hostile_test", "plugins that were cut short*,plugins with *", 1),
 }
 

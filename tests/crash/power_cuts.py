@@ -312,7 +312,7 @@ def cut(story, operations, chance, cuts):
 def require_sync_needed(story, operations, chance, ending):
     without = [each for each in operations if each[0] != "s" or not each[1].endswith(ending)]
     require(len(without) < len(operations), f"{ending} is never synced")
-    story.patience = 3  # A job that has lost its plugin never goes on.
+    story.patience = 20  # A job that has lost its plugin never goes on.
     try:
         for attempt in range(40):  # The last place alone shows most losses.
             cut(story, without, chance, min(attempt // 3, 3))

@@ -79,9 +79,9 @@ set(core_cases
   "K2 K4: run and backfill"
   "X6 X7 X12: tokens and what they did")
 
-# The integration run has all cases on the release build. The address sanitizer gets an eighth of
-# them, chosen by a hash of their names, and all cases of these files, whose input is bad, old or
-# foreign.
+# An eighth of the other cases, chosen by a hash of their names, run under the address sanitizer,
+# and the rest on the release build. Both builds get all cases of these files, whose input is bad,
+# old or foreign.
 set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|frozen_abi|tls|upgrade)_test\\.py$")
 set(hashes_in_dev "^[01]")
 # These run under the thread sanitizer too. They may load only the plugins of `threaded_tests`.
@@ -113,19 +113,18 @@ set(with_thread_sanitizer
 # Sets `result` if an entry of the list matches, and removes that entry from `unmatched_<list>`.
 macro(stepd_find_case result list name)
   set(${result} FALSE)
-  foreach(start IN LISTS ${list})
-    string(FIND "${${name}}" "${start}" position)
-    if(position EQUAL 0)
-      set(${result} TRUE)
-      list(REMOVE_ITEM unmatched_${list} "${start}")
-    endif()
-  endforeach()
+  if(${name} MATCHES "${pattern_of_${list}}")
+    set(${result} TRUE)
+    list(REMOVE_ITEM unmatched_${list} "${CMAKE_MATCH_0}")
+  endif()
 endmacro()
 
 include(${CMAKE_CURRENT_LIST_DIR}/expiry_cases.cmake)
 set(case_lists about_expiry core_cases core_files quick_on_postgres with_thread_sanitizer)
 foreach(list IN LISTS case_lists)
   set(unmatched_${list} ${${list}})
+  string(REGEX REPLACE "[+*?.()|]" "\\\\\\0" starts "${${list}}")
+  string(REPLACE ";" "|" pattern_of_${list} "^(${starts})")
 endforeach()
 
 file(GLOB scripts CONFIGURE_DEPENDS
@@ -153,6 +152,8 @@ foreach(script IN LISTS scripts)
       set(labels dev)  # Only that build has the daemon with planted bugs.
     elseif(is_alone OR NOT (hash MATCHES "${hashes_in_dev}" OR script MATCHES "${whole_in_dev}"))
       set(labels long_in_dev)
+    elseif(NOT script MATCHES "${whole_in_dev}|process_limits")  # A sanitizer skips those limits.
+      set(labels full_in_release)
     endif()
     set(builds ${labels})
     stepd_find_case(is_core core_cases name)

@@ -31,6 +31,7 @@ std::uint64_t number_from(const char* name, std::uint64_t otherwise) {
 void judge_many(HostileFolder& folder, Damage kind, std::uint64_t count) {
   const std::array wholes{plugin_bytes("good"), plugin_bytes("calls"), plugin_bytes("throwing")};
   const std::uint64_t seed = number_from("STEPD_SEED", 1);
+  if (uses_default_seeds()) count /= 3;  // The soak, which sets a seed, judges all of them.
   const std::uint64_t only = number_from("STEPD_FILE", count);
   for (std::uint64_t number = 0; number < count; ++number) {
     if (only != count && number != only) continue;
@@ -156,7 +157,7 @@ TEST_CASE("plugins with damage anywhere harm only their own process") {
   HostileFolder folder;
   judge_many(folder, Damage::anywhere, 250);
   if (folder.count().judged > 1 && uses_default_seeds()) {
-    CHECK(folder.count().tried > 30);
+    CHECK(folder.count().tried > 10);
     CHECK(folder.count().loaded > 0);
   }
   demand_that_good_is_good(folder);

@@ -18,7 +18,7 @@ add_library(stepd_planted_objects OBJECT ${copies})
 target_link_libraries(stepd_planted_objects PRIVATE stepd_runtime stepd_rehearsal)
 stepd_use_pch(stepd_planted_objects engine)
 set_source_files_properties(${copies} PROPERTIES HEADER_FILE_ONLY ON)
-stepd_add_groups(stepd_planted_objects 12 ../copies/ ${stepd_replaced_paths})
+stepd_add_groups(stepd_planted_objects 30 ../copies/ ${stepd_replaced_paths})
 
 add_library(stepd_planted INTERFACE)
 # The C++ library comes first, or a copy of one of its functions would pull in a sound object.

@@ -31,7 +31,8 @@ struct Planted {
 
 TEST_CASE("M2 M6 M8 M9 M11 M14 M15 M16 M17: a saga keeps its promises whatever happens",
           "[simulation]") {
-  CHECK_THAT(first_complaint(saga_seeds.unless_overridden()), Catch::Equals(""));
+  CHECK_THAT(first_complaint(Seeds{.first = 0, .count = 300}.unless_overridden()),
+             Catch::Equals(""));
 }
 
 TEST_CASE("every bug that is planted in sagas is found by a story of chance", "[simulation]") {

@@ -12,10 +12,11 @@ find_program(STEPD_GXX g++ REQUIRED)
 
 # Each of these would read the headers for two seconds.
 set(headers ${PROJECT_SOURCE_DIR}/sdk/include)
-set(precompiled ${CMAKE_CURRENT_BINARY_DIR}/precompiled)
-file(MAKE_DIRECTORY ${precompiled}/stepd)
+set(precompiled ${CMAKE_CURRENT_BINARY_DIR}/precompiled/sdk.hpp)
+file(CONFIGURE OUTPUT ${precompiled} CONTENT
+  "#include <stepd/messages.hpp>\n#include <stepd/plugin.hpp>\n")
 add_test(NAME sdk/compiler_reads COMMAND ${STEPD_GXX} -std=c++20 -w -I${headers}
-  -x c++-header ${headers}/stepd/plugin.hpp -o ${precompiled}/stepd/plugin.hpp.gch)
+  -x c++-header ${precompiled} -o ${precompiled}.gch)
 set_tests_properties(sdk/compiler_reads PROPERTIES FIXTURES_SETUP sdk_headers LABELS integration)
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/refused/*.cpp)
 foreach(source IN LISTS sources)
@@ -26,8 +27,6 @@ foreach(source IN LISTS sources)
   set_tests_properties(sdk/compiler_says/${name} PROPERTIES
     FIXTURES_REQUIRED sdk_headers LABELS integration)
 endforeach()
-
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
 # What follows is built against the SDK as its Debian package holds it.
 set(package ${CMAKE_CURRENT_BINARY_DIR}/sdk_package)

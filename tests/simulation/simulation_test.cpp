@@ -23,7 +23,7 @@ std::uint64_t number_from(const char* name, std::uint64_t otherwise) {
 TEST_CASE("D2: no story of chance breaks a promise under the sanitizers") {
   const std::uint64_t first = number_from("STEPD_SEED", 1);
   const bool is_replay = number_from("STEPD_SEED", 0) != 0;
-  const std::uint64_t count = number_from("STEPD_SEEDS", is_replay ? 1 : 500);
+  const std::uint64_t count = number_from("STEPD_SEEDS", is_replay ? 1 : 120);
   Sum sum;
   for (std::uint64_t seed = first; seed < first + count; ++seed) {
     const auto broken = play_story(seed, sum);

@@ -4,6 +4,7 @@
 #include "storage/sqlite/packed_rows.hpp"
 #include "tests/storage/backends.hpp"
 #include "tests/storage/sqlite_file.hpp"
+#include "tests/support/seeds.hpp"
 
 using namespace stepd::storage;
 using namespace stepd::storage::testing;
@@ -162,7 +163,9 @@ class Twins {
 }  // namespace
 
 TEST_CASE("D1 D2: rows that wait to be filed are read as if they were", "[storage]") {
-  const auto seed = static_cast<std::uint32_t>(GENERATE(range(1, 13)));
+  const auto seeds = stepd::tests::Seeds{.count = 3}.unless_overridden();
+  const auto seed =
+      static_cast<std::uint32_t>(GENERATE_COPY(range(seeds.first, seeds.first + seeds.count)));
   CAPTURE(seed);
   Twins twins{seed};
   std::mt19937 dice{seed};
@@ -178,6 +181,7 @@ TEST_CASE("D1 D2: rows that wait to be filed are read as if they were", "[storag
     most_unfiled = std::max(most_unfiled, twins.unfiled());
   }
   twins.compare();
+  if (!stepd::tests::uses_default_seeds()) return;
   CHECK(most_unfiled > 5);  // else nothing has been tried
   CHECK(twins.refused > 3);
 }

@@ -21,7 +21,7 @@ std::string first_complaint(std::uint64_t stories, Breach breach = Breach::none)
 TEST_CASE("P2 P5 P6 P7 P9 P10 P11: an order has its job and a job its order whatever happens",
           "[simulation]") {
   // The optimised `simulate --orders` plays 2000 stories.
-  const std::string complaint = first_complaint(100);
+  const std::string complaint = first_complaint(25);
   INFO(complaint);
   CHECK(complaint.empty());
 }

@@ -29,13 +29,13 @@ function(stepd_add_pch name)
 endfunction()
 
 # In a debug build with clang, the inline functions and templates of this PCH are compiled once,
-# into a library that its users link.
+# into a library that its users link. Further arguments are headers that instantiate templates.
 function(stepd_share_pch_code name)
   if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
     return()
   endif()
   set(target stepd_pch_${name})
-  target_precompile_headers(${target} PRIVATE <tools/cmake/shared_instantiations.hpp>)
+  target_precompile_headers(${target} PRIVATE ${ARGN})
   target_compile_options(${target} PRIVATE -fpch-codegen -ffunction-sections -fdata-sections)
   set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/${target}.cpp PROPERTIES
     COMPILE_OPTIONS "-Xclang;-building-pch-with-obj")
@@ -70,7 +70,8 @@ set(stepd_engine_headers ${stepd_store_headers} <host/engine/engine.hpp>
 stepd_add_pch(plain)
 stepd_add_pch(store ${stepd_store_headers})
 stepd_add_pch(engine ${stepd_engine_headers})
-stepd_share_pch_code(engine)
+stepd_share_pch_code(engine <tools/cmake/shared_instantiations.hpp>)
 stepd_add_pch(plugin <stepd/plugin.hpp> LIBRARIES stepd_sdk)
+stepd_share_pch_code(plugin)
 set_target_properties(stepd_pch_plugin PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON INTERPROCEDURAL_OPTIMIZATION OFF)

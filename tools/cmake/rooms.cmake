@@ -89,8 +89,8 @@ endfunction()
 # path in the tree.
 function(stepd_add_groups target files_max prefix)
   execute_process(
-    COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/cmake/source_groups.py ${files_max}
-            ${ARGN} --apart ${stepd_replaced_paths}
+    COMMAND ${Python3_EXECUTABLE} -S ${PROJECT_SOURCE_DIR}/tools/cmake/source_groups.py
+            ${files_max} ${ARGN} --apart ${stepd_replaced_paths}
     OUTPUT_VARIABLE groups OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
   string(REPLACE ";" "|" groups "${groups}")
   string(REPLACE "\n" ";" groups "${groups}")
@@ -122,7 +122,7 @@ function(stepd_add_room name)
   add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC stepd_build_options Boost::json ${arg_LIBRARIES})
   stepd_use_pch(${name} ${arg_PCH})
-  stepd_group_sources(${name} 30)
+  stepd_group_sources(${name} 48)
 endfunction()
 
 # Of code that no job passes through: it is compiled sooner. Not with link-time optimisation, which

@@ -5,9 +5,10 @@ usage: source_groups.py MOST FILE... [--apart FILE...]
 
 Prints a group a line, its files divided by semicolons; at most MOST of them, in the order given.
 What a file says in an unnamed namespace or defines for the preprocessor would be seen by the files
-after it. Files that need OpenSSL, themselves or by what they include, are grouped separately: a
-program that needs one file of a group gets all of it, and each start of a plugin's process would
-pay for the library. Those that include CLI11 stand together, too, so that it is compiled once.
+after it. In the folders of `stepd-plugin`, files that need OpenSSL, themselves or by what they
+include, are grouped separately: a program that needs one file of a group gets all of it, and each
+start of a plugin's process would pay for the library.
+Those that include CLI11 stand together, too, so that it is compiled once.
 Those behind --apart are grouped only with each other.
 """
 
@@ -30,6 +31,7 @@ _NAMELESS = re.compile(r"[A-Z_]+\(|static_assert\(|using namespace ")
 _OPENSSL = re.compile(r"^#include <openssl/", re.MULTILINE)
 _OWN = re.compile(r'^#include "([^"]+)\.hpp"', re.MULTILINE)
 _ROOT = Path(__file__).resolve().parents[2]
+_OF_PLUGIN_PROCESS = re.compile(r"/host/(call|contained|expression|model|plugin|system)/[^/]+$")
 
 
 def names_in(text):
@@ -46,9 +48,9 @@ def names_in(text):
             if not re.match(r"[\w[]", line) or any(
                     other.match(line) for other in (_USING, _ALIAS, _NAMELESS)):
                 continue
-            found = next(filter(None, (name.search(line) for name in _NAMES)), None)
-            if found:
-                names[found[1]] = None
+            # The declared name comes before those of its initialiser.
+            if found := [match for name in _NAMES if (match := name.search(line))]:
+                names[min(found, key=re.Match.start)[1]] = None
     return names
 
 
@@ -86,7 +88,8 @@ def groups_of(files, most, apart):
     for file in files:
         text = Path(file).read_text(encoding="utf-8")
         names = names_in(text)
-        kind = (needs_openssl(file), "#include <CLI/" in text, file in apart)
+        adds_openssl = bool(_OF_PLUGIN_PROCESS.search(file)) and needs_openssl(file)
+        kind = (adds_openssl, "#include <CLI/" in text, file in apart)
         for group in groups:
             if (len(group["files"]) < most and group["kind"] == kind
                     and get_on(names, group["names"])):

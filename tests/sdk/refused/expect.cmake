@@ -1,4 +1,4 @@
-# cmake -D COMPILER=<c++> -D INCLUDE=<folder> -D PRECOMPILED=<folder> -D SOURCE=<file>
+# cmake -D COMPILER=<c++> -D INCLUDE=<folder> -D PRECOMPILED=<header> -D SOURCE=<file>
 #       -P expect.cmake
 #
 # Passes when the compiler refuses the file with the sentence of its first line, or, for a file
@@ -6,8 +6,12 @@
 file(STRINGS ${SOURCE} first LIMIT_COUNT 1)
 file(STRINGS ${SOURCE} flag REGEX "^// compiled with: ")
 string(REPLACE "// compiled with: " "" flag "${flag}")
+if(NOT flag)
+  set(flag -include ${PRECOMPILED})
+endif()
+# The sentence must be the first error, which is the one that an author reads.
 execute_process(
-  COMMAND ${COMPILER} -std=c++20 ${flag} -fsyntax-only -I${PRECOMPILED} -I${INCLUDE} ${SOURCE}
+  COMMAND ${COMPILER} -std=c++20 ${flag} -fsyntax-only -fmax-errors=1 -I${INCLUDE} ${SOURCE}
   RESULT_VARIABLE status
   ERROR_VARIABLE said)
 if(NOT first MATCHES "^// refused: (.*)$")
