@@ -9,7 +9,7 @@ from pathlib import Path
 
 from case import (
     case, deeds, listen_on_port, main, require, require_in, shown, submit, wait_for,
-    wait_for_state,
+    wait_for_step,
 )
 from stores import store_contents
 
@@ -104,7 +104,8 @@ def _(daemon):
     foreign = submit(daemon, ("wait.event", {"key": "never"}))
     daemon.kill()
     daemon.start()
-    wait_for_state(daemon, foreign, "waiting")
+    # A job also reads "waiting" in the backoff after a lost call, and then runs again.
+    wait_for_step(daemon, foreign, "it", "suspended")
 
     own = submit(daemon, ("wait.event", {"key": "never"}), *ann)
     daemon.stepctl(*ann, "job", "pause", own)
