@@ -10,6 +10,7 @@
 #include "storage/postgres/migrations/schema_5.hpp"
 #include "storage/postgres/migrations/schema_6.hpp"
 #include "storage/postgres/migrations/schema_7.hpp"
+#include "storage/postgres/migrations/schema_8.hpp"
 #include "storage/postgres/schema_1.hpp"
 #include "storage/postgres/schema_2.hpp"
 
@@ -200,6 +201,9 @@ void migrate_schema(Connection& connection, std::uint32_t from) {
   }
   if (from < 7) {
     for (const char* statement : schema_7) connection.send(statement);
+  }
+  if (from < 8) {
+    for (const char* statement : schema_8) connection.send(statement);
   }
   connection.send("UPDATE store SET schema_version = $1", schema_version);
 }
