@@ -21,7 +21,7 @@ storage::AuditFilter audit_filter_in(const Query& query, engine::TimePoint now) 
   if (!begin) {
     refuse(400, "bad_parameter",
            "the parameter since is " + in_quotes(*since) +
-               ", not a duration such as 24h or a date such as 2030-12-31");
+               ", not a duration such as 24h, a date such as 2030-12-31 or a time with its zone");
   }
   filter.since = *begin;
   return filter;

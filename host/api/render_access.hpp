@@ -6,6 +6,7 @@
 #include "host/http/json_writer.hpp"
 #include "host/model/time.hpp"
 #include "host/text/instant.hpp"
+#include "host/text/zoned_time.hpp"
 
 namespace stepd::http {
 
@@ -25,6 +26,7 @@ inline void write_tenants(JsonWriter& json, const std::vector<std::string>& tena
 
 /// A date stands for its begin, in UTC.
 [[nodiscard]] inline std::optional<engine::TimePoint> instant_or_date(const std::string& said) {
+  if (const auto time = text::parse_zoned_time(said).time) return time->instant();
   return text::parse_instant(said.ends_with('Z') ? said : said + "T00:00:00Z");
 }
 

@@ -58,7 +58,8 @@ std::optional<engine::TimePoint> end_in(const JsonBody& body, engine::TimePoint 
   const auto end = span ? now + *span : instant_or_date(said);
   if (end && *end > now) return end;
   invalid("wrong_value", "/expires",
-          "must be a duration such as \"90d\", or a future date such as \"2030-12-31\", and is " +
+          "must be a duration such as \"90d\", or a future date such as \"2030-12-31\" or time "
+          "with its zone, and is " +
               in_quotes(said));
 }
 

@@ -63,7 +63,7 @@ engine::NewStart new_start(const JsonBody& body) {
     invalid("not_allowed", "/delay", "cannot be combined with run_at: keep one of the two");
   }
   const auto time = schedule::parse_time(run_at);
-  if (!time) invalid("bad_time", "/run_at", std::string(schedule::time_expected));
+  if (!time) invalid("bad_time", "/run_at", schedule::time_fault(run_at));
   if (time >= end) invalid("out_of_range", "/run_at", "must lie in the years 1970 to 2199");
   return {.run_at = time};
 }

@@ -11,16 +11,15 @@
 
 #include "host/definition/job_reader.hpp"
 #include "host/definition/step_fields.hpp"
-#include "host/expression/time_format.hpp"
 #include "host/model/name_check.hpp"
 #include "host/model/names.hpp"
 #include "host/model/record.hpp"
 #include "host/text/canonical.hpp"
-#include "host/text/instant.hpp"
 #include "host/text/json_check.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_place.hpp"
 #include "host/text/spelling.hpp"
+#include "host/text/zoned_time.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -32,16 +31,6 @@ constexpr FieldNames<17> job_members{"name",     "key",    "on_settled",  "args"
 constexpr std::array<std::string_view, 2> transaction_members{"database", "check_after"};
 constexpr std::array<std::string_view, 5> retry_members{"attempts_max", "initial", "max",
                                                         "multiplier", "jitter"};
-
-/// RFC 3339 at any offset.
-std::optional<TimePoint> parse_time(std::string_view text) {
-  const auto local = expression::parse_local_time(text);
-  if (!local) return std::nullopt;
-  const std::size_t zone = text.find_last_of("Zz+-");
-  const auto as_utc = text::parse_instant(std::string(text.substr(0, zone)) + 'Z');
-  if (!as_utc) return std::nullopt;
-  return *as_utc - std::chrono::minutes(local->offset_minutes);
-}
 
 }  // namespace
 
@@ -350,14 +339,13 @@ void JobReader::run_at(const Sent& sent) {
   // The distance to any such time fits the nanoseconds of a timer.
   constexpr TimePoint end = std::chrono::sys_days(std::chrono::year(2200) / 1 / 1);
   if (!expect(sent, Kind::string, expected)) return;
-  const auto time = parse_time(text::unquoted(sent.text));
+  const auto [time, fault] = text::parse_zoned_time(text::unquoted(sent.text));
   if (!time) {
-    refuse(sent.place, "bad_time",
-           "must be " + std::string(expected) + ", not " + std::string(sent.text.substr(0, 60)));
-  } else if (*time < TimePoint{} || *time >= end) {
+    refuse(sent.place, "bad_time", std::string(fault));
+  } else if (time->utc < TimePoint{} || time->utc >= end) {
     refuse(sent.place, "out_of_range", "must lie in the years 1970 to 2199");
   } else {
-    parsed_.definition.admission.ensure().run_at = time;
+    parsed_.definition.admission.ensure().run_at = time->instant();
   }
 }
 

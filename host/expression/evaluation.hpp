@@ -35,7 +35,7 @@ class Evaluation {
   [[nodiscard]] Value collection(Type type);
   /// A list or map in a variable.
   [[nodiscard]] Value collection(Type type, const JsonOrigin& origin);
-  /// `format` is a literal; see Failure.
+  /// `format` is a literal or a kept string; see Failure.
   [[nodiscard]] Value fail(std::string_view format, const Value& first = {},
                            const Value& second = {});
   /// Compiles each pattern once.

@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "host/expression/numbers.hpp"
+#include "host/text/zoned_time.hpp"
 
 namespace stepd::expression {
 namespace {
@@ -25,8 +26,8 @@ bool has_shape(std::string_view text, std::string_view shape) {
   });
 }
 
-int field_at(std::string_view text, std::size_t offset, std::size_t length = 2) {
-  return parse_integer<int>(text.substr(offset, length)).value_or(0);
+int field_at(std::string_view text, std::size_t offset) {
+  return parse_integer<int>(text.substr(offset, 2)).value_or(0);
 }
 
 std::string padded(std::int64_t number, std::size_t width = 2, char filling = '0') {
@@ -158,21 +159,15 @@ std::optional<int> parse_offset(std::string_view text) {
 }
 
 std::optional<LocalTime> parse_local_time(std::string_view text) {
-  if (text.size() < 20 || !has_shape(text.substr(0, 10), "0000-00-00") ||
-      (text[10] != 'T' && text[10] != 't' && text[10] != ' ') ||
-      !has_shape(text.substr(11, 8), "00:00:00")) {
-    return std::nullopt;
-  }
-  std::string_view rest = text.substr(19);
-  if (has_shape(rest.substr(0, 2), ".0")) {
-    rest.remove_prefix(std::min(rest.find_first_not_of("0123456789", 1), rest.size()));
-  }
-  const std::optional<int> offset = parse_offset(rest);
-  const auto date = chrono::year(field_at(text, 0, 4)) / field_at(text, 5) / field_at(text, 8);
-  if (!offset || !date.ok()) return std::nullopt;
-  const LocalTime time{date, field_at(text, 11), field_at(text, 14), field_at(text, 17), *offset};
-  if (time.hour > 23 || time.minute > 59 || time.second > 60) return std::nullopt;
-  return time;
+  const auto time = text::parse_zoned_time(text).time;
+  if (!time) return std::nullopt;
+  const auto offset = chrono::duration_cast<chrono::minutes>(time->offset);
+  const int leap = time->is_leap_second ? 1 : 0;
+  const auto local = time->utc + offset - chrono::seconds(leap);
+  const auto day = chrono::floor<chrono::days>(local);
+  const auto clock = static_cast<int>((local - day).count());
+  return LocalTime{day, clock / 3600, clock / 60 % 60, clock % 60 + leap,
+                   static_cast<int>(offset.count())};
 }
 
 std::optional<std::string> format_time(const LocalTime& time, std::string_view pattern) {

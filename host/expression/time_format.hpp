@@ -19,7 +19,7 @@ struct LocalTime {
 /// Reads `Z` or an offset such as `+05:30`, in minutes.
 [[nodiscard]] std::optional<int> parse_offset(std::string_view text);
 
-/// Reads an RFC 3339 timestamp and drops the fraction of a second.
+/// Reads a time as `text::parse_zoned_time` does, and drops the fraction of a second.
 [[nodiscard]] std::optional<LocalTime> parse_local_time(std::string_view text);
 
 /// POSIX strftime in the C locale, without flags, widths and %Z, and with %s and %:z. It does not

@@ -120,6 +120,7 @@ Value call_format_time(const Call& call) {
     time = std::get<LocalTime>(local);
   } else if (call.first.type == Type::string) {
     time = parse_local_time(call.first.string);
+    if (!time) return as_timestamp(evaluation, call.first);  // It says what is wrong.
   }
   if (!time) {
     return evaluation.fail("expected an RFC 3339 time such as 2026-03-01T12:00:00+01:00, found {1}",

@@ -7,6 +7,7 @@
 
 #include "host/expression/numbers.hpp"
 #include "host/expression/time_format.hpp"
+#include "host/text/zoned_time.hpp"
 
 namespace stepd::expression {
 namespace {
@@ -68,16 +69,6 @@ Nanos take_fraction(std::string_view& text, std::int64_t unit) {
   return numerator * unit / denominator;
 }
 
-std::optional<Nanos> parse_timestamp(std::string_view text) {
-  const std::optional<LocalTime> time = parse_local_time(text);
-  if (!time || time->second == 60) return std::nullopt;
-  const std::chrono::seconds whole = time->day.time_since_epoch() + std::chrono::hours(time->hour) +
-                                     std::chrono::minutes(time->minute - time->offset_minutes) +
-                                     std::chrono::seconds(time->second);
-  text.remove_prefix(std::string_view("0000-00-00T00:00:00").size());
-  return Nanos{whole.count()} * nanos_per_second + take_fraction(text, nanos_per_second);
-}
-
 /// Takes a number and its unit from the front.
 std::optional<Nanos> take_duration_part(std::string_view& text) {
   std::string_view number = text.substr(0, text.find_first_not_of("0123456789."));
@@ -128,13 +119,20 @@ Value as_timestamp(Evaluation& evaluation, const Value& value) {
   evaluation.charge(value.string.size());
   std::optional<Nanos> nanos;
   if (value.type == Type::int64) nanos = Nanos{value.int64} * nanos_per_second;
-  if (value.type == Type::string) nanos = parse_timestamp(value.string);
+  if (value.type == Type::string) {
+    const auto [written, fault] = text::parse_zoned_time(value.string);
+    if (!written)
+      return evaluation.fail(evaluation.built("{1} " + std::string(fault)).string, value);
+    if (written->is_leap_second) {
+      return evaluation.fail("{1} is a leap second, which CEL does not have; use second 59", value);
+    }
+    nanos = Nanos{written->utc.time_since_epoch().count()} * nanos_per_second +
+            written->fraction.count();
+  }
   if (!nanos) {
-    const bool lacks_zone = parse_timestamp(std::string(value.string) + 'Z').has_value();
     return evaluation.fail(
-        lacks_zone ? "{1} has no time zone; end it with Z for UTC, or an offset such as +01:00"
-                   : "expected an RFC 3339 time such as 2026-03-01T12:00:00+01:00, or an int of "
-                     "seconds since 1970, found {1}",
+        "expected an RFC 3339 time such as 2026-03-01T12:00:00+01:00, or an int of "
+        "seconds since 1970, found {1}",
         value);
   }
   if (const auto time = time_of(Type::timestamp, *nanos)) return *time;

@@ -111,9 +111,7 @@ class ScheduleReader {
 
   std::optional<TimePoint> time(const std::string& value) {
     const auto found = parse_time(value);
-    if (!found) {
-      refuse("bad_time", std::string(time_expected) + ", and its day must exist");
-    }
+    if (!found) refuse("bad_time", time_fault(value));
     return found;
   }
 

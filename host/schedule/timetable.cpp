@@ -7,6 +7,7 @@
 #include <array>
 
 #include "host/text/zone_name.hpp"
+#include "host/text/zoned_time.hpp"
 
 namespace stepd::schedule {
 
@@ -130,10 +131,20 @@ Second final_second(const Timetable& table) {
 
 std::optional<TimePoint> parse_time(const std::string& text) {
   absl::Time time;
-  const bool is_read = absl::ParseTime("%E4Y-%m-%dT%H:%M:%E*S%Ez", text, &time, nullptr);
-  if (!is_read || text.find('\0') != std::string::npos) return std::nullopt;
+  if (const auto written = text::parse_zoned_time(text).time; written && !written->is_leap_second) {
+    time = absl::FromUnixMicros(written->instant().time_since_epoch().count());
+  } else {
+    // Stored schedules may rely on what only Abseil reads, such as a month of one digit.
+    const bool is_read = absl::ParseTime("%E4Y-%m-%dT%H:%M:%E*S%Ez", text, &time, nullptr);
+    if (!is_read || text.find('\0') != std::string::npos) return std::nullopt;
+  }
   if (time < absl::UnixEpoch() || time >= time_of(end_of_time)) return std::nullopt;
   return TimePoint(std::chrono::microseconds(absl::ToUnixMicros(time)));
+}
+
+std::string time_fault(const std::string& text) {
+  const auto [time, fault] = text::parse_zoned_time(text);
+  return std::string(time ? "must lie in the years 1970 to 9998" : fault);
 }
 
 bool Zone::is_name(std::string_view name) { return text::is_zone_name(name); }

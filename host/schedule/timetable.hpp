@@ -14,10 +14,10 @@ namespace stepd::schedule {
 
 using engine::TimePoint;
 
-/// RFC 3339 with `Z` or an offset, from the year 1970 to 9998.
+/// Reads a time with its zone, from the year 1970 to 9998.
 [[nodiscard]] std::optional<TimePoint> parse_time(const std::string& text);
-inline constexpr std::string_view time_expected =
-    R"(must be an RFC 3339 time from 1970 on, with Z or an offset, such as "2027-01-31T08:00:00Z")";
+/// Says why `parse_time` refuses a text.
+[[nodiscard]] std::string time_fault(const std::string& text);
 
 /// A time zone of the IANA database; UTC by default. Any thread.
 class Zone {

@@ -20,6 +20,7 @@
 #include "host/text/secret_name.hpp"
 #include "host/text/spelling.hpp"
 #include "host/text/text_format.hpp"
+#include "host/text/zoned_time.hpp"
 
 namespace stepd::text {
 namespace {
@@ -225,6 +226,13 @@ void Check::text(const json::value& value, const json::object& schema, const Pla
     if (!wanted.empty()) {
       refuse(place, "wrong_format",
              "must be " + std::string(wanted) + ", not " + shortened(text_of(value)));
+    }
+  }
+  if (format && *format == "stepd-zoned-time") {
+    if (const auto [time, fault] = parse_zoned_time(told); !time) {
+      refuse(place, "wrong_format",
+             "must be a time with its zone, and " + shortened(text_of(value)) + " " +
+                 std::string(fault));
     }
   }
   constexpr Bounds bounds{"minLength", "maxLength", "characters"};

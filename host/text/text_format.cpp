@@ -56,7 +56,8 @@ std::string_view unmet_format(std::string_view format, std::string_view text) {
     return "a duration such as 200ms, 30s, 5m or 2h, of at most 36525 days";
   }
   if (format == "stepd-time" && !is_time(text)) {
-    return "a time with its zone, such as 2026-03-01T12:00:00Z or 2026-03-01T13:00:00+01:00";
+    return "an RFC 3339 time with its zone, such as 2026-03-01T12:00:00Z or "
+           "2026-03-01T13:00:00+01:00";
   }
   if (format == "http-url" && !is_http_url(text)) return "a URL such as http://HOST:PORT/PATH";
   return {};

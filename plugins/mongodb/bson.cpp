@@ -3,6 +3,7 @@
 #include <stepd/json_text.hpp>
 
 #include "plugins/databases/connection.hpp"
+#include "plugins/mongodb/extended_json.hpp"
 
 namespace mongodb {
 
@@ -10,9 +11,10 @@ using databases::SqlError;
 using databases::Trouble;
 
 Bson bson_of(std::string_view json) {
+  const std::string text = with_numeric_dates(json);
   bson_error_t error{};
-  Bson parsed{bson_new_from_json(reinterpret_cast<const std::uint8_t*>(json.data()),
-                                 static_cast<ssize_t>(json.size()), &error)};
+  Bson parsed{bson_new_from_json(reinterpret_cast<const std::uint8_t*>(text.data()),
+                                 static_cast<ssize_t>(text.size()), &error)};
   if (parsed) return parsed;
   throw SqlError{Trouble::refused,
                  std::string{"the command is not valid Extended JSON: "} + error.message};

@@ -11,7 +11,9 @@
 #include <stepd/json_text.hpp>
 #include <string>
 #include <system_error>
+#include <vector>
 
+#include "host/text/zoned_time.hpp"
 #include "plugins/databases/connection.hpp"
 
 namespace mongodb {
@@ -20,6 +22,8 @@ namespace {
 using databases::SqlError;
 using databases::Trouble;
 using stepd::detail::JsonView;
+
+constexpr std::size_t shown_max = 100;
 
 /// The number, if the whole text is one of this type.
 template <class Number>
@@ -65,16 +69,6 @@ template <class Number>
   return digits.size() == 32 && is_hexadecimal(digits);
 }
 
-/// libbson checks the format and the time of day, but not the length of the month.
-[[nodiscard]] bool has_calendar_date(const std::string& text) {
-  if (text.size() < 10) return false;
-  const std::string_view date{text};
-  const std::chrono::year year{parse_whole_text<int>(date.substr(0, 4)).value_or(0)};
-  const std::chrono::month month{parse_whole_text<unsigned>(date.substr(5, 2)).value_or(0)};
-  const std::chrono::day day{parse_whole_text<unsigned>(date.substr(8, 2)).value_or(0)};
-  return (year / month / day).ok();
-}
-
 [[nodiscard]] bool is_binary_subtype(const std::string& text) {
   return text.size() <= 2 && is_hexadecimal(text);
 }
@@ -96,7 +90,6 @@ constexpr auto value_rules = std::to_array<ValueRule>({
     {"", "$numberLong", is_number_of_type<std::int64_t>, R"(a 64-bit integer, such as "42")"},
     {"", "$oid", is_object_id, "24 hexadecimal digits"},
     {"", "$uuid", is_uuid, "a UUID of 32 hexadecimal digits"},
-    {"", "$date", has_calendar_date, R"(an existing time, such as "2026-02-28T12:00:00Z")"},
     {"", "$options", is_regex_options, "letters out of ilmsux"},
     {"$regularExpression", "options", is_regex_options, "letters out of ilmsux"},
     {"$binary", "subType", is_binary_subtype, "one or two hexadecimal digits"},
@@ -110,7 +103,6 @@ void require_rule(std::string_view parent, const std::string& field, const JsonV
   for (const ValueRule& rule : value_rules) {
     if (rule.field != field || (!rule.parent.empty() && rule.parent != parent)) continue;
     if (rule.holds(value.is_string() ? value.string() : std::string{value.text()})) return;
-    constexpr std::size_t shown_max = 100;
     std::string message = rule.parent.empty() ? field : std::string{parent} + "." + field;
     message.append(" is ").append(value.text().size() <= shown_max ? value.text() : "too long");
     throw SqlError{Trouble::refused, message.append(", but must be ").append(rule.expected)};
@@ -141,7 +133,46 @@ void require_exact(const JsonView& json, std::string_view name) {
   });
 }
 
+/// Adds the string of each `$date` to `found`, in the order of the text.
+void find_dates(const JsonView& json, std::vector<JsonView>& found) {
+  if (json.is_array()) json.each_element([&](const JsonView& each) { find_dates(each, found); });
+  if (!json.is_object()) return;
+  json.each_member([&](const std::string& field, const JsonView& value) {
+    if (field == "$date" && value.is_string()) found.push_back(value);
+    find_dates(value, found);
+  });
+}
+
+[[nodiscard]] std::string numeric_date(const JsonView& date) {
+  const auto [time, fault] = stepd::text::parse_zoned_time(date.string());
+  if (!time) {
+    const std::string shown = date.text().size() <= shown_max ? std::string{date.text()} + " " : "";
+    throw SqlError{Trouble::refused, "$date " + shown + std::string{fault}};
+  }
+  const auto instant = std::chrono::floor<std::chrono::milliseconds>(time->instant());
+  return R"({"$numberLong":")" + std::to_string(instant.time_since_epoch().count()) + "\"}";
+}
+
 }  // namespace
+
+std::string with_numeric_dates(std::string_view json) {
+  std::vector<JsonView> dates;
+  // The name of the field may be written with escapes.
+  const bool may_have_dates = json.find("$date") != json.npos || json.find("\\u00") != json.npos;
+  try {
+    if (may_have_dates) find_dates(JsonView{json}, dates);
+  } catch (const stepd::BadValue&) {
+    return std::string{json};  // libbson says what is wrong with it.
+  }
+  std::string converted;
+  for (const JsonView& date : dates) {
+    const auto before = static_cast<std::size_t>(date.text().data() - json.data());
+    converted.append(json.substr(0, before)).append(numeric_date(date));
+    json.remove_prefix(before + date.text().size());
+  }
+  converted.append(json);
+  return converted;
+}
 
 void require_exact_values(std::string_view json) { require_exact(JsonView{json}, {}); }
 

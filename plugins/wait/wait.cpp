@@ -1,10 +1,11 @@
-#include <charconv>
 #include <chrono>
 #include <cstdint>
 #include <optional>
 #include <stepd/plugin.hpp>
 #include <string>
 #include <string_view>
+
+#include "host/text/zoned_time.hpp"
 
 namespace wait {
 
@@ -24,30 +25,11 @@ struct Instant {
 };
 BOOST_DESCRIBE_STRUCT(Instant, (), (time))
 
-/// Reads a text of the format `stepd-time`, which the host has checked. It rounds up.
-std::chrono::sys_time<Milliseconds> instant_of(std::string_view text) {
-  namespace chrono = std::chrono;
-  const auto number = [](std::string_view digits) {
-    int value = 0;
-    std::from_chars(digits.data(), digits.data() + digits.size(), value);
-    return value;
-  };
-  const auto time_of_day = [&number](std::string_view clock) {
-    return chrono::hours(number(clock.substr(0, 2))) + chrono::minutes(number(clock.substr(3, 2)));
-  };
-  const std::size_t zone = text.find_first_of("Z+-", 19);
-  if (zone == std::string_view::npos) {
-    throw stepd::Refused{"bad_time", "the time has no zone; end it with Z or an offset"};
-  }
-  std::string nanoseconds(zone > 20 ? text.substr(20, zone - 20) : "");
-  nanoseconds.resize(9, '0');
-  const chrono::sys_days day = chrono::year(number(text.substr(0, 4))) / number(text.substr(5, 2)) /
-                               number(text.substr(8, 2));
-  const auto local = day + time_of_day(text.substr(11)) +
-                     chrono::seconds(number(text.substr(17, 2))) +
-                     chrono::ceil<Milliseconds>(chrono::nanoseconds(number(nanoseconds)));
-  if (text[zone] == 'Z') return local;
-  return local + (text[zone] == '-' ? 1 : -1) * time_of_day(text.substr(zone + 1));
+/// Rounds up, so that the step never ends early.
+std::chrono::sys_time<Milliseconds> instant_of(const std::string& text) {
+  const auto [time, fault] = stepd::text::parse_zoned_time(text);
+  if (!time) throw stepd::Refused{"bad_time", text + " " + std::string(fault)};
+  return time->utc + std::chrono::ceil<Milliseconds>(time->fraction);
 }
 
 void until(stepd::Context& context, const Instant& wanted) {
@@ -118,7 +100,7 @@ STEPD_PLUGIN("wait", "1.1.1", plugin) {
   plugin.step<wait::until>("wait.until")
       .title("Wait until a time")
       .description("Succeeds at once if the time has passed. Holds no thread; survives restarts.")
-      .format(&Instant::time, "stepd-time")
+      .format(&Instant::time, "stepd-zoned-time")
       .read_only();
   plugin.step<wait::event>("wait.event")
       .title("Wait for an event")

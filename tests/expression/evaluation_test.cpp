@@ -148,11 +148,15 @@ TEST_CASE("F1: format_time formats a time at its own offset") {
       {"format_time('0001-02-03 04:05:06z', '%F')", R"("0001-02-03")"},
       {"format_time('2027-01-01T00:00:00Z', '%' + '')", "error: format_time("},
   });
-  for (const char* time :
-       {R"("2027-02-29T00:00:00Z")", R"("2027-01-01T24:00:00Z")", R"("2027-01-01T00:00:00")",
-        R"("2027-01-01T00:00:00.Z")", R"("2027-01-01T00:00:00+24:00")", R"("2027-01-01")"}) {
-    CHECK_THAT(outcome("format_time(args, '%F')", time), Catch::Contains("expected an RFC 3339"));
-  }
+  const auto formatted = [](const std::string& time) {
+    return outcome("format_time(args, '%F')", '"' + time + '"');
+  };
+  CHECK_THAT(formatted("2027-02-29T00:00:00Z"), Catch::Contains("a day that does not exist"));
+  CHECK_THAT(formatted("2027-01-01T24:00:00Z"), Catch::Contains("time of day that does not"));
+  CHECK_THAT(formatted("2027-01-01T00:00:00"), Catch::Contains("has no time zone"));
+  CHECK_THAT(formatted("2027-01-01T00:00:00.Z"), Catch::Contains("is not a time"));
+  CHECK_THAT(formatted("2027-01-01T00:00:00+24:00"), Catch::Contains("zone that cannot be read"));
+  CHECK_THAT(formatted("2027-01-01"), Catch::Contains("a date without a time"));
 }
 
 }  // namespace stepd::tests

@@ -102,7 +102,7 @@ class ManualFirings {
 
 engine::TimePoint backfill_time(const JsonBody& body, const std::string& field) {
   const auto time = schedule::parse_time(body.needed_name(field));
-  if (!time) invalid("bad_time", "/" + field, std::string(schedule::time_expected));
+  if (!time) invalid("bad_time", "/" + field, schedule::time_fault(body.needed_name(field)));
   return *time;
 }
 

@@ -46,8 +46,8 @@ struct SearchTerms {
     if (const auto span = text::parse_span(*given)) return engine::first_id_from(now - *span);
     if (const auto time = instant_or_date(*given)) return engine::first_id_from(*time);
     reject(name, "is " + text::in_quotes(*given) +
-                     ", not a duration such as 2d, a date such as 2030-12-31 or a UTC time such "
-                     "as 2030-12-31T08:00:00Z");
+                     ", not a duration such as 2d, a date such as 2030-12-31 or a time with its "
+                     "zone such as 2030-12-31T08:00:00Z");
     return std::nullopt;
   }
 };
