@@ -108,6 +108,7 @@ void Permits::apply(engine::JobId job, const engine::PermitChanges& changes) {
     if (permit && permit->ticket == wish.ticket) update(*permit, wish, changes.now);
   }
   for (const engine::PermitRequest& asked : changes.requests) request(asked);
+  if (changes.skipped) ++skipped_[*changes.skipped];
 }
 
 void Permits::update(const Permit& permit, const PermitUpdate& update, engine::TimePoint now) {

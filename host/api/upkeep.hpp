@@ -41,6 +41,7 @@ struct ConfigReload {
   std::vector<ConfigChange> changes{};
   std::vector<std::string> plugins{};        // These have been given a new configuration.
   std::vector<std::string> needs_restart{};  // These keys differ from what is in effect.
+  std::vector<std::string> warnings{};       // Each names a secret that cannot be read.
 };
 
 /// The state after the last reload. The start counts as a successful one.

@@ -20,8 +20,11 @@ std::optional<JobId> outermost_of(const JobDefinition& child) {
   return child.enclosure ? std::optional(child.enclosure->outermost) : std::nullopt;
 }
 
-void inherit_queue(JobDefinition& child, const JobState& parent) {
+void inherit_permits(JobDefinition& child, const JobState& parent) {
   if (auto held = queue_held_by(parent)) child.admission.ensure().inherited = std::move(held);
+  if (auto name = schedule_held_by(*parent.definition)) {
+    child.admission.ensure().schedule_above = std::move(name);
+  }
 }
 
 /// Only these step types of the database plugins start the jobs of an outbox (P16).
@@ -57,7 +60,7 @@ NewJob Engine::State::child_of(const JobState& job, StepIndex step, const Spawn&
   JobDefinition definition = *spawn.definition;
   definition.parent = ParentLink{job.id, step, spawn.key};
   definition.key_root = cause_digest({"child", key_of(job, step, Phase::execute), spawn.key});
-  inherit_queue(definition, job);
+  inherit_permits(definition, job);
   definition.from_outbox = starts_outbox_job(job.definition->steps[step], spawn);
   if (definition.enclosure) {
     definition.enclosure = enclosure_for(job, step, *std::move(definition.enclosure));
@@ -93,7 +96,7 @@ NewJob Engine::State::undo_of_child(const JobState& job, StepIndex step, const S
   auto definition = std::make_shared<JobDefinition>(spawn.undo->definition);
   definition->parent = ParentLink{job.id, step, spawn.key};
   if (const auto trace = trace_of(job)) definition->trace = trace->call(job.steps[step].last_call);
-  inherit_queue(*definition, job);
+  inherit_permits(*definition, job);
   if (definition->enclosure) definition->priority = job.priority;
   JobState state = fresh(id, definition);
   apply(state, JournalRow{1, now.wall, spawn.undo->first_row});

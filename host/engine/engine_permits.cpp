@@ -30,6 +30,20 @@ std::optional<Error> nesting_problem(const HeldQueue& held, const HeldQueue& wan
                    "a limit, or start this job with a message"};
 }
 
+/// Returns the schedule that has submitted the job. A rerun or an undo is no firing.
+std::optional<SemaphoreOwner> schedule_of_firing(const JobDefinition& job) {
+  if (!job.admission || !job.admission->schedule || job.origin) return std::nullopt;
+  return SemaphoreOwner{job.tenant, DefinitionKind::schedule, job.admission->schedule->name};
+}
+
+/// No queue drops a backfilled firing, which has a submitter. One that was caught up is dropped
+/// only in favour of a newer job (K4).
+bool is_patient_firing(const JobDefinition& job, Overlap overlap) {
+  const std::optional<ScheduleLink>& link = job.admission->schedule;
+  if (!link || !link->patient || job.origin) return false;
+  return !job.submitter.empty() || overlap == Overlap::skip || overlap == Overlap::queue_one;
+}
+
 CallHealth health_of_last_call(const Entries& entries, StepIndex step) {
   for (const Entry& entry : std::views::reverse(entries)) {
     const auto* ended = std::get_if<CallEnded>(&entry);
@@ -95,13 +109,14 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
   Permit permit =
       new_permit(job, queue_slot, {definition.tenant, DefinitionKind::queue, admission.queue});
   permit.key = std::move(wanted.key);
+  if (is_patient_firing(definition, queue->overlap)) permit.patient = true;
   return PermitRequest{std::move(permit), queue->overlap, std::move(spellings),
                        queue->debounce_max};
 }
 
 /// Jobs ask in the order in which they are accepted, and wait without ever being loaded (Q3).
 bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) {
-  if (!definition.admission) return false;
+  if (!definition.admission || !next_gate(definition, std::nullopt)) return false;
   JobState job = fresh(made.id, {std::shared_ptr<void>(), &definition});
   apply(job, JournalRow{1, made.at, decode_entries(made.first_row)});
   if (!job.gate || is_prepared(job)) return false;
@@ -207,7 +222,28 @@ void Engine::State::return_permits(ActiveJob& active) {
 void Engine::State::hear_of_permit(ActiveJob& active, const Permit& news) {
   if (!active.permits.hear(news)) return;
   touch(active);
-  if (news.cancelled || news.state == PermitState::dropped) take(active, Overlapped{});
+  if (!news.cancelled && news.state != PermitState::dropped) return;
+  if (!std::holds_alternative<Entries>(take(active, Overlapped{}))) return;
+  // The store has counted what the schedule's own overlap policy drops.
+  if (news.slot != queue_slot || news.state != PermitState::dropped) return;
+  if (auto schedule = schedule_of_firing(*active.state().definition)) {
+    active.permits.count_skipped(*std::move(schedule));
+  }
+}
+
+/// A job that an operator has rescheduled starts in any case.
+bool Engine::State::withdraw_firing(ActiveJob& active) {
+  const JobState& job = active.state();
+  auto schedule = schedule_of_firing(*job.definition);
+  if (!schedule || job.gate != Gate::start_time || job.moved_start) return false;
+  if (job.quarantine || semaphores.is_active(schedule->tenant, schedule->name)) return false;
+  Decision decision = withdrawn_firing(job);
+  auto* entries = std::get_if<Entries>(&decision);
+  if (entries == nullptr) return false;
+  active.write(std::move(*entries), now.wall);
+  touch(active);
+  active.permits.count_skipped(*std::move(schedule));
+  return true;
 }
 
 void Engine::State::note_admission(TimePoint due) {

@@ -48,7 +48,7 @@ void Engine::State::fire_timers(bool clock_leapt) {
         is_to_check ? checks.wait_of(id, transaction->database, now.steady) : std::nullopt;
     if (wait) {
       postpone_check(*active, *wait);
-    } else {
+    } else if (!passed.start || !withdraw_firing(*active)) {
       take(*active, passed);
     }
     active->reset_timers(now, leaps, clock_leapt);

@@ -161,6 +161,8 @@ struct Engine::State {
   /// Gives back those that the job needs no longer, and lets the others follow its priority.
   void return_permits(ActiveJob& active);
   void hear_of_permit(ActiveJob& active, const Permit& news);
+  /// Drops a job whose jitter is over if its schedule has stopped (K6). Returns whether it has.
+  [[nodiscard]] bool withdraw_firing(ActiveJob& active);
   void note_admission(TimePoint due);
   void ask_for_admissions();
   /// Tags the job for each breaker that one of its calls has failed for in this change (Q5).

@@ -81,6 +81,7 @@ class JobPermits {
     if (std::erase_if(changes.requests, is_it) != 0) return;
     changes.updates.push_back(std::move(update));
   }
+  void count_skipped(SemaphoreOwner schedule) { changes_.ensure().skipped = std::move(schedule); }
 
   /// Ends the turn; see Change::permits.
   [[nodiscard]] Rare<PermitChanges> take_changes(TimePoint now, bool with_head) {

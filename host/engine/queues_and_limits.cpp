@@ -9,6 +9,10 @@ namespace stepd::engine {
 
 std::optional<PolicyEdit> QueuesAndLimits::put(const StoredDefinition& row, TimePoint now) {
   const DefinitionKey& key = row.key;
+  if (key.kind == DefinitionKind::schedule) {
+    active_schedules_.erase({key.tenant, key.name});
+    if (!row.paused && !row.deleted_at) active_schedules_.emplace(key.tenant, key.name);
+  }
   const bool is_queue = key.kind == DefinitionKind::queue;
   if (!is_queue && key.kind != DefinitionKind::limit) return std::nullopt;
   if (is_queue) {

@@ -14,7 +14,8 @@
 
 namespace stepd::engine {
 
-/// The queues and limits on record, as far as the engine needs them to ask for permits.
+/// The queues and limits on record, as far as the engine needs them to ask for permits. It also
+/// knows which schedules are active.
 class QueuesAndLimits {
  public:
   /// Takes in a new, changed or deleted definition; what the store is to know of it. Absent for the
@@ -30,6 +31,11 @@ class QueuesAndLimits {
 
   [[nodiscard]] bool is_damaged(const std::string& tenant, const std::string& queue) const {
     return damaged_queues_.contains({tenant, queue});
+  }
+
+  /// The schedule exists and is not paused.
+  [[nodiscard]] bool is_active(const std::string& tenant, const std::string& schedule) const {
+    return active_schedules_.contains({tenant, schedule});
   }
 
   /// Whether the limit has a circuit breaker, overall or for its keys.
@@ -54,6 +60,7 @@ class QueuesAndLimits {
   std::map<std::pair<std::string, std::string>, SemaphoreDefinition> queues_;  // by tenant and name
   std::vector<Limit> limits_;                                                  // by precedence
   std::set<std::pair<std::string, std::string>> damaged_queues_;
+  std::set<std::pair<std::string, std::string>> active_schedules_;
 };
 
 }  // namespace stepd::engine

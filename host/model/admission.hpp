@@ -43,7 +43,8 @@ struct Admission {
   std::optional<Duration> delay{};
   std::string queue{};  // empty: none
   std::optional<ScheduleLink> schedule{};
-  std::optional<HeldQueue> inherited{};  // set by the engine for a child job
+  std::optional<HeldQueue> inherited{};         // set by the engine for a child job
+  std::optional<std::string> schedule_above{};  // A job above holds this schedule's permit (K8).
   friend bool operator==(const Admission&, const Admission&) = default;
 };
 

@@ -116,6 +116,8 @@ struct PermitChanges {
   std::vector<PermitUpdate> updates{};
   std::vector<PermitRequest> requests{};
   bool knows_cancellation = false;  // see Permit::cancelled
+  /// The job is a firing of this schedule, and is dropped by its queue or by a pause (K8).
+  std::optional<SemaphoreOwner> skipped{};
 };
 
 /// Names the overall circuit breaker of a limit, or that of one of its keys.

@@ -7,6 +7,17 @@
 #include "host/rules/rules.hpp"
 
 namespace stepd::engine {
+namespace {
+
+Decision dropped_with(const JobState& job, Error error) {
+  if (!may_turn_back(job)) return Ignored{Ignored::Why::no_change};
+  Entries entries;
+  if (job.paused) entries.emplace_back(Resumed{});
+  turn_back_once_decided(entries, job, {Cause::Kind::cancel, 0, std::move(error)});
+  return entries;
+}
+
+}  // namespace
 
 std::optional<Gate> next_gate(const JobDefinition& job, std::optional<Gate> passed) {
   if (!job.admission) return std::nullopt;
@@ -65,6 +76,12 @@ std::optional<HeldQueue> queue_held_by(const JobState& job) {
   return HeldQueue{admission.queue, job.queue_key ? std::optional(*job.queue_key) : std::nullopt};
 }
 
+std::optional<std::string> schedule_held_by(const JobDefinition& job) {
+  if (!job.admission) return std::nullopt;
+  const std::optional<ScheduleLink>& link = job.admission->schedule;
+  return link && link->overlap != Overlap::allow ? link->name : job.admission->schedule_above;
+}
+
 Rare<Admission> admission_of_derived(const JobDefinition& origin) {
   if (!origin.admission) return {};
   Admission admission{.queue = origin.admission->queue, .schedule = origin.admission->schedule};
@@ -83,14 +100,15 @@ Entries refuse_at_gate(const JobState& job, StepIndex step, Error error) {
 }
 
 Decision overlapped(const JobState& job) {
-  if (!may_turn_back(job)) return Ignored{Ignored::Why::no_change};
   const char* const message = job.gate
                                   ? "another job had its key, and the overlap policy dropped it"
                                   : "a newer job replaced it, as the overlap policy asks";
-  Entries entries;
-  if (job.paused) entries.emplace_back(Resumed{});
-  turn_back_once_decided(entries, job, {Cause::Kind::cancel, 0, {"overlap", message, {}}});
-  return entries;
+  return dropped_with(job, {"overlap", message, {}});
+}
+
+Decision withdrawn_firing(const JobState& job) {
+  return dropped_with(
+      job, {"schedule_stopped", "its schedule was paused or deleted before its start", {}});
 }
 
 CallHealth health_of(OutcomeKind outcome) {

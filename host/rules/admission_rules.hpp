@@ -29,6 +29,12 @@ namespace stepd::engine {
 /// The queue's permit that the job holds or shares, for its children.
 [[nodiscard]] std::optional<HeldQueue> queue_held_by(const JobState& job);
 
+/// Names the schedule that starts no other job while this one, or one above it, is unsettled.
+[[nodiscard]] std::optional<std::string> schedule_held_by(const JobDefinition& job);
+
+/// Cancels a firing whose schedule was paused or deleted during its jitter (K6).
+[[nodiscard]] Decision withdrawn_firing(const JobState& job);
+
 /// What a rerun or an undo of the job waits for: its permits, but no time.
 [[nodiscard]] Rare<Admission> admission_of_derived(const JobDefinition& origin);
 

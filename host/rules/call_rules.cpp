@@ -3,6 +3,7 @@
 
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
+#include "host/rules/admission_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -320,10 +321,21 @@ class CallEnd {
   void push_watched(StepMoved entry) {
     constexpr std::uint32_t bug_after = 3;
     const bool undoes = step_.phase == Phase::compensate || cleans_up(*job_.definition);
-    const bool raise = !step_.attention && ((undoes && entry.attempts >= rules_.attention_after) ||
-                                            (is_turn() && entry.attempts >= bug_after));
+    const bool raise =
+        !step_.attention && ((undoes && entry.attempts >= rules_.attention_after) ||
+                             (is_turn() && entry.attempts >= bug_after) || is_stuck(entry));
     entries_.push_back(std::move(entry));
     if (raise) entries_.push_back(AttentionRaised{index_});
+  }
+
+  /// The step keeps failing and is retried without end, although its job cannot be cancelled (C4)
+  /// or keeps other jobs from starting (K8).
+  [[nodiscard]] bool is_stuck(const StepMoved& entry) const {
+    if (!std::holds_alternative<Retrying>(entry.to) || cleans_up(*job_.definition)) return false;
+    const RetryPolicy& policy = policy_of(type_, step_.phase);
+    if (policy.ends()) return entry.attempts >= policy.attempts_max;
+    return entry.attempts >= rules_.attention_after &&
+           (job_.past_pivot || schedule_held_by(*job_.definition) || queue_held_by(job_));
   }
 
   /// Whatever attempts it has left.

@@ -110,9 +110,11 @@ class Fold {
     if (!entry.output.empty()) step.output = entry.output;
     // An instance waits again: it is done with the letter in its hand.
     if (is_any_of<Suspended>(entry.to)) step.letter.reset();
-    if (is_any_of<Succeeded, Compensated, Left>(entry.to)) step.attention = false;
+    if (is_any_of<Succeeded, Skipped, Abandoned, Compensated, Left>(entry.to)) {
+      step.attention = false;
+    }
     if (step.attention && step.phase == Phase::execute && is_function(job_, entry.step)) {
-      step.attention = !is_any_of<Suspended, Skipped, Abandoned>(entry.to);
+      step.attention = !is_any_of<Suspended>(entry.to);
     }
     if (step.lacks_secret && !is_any_of<Ready>(entry.to)) {
       step.attention = is_any_of<Retrying>(entry.to);

@@ -145,7 +145,8 @@ class StepReason {
     }
     const StepTypeSnapshot& type = known_snapshot(job_, index_);
     const RetryPolicy& policy = policy_of(type, state_.phase);
-    const std::string of = policy.ends() ? " of " + std::to_string(policy.attempts_max) : "";
+    const std::string of =
+        state_.attempts < policy.attempts_max ? " of " + std::to_string(policy.attempts_max) : "";
     const std::string what = state_.lost_in_row != 0
                                  ? "the last call was interrupted"
                                  : "attempt " + std::to_string(state_.attempts) + of + " failed";
@@ -153,6 +154,11 @@ class StepReason {
     if (type.is_function && !is_run_by_host(job_, index_) && state_.lost_in_row == 0) {
       message += ". A bug in a function rolls nothing back: deploy a fix";
       if (!job_.past_pivot) message += ", or cancel the job";
+    } else if (state_.attention && job_.past_pivot && !cleans_up(*job_.definition)) {
+      message += ". After the pivot a step is retried without end: fix the cause, or skip the step";
+    } else if (const auto schedule = schedule_held_by(*job_.definition);
+               schedule && state_.attention) {
+      message += ". Schedule " + *schedule + " starts no other job until this one has settled";
     }
     return reason("retrying", std::move(message), retrying.due.at);
   }

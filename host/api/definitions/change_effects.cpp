@@ -322,7 +322,7 @@ class JobSourceEffects {
       const bool has_jitter = !string_member(change_.before.view(), "jitter").empty();
       if (!has_jitter || std::cmp_less_equal(jobs.ids.size(), load.running)) return;
       return add(
-          {"waiters_remain", "a job that its jitter delays still starts, unless you cancel it"});
+          {"firing_withdrawn", "a job that its jitter delays is cancelled at its start time"});
     }
     const std::string count = in_parentheses(load.waiting);
     if (load.policy.paused) {
