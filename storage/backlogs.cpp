@@ -145,7 +145,7 @@ void Backlogs::keep(const Choice& choice) {
   }
   for (const auto& [type, order] : choice.orders) {
     if (has_group_of(groups_, type)) {
-      orders_[type] = order;
+      (orders_[type] = order).keep_only(choice.jobs);
     } else {
       orders_.erase(type);
     }

@@ -50,6 +50,11 @@ class ClaimOrder::Choice {
     ++cursors_[best->second].taken;
     ++tenant->held;
     --tenant->room;
+    if (tenants_.size() > 1) {
+      order_.picks_.push_back({.job = best->first.second,
+                               .tenant = cursors_[best->second].tenant,
+                               .place_before = *tenant->place});
+    }
     *tenant->place = ++order_.last_place_;
     return best->first.second;
   }
@@ -192,6 +197,7 @@ class ClaimOrder::Choice {
 
 std::vector<JobId> ClaimOrder::choose(std::span<DueGroup> groups, const engine::ClaimJobs& ask,
                                       const Read& read) {
+  picks_.clear();
   Choice choice(*this, groups, ask, read);
   std::vector<JobId> chosen;
   while (chosen.size() < ask.limit) {
@@ -201,6 +207,18 @@ std::vector<JobId> ClaimOrder::choose(std::span<DueGroup> groups, const engine::
   }
   choice.raise_earliest_times();
   return chosen;
+}
+
+void ClaimOrder::keep_only(std::span<const JobId> claimed) {
+  std::vector<std::uint64_t*> places;
+  places.reserve(places_.size());
+  for (auto& [tenant, place] : places_) places.push_back(&place);
+  while (!picks_.empty() && std::ranges::find(claimed, picks_.back().job) == claimed.end()) {
+    *places.at(picks_.back().tenant) = picks_.back().place_before;
+    --last_place_;
+    picks_.pop_back();
+  }
+  picks_.clear();
 }
 
 }  // namespace stepd::storage

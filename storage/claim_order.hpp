@@ -42,13 +42,22 @@ class ClaimOrder {
   /// their `earliest` is raised for the jobs that remain: to `TimePoint::max()` if none does.
   [[nodiscard]] std::vector<engine::JobId> choose(std::span<DueGroup> groups,
                                                   const engine::ClaimJobs& ask, const Read& read);
+  /// Only these jobs of the last choice were claimed. The tenants of the jobs behind them get their
+  /// turns back.
+  void keep_only(std::span<const engine::JobId> claimed);
 
  private:
   class Choice;
+  struct Pick {
+    engine::JobId job{};
+    std::size_t tenant = 0;  // This is its position in `places_`.
+    std::uint64_t place_before = 0;
+  };
 
   // The round-robin order of the tenants that had due jobs at the last claim: lowest first.
   std::map<std::string, std::uint64_t, std::less<>> places_;
   std::uint64_t last_place_ = 1;
+  std::vector<Pick> picks_;  // The last choice has made these, unless it had only one tenant.
 };
 
 }  // namespace stepd::storage

@@ -55,6 +55,18 @@ std::optional<InstanceLine> addressed_instance(LetterRows& letters, const std::s
   return ended;
 }
 
+/// An opened bundle has all its jobs in memory, each with the message's body (D14).
+std::size_t letters_in_next_bundle(std::span<const Delivery*> deliveries) {
+  constexpr std::size_t opened_bytes_max = std::size_t{8} << 20U;
+  std::size_t letters = 0;
+  std::size_t bytes = 0;
+  for (const Delivery* to : deliveries) {
+    if (to->job) bytes += to->job->definition.size();
+    if (++letters == Bundle::letters_max || bytes >= opened_bytes_max) break;
+  }
+  return letters;
+}
+
 }  // namespace
 
 bool is_repeat(const MessageLine& first, const SentMessage& message) {
@@ -116,9 +128,10 @@ std::uint32_t Exchange::bundle(engine::EventNumber message, const SentMessage& s
     if (fits_bundle(to)) fitting.push_back(&to);
   }
   if (fitting.size() <= Bundle::letters_max) return 0;
-  for (std::size_t first = 0; first < fitting.size(); first += Bundle::letters_max) {
-    const std::size_t letters = std::min(Bundle::letters_max, fitting.size() - first);
-    letters_.write(bundle_of(message, sent, std::span(fitting).subspan(first, letters)));
+  for (std::span<const Delivery*> rest = fitting; !rest.empty();) {
+    const std::size_t letters = letters_in_next_bundle(rest);
+    letters_.write(bundle_of(message, sent, rest.first(letters)));
+    rest = rest.subspan(letters);
   }
   made_jobs_ = true;
   bundled_ = message;

@@ -5,8 +5,19 @@
 
 #include "host/model/record.hpp"
 
-/// Estimates how many bytes a commit sends for an item. Only the fields that can be large count.
+/// Estimates how many bytes an item of a commit or claim has. Only the fields that can be large
+/// count.
 namespace stepd::storage {
+
+/// A claim takes about this much, and at least one job (D14).
+inline constexpr std::size_t claim_bytes_max = std::size_t{2} << 20U;
+
+[[nodiscard]] inline std::size_t bytes_in(const engine::LoadedJob& job) {
+  std::size_t bytes = job.definition.size() + job.shared_values.view().size();
+  for (const engine::StoredRow& row : job.rows) bytes += row.entries.size();
+  for (const engine::GivenEvent& post : job.mail.posts) bytes += post.event.data.view().size();
+  return bytes;
+}
 
 [[nodiscard]] inline std::size_t bytes_in(const engine::NewJob& job) {
   return job.definition.size() + job.first_row.size();

@@ -9,6 +9,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/why.hpp"
+#include "storage/pages.hpp"
 #include "storage/survey.hpp"
 
 namespace stepd::http {
@@ -169,11 +170,13 @@ Answer list_children(const Scope& scope, Request& request) {
       .step = step_in(request.query, "step", job),
       .unsuccessful_only = request.query.truth("unsuccessful").value_or(false)};
   const bool is_numeric = request.query.one("order") || filter.step || filter.unsuccessful_only;
-  auto lines = is_numeric
-                   ? scope.settings.survey->numbered_children(loaded.id, filter, after, limit + 1)
-                   : scope.host.reader().children(loaded.id, after, limit + 1);
+  const auto read = [&](const storage::ChildLine* last, std::size_t count) {
+    if (last != nullptr) after = {.step = last->step, .key = last->key};
+    return is_numeric ? scope.settings.survey->numbered_children(loaded.id, filter, after, count)
+                      : scope.host.reader().children(loaded.id, after, count);
+  };
+  const auto [lines, more] = storage::read_page<storage::ChildLine>(limit, read);
   const StepIds steps = step_ids(job);
-  const bool more = cut_to(limit, lines);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();

@@ -302,7 +302,11 @@ class Batch {
       judged_.push_back(within_quotas(rules_.scope, judge(line.text, rules_)));
     }
     constexpr std::size_t jobs_at_once = 256;
-    if (judged_.size() == jobs_at_once) submit();
+    constexpr std::size_t offered_bytes_max = std::size_t{4} << 20U;
+    if (const auto* offer = std::get_if<runtime::JobOffer>(&judged_.back().result)) {
+      offered_bytes_ += offer->encoded.size();
+    }
+    if (judged_.size() == jobs_at_once || offered_bytes_ >= offered_bytes_max) submit();
   }
 
   /// The answer that stands for all further lines.
@@ -349,6 +353,7 @@ class Batch {
       }
     }
     judged_.clear();
+    offered_bytes_ = 0;
   }
 
   void answer(const Verdict& verdict, const Judged& judged) {
@@ -365,6 +370,7 @@ class Batch {
 
   const Rules& rules_;
   std::vector<Judged> judged_;
+  std::size_t offered_bytes_ = 0;  // A short line may name a large workflow.
   std::string answers_;
 };
 

@@ -9,6 +9,7 @@
 #include "host/api/search/tenants.hpp"
 #include "host/definition/message_check.hpp"
 #include "host/http/text.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::http {
 namespace {
@@ -40,7 +41,12 @@ std::vector<storage::MessageLine> messages_of(storage::Reader& reader, const std
                                       .correlation = query.one("correlation").value_or("")};
   const auto before = before_in(query);
   const auto id = query.one("id");
-  if (!id) return reader.messages(filter, before, limit);
+  const auto read_heads = [&](const storage::MessageLine* last, std::size_t count) {
+    auto lines = reader.messages(filter, last != nullptr ? last->number : before, count);
+    for (storage::MessageLine& line : lines) line.body = line.headers = {};
+    return lines;
+  };
+  if (!id) return storage::read_page<storage::MessageLine>(limit, read_heads).lines;
   auto message = reader.message(tenant, *id);
   if (!message || (before && message->number >= *before)) return {};
   if (!filter.type.empty() && message->type != filter.type) return {};

@@ -8,6 +8,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::http {
 namespace {
@@ -103,8 +104,11 @@ Answer list_events(const Scope& scope, Request& request) {
                               .key = request.query.one("key").value_or(""),
                               .kept_only = request.query.truth("kept").value_or(false)};
   if (const auto kept = scope.settings.events_kept) filter.since = scope.host.now().wall - *kept;
-  auto lines = scope.host.reader().events(filter, before_in(request.query), limit + 1);
-  const bool more = cut_to(limit, lines);
+  const auto read = [&](const storage::EventLine* last, std::size_t count) {
+    const auto before = last != nullptr ? last->number : before_in(request.query);
+    return scope.host.reader().events(filter, before, count);
+  };
+  const auto [lines, more] = storage::read_page<storage::EventLine>(limit, read);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();

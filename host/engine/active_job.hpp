@@ -11,6 +11,7 @@
 #include "host/engine/clock_leaps.hpp"
 #include "host/engine/engine.hpp"
 #include "host/engine/job_permits.hpp"
+#include "host/engine/job_size.hpp"
 #include "host/engine/job_timers.hpp"
 #include "host/engine/worker_slots.hpp"
 #include "host/model/origin.hpp"
@@ -69,6 +70,12 @@ struct WorkerUse {
   bool must_stay = false;          // Something else keeps it in memory.
   bool is_in_backlog = false;      // It is set aside with this turn's record.
   bool is_outside_window = false;  // Only workers keep it in memory.
+};
+
+/// What a job has added to the engine's sums of bytes (D13).
+struct CountedBytes {
+  std::size_t in_window = 0;
+  std::size_t for_workers = 0;
 };
 
 /// A job in memory, and what this turn has done to it so far.
@@ -237,7 +244,10 @@ class ActiveJob {
   bool touched = false;                  // in this turn
   bool leaving = false;                  // leaves memory once its last batch is on disk
   bool says_more_later = false;          // its head waits until its batches are on disk
-  bool is_surplus = false;               // it waited for a worker when another host joined
+  bool is_surplus = false;               // It leaves for another host, or for lack of memory.
+  bool may_be_evicted = false;           // It may have grown, or was loaded without a claim.
+  JobSize size{};
+  CountedBytes counted{};
   JobHead head_on_record{};
   JobPermits permits{};
   ConditionBudget condition_budget{};  // of this turn

@@ -97,7 +97,11 @@ Turn Engine::turn(std::span<Event> events, Now now) {
   state.changes.reserve(state.touched.size());
   state.effects.reserve(state.effects.size() + state.touched.size());
   for (const JobId id : std::exchange(state.touched, {})) {
-    if (ActiveJob* active = state.find(id)) state.record(*active);
+    ActiveJob* active = state.find(id);
+    if (active == nullptr) continue;
+    state.record(*active);
+    state.weigh(*active);
+    if (state.lacks_bytes()) state.relieve_window(*active);
   }
   for (const JobId id : std::exchange(state.to_forget, {})) state.forget(id);
   state.accepted_now = 0;

@@ -140,7 +140,8 @@ struct JobLoaded {
   JobId id{};
   std::optional<LoadedJob> job{};  // absent: there is none, or another host holds it
   bool held_elsewhere = false;
-  Epoch fencing_token{};  // as in JobsClaimed
+  Epoch fencing_token{};      // as in JobsClaimed
+  bool is_postponed = false;  // Other loads have used up the bytes, so the engine asks again (D14).
 };
 
 /// A commit has made these bodies, and has claimed them for this host (B5).

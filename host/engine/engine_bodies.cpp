@@ -17,6 +17,10 @@ void Engine::State::start_in_memory(ActiveJob& parent, StepIndex step, const Spa
   if (body.permits || body.head.word != JobWord::queued) return;
   if (ending || is_handed_over(parent) || parent.near_bodies_started == started_max) return;
   if (!has_room(1) || (settings.shares_work && room_beside_others() <= near_bodies_coming)) return;
+  // Parents that stay for their bodies must leave most of the window's bytes to others (D13).
+  if (parent.size.is_large() || 2 * window_bytes > settings.window * place_bytes ||
+      workers.is_crowded())
+    return;
   if (!has_quota_room(body.tenant)) return;
   if (parent.tenant->quota.calls_max != 0) ++arrivals[body.tenant];
   body.claimed = true;

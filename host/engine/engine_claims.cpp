@@ -7,7 +7,7 @@
 /// Until then, tenants with few jobs in memory claim beyond the window (Q8).
 namespace stepd::engine {
 
-ActiveJob& Engine::State::add_job(JobState job) {
+ActiveJob& Engine::State::add_job(JobState job, JobSize size) {
   const JobId id = job.id;
   ids.pass(id);  // another host may have made it: its children and reruns get higher ids
   const auto [place, is_new] = jobs.emplace(id.value, std::make_unique<ActiveJob>(std::move(job)));
@@ -15,6 +15,8 @@ ActiveJob& Engine::State::add_job(JobState job) {
   ActiveJob& active = *place->second;
   active.tenant = &tenants.add_job(active.state().definition->tenant);
   if (active.tenant->quota.calls_max != 0) ++arrivals[active.state().definition->tenant];
+  active.size = size;
+  weigh(active);
   return active;
 }
 
@@ -23,17 +25,18 @@ void Engine::State::remove_job(ActiveJob& active) {
   timers.set(id, active.timer_set, std::nullopt);
   leave_worker_lines(active);
   set_outside_window(active, false);
+  count_bytes(active, {});
   tenants.remove_job(*active.tenant);
   note_body_left(active.state());
   const bool has_rivals = tenants.with_jobs() > 1;
-  may_lack_share =
-      may_lack_share || has_rivals || active.tenant->jobs_in_window() < share_beyond_window();
+  may_lack_share = may_lack_share || has_rivals || active.tenant->places() < share_beyond_window();
   jobs.erase(id.value);
   if (loading.contains(id)) outdated.insert(id);
 }
 
 void Engine::State::note_backlog(const std::string& tenant) {
-  const bool lacks_share = may_lack_share || tenants.jobs_of(tenant) < share_beyond_window();
+  const bool lacks_share =
+      may_lack_share || tenants.places_taken_by(tenant) < share_beyond_window();
   is_behind = true;
   note_store_grew();
   may_lack_share = lacks_share;
@@ -69,10 +72,10 @@ void Engine::State::ask_store() {
   // For a few that have become due a part of the room will do, and new jobs have the rest.
   const std::size_t few = std::max<std::size_t>(1, settings.window / 16);
   is_behind = is_behind || !has_room(few);
-  if (is_behind && jobs_in_window() * 4 >= settings.window * 3) return claim_beyond_window();
+  if (is_behind && places() * 4 >= settings.window * 3) return claim_beyond_window();
   claim_pending = true;
   may_lack_share = false;
-  claim_limit = is_behind ? settings.window - jobs_in_window() : few;
+  claim_limit = is_behind ? settings.window - places() : few;
   claim({.limit = claim_limit});
 }
 
@@ -87,11 +90,11 @@ void Engine::State::claim(ClaimJobs ask) {
 /// The last half window is kept for tenants that have no job in memory. A claim takes less than a
 /// window, because an ordinary one may follow before it is answered.
 void Engine::State::claim_beyond_window() {
-  if (!may_lack_share || beyond_limit != 0 || jobs_in_window() >= 2 * settings.window) return;
+  if (!may_lack_share || beyond_limit != 0 || places() >= 2 * settings.window) return;
   may_lack_share = false;
   const std::size_t shared_max = settings.window + settings.window / 2;
-  const bool is_reserve = jobs_in_window() >= shared_max;
-  beyond_limit = (is_reserve ? 2 * settings.window : shared_max) - jobs_in_window();
+  const bool is_reserve = places() >= shared_max;
+  beyond_limit = (is_reserve ? 2 * settings.window : shared_max) - places();
   claim({.limit = beyond_limit, .held_max = is_reserve ? 1 : share_beyond_window()});
 }
 

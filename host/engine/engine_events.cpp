@@ -79,6 +79,8 @@ void Engine::State::on(CallReported& event) {
     return;
   }
   touch(*active);
+  if (active->size.bytes() + event.outcome.output.view().size() > place_bytes)
+    active->may_be_evicted = true;
   if (ran_here) lanes.measured(called_type(active->state(), track->step), event.took);
   report(*active, std::move(event));
 }
@@ -109,13 +111,14 @@ void Engine::State::on(BlobOffered& event) {
 void Engine::State::on(JobLoaded& event) {
   raise_fencing_token(event.fencing_token);
   loading.erase(event.id);
-  if (outdated.erase(event.id) != 0) return load(event.id);
+  if (outdated.erase(event.id) != 0 || event.is_postponed) return load(event.id);
   const bool exists = event.job.has_value();
   std::optional<LoadedJob> unread;
   if (event.job && !gives_up_recording(*event.job)) unread = take_in(std::move(*event.job));
   auto waiting = deferred.extract(event.id);
   ActiveJob* active = find(event.id);
   if (!active) settle_doubts(event.id, 0);
+  if (active != nullptr) active->may_be_evicted = true;
   if (active && active->leaving) {
     // It came back and is on its way out again: what waits for it waits for that, too.
     if (!waiting.empty()) deferred.insert(std::move(waiting));
@@ -231,7 +234,8 @@ void Engine::State::accept(Acceptance accepted) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
-  ActiveJob& active = add_job(fresh(id, accepted.submission.definition));
+  ActiveJob& active = add_job(fresh(id, accepted.submission.definition),
+                              {definition, accepted.submission.encoded.size()});
   ++accepted_now;
   active.first_batch = batch;
   active.write(std::exchange(accepted.first_row, {}), now.wall);
@@ -450,7 +454,8 @@ std::optional<LoadedJob> Engine::State::take_in(LoadedJob loaded) {
   }
   if (keep_in_quarantine(loaded, *folded)) return std::nullopt;
   static_cast<void>(trim.take_droppable());
-  ActiveJob& active = add_job(*std::move(folded));
+  const JobSize size(*folded, loaded);
+  ActiveJob& active = add_job(*std::move(folded), size);
   active.trim() = std::move(trim);
   if (loaded.head.due) {
     TimePoint due = *loaded.head.due;

@@ -60,7 +60,7 @@ std::size_t Engine::State::room_beside_others() const {
 /// Jobs whose steps are quick, or that wait at once, occupy no worker, so claims grow for them.
 /// Without room, only tenants with less than their share of the workers get jobs (Q8).
 void Engine::State::claim_beside_others() {
-  const std::size_t in_window = settings.window - std::min(settings.window, jobs_in_window());
+  const std::size_t in_window = settings.window - std::min(settings.window, places());
   const std::size_t room = room_beside_others();
   const bool has_idle_workers = room > steps_ahead() + settings.calls_max / 2;
   if (!has_idle_workers) claim_factor = 1;
@@ -73,7 +73,7 @@ void Engine::State::claim_beside_others() {
     return claim({.limit = claim_limit});
   }
   is_behind = true;
-  if (!may_lack_share || beyond_limit != 0 || jobs_in_window() >= 2 * settings.window) return;
+  if (!may_lack_share || beyond_limit != 0 || places() >= 2 * settings.window) return;
   may_lack_share = false;
   beyond_limit = settings.calls_max;
   claim({.limit = beyond_limit, .held_max = share_beyond_window()});

@@ -169,7 +169,7 @@ struct Engine::State {
   void tag_for_breakers(Change& change) const;
 
   // The window of jobs in memory, and claims (engine_claims.cpp)
-  ActiveJob& add_job(JobState job);
+  ActiveJob& add_job(JobState job, JobSize size);
   void remove_job(ActiveJob& active);
   /// The store has more to claim than is known, of any tenant.
   void note_store_grew() {
@@ -187,6 +187,13 @@ struct Engine::State {
   void claim(ClaimJobs ask);
   /// Zero: the store is not shared, and the token stays the epoch.
   void raise_fencing_token(Epoch token);
+
+  // The bytes of the jobs in memory (engine_memory.cpp)
+  void count_bytes(ActiveJob& active, CountedBytes bytes);
+  void weigh(ActiveJob& active);
+  void relieve_window(ActiveJob& active);
+  [[nodiscard]] std::size_t places() const { return places_of(jobs_in_window(), window_bytes); }
+  [[nodiscard]] bool lacks_bytes() const { return window_bytes >= settings.window * place_bytes; }
 
   // Quotas of calls and of priority (engine_quotas.cpp)
   /// Returns the priority that the job is scheduled with (Q13).
@@ -374,6 +381,7 @@ struct Engine::State {
   /// new ones by way of the store, where each costs a claim. Not where they would only queue here,
   /// and keep out what is urgent.
   [[nodiscard]] bool has_room(std::size_t more) const {
+    if (lacks_bytes()) return false;
     const std::size_t half = settings.window / 2;
     const std::size_t beyond = half - std::min(half, lanes.waiting_for_slow_calls());
     return jobs_in_window() + near_bodies_coming + (claim_pending ? claim_limit : 0) + more <=
@@ -382,7 +390,7 @@ struct Engine::State {
   /// Then prepared jobs stay, for most are submitted within milliseconds.
   /// Not beside other hosts: the submit may arrive at any of them.
   [[nodiscard]] bool is_nearly_empty() const {
-    return !settings.shares_work && jobs_in_window() * 4 < settings.window;
+    return !settings.shares_work && places() * 4 < settings.window;
   }
   ActiveJob* find(JobId id) {
     const auto found = jobs.find(id.value);
@@ -419,6 +427,7 @@ struct Engine::State {
   // Jobs in memory
   JobIdSource ids;
   boost::unordered_flat_map<std::int64_t, std::unique_ptr<ActiveJob>> jobs;
+  std::size_t window_bytes = 0;
   TenantTable tenants;
   CallTable calls;
   CallLanes lanes;

@@ -73,13 +73,14 @@ void Engine::State::wait_for_workers(ActiveJob& active, std::span<const StepInde
 /// does, from its request on, because otherwise the host would collect all permits of a limit.
 WorkerSlots::Demand Engine::State::demand_of(ActiveJob& active, StepIndex step) {
   const JobState& job = active.state();
-  WorkerSlots::Demand demand{.type = workers.find(job.definition->steps[step].type),
-                             .tenant = &active.tenant->worker_calls,
-                             .priority = priority_of(job),
-                             .compensates = job.steps[step].phase == Phase::compensate,
-                             .is_repeatable = !snapshot(job, step)->not_repeatable,
-                             .is_suspect = job.steps[step].lost_in_row >= suspect_after_losses,
-                             .must_stay = active.worker_use.must_stay};
+  WorkerSlots::Demand demand{
+      .type = workers.find(job.definition->steps[step].type),
+      .tenant = &active.tenant->worker_calls,
+      .priority = priority_of(job),
+      .compensates = job.steps[step].phase == Phase::compensate,
+      .may_go_ahead = !snapshot(job, step)->not_repeatable && !active.size.is_large(),
+      .is_suspect = job.steps[step].lost_in_row >= suspect_after_losses,
+      .must_stay = active.worker_use.must_stay};
   if (!may_call(active, step)) return demand;
   const PoolChoice choice = choose_pools(job, step, *catalogue);
   for (const StepType* pool : choice.here) demand.pools.push_back(pool->module);
@@ -126,6 +127,7 @@ void Engine::State::update_window(ActiveJob& active) {
     uses_host = uses_host || body == nullptr || !body->worker_use.is_outside_window;
   }
   if (!set_outside_window(active, uses_workers && !uses_host)) return;
+  weigh(active);
   const std::optional<ParentLink>& link = active.state().definition->parent;
   if (ActiveJob* parent = link ? find(link->job) : nullptr) update_window(*parent);
 }

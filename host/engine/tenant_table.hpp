@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "host/engine/call_lanes.hpp"
+#include "host/engine/job_size.hpp"
 #include "host/engine/worker_slots.hpp"
 #include "host/model/claim_jobs.hpp"
 
@@ -22,6 +23,7 @@ struct TenantLoad {
   WorkerSlots::Tenant worker_calls{};
   CallLanes::Tenant own_calls{};  // Jobs that stepd runs for itself make these, outside the quota.
   Quota quota{};
+  std::size_t window_bytes = 0;
 
   [[nodiscard]] CallLanes::Tenant& lane_share(bool is_own) { return is_own ? own_calls : calls; }
   [[nodiscard]] std::size_t running() const { return calls.taken() + worker_calls.running; }
@@ -34,6 +36,7 @@ struct TenantLoad {
     return running() + calls.waiting() + (is_at_quota() ? worker_calls.waiting : 0);
   }
   [[nodiscard]] std::size_t jobs_in_window() const { return jobs - jobs_on_workers; }
+  [[nodiscard]] std::size_t places() const { return places_of(jobs_in_window(), window_bytes); }
 };
 
 /// The tenants of the jobs in memory. A job looks its tenant up once, when it arrives. An entry
@@ -67,15 +70,15 @@ class TenantTable {
 
   /// The number of tenants that have a job in memory.
   [[nodiscard]] std::size_t with_jobs() const { return with_jobs_; }
-  [[nodiscard]] std::size_t jobs_of(const std::string& name) const {
+  [[nodiscard]] std::size_t places_taken_by(const std::string& name) const {
     const auto found = tenants_.find(name);
-    return found == tenants_.end() ? 0 : found->second.jobs_in_window();
+    return found == tenants_.end() ? 0 : found->second.places();
   }
   [[nodiscard]] std::vector<HeldJobs> held() const {
     std::vector<HeldJobs> held;
     held.reserve(with_jobs_);
     for (const auto& [name, tenant] : tenants_) {
-      if (tenant.jobs != 0) held.push_back({name, tenant.jobs_in_window()});
+      if (tenant.jobs != 0) held.push_back({name, tenant.places()});
     }
     return held;
   }

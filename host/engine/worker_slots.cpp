@@ -5,6 +5,7 @@
 #include <tuple>
 #include <utility>
 
+#include "host/engine/job_size.hpp"
 #include "host/model/assertion.hpp"
 
 namespace stepd::engine {
@@ -94,7 +95,7 @@ void WorkerSlots::withdraw(JobId job, const Ticket& ticket) {
 
 std::optional<WorkerSlots::Slot> WorkerSlots::free_slot(const Demand& demand) const {
   if (demand.tenant->is_at_quota) return std::nullopt;
-  const bool is_quick = demand.is_repeatable && !demand.is_suspect && is_quick_type(*demand.type);
+  const bool is_quick = demand.may_go_ahead && !demand.is_suspect && is_quick_type(*demand.type);
   std::optional<Slot> best;
   std::size_t most = 0;
   for (const ModuleHash build : demand.pools) {
@@ -150,7 +151,10 @@ void WorkerSlots::measure(const Slot& slot, const CallReported& report, SteadyPo
     return;
   }
   if (report.outcome.kind == OutcomeKind::lost) return;
-  const Duration took = std::min(report.took, counted_duration_max);
+  // Hundreds of large results would arrive at once if their calls were sent ahead (D13).
+  const bool is_large = report.outcome.output.view().size() > place_bytes;
+  const Duration took =
+      is_large ? counted_duration_max : std::min(report.took, counted_duration_max);
   mean = (mean.value_or(took) * 7 + took) / 8;
   if (slot.is_quick && took < sent_ahead_below) used.is_stalled = false;
   slot.type->turnover.call_ended(report.took, now);
@@ -186,7 +190,8 @@ std::size_t WorkerSlots::waiting_for_slots(const Type& type) const {
 
 std::size_t WorkerSlots::free_slots(const Type& type) const {
   std::size_t free = 0;
-  for (const ModuleHash build : type.pools) free += pool(build).free_slots(is_quick_type(type));
+  const bool is_quick = is_quick_type(type) && !lacks_bytes();
+  for (const ModuleHash build : type.pools) free += pool(build).free_slots(is_quick);
   return free;
 }
 
@@ -200,7 +205,7 @@ std::size_t WorkerSlots::reserve(const Type& type, SteadyPoint now) const {
            });
   };
   if (std::ranges::none_of(type.pools, is_contested)) return 0;
-  return std::clamp<std::size_t>(type.turnover.count(now), 1, reserve_max);
+  return std::clamp<std::size_t>(type.turnover.count(now), 1, lacks_bytes() ? 1 : reserve_max);
 }
 
 bool WorkerSlots::has_room(const Type& type, bool has_begun, SteadyPoint now) const {

@@ -53,7 +53,7 @@ class WorkerSlots {
     Pools pools{};
     std::int32_t priority = 0;
     bool compensates = false;
-    bool is_repeatable = false;
+    bool may_go_ahead = false;
     bool is_suspect = false;  // Its calls have been lost several times in a row (U6).
     bool must_stay = false;   // Its job cannot join the backlog.
     bool takes_room = true;   // It keeps one job of the backlog on disk.
@@ -106,7 +106,9 @@ class WorkerSlots {
   [[nodiscard]] std::size_t running() const { return running_; }
   [[nodiscard]] bool has_waiting() const { return !lines_.empty(); }
   /// So many steps wait that each further one must take room, or a place in the window.
-  [[nodiscard]] bool is_crowded() const { return waiting_ >= 10'000; }
+  [[nodiscard]] bool is_crowded() const { return waiting_ >= 10'000 || lacks_bytes(); }
+  /// Counts the bytes of the jobs that wait here or are sent ahead. A decrease wraps around.
+  void add_bytes(std::size_t bytes) { bytes_ += bytes; }
 
   /// Says whether one more step may wait in memory. A job that has begun passes the backlog.
   [[nodiscard]] bool has_room(const Type& type, bool has_begun, SteadyPoint now) const;
@@ -134,6 +136,8 @@ class WorkerSlots {
     [[nodiscard]] std::size_t free_slots(bool is_quick) const;
   };
 
+  /// Jobs then come into memory only for free slots, and one more of each type (D13).
+  [[nodiscard]] bool lacks_bytes() const { return bytes_ >= std::size_t{64} << 20U; }
   [[nodiscard]] const Pool& pool(ModuleHash build) const;
   [[nodiscard]] std::optional<Slot> free_slot(const Demand& demand) const;
   [[nodiscard]] std::size_t free_slots(const Type& type) const;
@@ -147,6 +151,7 @@ class WorkerSlots {
   std::list<Line> lines_;  // None is empty.
   std::vector<BacklogRoom> pending_claim_;
   std::size_t waiting_ = 0;
+  std::size_t bytes_ = 0;
   std::size_t running_ = 0;
   std::uint64_t starts_ = 0;
   std::size_t tenants_at_quota_ = 0;

@@ -26,7 +26,9 @@ struct Stage::Serve {
 
   void operator()(const ClaimJobs& request) const {
     auto claimed = stage.store_->claim(stage.epoch_, stage.now_.wall, request);
-    stage.post(JobsClaimed{std::move(claimed.jobs), claimed.next_due});
+    stage.post(JobsClaimed{.jobs = std::move(claimed.jobs),
+                           .next_due = claimed.next_due,
+                           .is_cut_short = claimed.is_cut_short});
   }
   void operator()(const LoadJob& request) const {
     stage.post(JobLoaded{request.id, stage.store_->load(stage.epoch_, request.id)});

@@ -7,10 +7,12 @@
 #include <vector>
 
 #include "host/rules/derived_job.hpp"
+#include "host/runtime/bodies/spawn_size.hpp"
 #include "host/runtime/child_undo.hpp"
 #include "host/runtime/flow_progress.hpp"
 #include "host/runtime/flow_residue.hpp"
 #include "host/runtime/flow_step.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::runtime {
 namespace {
@@ -93,20 +95,24 @@ class Rollback {
     for (const std::uint32_t index : open_with_news()) {
       if (auto outcome = advance(index)) return outcome;
     }
-    while (next != 0 && progress_.open.size() < parallel_) {
+    std::size_t bytes = 0;
+    while (next != 0 && progress_.open.size() < parallel_ && bytes <= started_bytes_max) {
+      const std::size_t started = spawns_.size();
       if (auto outcome = advance(--next)) return outcome;
+      if (parallel_ > 1 && spawns_.size() != started) bytes += spawn_bytes(spawns_.back());
     }
     if (progress_.open.empty()) return std::nullopt;
     progress_.index = progress_.open.rbegin()->first + 1;
     progress_.offset = next;
-    const engine::Wait wait = next_wait();
+    engine::Wait wait = next_wait();
+    if (bytes > started_bytes_max) wait.due = engine::Due{.at = call_.now};
     return suspend_flow(progress_, wait, std::move(spawns_));
   }
 
   /// The open iterations whose undo may have settled, the last one first. The settled children are
   /// counted before any undo is read, so one that settles in between still ends the next wait.
   std::vector<std::uint32_t> open_with_news() {
-    constexpr std::size_t page = 256;
+    constexpr std::size_t page = storage::lines_per_read;
     std::set<std::string> settled;
     for (std::size_t count = page; count == page;) {
       const auto children = call_.reader.settled_children(

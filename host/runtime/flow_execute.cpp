@@ -1,8 +1,11 @@
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "host/model/left_out.hpp"
+#include "host/runtime/bodies/spawn_size.hpp"
 #include "host/runtime/flow_iteration.hpp"
 #include "host/runtime/flow_progress.hpp"
 #include "host/runtime/flow_residue.hpp"
@@ -16,8 +19,26 @@ using engine::Error;
 using engine::Outcome;
 using engine::OutcomeKind;
 
-/// One commit takes no more of children's arguments; the rest is started by the next call.
-constexpr std::size_t started_bytes_max = std::size_t{8} << 20U;
+/// The step succeeds, because nothing refers to its output, and says that it has none (F4).
+Outcome without_output() { return {.error = engine::output_left_out()}; }
+
+/// Returns whether the winner of a race has ended with a loop whose output was left out.
+bool is_winner_left_out(const FlowCall& call, std::string_view output) {
+  if (text::child(output, "output") != "null") return false;
+  const std::string winner = text::unquoted(text::child(output, "winner"));
+  const auto has_flow = [](const engine::StepDefinition& step) {
+    return static_cast<bool>(step.flow);
+  };
+  const engine::Branch& race = call.branch();
+  for (std::uint32_t index = 0; index < race.racers.size(); ++index) {
+    const engine::JobDefinition& racer = *race.racers[index].job;
+    if (racer.name != winner || std::ranges::none_of(racer.steps, has_flow)) continue;
+    const auto child = call.reader.child(
+        call.parent(), {.step = call.request.step_index, .key = body_key(race, index)});
+    return child && child->outcome && child->outcome->error.code == engine::output_left_out_code;
+  }
+  return false;
+}
 
 Outcome stopped() { return {.kind = OutcomeKind::cancelled}; }
 
@@ -78,7 +99,9 @@ class Repetition {
       const bool is_only_one = iteration.index == 0 || !call_.request.has_children;
       return failure(call_, std::move(*failed), is_only_one);
     }
-    if (auto* done = std::get_if<Iteration::Done>(&state)) return after(iteration, done->output);
+    if (auto* done = std::get_if<Iteration::Done>(&state)) {
+      return done->is_left_out ? without_output() : after(iteration, done->output);
+    }
     std::vector<engine::Spawn> spawns;
     if (auto* next = std::get_if<Iteration::ToStart>(&state))
       spawns.push_back(std::move(next->spawn));
@@ -163,8 +186,7 @@ class ItemLoop {
       return failure(call_, std::move(*failed), is_only_one);
     }
     if (auto* next = std::get_if<Iteration::ToStart>(&state)) {
-      const engine::JobDefinition& child = *next->spawn.definition;
-      started_bytes_ += child.args.view().size() + child.scope.view().size();
+      if (parallel_ > 1) started_bytes_ += spawn_bytes(next->spawn);
       spawns_.push_back(std::move(next->spawn));
     }
     if (std::holds_alternative<Iteration::Done>(state)) progress_.open.erase(iteration.index);
@@ -183,10 +205,11 @@ class ItemLoop {
       const Iteration::State state = iterations_.state_of(iteration);
       const auto* done = std::get_if<Iteration::Done>(&state);
       if (!done) return unusable("child_missing", "a child job of this step has been removed");
+      if (done->is_left_out) return without_output();
       outputs.append(index == 0 ? "" : ",")
           .append(done->output.empty() ? "null" : done->output.view());
       if (outputs.size() < call_.limits.output_bytes_max) continue;
-      if (!call_.step().output_is_used) return {};
+      if (!call_.step().output_is_used) return without_output();
       return unusable("too_large", "the outputs of its iterations have more than " +
                                        std::to_string(call_.limits.output_bytes_max) +
                                        " bytes, the limit; resolve the step with a smaller output, "
@@ -215,7 +238,13 @@ class ItemLoop {
 }  // namespace
 
 Outcome execute_flow(const FlowCall& call) {
-  if (!call.branch().racers.empty()) return execute_race(call);
+  if (!call.branch().racers.empty()) {
+    Outcome outcome = execute_race(call);
+    if (!outcome.output.empty() && is_winner_left_out(call, outcome.output.view())) {
+      outcome.error = engine::output_left_out();
+    }
+    return outcome;
+  }
   if (call.branch().for_each) return ItemLoop(call, call.numbers().parallel).outcome();
   return Repetition(call).outcome();
 }

@@ -7,6 +7,7 @@
 
 #include "host/definition/arguments.hpp"
 #include "host/definition/step_graph.hpp"
+#include "host/model/left_out.hpp"
 #include "host/runtime/flow_residue.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/span.hpp"
@@ -215,6 +216,9 @@ Iterations::Run Iterations::ended(const storage::ChildLine& child,
                                   const engine::ChildOutcome& outcome) {
   if (outcome.word == engine::JobWord::succeeded) {
     if (outcome.error.code.empty()) return {Iteration::Done{outcome.output}};
+    if (outcome.error.code == engine::output_left_out_code) {
+      return {.state = Iteration::Done{.is_left_out = true}};
+    }
     return {Iteration::Failed{.error = outcome.error, .has_succeeded = true}, false};
   }
   const Residue residue = residue_of(call_.reader, child.job);

@@ -24,6 +24,7 @@ struct Iteration {
 
   struct Done {
     text::JsonText output{};
+    bool is_left_out = false;  // Its output was too large, and nothing refers to it (F4).
   };
   struct Failed {
     engine::Error error{};

@@ -1,12 +1,13 @@
 #include "host/runtime/flow_residue.hpp"
 
 #include "host/runtime/flow_progress.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::runtime {
 namespace {
 
 bool has_child_in_doubt(storage::Reader& reader, engine::JobId job, engine::StepIndex step) {
-  constexpr std::size_t page = 256;
+  constexpr std::size_t page = storage::lines_per_read;
   for (std::uint32_t after = 0;;) {
     const auto children = reader.settled_children(job, step, after, page);
     for (const storage::ChildLine& child : children) {

@@ -156,7 +156,10 @@ Claim PostgresStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& 
     taken.waiting.jobs = ids;
     backlogs_.keep(taken.waiting);
   } else {
-    if (is_partial) taken.due.rest.clear();
+    if (is_partial) {
+      taken.due.rest.clear();
+      taken.due.order.keep_only(ids);
+    }
     due_.keep(std::move(taken.due));
   }
   taken_.reset();

@@ -38,6 +38,11 @@ class DueJobs {
 
   /// The caller must claim these jobs or call `forget`, also if this throws.
   [[nodiscard]] std::vector<JobId> choose(TimePoint now, const engine::ClaimJobs& ask);
+  /// Only these first jobs of the last choice were claimed.
+  void keep_only(std::span<const JobId> claimed) {
+    order_.keep_only(claimed);
+    forget();
+  }
   /// The earliest due time of an unclaimed job after the `now` of the last `choose`.
   [[nodiscard]] std::optional<TimePoint> next_due();
 

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "storage/checksums.hpp"
+#include "storage/record_size.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -58,16 +59,19 @@ std::optional<LoadedJob> JobRows::load_without_permits(JobId id) {
   return complete(*std::move(job));
 }
 
-std::vector<LoadedJob> JobRows::load_all(std::span<const JobId> ids) {
-  std::vector<LoadedJob> jobs;
-  jobs.reserve(ids.size());
+Claim JobRows::load_all(std::span<const JobId> ids) {
+  Claim claim;
+  std::size_t bytes = 0;
+  claim.jobs.reserve(ids.size());
   last_brood_.reset();
   const bool has_permits = !ids.empty() && permits_.has_any_permit();
   for (const JobId id : ids) {
+    claim.is_cut_short = bytes >= claim_bytes_max;
+    if (claim.is_cut_short) break;
     auto job = has_permits ? load(id) : load_without_permits(id);
-    if (job) jobs.push_back(*std::move(job));
+    if (job) bytes += bytes_in(claim.jobs.emplace_back(*std::move(job)));
   }
-  return jobs;
+  return claim;
 }
 
 LoadedJob JobRows::complete(Found found) {

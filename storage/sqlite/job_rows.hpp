@@ -22,8 +22,8 @@ class JobRows {
   JobRows(Database& database, JournalEnds& ends);
 
   [[nodiscard]] std::optional<LoadedJob> load(JobId id);
-  /// Those of the unsettled jobs that exist, in the same order.
-  [[nodiscard]] std::vector<LoadedJob> load_all(std::span<const JobId> ids);
+  /// Those of the unsettled jobs that exist, in the same order, until they have `claim_bytes_max`.
+  [[nodiscard]] Claim load_all(std::span<const JobId> ids);
   [[nodiscard]] std::vector<engine::StoredRow> journal(JobId id, std::uint64_t after,
                                                        std::size_t limit);
 

@@ -216,7 +216,12 @@ std::vector<MessageLine> LetterLines::messages(const MessageFilter& filter,
 
 std::vector<LetterLine> LetterLines::letters(const std::string& tenant, const std::string& message,
                                              std::size_t limit) {
-  return all_of(letters_.query(tenant, message, row_limit(limit)), letter_in);
+  std::vector<LetterLine> lines;
+  for (Rows found = letters_.query(tenant, message, row_limit(limit)); found.next();) {
+    lines.push_back(letter_in(found));
+    if (lines.size() > 1) lines.back().message = lines.front().message;  // They share its body.
+  }
+  return lines;
 }
 
 std::vector<LetterLine> LetterLines::dead(const LetterFilter& filter,

@@ -259,8 +259,10 @@ std::optional<engine::EventNumber> SqliteStore::last_bundled() {
 Claim SqliteStore::claim(Epoch epoch, TimePoint now, const engine::ClaimJobs& ask) try {
   if (!ask.backlogs.empty()) return claim_backlogs(epoch, ask);
   return read(epoch, [&] {
-    Claim claim = claim_all(jobs_.due().choose(now, ask));
+    const std::vector<JobId> chosen = jobs_.due().choose(now, ask);
+    Claim claim = claim_all(chosen);
     claim.next_due = jobs_.due().next_due();
+    if (claim.is_cut_short) jobs_.due().keep_only(std::span(chosen).first(claim.jobs.size()));
     return claim;
   });
 } catch (...) {
@@ -274,12 +276,13 @@ Claim SqliteStore::claim_backlogs(Epoch epoch, const engine::ClaimJobs& ask) {
     choice = jobs_.types().choose(ask);
     return claim_all(choice.jobs);
   });
+  if (claim.is_cut_short) choice.jobs.resize(claim.jobs.size());
   jobs_.types().keep(choice);
   return claim;
 }
 
 Claim SqliteStore::claim_all(std::span<const JobId> ids) {
-  Claim claim{.jobs = rows_.load_all(ids)};
+  Claim claim = rows_.load_all(ids);
   for (const LoadedJob& job : claim.jobs) jobs_.claimed().put(job.id, sqlite::standing_of(job));
   return claim;
 }

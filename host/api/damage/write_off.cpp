@@ -9,6 +9,8 @@
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/rules/job_state.hpp"
+#include "storage/pages.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::http {
 namespace {
@@ -27,11 +29,11 @@ std::optional<engine::ParentLink> parent_of(storage::Reader& reader, const engin
   const engine::Ancestor& parent = job.mail.ancestors.front();
   storage::ChildPlace after{parent.step, ""};
   while (true) {
-    const auto children = reader.children(parent.job, after, page_size);
+    const auto children = reader.children(parent.job, after, storage::lines_per_read);
     for (const storage::ChildLine& child : children) {
       if (child.job == job.id) return engine::ParentLink{parent.job, child.step, child.key};
     }
-    if (children.size() < page_size) return std::nullopt;
+    if (children.size() < storage::lines_per_read) return std::nullopt;
     after = {children.back().step, children.back().key};
   }
 }

@@ -13,6 +13,7 @@
 #include "host/model/tags.hpp"
 #include "host/runtime/stored_workflows.hpp"
 #include "host/text/json_cursor.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::http {
 namespace {
@@ -341,8 +342,10 @@ class JobSourceEffects {
     const std::string type = string_member(change_.before.view(), "type");
     if (!change_.after.empty() && string_member(change_.after.view(), "type") == type) return;
     add({"type_dropped", "messages of the type " + type + " are no longer delivered to it"});
+    const storage::DeadLetterFilter filter{
+        .tenant = key_.tenant, .subscriber = key_.name, .type = type};
     const std::size_t dead =
-        reader_.dead_letters({key_.tenant, key_.name, type}, std::nullopt, effect_count_max).size();
+        scope_.settings.survey->dead_letter_numbers(filter, {}, effect_count_max).size();
     if (dead == 0) return;
     add({"dead_letters_orphaned", std::string("its dead letters of that type (") +
                                       (dead == effect_count_max ? "at least " : "") +

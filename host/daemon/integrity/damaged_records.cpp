@@ -5,11 +5,12 @@
 
 #include "host/model/checksum.hpp"
 #include "host/rules/job_state.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::daemon {
 namespace {
 
-constexpr std::size_t page_size = 200;
+constexpr std::size_t page_size = storage::lines_per_read;
 
 class RecordSearch {
  public:

@@ -4,11 +4,12 @@
 #include <utility>
 
 #include "host/model/damage.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::runtime {
 namespace {
 
-constexpr std::size_t page_size = 64;
+constexpr std::size_t page_size = storage::lines_per_read;
 /// An iteration that has settled long after its neighbours is read by itself.
 constexpr std::size_t read_ahead_max = 1024;
 
@@ -44,7 +45,9 @@ std::span<const storage::ChildLine> StepChildren::given() const {
 }
 
 void StepChildren::keep(std::span<const storage::ChildLine> children) {
-  for (const storage::ChildLine& child : children) known_.try_emplace(child.key, child);
+  for (const storage::ChildLine& child : children) {
+    if (known_.try_emplace(child.key, child).second) known_bytes_ += storage::bytes_in(child);
+  }
 }
 
 std::vector<storage::ChildLine> StepChildren::settled(std::uint32_t after, std::size_t limit) {
@@ -53,9 +56,13 @@ std::vector<storage::ChildLine> StepChildren::settled(std::uint32_t after, std::
     const bool is_next = child.number == after + children.size() + 1;
     if (is_next && children.size() < limit) children.push_back(child);
   }
+  const auto read = [&](const storage::ChildLine* last, std::size_t count) {
+    return call_.reader.settled_children(call_.parent(), call_.request.step_index,
+                                         last != nullptr ? last->number : after, count);
+  };
   if (children.empty()) {
-    children =
-        call_.reader.settled_children(call_.parent(), call_.request.step_index, after, limit);
+    children = limit <= page_size ? read(nullptr, limit)
+                                  : storage::read_page<storage::ChildLine>(limit, read).lines;
   }
   for (const storage::ChildLine& child : children) require_intact(child);
   keep(children);
@@ -68,13 +75,15 @@ void StepChildren::expect_all() {
 }
 
 std::optional<storage::ChildLine> StepChildren::take(const std::string& key) {
-  while (read_up_to_ && !known_.contains(key) && known_.size() < read_ahead_max) {
+  while (read_up_to_ && !known_.contains(key) && known_.size() < read_ahead_max &&
+         known_bytes_ < storage::page_bytes_max) {
     const std::vector<storage::ChildLine> page = call_.reader.settled_children(
         call_.parent(), call_.request.step_index, *read_up_to_, page_size);
     keep(page);
     read_up_to_ = page.size() == page_size ? std::optional(page.back().number) : std::nullopt;
   }
   auto found = known_.extract(key);
+  if (found) known_bytes_ -= storage::bytes_in(found.mapped());
   std::optional<storage::ChildLine> child =
       found ? std::move(found.mapped())
             : call_.reader.child(call_.parent(), {call_.request.step_index, key});

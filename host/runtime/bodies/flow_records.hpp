@@ -37,6 +37,7 @@ class StepChildren {
 
   const FlowCall& call_;
   std::map<std::string, storage::ChildLine> known_;
+  std::size_t known_bytes_ = 0;
   std::optional<std::uint32_t> read_up_to_;  // the last number of the pages; absent: no more pages
 };
 

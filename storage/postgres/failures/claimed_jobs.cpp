@@ -7,18 +7,31 @@
 #include "storage/postgres/failures/sqlstates.hpp"
 #include "storage/postgres/job_loading.hpp"
 #include "storage/postgres/transaction.hpp"
+#include "storage/record_size.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
 
-// `length` reads the size of a large value without fetching it.
+// `length` reads the size of a large value without fetching it. The sum is that of `bytes_in`.
 constexpr const char* take_within_limit = R"sql(
 UPDATE job SET holder = $1, target = 0 WHERE id = ANY (ARRAY(
   SELECT id FROM (
     SELECT id, place, sum(size) OVER (ORDER BY place) AS total
     FROM unnest($2) WITH ORDINALITY AS asked (id, place), LATERAL (
-      SELECT coalesce(sum(length(bytes)), 0) AS size FROM journal WHERE job = asked.id) AS record
-  ) AS sizes WHERE place = 1 OR total <= 2097152))
+      SELECT coalesce(sum(part), 0) AS size FROM (
+        SELECT length(bytes) AS part FROM journal WHERE job = asked.id
+        UNION ALL
+        SELECT length(data) FROM event WHERE given_to = asked.id AND NOT recorded
+        UNION ALL
+        SELECT (SELECT length(body) FROM message WHERE number = letter.message)
+        FROM letter WHERE job = asked.id AND state = 1
+        UNION ALL
+        SELECT CASE WHEN outermost IS NOT NULL THEN (
+          SELECT length(bytes) FROM step_blob
+          WHERE job = body.parent AND step = body.parent_step AND phase = 0 AND kind = 1 LIMIT 1
+        ) END
+        FROM job AS body WHERE id = asked.id) AS parts) AS record
+  ) AS sizes WHERE place = 1 OR total <= $3))
 RETURNING id)sql";
 
 bool may_be_one_job(const DatabaseError& error) {
@@ -58,7 +71,7 @@ std::vector<LoadedJob> load_alone(Connection& connection, JobId id) try {
 }  // namespace
 
 Rows send_take(Connection& connection, Epoch epoch, std::span<const JobId> ids) {
-  if (ids.size() > 1) return connection.send(take_within_limit, epoch, ids);
+  if (ids.size() > 1) return connection.send(take_within_limit, epoch, ids, claim_bytes_max);
   return connection.send("UPDATE job SET holder = $1, target = 0 WHERE id = $2 RETURNING id", epoch,
                          ids.front());
 }
