@@ -243,6 +243,7 @@ Rehearsed rehearse(const RehearsalSetting& setting, const std::string& name) {
 /// A test has no workers and no slots, so it plays their types like those of a local plugin. It
 /// plays a workflow function as one saga step, without its operations.
 std::shared_ptr<const engine::Catalogue> with_simulated_workers(engine::Catalogue catalogue) {
+  catalogue.connectors.clear();  // No request of a simulated call outlives it (C8).
   for (auto& [name, type] : catalogue.types) {
     if (std::exchange(type.is_function, false)) {
       type.kind = engine::StepKind::saga;

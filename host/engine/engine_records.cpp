@@ -332,7 +332,7 @@ void Engine::State::add_effects(CommitEffect::On on, std::size_t item,
 void Engine::State::add_stop(ActiveJob& active, const Entry& entry) {
   const auto* moved = std::get_if<StepMoved>(&entry);
   const auto* stopping = moved ? std::get_if<Stopping>(&moved->to) : nullptr;
-  if (!stopping) return;
+  if (stopping == nullptr || stopping->is_withheld) return;
   active.draft().effects.push_back(StopCall{{active.state().id, stopping->call}, stopping->cause});
 }
 

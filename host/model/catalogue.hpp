@@ -74,6 +74,14 @@ struct EarlierBuild {
   friend bool operator==(const EarlierBuild&, const EarlierBuild&) = default;
 };
 
+/// A step type whose service goes on with a request after the call has ended (C8).
+struct Connector {
+  Duration timeout{};        // It applies to one request, unless the step asks for a longer one.
+  bool is_remote = false;    // A step asks with its own `timeout`, and not with such an argument.
+  bool has_barrier = false;  // The type's own compensation shuts out a late request (C7).
+  friend bool operator==(const Connector&, const Connector&) = default;
+};
+
 /// What jobs can be made of: the step types that can run now, databases and secrets. A value: a
 /// change of plugins makes another one.
 struct Catalogue {
@@ -82,6 +90,7 @@ struct Catalogue {
   std::vector<Database> databases{};                          // of applications, that jobs may name
   std::map<std::string, SecretGrant, std::less<>> secrets{};  // likewise
   bool has_other_hosts = false;                               // see with_other_hosts
+  std::map<std::string, Connector, std::less<>> connectors{};  // These types are this host's own.
 
   [[nodiscard]] const StepType* find(std::string_view name) const {
     const auto found = types.find(name);

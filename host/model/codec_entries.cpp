@@ -22,8 +22,16 @@ void fields(A& archive, typename A::template Field<Running> running) {
 
 template <class A>
 void fields(A& archive, typename A::template Field<Stopping> stopping) {
-  auto& [call, cause] = stopping;
+  auto& [call, cause, is_withheld] = stopping;
   archive(call, cause);
+  archive.since(15, is_withheld);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<Unanswered> unanswered) {
+  auto& [due, of_execute, is_waited_out] = unanswered;
+  archive(due);
+  archive.flags(of_execute, is_waited_out);
 }
 
 template <class A>
@@ -70,8 +78,9 @@ void fields(A& archive, typename A::template Field<ArgumentsResolved> entry) {
 
 template <class A>
 void fields(A& archive, typename A::template Field<CallStarted> entry) {
-  auto& [step, phase, call, attempt, calls, version, module] = entry;
+  auto& [step, phase, call, attempt, calls, version, module, request_timeout] = entry;
   archive(step, phase, call, attempt, calls, version, module);
+  archive.since(15, request_timeout);
 }
 
 template <class A>
@@ -83,12 +92,13 @@ void fields(A& archive, typename A::template Field<CallEnded> entry) {
 
 template <class A>
 void fields(A& archive, typename A::template Field<StepMoved> entry) {
-  auto& [step, phase, effect, attempts, in_doubt, resuming, crashes_in_row, lost_in_row, to,
-         output] = entry;
+  auto& [step, phase, effect, attempts, in_doubt, resuming, crashes_in_row, lost_in_row, to, output,
+         unanswered] = entry;
   archive(step, phase, effect, attempts);
   archive.flags(in_doubt, resuming);
   archive(crashes_in_row, to, output);
   archive.since(4, lost_in_row);
+  archive.since(15, unanswered);
 }
 
 template <class A>
@@ -216,8 +226,19 @@ bool needs_version_7(const Entry& entry) {
   return parked && parked->reason >= ParkReason::chain_limit;
 }
 
+bool is_of_request(const Entry& entry) {
+  if (const auto* started = std::get_if<CallStarted>(&entry)) {
+    return started->request_timeout != Duration{};
+  }
+  const auto* moved = std::get_if<StepMoved>(&entry);
+  if (moved == nullptr) return false;
+  const auto* stopping = std::get_if<Stopping>(&moved->to);
+  return moved->unanswered || (stopping != nullptr && stopping->is_withheld);
+}
+
 /// The oldest version that can hold it.
 std::uint64_t version_of(const Entry& entry) {
+  if (is_of_request(entry)) return 15;
   const auto* completed = std::get_if<SnapshotCompleted>(&entry);
   // Snapshots are in definitions too, so rows skip the versions 11 and 12 that only those have.
   if (completed && completed->snapshot.is_function) return 13;

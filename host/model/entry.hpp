@@ -25,6 +25,7 @@ struct Submitted {
 
 /// A type unknown at submit has been loaded: from here on the step keeps this snapshot (J2).
 /// Also: a later version of a saga has saved the state of this instance (M20).
+/// Or: the step has gained a compensation (C9).
 struct SnapshotCompleted {
   StepIndex step = 0;
   StepTypeSnapshot snapshot{};
@@ -46,6 +47,7 @@ struct CallStarted {
   std::uint32_t calls = 1;    // calls of this phase, this one included
   std::uint32_t version = 1;  // of the step type
   ModuleHash module{};
+  Duration request_timeout{};  // A service may work on the call so long. If zero, C8 ignores it.
   friend bool operator==(const CallStarted&, const CallStarted&) = default;
 };
 
@@ -72,6 +74,7 @@ struct StepMoved {
   std::uint32_t lost_in_row = 0;     // calls lost with their host, and no other outcome since (A4)
   StepCondition to{};
   text::JsonText output{};  // an operator's or a probe's; empty: as before
+  std::optional<Unanswered> unanswered{};
   friend bool operator==(const StepMoved&, const StepMoved&) = default;
 };
 

@@ -88,6 +88,7 @@ struct Running {
 struct Stopping {
   std::uint64_t call = 0;
   StopCause cause = StopCause::timed_out;
+  bool is_withheld = false;  // The call is not told, so that its request gets its answer (C8).
   friend bool operator==(const Stopping&, const Stopping&) = default;
 };
 struct Retrying {
@@ -147,6 +148,14 @@ struct Choice {
   friend bool operator==(const Choice&, const Choice&) = default;
 };
 
+/// A request of the step has ended without an answer, and its service may still work on it (C8).
+struct Unanswered {
+  Due due{};                // The last such request counts as over then.
+  bool of_execute = false;  // At least one such request was sent in the phase `execute`.
+  bool is_waited_out = false;
+  friend bool operator==(const Unanswered&, const Unanswered&) = default;
+};
+
 /// Counted durably per step and phase (A4).
 struct PhaseCounts {
   std::uint32_t calls = 0;
@@ -186,6 +195,8 @@ struct StepState {
   std::optional<TimePoint> unfit_since{};  // Since then, no pool could run its calls (U4).
   std::vector<ModuleHash> changed_in{};    // These builds do not fit its function's history (H3).
   bool has_returned = false;               // Its function has returned, and the host ends it (H4).
+  Duration request_timeout{};              // It was recorded with the last call (C8).
+  std::optional<Unanswered> unanswered{};
   friend bool operator==(const StepState&, const StepState&) = default;
 };
 

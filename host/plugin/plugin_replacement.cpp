@@ -3,6 +3,7 @@
 #include <system_error>
 #include <utility>
 
+#include "host/plugin/connectors.hpp"
 #include "host/plugin/plugin_registry.hpp"
 #include "host/plugin/plugin_start.hpp"
 
@@ -249,6 +250,7 @@ void PluginRegistry::publish(Loading& loading) {
     }
   }
   DescribedTypes described = add_described(*next, steps);
+  add_connectors(*next, loader_.settings());
   loading.catalogue_changed = *next != *catalogue_;
   const std::unique_lock lock(readers_);
   const bool has_new_warning = described.warning != described_.warning;

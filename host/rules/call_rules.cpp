@@ -5,6 +5,7 @@
 #include "host/model/flow.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/pool_rules.hpp"
+#include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 
@@ -124,6 +125,7 @@ class CallEnd {
     entry.resuming = false;
     if (is_an_attempt()) ++entry.attempts;
     entry.in_doubt = leaves_outcome_open(recorded_kind());
+    note_unanswered(entry, job_, outcome_, rules_.now);
     if (outcome_.kind == OutcomeKind::crashed) {
       ++entry.crashes_in_row;
     } else if (outcome_.kind != OutcomeKind::lost && outcome_.kind != OutcomeKind::interrupted) {
@@ -147,6 +149,11 @@ class CallEnd {
   }
 
   void succeed() {
+    // An abandoned request was left to finish only so that it can be undone (C8).
+    if (cause_ == StopCause::abandon && step_.request_timeout != Duration{} &&
+        may_turn_back(job_) && !job_.definition->steps[index_].pivot) {
+      turn_back(entries_, job_, {Cause::Kind::step_abandoned, index_, error()}, index_);
+    }
     StepMoved entry = after(Succeeded{});
     entry.lost_in_row = 0;
     if (step_.phase == Phase::compensate) {
@@ -163,6 +170,14 @@ class CallEnd {
 
   void probed_none() {
     StepMoved entry = after(Ready{});
+    // The request may still take effect, so the probe is repeated once it is over (C8).
+    if (suspend_if_unanswered(entry)) {
+      entry.attempts = step_.attempts;
+      if (cause_ == StopCause::abandon || job_.backward)
+        return end_stopped(cause_.value_or(StopCause::turned_back));
+      entries_.emplace_back(std::move(entry));
+      return;
+    }
     entry.phase = Phase::execute;
     entry.attempts = attempts_of_execute();
     entry.effect = Effect::none;

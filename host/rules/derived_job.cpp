@@ -244,7 +244,11 @@ class Deriving {
       made_.first_row.push_back(ArgumentsResolved{step, old.args});
     }
     made_.first_row.push_back(
-        StepMoved{.step = step, .effect = effect, .to = condition, .output = old.output});
+        StepMoved{.step = step,
+                  .effect = effect,
+                  .to = condition,
+                  .output = old.output,
+                  .unanswered = effect == Effect::none ? std::nullopt : old.unanswered});
     const bool to_undo = effect != Effect::none && old.bound_to != ModuleHash{};
     if (to_undo) made_.first_row.push_back(BuildBound{step, old.bound_to});
   }

@@ -5,7 +5,9 @@
 #include "host/definition/validate.hpp"
 #include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
+#include "host/rules/late_compensation.hpp"
 #include "host/rules/pool_rules.hpp"
+#include "host/rules/request_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -139,6 +141,16 @@ std::optional<Entry> asked_first(const JobState& job, StepIndex step) {
   return entry;
 }
 
+/// An undo waits for the unanswered requests of its step (C8).
+void await_requests(Entries& entries, const JobState& job, const Rulebook& rules) {
+  const auto look_at = [&](StepIndex step) {
+    if (!job.steps[step].in_doubt && !job.steps[step].unanswered) return;
+    if (auto entry = before_next_request(job, step, rules)) entries.emplace_back(*std::move(entry));
+  };
+  for (const StepIndex step : job.progress.active) look_at(step);
+  for (const StepIndex step : job.progress.to_undo) look_at(step);
+}
+
 Entry begin_to_undo(const JobState& job, StepIndex step) {
   StepMoved entry = moved(job, step, Ready{});
   const bool is_in_doubt = job.steps[step].effect == Effect::possible;
@@ -251,6 +263,8 @@ void withdraw_read_only(Entries& entries, const JobState& job, StepIndex step,
 Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budget) {
   if (job.settled) return {};
   Entries entries = evaluate_conditions(job, rules.now, budget);
+  if (job.backward) adopt_compensations_of_bodies(entries, job, rules);
+  if (entries.empty()) await_requests(entries, job, rules);
   if (!entries.empty()) return entries;
   complete_snapshots(entries, job, rules);
   for (const StepIndex step : job.progress.active) {
@@ -324,14 +338,22 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const 
     auto& args = std::get<text::JsonText>(resolution);
     if (args != args_of(job, step)) entries.push_back(ArgumentsResolved{step, std::move(args)});
   }
-  if (state.phase == Phase::execute) withdraw_read_only(entries, job, step, *type);
+  const text::JsonText& given =
+      entries.empty() ? args_of(job, step) : std::get<ArgumentsResolved>(entries.front()).args;
+  const Duration request_timeout =
+      request_timeout_of(job, step, type->kind, given, rules.catalogue);
+  if (state.phase == Phase::execute) {
+    withdraw_read_only(entries, job, step, *type);
+    adopt_compensation(entries, job, step, *type, rules);
+  }
   entries.push_back(CallStarted{.step = step,
                                 .phase = state.phase,
                                 .call = job.calls + 1,
                                 .attempt = state.attempts + 1,
                                 .calls = state.calls + 1,
                                 .version = type->version,
-                                .module = type->module});
+                                .module = type->module,
+                                .request_timeout = request_timeout});
   return entries;
 }
 
@@ -366,7 +388,12 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
                       .children_open = state.children.open,
                       // Only a call before this one can have left something.
                       .has_blobs = state.calls > 1 || state.phase != Phase::execute};
-  if (!job.backward) request.deadline = deadline_of(job);
+  if (state.request_timeout == Duration{}) {
+    if (!job.backward) request.deadline = deadline_of(job);
+  } else if (request.timeout == Duration{}) {
+    // No rollback stops this call, so it needs an end even if its connector hangs (C8).
+    request.timeout = 2 * state.request_timeout + std::chrono::minutes(1);
+  }
   request.executed_in = undone;
   request.key_root = definition.key_root;
   request.is_function = type.is_function && !compensates;

@@ -4,6 +4,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/model/damage.hpp"
+#include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/span.hpp"
@@ -79,6 +80,7 @@ struct Decide {
       if (call_under_way(job.steps[step])) {
         if (entry.effect == Effect::none && !only_reads(job, step)) entry.effect = Effect::possible;
         entry.in_doubt = true;
+        note_unanswered(entry, job, {.kind = OutcomeKind::lost}, rules.now);
         entry.resuming = false;
       }
       entries.push_back(std::move(entry));
@@ -90,6 +92,10 @@ struct Decide {
   Decision operator()(const HostEnding&) const {
     Entries entries;
     for (const StepIndex step : job.progress.active) {
+      const auto* stopping = std::get_if<Stopping>(&job.steps[step].condition);
+      if (stopping != nullptr && stopping->is_withheld) {
+        entries.emplace_back(moved(job, step, Stopping{stopping->call, stopping->cause}));
+      }
       const auto* running = std::get_if<Running>(&job.steps[step].condition);
       if (!running) continue;
       entries.push_back(moved(job, step, Stopping{running->call, StopCause::shutdown}));
@@ -179,7 +185,7 @@ struct Decide {
       entries.push_back(WaitEnded{step, {state.phase, suspended->wait.key, std::nullopt}});
     }
     if (suspended || std::holds_alternative<Retrying>(state.condition)) {
-      entries.push_back(moved(job, step, Ready{}));
+      entries.push_back(woken(job, step));
     }
   }
 };
@@ -212,7 +218,8 @@ StepMoved moved(const JobState& job, StepIndex step, StepCondition to) {
           .crashes_in_row = state.crashes_in_row,
           .lost_in_row = state.lost_in_row,
           .to = std::move(to),
-          .output = {}};
+          .output = {},
+          .unanswered = state.unanswered};
 }
 
 const StepTypeSnapshot& known_snapshot(const JobState& job, StepIndex step) {
@@ -255,7 +262,7 @@ StepMoved turned(const JobState& job, StepIndex step, const Cause& cause) {
   if (call) {
     const bool cancelled = cause.kind == Cause::Kind::cancel;
     return moved(job, step,
-                 Stopping{*call, cancelled ? StopCause::cancel : StopCause::turned_back});
+                 stop_for_rollback(state, cancelled ? StopCause::cancel : StopCause::turned_back));
   }
   const bool never_called = state.last_call == 0;
   if (never_called && std::holds_alternative<Ready>(state.condition)) {

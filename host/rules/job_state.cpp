@@ -45,6 +45,8 @@ class Fold {
 
   void operator()(const SnapshotCompleted& entry) const {
     job_.late_snapshots[entry.step] = entry.snapshot;
+    // A step that has gained a compensation is not back yet (C9).
+    if (job_.backward && job_.definition->steps[entry.step].flow) begin_backward();
     progress_.without_snapshot.erase(entry.step);
   }
 
@@ -61,6 +63,7 @@ class Fold {
     step.version = entry.version;
     if (entry.phase == Phase::execute) step.bound_to = entry.module;
     step.last_call = entry.call;
+    step.request_timeout = entry.request_timeout;
     step.children.news = false;
     job_.calls = entry.call;
     move(entry.step, Running{entry.call});
@@ -107,6 +110,7 @@ class Fold {
     step.resuming = entry.resuming;
     step.crashes_in_row = entry.crashes_in_row;
     step.lost_in_row = entry.lost_in_row;
+    step.unanswered = entry.unanswered;
     if (!entry.output.empty()) step.output = entry.output;
     // An instance waits again: it is done with the letter in its hand.
     if (is_any_of<Suspended>(entry.to)) step.letter.reset();
@@ -134,6 +138,7 @@ class Fold {
 
   void operator()(const TurnedBack& entry) const {
     job_.backward = true;
+    progress_.turned_in_row = job_.rows;
     job_.past_pivot = false;  // of an undo alone: what has succeeded is all there is
     job_.cause = entry.cause;
     job_.cancel_wanted.reset();
@@ -307,6 +312,7 @@ class Fold {
     const std::size_t count = job_.steps.size();
     progress_.open = static_cast<std::uint32_t>(count);
     progress_.back.assign(count, false);
+    progress_.to_undo = {};
     progress_.successors_open.resize(count);
     for (StepIndex index = 0; index < count; ++index) {
       progress_.successors_open[index] =

@@ -6,6 +6,7 @@
 #include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/request_id.hpp"
+#include "host/rules/request_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -194,10 +195,15 @@ class VerbRules {
       if (waits_for_bodies(job_, step) || (verb_.from_ancestor && !is_stuck(job_.steps[step]))) {
         continue;
       }
+      if (waits_out_request(job_.steps[step])) continue;
       found = true;
       begin_again(step);
     }
     if (found) return std::move(entries_);
+    for (const StepIndex step : job_.progress.active) {
+      if (!waits_out_request(job_.steps[step])) continue;
+      return refuse_step(step, "waits out an unanswered request; name the step to end that wait");
+    }
     const bool has_bodies = std::ranges::any_of(
         job_.progress.active, [this](StepIndex step) { return waits_for_bodies(job_, step); });
     return refuse("job " + to_text(job_.id) +
@@ -242,12 +248,14 @@ class VerbRules {
       return refuse_step(step, "cannot be abandoned: the job is past its point of no return");
     }
     if (!job_.progress.active.contains(step)) return refuse_step(step, "is not active");
-    if (const auto* running = std::get_if<Running>(&state.condition)) {
-      entries_.push_back(moved(job_, step, Stopping{running->call, StopCause::abandon}));
+    if (std::holds_alternative<Running>(state.condition)) {
+      entries_.push_back(moved(job_, step, stop_for_rollback(state, StopCause::abandon)));
       return std::move(entries_);
     }
     if (const auto* stopping = std::get_if<Stopping>(&state.condition)) {
-      if (stopping->cause == StopCause::abandon) return std::move(entries_);
+      if (stopping->cause == StopCause::abandon && !stopping->is_withheld) {
+        return std::move(entries_);
+      }
       entries_.push_back(moved(job_, step, Stopping{stopping->call, StopCause::abandon}));
       return std::move(entries_);
     }
@@ -375,7 +383,7 @@ class VerbRules {
       return;
     }
     unbind(entries_, job_, step);
-    StepMoved entry = moved(job_, step, Ready{});
+    StepMoved entry = woken(job_, step);
     // Its record was refused while it waited.
     if (waits_for_letter(job_, step)) {
       return end_letter(entries_, std::move(entry), job_.steps[step].timeouts);

@@ -10,6 +10,7 @@
 #include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/job_machine.hpp"
+#include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -214,7 +215,7 @@ class StepReason {
     return reason("parked",
                   "parked (" + std::string(name_of(parked.reason)) + (why.empty() ? "" : ": ") +
                       why + "); needs " + (has_changed ? "a deploy of code that fits, or " : "") +
-                      "an operator's decision",
+                      "an operator's decision" + advice_on_doubt(job_, index_, parked.error),
                   std::nullopt, std::move(hints));
   }
   Reason operator()(const Pending&) const { return nothing(); }
@@ -431,6 +432,7 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
                        "the job has settled: " + std::string(name_of(*job.settled)) + because,
                        {}});
     add_false_conditions(reasons, job);
+    add_compensations_in_doubt(reasons, job);
     if (failed_after_commit(job)) {
       reasons.push_back(
           {"",
@@ -452,7 +454,8 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
   add_job_reasons(reasons, job);
   for (const StepIndex step : job.progress.active) {
     const StepReason reason_of{job, step, catalogue, children, awaited_permit(job, step, permits)};
-    reasons.push_back(std::visit(reason_of, job.steps[step].condition));
+    const auto of_request = reason_of_request(job, step);
+    reasons.push_back(of_request ? *of_request : std::visit(reason_of, job.steps[step].condition));
   }
   for (StepIndex step = 0; step < job.steps.size() && job.progress.broods_open != 0; ++step) {
     const StepCondition& condition = job.steps[step].condition;
@@ -474,6 +477,7 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
   }
   if (reasons.empty()) reasons.push_back({"", "settling", "the job is about to settle", {}});
   add_false_conditions(reasons, job);
+  add_compensations_in_doubt(reasons, job);
   return reasons;
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "host/api/explain/body_doubts.hpp"
 #include "host/api/explain/body_paths.hpp"
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
@@ -231,7 +232,7 @@ class BlockerSearch {
     std::optional<Reason> timeout;
     for (Reason& reason : why_on_any_host(job, catalogue_, mail)) {
       if (reason.code == "timeout") timeout = reason;
-      if (reason.code == "condition_false") continue;
+      if (reason.code == "condition_false" || reason.code == "compensated_in_doubt") continue;
       if (reason.step.empty() && reason.code != "paused" && reason.code != "quarantined") continue;
       if (best && !waits_for_jobs(job, reason) && urgency_of(reason) == Urgency::normal) continue;
       std::string place = reason.step.empty() ? "" : ", step " + reason.step;
@@ -301,6 +302,11 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     if (!found->timeout) continue;
     found->timeout->step = reason.step;
     reasons.push_back(*std::move(found->timeout));
+  }
+  if (job.settled) {
+    for (Reason& doubt : doubts_of_bodies(scope.host.reader(), job)) {
+      reasons.push_back(std::move(doubt));
+    }
   }
   return with_quota_wait(scope, *job.definition, std::move(reasons));
 }

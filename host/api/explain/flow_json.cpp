@@ -6,6 +6,7 @@
 #include <string>
 
 #include "host/api/render.hpp"
+#include "host/rules/request_rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/runtime/functions/function_record.hpp"
 #include "host/text/json_cursor.hpp"
@@ -200,6 +201,7 @@ void write_control_flow(JsonWriter& json, const engine::JobState& job, engine::S
   write_condition(json, definition, job.steps[step].choice);
   write_flow(json, definition, [&json](const auto& body) { write_outline(json, body); });
   if (engine::is_function(job, step)) json.member("workflow_function", true);
+  if (engine::is_compensated_in_doubt(job.steps[step])) json.member("compensated_in_doubt", true);
   if (loop && engine::branch_in(job, step).racers.empty()) write_iterations(json, *loop);
 }
 

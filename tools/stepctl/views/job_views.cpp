@@ -185,11 +185,12 @@ std::vector<Cell> step_cells(const TreeLine& line, const json::object& step,
   const std::string phase = text_at(step, "phase");
   const bool told =
       phase == "execute" || phase.empty() || state == "compensated" || state == "left";
+  const char* doubt = true_at(step, "compensated_in_doubt") ? " (in doubt)" : "";
   std::string remark = remark_of(step, now);
   if (remark.empty() && line.loop != nullptr) remark = iterations_text(*line.loop);
   return {{std::string(2 * line.depth, ' ') + line.path},
           {line.role + type_text(step, "type"), Tone::dim},
-          {told ? state : phase + ": " + state, tone_of_state(state)},
+          {(told ? state : phase + ": " + state) + doubt, tone_of_state(state)},
           {text_at(step, "effect")},
           {std::move(attempts)},
           {std::move(remark)}};

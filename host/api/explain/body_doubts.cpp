@@ -1,0 +1,62 @@
+#include "host/api/explain/body_doubts.hpp"
+
+#include <cstdint>
+#include <utility>
+
+#include "host/model/damage.hpp"
+#include "host/rules/request_rules.hpp"
+#include "host/rules/step_bodies.hpp"
+
+namespace stepd::http {
+namespace {
+
+class DoubtSearch {
+ public:
+  explicit DoubtSearch(storage::Reader& reader) : reader_(reader) {}
+
+  std::vector<engine::Reason> below(const engine::JobState& job) {
+    std::vector<engine::Reason> reasons;
+    for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+      const engine::ChildrenState& children = job.steps[step].children;
+      if (children.unsuccessful == 0 || !engine::has_bodies(job, step)) continue;
+      for (std::uint32_t number = children.settled; number != 0 && reads_left_ != 0; --number) {
+        --reads_left_;
+        const auto child = reader_.settled_children(job.id, step, number - 1, 1);
+        if (child.empty()) continue;
+        for (engine::Reason& reason : inside(child.front())) {
+          reason.step = job.definition->steps[step].id;
+          reasons.push_back(std::move(reason));
+        }
+      }
+    }
+    return reasons;
+  }
+
+ private:
+  std::vector<engine::Reason> inside(const storage::ChildLine& child) {
+    if (!child.outcome || child.outcome->word == engine::JobWord::succeeded) return {};
+    const auto loaded = reader_.find(child.job);
+    if (!loaded || engine::damage_of(*loaded)) return {};
+    const engine::JobState body = engine::fold(*loaded);
+    std::vector<engine::Reason> reasons;
+    engine::add_compensations_in_doubt(reasons, body);
+    for (engine::Reason& reason : reasons) {
+      reason.child = body.id;
+      reason.phase = engine::Phase::compensate;
+      reason.message.insert(0, "step " + reason.step + " (job " + engine::to_text(body.id) + "): ");
+    }
+    for (engine::Reason& reason : below(body)) reasons.push_back(std::move(reason));
+    return reasons;
+  }
+
+  storage::Reader& reader_;
+  std::size_t reads_left_ = 100;
+};
+
+}  // namespace
+
+std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader, const engine::JobState& job) {
+  return DoubtSearch(reader).below(job);
+}
+
+}  // namespace stepd::http

@@ -1,0 +1,177 @@
+#include "host/rules/request_rules.hpp"
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+#include "host/definition/step_snapshot.hpp"
+#include "host/rules/rules.hpp"
+#include "host/rules/step_bodies.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/span.hpp"
+
+namespace stepd::engine {
+namespace {
+
+/// The step is undone or undoes something, or it is the pivot and decides whether others are.
+bool takes_part_in_undo(const JobState& job, StepIndex step) {
+  return known_snapshot(job, step).kind == StepKind::saga || job.definition->steps[step].pivot ||
+         cleans_up(*job.definition);
+}
+
+/// A `finally`, or the next job of a queue, relies on the job's requests being over.
+bool has_follower(const JobDefinition& job) {
+  return finally_of(job) ||
+         (job.admission && (!job.admission->queue.empty() || job.admission->inherited));
+}
+
+bool is_unanswered(const Outcome& outcome) {
+  // With these codes, connectors report a lost answer as a temporary failure.
+  constexpr std::array<std::string_view, 7> codes{
+      "broken_answer", "connection_lost", "http_502", "http_504",
+      "no_answer",     "not_confirmed",   "timed_out"};
+  constexpr std::array kinds{OutcomeKind::effect_unknown, OutcomeKind::timed_out,
+                             OutcomeKind::crashed,        OutcomeKind::lost,
+                             OutcomeKind::cancelled,      OutcomeKind::interrupted};
+  if (outcome.kind != OutcomeKind::retry) return std::ranges::count(kinds, outcome.kind) != 0;
+  return !outcome.no_effect && std::ranges::count(codes, outcome.error.code) != 0;
+}
+
+void expect_request_until(StepMoved& entry, Due due) {
+  const bool of_execute =
+      entry.phase == Phase::execute || (entry.unanswered && entry.unanswered->of_execute);
+  entry.unanswered = Unanswered{.due = due, .of_execute = of_execute};
+}
+
+}  // namespace
+
+Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
+                            const text::JsonText& args, const Catalogue& catalogue) {
+  const StepDefinition& definition = job.definition->steps[step];
+  const auto found = catalogue.connectors.find(definition.type);
+  if (found == catalogue.connectors.end()) return {};
+  const Connector& connector = found->second;
+  const Phase phase = job.steps[step].phase;
+  if (phase == Phase::probe || is_run_by_host(job, step)) return {};
+  const bool is_undone = kind == StepKind::saga || takes_part_in_undo(job, step);
+  if (!is_undone && !has_follower(*job.definition)) return {};
+  if (connector.has_barrier && !definition.compensation) return {};
+  const StepTypeSnapshot& type = known_snapshot(job, step);
+  if (phase == Phase::execute && only_reads(definition, type, args)) return {};
+  if (connector.is_remote) {
+    return std::max(connector.timeout,
+                    phase == Phase::execute ? type.timeout : type.compensate_timeout);
+  }
+  const std::string_view given = text::child(args.view(), "timeout");
+  const auto own = given.starts_with('"') ? text::parse_span(text::unquoted(given)) : std::nullopt;
+  return std::max(connector.timeout, own.value_or(Duration{}));
+}
+
+Stopping stop_for_rollback(const StepState& step, StopCause cause) {
+  const auto* stopping = std::get_if<Stopping>(&step.condition);
+  const bool is_withheld = stopping != nullptr
+                               ? stopping->is_withheld
+                               : step.phase == Phase::execute && step.request_timeout != Duration{};
+  return {.call = step.last_call, .cause = cause, .is_withheld = is_withheld};
+}
+
+void note_unanswered(StepMoved& entry, const JobState& job, const Outcome& outcome, TimePoint now) {
+  const Duration timeout = job.steps[entry.step].request_timeout;
+  if (timeout == Duration{} || !is_unanswered(outcome)) return;
+  // A 502 mostly comes from a service that restarts, and must not slow down every rollback.
+  const bool undoes = entry.phase == Phase::compensate || cleans_up(*job.definition);
+  if (undoes && outcome.error.code == "http_502") return;
+  if (takes_part_in_undo(job, entry.step)) expect_request_until(entry, {now + timeout, timeout});
+}
+
+bool suspend_if_unanswered(StepMoved& entry) {
+  if (!entry.unanswered || entry.unanswered->is_waited_out) return false;
+  entry.to = Suspended{{.due = entry.unanswered->due}};
+  return true;
+}
+
+std::optional<StepMoved> before_next_request(const JobState& job, StepIndex step,
+                                             const Rulebook& rules) {
+  const StepState& state = job.steps[step];
+  const bool is_next = std::holds_alternative<Ready>(state.condition);
+  if (!is_next && !job.progress.to_undo.contains(step)) return std::nullopt;
+  StepMoved entry = moved(job, step, state.condition);
+  if (state.unanswered) {
+    const bool undoes = job.backward || cleans_up(*job.definition);
+    if (!is_next || !undoes || !suspend_if_unanswered(entry)) return std::nullopt;
+    return entry;
+  }
+  // Release 1.0 has recorded no timeout with its calls, so theirs begins now.
+  if (!state.in_doubt || state.request_timeout != Duration{}) return std::nullopt;
+  const Duration timeout = request_timeout_of(job, step, known_snapshot(job, step).kind,
+                                              args_of(job, step), rules.catalogue);
+  if (timeout == Duration{} || !takes_part_in_undo(job, step)) return std::nullopt;
+  expect_request_until(entry, {rules.now + timeout, timeout});
+  return entry;
+}
+
+bool waits_out_request(const StepState& step) {
+  const auto* suspended = std::get_if<Suspended>(&step.condition);
+  return suspended != nullptr && step.unanswered && suspended->wait.due == step.unanswered->due;
+}
+
+StepMoved woken(const JobState& job, StepIndex step) {
+  StepMoved entry = moved(job, step, Ready{});
+  if (entry.unanswered && waits_out_request(job.steps[step])) {
+    entry.unanswered->is_waited_out = true;
+  }
+  return entry;
+}
+
+bool is_compensated_in_doubt(const StepState& step) {
+  return step.unanswered && step.unanswered->of_execute && step.phase == Phase::compensate &&
+         step.calls != 0 && !std::holds_alternative<Left>(step.condition);
+}
+
+std::optional<Reason> reason_of_request(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  const std::string& id = job.definition->steps[step].id;
+  if (state.unanswered && waits_out_request(state)) {
+    return Reason{.step = id,
+                  .code = "request_in_doubt",
+                  .message = "a request got no answer, so the next call gives the service " +
+                             text::to_text(state.unanswered->due.span) +
+                             " to finish it; if you know that it is over, retry this step by name",
+                  .until = state.unanswered->due.at};
+  }
+  const auto* stopping = std::get_if<Stopping>(&state.condition);
+  if (stopping == nullptr || !stopping->is_withheld) return std::nullopt;
+  return Reason{.step = id,
+                .code = "waiting_for_answer",
+                .message = "the rollback waits for the answer to call " +
+                           std::to_string(stopping->call) +
+                           " or its timeout, so that nothing overtakes the request; to hang up "
+                           "now, abandon this step"};
+}
+
+void add_compensations_in_doubt(std::vector<Reason>& reasons, const JobState& job) {
+  constexpr std::size_t named_max = 20;
+  const std::size_t end = reasons.size() + named_max;
+  for (StepIndex step = 0; step < job.steps.size() && reasons.size() < end; ++step) {
+    if (!is_compensated_in_doubt(job.steps[step])) continue;
+    reasons.push_back({.step = job.definition->steps[step].id,
+                       .code = "compensated_in_doubt",
+                       .message = "compensated in doubt: a request was never answered; check that "
+                                  "the service has not carried it out after the compensation"});
+  }
+}
+
+std::string advice_on_doubt(const JobState& job, StepIndex step, const Error& error) {
+  StepMoved state = moved(job, step, Ready{});
+  if (job.backward || job.definition->steps[step].pivot || is_caught_outside(job, state, error)) {
+    return {};
+  }
+  state.effect = Effect::none;
+  if (!is_caught_outside(job, state, error)) return {};
+  return ". Its catch does not apply, because a call may have taken effect: check the service and "
+         "resolve the step " +
+         std::string(cleans_up(*job.definition) ? "as undone" : "with its output") +
+         " or as none. For later jobs, set in_doubt in the catch";
+}
+
+}  // namespace stepd::engine

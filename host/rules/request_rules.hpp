@@ -1,0 +1,50 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "host/rules/job_machine.hpp"
+#include "host/rules/why.hpp"
+
+/// A service goes on with a request after its connector has hung up. These rules keep an undo
+/// behind the request that it undoes, and what follows behind the undo (C8).
+namespace stepd::engine {
+
+/// Returns how long the service may work on the step's next call. It is zero if the step is no
+/// connector's, or if nothing has to come after its request. `kind` is that of the called build.
+[[nodiscard]] Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
+                                          const text::JsonText& args, const Catalogue& catalogue);
+
+/// Returns the condition of a step in a call once it is abandoned or its job rolls back.
+[[nodiscard]] Stopping stop_for_rollback(const StepState& step, StopCause cause);
+
+/// Notes in the entry that the step's call has ended now, if this outcome is no answer.
+void note_unanswered(StepMoved& entry, const JobState& job, const Outcome& outcome, TimePoint now);
+
+/// Makes the step wait if its service may still work on a request, and says whether it does.
+bool suspend_if_unanswered(StepMoved& entry);
+
+/// Returns the move that the step makes before its next call or its compensation, if there is one.
+[[nodiscard]] std::optional<StepMoved> before_next_request(const JobState& job, StepIndex step,
+                                                           const Rulebook& rules);
+
+/// The step is suspended because of an unanswered request.
+[[nodiscard]] bool waits_out_request(const StepState& step);
+
+/// Makes a waiting step ready. If it has waited out a request, it does not do so again.
+[[nodiscard]] StepMoved woken(const JobState& job, StepIndex step);
+
+/// The step's compensation has begun although a request of its execute was never answered.
+[[nodiscard]] bool is_compensated_in_doubt(const StepState& step);
+
+/// Explains an active step that waits for the answer to a request, or waits one out.
+[[nodiscard]] std::optional<Reason> reason_of_request(const JobState& job, StepIndex step);
+
+/// Adds a reason for each of the first steps that are compensated in doubt.
+void add_compensations_in_doubt(std::vector<Reason>& reasons, const JobState& job);
+
+/// Says what helps if only its doubt keeps a `catch` from taking a parked step's error (F6).
+[[nodiscard]] std::string advice_on_doubt(const JobState& job, StepIndex step, const Error& error);
+
+}  // namespace stepd::engine
