@@ -100,7 +100,8 @@ function stepLine(step, graph, given, style = "") {
       onclick: () => choose(isChosen ? "" : step.id) }, nameOf(step))),
     make("td", { class: "type" }, typeLabel(step)),
     make("td", { class: "now" }, stateMark(step.shownState),
-      make("span", { class: "quiet" }, attempts)),
+      make("span", { class: "quiet" }, attempts,
+        step.compensated_in_doubt && ` ${say("step.in_doubt")}`)),
     make("td", { class: "n spare" }, lengthOf([step], calls, scale)),
     make("td", { class: "time" }, barsPicture([step], calls, scale),
       told && step.state === "running" &&

@@ -83,6 +83,7 @@ export default {
   "function.kind": "workflow function", "function.page": "operations {first} to {last} of {n}",
   "function.operations": ["{n} operation", "{n} operations"],
   "function.failed_turns": ["{n} failed call", "{n} failed calls"],
+  "step.in_doubt": "(in doubt)",
   "step.effect": "effect: {effect}", "step.kept_from": "outcome of",
   "step.calls": ["{n} call, attempts: {attempts}", "{n} calls, attempts: {attempts}"],
   "step.waits_for": "waits for {key}", "step.args": "Arguments", "step.output": "Output",

@@ -63,6 +63,7 @@ export default {
   "function.kind": "工作流函数", "function.page": "第 {first} 至 {last} 个操作，共 {n} 个",
   "function.operations": "{n} 个操作", "function.failed_turns": "{n} 次失败的调用",
   "flow.truncated": "该任务的子任务过多，此处未全部显示。",
+  "step.in_doubt": "（存疑）",
   "step.kept_from": "结果来自", "step.calls": "{n} 次调用，计入重试 {attempts} 次", "step.waits_for": "等待 {key}",
   "step.args": "参数", "step.output": "输出", "step.error_details": "错误详情",
   "value.cut": "共 {n} 个字符；stepctl job show --output json 可显示全部。",

@@ -21,6 +21,8 @@ set(quick_on_postgres
   "V7: a change that breaks"
   "G7: a request is stored once"
   "F7: a loop goes on after a kill"
+  "C8: every kind of rollback"
+  "C8: an undo waits after"
   "B1: a skipped step finishes"
   "B1: retry and priority reach"
   "Q1 Q2 Q3: jobs of an account"

@@ -82,7 +82,12 @@ def _(daemon):
             "book", "http.request", {"method": "POST", "url": partner.url},
             retry={"attempts_max": 1}, compensate={"step": "http.request", "args": undo, **more})]})
 
-    wait_for_state(daemon, book("${execute_key}"), "compensated")
+    def finish(job):
+        why_has(daemon, job, "got no answer")
+        daemon.stepctl("job", "retry", job, "book")
+        wait_for_state(daemon, job, "compensated")
+
+    finish(book("${execute_key}"))
     made, undone = partner.requests
     require(undone.path == "/" + made.fields["Idempotency-Key"], partner.requests)
 
@@ -91,7 +96,7 @@ def _(daemon):
     why_has(daemon, job, "needs its output")
     output = json.dumps({"status": 201, "headers": {}, "json": {"id": 7}})
     daemon.stepctl("job", "resolve", job, "book", "--output", output, *NOW)
-    wait_for_state(daemon, job, "compensated")
+    finish(job)
     require([each.path for each in partner.requests[2:]] == ["/", "/7"], partner.requests)
 
 

@@ -158,6 +158,8 @@ def _(daemon):
     service.wait_for_active("undo cancel 0")
     service.kill(daemon)
     daemon.start()
+    reason(daemon, jobs["cancel"][0], "request_in_doubt")
+    daemon.stepctl("job", "retry", jobs["cancel"][0], "it")
     service.wait_for_active("undo cancel 0")
     for name, waiting in (("queue_all", 2), ("queue_one", 1), ("skip", 0), ("cancel", 1)):
         wait_for_counts(daemon, f"queues/{name}", running=1, waiting=waiting)

@@ -77,9 +77,10 @@ def _(daemon):
     service.hold("flood", "undo flood")
     urgent = {"priority": 100, "steps": [call("flood")]}
     apply(daemon, {"kind": "subscription", "name": "hear", "type": "shop.noise", "job": urgent})
-    loop = submit(daemon, {"priority": 100, "steps": [
+    nested = {"priority": 100, "steps": [
         {"id": "rows", "for_each": "[1, 2, 3]", "as": "row", "parallel": 3, "steps": [
-            {"id": "cells", "for_each": "[1, 2]", "parallel": 2, "steps": [call("flood")]}]}]})
+            {"id": "cells", "for_each": "[1, 2]", "parallel": 2, "steps": [call("flood")]}]}]}
+    loop = submit(daemon, nested)
     service.wait_for_active("flood", "flood")
     jobs = [line["id"] for line in batch(daemon, [urgent] * 10)]
     daemon.stepctl("message", "publish", "shop.noise")
@@ -106,6 +107,8 @@ def _(daemon):
     wait_until_all_settled(daemon)
     require(service.peak("flood") == 3, service.calls)
 
+    # The undo of the first loop would wait out the requests that the kill has cut off (C8).
+    loop = submit(daemon, nested, "--wait")
     daemon.stepctl("job", "undo", loop)
     service.wait_for_active("undo flood")
     run_as_calm(daemon, call("calm"))

@@ -104,6 +104,7 @@ class RandomRecords {
   void fill(engine::Running& to) { to.call = chance_.number(); }
   void fill(engine::Stopping& to) {
     to = {.call = chance_.number(), .cause = any_of(engine::StopCause::shutdown)};
+    to.is_withheld = chance_.coin();
   }
   void fill(engine::Retrying& to) { to.due = due(); }
   void fill(engine::Suspended& to) {
@@ -129,6 +130,7 @@ class RandomRecords {
           .calls = small(),
           .version = small(),
           .module = {chance_.bits()}};
+    if (chance_.coin()) to.request_timeout = span();
   }
   void fill(engine::CallEnded& to) {
     to = {.step = small(),
@@ -148,6 +150,7 @@ class RandomRecords {
           .crashes_in_row = small(),
           .to = condition(chance_.below(std::variant_size_v<engine::StepCondition>)),
           .output = json()};
+    if (chance_.coin()) to.unanswered = engine::Unanswered{due(), chance_.coin(), chance_.coin()};
   }
   void fill(engine::AttentionRaised& to) { to.step = small(); }
   void fill(engine::TurnedBack& to) { to.cause = cause(); }

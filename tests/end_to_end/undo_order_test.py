@@ -1,0 +1,218 @@
+#!/usr/bin/env python3
+"""An undo comes after what it undoes, at a service that finishes requests after a hang-up."""
+
+import contextlib
+import json
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+
+from case import case, main, require, require_in, shown, step, wait_for, wait_for_state
+from connector import start_with
+from daemon import Daemon
+from held_calls import Service, apply, call, reason, start_with_service
+from recorder import Recorder
+from step_server_support import Steps, tables, wait_for_types, web_server
+
+PLUGINS = ("demo", "http", "remote", "wait")
+PATIENT = '[plugin.http]\ntimeout = "1h"\n'
+NOW = ("--reason", "a test")
+ONCE = {"attempts_max": 1}
+Json = dict[str, Any]
+
+
+def rest_api(service: Service) -> str:
+    """Returns a URL at which POST /NAME is the service's call NAME, and DELETE its undo."""
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            service.serve(("undo " if self.command == "DELETE" else "") + self.path[1:])
+            with contextlib.suppress(OSError):
+                self.send_response(200)
+                self.end_headers()
+
+        do_DELETE = do_POST
+
+        def log_message(self, *_: Any) -> None:
+            pass
+
+    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"http://127.0.0.1:{server.server_port}"
+
+
+def booking(url: str, **undo: Any) -> Json:
+    return {"id": "it", "step": "http.request", "args": {"method": "POST", "url": url},
+            "compensate": {"step": "http.request", "args": {"method": "DELETE", "url": url},
+                           **undo}}
+
+
+def gate(key: str) -> Json:
+    return {"id": "gate", "step": "wait.event", "args": {"key": key}}
+
+
+def run(daemon: Daemon, *steps: Json, **more: Any) -> str:
+    status, text = daemon.ask("POST", "/v1/jobs", json.dumps({"steps": steps, **more}))
+    require(status == 201, text)
+    return str(json.loads(text)["id"])
+
+
+@case("C8: every kind of rollback lets a request finish before its undo", PLUGINS, PATIENT)
+def _(daemon: Daemon) -> None:
+    service = start_with_service(daemon)
+    api, jobs = rest_api(service), {}
+    for kind in ("http", "remote"):
+        for cause in ("cancel", "abandon", "sibling", "race", "deadline", "timeout"):
+            name = f"{kind}-{cause}"
+            service.hold(name)
+            it = call(name) if kind == "remote" else booking(f"{api}/{name}", only_if_done=True)
+            steps = {"sibling": [it, gate(name) | {"after": []}, step("no", "demo.refuse")],
+                     "race": [{"id": "first", "race": [it, gate(name)]}],
+                     "timeout": [{"id": "block", "timeout": "5s", "steps": [it]}],
+                     }.get(cause, [it, step("next", "demo.noop")])
+            jobs[name] = run(daemon, *steps, **({"deadline": "5s"} if cause == "deadline" else {}))
+            service.wait_for_active(*jobs)
+        daemon.stepctl("job", "cancel", jobs[f"{kind}-cancel"])
+        daemon.stepctl("job", "abandon", jobs[f"{kind}-abandon"], "it", *NOW)
+        daemon.stepctl("event", "send", f"{kind}-sibling")
+        daemon.stepctl("event", "send", f"{kind}-race")
+
+    for job in jobs.values():
+        reason(daemon, job, "waiting_for_answer")
+    require(not service.names("undo"), service.calls)
+    service.release()
+
+    for name, job in jobs.items():
+        ends = {"cancel": "cancelled", "race": "succeeded"}
+        wait_for_state(daemon, job, ends.get(name.split("-")[1], "compensated"))
+        require("in_doubt" not in json.dumps(daemon.get(f"/v1/jobs/{job}/why")), name)
+    require(sorted(service.names("undo")) == sorted(f"undo {name}" for name in jobs), service.calls)
+
+
+@case("C8: a request without compensation is awaited only by a finally or a queue", PLUGINS,
+      PATIENT)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    service = Service()
+    apply(daemon, {"kind": "queue", "name": "serial", "concurrency": 1})
+    service.hold("put")
+    put = step("it", "http.request", {"method": "POST", "url": f"{rest_api(service)}/put"})
+    alone = run(daemon, put)
+    others = [run(daemon, put, queue="serial"),
+              run(daemon, put, **{"finally": {"step": "demo.noop"}})]
+    service.wait_for_active("put", "put", "put")
+
+    for job in (*others, alone):
+        daemon.stepctl("job", "cancel", job)
+
+    wait_for_state(daemon, alone, "cancelled")
+    service.release()
+    for job in others:
+        require(wait_for_state(daemon, job, "cancelled")["steps"][0]["effect"] == "done", job)
+
+
+@case("C8: an undo waits after a timeout or a kill and is shown as made in doubt", PLUGINS, PATIENT)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    service = Service()
+    api, jobs = rest_api(service), {}
+    for name, end in (("kill", daemon.kill), ("stop", daemon.stop), ("abandon", None)):
+        service.hold(name)
+        jobs[name] = run(daemon, booking(f"{api}/{name}"))
+        service.wait_for_active(*jobs)
+        daemon.stepctl("job", "cancel", jobs[name])
+        if end:
+            end()
+            daemon.start()
+    daemon.stepctl("job", "abandon", jobs["abandon"], "it", *NOW)
+    service.hold("slow")
+    jobs["slow"] = run(daemon, {"id": "each", "for_each": [1], "steps": [
+        booking(f"{api}/slow") | {"timeout": "200ms", "retry": ONCE}]})
+
+    waits = {job: reason(daemon, job, "request_in_doubt") for job in jobs.values()}
+    require_in("name the step", daemon.stepctl("job", "retry", jobs["kill"], check=False).stderr)
+    require(not service.names("undo"), service.calls)
+    service.release()
+
+    for job, wait in waits.items():
+        daemon.stepctl("job", "retry", job, wait.get("path") or "it")
+        wait_for_state(daemon, job, "cancelled", "compensated")
+        require_in("compensated in doubt", daemon.stepctl("job", "why", job).stdout)
+        require_in("compensated (in doubt)", daemon.stepctl("job", "show", job).stdout)
+    require(service.names("undo") == [f"undo {name}" for name in jobs], service.calls)
+
+
+@case("C8 F6: lost answers delay an undo and its repeat and why explains a catch in doubt", PLUGINS,
+      '[plugin.http]\ntimeout = "4s"\n')
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    late, lost = Recorder(), Recorder()
+    late.script = [(504, {}, b"")]
+    lost.script = [(200, {}, b"{}"), None, (404, {}, b"")]
+
+    parks = run(daemon, booking(lost.url, catch={"codes": ["http_404"], "output": 0}),
+                step("no", "demo.refuse"))
+    done = run(daemon, booking(late.url) | {"retry": {"initial": "1ms"}})
+    wait_for_state(daemon, done, "succeeded")
+    daemon.stepctl("job", "undo", done, "--wait")
+
+    require(late.requests[2].time - late.requests[0].time > 3.9, late.requests)
+    parked = reason(daemon, parks, "parked")
+    require(lost.requests[2].time - lost.requests[1].time > 3.9, lost.requests)
+    require_in(["as undone", "set in_doubt"], parked["message"])
+    daemon.stepctl("job", "resolve", parks, parked["path"], "--undone", *NOW)
+    require("compensated_in_doubt" not in wait_for_state(daemon, parks, "compensated")["steps"][0],
+            shown(daemon, parks))
+
+
+@case("C8: a probe that overtakes its request is repeated", ("remote",))
+def _(daemon: Daemon) -> None:
+    server = Recorder()
+    server.script = [None, (200, {}, b'{"outcome": "no_effect"}'),
+                     (200, {}, b'{"outcome": "succeeded", "output": 7}')]
+    start_with(daemon, f'[plugin.remote.steps."shop.pay"]\nurl = "{server.url}"\n'
+               'compensate = true\nprobe = true\ntimeout = "1h"\nretry = {initial = "1ms"}\n')
+
+    job = run(daemon, step("it", "shop.pay"))
+    reason(daemon, job, "request_in_doubt")
+    daemon.stepctl("job", "cancel", job)
+    daemon.stepctl("job", "retry", job, "it")
+
+    wait_for_state(daemon, job, "cancelled")
+    phases = [json.loads(each.body)["phase"] for each in server.requests]
+    require(phases == ["execute", "probe", "probe", "compensate"], phases)
+
+
+@case("C9: a job gets a compensation that was deployed after it was accepted", PLUGINS)
+def _(daemon: Daemon) -> None:
+    old, new, undone = Steps(), Steps(), list[str]()
+    old.step("shop.book")(lambda name: name)
+    new.step("shop.book")(lambda name: name).compensate(lambda name: undone.append(name))
+    deployed = [old]
+    with web_server(lambda *request: deployed[-1].wsgi(*request)) as url:
+        start_with(daemon, tables(shop=url))
+        wait_for_types(daemon, "shop.book")
+        job = run(daemon, call("before", "shop.book", "early"), gate("go"),
+                  call("after", "shop.book"),
+                  {"id": "block", "steps": [call("inside", "shop.book")]},
+                  step("no", "demo.refuse"))
+        loop = run(daemon, {"id": "each", "for_each": ["first", "never"], "parallel": 2, "steps": [
+            step("gate", "wait.event", {"key": {"$ref": "/item"}}), call("loop", "shop.book")]})
+        for each in (job, loop):
+            reason(daemon, each, "waiting_for_event")
+        deployed.append(new)
+        wait_for("it is a saga step",
+                 lambda: daemon.get("/v1/step-types/shop.book")["kind"] == "saga", interval=0.1)
+
+        daemon.stepctl("event", "send", "go")
+        wait_for_state(daemon, job, "compensated", "failed")
+        daemon.stepctl("event", "send", "first")
+        wait_for("one has ended", lambda: shown(daemon, loop)["children"]["settled"])
+        daemon.stepctl("job", "cancel", loop)
+        wait_for_state(daemon, loop, "cancelled")
+
+    require(undone == ["inside", "after", "loop"], undone)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
