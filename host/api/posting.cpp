@@ -11,7 +11,7 @@ Problem store_away(std::string detail) {
 Problem not_stored(const runtime::Host& host, std::string detail) {
   const runtime::HostHealth health = host.health();
   if (health.ending) return {.status = 503, .code = "ending", .detail = std::move(detail)};
-  if (health.store_away) return store_away(std::move(detail));
+  if (health.store_away || health.store_has_room) return store_away(std::move(detail));
   return {.status = 507, .code = "not_stored", .detail = std::move(detail)};
 }
 

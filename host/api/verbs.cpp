@@ -129,7 +129,7 @@ Problem problem_of(const runtime::Host& host, const engine::Refused& refused) {
     case engine::Refused::Why::discarded:
       return problem(409, "discarded");
     case engine::Refused::Why::not_stored:
-      return host.health().store_away ? store_away(refused.message) : problem(507, "not_stored");
+      return not_stored(host, refused.message);
     case engine::Refused::Why::ending:
       return problem(503, "ending");
     case engine::Refused::Why::unsure:

@@ -474,7 +474,7 @@ void Committer::recovered() {
 }
 
 void Committer::say_full(const std::string& message) {
-  if (!std::exchange(full_, true) && listeners_.on_trouble) listeners_.on_trouble(message);
+  if (!full_.exchange(true) && listeners_.on_trouble) listeners_.on_trouble(message);
   say_trouble(message);
 }
 

@@ -112,6 +112,8 @@ class Committer {
 
   /// Any thread. The last try has not reached the shared database.
   [[nodiscard]] bool is_away() const { return away_.load(); }
+  /// Any thread. The disk is full, as far as is known.
+  [[nodiscard]] bool is_full() const { return full_.load(); }
   /// Any thread. With a shared store, how long the current store operation has taken, to within a
   /// second.
   [[nodiscard]] engine::Duration blocked_for() const;
@@ -194,13 +196,13 @@ class Committer {
   std::optional<engine::SteadyPoint> tidy_at_{engine::SteadyPoint{}};  // steady; none: all is tidy
   ExpiryPace expiry_;
   engine::ClockLeaps leaps_;
-  bool full_ = false;  // as far as is known
   bool lacks_room_to_tidy_ = false;
   bool lost_ = false;
   bool told_engine_ = false;
 
   std::atomic<bool> holding_{false};
   std::atomic<bool> away_{false};
+  std::atomic<bool> full_{false};
   std::atomic<bool> leaves_{false};
   std::atomic<bool> looks_for_bundles_{false};
   std::atomic<engine::SteadyPoint> progress_at_;  // kept only with a shared store

@@ -109,6 +109,8 @@ struct HostHealth {
   bool store_away = false;      // the trouble is that a shared database cannot be reached
   std::string clock_trouble{};  // this machine's clock is far from the database's (N11)
   bool store_damaged = false;   // the trouble is damage, which lasts until a restart
+  // A shared store is neither full nor damaged, so a write that has just failed met an outage.
+  bool store_has_room = false;
 };
 
 /// A step type: what its calls have come to, and how many there are now.

@@ -323,6 +323,7 @@ HostHealth LiveHost::health() const {
   const auto load = engine_->load();
   health.jobs_in_memory = load.jobs;
   health.calls_running = load.calls;
+  health.store_has_room = peers_ != nullptr && !health.store_damaged && !committer_->is_full();
   health.storage_trouble = damaged_.load() ? damage() : committer_->trouble();
   if (auto reason = damaged_.load() ? std::nullopt : outage()) {
     health.storage_trouble = *std::move(reason);
