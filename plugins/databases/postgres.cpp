@@ -104,6 +104,13 @@ template <class Number>
   }
 }
 
+/// A cancelled wait for the synchronous standby ends in a warning and a successful COMMIT.
+void note_local_commit(void* is_local, const PGresult* notice) {
+  if (first_line(PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION)) == "SyncRepWaitForLSN") {
+    *static_cast<bool*>(is_local) = true;
+  }
+}
+
 class PostgresConnection final : public Connection {
  public:
   PostgresConnection(const Address& address, const Patience& patience) : patience_{patience} {
@@ -120,8 +127,7 @@ class PostgresConnection final : public Connection {
     if (PQstatus(connection_.get()) != CONNECTION_OK) {
       throw SqlError{Trouble::unreachable, first_line(message())};
     }
-    PQsetNoticeProcessor(
-        connection_.get(), [](void*, const char*) {}, nullptr);
+    PQsetNoticeReceiver(connection_.get(), note_local_commit, &is_commit_local_);
   }
 
   /// The time-outs end with the transaction, so that a pool of connections in between (pgbouncer)
@@ -131,12 +137,19 @@ class PostgresConnection final : public Connection {
     run_alone("BEGIN; SET LOCAL lock_timeout = " + std::to_string(patience_.lock.count()) +
               "; SET LOCAL statement_timeout = " + std::to_string(patience_.answer.count()) +
               "; SET LOCAL DateStyle = ISO; SET LOCAL extra_float_digits = 3"
+              "; SET LOCAL client_min_messages = warning"
               "; SELECT set_config('synchronous_commit', 'on', true)"
               " WHERE current_setting('synchronous_commit') = 'off'");
   }
   void commit() override {
+    is_commit_local_ = false;
+    const std::string did = run_alone("COMMIT");
+    if (is_commit_local_) {
+      throw SqlError{Trouble::failed,
+                     "the commit was cancelled before the synchronous standby had it"};
+    }
     // After an error the server rolls back instead, and says so only here.
-    if (run_alone("COMMIT") == "COMMIT") return;
+    if (did == "COMMIT") return;
     throw SqlError{Trouble::failed, "the transaction was rolled back instead of committed"};
   }
   void roll_back() noexcept override {
@@ -196,7 +209,8 @@ class PostgresConnection final : public Connection {
   [[nodiscard]] bool finish_job_statements() override {
     run_alone(
         "SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL SESSION AUTHORIZATION DEFAULT; "
-        "SET LOCAL role TO DEFAULT; SET LOCAL search_path TO DEFAULT");
+        "SET LOCAL role TO DEFAULT; SET LOCAL search_path TO DEFAULT; "
+        "SET LOCAL client_min_messages = warning");
     return true;
   }
 
@@ -311,6 +325,7 @@ class PostgresConnection final : public Connection {
   std::unique_ptr<PGconn, Free> connection_;
   Patience patience_;
   bool is_broken_ = false;
+  bool is_commit_local_ = false;
   bool was_denied_ = false;  // a write
 };
 

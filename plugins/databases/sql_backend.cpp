@@ -99,6 +99,21 @@ constexpr std::int64_t table_version = 1;
   }
 }
 
+/// PostgreSQL shows a row before its synchronous standby has it, if the writer's wait was
+/// cancelled. A row lock is logged, so its commit waits until the standby has everything before it.
+[[nodiscard]] Answer read_replicated(Connection& connection, const std::string& select) {
+  Answer answer = connection.run(R"sql(
+SELECT *, current_setting('synchronous_standby_names') <> ''
+  AND current_setting('transaction_read_only') = 'off'
+  AND has_any_column_privilege('stepd_once', 'UPDATE') AS awaits_standby FROM ()sql" +
+                                 select + ") found");
+  if (!answer.rows.empty() && answer.rows.front().at("awaits_standby").as_bool()) {
+    connection.run(select + " FOR KEY SHARE");
+    connection.commit();
+  }
+  return answer;
+}
+
 }  // namespace
 
 std::string SqlBackend::definition(const Address& address) const {
@@ -142,8 +157,11 @@ std::optional<StoredRow> SqlBackend::find(Session& session, const std::string& k
   // transaction.
   const bool needs_lock = driver_.dialect == stepd::SqlDialect::mariadb;
   session.begin_reading();
-  const Answer answer =
-      session->run(stepd::once_select(key, {}) + (needs_lock ? " LOCK IN SHARE MODE" : ""));
+  const std::string select =
+      stepd::once_select(key, {}) + (needs_lock ? " LOCK IN SHARE MODE" : "");
+  const Answer answer = driver_.dialect == stepd::SqlDialect::postgres
+                            ? read_replicated(*session, select)
+                            : session->run(select);
   session->roll_back();
   if (answer.rows.empty()) return std::nullopt;
   StoredRow row{text_in(answer.rows.front(), "state")};

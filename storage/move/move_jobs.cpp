@@ -2,6 +2,7 @@
 
 #include "storage/move/store_copy.hpp"
 #include "storage/postgres/schema.hpp"
+#include "storage/postgres/transaction.hpp"
 #include "storage/sqlite/disk/log_rewrite.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/sqlite/job_file.hpp"
@@ -69,6 +70,7 @@ class Target {
       : place_(postgres::describe(url)),
         connection_({.url = url, .silence_max = std::chrono::minutes(10)}) {
     connection_.send("BEGIN ISOLATION LEVEL READ COMMITTED");
+    connection_.send(postgres::report_warnings);
     connection_.send(set_move_limits);
     postgres::lock_store(connection_);
     identity_ = connection_.query(select_target).front().get<std::string>(0);

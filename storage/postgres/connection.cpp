@@ -33,6 +33,14 @@ std::string on_one_line(const char* message) {
   return line;
 }
 
+/// A cancelled wait for the standby ends in a warning and a successful COMMIT. The warning has no
+/// code of its own, and its text may be translated.
+void note_local_commit(void* is_local, const PGresult* notice) {
+  if (on_one_line(PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION)) == "SyncRepWaitForLSN") {
+    *static_cast<bool*>(is_local) = true;
+  }
+}
+
 }  // namespace
 
 /// libpq's own message may quote the string, and with it the password.
@@ -149,8 +157,6 @@ void Connection::connect() {
                         PQenterPipelineMode(connection_) == 1;
   if (!is_ready) fail(on_one_line(PQerrorMessage(connection_)));
   PQsetErrorVerbosity(connection_, PQERRORS_TERSE);
-  PQsetNoticeProcessor(
-      connection_, [](void*, const char*) {}, nullptr);
   if (is_direct()) prepared_.begin_session();
 }
 
@@ -162,6 +168,8 @@ bool Connection::is_direct() {
 }
 
 void Connection::run(const std::vector<Statement>& statements) {
+  is_commit_local_ = false;
+  PQsetNoticeReceiver(connection_, note_local_commit, &is_commit_local_);
   std::vector<PreparedStatements::Use> uses;
   uses.reserve(statements.size());
   for (const Statement& statement : statements) uses.push_back(write(statement));
@@ -192,6 +200,7 @@ void Connection::run(const std::vector<Statement>& statements) {
     // The commit of an implicit transaction has failed, or the server has ended the session.
     fail(on_one_line(PQresultErrorMessage(failure ? failure.get() : last.get())));
   }
+  if (is_commit_local_) fail("a commit was cancelled before the synchronous standby had it");
   if (!failure) return;
   const std::string state = on_one_line(PQresultErrorField(failure.get(), PG_DIAG_SQLSTATE));
   if (state == "26000" || state == "42P05") {

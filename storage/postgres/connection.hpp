@@ -103,6 +103,7 @@ struct ConnectionOptions {
 ///
 /// It connects when it is first used, and again after a failure. Every failure is a DatabaseError,
 /// and leaves no transaction open. Without BEGIN, the statements of one `sync` are one transaction.
+/// A commit that the synchronous standby has not confirmed fails like one whose answer was lost.
 class Connection {
  public:
   explicit Connection(ConnectionOptions options) : options_(std::move(options)) {}
@@ -169,6 +170,7 @@ class Connection {
   std::vector<Statement> queued_;
   PreparedStatements prepared_;
   std::uint64_t round_trips_ = 0;
+  bool is_commit_local_ = false;  // The server has stopped waiting for its synchronous standby.
   bool holds_lock_ = false;
   std::atomic<std::chrono::steady_clock::time_point> transferred_at_{};
 };

@@ -1,6 +1,7 @@
 #include "storage/postgres/postgres_access.hpp"
 
 #include "storage/postgres/columns.hpp"
+#include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage {
 namespace postgres {
@@ -124,6 +125,7 @@ template <class... Values>
 postgres::Rows PostgresAccess::run(std::string sql, const Values&... values) {
   const auto connection = pool_.borrow();
   connection->send(postgres::begin_access);
+  connection->send(postgres::report_warnings);
   postgres::Rows found = connection->send(std::move(sql), values...);
   connection->query("COMMIT");
   return found;
@@ -133,8 +135,9 @@ std::vector<TokenRow> PostgresAccess::tokens() { return postgres::all_tokens(*po
 
 void PostgresAccess::keep(const TokenRow& token) {
   const auto connection = pool_.borrow();
+  postgres::begin_transaction(*connection);
   postgres::send_token(*connection, token);
-  connection->sync();
+  connection->query("COMMIT");
 }
 
 std::optional<TokenRow> PostgresAccess::token(const std::string& id) {

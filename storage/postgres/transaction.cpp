@@ -11,7 +11,7 @@ void begin_transaction(Connection& connection, Snapshot snapshot, Plans plans) {
                                             : "BEGIN ISOLATION LEVEL READ COMMITTED");
   connection.send(std::string(R"sql(
 SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '0', true),
-  set_config('jit', 'off', true),
+  set_config('jit', 'off', true), set_config('client_min_messages', 'warning', true),
   set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
   set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
   set_config('max_parallel_workers_per_gather', '0', true),

@@ -25,6 +25,9 @@ void begin_transaction(Connection& connection, Snapshot snapshot = Snapshot::per
 inline constexpr const char* forbid_sorts = "SET LOCAL enable_sort = off";
 inline constexpr const char* allow_sorts = "SET LOCAL enable_sort = on";
 
+/// A write without `begin_transaction` needs this, because a warning reports an unconfirmed commit.
+inline constexpr const char* report_warnings = "SET LOCAL client_min_messages = warning";
+
 [[nodiscard]] inline bool is_lock_timeout(const DatabaseError& error) {
   return error.state == "55P03";
 }
