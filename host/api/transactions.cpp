@@ -47,21 +47,12 @@ Reply undecided(engine::JobId id) {
   return reply;
 }
 
-/// Returns false, and logs that, only if the configuration lacks the job's database and there is no
-/// other host that may have it (P3).
+/// The submit of one of DTM's messages counts without a check-back (Y3).
 bool can_ask_database(const Scope& scope, const Request& request) {
   const auto loaded = scope.host.reader().find(job_id_in(request));
   if (!loaded || loaded->tenant != request.tenant) return true;
   const engine::JobDefinition job = engine::decode_definition(loaded->definition);
-  if (!job.transaction) return true;
-  if (engine::is_dtm_transaction(job)) return false;
-  const std::string& name = job.transaction->database;
-  const auto catalogue = scope.host.catalogue();
-  if (catalogue->has_other_hosts) return true;
-  if (engine::find_database(catalogue->databases, name, job.tenant) != nullptr) return true;
-  scope.settings.note("submit not verified job=" + engine::to_text(loaded->id) + " database=" +
-                      in_quotes(name) + " reason=unknown_database tenant=" + request.tenant);
-  return false;
+  return !job.transaction || !engine::is_dtm_transaction(job);
 }
 
 [[noreturn]] void refuse_discarded(engine::JobId id) {

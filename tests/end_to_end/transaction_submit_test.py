@@ -88,7 +88,7 @@ def _(daemon):
     require(done["output"] == {"text": "hello Ada"} and not done["attention"], done)
 
 
-@case("P3: a submit counts by itself if the configuration has lost the database",
+@case("P3: a submitted job waits for an operator if the configuration has lost the database",
       ("demo", "sqlite"), CONFIG)
 def _(daemon):
     daemon.start()
@@ -97,10 +97,14 @@ def _(daemon):
     (daemon.place / "stepd.toml").write_text("", "utf-8")
     daemon.start()
 
-    require(report(daemon, prepared, output={"who": "Ada"})[0] == 200, "it was refused")
+    require(report(daemon, prepared, output={"who": "Ada"})[0] == 202, "it was decided")
 
-    wait_for_state(daemon, prepared["id"], "succeeded")
-    require_in(f"submit not verified job={prepared['id']}", daemon.log.read_text())
+    job = prepared["id"]
+    wait_for("attention", lambda: shown(daemon, job)["attention"])
+    require_in(['"prepared"', "no_such_database"], json.dumps(shown(daemon, job)))
+    wait_for("it is resolved", lambda: daemon.stepctl(
+        "job", "resolve", job, "transaction", "--reason", "seen", check=False).returncode == 0)
+    require(wait_for_state(daemon, job, "succeeded")["output"] == {"text": "hello Ada"}, "output")
 
 
 if __name__ == "__main__":
