@@ -20,11 +20,11 @@ WAITING = {"steps": [step("it", "wait.event", {"key": "never"})]}
 CALM = ("--tenant", "calm")
 
 
-def request(daemon, method, path, body=None, tenant="default", connection=None):
+def request(daemon, method, path, body=None, tenant="default", connection=None, **headers):
     """Returns the response, with its body in `text`."""
     connection = connection or UnixConnection(daemon.socket, 60)
     connection.request(method, path, body and json.dumps(body),
-                       {"X-Stepd-Tenant": tenant, "Content-Type": "application/json"})
+                       {"X-Stepd-Tenant": tenant, "Content-Type": "application/json", **headers})
     response = connection.getresponse()
     response.text = response.read().decode()
     return response
@@ -228,30 +228,33 @@ def _(daemon):
 def _(daemon):
     def begin(path):
         connection = UnixConnection(daemon.socket, 60)
-        connection.request("GET", path)
+        connection.request("GET", path, headers=team)
         return connection
 
     daemon.start()
     job = submit(daemon, WAITING)
+    token = daemon.stepctl("token", "add", "team", "--role", "operate").stdout.strip()
+    team = {"Authorization": f"Bearer {token}"}
     idle = [UnixConnection(daemon.socket, 60) for _ in range(4)]
-    answers = [request(daemon, "GET", f"/v1/jobs/{job}", connection=each) for each in idle]
+    answers = [request(daemon, "GET", f"/v1/jobs/{job}", connection=each, **team) for each in idle]
     require([each.status for each in answers] == [200] * 4, "idle connections were an obstacle")
     require(sum(not each.will_close for each in answers) <= 2, "too many connections stay open")
 
     stream = begin(f"/v1/jobs/{job}:watch").getresponse()
     waiting = UnixConnection(daemon.socket, 60)
-    waiting.request("POST", "/v1/jobs?wait=5m", json.dumps(WAITING))
+    waiting.request("POST", "/v1/jobs?wait=5m", json.dumps(WAITING), team)
     wait_for("both are counted", lambda: usage(daemon)["connections"] == 2)
     for method, path in (("GET", "/v1/jobs"), ("GET", "/api/dtmsvr/newGid")):
-        refused = request(daemon, method, path)
+        refused = request(daemon, method, path, **team)
         require_over_quota(refused, "connections", 2)
         require(refused.will_close, "a refused connection stays open")
+    require_in(job, daemon.stepctl("-q", "job", "list").stdout)
     require(not select.select([waiting.sock], [], [], 0)[0], "the wait has ended")
 
-    run_as_calm(daemon, step("it", "demo.noop"))
+    require(request(daemon, "GET", "/v1/jobs", tenant="calm", **team).status == 200, "calm suffers")
     RawWorker(daemon.socket, {"shop.it": {}}).join()
     require_metric(daemon, 'quota_refusals_total{quota="connections"} 2')
-    require(request(daemon, "POST", f"/v1/jobs/{job}:cancel").status < 300, "a verb is refused")
+    require(request(daemon, "POST", f"/v1/jobs/{job}:cancel", **team).status < 300, "no verb")
     require(b"settled" in stream.read(), "the stream has ended early")
     waiting.close()
     wait_for("both have ended", lambda: usage(daemon)["connections"] == 0)

@@ -145,7 +145,7 @@ bool is_under_connection_quota(const Scope& scope, const Request& request) {
 Answer within_connection_quota(const Scope& scope, const std::string& tenant, const Work& work) {
   const std::size_t max = quota_of(scope, tenant).connections_max;
   ConnectionSeat* const seat = scope.seat;
-  if (max == 0 || seat == nullptr) return work();
+  if (max == 0 || seat == nullptr || scope.caller.role == access::Role::administer) return work();
   if (!seat->begin_request(scope.settings.quotas->connections(), tenant, max)) {
     throw Refusal(quota_exceeded(scope, tenant, RefusingQuota::connections,
                                  "has reached its quota of " + std::to_string(max) +

@@ -40,6 +40,7 @@ void require_priority_within_quota(const Scope& scope, const std::string& tenant
 /// An operator's verbs and requests about the whole host are under no tenant's quota (Q15).
 [[nodiscard]] bool is_under_connection_quota(const Scope& scope, const Request& request);
 /// Counts the connection as busy until `work` has replied, or its stream has ended. Throws Refusal.
+/// An administrator's request is neither counted nor refused.
 [[nodiscard]] Answer within_connection_quota(const Scope& scope, const std::string& tenant,
                                              const Work& work);
 
