@@ -19,6 +19,7 @@ struct HostIdentity {
   std::string configuration{};  // a hash of the settings on which all hosts must agree
   engine::Duration lease{};
   std::uint32_t workers = 0;
+  std::string listeners{};  // It encodes the addresses that need no token (X55).
   friend bool operator==(const HostIdentity&, const HostIdentity&) = default;
 };
 

@@ -212,6 +212,7 @@ engine::Duration Member::watch() {
 
 /// The catalogue comes first, because the engine edits subscriptions by it when a host has ended.
 void Member::follow(const storage::HostList& list) {
+  if (at_.on_hosts) at_.on_hosts(list);
   const engine::Epoch own = membership().epoch;
   std::map<engine::Epoch, storage::HostLine> others;
   std::vector<storage::HostLine> working;

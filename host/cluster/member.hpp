@@ -46,6 +46,8 @@ class Member final : public runtime::Peers {
     std::function<void()> on_others_changed;  // a host has ended or begun to drain; must not block
     std::vector<std::string> single_host_types{};  // see CatalogueExchange
     std::function<std::string()> read_failure{};   // why the reader cannot connect; may be absent
+    // It gets the hosts on record many times a second, on one thread at a time. It may be absent.
+    std::function<void(const storage::HostList&)> on_hosts{};
   };
   /// The caller holds the state folder's lock, and has ended the last host's processes (A8).
   Member(Surroundings surroundings, storage::HostIdentity identity);

@@ -323,6 +323,10 @@ Ended Daemon::serve() {
   auto asked = repeat_until_done(
       ends_, [this] { return start_host(); }, answer_reads);
   if (!asked && member_) asked = repeat_until_done(ends_, [this] { return member_->is_ready(); });
+  if (!asked && member_ && !member_->membership().alone && listeners_.has_ports()) {
+    // The other hosts learn of these ports from their next heartbeat (X55).
+    asked = ends_.wait(std::chrono::seconds(1));
+  }
   if (asked) return end(*asked);
   const bool has_waited = is_listening_;
   access_.audit.note({.actor = "stepd",
@@ -408,7 +412,7 @@ Ended run_daemon(const Config& config, const ConfigSource& source, const RaisedF
   std::unique_ptr<OpenStore> storage;
   std::unique_ptr<Daemon> daemon;
   const auto construct = [&] {
-    if (!storage) storage = std::make_unique<OpenStore>(config);
+    if (!storage) storage = std::make_unique<OpenStore>(config, listeners);
     daemon = std::make_unique<Daemon>(config, source, files, listeners, *ends, *storage);
     return true;
   };

@@ -37,8 +37,10 @@ void log_line(const cluster::LogLine& line) {
   log::info(text);
 }
 
-OpenStore::OpenStore(const Config& config) {
+OpenStore::OpenStore(const Config& config, const TokenFreeListeners& listeners)
+    : cluster_listeners_(config.state_dir) {
   config.store.url.empty() ? open_sqlite(config) : open_postgres(config);
+  identity_.listeners = cluster_listeners_.announcement(listeners);
   find_damaged_definitions(*reader_, [](const engine::DamagedRecord& damage) {
     log::error("record damaged" + log::field("reason", damage.what()));
   });
@@ -132,9 +134,10 @@ std::unique_ptr<cluster::Member> OpenStore::member_for(runtime::LiveHost& host,
                                                        std::function<void()> on_others_changed) {
   if (shared_ == nullptr) return nullptr;
   return std::make_unique<cluster::Member>(
-      cluster::Member::Surroundings{host, *shared_, *committer_reader_, *hosts_, database_clock_,
-                                    log_line, std::move(on_others_changed), single_host_types_,
-                                    read_failure_},
+      cluster::Member::Surroundings{
+          host, *shared_, *committer_reader_, *hosts_, database_clock_, log_line,
+          std::move(on_others_changed), single_host_types_, read_failure_,
+          std::bind_front(&ClusterListeners::follow, &cluster_listeners_)},
       identity_);
 }
 

@@ -9,6 +9,7 @@
 
 #include "host/cluster/member.hpp"
 #include "host/daemon/config.hpp"
+#include "host/daemon/egress/cluster_listeners.hpp"
 #include "host/daemon/end_watch.hpp"
 #include "storage/access_store.hpp"
 #include "storage/hosts.hpp"
@@ -25,7 +26,7 @@ void log_line(const cluster::LogLine& line);
 class OpenStore {
  public:
   /// Throws StoreError and std::system_error.
-  explicit OpenStore(const Config& config);
+  OpenStore(const Config& config, const TokenFreeListeners& listeners);
 
   [[nodiscard]] storage::Store& store() { return *store_; }
   [[nodiscard]] storage::Reader& reader() { return *reader_; }
@@ -64,6 +65,7 @@ class OpenStore {
   std::unique_ptr<storage::Reader> committer_reader_;
   std::unique_ptr<storage::Hosts> hosts_;
   storage::HostIdentity identity_;
+  ClusterListeners cluster_listeners_;
   std::vector<std::string> single_host_types_;
 };
 

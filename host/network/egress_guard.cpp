@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <fstream>
 #include <memory>
 
 namespace stepd::network {
@@ -13,13 +14,8 @@ namespace {
 
 /// If the interfaces cannot be listed, every address counts as local.
 [[nodiscard]] bool is_of_this_machine(const IpAddress& address) {
-  ifaddrs* first = nullptr;
-  if (::getifaddrs(&first) != 0) return true;
-  const std::unique_ptr<ifaddrs, decltype(&::freeifaddrs)> owner(first, &::freeifaddrs);
-  for (const ifaddrs* each = first; each != nullptr; each = each->ifa_next) {
-    if (each->ifa_addr != nullptr && ip_address_of(*each->ifa_addr) == address) return true;
-  }
-  return false;
+  const std::vector<IpAddress> local = local_addresses();
+  return local.empty() || std::ranges::find(local, address) != local.end();
 }
 
 [[nodiscard]] bool listens_on(const EgressRule& rule, std::uint16_t port) {
@@ -33,16 +29,37 @@ namespace {
 EgressGuard EgressGuard::of_plugin(std::string_view plugin) {
   // NOLINTNEXTLINE(concurrency-mt-unsafe): the daemon sets it before it loads a plugin.
   const char* const text = std::getenv(egress_variable(plugin).c_str());
-  return EgressGuard(decode_egress_rule(plugin, text == nullptr ? "" : text));
+  EgressGuard guard(decode_egress_rule(plugin, text == nullptr ? "" : text));
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): see above.
+  const char* const file = std::getenv(cluster_listeners_variable(plugin).c_str());
+  if (file != nullptr) guard.cluster_file_ = file;
+  return guard;
+}
+
+EgressRule EgressGuard::cluster_rule() const {
+  EgressRule rule{.plugin = rule_.plugin};
+  if (cluster_file_.empty()) return rule;
+  std::ifstream file(cluster_file_);
+  for (std::string line; std::getline(file, line);) {
+    auto parsed = parse_address_pattern(line);
+    auto* const pattern = std::get_if<AddressPattern>(&parsed);
+    if (pattern != nullptr) rule.own.push_back(std::move(*pattern));
+  }
+  return rule;
 }
 
 bool EgressGuard::restricts(std::uint16_t port) const {
-  return !rule_.allow.entries.empty() || !rule_.deny.entries.empty() || listens_on(rule_, port);
+  return !rule_.allow.entries.empty() || !rule_.deny.entries.empty() || listens_on(rule_, port) ||
+         listens_on(cluster_rule(), port);
 }
 
 std::optional<Denial> EgressGuard::denial_at(Destination destination) const {
-  destination.is_local = destination.address && listens_on(rule_, destination.port) &&
-                         is_of_this_machine(*destination.address);
+  const EgressRule cluster = cluster_rule();
+  destination.is_local =
+      destination.address &&
+      (listens_on(rule_, destination.port) || listens_on(cluster, destination.port)) &&
+      is_of_this_machine(*destination.address);
+  if (auto denial = denial_of(cluster, destination); denial && denial->is_own_port) return denial;
   return denial_of(rule_, std::move(destination));
 }
 
@@ -77,7 +94,19 @@ void EgressGuard::check_behind_proxy(const std::string& host, std::uint16_t port
 }
 
 void EgressGuard::check_socket(const std::string& path) const {
-  if (const auto denial = denial_of(rule_, {.socket = path})) throw AddressDenied(denial->message);
+  if (const auto denial = denial_at({.socket = path})) throw AddressDenied(denial->message);
+}
+
+std::vector<IpAddress> local_addresses() {
+  ifaddrs* first = nullptr;
+  if (::getifaddrs(&first) != 0) return {};
+  const std::unique_ptr<ifaddrs, decltype(&::freeifaddrs)> owner(first, &::freeifaddrs);
+  std::vector<IpAddress> addresses;
+  for (const ifaddrs* each = first; each != nullptr; each = each->ifa_next) {
+    if (each->ifa_addr == nullptr) continue;
+    if (const auto address = ip_address_of(*each->ifa_addr)) addresses.push_back(*address);
+  }
+  return addresses;
 }
 
 std::vector<IpAddress> resolve(const std::string& host) {

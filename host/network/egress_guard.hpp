@@ -18,8 +18,8 @@ struct AddressDenied : std::runtime_error {
   static constexpr const char* code = "address_denied";
 };
 
-/// Applies an EgressRule before a connection is made. The rule never changes, so a connection that
-/// was permitted may be reused. Any thread.
+/// Applies an EgressRule before a connection is made. It learns of a listener before that opens,
+/// so a connection that was permitted may be reused. Any thread.
 class EgressGuard final {
  public:
   /// Permits everything.
@@ -46,9 +46,15 @@ class EgressGuard final {
 
  private:
   [[nodiscard]] std::optional<Denial> denial_at(Destination destination) const;
+  /// Returns a rule that denies only the token-free listeners of the cluster, as they are now.
+  [[nodiscard]] EgressRule cluster_rule() const;
 
   EgressRule rule_;
+  std::string cluster_file_;  // See `cluster_listeners_variable`. It is empty if there is none.
 };
+
+/// Returns the addresses of this machine, or none if its interfaces cannot be listed.
+[[nodiscard]] std::vector<IpAddress> local_addresses();
 
 /// Returns the addresses of a name in the resolver's order, or none if it does not resolve.
 [[nodiscard]] std::vector<IpAddress> resolve(const std::string& host);

@@ -115,6 +115,10 @@ std::string egress_variable(std::string_view plugin) {
   return "STEPD_EGRESS_" + std::string(plugin);
 }
 
+std::string cluster_listeners_variable(std::string_view plugin) {
+  return egress_variable(plugin) + "_cluster";
+}
+
 std::string encode(const EgressRule& rule) {
   return "allow_key " + rule.allow.key + "\ndeny_key " + rule.deny.key + "\n" +
          lines_of("allow", rule.allow.entries) + lines_of("deny", rule.deny.entries) +

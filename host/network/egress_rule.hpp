@@ -43,7 +43,10 @@ struct Denial {
 /// The daemon passes each plugin its rule in the environment variable of this name. A plugin's
 /// configuration cannot carry it, because released builds refuse keys that they do not know.
 [[nodiscard]] std::string egress_variable(std::string_view plugin);
-/// Returns the value of that variable, with one line for each entry.
+/// Beside other hosts, this variable names a file with one of their token-free listeners on each
+/// line. The daemon replaces the file when hosts come and go.
+[[nodiscard]] std::string cluster_listeners_variable(std::string_view plugin);
+/// Returns the value of `egress_variable`, with one line for each entry.
 [[nodiscard]] std::string encode(const EgressRule& rule);
 /// Throws std::invalid_argument if `encode` has not made the text.
 [[nodiscard]] EgressRule decode_egress_rule(std::string_view plugin, std::string_view text);

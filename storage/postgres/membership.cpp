@@ -42,12 +42,14 @@ Membership add_host(CommitLog::Transaction& transaction, const HostIdentity& ide
   }
   connection.send(std::string(R"sql(
 INSERT INTO host (epoch, number, name, place, version, configuration, lease, workers, schema_known,
-  settings_revision, started_at, beat_at, beat, calls_running, draining, catalogue_revision)
-SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, now, now, 0, 0, false, 0 FROM (SELECT )sql") +
-                      database_now + " AS now) clock",
+  listeners, settings_revision, started_at, beat_at, beat, calls_running, draining,
+  catalogue_revision)
+SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, now, now, 0, 0, false, 0
+FROM (SELECT )sql") + database_now +
+                      " AS now) clock",
                   membership.epoch, membership.number, identity.name, identity.place,
                   identity.version, identity.configuration, identity.lease, identity.workers,
-                  schema_version, membership.settings_revision);
+                  schema_version, identity.listeners, membership.settings_revision);
   connection.send("UPDATE store SET was_joined = true, lineage = coalesce(nullif(lineage, 0), $1)",
                   name);
   if (membership.alone) begin_era(connection, {{transaction.totals().highest_id.value + 1}, name});

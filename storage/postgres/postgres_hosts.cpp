@@ -9,12 +9,12 @@ namespace {
 
 /// One statement, for one snapshot. Without hosts it has one row, whose epoch is NULL.
 std::string select_hosts(const std::string& jobs_held,
-                         const char* trouble = ", write_trouble, gives_way") {
+                         const char* newer_columns = ", write_trouble, gives_way, listeners") {
   return std::string(
              "SELECT last.*, epoch, name, place, version, configuration, lease, workers, "
              "number, started_at, beat_at, beat, schema_known, draining, "
              "host.settings_revision, catalogue_revision, calls_running, ") +
-         jobs_held + trouble + " FROM (SELECT " + postgres::database_now +
+         jobs_held + newer_columns + " FROM (SELECT " + postgres::database_now +
          ", settings_revision FROM commit_log ORDER BY number DESC LIMIT 1) last "
          "LEFT JOIN host ON true ORDER BY epoch";
 }
@@ -28,7 +28,7 @@ HostList host_list_of(const postgres::Rows& rows) {
              identity.version, identity.configuration, identity.lease, identity.workers,
              host.number, host.started_at, host.beat_at, host.beat, host.schema_known,
              host.draining, host.settings_revision, host.catalogue_revision, host.calls_running,
-             host.jobs_held, host.write_trouble, host.gives_way);
+             host.jobs_held, host.write_trouble, host.gives_way, identity.listeners);
     if (host.epoch != Epoch{}) list.hosts.push_back(std::move(host));
   }
   return list;
@@ -69,10 +69,10 @@ HostList PostgresHosts::list() {
   try {
     return host_list_of(postgres::run_without_lock(*connection, select_hosts(jobs_held)));
   } catch (const postgres::DatabaseError& error) {
-    // The doctor also reads a store that has not been migrated yet, and lacks two columns.
+    // The doctor also reads a store that has not been migrated yet, and lacks some columns.
     if (error.state != "42703") throw;
     return host_list_of(
-        postgres::run_without_lock(*connection, select_hosts(jobs_held, ", NULL, false")));
+        postgres::run_without_lock(*connection, select_hosts(jobs_held, ", NULL, false, NULL")));
   }
 }
 

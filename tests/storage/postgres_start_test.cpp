@@ -128,7 +128,7 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   run_at(url, "ALTER TABLE brood DROP COLUMN marks");
   run_at(url, "ALTER TABLE child DROP COLUMN settled_at");
   run_at(url, "DROP INDEX job_flagged_body");
-  run_at(url, "ALTER TABLE host DROP write_trouble, DROP gives_way");
+  run_at(url, "ALTER TABLE host DROP write_trouble, DROP gives_way, DROP listeners");
   run_at(url, "ALTER TABLE definition DROP skipped CASCADE, DROP retimed");
   run_at(url, "CREATE INDEX definition_troubled ON definition (kind)");
   run_at(url, "ALTER TABLE permit DROP round CASCADE, DROP passed_at, DROP attempts, DROP rank");

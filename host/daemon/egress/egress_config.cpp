@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <system_error>
 
+#include "host/daemon/egress/cluster_listeners.hpp"
 #include "host/daemon/egress/token_free_listeners.hpp"
 #include "host/daemon/toml_reader.hpp"
 #include "host/network/egress_rule.hpp"
@@ -62,6 +63,18 @@ std::vector<network::AddressPattern> patterns_of(const std::vector<std::string>&
   return patterns;
 }
 
+bool allows_own_ports(const Config& config, const std::string& plugin) {
+  const bool in_general = egress_table_of(config, "").allow_own_ports.value_or(false);
+  return egress_table_of(config, plugin).allow_own_ports.value_or(in_general);
+}
+
+void export_variable(const std::string& name, const std::string& value) {
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): see the contract of `export_egress_rules`.
+  if (::setenv(name.c_str(), value.c_str(), 1) != 0) {
+    throw std::system_error(errno, std::generic_category(), "setenv");
+  }
+}
+
 /// A key in the plugin's table replaces that of the general table.
 network::EgressRule egress_rule_of(const Config& config, const std::string& plugin,
                                    const TokenFreeListeners& listeners) {
@@ -77,7 +90,7 @@ network::EgressRule egress_rule_of(const Config& config, const std::string& plug
   network::EgressRule rule{.plugin = plugin,
                            .allow = list("allow", &EgressConfig::allow),
                            .deny = list("deny", &EgressConfig::deny)};
-  if (!own.allow_own_ports.value_or(general.allow_own_ports.value_or(false))) {
+  if (!allows_own_ports(config, plugin)) {
     rule.own = patterns_of(listeners.patterns());
   }
   return rule;
@@ -109,10 +122,10 @@ std::string egress_tables(const Config& config) {
 void export_egress_rules(const Config& config, const TokenFreeListeners& listeners) {
   for (const char* plugin : plugins_with_egress) {
     const std::string rule = network::encode(egress_rule_of(config, plugin, listeners));
-    // NOLINTNEXTLINE(concurrency-mt-unsafe): see the contract.
-    if (::setenv(network::egress_variable(plugin).c_str(), rule.c_str(), 1) != 0) {
-      throw std::system_error(errno, std::generic_category(), "setenv");
-    }
+    export_variable(network::egress_variable(plugin), rule);
+    const bool guards_cluster = !config.store.url.empty() && !allows_own_ports(config, plugin);
+    export_variable(network::cluster_listeners_variable(plugin),
+                    guards_cluster ? ClusterListeners(config.state_dir).file().string() : "");
   }
 }
 

@@ -3,7 +3,7 @@
 #include <filesystem>
 
 #include "host/http/listener.hpp"
-#include "host/network/address_range.hpp"
+#include "host/network/egress_guard.hpp"
 
 namespace stepd::daemon {
 
@@ -29,7 +29,12 @@ std::string TokenFreeListeners::add(const std::string& text) {
   }
   const std::string port = ":" + std::to_string(address.port);
   const auto host = network::parse_ip_address(address.host);
-  patterns_.push_back((host && !host->is_unspecified() ? "[" + address.host + "]" : "*") + port);
+  const bool has_one_address = host && !host->is_unspecified();
+  patterns_.push_back((has_one_address ? "[" + address.host + "]" : "*") + port);
+  for (const auto& each : has_one_address ? std::vector{*host} : network::local_addresses()) {
+    if (!each.is_loopback()) remote_patterns_.push_back("[" + network::to_text(each) + "]" + port);
+  }
+  has_ports_ = true;
   return text.substr(0, text.rfind(':')) + port;
 }
 

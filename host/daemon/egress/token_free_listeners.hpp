@@ -26,12 +26,17 @@ class TokenFreeListeners final {
 
   /// Returns those addresses and the Unix sockets of `listen`, as network::EgressRule has them.
   [[nodiscard]] const std::vector<std::string>& patterns() const { return patterns_; }
+  /// Returns the addresses at which another machine reaches them.
+  [[nodiscard]] const std::vector<std::string>& remote_patterns() const { return remote_patterns_; }
+  [[nodiscard]] bool has_ports() const { return has_ports_; }
 
  private:
   std::string add(const std::string& text);
 
   std::vector<Poco::Net::ServerSocket> held_;  // They are bound, but do not listen.
   std::vector<std::string> patterns_;
+  std::vector<std::string> remote_patterns_;
+  bool has_ports_ = false;
   std::string dtm_;
   std::string dtm_grpc_;
   std::string webhooks_;
