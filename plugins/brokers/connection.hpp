@@ -115,6 +115,9 @@ class Receiver {
   [[nodiscard]] virtual std::vector<Incoming> take(std::chrono::milliseconds wait, int stop) = 0;
   /// All that was taken is on record.
   virtual void confirm() = 0;
+  /// Gives back what the broker has sent ahead, and gets no more until the next `take`. What was
+  /// taken can still be confirmed.
+  virtual void pause() {}
 };
 
 /// Whether the descriptor can be read; -1 never can.

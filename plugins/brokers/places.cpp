@@ -6,6 +6,14 @@ namespace {
 /// A job that has not been called for so long was cancelled.
 constexpr std::chrono::seconds deserted_after{60};
 
+void pause_receiver(Reception& reception) try {
+  reception.receiver->pause();
+  reception.is_paused = true;
+  reception.pause_after *= 2;
+} catch (const BrokerError&) {
+  reception = {};
+}
+
 }  // namespace
 
 std::pair<Places::Standing, Reception> Places::enter(const Claim& claim) {
@@ -36,8 +44,33 @@ void Places::leave(const Claim& claim, Reception reception) noexcept {
     place.owner = std::exchange(place.successor, {});
   }
   place.reception = std::move(reception);
+  place.reception.is_paused = false;
   place.is_in_use = false;
   place.left = Clock::now();
+}
+
+void Places::pause_when_unused() {
+  const std::scoped_lock lock{mutex_};
+  if (watcher_.joinable()) return;
+  watcher_ = std::jthread{[this](const std::stop_token& stop) { watch(stop); }};
+}
+
+void Places::watch(const std::stop_token& stop) {
+  std::condition_variable_any stopped;
+  std::unique_lock lock{mutex_};
+  while (!stopped.wait_for(lock, stop, std::chrono::seconds{1},
+                           [&stop] { return stop.stop_requested(); })) {
+    for (auto& [source, place] : places_) {
+      Reception& reception = place.reception;
+      if (place.is_in_use || !reception.receiver || reception.is_paused) continue;
+      if (Clock::now() - place.left < reception.pause_after) continue;
+      place.is_in_use = true;
+      lock.unlock();
+      pause_receiver(reception);
+      lock.lock();
+      place.is_in_use = false;
+    }
+  }
 }
 
 }  // namespace brokers

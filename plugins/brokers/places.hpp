@@ -1,11 +1,13 @@
 #pragma once
 
 #include <chrono>
+#include <condition_variable>
 #include <cstdint>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -18,6 +20,9 @@ struct Reception {
   std::unique_ptr<Receiver> receiver{};
   std::string batch{};  // names what the receiver has handed out and not confirmed; empty: nothing
   std::vector<Incoming> rest{};  // of those, the ones that did not fit into the last call
+  /// This doubles with each pause, because a queue may limit how often a message is given back.
+  std::chrono::seconds pause_after{5};
+  bool is_paused = false;
 };
 
 /// Who receives from each source: one job at a time, and the one that goes on for longer when there
@@ -39,6 +44,9 @@ class Places {
   [[nodiscard]] std::pair<Standing, Reception> enter(const Claim& claim);
   /// A job that waits gets the place, and the open receiver, once all messages are confirmed.
   void leave(const Claim& claim, Reception reception) noexcept;
+  /// From now on, a thread pauses each receiver whose job is not called any more. A plugin is not
+  /// told that the job has moved to another host, or is paused.
+  void pause_when_unused();
 
  private:
   using Clock = std::chrono::steady_clock;
@@ -50,8 +58,11 @@ class Places {
     Clock::time_point left{};
   };
 
+  void watch(const std::stop_token& stop);
+
   std::mutex mutex_;
   std::map<std::string, Place> places_;
+  std::jthread watcher_;
 };
 
 }  // namespace brokers

@@ -314,15 +314,14 @@ class RabbitmqSender final : public Sender {
 class RabbitmqReceiver final : public Receiver {
  public:
   RabbitmqReceiver(const Broker& broker, const std::string& queue, const Patience& patience)
-      : connection_{broker, patience, 60} {
+      : connection_{broker, patience, 60}, queue_{queue} {
     amqp_basic_qos(connection_.get(), channel, 0, prefetched, 0);
     connection_.expect_answer("limit what it sends ahead");
-    amqp_basic_consume(connection_.get(), channel, bytes_of(queue), amqp_empty_bytes, 0, 0, 0,
-                       amqp_empty_table);
-    connection_.expect_answer("let stepd read the queue");
+    consume();
   }
 
   std::vector<Incoming> take(milliseconds wait, int stop) override {
+    if (consumer_.empty()) consume();
     std::vector<Incoming> messages;
     std::size_t bytes = 0;
     const auto until = Clock::now() + wait;
@@ -347,7 +346,42 @@ class RabbitmqReceiver final : public Receiver {
     }
   }
 
+  /// Closing the connection would also give back what is recorded but not confirmed, and a message
+  /// without an id would then arrive twice.
+  void pause() override {
+    if (consumer_.empty()) return;
+    amqp_basic_cancel_t cancel{.consumer_tag = bytes_of(consumer_), .nowait = 0};
+    AmqpConnection::expect_ok(
+        amqp_send_method(connection_.get(), channel, AMQP_BASIC_CANCEL_METHOD, &cancel));
+    consumer_.clear();
+    for (const std::uint64_t tag : deliveries_until_cancelled()) {
+      AmqpConnection::expect_ok(amqp_basic_reject(connection_.get(), channel, tag, 1));
+    }
+  }
+
  private:
+  void consume() {
+    const auto* answer = amqp_basic_consume(connection_.get(), channel, bytes_of(queue_),
+                                            amqp_empty_bytes, 0, 0, 0, amqp_empty_table);
+    if (answer != nullptr) consumer_ = text_of(answer->consumer_tag);
+    connection_.expect_answer("let stepd read the queue");
+  }
+
+  /// Returns their tags, and keeps nothing of their content.
+  [[nodiscard]] std::vector<std::uint64_t> deliveries_until_cancelled() {
+    std::vector<std::uint64_t> tags;
+    while (const auto frame = connection_.frame(Patience{}.answer)) {
+      if (frame->frame_type == AMQP_FRAME_METHOD) {
+        const amqp_method_t& method = frame->payload.method;
+        if (method.id == AMQP_BASIC_CANCEL_OK_METHOD) return tags;
+        if (method.id != AMQP_BASIC_DELIVER_METHOD) break;
+        tags.push_back(static_cast<const amqp_basic_deliver_t*>(method.decoded)->delivery_tag);
+      }
+      connection_.release();
+    }
+    throw BrokerError{Trouble::lost, "it has not confirmed the end of a subscription"};
+  }
+
   /// Short enough for who asks it to stop.
   [[nodiscard]] static milliseconds slice(Clock::time_point until) {
     return std::clamp(std::chrono::ceil<milliseconds>(until - Clock::now()), milliseconds{0},
@@ -397,6 +431,8 @@ class RabbitmqReceiver final : public Receiver {
   }
 
   AmqpConnection connection_;
+  std::string queue_;
+  std::string consumer_;  // This is the tag of the subscription, and empty during a pause.
   RecentRoutes routes_;
   std::uint64_t last_ = 0;  // of what is to be confirmed; 0: nothing
   std::vector<std::uint64_t> too_large_;

@@ -293,6 +293,8 @@ void describe_unreadable(stepd::Plugin& plugin, const std::string& type) {
 }  // namespace
 
 void Receive::execute(stepd::Context& context, const Receiving& asked) {
+  // Only RabbitMQ goes on assigning messages to a connection that another one has replaced.
+  if (brokers_->driver.kind == Kind::rabbitmq) brokers_->places.pause_when_unused();
   ReceiveCall{*brokers_, context, asked}.run();
 }
 
