@@ -12,6 +12,7 @@ steps:
     retry: {attempts_max: 10}
     args: {url: {$text: "${args.api}/${url_encode(args.account)}"}}
   - id: write
+    pivot: true
     step: http.request
     retry: {attempts_max: 10}
     args:
