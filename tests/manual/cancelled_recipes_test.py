@@ -1,0 +1,464 @@
+#!/usr/bin/env python3
+"""Runs each recipe's own files against the ordinary partner, with a cancel at each request.
+
+The partner replaces the recipe's example server. Where a recipe runs a command, that is its
+request. Where it calls nothing, the cancel follows each request of the application to stepd.
+"""
+
+import contextlib
+import importlib.util
+import json
+import socketserver
+import sqlite3
+import sys
+from pathlib import Path
+from urllib.parse import quote
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+from case import CASES, SETTLED, case, main, require, wait_for  # noqa: E402
+from cancelled_run import Run, cancel_at_each_request  # noqa: E402
+from examples import TREE, wait_for_plugin, worker  # noqa: E402
+from ordinary_partner import OrdinaryPartner  # noqa: E402
+from recipe import Recipe  # noqa: E402
+
+
+@case("every recipe has a case that cancels it at each request", ())
+def _(_daemon):
+    for folder in (TREE / "docs/recipes").iterdir():
+        name = f"C3: the {folder.name} recipe is cancelled at each request"
+        require(name in CASES or not folder.is_dir(), f'add the case "{name}" to {__file__}')
+
+
+def run_rest_recipe(daemon, name, *stories):
+    recipe = Recipe(daemon, name)
+    recipe.start_stepd(1)
+    recipe.run("Start", 2)
+    with OrdinaryPartner() as partner:
+        cancel_at_each_request(recipe, partner, *stories)
+
+
+def count_rows(file, rows, *values):
+    with contextlib.closing(sqlite3.connect(file, timeout=30)) as database:
+        return database.execute(f"SELECT count(*) FROM {rows}", values).fetchone()[0]
+
+
+class Trip(Run):
+    starts, sold_out = "2099-07-01T09:00:00Z", None
+
+    def start(self):
+        job = self.submit("trip", api=self.url, traveller="Ann", starts=self.starts)
+        if self.ends == "succeeded":
+            self.post("/v1/events", {"key": f"confirm/{job}"})
+        return job
+
+    def act(self, request):
+        service = request.path[0]
+        if request.method == "DELETE":
+            return self.undo(request.path[-1]), {}
+        if service == self.sold_out:
+            return 409, {}
+        self.book(request.key, request.body["state"] if service == "notices" else service)
+        return 201, {"booking": request.key}
+
+    def check(self, state):
+        self.require_standing(state, *["flights", "hotels", "cars"] * (state == "succeeded"))
+
+
+class TripWithoutCar(Trip):
+    sold_out, ends = "cars", "compensated"
+
+
+class UnconfirmedTrip(Trip):
+    starts, ends = "2020-07-01T09:00:00Z", "compensated"
+
+
+@case("C3: the trip-booking recipe is cancelled at each request", ("http", "wait"))
+def _(daemon):
+    run_rest_recipe(daemon, "trip-booking", Trip, TripWithoutCar, UnconfirmedTrip)
+
+
+class Approval(Run):
+    patience, messages = "2d", ["Please"]
+
+    def start(self):
+        if self.ends == "succeeded":
+            self.post("/v1/events", {"key": f"expense/{self.name}", "data": {"approved": True}})
+        return self.submit("approval", chat=self.url, expense=self.name, patience=self.patience)
+
+    def act(self, request):
+        self.book(request.key, request.body["text"].split()[0])
+        return 200, {}
+
+    def check(self, _state):
+        self.require_standing(*self.messages[:self.cancel_at])
+
+
+class UnansweredApproval(Approval):
+    patience, messages, ends = "10ms", ["Please", "Reminder:", "Escalation:"], "failed"
+
+
+@case("C3: the approval recipe is cancelled at each request", ("http", "wait"))
+def _(daemon):
+    run_rest_recipe(daemon, "approval", Approval, UnansweredApproval)
+
+
+class Export(Run):
+    def start(self):
+        return self.submit("export", api=self.url)
+
+    def act(self, request):
+        if request.method == "PUT":
+            self.book(request.key, f"{request.path[1]} {request.body}")
+            return 200, {}
+        page = int(request.path[0].partition("=")[2] or 0)
+        return 200, {"customers": [page], "next": str(page + 1) if page < 2 else None}
+
+    def check(self, _state):
+        pages = range((self.cancel_at or 6) // 2)
+        self.require_standing(*(f"page-{page} [{page}]" for page in pages))
+
+
+@case("C3: the paginated-export recipe is cancelled at each request", ("http",))
+def _(daemon):
+    run_rest_recipe(daemon, "paginated-export", Export)
+
+
+class FanOut(Run):
+    def start(self):
+        return self.submit("notify", event={},
+                           urls=[f"{self.url}/{name}" for name in ("ann", "gone", "down", "bob")])
+
+    def act(self, request):
+        status = {"gone": 410, "down": 503}.get(request.path[-1], 200)
+        if status == 200:
+            self.book(request.key, request.path[-1])
+        return status, {}
+
+    def check(self, state):
+        require(set(self.standing().values()) <= {1}, "a request was repeated")
+        if state == "succeeded":
+            self.require_standing("ann", "bob")
+
+
+@case("C3: the webhook-fan-out recipe is cancelled at each request", ("http",))
+def _(daemon):
+    run_rest_recipe(daemon, "webhook-fan-out", FanOut)
+
+
+class Sync(FanOut):
+    def start(self):
+        return self.submit("sync", api=self.url, ids=["ann", "bob"])
+
+    def check(self, state):
+        super().check(state)
+        # The two cancelled runs would use up the limit if they kept their permits.
+        if state == "cancelled":
+            require(self.end_of(self.start()) == "succeeded", "the next job has failed")
+
+
+@case("C3: the rate-limited-api recipe is cancelled at each request", ("http",))
+def _(daemon):
+    run_rest_recipe(daemon, "rate-limited-api", Sync)
+
+
+class Deposits(Run):
+    """The first of two deposits to one account is cancelled."""
+
+    has_pivot, balance = True, 0
+
+    def start(self):
+        first, self.second = (self.submit("deposit", api=self.url, account=self.name, cents=cents)
+                              for cents in (100, 7))
+        return first
+
+    def answer(self, request):
+        first = wait_for("both deposits are submitted", lambda: self.job)
+        return super().answer(request) if first in request.key else self.act(request)
+
+    def act(self, request):
+        if request.method == "PUT":
+            self.balance = request.body["balance"]
+            self.history.append(f"wrote {self.balance}")
+        return 200, {"balance": self.balance}
+
+    def check(self, state):
+        require(self.end_of(self.second) == "succeeded", "the second deposit has failed")
+        expected = 107 if state == "succeeded" else 7
+        require(self.balance == expected, f"the balance is {self.balance}, and not {expected}")
+
+
+@case("C3: the serial-per-account recipe is cancelled at each request", ("http",))
+def _(daemon):
+    run_rest_recipe(daemon, "serial-per-account", Deposits)
+
+
+class Authorisation(Run):
+    poll_statuses = (202, 200)
+
+    def start(self):
+        self.polls = iter(self.poll_statuses)
+        text = (self.recipe.place / "job.json").read_text("utf-8")
+        job = json.loads(text.replace("http://127.0.0.1:8090", self.url))
+        return self.post("/v1/jobs", job)["id"]
+
+    def act(self, request):
+        if request.method == "DELETE":
+            return self.undo(request.path[-1]), {}
+        if request.method == "GET":
+            return next(self.polls), {"action": "A1", "reference": "AUTH-991", "units": 2}
+        self.book(request.body["correlation_id"], "request")
+        return 202, {"correlation_id": request.body["correlation_id"], "request_id": self.name}
+
+    def check(self, state):
+        self.require_standing(*["request"] * (state == "succeeded"))
+        stored = count_rows(self.recipe.place / "requests.db", "decisions WHERE request_id = ?",
+                            self.name)
+        require(stored == (state == "succeeded"), f"{stored} decisions are stored")
+
+
+class RefusedAuthorisation(Authorisation):
+    poll_statuses, ends = (403,), "compensated"
+
+
+@case("C3: the long-request recipe is cancelled at each request", ("long_request",))
+def _(daemon):
+    recipe = Recipe(daemon, "long-request")
+    recipe.edit("job.json", '"2s"', '"100ms"')
+    recipe.start_stepd(1)
+    with OrdinaryPartner() as partner:
+        cancel_at_each_request(recipe, partner, Authorisation, RefusedAuthorisation)
+
+
+class InvoicedOrder(Run):
+    refused = "payment.charge"
+
+    def start(self):
+        job = self.submit("order", account=self.name, card=self.name, total=25000,
+                          lines=[{"sku": f"{sku} for {self.name}"} for sku in ("desk", "lamp")])
+        self.post("/v1/events", {"key": f"approval/{job}", "data": {"ok": True}})
+        return job
+
+    def act(self, request):
+        call = request.body
+        if call["phase"] == "compensate":
+            # The remote protocol demands a success even if there is nothing to undo.
+            self.undo(call["execute_key"])
+        elif call["step_type"] == self.refused:
+            return 200, {"outcome": "refused", "code": "declined"}
+        elif call["step_type"] != "carrier.status":
+            self.book(call["execute_key"], call["step_type"])
+        return 200, {"method": call["step_type"], "status": "sent"}
+
+    def check(self, state):
+        effects = ["stock.reserve", "stock.reserve", "payment.invoice"]
+        self.require_standing(*effects * (state == "succeeded"))
+
+
+class UndeliverableOrder(InvoicedOrder):
+    refused, ends = "carrier.status", "compensated"
+
+
+@case("C3: the order-fulfilment recipe is cancelled at each request", ("remote", "wait"))
+def _(daemon):
+    recipe = Recipe(daemon, "order-fulfilment")
+    (recipe.place / "build").symlink_to(daemon.build / "tests/manual")
+    stories = InvoicedOrder, UndeliverableOrder
+    with OrdinaryPartner() as partner:
+        recipe.edit("stepd.toml", "http://127.0.0.1:8091", partner.url)
+        recipe.start_stepd(1)
+        recipe.run("Start", 2)
+        cancel_at_each_request(recipe, partner, *stories)
+        recipe.run("As a function")
+        # A function is not called after a cancel (H4), so one worker stands for both languages.
+        with worker(daemon, recipe.block("As a function", 1)[0]):
+            cancel_at_each_request(recipe, partner, *stories)
+        recipe.run("As a function", 4)
+        wait_for_plugin(daemon, "fulfil")
+        cancel_at_each_request(recipe, partner, *stories)
+
+
+class MailSession(socketserver.StreamRequestHandler):
+    """An SMTP server, whose requests are the recipient and the text."""
+
+    def handle(self):
+        with contextlib.suppress(OSError):
+            self.wfile.write(b"220 localhost\r\n")
+            for line in self.rfile:
+                if line.startswith(b"RCPT"):
+                    run = self.server.customer_in(line.decode())
+                    with run.serving():
+                        run.arrive("RCPT", self.connection)
+                elif line.startswith(b"DATA"):
+                    self.wfile.write(b"354 Send the mail\r\n")
+                    if b".\r\n" not in self.rfile:
+                        return
+                    with run.serving():
+                        run.arrive("DATA", self.connection)
+                        run.book("mail", "mail")
+                self.wfile.write(b"221 Bye\r\n" if line.startswith(b"QUIT") else b"250 OK\r\n")
+
+
+class SignUp(Run):
+    """The job that sends the mail is cancelled."""
+
+    def publish(self, kind, **body):
+        self.post("/v1/messages", {"type": f"sign_up.{kind}", "correlation": self.name,
+                                   "body": {"token": "k7Qx", **body}})
+
+    def published(self, kind):
+        return self.daemon.get(
+            f"/v1/messages?type=sign_up.{kind}&correlation={self.name}")["messages"]
+
+    def start(self):
+        self.publish("requested", name="Ada", email=f"{self.name}@example.org")
+        message, = wait_for("the saga asks for a mail", lambda: self.published("send_mail"))
+        return self.daemon.get(f"/v1/messages/{quote(message['id'], safe='')}")["letters"][0]["job"]
+
+    def check(self, state):
+        if state == "succeeded":
+            self.require_standing("mail")
+            self.publish("link_opened")
+        end = "verified" if state == "succeeded" else "abandoned"
+        wait_for(f"the sign-up is {end}", lambda: self.published(end))
+        require(self.standing()["mail"] <= 1, "the mail was sent twice")
+
+
+@case("C3: the sign-up recipe is cancelled at each request", ("mail",))
+def _(daemon):
+    recipe = Recipe(daemon, "sign-up")
+    (recipe.place / "build").symlink_to(daemon.build / "tests/manual")
+    recipe.run("Build the plugin", 1)
+    with OrdinaryPartner(MailSession) as partner:
+        recipe.edit("stepd.toml", "2525", str(partner.server_port))
+        recipe.start_stepd(1)
+        recipe.run("Start", 2)
+        cancel_at_each_request(recipe, partner, SignUp)
+
+
+class Command(Run):
+    """A command calls the partner first. That is the only request, so no two runs overlap."""
+
+    WRAPPER = """run = ["sh", "-c", 'curl -s --noproxy "*" "$(cat url)" && exec "$@"', "sh", """
+
+    def start(self):
+        (self.recipe.place / "url").write_text(self.url, "utf-8")
+        return self.trigger("first")
+
+    def act(self, _request):
+        return 200, {}
+
+    def take_lines(self):
+        lines = []
+        for file in self.recipe.place.glob(self.files):
+            lines += file.read_text("utf-8").splitlines()
+            file.unlink()
+        return lines
+
+    def check(self, state):
+        lines = self.take_lines()
+        require(len(lines) == 1 or (not lines and state == "cancelled"), f"it wrote {lines}")
+        if state == "cancelled":
+            require(self.end_of(self.trigger("next")) == "succeeded", "the next job has failed")
+            require(len(self.take_lines()) == 1, "the next job did not run once and alone")
+
+
+class Build(Command):
+    files = "builds.log"
+
+    def trigger(self, name):
+        url = self.daemon.get("/v1/webhooks/github")["url"]
+        self.recipe.shell(f'sh send.sh {url} {self.name}-{name} "$(cat github.secret)"')
+        return self.daemon.get("/v1/jobs?tag=workflow%3Dbuild")["jobs"][0]["id"]
+
+
+@case("C3: the github-webhook recipe is cancelled at each request", ("program",))
+def _(daemon):
+    recipe = Recipe(daemon, "github-webhook")
+    recipe.edit("stepd.toml", ":8094", ":0")
+    recipe.edit("stepd.toml", "run = [", Command.WRAPPER)
+    recipe.run("Start", 0)
+    recipe.start_stepd(1)
+    recipe.run("Start", 2)
+    with OrdinaryPartner() as partner:
+        cancel_at_each_request(recipe, partner, Build)
+
+
+class Report(Command):
+    files = "reports/*"
+
+    def trigger(self, _name):
+        return self.daemon.stepctl("-q", "schedule", "run", "nightly").stdout.strip()
+
+
+@case("C3: the nightly-report recipe is cancelled at each request", ("program",))
+def _(daemon):
+    recipe = Recipe(daemon, "nightly-report")
+    recipe.edit("stepd.toml", "run = [", Command.WRAPPER)
+    recipe.start_stepd(0)
+    recipe.run("Start", 1)
+    daemon.stepctl("schedule", "pause", "nightly")  # It must not fire if the test runs at 02:30.
+    with OrdinaryPartner() as partner:
+        cancel_at_each_request(recipe, partner, Report)
+
+
+class Checkout(Run):
+    """The cancel comes after the prepare, after the commit, or after the submit."""
+
+    def request(self, path, body):
+        if path.endswith(":submit"):
+            self.arrive("committed")
+        answer = json.loads(self.daemon.ask("POST", path, json.dumps(body))[1])
+        self.job = self.job or answer["id"]
+        self.arrive(path)
+        return answer
+
+    def start(self):
+        source = importlib.util.spec_from_file_location(
+            "place_order", self.recipe.place / "place_order.py")
+        program = importlib.util.module_from_spec(source)
+        source.loader.exec_module(program)
+        program.post = self.request
+        with contextlib.closing(sqlite3.connect(self.recipe.place / "shop.db", 30)) as database:
+            self.placed = program.place_order(database, self.name, 2500, False).split()[-1]
+        return self.job
+
+    def check(self, state):
+        orders = count_rows(self.recipe.place / "shop.db", "orders WHERE cart = ?", self.name)
+        require(orders == 1, f"the cart has {orders} orders")
+        require((state == "discarded") == (self.placed != self.job), "the order has two jobs")
+        require(self.end_of(self.placed) in ("succeeded", "cancelled"), "the order has no job")
+
+
+@case("C3: the order-transaction recipe is cancelled at each request", ("sqlite", "message"))
+def _(daemon):
+    recipe = Recipe(daemon, "order-transaction")
+    recipe.edit("job.json", '"10s"', '"1h"')
+    recipe.start_stepd(0)
+    recipe.run("Start", 1)
+    with OrdinaryPartner() as partner:
+        cancel_at_each_request(recipe, partner, Checkout)
+
+
+class Task(Run):
+    def start(self):
+        job = json.loads((self.recipe.place / "job.json").read_text("utf-8"))
+        self.job = self.post("/v1/jobs", job)["id"]
+        self.arrive("submitted")
+        return self.job
+
+    def check(self, _state):
+        states = {job["state"] for job in self.daemon.get("/v1/jobs")["jobs"]}
+        require(states <= SETTLED, f"subtasks outlive their task: {states}")
+
+
+@case("C3: the distributed-task recipe is cancelled at each request", ("factor",))
+def _(daemon):
+    recipe = Recipe(daemon, "distributed-task")
+    recipe.start_stepd(0)
+    with OrdinaryPartner() as partner:
+        cancel_at_each_request(recipe, partner, Task)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
