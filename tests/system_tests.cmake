@@ -38,6 +38,12 @@ foreach(list IN LISTS case_lists)
   endif()
 endforeach()
 include(functions/functions.cmake)
+foreach(setup sqlite postgres two_hosts)
+  stepd_add_system_test(
+    "guarantees/C3 G3 G4 S1: generated stories lose nothing and keep their winners on ${setup}"
+    ${CMAKE_CURRENT_SOURCE_DIR}/guarantees/stories.py ${setup}
+    LABELS release PROPERTIES TIMEOUT 1200 COST 1000)
+endforeach()
 stepd_add_system_test(install/portable ${CMAKE_CURRENT_SOURCE_DIR}/install/portable_test.py
   LABELS release)
 stepd_add_system_test(long/install/bare_system

@@ -46,6 +46,8 @@ STORMS = {
 PROGRAMS = {
     "functions": "functions/random_programs.py --programs 30 --depth 3 --kills 2",
     "functions_cluster": "functions/random_programs.py --store postgres --hosts 2 --kills 2",
+    "guarantees": "guarantees/stories.py sqlite",
+    "guarantees_cluster": "guarantees/stories.py two_hosts",
 }
 # Each has a program of the dev build, a pattern for its cases, and the number of seeds in a run.
 STORIES = {
