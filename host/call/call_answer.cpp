@@ -91,7 +91,9 @@ stepd_status CallAnswer::set_error(const stepd_error* error) {
     // Few plugins look at the status, and the failure would be recorded without any reason.
     stepd_error without_details{};
     std::memcpy(&without_details, error, std::min<std::size_t>(error->struct_size, sizeof *error));
-    without_details.details_json = {};
+    const std::string note = R"({"bytes_left_out":)" + std::to_string(details.len) + '}';
+    const bool has_note = too_big && note.size() <= limits_.output_bytes_max;
+    without_details.details_json = has_note ? lend(note) : stepd_str{};
     if (error_.code.empty()) static_cast<void>(set_error(&without_details));
     return too_big ? STEPD_TOO_BIG : STEPD_INVALID;
   }

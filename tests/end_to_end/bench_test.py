@@ -140,6 +140,13 @@ def _(daemon):
     require(others == OTHER_FIGURES, f"the figures differ: {others ^ OTHER_FIGURES}")
 
 
+@case("the memory benchmark prints a row for each size", ())
+def _(daemon):
+    ran = run(sys.executable, TREE / "tools/bench/memory.py", daemon.build, "--jobs", 2, 4)
+
+    require(re.findall(r"\| (\d) \| \d+ MB \| \d+ MB", ran.stdout) == ["2", "4"], ran.stdout)
+
+
 @case("the bench refuses a scenario that it does not know", ())
 def _(daemon):
     refused = run(daemon.build / "bin/stepd-bench", "--only", "speed", code=2)
