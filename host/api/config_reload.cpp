@@ -57,6 +57,7 @@ Answer reload_config(const Scope& scope, Request& request) {
   json.end_array();
   write_reload_list(json, "plugins", reload.plugins);
   write_reload_list(json, "needs_restart", reload.needs_restart);
+  if (!reload.warnings.empty()) write_reload_list(json, "warnings", reload.warnings);
   json.member("summary", reload_summary(reload));
   json.end_object();
   return reply;

@@ -24,9 +24,25 @@ std::set<std::string> changed_plugins(const Fingerprints& before, const Fingerpr
   return ids;
 }
 
+/// Such a secret does not refuse the reload, because its file may come later (X34).
+std::vector<std::string> unreadable_secrets(const Config& config) {
+  std::vector<std::string> warnings;
+  for (const auto& [name, place] : config.secrets) {
+    const auto secret = plugin::read_secret(name, place);
+    if (const auto* missing = std::get_if<plugin::MissingSecret>(&secret)) {
+      warnings.push_back("the configuration " + missing->fact +
+                         "; provide it, because steps that use it wait until then");
+    }
+  }
+  return warnings;
+}
+
 void log_reload(const http::ConfigReload& reload) {
   log::info("configuration reloaded" + log::field("file", reload.file) +
             log::field("changes", http::to_text(reload.changes)));
+  for (const std::string& warning : reload.warnings) {
+    log::warn("secret not readable" + log::field("reason", warning));
+  }
   for (const std::string& key : reload.needs_restart) {
     log::warn("configuration key needs a restart" + log::field("key", key));
   }
@@ -82,6 +98,7 @@ http::ConfigReload ConfigReloader::reload() {
   if (!refusals.empty()) refuse(refusals);
   fingerprints_ = std::move(fingerprints);
   apply(next);
+  reload.warnings = unreadable_secrets(next);
 
   has_failed_ = false;
   succeeded_at_ = at_.storage.clock().now().wall;

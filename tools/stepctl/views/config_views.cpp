@@ -22,6 +22,10 @@ ExitCode view_config_reload(const Session& session, const Answered& answered) {
     session.output.say("not in effect until stepd is restarted: " + printable(comma_list(keys)) +
                        "\n");
   }
+  for (const json::value& warning : list_at(reload, "warnings")) {
+    if (!warning.is_string()) continue;
+    session.output.say("warning: " + printable(std::string_view(warning.get_string())) + "\n");
+  }
   return ExitCode::done;
 }
 
