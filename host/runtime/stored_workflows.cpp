@@ -57,7 +57,10 @@ text::JsonText workflow_of_function(const engine::StepType& function) {
 
 std::optional<engine::StoredDefinition> function_row(storage::Reader& reader,
                                                      const engine::WorkflowName& name) {
-  return name.version <= 1 ? reader.definition(function_key(name.name)) : std::nullopt;
+  if (name.version > 1) return std::nullopt;
+  auto row = reader.definition(function_key(name.name));
+  if (row && row->deleted_at) row.reset();
+  return row;
 }
 
 std::optional<engine::StoredDefinition> workflow_row(storage::Reader& reader,
@@ -95,6 +98,11 @@ engine::QueueLookup stored_queues(storage::Reader& reader, const std::string& te
     if (row && row->damaged) throw engine::damage_of(row->key);
     return row ? std::optional(std::move(row->content)) : std::nullopt;
   });
+}
+
+bool offers_function(const engine::Catalogue& catalogue, const std::string& name) {
+  const engine::StepType* type = catalogue.find(name);
+  return type != nullptr && type->is_function && type->pool != engine::PoolState::vacant;
 }
 
 }  // namespace stepd::runtime

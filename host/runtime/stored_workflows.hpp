@@ -37,4 +37,7 @@ namespace stepd::runtime {
 /// The tenant's queues as they are stored. It borrows both arguments.
 [[nodiscard]] engine::QueueLookup stored_queues(storage::Reader& reader, const std::string& tenant);
 
+/// A plugin or a connected worker offers a workflow function of this name, on any host.
+[[nodiscard]] bool offers_function(const engine::Catalogue& catalogue, const std::string& name);
+
 }  // namespace stepd::runtime

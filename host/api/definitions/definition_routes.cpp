@@ -322,13 +322,19 @@ Answer delete_workflow(const Scope& scope, Request& request) {
   const engine::WorkflowName name = workflow_in(scope, request);
   return deletion_reply(scope, request, [&](Deployment& deployment) {
     if (deployment.remove_workflow(name)) return;
-    if (runtime::workflow_row(scope.host.reader(), request.tenant, name)) {
-      refuse(409, "not_possible",
-             in_quotes(name.name) +
-                 " is a workflow function, which belongs to a worker or plugin and cannot be "
-                 "deleted; to give the name another meaning, apply a workflow of that name");
+    auto function = runtime::workflow_row(scope.host.reader(), request.tenant, name);
+    if (!function || function->key.kind != engine::DefinitionKind::function) {
+      refuse_unknown(scope, request, engine::DefinitionKind::workflow);
     }
-    refuse_unknown(scope, request, engine::DefinitionKind::workflow);
+    const std::string fact = in_quotes(name.name) + " is a workflow function, which ";
+    if (!scope.caller.tenants.empty()) {
+      refuse(409, "not_possible",
+             fact + "all tenants share; delete it with a token for all tenants");
+    }
+    if (runtime::offers_function(*scope.host.catalogue(), name.name)) {
+      refuse(409, "not_possible", fact + "a worker or plugin still offers; remove it there first");
+    }
+    deployment.remove_function(*std::move(function));
   });
 }
 

@@ -190,6 +190,36 @@ bool Deployment::remove_workflow(const engine::WorkflowName& name) {
   return true;
 }
 
+void Deployment::hide_function(const std::string& name) {
+  if (latest_of(workflows_[name]) != nullptr) return;
+  changed_workflows_.insert(name);
+  deleted_.emplace(Name(DefinitionKind::function, name), 0);
+  deleted_.emplace(Name(DefinitionKind::workflow, name), 0);
+}
+
+void Deployment::remove_function(Row row) {
+  const std::string name = row.key.name;
+  Names others;
+  for (const DefinitionKind kind :
+       {DefinitionKind::workflow, DefinitionKind::subscription, DefinitionKind::schedule}) {
+    for (const Row& user : reader_.definitions_of_kind(kind)) others.insert(user.key.tenant);
+  }
+  others.erase(tenant_);
+  for (const std::string& tenant : others) {
+    Deployment other(scope_, tenant);
+    other.hide_function(name);
+    other.check_stored();
+    for (text::Problem& problem : other.plan_.problems) {
+      problem.message.append(" (in the tenant ").append(tenant).append(")");
+      plan_.problems.push_back(std::move(problem));
+    }
+  }
+  hide_function(name);
+  row.deleted_at = now_;
+  plan_.edit.rows.push_back(std::move(row));
+  plan_.changes.push_back({DefinitionKind::workflow, name, 0, Action::deleted});
+}
+
 void Deployment::prune() {
   if (!plan_.problems.empty()) return;  // a document that was not understood may name anything
   for (const auto& [name, versions] : workflows_) {
@@ -217,7 +247,9 @@ engine::WorkflowLookup Deployment::lookup(Names& uses) const {
     const auto versions = workflows_.find(name.name);
     if (versions == workflows_.end() || latest_of(versions->second) == nullptr) {
       auto function = runtime::function_row(reader_, name);
-      if (!function) return std::nullopt;
+      if (!function || deleted_.contains({DefinitionKind::function, name.name})) {
+        return std::nullopt;
+      }
       return engine::WorkflowText{1, std::move(function->content), function->damaged};
     }
     const Row* row = name.version == 0 ? latest_of(versions->second) : nullptr;

@@ -62,6 +62,8 @@ class Deployment {
   void force() { is_forced_ = true; }
   /// Deletes one version, or all for version 0. False: there is none.
   bool remove_workflow(const engine::WorkflowName& name);
+  /// Deletes a workflow function's name, unless a definition of any tenant uses it (H1).
+  void remove_function(engine::StoredDefinition row);
   /// Deletes a queue, limit, schedule or webhook. False: there is none.
   bool remove(engine::DefinitionKind kind, const std::string& name);
   /// Pauses or resumes the stored row of a queue, limit or schedule.
@@ -95,6 +97,8 @@ class Deployment {
                                           std::uint32_t version = 0) const;
   [[nodiscard]] const Wanted* wanted_as(engine::DefinitionKind kind, const std::string& name) const;
   void write_workflow(Row row);
+  /// Has the stored definitions checked as if the function were unknown.
+  void hide_function(const std::string& name);
   void warn_of_later_versions();
 
   /// Finds the workflows as they will be, and notes their names in `uses`.

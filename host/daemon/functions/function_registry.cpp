@@ -20,7 +20,8 @@ constexpr std::chrono::seconds function_idle_interval{3600};
 FunctionRegistry::Documents functions_of(const engine::Catalogue& catalogue) {
   FunctionRegistry::Documents documents;
   for (const auto& [name, type] : catalogue.types) {
-    if (type.is_function) documents.emplace(name, runtime::workflow_of_function(type));
+    if (!runtime::offers_function(catalogue, name)) continue;
+    documents.emplace(name, runtime::workflow_of_function(type));
   }
   return documents;
 }
@@ -51,7 +52,10 @@ FunctionRegistry::Documents FunctionRegistry::missing(std::span<const engine::St
     if (std::ranges::any_of(catalogue->earlier_builds(type.name), is_its_build)) continue;
     text::JsonText document = runtime::workflow_of_function(type);
     const auto row = stored_.find(type.name);
-    if (row == stored_.end() || row->second != document) documents[type.name] = std::move(document);
+    // A name that nobody offers may have been deleted since it was read.
+    const bool is_stored = row != stored_.end() && row->second == document &&
+                           runtime::offers_function(*catalogue, type.name);
+    if (!is_stored) documents[type.name] = std::move(document);
   }
   return documents;
 }

@@ -15,7 +15,7 @@
 namespace stepd::daemon {
 
 /// Stores a workflow document for each function of the catalogue, and rewrites it when the
-/// function's `args_schema` changes. Rows are never removed. A host writes only after a change of
+/// function's `args_schema` changes. It never removes a row. A host writes only after a change of
 /// its own catalogue, so hosts with different builds do not keep overwriting each other.
 ///
 /// It has a thread of its own, because a write may wait. `start` and `stop` are for the main
