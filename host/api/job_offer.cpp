@@ -66,6 +66,7 @@ Judged judge(engine::ParsedJob parsed, const Rules& rules) {
     std::vector<text::Problem> unfit = engine::check_queues(validated.definition, rules.queues);
     if (!unfit.empty()) return {job_refused(std::move(unfit))};
   }
+  for (text::Problem& each : parsed.warnings) validated.warnings.push_back(std::move(each));
   if (rules.strict) {
     std::vector<text::Problem> unknown = unknown_types(validated.warnings);
     if (!unknown.empty()) return {job_refused(std::move(unknown))};

@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include "host/definition/ignored_settings.hpp"
+
 namespace stepd::engine {
 namespace {
 
@@ -129,6 +131,24 @@ class FlowCheck {
                                "catch takes timed_out; add one, or set the timeout beside a step"});
   }
 
+  /// A body takes these settings from the job around it (F7, F8).
+  void sub_workflow(const JobDefinition& inner, const std::string& pointer) {
+    const auto warn = [&](std::string_view fact) {
+      findings_.warn({.code = std::string(setting_ignored_code),
+                      .pointer = pointer + "/workflow",
+                      .message = "names " + inner.name + ", whose " + std::string(fact)});
+    };
+    if (inner.priority != 0 && inner.priority != context_.job.priority) {
+      warn("priority has no effect in a sub-workflow; set it on the outermost job");
+    }
+    if (inner.pin != Pin::compatible && inner.pin != context_.job.pin) {
+      warn("pin has no effect in a sub-workflow; set it on the outermost job");
+    }
+    if (inner.deadline && context_.past_pivot) {
+      warn("deadline has no effect after a pivot or in a cleanup; use a timeout with a catch");
+    }
+  }
+
   /// Returns why the body must not contain a pivot anywhere; empty if F8 decides.
   [[nodiscard]] std::string_view ban_on_pivots(const Body& body, const Branch& branch) const {
     if (step_.is_finally || step_.compensation) return "a cleanup never rolls back; remove it";
@@ -165,6 +185,7 @@ class FlowCheck {
                                    "remove the inner compensate"});
     }
     const bool is_inline = body.form != Body::Form::workflow;
+    if (!is_inline) sub_workflow(*body.job, pointer);
     JobDefinition job = *body.job;
     job.tenant = context_.job.tenant;
     job.pin = context_.job.pin;
@@ -179,7 +200,12 @@ class FlowCheck {
     const bool past_pivot = context_.past_pivot || step_.is_finally || step_.compensation ||
                             (!ban_on_pivots(body, branch).empty() && has_pivot(*body.job));
     Validated validated = context_.validate_body(
-        std::move(job), {.outer = is_inline ? &outer : nullptr, .past_pivot = past_pivot});
+        std::move(job),
+        {.outer = is_inline ? &outer : nullptr,
+         .past_pivot = past_pivot,
+         .is_in_cleanup = context_.is_in_cleanup || step_.is_finally || step_.compensation,
+         .may_be_caught =
+             context_.may_be_caught || (&body == &branch.body && !branch.handlers.empty())});
     for (auto& each : validated.problems)
       findings_.refuse(relocated(std::move(each), body, pointer));
     for (auto& each : validated.warnings) findings_.warn(relocated(std::move(each), body, pointer));

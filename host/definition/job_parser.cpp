@@ -9,6 +9,7 @@
 #include <span>
 #include <utility>
 
+#include "host/definition/ignored_settings.hpp"
 #include "host/definition/job_reader.hpp"
 #include "host/definition/step_fields.hpp"
 #include "host/model/name_check.hpp"
@@ -44,6 +45,15 @@ ParsedJob JobReader::job(std::string_view text) && {
   if (admission && admission->run_at) {
     refuse_present(whole, FieldNames<1>{"delay"},
                    "cannot be combined with run_at: keep one of the two");
+  }
+  if (parsed_.rerun_unsuccessful && parsed_.definition.key.empty()) {
+    parsed_.warnings.push_back(
+        {std::string(setting_ignored_code), "/on_settled", "has no effect without a key; add one"});
+  }
+  if (names_workflow_ && whole.member("expressions").text == "false") {
+    parsed_.warnings.push_back(
+        {std::string(setting_ignored_code), "/expressions",
+         "has no effect, because a workflow always evaluates expressions; remove it"});
   }
   if (names_workflow_) {
     run_by_name(whole);

@@ -40,6 +40,7 @@ struct ParsedJob {
   std::string canonical{};          // what a content hash is made of; empty when there is no key
   std::vector<text::Problem> problems{};  // any: the rest is not to be used
   std::vector<WorkflowName> workflows{};  // those it names as written, also through sub-workflows
+  std::vector<text::Problem> warnings{};  // They concern fields that `definition` does not keep.
 };
 
 /// Workflows that the job names are copied into it (V3, V4).

@@ -13,6 +13,7 @@
 
 #include "host/definition/arguments.hpp"
 #include "host/definition/flow_check.hpp"
+#include "host/definition/ignored_settings.hpp"
 #include "host/definition/lint.hpp"
 #include "host/definition/reference.hpp"
 #include "host/definition/reference_check.hpp"
@@ -161,7 +162,9 @@ void Judge::contents(const StepGraph& graph) {
   if (uses_control_flow(job_)) {
     for (const StepIndex used : references.used()) job_.steps[used].output_is_used = true;
   }
-  if (findings_.problems.empty()) append(lint(job_, graph));
+  if (!findings_.problems.empty()) return;
+  append(lint(job_, graph));
+  warn_of_ignored_settings(job_, graph, nesting_, findings_);
 }
 
 /// Arguments that are known now are checked first: their defaults count for every reference.
@@ -314,6 +317,8 @@ void Judge::flow(StepIndex index, const StepGraph& graph, ReferenceCheck& refere
   SharedFlow checked = check_flow({.job = job_,
                                    .step = index,
                                    .past_pivot = nesting_.past_pivot || follows_pivot,
+                                   .is_in_cleanup = nesting_.is_in_cleanup,
+                                   .may_be_caught = nesting_.may_be_caught && !follows_pivot,
                                    .references = references,
                                    .validate_body = validate_body},
                                   findings_);

@@ -156,7 +156,7 @@ TEST_CASE("plan shows the order and draws the graph and runs nothing") {
   CHECK(table.out.find("none: it waits") != table.out.npos);
   CHECK(table.out.find("b  (point of no return)") != table.out.npos);
   CHECK(table.out.find("undone in order    a\n") != table.out.npos);
-  CHECK(table.err == "warning: it waits (at /steps/1/step)\n");
+  CHECK(table.err == "stdin:1: warning: it waits (at /steps/1/step)\n");
 
   const ChildEnd quiet = stepctl(daemon.address(), {"job", "plan", "-", "--quiet"}, job);
   CHECK(quiet.out == "a\nb\n");

@@ -83,7 +83,7 @@ TEST_CASE("warnings and a known key are told on stderr") {
   CHECK(loud.code == 0);
   CHECK(loud.out == "J-1\n");
   CHECK(loud.err ==
-        "warning: no plugin offers it yet (at /steps/0/step)\n"
+        "stdin:3: warning: no plugin offers it yet (at /steps/0/step)\n"
         "its key names job J-1 already; nothing new was started\n");
 
   const ChildEnd quiet = stepctl(daemon.address(), {"-q", "job", "submit", "-"}, {.input = job});

@@ -4,6 +4,7 @@
 #include <boost/json/value.hpp>
 #include <span>
 
+#include "host/definition/ignored_settings.hpp"
 #include "host/definition/limit_order.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
@@ -48,6 +49,25 @@ std::vector<text::Problem> warnings_of_schema(const engine::WorkflowLink& workfl
                             ", which args_schema rules out: a job without a key is refused"});
     break;
   }
+  return warnings;
+}
+
+std::vector<text::Problem> warnings_of_numbers(const engine::SemaphoreDefinition& definition) {
+  const SemaphoreLevel& overall = definition.policy.overall;
+  const SemaphoreLevel& keyed = definition.policy.per_key;
+  std::vector<text::Problem> warnings;
+  const auto warn = [&warnings](const std::string& field) {
+    warnings.push_back({std::string(engine::setting_ignored_code), "/per_key/" + field,
+                        "is never reached, because the overall " + field +
+                            " is lower; raise that, or lower this"});
+  };
+  // The other overlap policies count a key's waiting jobs against its concurrency.
+  const bool only_waits = definition.overlap == engine::Overlap::queue_all ||
+                          definition.overlap == engine::Overlap::debounce;
+  if (only_waits && overall.concurrency != 0 && keyed.concurrency > overall.concurrency) {
+    warn("concurrency");
+  }
+  if (keyed.interval < overall.interval && keyed.burst >= overall.burst) warn("rate");
   return warnings;
 }
 

@@ -15,6 +15,10 @@ namespace stepd::http {
 [[nodiscard]] std::vector<text::Problem> warnings_of_schema(
     const engine::WorkflowLink& workflow, const engine::SemaphoreDefinition* queue);
 
+/// Warns of numbers under `per_key` that the overall ones never let a key reach (J13).
+[[nodiscard]] std::vector<text::Problem> warnings_of_numbers(
+    const engine::SemaphoreDefinition& definition);
+
 struct NamedLimit {
   std::string name{};
   engine::SemaphoreDefinition definition{};  // Its policy says whether it is paused.

@@ -6,6 +6,7 @@
 #include "host/api/definitions/deployment.hpp"
 #include "host/api/schedules/schedule_documents.hpp"
 #include "host/api/webhooks/webhooks.hpp"
+#include "host/definition/ignored_settings.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/spelling.hpp"
 
@@ -50,6 +51,11 @@ std::vector<text::Problem> warnings_of_limit(const engine::SemaphoreDefinition& 
         {"limits_nothing", "/step",
          "has no concurrency, rate or breaker beside it: unless the limit is paused, "
          "it only exempts these calls from limits with a shorter pattern"});
+  }
+  if (std::ranges::all_of(matching, &engine::StepType::is_function)) {
+    warnings.push_back({std::string(engine::setting_ignored_code), "/step",
+                        "matches only workflow functions, to which no limit applies; limit the "
+                        "steps that they call, or give their jobs a queue"});
   }
   const auto check = [&](const std::optional<expression::Expression>& source, const char* pointer,
                          const char* result) {
@@ -101,6 +107,7 @@ void Deployment::check_semaphore(Wanted& wanted) {
   engine::ParsedSemaphore parsed = engine::parse_semaphore(kind, wanted.row.content.view());
   wanted.problems = std::move(parsed.problems);
   if (!wanted.problems.empty()) return;
+  warn(wanted, warnings_of_numbers(parsed.definition));
   if (kind == DefinitionKind::limit) {
     warn(wanted, warnings_of_limit(parsed.definition, *scope_.host.catalogue()));
   }

@@ -4,12 +4,61 @@
 #include <utility>
 
 #include "host/api/definitions/workflow_calls.hpp"
+#include "host/definition/ignored_settings.hpp"
 #include "host/definition/reference.hpp"
 #include "host/schedule/scheduled_job.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 
 namespace stepd::http {
+namespace {
+
+/// Whether two of the next instants are close enough to be caught up together.
+bool may_catch_up_several(const schedule::Schedule& schedule, engine::TimePoint now) {
+  constexpr int instants_max = 24;
+  auto at = schedule.timetable.next(now);
+  for (int tried = 0; tried < instants_max; ++tried) {
+    if (!at) return true;
+    const auto next = schedule.timetable.next(*at);
+    if (next && *next - *at < schedule.catch_up_window) return true;
+    at = next;
+  }
+  return false;
+}
+
+/// Warns of the fields that have no effect beside the others (J13).
+std::vector<text::Problem> ignored_schedule_fields(const schedule::Schedule& schedule,
+                                                   std::string_view document,
+                                                   engine::TimePoint now) {
+  std::vector<text::Problem> warnings;
+  const auto warn = [&](const std::string& field, const char* message) {
+    if (text::child(document, field).empty()) return;
+    warnings.push_back({std::string(engine::setting_ignored_code), "/" + field, message});
+  };
+  if (schedule.catch_up == schedule::CatchUp::none &&
+      schedule.catch_up_window >= std::chrono::minutes(1)) {
+    warn("catch_up_window", "has no effect with catch_up none; remove one of the two");
+  }
+  if (schedule.catch_up == schedule::CatchUp::all && !may_catch_up_several(schedule, now)) {
+    warn("catch_up",
+         "catches up at most one instant, because catch_up_window (default: 1d) holds no more; "
+         "raise that");
+  }
+  if (schedule.timetable.cron) return warnings;
+  if (schedule.jitter > schedule.timetable.every) {
+    warn("jitter", "is cut to the time between two instants; make it shorter than every");
+  }
+  const std::string_view job = schedule.job.view();
+  if (job.find("scheduled_at") == std::string_view::npos &&
+      job.find("previous_at") == std::string_view::npos) {
+    warn("zone",
+         "does not move the instants of every, which count from start or from 1970 in UTC; use "
+         "cron for a local time");
+  }
+  return warnings;
+}
+
+}  // namespace
 
 CheckedSchedule check_schedule(const Scope& scope, const engine::StoredDefinition& row,
                                const engine::WorkflowLookup& lookup) {
@@ -32,6 +81,9 @@ CheckedSchedule check_schedule(const Scope& scope, const engine::StoredDefinitio
       if (each.target != "scheduled_at" && each.target != "previous_at") continue;
       sample.warnings.push_back(engine::placeholder_warning(each, "/job/" + field, true));
     }
+  }
+  for (text::Problem& each : ignored_schedule_fields(parsed.schedule, row.content.view(), now)) {
+    sample.warnings.push_back(std::move(each));
   }
   if (!next) {
     sample.warnings.push_back(

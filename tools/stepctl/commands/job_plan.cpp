@@ -304,7 +304,7 @@ ExitCode run(const Session& session, const PlanJob& command) {
     session.output.print(table_of(*plan, screen) + "\n" + drawing(*plan, screen) + "\n" +
                          totals(*plan, screen));
   }
-  session.output.note(warnings_text(*plan, "", session.output.err()));
+  session.output.note(placed_warnings(*plan, source.file, source.job, session.output.err()));
   return ExitCode::done;
 }
 

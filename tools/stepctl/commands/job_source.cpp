@@ -77,6 +77,18 @@ std::string finding_line(const JobSource& source, std::string_view pointer,
          printable(with_commands(message)) + "\n";
 }
 
+std::string placed_warnings(const json::object& answer, const std::string& file, const JobText& job,
+                            const Screen& screen) {
+  if (file.empty()) return warnings_text(answer, "", screen);
+  std::string lines;
+  for (const json::value& entry : list_at(answer, "warnings")) {
+    if (!entry.is_object()) continue;
+    const std::size_t line = line_at(job, text_at(entry.get_object(), "pointer"));
+    lines += warning_line(entry.get_object(), file + ":" + std::to_string(line), screen);
+  }
+  return lines;
+}
+
 ExitCode refuse_job(const Session& session, const Answer& answer, const JobSource& source,
                     const std::string& place) {
   const json::object problem = parse_object(answer.body).value_or(json::object());

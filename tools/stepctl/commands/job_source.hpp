@@ -30,6 +30,10 @@ struct JobSource {
 [[nodiscard]] std::string finding_line(const JobSource& source, std::string_view pointer,
                                        const std::string& label, const std::string& message);
 
+/// Returns the `warnings` of an answer, each after its file and line. `file` may be empty.
+[[nodiscard]] std::string placed_warnings(const json::object& answer, const std::string& file,
+                                          const JobText& job, const Screen& screen);
+
 /// As `refuse`, but for YAML with the line of each error.
 ExitCode refuse_job(const Session& session, const Answer& answer, const JobSource& source,
                     const std::string& place = {});

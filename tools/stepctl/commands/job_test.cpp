@@ -256,7 +256,7 @@ ExitCode run(const Session& session, const TestJob& command) {
       session.output.note(printable(std::string_view(remark.get_string())) +
                           (command.real ? "\n" : " (stepctl job test FILE --outputs FILE)\n"));
     }
-    session.output.note(warnings_text(*tested, "", session.output.err()));
+    session.output.note(placed_warnings(*tested, source.file, source.job, session.output.err()));
   }
   const bool failed = std::any_of(results.begin(), results.end(), has_failed) ||
                       !text_at(*tested, "cut_short").empty();

@@ -98,7 +98,7 @@ ExitCode submit_one(const Session& session, const SubmitJobs& command, const Job
     return code;
   }
   const std::string id = text_at(*accepted, "id");
-  session.output.note(warnings_text(*accepted, "", screen));
+  session.output.note(placed_warnings(*accepted, source.file, job, screen));
   const bool existing = true_at(*accepted, "existing");
   if (existing) note_existing(session, id, "");
   if (!session.json) session.output.print(id + "\n");
@@ -226,7 +226,7 @@ class BatchSubmit final {
     const std::string id = text_at(*answer, "id");
     ids_.push_back(id);
     if (!session_.json) printed += id + "\n";
-    session_.output.note(warnings_text(*answer, place, screen));
+    session_.output.note(placed_warnings(*answer, name_of(command_), job, screen));
     if (!true_at(*answer, "existing")) return;
     ++existing_;
     note_existing(session_, id, place);

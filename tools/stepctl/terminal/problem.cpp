@@ -136,17 +136,20 @@ std::string error_line(const std::string& message, const Screen& screen) {
   return prefix("", "error", Tone::bad, screen) + printable(message) + "\n";
 }
 
+std::string warning_line(const json::object& warning, const std::string& place,
+                         const Screen& screen) {
+  std::string text = prefix(place, "warning", Tone::warn, screen) +
+                     printable(with_commands(text_at(warning, "message")));
+  const std::string pointer = text_at(warning, "pointer");
+  if (!pointer.empty()) text += " (at " + printable(pointer) + ")";
+  return text + '\n';
+}
+
 std::string warnings_text(const json::object& answer, const std::string& place,
                           const Screen& screen) {
   std::string text;
   for (const json::value& entry : list_at(answer, "warnings")) {
-    if (!entry.is_object()) continue;
-    const json::object& warning = entry.get_object();
-    text += prefix(place, "warning", Tone::warn, screen) +
-            printable(with_commands(text_at(warning, "message")));
-    const std::string pointer = text_at(warning, "pointer");
-    if (!pointer.empty()) text += " (at " + printable(pointer) + ")";
-    text += '\n';
+    if (entry.is_object()) text += warning_line(entry.get_object(), place, screen);
   }
   return text;
 }

@@ -23,6 +23,10 @@ namespace stepd::stepctl {
 /// "error: …" for what this program itself has to say.
 [[nodiscard]] std::string error_line(const std::string& message, const Screen& screen);
 
+/// "PLACE: warning: MESSAGE (at POINTER)".
+[[nodiscard]] std::string warning_line(const json::object& warning, const std::string& place,
+                                       const Screen& screen);
+
 /// The `warnings` of an accepted job, a line each.
 [[nodiscard]] std::string warnings_text(const json::object& answer, const std::string& place,
                                         const Screen& screen);

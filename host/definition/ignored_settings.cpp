@@ -1,0 +1,180 @@
+#include "host/definition/ignored_settings.hpp"
+
+#include <algorithm>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "host/text/json_cursor.hpp"
+#include "host/text/span.hpp"
+
+namespace stepd::engine {
+namespace {
+
+bool only_suspends(std::string_view type) {
+  return type == "wait.event" || type == "wait.sleep" || type == "wait.until";
+}
+
+/// A call of this body that times out is always followed by another.
+bool retries_timeouts_for_ever(const Body& body) {
+  if (body.form != Body::Form::step || !body.job) return false;
+  const StepDefinition& call = body.job->steps.front();
+  return call.timeout && call.snapshot && !call.snapshot->retry.ends() &&
+         !call.snapshot->is_function && !only_suspends(call.type);
+}
+
+/// The earlier clauses take every error that this one names.
+bool is_shadowed(const CatchFilter& filter, std::span<const Handler> earlier) {
+  return !filter.codes.empty() && std::ranges::all_of(filter.codes, [&](const std::string& code) {
+    return std::ranges::any_of(earlier, [&](const Handler& each) {
+      return matches(each.filter, code) && (each.filter.in_doubt || !filter.in_doubt);
+    });
+  });
+}
+
+/// Checks the settings of one step.
+class IgnoredSettings {
+ public:
+  IgnoredSettings(const JobDefinition& job, StepIndex index, Findings& findings)
+      : job_(job), index_(index), step_(job.steps[index]), findings_(findings) {}
+
+  void of_call(const StepTypeSnapshot& type, const Nesting& place) {
+    if (step_.timeout) timeout(type);
+    if (step_.heartbeat) heartbeat(type);
+    if (step_.type == "wait.event") on_timeout();
+    if (step_.retry != RetryOverrides{}) retry(type, place);
+    if (step_.compensate_timeout || step_.compensate_retry != RetryOverrides{}) {
+      compensation(type, place);
+    }
+  }
+
+  void of_flow() {
+    std::string field;
+    for (const Branch& branch : step_.flow->branches) {
+      if (branch.until && branch.until->times_max == 1 && branch.until->every != Duration::zero()) {
+        warn(field + "/every", "has no effect with a single iteration; raise times_max");
+      }
+      for (std::size_t at = 0; at < branch.handlers.size(); ++at) {
+        handler(branch, at, field + pointer_of_handler(branch, at) + "/codes");
+      }
+      field += "/else";
+    }
+  }
+
+ private:
+  void timeout(const StepTypeSnapshot& type) {
+    if (step_.type == "wait.event") {
+      warn("/timeout", "bounds one call, and does not end the wait; move the timeout into args");
+    } else if (type.is_function || only_suspends(step_.type)) {
+      warn("/timeout",
+           "bounds one call, and not the time that " + step_.type +
+               " waits; to bound that, put the step into steps and set the timeout beside those");
+    }
+  }
+
+  void heartbeat(const StepTypeSnapshot& type) {
+    if (only_suspends(step_.type)) {
+      warn("/heartbeat", "has no effect, because no call runs while the step waits; remove it");
+    } else if (type.kind == StepKind::plain && type.timeout != Duration::zero() &&
+               type.heartbeat >= type.timeout) {
+      warn("/heartbeat", "has no effect, because the call times out after " +
+                             text::to_text(type.timeout) +
+                             "; shorten the heartbeat, or raise the timeout");
+    }
+  }
+
+  void on_timeout() {
+    const std::string_view args = step_.args.view();
+    if (text::child(args, "on_timeout") == R"("go_on")" && text::child(args, "timeout").empty()) {
+      warn("/args/on_timeout", "has no effect without a timeout in args; add one");
+    }
+  }
+
+  void retry(const StepTypeSnapshot& type, const Nesting& place) {
+    const bool is_limited = step_.retry.attempts_max.value_or(0) != 0;
+    const bool never_ends = place.past_pivot && !place.is_in_cleanup && !place.may_be_caught;
+    if (is_limited && type.is_function) {
+      warn("/retry/attempts_max",
+           "has no effect on a workflow function, which is retried until it is fixed; set the "
+           "retry policy of its operations");
+    } else if (is_limited && never_ends) {
+      warn("/retry/attempts_max",
+           "does not end the retries after the pivot, where the job only asks for attention; to "
+           "end them, add a catch with in_doubt");
+    }
+    if (type.retry.attempts_max != 1 || !place.past_pivot)
+      delays("/retry", step_.retry, type.retry);
+  }
+
+  void delays(const std::string& field, const RetryOverrides& own, const RetryPolicy& policy) {
+    if (policy.attempts_max == 1 && (own.initial || own.max || own.multiplier || own.jitter)) {
+      warn(field, "sets a backoff, which has no effect with a single attempt; raise attempts_max");
+    } else if (own.initial > policy.max) {
+      warn(field + "/initial",
+           "is cut to max, which is " + text::to_text(policy.max) + " here; set max too");
+    } else if (own.multiplier > 1.0 && policy.initial >= policy.max) {
+      warn(field + "/multiplier",
+           "has no effect, because the first delay is already max; raise max");
+    }
+  }
+
+  void compensation(const StepTypeSnapshot& type, const Nesting& place) {
+    std::string message = "has no effect, because ";
+    if (place.is_in_cleanup && type.kind == StepKind::plain) {
+      message += "this step is not compensated; use retry and timeout for its own calls";
+    } else if (type.is_function) {
+      message += "each operation of a workflow function has its own compensation; set it there";
+    } else if (type.kind == StepKind::plain) {
+      message += step_.type +
+                 " has no compensation; remove it, or add a compensate and set retry and timeout "
+                 "inside that";
+    } else {
+      return delays("/compensate_retry", step_.compensate_retry, type.compensate_retry);
+    }
+    if (step_.compensate_retry != RetryOverrides{}) warn("/compensate_retry", message);
+    if (step_.compensate_timeout) warn("/compensate_timeout", message);
+  }
+
+  void handler(const Branch& branch, std::size_t at, const std::string& field) {
+    const CatchFilter& filter = branch.handlers[at].filter;
+    if (is_shadowed(filter, std::span(branch.handlers).first(at))) {
+      warn(field, "are all taken by earlier clauses; remove this clause, or put it first");
+    } else if (std::ranges::count(filter.codes, timed_out_code) != 0 &&
+               retries_timeouts_for_ever(branch.body)) {
+      warn(field,
+           "does not catch the step's timeout, after which the call is retried without end; set "
+           "retry.attempts_max");
+    }
+  }
+
+  void warn(const std::string& field, std::string message) {
+    findings_.warn({.code = std::string(setting_ignored_code),
+                    .pointer = pointer_of_step(job_, index_) + field,
+                    .message = std::move(message)});
+  }
+
+  const JobDefinition& job_;
+  StepIndex index_;
+  const StepDefinition& step_;
+  Findings& findings_;
+};
+
+}  // namespace
+
+void warn_of_ignored_settings(const JobDefinition& job, const StepGraph& graph,
+                              const Nesting& nesting, Findings& findings) {
+  const auto pivot = pivot_of(job.steps);
+  for (StepIndex index = 0; index < job.steps.size(); ++index) {
+    const StepDefinition& step = job.steps[index];
+    IgnoredSettings check(job, index, findings);
+    if (step.flow) {
+      check.of_flow();
+    } else if (step.snapshot && transaction_of(job) != index) {
+      const bool follows_pivot =
+          pivot && !may_be_skipped(job.steps[*pivot]) && graph.precedes(*pivot, index);
+      check.of_call(*step.snapshot, follows_pivot ? Nesting{.past_pivot = true} : nesting);
+    }
+  }
+}
+
+}  // namespace stepd::engine
