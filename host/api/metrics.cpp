@@ -118,7 +118,7 @@ void write_schedules(Page& page, const ScheduleFigures& figures) {
               "Firings that were not caught up or were refused; absent while there are none.");
   for (const auto& [name, missed] : figures.missed) page.sample(missed, {{"schedule", name}});
   page.family("schedule_skipped_total", "counter",
-              "Firings that the overlap policy dropped; absent while there are none.");
+              "Firings that were dropped before they started; absent while there are none.");
   for (const auto& [name, count] : figures.skipped) page.sample(count, {{"schedule", name}});
   page.gauge("schedules_failing", "Schedules whose last firing was refused.",
              figures.failing.size());

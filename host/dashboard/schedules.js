@@ -10,17 +10,17 @@ import { distance, moment } from "./times.js";
 /**
  * @typedef {import("./definitions.js").Definition & {next_at: ?string, last_at: ?string,
  *   last_job: ?string, missed: number, skipped: number, error: ?string,
- *   consecutive_failures: number, last_failed_job: ?string,
+ *   consecutive_failures: number, last_failed_job: ?string, blocked_by: ?string,
  *   next: string[], next_starts?: string[]}} Schedule
  * @typedef {{id: string, state: string, waits_for: ?string}} JobLine
  * @typedef {{newest: JobLine[], unsettled: JobLine[]}} ScheduleJobs
  */
 
 /** @param {Schedule} schedule */
-function firingState({ paused, attention, next_at: next }) {
+function firingState({ paused, attention, next_at: next, blocked_by: blocked }) {
   if (paused || attention) {
     return [paused && stateMark("paused"), " ",
-      attention && stateMark("failed", say("schedule.failing"))];
+      attention && stateMark("failed", say(blocked ? "schedule.blocked" : "schedule.failing"))];
   }
   return next ? stateMark("running", say("definition.active"))
     : stateMark("cancelled", say("schedule.ended"));

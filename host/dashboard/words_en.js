@@ -213,6 +213,7 @@ export default {
   "schedule.failed": ["last job failed", "last {n} jobs failed"],
   "need.schedule_jobs": ["The last job of {n} schedule failed",
     "The last jobs of {n} schedules failed"],
+  "schedule.blocked": "blocked by a job",
   "schedule.failing": "failing", "schedule.ended": "ended", "schedule.every": "every {span}",
   "schedule.next": "Next firings", "schedule.next_if_resumed": "Next firings if resumed",
   "schedule.unsettled": "Unsettled jobs", "schedule.newest": "Latest jobs",

@@ -153,6 +153,7 @@ export default {
   "definition.tenant": "租户", "definition.failed_at": "失败时间", "definition.error": "错误",
   "definition.failed_job": "最近失败的任务", "schedule.failed": "最近 {n} 个任务失败",
   "need.schedule_jobs": "{n} 个定时调度的最近任务失败",
+  "schedule.blocked": "被任务阻塞",
   "schedule.failing": "触发失败", "schedule.ended": "已结束", "schedule.every": "每 {span}",
   "schedule.next": "接下来的触发时间", "schedule.next_if_resumed": "恢复后的触发时间",
   "schedule.unsettled": "未结束的任务", "schedule.newest": "最近的任务",

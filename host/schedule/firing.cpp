@@ -14,11 +14,31 @@ namespace {
 constexpr engine::Duration tick{1};
 constexpr engine::Duration late_after = std::chrono::minutes(1);
 
+/// A stored instant may come from other rules for its zone, on another host or before an update.
+/// Returns the nearest instant by this host's rules, or `stored` if none is near (K3). A tie goes
+/// to the earlier one, or two hosts could put a firing off for ever.
+TimePoint by_own_rules(const Timetable& timetable, TimePoint stored) {
+  constexpr engine::Duration shift_max = std::chrono::hours(3);
+  if (!timetable.cron || stored != std::chrono::floor<std::chrono::seconds>(stored)) return stored;
+  const TimePoint later = timetable.first_from(stored).value_or(TimePoint::max());
+  if (later == stored) return stored;
+  const auto earlier = timetable.previous(stored);
+  if (earlier && earlier >= timetable.start &&
+      stored - *earlier <= std::min(later - stored, shift_max)) {
+    return *earlier;
+  }
+  return later - stored <= shift_max ? later : stored;
+}
+
 /// When no instant is due. If the clock has been set back, the schedule goes on from the new time,
 /// unless every instant from there to the last firing has fired. Keys stop other repeats.
 std::optional<TimePoint> corrected_due(const Timetable& timetable,
                                        const engine::ScheduleProgress& progress, TimePoint now) {
   const auto next = timetable.next(now);
+  if (next && progress.last_at && progress.unbroken_since && *next != *progress.last_at &&
+      *next == by_own_rules(timetable, *progress.last_at)) {
+    return timetable.next(*next);
+  }
   const bool has_fired = next && progress.unbroken_since && progress.last_at &&
                          *next >= *progress.unbroken_since && *next <= *progress.last_at;
   return has_fired ? timetable.next(*progress.last_at) : next;
@@ -60,6 +80,18 @@ void add_firing(engine::FiringAsked& asked, const Schedule& schedule, const Firi
     progress.unbroken_since = firing.scheduled_at;
   }
   progress.last_at = firing.scheduled_at;
+}
+
+/// The stored due time fires or is counted, even if it is no instant of this timetable (K8).
+FiringPlan plan_of_row(const engine::StoredDefinition& row, const Schedule& schedule, TimePoint now,
+                       std::size_t firings_max) {
+  engine::ScheduleProgress progress = row.progress;
+  if (!progress.due) return plan_firings(schedule, progress, now, firings_max);
+  const bool predates_edit = progress.is_retimed && *progress.due <= std::min(row.at, now);
+  if (!predates_edit) progress.due = by_own_rules(schedule.timetable, *progress.due);
+  FiringPlan plan = plan_firings(schedule, progress, now, firings_max);
+  if (predates_edit && plan.firings.empty() && plan.missed == 0) plan.missed = 1;
+  return plan;
 }
 
 }  // namespace
@@ -114,7 +146,7 @@ std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, Tim
   if (row.damaged) {
     progress.error = engine::damage_of(row.key).what();
   } else if (parsed.problems.empty()) {
-    const FiringPlan plan = plan_firings(parsed.schedule, progress, now, firings_max);
+    const FiringPlan plan = plan_of_row(row, parsed.schedule, now, firings_max);
     progress.due = plan.due;
     progress.missed += plan.missed;
     if (plan.missed != 0) progress.unbroken_since.reset();

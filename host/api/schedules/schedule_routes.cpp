@@ -10,6 +10,7 @@
 #include "host/api/quotas/quota_checks.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/schedules/blocking_job.hpp"
 #include "host/api/schedules/failed_jobs.hpp"
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
@@ -39,7 +40,9 @@ void write_schedule_fields(JsonWriter& json, const Scope& scope,
   json.member("missed", progress.missed);
   json.member("skipped", progress.skipped);
   json.member_or_null("error", progress.error);
-  json.member("attention", !progress.error.empty());
+  const std::optional<engine::JobId> blocking = blocking_job_of(scope, row);
+  write_job_id(json, "blocked_by", blocking);
+  json.member("attention", !progress.error.empty() || blocking.has_value());
   const std::optional<FailedJobs> failed = failed_jobs_of(scope, row);
   json.member("consecutive_failures", failed ? failed->in_a_row : 0);
   write_job_id(json, "last_failed_job", failed ? std::optional(failed->latest) : std::nullopt);

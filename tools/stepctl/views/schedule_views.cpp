@@ -16,6 +16,9 @@ std::string timing_text(const json::object& definition) {
 
 Cell firing_state_cell(const json::object& schedule) {
   const bool paused = true_at(schedule, "paused");
+  if (member(schedule, "blocked_by") != nullptr) {
+    return {paused ? "paused, blocked" : "blocked", Tone::bad};
+  }
   if (true_at(schedule, "attention")) return {paused ? "paused, failing" : "failing", Tone::bad};
   if (paused) return {"paused", Tone::warn};
   if (member(schedule, "next_at") == nullptr) return {"ended", Tone::dim};
@@ -106,6 +109,7 @@ Table facts_of(const Session& session, const json::object& schedule, std::option
   add_line(table, "last firing", moment(schedule, "last_at", now));
   const std::string last = text_at(schedule, "last_job");
   const std::string failed = text_at(schedule, "last_failed_job");
+  add_job(table, session, "blocked by", text_at(schedule, "blocked_by"));
   add_job(table, session, "last job", last);
   if (failed != last) add_job(table, session, "failed job", failed);
   if (const std::int64_t missed = number_at(schedule, "missed"); missed > 0) {
