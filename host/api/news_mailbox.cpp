@@ -54,11 +54,13 @@ void NewsHub::tell(const runtime::JobNews& news) {
 
 void NewsMailbox::post(const std::shared_ptr<SharedNews>& shared) {
   constexpr std::size_t news_max = 4096;
+  constexpr std::size_t news_bytes_max = std::size_t{16} << 20U;
   std::unique_lock lock(mutex_);
   const bool first = content_.news.empty() && content_.dropped == 0;
   if (shared->news.dropped != 0) {
     content_.dropped += shared->news.dropped;
-  } else if (content_.news.size() < news_max) {
+  } else if (content_.news.size() < news_max && content_.bytes < news_bytes_max) {
+    content_.bytes += shared->news.bytes;
     content_.news.push_back(shared);
   } else {
     ++content_.dropped;

@@ -68,6 +68,7 @@ class NewsMailbox {
   struct Content {
     std::deque<std::shared_ptr<SharedNews>> news;
     std::uint64_t dropped = 0;
+    std::size_t bytes = 0;
   };
   [[nodiscard]] Content take();
 

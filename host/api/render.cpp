@@ -9,6 +9,7 @@
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
 #include "host/http/text.hpp"
+#include "host/model/left_out.hpp"
 #include "host/model/name_check.hpp"
 #include "host/model/names.hpp"
 #include "host/model/tags.hpp"
@@ -55,7 +56,9 @@ std::string_view waits_for(const StepState& step) {
 
 /// What a step that succeeded stumbled over before is the journal's business.
 engine::Error error_of(const StepState& step) {
-  if (std::holds_alternative<engine::Succeeded>(step.condition)) return {};
+  if (std::holds_alternative<engine::Succeeded>(step.condition)) {
+    return step.is_output_left_out ? engine::output_left_out() : engine::Error{};
+  }
   if (std::holds_alternative<engine::Skipped>(step.condition)) return {};
   if (const auto* parked = std::get_if<engine::Parked>(&step.condition)) {
     if (parked->error != engine::Error{}) return parked->error;

@@ -117,7 +117,7 @@ void Engine::State::follow_up(ActiveJob& active) {
     }
     if (!may_call(active, step)) continue;
     active.queue(step);
-    const bool quick = lanes.is_quick(called_type(active.state(), step));
+    const bool quick = !active.size.is_large() && lanes.is_quick(called_type(active.state(), step));
     const Duration waits_since = now.steady.time_since_epoch();
     lanes.wait(active.tenant->lane_share(active.state().definition->is_own), quick,
                {active.state().id, step},
@@ -185,7 +185,8 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
     workers.take(slot);
   } else {
     // Quick calls are sent ahead as they are, before anybody could put a secret in.
-    request->quick = request->secrets.empty() && lanes.is_quick(request->type);
+    request->quick =
+        request->secrets.empty() && !active.size.is_large() && lanes.is_quick(request->type);
     lanes.take(active.tenant->lane_share(definition.is_own), request->quick);
   }
   if (tenants.quotas()) update_at_quota(*active.tenant);
@@ -267,6 +268,7 @@ void Engine::State::record_new(ActiveJob& active, JobHead head, bool claimed) {
   NewJob job = new_job(active.state().id, std::move(*active.acceptance), encode(draft.entries),
                        std::move(head));
   job.claimed = claimed;
+  active.size.add_rows(active.state(), job.first_row.size());
   job.permits = active.permits.take_changes(now.wall, false);
   for (std::string& tag : failure_tags(*active.state().definition, draft.entries)) {
     job.tags.push_back(std::move(tag));
@@ -310,6 +312,7 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
   if (!draft.entries.empty()) {
     change.row = active.state().rows;
     change.entries = encode(draft.entries);
+    active.size.add_rows(active.state(), change.entries.size());
     change.tags = failure_tags(*active.state().definition, draft.entries,
                                draft.failed_types ? *draft.failed_types : FailedTypes{});
     if (change.permits) tag_for_breakers(change);
@@ -433,7 +436,7 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   // On disk, a job of stepd's own would wait behind the backlog of its tenant's quota (Q12).
   if (job.definition->is_own && active.tenant->quota.calls_max != 0) return false;
   if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;
-  const bool crowded = jobs_in_window() * 2 > settings.window && store_has_more;
+  const bool crowded = (places() * 2 > settings.window && store_has_more) || lacks_bytes();
   return *look_at - now.steady > (crowded ? set_aside_when_crowded : settings.set_aside_after);
 }
 

@@ -197,6 +197,7 @@ struct StepState {
   bool has_returned = false;               // Its function has returned, and the host ends it (H4).
   Duration request_timeout{};              // It was recorded with the last call (C8).
   std::optional<Unanswered> unanswered{};
+  bool is_output_left_out = false;  // Its output, or a part of it, was too large to keep (F4).
   friend bool operator==(const StepState&, const StepState&) = default;
 };
 

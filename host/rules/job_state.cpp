@@ -8,6 +8,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
+#include "host/model/left_out.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -91,6 +92,9 @@ class Fold {
     }
     if (entry.outcome == OutcomeKind::succeeded) {
       if (step.phase != Phase::compensate) step.output = entry.output;
+      if (entry.error.code == output_left_out_code && job_.definition->steps[entry.step].flow) {
+        step.is_output_left_out = true;
+      }
       step.last_error = {};
     } else {
       step.last_error = entry.error;

@@ -12,6 +12,7 @@
 
 #include "host/definition/field_reader.hpp"
 #include "host/definition/step_graph.hpp"
+#include "host/model/left_out.hpp"
 #include "host/model/names.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/text/completed.hpp"
@@ -169,6 +170,7 @@ Resolution job_output(const JobState& job, std::size_t bytes_max) {
     return resolve_template(job.definition->output.view(), document, bytes_max);
   }
   const std::vector<StepIndex> last = last_steps(job.definition->steps);
+  if (last.size() == 1 && job.steps[last.front()].is_output_left_out) return output_left_out();
   return last.size() == 1 ? job.steps[last.front()].output : text::JsonText();
 }
 

@@ -270,6 +270,7 @@ void Committer::carry_out(Consequences consequences) {
 }
 
 void Committer::serve_requests() {
+  loaded_bytes_ = 0;
   for (bool is_done = true; is_done && !requests_.empty();) {
     is_done = serve(requests_.front());
     if (is_done) requests_.pop_front();
@@ -303,17 +304,6 @@ bool Committer::serve(const engine::StoreRequest& request) {
            settings_.offer_max;
   }
   return true;
-}
-
-void Committer::load(engine::JobId id) {
-  if (at_.log == nullptr) {
-    return put_event(engine::JobLoaded{.id = id, .job = at_.store.load(settings_.epoch, id)});
-  }
-  storage::SharedLoad loaded = at_.log->store().load_shared(settings_.epoch, id);
-  put_event(engine::JobLoaded{.id = id,
-                              .job = std::move(loaded.job),
-                              .held_elsewhere = loaded.held_elsewhere,
-                              .fencing_token = at_.log->store().fencing_token()});
 }
 
 /// If the read fails, `database_is_back` asks for it again.

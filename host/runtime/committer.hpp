@@ -188,6 +188,7 @@ class Committer {
   std::deque<Waiting> turns_;
   Batch batch_;  // not empty while the disk is full: held
   std::deque<engine::StoreRequest> requests_;
+  std::size_t loaded_bytes_ = 0;  // The requests since the last commit have loaded so much.
   std::deque<Unbundling> unbundlings_;
   std::optional<engine::SteadyPoint> unbundle_at_;  // the last try found no room
   bool blocked_ = false;  // something is held until `retry_at_`; a try at it is made unblocked

@@ -96,7 +96,7 @@ class Rollback {
       if (auto outcome = advance(index)) return outcome;
     }
     std::size_t bytes = 0;
-    while (next != 0 && progress_.open.size() < parallel_ && bytes <= started_bytes_max) {
+    while (next != 0 && bytes <= started_bytes_max && progress_.open.size() < parallel_) {
       const std::size_t started = spawns_.size();
       if (auto outcome = advance(--next)) return outcome;
       if (parallel_ > 1 && spawns_.size() != started) bytes += spawn_bytes(spawns_.back());

@@ -97,6 +97,7 @@ struct JobNews {
   std::string step;  // progress
   std::uint32_t permille = 0;
   std::string note;
+  std::size_t bytes = 0;  // The encoded row has this size.
 };
 
 /// How the host is doing; `storage_trouble` is empty when all is well.

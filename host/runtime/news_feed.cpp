@@ -39,15 +39,21 @@ std::unique_ptr<Host::Subscription> NewsFeed::subscribe(
 
 void NewsFeed::publish(std::vector<Row> rows) {
   mailbox_.put([&](std::vector<Piece>& pieces) {
-    const std::size_t room = capacity_ - std::min(capacity_, pieces.size());
-    const std::size_t taken = std::min(room, rows.size());
-    for (std::size_t row = 0; row < taken; ++row) pieces.emplace_back(std::move(rows[row]));
+    constexpr std::size_t row_bytes_max = std::size_t{32} << 20U;
+    if (pieces.empty()) row_bytes_ = 0;
+    std::size_t taken = 0;
+    for (; taken < rows.size() && pieces.size() < capacity_ && row_bytes_ < row_bytes_max;
+         ++taken) {
+      row_bytes_ += rows[taken].entries.size();
+      pieces.emplace_back(std::move(rows[taken]));
+    }
     dropped_ += rows.size() - taken;
   });
 }
 
 void NewsFeed::publish(JobNews progress) {
   mailbox_.put([&](std::vector<Piece>& pieces) {
+    if (pieces.empty()) row_bytes_ = 0;
     if (pieces.size() < capacity_) {
       pieces.emplace_back(std::move(progress));
     } else {
@@ -73,6 +79,7 @@ void NewsFeed::run() {
       news.job = row.job;
       news.row = row.number;
       news.at = row.at;
+      news.bytes = row.entries.size();
       news.entries = engine::decode_entries(row.entries);
       tell(news);
     }

@@ -58,6 +58,7 @@ class NewsFeed {
   std::atomic<std::size_t> listeners_{0};
   std::atomic<std::uint64_t> dropped_{0};  // nobody has been told of yet
   Mailbox<std::vector<Piece>> mailbox_;
+  std::size_t row_bytes_ = 0;  // The rows in the mailbox have this size. Its lock guards this.
 
   std::mutex mutex_;  // guards the map, and is held while they are told
   std::map<std::uint64_t, std::function<void(const JobNews&)>> told_;

@@ -56,6 +56,8 @@ set(quick_on_postgres
   "D10: a saga is not called"
   "D10: a subscriber's damaged job"
   "D10: damaged definitions"
+  "D13 D14: large jobs wait"
+  "D13: large bodies"
   "U2: a worker executes"
   "U6: a worker's latest checkpoint"
   "H1 H2 H4: results come in settling order"

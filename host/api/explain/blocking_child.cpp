@@ -18,6 +18,7 @@
 #include "host/runtime/functions/function_record.hpp"
 #include "host/runtime/verbs/step_path.hpp"
 #include "host/text/json_cursor.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::http {
 namespace {
@@ -152,8 +153,17 @@ class BlockerSearch {
 
   std::optional<Blocker> held_child(engine::JobId parent, engine::StepIndex step) {
     std::size_t read = 0;
-    for (const storage::ChildLine& child :
-         reader_.children(parent, storage::ChildPlace{step, ""}, children_listed_max)) {
+    const auto read_heads = [&](const storage::ChildLine* last, std::size_t count) {
+      storage::ChildPlace after{.step = step, .key = ""};
+      if (last != nullptr) after = {.step = last->step, .key = last->key};
+      auto lines = reader_.children(parent, after, count);
+      for (storage::ChildLine& line : lines) {
+        if (line.outcome) line.outcome = engine::ChildOutcome{};
+      }
+      return lines;
+    };
+    const auto page = storage::read_page<storage::ChildLine>(children_listed_max, read_heads);
+    for (const storage::ChildLine& child : page.lines) {
       if (child.step != step || read == iterations_read_max) break;
       if (child.outcome) continue;
       ++read;
