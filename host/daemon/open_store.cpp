@@ -81,19 +81,19 @@ void OpenStore::open_postgres(const Config& config) {
     is_locked ? timer.arm(plugin::time_since_boot() + lease) : timer.disarm();
   };
   auto store = std::make_unique<storage::PostgresStore>(
-      url, storage::PostgresOptions{.listeners = {warn, watch}});
+      url, storage::PostgresOptions{.listeners = {warn, watch}, .spares = &spares_});
   shared_ = store.get();
   log_writer_ = store.get();
   store_ = std::move(store);
-  auto reader = std::make_unique<storage::PostgresReader>(url);
+  auto reader = std::make_unique<storage::PostgresReader>(url, 4, &spares_);
   read_failure_ = [&reads = *reader] { return reads.trouble(); };
   survey_ = reader.get();
   log_reader_ = reader.get();
   reader_ = std::move(reader);
-  access_ = std::make_unique<storage::PostgresAccess>(url);
-  committer_reader_ = std::make_unique<storage::PostgresReader>(url, 1);
+  access_ = std::make_unique<storage::PostgresAccess>(url, &spares_);
+  committer_reader_ = std::make_unique<storage::PostgresReader>(url, 1, &spares_);
   hosts_ = std::make_unique<storage::PostgresHosts>(
-      url, storage::postgres::ConnectionListeners{.on_warning = warn});
+      url, storage::postgres::ConnectionListeners{.on_warning = warn}, &spares_);
   // A receiver keeps its connection, and unconfirmed messages, from one call to the next.
   for (const BrokerConfig& broker : config.brokers) {
     single_host_types_.push_back(broker.driver + ".receive");

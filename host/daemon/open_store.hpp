@@ -14,6 +14,7 @@
 #include "storage/access_store.hpp"
 #include "storage/hosts.hpp"
 #include "storage/job_logs.hpp"
+#include "storage/postgres/connection_pool.hpp"
 #include "storage/sqlite/folder_lock.hpp"
 #include "storage/survey.hpp"
 
@@ -55,6 +56,7 @@ class OpenStore {
   engine::SteadyPoint warned_at_{};
   std::function<std::string()> read_failure_;
   std::optional<storage::sqlite::FolderLock> lock_;  // a SQLite store takes it itself
+  storage::postgres::SpareConnections spares_;
   std::unique_ptr<storage::Store> store_;
   std::unique_ptr<storage::Reader> reader_;
   storage::Survey* survey_ = nullptr;            // `reader_`

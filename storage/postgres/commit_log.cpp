@@ -98,7 +98,9 @@ void CommitLog::limit_silence(engine::Duration limit) {
 void CommitLog::write(Epoch epoch, const Work& work) try {
   for (bool is_repeated = false;; is_repeated = true) {
     try {
-      return write_or_fail(epoch, work);
+      share_.before_write();
+      write_or_fail(epoch, work);
+      return share_.after_write(rows_of_others_);
     } catch (const DatabaseError& error) {
       if (epoch == Epoch{} || !may_concern_one_record(error.state)) throw;
       require_writable(epoch);
@@ -218,6 +220,7 @@ Rows CommitLog::send_read(const char* function, Epoch epoch) {
 }
 
 void CommitLog::take(LogRow row) {
+  if (row.place.number != last_written_) ++rows_of_others_;
   if (row.news && row.place == unanswered_) unanswered_.reset();
   if (row.news && listener_) listener_(row.place.epoch, *row.news);
   row.news.reset();

@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 
+#include "storage/postgres/failures/lock_share.hpp"
 #include "storage/postgres/log_row.hpp"
 #include "storage/postgres/write_transaction.hpp"
 
@@ -59,7 +60,9 @@ class CommitLog {
   Connection& connection_;
   Listener listener_;
   std::int64_t rows_kept_;
+  LockShare share_{connection_};
   LogRow last_;
+  std::int64_t rows_of_others_ = 0;
   std::int64_t last_written_ = 0;
   std::optional<LogPlace> unanswered_;  // a commit whose answer was lost, until its row is read
   std::string silence_max_ms_ = "6000";

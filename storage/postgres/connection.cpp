@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "storage/postgres/connection_pool.hpp"
 #include "storage/postgres/failures/sqlstates.hpp"
 
 namespace stepd::storage::postgres {
@@ -138,12 +139,43 @@ bool Connection::is_usable() {
   return ::poll(&socket, 1, 0) == 0;
 }
 
-/// The settings before `dbname` are defaults, which the URL may override. Only the blocking call
-/// goes on to the next host of a URL when one is silent.
 void Connection::connect() {
   if (options_.interrupted != nullptr && options_.interrupted->load()) fail("stepd is ending");
   if (is_usable()) return;
   close();
+  try {
+    open();
+  } catch (const DatabaseError& refusal) {
+    if (refusal.kind != Kind::away || !adopt_spare()) throw;
+    warn(std::string("an idle connection replaces one that cannot be opened: ") + refusal.what());
+  }
+}
+
+/// Closing the idle session would only free its slot for another client of the server. It is tried
+/// first, because a long wait for a server that has vanished would delay a failover.
+bool Connection::adopt_spare() try {
+  const auto spare = options_.spares != nullptr ? options_.spares->take() : nullptr;
+  if (!spare) return false;
+  spare->options_.silence_max = std::chrono::seconds(1);
+  spare->run({{.sql = "SELECT 1"}});
+  std::swap(connection_, spare->connection_);
+  std::swap(prepared_, spare->prepared_);
+  return true;
+} catch (const DatabaseError&) {
+  return false;
+}
+
+std::chrono::steady_clock::duration Connection::ping() {
+  connect();
+  const auto sent_at = std::chrono::steady_clock::now();
+  run({{.sql = "SELECT 1"}});
+  note_transfer();
+  return std::chrono::steady_clock::now() - sent_at;
+}
+
+/// The settings before `dbname` are defaults, which the URL may override. Only the blocking call
+/// goes on to the next host of a URL when one is silent.
+void Connection::open() {
   static_cast<void>(describe(options_.url));
   // The TCP settings notice within five seconds that the server's machine is gone.
   constexpr std::array<const char*, 9> keywords{

@@ -85,12 +85,15 @@ struct ConnectionListeners {
   std::function<void(bool)> on_locked_round_trip{};
 };
 
+class SpareConnections;
+
 struct ConnectionOptions {
   std::string url{};  // a libpq connection string
   /// With no byte from or to the server for so long, the connection counts as lost.
   std::chrono::milliseconds silence_max = std::chrono::seconds(30);
   const std::atomic<bool>* interrupted = nullptr;  // once true, every wait ends with `broken`
   ConnectionListeners listeners{};
+  SpareConnections* spares = nullptr;  // It supplies a session if the server refuses a new one.
 };
 
 /// The server and database of a connection string, without its password: "db1:5432/stepd". Throws
@@ -135,6 +138,8 @@ class Connection {
   void roll_back() noexcept;
   /// Like `sync` with nothing queued, but it connects.
   void connect();
+  /// Measures a round trip without work, outside a transaction. It counts as a transfer.
+  [[nodiscard]] std::chrono::steady_clock::duration ping();
   /// How often `sync` has sent something.
   [[nodiscard]] std::uint64_t round_trips() const { return round_trips_; }
   [[nodiscard]] const std::string& url() const { return options_.url; }
@@ -154,6 +159,8 @@ class Connection {
   };
   using Result = std::shared_ptr<pg_result>;
 
+  void open();
+  [[nodiscard]] bool adopt_spare();
   void close() noexcept;
   void note_round_trip(bool is_under_way) const;
   void note_transfer() { transferred_at_ = std::chrono::steady_clock::now(); }

@@ -2,6 +2,35 @@
 
 namespace stepd::storage::postgres {
 
+std::unique_ptr<Connection> SpareConnections::take() {
+  const std::scoped_lock lock(mutex_);
+  std::vector<std::unique_lock<std::mutex>> pool_locks;
+  pool_locks.reserve(pools_.size());
+  ConnectionPool* fullest = nullptr;
+  for (ConnectionPool* pool : pools_) {
+    pool_locks.emplace_back(pool->mutex_);
+    std::erase_if(pool->idle_, [](const auto& each) { return !each->is_usable(); });
+    if (pool->idle_.size() > (fullest != nullptr ? fullest->idle_.size() : 0)) fullest = pool;
+  }
+  if (fullest == nullptr) return nullptr;
+  auto spare = std::move(fullest->idle_.back());
+  fullest->idle_.pop_back();
+  return spare;
+}
+
+ConnectionPool::ConnectionPool(ConnectionOptions options, std::size_t size_max)
+    : options_(std::move(options)), size_max_(size_max) {
+  if (options_.spares == nullptr) return;
+  const std::scoped_lock lock(options_.spares->mutex_);
+  options_.spares->pools_.push_back(this);
+}
+
+ConnectionPool::~ConnectionPool() {
+  if (options_.spares == nullptr) return;
+  const std::scoped_lock lock(options_.spares->mutex_);
+  std::erase(options_.spares->pools_, this);
+}
+
 ConnectionPool::Borrowed ConnectionPool::borrow() {
   const auto deadline = std::chrono::steady_clock::now() + options_.silence_max;
   std::unique_lock lock(mutex_);
@@ -30,7 +59,10 @@ ConnectionPool::Borrowed ConnectionPool::borrow() {
 /// It connects without the mutex. If that fails, it returns null while the pool has other
 /// connections, and throws otherwise.
 std::unique_ptr<Connection> ConnectionPool::open(std::unique_lock<std::mutex>& lock) {
-  auto connection = std::make_unique<Connection>(options_);
+  ConnectionOptions options = options_;
+  // A pool that has a connection waits for it, and leaves the other pools theirs.
+  if (borrowed_ != 0) options.spares = nullptr;
+  auto connection = std::make_unique<Connection>(std::move(options));
   std::optional<StoreError> failure;
   ++opening_;
   lock.unlock();

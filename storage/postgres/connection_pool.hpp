@@ -9,11 +9,28 @@
 
 namespace stepd::storage::postgres {
 
+class ConnectionPool;
+
+/// The idle connections in all pools of one host, which it outlives (N16). Any thread.
+class SpareConnections {
+ public:
+  /// Removes one from the pool that has the most. It returns null if none is idle.
+  [[nodiscard]] std::unique_ptr<Connection> take();
+
+ private:
+  friend class ConnectionPool;
+
+  std::mutex mutex_;  // It guards `pools_`, and is locked before the mutex of a pool.
+  std::vector<ConnectionPool*> pools_;
+};
+
 /// Up to `size_max` connections, made as they are needed. Any thread.
 class ConnectionPool {
  public:
-  ConnectionPool(ConnectionOptions options, std::size_t size_max)
-      : options_(std::move(options)), size_max_(size_max) {}
+  ConnectionPool(ConnectionOptions options, std::size_t size_max);
+  ConnectionPool(const ConnectionPool&) = delete;
+  ConnectionPool& operator=(const ConnectionPool&) = delete;
+  ~ConnectionPool();
 
   struct Return {
     ConnectionPool* pool = nullptr;
@@ -30,6 +47,8 @@ class ConnectionPool {
   [[nodiscard]] std::string trouble() const;
 
  private:
+  friend class SpareConnections;
+
   [[nodiscard]] std::unique_ptr<Connection> open(std::unique_lock<std::mutex>& lock);
 
   const ConnectionOptions options_;

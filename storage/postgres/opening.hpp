@@ -12,6 +12,7 @@ struct PostgresOptions {
   bool needs_fsync = true;  // tests do without
   std::int64_t log_rows_kept = postgres::CommitLog::rows_kept_default;
   postgres::ConnectionListeners listeners{};
+  postgres::SpareConnections* spares = nullptr;
 };
 
 namespace postgres {

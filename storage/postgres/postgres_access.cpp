@@ -118,8 +118,9 @@ std::vector<AuditRow> audit_rows(Connection& connection, std::int64_t after, std
 
 }  // namespace postgres
 
-PostgresAccess::PostgresAccess(const std::string& url)
-    : pool_({.url = url, .silence_max = postgres::access_silence_max}, 2), searches_(url, 1) {}
+PostgresAccess::PostgresAccess(const std::string& url, postgres::SpareConnections* spares)
+    : pool_({.url = url, .silence_max = postgres::access_silence_max, .spares = spares}, 2),
+      searches_(url, 1, spares) {}
 
 template <class... Values>
 postgres::Rows PostgresAccess::run(std::string sql, const Values&... values) {

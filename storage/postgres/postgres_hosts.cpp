@@ -36,10 +36,17 @@ HostList host_list_of(const postgres::Rows& rows) {
 
 }  // namespace
 
-PostgresHosts::PostgresHosts(const std::string& url, const postgres::ConnectionListeners& listeners)
-    : pool_({.url = url, .silence_max = std::chrono::seconds(5), .listeners = listeners}, 3),
-      beat_connection_(
-          {.url = url, .silence_max = std::chrono::seconds(2), .listeners = listeners}) {}
+PostgresHosts::PostgresHosts(const std::string& url, const postgres::ConnectionListeners& listeners,
+                             postgres::SpareConnections* spares)
+    : pool_({.url = url,
+             .silence_max = std::chrono::seconds(5),
+             .listeners = listeners,
+             .spares = spares},
+            3),
+      beat_connection_({.url = url,
+                        .silence_max = std::chrono::seconds(2),
+                        .listeners = listeners,
+                        .spares = spares}) {}
 
 HostList PostgresHosts::beat(Epoch epoch, std::uint64_t calls_running) {
   return beat_in_trouble(epoch, calls_running, {});

@@ -13,7 +13,8 @@ namespace stepd::storage {
 class PostgresHosts final : public Hosts {
  public:
   explicit PostgresHosts(const std::string& url,
-                         const postgres::ConnectionListeners& listeners = {});
+                         const postgres::ConnectionListeners& listeners = {},
+                         postgres::SpareConnections* spares = nullptr);
 
   [[nodiscard]] HostList beat(Epoch epoch, std::uint64_t calls_running) override;
   [[nodiscard]] HostList beat_in_trouble(Epoch epoch, std::uint64_t calls_running,

@@ -17,8 +17,9 @@ namespace stepd::storage {
 class PostgresReader final : public Reader, public Survey, public JobLogReader {
  public:
   /// Any thread. It connects when it is first used.
-  explicit PostgresReader(std::string url, std::size_t connections_max = 4)
-      : source_(std::move(url), connections_max) {}
+  explicit PostgresReader(std::string url, std::size_t connections_max = 4,
+                          postgres::SpareConnections* spares = nullptr)
+      : source_(std::move(url), connections_max, spares) {}
   /// Reads within the transaction that is open on this connection, which it borrows. One thread.
   explicit PostgresReader(postgres::Connection& open) : source_(open) {}
 

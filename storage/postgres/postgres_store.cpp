@@ -13,8 +13,10 @@ namespace stepd::storage {
 using LogTransaction = postgres::CommitLog::Transaction;
 
 PostgresStore::PostgresStore(std::string url, const PostgresOptions& options)
-    : connection_(
-          {.url = std::move(url), .interrupted = &interrupted_, .listeners = options.listeners}),
+    : connection_({.url = std::move(url),
+                   .interrupted = &interrupted_,
+                   .listeners = options.listeners,
+                   .spares = options.spares}),
       was_copy_(postgres::open_store(connection_, options)),
       log_(
           connection_,

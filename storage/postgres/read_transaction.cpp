@@ -29,9 +29,10 @@ void ReadTransaction::finish() {
   connection_.sync();
 }
 
-ReadSource::ReadSource(std::string url, std::size_t connections_max)
+ReadSource::ReadSource(std::string url, std::size_t connections_max, SpareConnections* spares)
     : pool_(std::make_unique<ConnectionPool>(
-          ConnectionOptions{.url = std::move(url), .silence_max = read_silence_max},
+          ConnectionOptions{
+              .url = std::move(url), .silence_max = read_silence_max, .spares = spares},
           connections_max)) {}
 
 }  // namespace stepd::storage::postgres

@@ -254,12 +254,12 @@ class ClusterStorm:
 
     def change_password(self, host, held):
         with self.altered([host], "PASSWORD 'changed'", f"PASSWORD '{PASSWORD}'"):
-            host.proxy.cut_writer()
+            host.proxy.cut_all_but_heartbeat()
             self.wait_for_prompt_takeover(host, held)
 
     def exhaust_connections(self, host, held):
         with self.altered([host], "CONNECTION LIMIT 0", "CONNECTION LIMIT -1"):
-            host.proxy.cut_writer()
+            host.proxy.cut_all_but_heartbeat()
             self.wait_for_prompt_takeover(host, held)
 
     def limit_statements(self, host, held):

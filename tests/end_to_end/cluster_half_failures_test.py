@@ -38,7 +38,7 @@ def fail_writes(server, table, state, condition="true"):
           WHEN ({condition}) EXECUTE FUNCTION fail()""")
 
 
-@case("N16: a host that has lost only its writing connection gives way")
+@case("N16: a host that has only the connection of its heartbeats gives way")
 def _(daemon):
     with Cluster(daemon) as cluster:
         stale = cluster.add_behind_proxy(cluster.server.new_login("stale"), lease=LEASE)
@@ -47,7 +47,7 @@ def _(daemon):
         job = run_on(stale, witness)
 
         cluster.server.sql("ALTER ROLE stepd_stale PASSWORD 'changed'")
-        stale.proxy.cut_writer()
+        stale.proxy.cut_all_but_heartbeat()
         began = time.monotonic()
 
         wait_for("it gives way", lambda: "this host gives way" in log_of(stale))

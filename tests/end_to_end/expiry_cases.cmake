@@ -6,7 +6,7 @@ set(about_expiry
   "N4 N2: a frozen host is killed"
   "N4 N6 N12: a host that is cut off"
   "N3 N6 N13: an outage longer than the lease"
-  "N16: a host that has lost only"
+  "N16: a host that has only the connection"
   "N16: a host whose every write stalls"
   "N2 N3: hosts work and fail over through PgBouncer"
   # A worker with a lease of 4 s stops its calls after 2 s without an answered ping (U6).

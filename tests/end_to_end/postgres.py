@@ -192,7 +192,8 @@ class Proxy:
         self._flows = {name: threading.Event()
                        for name in ("requests", "answers", "writer", "full speed")}
         self._rate = float("inf")
-        self._writer = self._deaf = None
+        self._latency = 0
+        self._writer = self._heartbeat = self._deaf = None
         self._lock = threading.Lock()
         self._sockets = set()
         self._trap = None
@@ -220,14 +221,20 @@ class Proxy:
             if silent:
                 self._flows[direction].clear()
 
-    def slow_down(self, rate):
-        """Limits each direction of each connection to `rate` bytes a second, until `restore`."""
-        self._rate = rate
+    def slow_down(self, rate=float("inf"), latency=0):
+        """Limits each direction of each connection to `rate` bytes a second, and delays it by
+        `latency` seconds, until `restore`."""
+        self._rate, self._latency = rate, latency
         self._flows["full speed"].clear()
 
     def cut_writer(self):
         """Closes only the connection on which the host writes."""
         self._shut(self._writer)
+
+    def cut_all_but_heartbeat(self):
+        """Leaves the host its lease, and no idle connection that could replace the writing one."""
+        with self._lock:
+            self._shut(*self._sockets.difference(self._heartbeat))
 
     def silence_writer(self, answers=True):
         """Silences only that connection, from the next time that it holds the store's lock until
@@ -297,13 +304,15 @@ class Proxy:
 
     def _pace(self, data):
         """Holds the data back for as long as the slow link needs, or until `restore`."""
-        self._flows["full speed"].wait(len(data) / self._rate)
+        self._flows["full speed"].wait(self._latency + len(data) / self._rate)
 
     def _pass_requests(self, client, server):
         trap, tail, holds_lock = None, b"", False
         while data := client.recv(1 << 16):
             self._flows["requests"].wait()
             self._pace(data)
+            if b"UPDATE host SET calls_running" in data:
+                self._heartbeat = (client, server)
             # A new connection for writing may take the lock before it has read the log.
             succeeds_silenced = b"FROM begin_write(" in data and not self._flows["writer"].is_set()
             if b"FROM read_log(" in data or succeeds_silenced:
