@@ -94,14 +94,17 @@ engine::TimePoint fill_from(const fs::path& backup, const fs::path& folder) {
   return made_at;
 }
 
-void take_over_dump(const std::string& url) {
+void take_over_dump(const std::string& url, bool keeps_tokens) {
   const std::string place = storage::postgres::describe(url);
   storage::postgres::Connection connection({.url = url});
   if (!storage::postgres::server_condition(connection).has_store) {
     throw std::runtime_error("there are no jobs in PostgreSQL at " + place +
                              "; restore the dump first, or name another database (--store)");
   }
-  const storage::PostgresStore store(url, {.is_moved = true});
+  const storage::PostgresStore store(url, {.is_moved = true, .keeps_tokens = keeps_tokens});
+  if (store.was_copy() && !keeps_tokens) {
+    log::info("all tokens are revoked; create new ones with: stepctl token add");
+  }
   log::info("jobs go on here once stepd is started" + log::field("store", place));
 }
 
@@ -151,8 +154,8 @@ void compact_store(const Config& config) {
             << " MB, and shrinks by itself when jobs are removed.\n";
 }
 
-void take_over_moved(const Config& config) {
-  if (!config.store.url.empty()) return take_over_dump(config.store.url);
+void take_over_moved(const Config& config, bool keeps_tokens) {
+  if (!config.store.url.empty()) return take_over_dump(config.store.url, keeps_tokens);
   const fs::path& state_dir = config.state_dir;
   require_store_present(config);
   require_jobs(state_dir);

@@ -133,7 +133,7 @@ int run_or_restart(const Run& command, const LoadedConfig& loaded, const Surroun
   std::string remedy = "look at " + place_of_store(loaded.config);
   try {
     if (command.moved) {
-      take_over_moved(loaded.config);
+      take_over_moved(loaded.config, command.keep_tokens);
       return exit_ok;
     }
     const RaisedFileLimit open_files;

@@ -23,7 +23,24 @@ void require_all_settled(Connection& connection) {
                        "jobs (" +
                        std::to_string(unsettled) +
                        "). They would run twice if the original runs, too. If it will never run "
-                       "again, run `stepd --moved` once with the same store, and start as before");
+                       "again, run `stepd --moved` once with the same store, and start as before. "
+                       "That revokes all tokens, unless you add --keep-tokens");
+}
+
+/// Tokens are not revoked unasked, because a major upgrade of the server also looks like a copy.
+void require_no_tokens(Connection& connection) {
+  if (connection.query("SELECT 1 FROM token WHERE revoked_at IS NULL LIMIT 1").empty()) return;
+  throw StoreError(
+      StoreError::Kind::broken,
+      "PostgreSQL at " + describe(connection.url()) +
+          ": the store is a copy, or was restored or upgraded, and has tokens that "
+          "may have been revoked since. Run `stepd --moved` once with the same store to "
+          "revoke them all, or add --keep-tokens if the copy is up to date");
+}
+
+void require_harmless_copy(Connection& connection) {
+  require_all_settled(connection);
+  require_no_tokens(connection);
 }
 
 /// It ends no session that holds the lock: that may be `stepd --move-jobs`.
@@ -75,12 +92,17 @@ void migrate_store(Connection& connection) {
 }
 
 /// The hosts on record are the original's. It may have used higher numbers since the copy was made.
-void take_over_copy(Connection& connection, bool is_moved) {
+void take_over_copy(Connection& connection, const PostgresOptions& options) {
   CommitLog(connection).write_as_nobody([&](CommitLog::Transaction& transaction) {
     const auto store = find_store(connection);
     if (!store || !store->is_copy) return transaction.discard();
-    if (!is_moved) require_all_settled(connection);
+    if (!options.is_moved) require_harmless_copy(connection);
     if (store->version < schema_version) set_replica_identities(connection);
+    if (!options.keeps_tokens) {
+      connection.send(std::string("UPDATE token SET revoked_at = ") + database_now +
+                      " WHERE revoked_at IS NULL");
+      connection.send("DELETE FROM session");
+    }
     transaction.raise_numbers();
     renew_mark(connection);
     end_all_hosts(transaction);
@@ -93,7 +115,7 @@ void require_usable(const std::string& url, const PostgresOptions& options) {
   Connection connection({.url = url});
   require_fit_server(connection, options.needs_fsync);
   const auto store = find_store(connection);
-  if (store && store->is_copy && !options.is_moved) require_all_settled(connection);
+  if (store && store->is_copy && !options.is_moved) require_harmless_copy(connection);
 }
 
 bool open_store(Connection& connection, const PostgresOptions& options) {
@@ -101,7 +123,7 @@ bool open_store(Connection& connection, const PostgresOptions& options) {
   const auto store = find_store(connection);
   if (!store) create_store(connection);
   const bool is_copy = store && store->is_copy;
-  if (is_copy) take_over_copy(connection, options.is_moved);
+  if (is_copy) take_over_copy(connection, options);
   // The server is silent while it builds an index of a large table.
   Connection patient({.url = connection.url(), .silence_max = std::chrono::hours(1)});
   if (store && store->version < schema_version) migrate_store(patient);

@@ -35,7 +35,7 @@ def open_dump(daemon, version):
             daemon.command += ["--store", server.url]
             refused = run_stepd(daemon)
             require_in(["is a copy", "--moved"], refused.stdout + refused.stderr)
-            require(run_stepd(daemon, "--moved").returncode == 0, "--moved is refused")
+            require(run_stepd(daemon, "--moved", "--keep-tokens").returncode == 0, "it is refused")
             start()
 
         daemon.start = restore_and_start
