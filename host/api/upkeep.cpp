@@ -2,6 +2,7 @@
 
 #include <Poco/Crypto/DigestEngine.h>
 
+#include <cstdlib>
 #include <memory>
 
 #include "host/api/audited.hpp"
@@ -11,6 +12,8 @@
 
 namespace stepd::http {
 namespace {
+
+constexpr std::string_view damaged_records_detail = "damaged_records=";
 
 /// Sends the file and then its SHA-256, and concludes the audit entry.
 class BackupSource final : public Source {
@@ -25,7 +28,11 @@ class BackupSource final : public Source {
     const bool is_whole = !turn.is_last && left_ == 0;
     // The digits go last: whoever has them may confirm.
     out = is_whole ? Poco::DigestEngine::digestToHex(hash_.digest()) : "";
-    announced_.conclude({.object = out, .outcome = is_whole ? access::outcome_done : "cut_off"});
+    const std::string damage =
+        std::string(damaged_records_detail) + std::to_string(backup_.damaged_records);
+    announced_.conclude({.object = out,
+                         .details = backup_.damaged_records != 0 ? damage : "",
+                         .outcome = is_whole ? access::outcome_done : "cut_off"});
     return Next::end;
   }
 
@@ -54,6 +61,12 @@ std::string_view name_of(Finding::State state) {
   return state == Finding::State::warning ? "warning" : "fault";
 }
 
+std::uint64_t damaged_records_in(const std::string& details) {
+  const std::size_t at = details.rfind(damaged_records_detail);
+  if (at == std::string::npos) return 0;
+  return std::strtoull(details.c_str() + at + damaged_records_detail.size(), nullptr, 10);
+}
+
 Answer back_up(const Scope& scope, Request& request) {
   static_cast<void>(request.body.all(1024));
   Announced announced(scope, deed_of(scope, request));
@@ -71,11 +84,13 @@ Answer back_up(const Scope& scope, Request& request) {
 }
 
 Answer confirm_backup(const Scope& scope, Request& request) {
-  if (scope.access.store.deeds({.verb = "back_up", .object = request.subject}, 1).empty()) {
+  const auto made = scope.access.store.deeds({.verb = "back_up", .object = request.subject}, 1);
+  if (made.empty()) {
     refuse(404, "no_such_backup",
            "no backup of this stepd ends with these digits (see: POST /v1/backup)");
   }
-  return Reply{.body = "{}"};
+  const std::uint64_t damaged = damaged_records_in(made.front().deed.details);
+  return Reply{.body = R"({"damaged_records":)" + std::to_string(damaged) + "}"};
 }
 
 Answer examine_host(const Scope& scope, Request& request) {

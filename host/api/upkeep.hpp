@@ -62,6 +62,7 @@ class Upkeep {
     std::uint64_t bytes = 0;
     /// Asked before each piece is sent, with the CPU time spent on the pieces so far. It may rest.
     std::function<bool(engine::Duration worked)> goes_on;
+    std::size_t damaged_records = 0;  // These are copied as they are.
   };
   /// Throws Refusal and StoreError.
   [[nodiscard]] virtual Backup back_up() = 0;
@@ -79,6 +80,9 @@ class Upkeep {
   };
   [[nodiscard]] virtual Figures figures() = 0;
 };
+
+/// Reads the number of damaged records from the details of a backup's entry in the audit.
+[[nodiscard]] std::uint64_t damaged_records_in(const std::string& details);
 
 /// Behind a backup stands the SHA-256 of all before, in so many hexadecimal digits.
 inline constexpr std::size_t backup_digits = 64;

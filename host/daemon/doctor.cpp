@@ -265,6 +265,9 @@ class Doctor {
     if (!fs::exists(storage::access_file(folder_))) return note(found::audit_absent);
     storage::SqliteAccess kept(folder_, storage::sqlite::Database::Access::read);
     last_backup_ = last_backup(kept);
+    for (const auto& row : kept.deeds({.verb = "back_up", .outcome = access::outcome_done}, 1)) {
+      damaged_in_backup_ = http::damaged_records_in(row.deed.details);
+    }
     audit_chain(kept, storage::access_file(folder_).string());
   }
 
@@ -449,6 +452,9 @@ class Doctor {
   void backup() {
     if (is_shared()) return note(found::backup_unchecked);
     if (!last_backup_) return note(found::backup_absent);
+    if (damaged_in_backup_ != 0) {
+      return note(found::backup_damaged, {{"count", std::to_string(damaged_in_backup_)}});
+    }
     const bool is_old = *last_backup_ < patient_.now - std::chrono::days(2);
     note(is_old ? found::backup_old : found::backup_recent,
          {{"time", to_the_minute(*last_backup_)}});
@@ -465,6 +471,7 @@ class Doctor {
   std::map<std::string, TenantsJob> lacking_secrets_;  // a job for each complaint
   std::map<std::string, TypeNeeded> needed_;           // by step type
   std::optional<engine::TimePoint> last_backup_;
+  std::uint64_t damaged_in_backup_ = 0;
   std::vector<http::Finding> findings_;
 };
 

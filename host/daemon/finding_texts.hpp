@@ -200,6 +200,9 @@ inline constexpr FindingText backup_recent{"backup_recent", ok,
                                            "the last backup was made at {time}"};
 inline constexpr FindingText backup_old{"backup_old", warning, "the last backup was made at {time}",
                                         "stepctl backup FILE"};
+inline constexpr FindingText backup_damaged{
+    "backup_damaged", warning, "the last backup has damaged records ({count})",
+    "keep the earlier backups, repair what stepctl doctor --deep names, and make a new one"};
 inline constexpr FindingText backup_absent{"backup_absent", warning, "no backup has been made",
                                            "stepctl backup FILE"};
 inline constexpr FindingText backup_unchecked{

@@ -7,14 +7,37 @@
 #include <future>
 
 #include "host/daemon/doctor.hpp"
+#include "host/daemon/integrity/damaged_records.hpp"
+#include "host/daemon/log.hpp"
 #include "host/daemon/modest_pace.hpp"
 #include "host/daemon/reload/config_reloader.hpp"
 #include "host/daemon/work_folder.hpp"
 #include "host/http/problem.hpp"
 #include "host/system/thread_clock.hpp"
 #include "storage/sqlite/disk/reserve.hpp"
+#include "storage/sqlite/sqlite_reader.hpp"
 
 namespace stepd::daemon {
+namespace {
+
+/// It reads the backup itself, so it also finds what was damaged on the way there (X37).
+std::size_t count_damage_in_backup(const std::filesystem::path& place,
+                                   const storage::GoesOn& goes_on) {
+  constexpr std::size_t logged_max = 10;
+  std::size_t count = 0;
+  const OnDamage found = [&count](const engine::DamagedRecord& damage) {
+    if (++count > logged_max) return;
+    log::error("backup has a damaged record" + log::field("reason", damage.fact));
+  };
+  storage::SqliteReader reader(place, 1);
+  find_damaged_definitions(reader, found);
+  find_damaged_records(reader, found, [&goes_on] {
+    if (!goes_on()) throw storage::StoreError(storage::StoreError::Kind::broken, "stepd is ending");
+  });
+  return count;
+}
+
+}  // namespace
 
 LiveUpkeep::LiveUpkeep(Parts parts) : at_(parts) {
   WorkFolder::clear(at_.config.snapshot()->state_dir);
@@ -52,13 +75,16 @@ LiveUpkeep::Backup LiveUpkeep::back_up() {
   const auto pack = [&] {
     constexpr int niceness = 19;
     ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), niceness);
-    return storage::pack_backup(folder, place.path(), std::move(builds), goes_on);
+    const auto packed =
+        storage::pack_backup(folder, place.path(), std::move(builds), std::ref(goes_on));
+    return std::pair(packed, count_damage_in_backup(place.path(), std::ref(goes_on)));
   };
   try {
-    const auto file = std::async(std::launch::async, pack).get();
+    const auto [file, damaged] = std::async(std::launch::async, pack).get();
     return {.file = std::ifstream(file, std::ios::binary),
             .bytes = std::filesystem::file_size(file),
-            .goes_on = modestly()};
+            .goes_on = modestly(),
+            .damaged_records = damaged};
   } catch (const storage::StoreError&) {
     if (has_room) throw;
   }

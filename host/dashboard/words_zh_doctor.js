@@ -113,6 +113,8 @@ export default {
   "remedy.traces_refused": "启动收集器，或更正 [traces]",
   "finding.backup_recent": "上次备份于 {time}",
   "finding.backup_old": "上次备份于 {time}，已超过两天",
+  "finding.backup_damaged": "上次备份含有损坏的记录（{count}）",
+  "remedy.backup_damaged": "请保留更早的备份，修复 stepctl doctor --deep 列出的记录，然后重新备份",
   "finding.backup_absent": "从未做过备份",
   "finding.backup_unchecked": "未检查：请用 pg_dump 或连续归档备份 PostgreSQL",
 

@@ -113,18 +113,28 @@ void print_all(Output& output, std::string_view piece) {
   }
 }
 
-/// The backup is whole whatever comes of this.
-void confirm(const Session& session, const std::string& hash) {
+/// The backup is whole whatever comes of this. Returns the number of its damaged records, or
+/// null if the daemon does not report it.
+json::value confirm(const Session& session, const std::string& hash) {
   Asked stored(operations::operation("confirm_backup"));
   stored.set("backup", hash);
   sign(stored);
   try {
     const Answer told = send(session.client, stored);
     if (!told.is_good()) throw std::runtime_error("it answered " + std::to_string(told.status));
+    const json::object report = parse_object(told.body).value_or(json::object{});
+    if (member(report, "damaged_records") == nullptr) return nullptr;
+    const std::int64_t damaged = number_at(report, "damaged_records");
+    if (damaged != 0) {
+      session.output.note("warning: the backup has damaged records (" + std::to_string(damaged) +
+                          "): keep the earlier backups (see: stepctl doctor --deep)\n");
+    }
+    return damaged;
   } catch (const std::runtime_error& error) {
     session.output.note(
         std::string("the backup is complete, but stepd's doctor and alerts will not know of it: ") +
         error.what() + "\n");
+    return nullptr;
   }
 }
 
@@ -147,11 +157,13 @@ ExitCode run(const Session& session, const WriteBackup& command) {
   if (!answer.is_good()) return refuse(session, answer);
   const std::string& hash = check.checked_hash();
   if (file) file->finish();
-  confirm(session, hash);
+  const json::value damaged = confirm(session, hash);
   if (!file) return ExitCode::done;
   if (session.json) {
-    session.output.print(indented(json::serialize(
-        json::object{{"file", command.file}, {"bytes", check.bytes()}, {"id", hash}})));
+    session.output.print(indented(json::serialize(json::object{{"file", command.file},
+                                                               {"bytes", check.bytes()},
+                                                               {"id", hash},
+                                                               {"damaged_records", damaged}})));
   } else {
     session.output.note("wrote " + bytes_text(check.bytes()) + " to " + printable(command.file) +
                         "; restore it with stepd --restore\n");
