@@ -334,5 +334,21 @@ def _(daemon):
     require(daemon.log.read_text(encoding="utf-8").count("commits are missing") == 1, "the log")
 
 
+@case("X37: a backup warns of the damaged records that it has copied", PLUGINS)
+def _(daemon):
+    require_sqlite("stepctl backup")
+    daemon.start()
+    wait_for_state(daemon, submit(daemon, {"args": {"cents": RIGHT}, "steps": [PAY]}), "succeeded")
+    require("damaged" not in daemon.stepctl("backup", daemon.place / "good").stderr.replace(
+        str(daemon.place), ""), "a good backup has a warning")
+    flip_definition(daemon)
+
+    made = daemon.stepctl("--output", "json", "backup", daemon.place / "bad")
+
+    require_in("the backup has damaged records (1)", made.stderr)
+    require(json.loads(made.stdout)["damaged_records"] == 1, made.stdout)
+    require_in("the last backup has damaged records", daemon.stepctl("doctor", check=False).stdout)
+
+
 if __name__ == "__main__":
     sys.exit(main())
