@@ -23,6 +23,7 @@
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/start_check.hpp"
 #include "host/daemon/suspect_file.hpp"
+#include "host/network/certificate_authorities.hpp"
 #include "host/plugin/probe.hpp"
 #include "host/runtime/crash_mark.hpp"
 #include "host/workshop/workshop_main.hpp"
@@ -200,6 +201,7 @@ int main(int argc, char** argv) {
   using namespace stepd::daemon;
   open_standard_streams();
   fall_back_to_bundled_zones();
+  stepd::network::fall_back_to_system_authorities();
   if (argc > 2 && argv[1] == stepd::workshop::process_flag) stepd::workshop::process_main(argv[2]);
   if (argc == 3 && argv[1] == stepd::workshop::workshop_flag) {
     return stepd::workshop::workshop_main(argv[2]);

@@ -9,6 +9,7 @@
 #include <optional>
 #include <utility>
 
+#include "host/network/certificate_authorities.hpp"
 #include "plugins/brokers/names.hpp"
 #include "plugins/brokers/nats_headers.hpp"
 #include "plugins/brokers/steps.hpp"
@@ -65,7 +66,7 @@ void expect(natsStatus status, Trouble trouble = Trouble::lost) {
     natsOptions_SetSecure(made, true);
     natsOptions_SetExpectedHostname(made, url.host.c_str());
     const char* const authorities =
-        url.ssl_ca.empty() ? "/etc/ssl/certs/ca-certificates.crt" : url.ssl_ca.c_str();
+        url.ssl_ca.empty() ? stepd::network::system_authorities_file() : url.ssl_ca.c_str();
     expect(natsOptions_LoadCATrustedCertificates(made, authorities), Trouble::unreachable);
   }
   natsConnection* connection = nullptr;

@@ -17,6 +17,7 @@
 #include <system_error>
 #include <utility>
 
+#include "host/network/certificate_authorities.hpp"
 #include "plugins/mail/header_text.hpp"
 
 namespace mail {
@@ -242,7 +243,8 @@ void set_server(const Session& session, const Server& server) {
   set(session, CURLOPT_USE_SSL,
       server.security == Security::none ? CURLUSESSL_NONE : CURLUSESSL_ALL);
   set(session, CURLOPT_SSLVERSION, static_cast<long>(CURL_SSLVERSION_TLSv1_2));
-  if (!server.ca_file.empty()) set(session, CURLOPT_CAINFO, server.ca_file.c_str());
+  set(session, CURLOPT_CAINFO,
+      server.ca_file.empty() ? stepd::network::system_authorities_file() : server.ca_file.c_str());
   if (server.user.empty()) return;
   set(session, CURLOPT_USERNAME, server.user.c_str());
   set(session, CURLOPT_PASSWORD, server.password.c_str());

@@ -85,7 +85,7 @@ def _(daemon):
     run(PYTHON, "-B", TREE / "tools/portable/make.py", daemon.build, made, "--compression", "0",
         umask=0)
     archive, = made.glob("stepd-*-linux-*.tar.gz")
-    server, = made.glob("stepd_server-*-py3-none-manylinux_2_*.whl")
+    server, = made.glob("stepd_server-*-py3-none-manylinux_2_35_*.whl")
     library, = made.glob("stepd-*-py3-none-any.whl")
 
     unpacked = try_archive(daemon.place, daemon.build, archive)

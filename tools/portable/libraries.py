@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import struct
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
@@ -17,8 +18,9 @@ COMPILED_IN = {"libboost1.81-dev", "libboost-container1.81-dev", "libboost-json1
 NOTICE = """\
 This installation of stepd contains files or compiled code of the Debian packages below. Each has
 its licence in PACKAGE/copyright. The texts that those files cite as /usr/share/common-licenses are
-in common-licenses/. The shared libraries in lib/stepd/libraries are unmodified, and you may replace
-them. Debian publishes their source code: apt-get source SOURCE=VERSION
+in common-licenses/. The shared libraries in lib/stepd/libraries are unmodified, except that
+libexpat calls getentropy in place of arc4random_buf. You may replace them. Debian publishes their
+source code: apt-get source SOURCE=VERSION
 
 PACKAGE SOURCE=VERSION [other sources that it was built with]
 """
@@ -66,6 +68,41 @@ def copy(source: Path, target: Path) -> None:
     shutil.copyfile(source, target)
 
 
+def version_hash(name: bytes) -> bytes:
+    """The ELF hash of the System V ABI, as it stands beside the name of a needed version."""
+    value = 0
+    for byte in name:
+        value = (value << 4) + byte
+        value = (value ^ (value >> 24 & 0xf0)) & 0x0fffffff
+    return struct.pack("=I", value)
+
+
+def lower_glibc_of_expat(file: Path) -> None:
+    """Poco links libexpat, which needs glibc 2.36 only to get a hash salt from arc4random_buf.
+
+    getentropy takes the same arguments and is in glibc 2.25, so this renames the imported symbol.
+    """
+    if re.findall(r"(\w+)@GLIBC_2\.36", run("nm", "--dynamic", file)) != ["arc4random_buf"]:
+        return
+    content = file.read_bytes()
+    for old, new in ((b"\0arc4random_buf\0", b"\0getentropy"), (b"GLIBC_2.36\0", b"GLIBC_2.25"),
+                     (version_hash(b"GLIBC_2.36"), version_hash(b"GLIBC_2.25"))):
+        # The tables of the loader are at the start of the file, before any code or other text.
+        content = content.replace(old, new.ljust(len(old), b"\0"), 1)
+    file.write_bytes(content)
+    if re.search("undefined symbol|not found", run("ldd", "--function-relocs", file)):
+        raise PackagingError(f"{file.name} does not load after its change; adapt {__file__}")
+
+
+def needed_glibc(root: Path) -> str:
+    """The oldest version of glibc, such as "2.35", on which everything below `root` loads."""
+    files = [*root.glob("bin/*"), *root.glob("libexec/stepd/*"), *root.glob("lib/stepd/**/*.so*")]
+    needs = run("objdump", "--private-headers", *files).replace("GLIBC_ABI_DT_RELR", "GLIBC_2.36")
+    # The tag also promises a C++ runtime, and that of GCC 12 comes with glibc 2.35.
+    minor = max(35, *map(int, re.findall(r"GLIBC_2\.(\d+)", needs)))
+    return f"2.{minor}"
+
+
 def bundle_libraries(root: Path) -> set[str]:
     """Makes the programs below `root` use copies of their libraries. Returns those packages."""
     programs = [*root.glob("bin/*"), *root.glob("libexec/stepd/*")]
@@ -78,6 +115,8 @@ def bundle_libraries(root: Path) -> set[str]:
     for name, file in files.items():
         if packages[file] not in SYSTEM_PACKAGES:
             copy(file, root / LIBRARIES / name)
+    for expat in (root / LIBRARIES).glob("libexpat.so*"):
+        lower_glibc_of_expat(expat)
     for program in programs:
         to_root = "../" * len(program.parent.relative_to(root).parts)
         run("patchelf", "--force-rpath", "--set-rpath", f"$ORIGIN/{to_root}{LIBRARIES}", program)

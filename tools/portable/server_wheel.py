@@ -15,6 +15,8 @@ import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from libraries import needed_glibc
+
 METADATA = """\
 Metadata-Version: 2.1
 Name: stepd-server
@@ -31,9 +33,8 @@ Tag: {tag}
 """
 
 
-def compatibility_tag() -> str:
-    """The bundled libraries are this machine's, so they may need all of its glibc."""
-    glibc = platform.libc_ver()[1].replace(".", "_")
+def compatibility_tag(root: Path) -> str:
+    glibc = needed_glibc(root).replace(".", "_")
     return f"py3-none-manylinux_{glibc}_{platform.machine()}"
 
 
@@ -45,14 +46,14 @@ def entries(root: Path, name: str, version: str) -> Iterator[tuple[str, bytes, i
             f"data/{file.relative_to(root)}")
         yield f"{name}.data/{path}", file.read_bytes(), stat.S_IMODE(file.stat().st_mode)
     yield f"{name}.dist-info/METADATA", METADATA.format(version=version).encode(), 0o644
-    yield f"{name}.dist-info/WHEEL", WHEEL.format(tag=compatibility_tag()).encode(), 0o644
+    yield f"{name}.dist-info/WHEEL", WHEEL.format(tag=compatibility_tag(root)).encode(), 0o644
 
 
 def write_wheel(root: Path, version: str, output: Path, compression: int) -> Path:
     """`version` is stepd's own, such as 1.0.0-dev+1a2b3c4d. `compression` is zlib's level."""
     version = version.replace("-dev", ".dev0")
     name = f"stepd_server-{version}"
-    file = output / f"{name}-{compatibility_tag()}.whl"
+    file = output / f"{name}-{compatibility_tag(root)}.whl"
     record = io.StringIO()
     rows = csv.writer(record, lineterminator="\n")
     with zipfile.ZipFile(file, "w") as wheel:

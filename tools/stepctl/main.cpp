@@ -9,6 +9,7 @@
 #include <fstream>
 #include <iostream>
 
+#include "host/network/certificate_authorities.hpp"
 #include "host/text/utf8.hpp"
 #include "host/text/whole_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
@@ -179,6 +180,7 @@ int run_main(int argc, char** argv) {
 
 int main(int argc, char** argv) {
   open_standard_streams();
+  stepd::network::fall_back_to_system_authorities();
   std::setlocale(LC_ALL, "");
   std::signal(SIGPIPE, SIG_IGN);
   std::ios::sync_with_stdio(false);
