@@ -2,6 +2,7 @@
 // {line(values), send(values, id)}; under its id a request has its effect once.
 
 import { address, change, tenant } from "./access.js";
+import { DIRECTION_CONTROLS, inOrder } from "./dom.js";
 import { verbatim } from "./exact_json.js";
 import { instantOf } from "./times.js";
 import { statesFor } from "./verbs.js";
@@ -10,7 +11,8 @@ export const ACTOR = "dashboard";
 
 /** A word of a command line, in quotes where a shell would take it for more. */
 function quoted(text) {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+    .replace(DIRECTION_CONTROLS, (control) => `'$'${inOrder(control)}''`);
 }
 
 function isGiven(value) {

@@ -6,6 +6,17 @@ import { inTenant, prefixed } from "./access.js";
 const SVG = "http://www.w3.org/2000/svg";
 const EVENTS = ["onclick", "onsubmit", "oninput", "onchange", "onkeydown"];
 
+export const DIRECTION_CONTROLS = /[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
+
+/**
+ * Shows characters such as U+202E as JSON escapes, because they would reorder the text around them.
+ * @param {string} text
+ */
+export function inOrder(text) {
+  return text.replace(DIRECTION_CONTROLS,
+    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
 function fill(node, own, inner) {
   for (const [name, value] of Object.entries(own)) {
     if (value === undefined || value === null || value === false) continue;
@@ -15,12 +26,15 @@ function fill(node, own, inner) {
       throw new Error(`a link of this page leads to an address of its own, and not to ${value}`);
     } else if (name === "href" && value.startsWith("/")) {
       node.setAttribute(name, prefixed(inTenant(value)));
+    } else if (name === "title") {
+      node.setAttribute(name, inOrder(String(value)));
     } else {
       node.setAttribute(name, value === true ? "" : value);
     }
   }
   for (const each of inner.flat(Infinity)) {
-    if (each !== undefined && each !== null && each !== false) node.append(each);
+    if (typeof each === "string") node.append(inOrder(each));
+    else if (each !== undefined && each !== null && each !== false) node.append(each);
   }
   return node;
 }

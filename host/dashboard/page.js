@@ -6,7 +6,7 @@ import {
   logIn, logOut, prefixed, read, readTenants, session, showsAllTenants, takeCode, tenant,
   unprefixed,
 } from "./access.js";
-import { fit, make } from "./dom.js";
+import { fit, inOrder, make } from "./dom.js";
 import { learnWhetherShared } from "./hosts.js";
 import { listen, showKeys } from "./keys.js";
 import { language, say, speak } from "./language.js";
@@ -108,7 +108,7 @@ async function leave() {
 function drawAll() {
   drawHeader();
   if (!visit?.view || visit.hasEnded) return;
-  document.title = `${visit.view.title(visit.given)} · stepd`;
+  document.title = inOrder(`${visit.view.title(visit.given)} · stepd`);
   if (visit.given) fit(main, make("main", {}, visit.view.draw(visit.given)));
 }
 
@@ -167,7 +167,7 @@ function showFault(own, fault) {
     return;
   }
   notice.hidden = fault.status === 0 && Boolean(own.given);
-  notice.textContent = fault.status === 0 ? say("live.unreachable") : fault.message;
+  notice.textContent = fault.status === 0 ? say("live.unreachable") : inOrder(fault.message);
   drawHeader();
 }
 

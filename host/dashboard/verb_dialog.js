@@ -2,7 +2,7 @@
 // it is confirmed, the request keeps one id and has its effect once.
 
 import { hasRole } from "./access.js";
-import { make } from "./dom.js";
+import { inOrder, make } from "./dom.js";
 import {
   definitionCommand, eachCommand, jobCommand, letterCommand, manyCommand, replayAllCommand,
   stepCommand,
@@ -89,14 +89,14 @@ export function ask(asked) {
     typed.textContent = asked.command.line(values());
     if (!asked.reword) return;
     const words = asked.reword(values());
-    heading.textContent = words.title;
-    confirm.textContent = words.title;
-    does.textContent = words.does;
+    heading.textContent = inOrder(words.title);
+    confirm.textContent = inOrder(words.title);
+    does.textContent = inOrder(words.does ?? "");
   };
   const end = (text) => {
     fields.remove();
     confirm.remove();
-    told.replaceChildren(...[text].flat());
+    told.replaceChildren(...make("span", {}, text).childNodes);
     dialog.querySelector("button").focus();
   };
   const submit = async (event) => {
@@ -111,7 +111,8 @@ export function ask(asked) {
       else dialog.close();
     } catch (fault) {
       if (fault.status === undefined) throw fault;
-      told.textContent = fault.isUnsure ? asked.unsure ?? say("dialog.unsure") : faultText(fault);
+      told.textContent = fault.isUnsure ? asked.unsure ?? say("dialog.unsure")
+        : inOrder(faultText(fault));
       confirm.disabled = false;
       fields.disabled = fault.isUnsure;
       if (fault.isUnsure) confirm.textContent = say("dialog.again");

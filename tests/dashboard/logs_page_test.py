@@ -15,13 +15,13 @@ def _(daemon):
     listen_on_port(daemon)
     steps = [step(f"s{number}", "demo.undoable", {"note": f"n{number}."}) for number in range(100)]
     job = submit(daemon, {"steps": [
-        *steps, step("each", "demo.undoable", {"note": "<b>tea</b>"}, for_each="[1]")]})
+        *steps, step("each", "demo.undoable", {"note": "<b>tea</b>\u202e"}, for_each="[1]")]})
     wait_for_state(daemon, job, "succeeded")
 
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, f"/jobs/{job}"))
-        page.wait_for_text("#logs", "did <b>tea</b>")
+        page.wait_for_text("#logs", r"did <b>tea</b>\u202e")
         require("did n0." not in page.text("#logs"), "the first line is shown")
         page.click("#logs button", "Earlier lines")
         page.wait_for_text("#logs", "did n0.")
