@@ -71,6 +71,14 @@ class Nesting final {
 
 bool is_blank(std::string_view line) { return line.find_first_not_of(" \t\r") == line.npos; }
 
+/// A line that holds only a comment, in any of the usual styles.
+bool is_comment_line(std::string_view line) {
+  line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
+  if (line.starts_with('#') || line.starts_with("//")) return true;
+  const std::size_t end = line.starts_with("/*") ? line.find("*/", 2) : line.npos;
+  return end != line.npos && is_blank(line.substr(end + 2));
+}
+
 /// A line at whose very start an object begins: where a reader that lost its way finds it again.
 bool begins_object(std::string_view line) { return line.starts_with('{'); }
 
@@ -162,12 +170,18 @@ std::optional<JobText> JobReader::next() {
     read_as_yaml(std::string(line_ - 1, '\n') + *text + "\n");
     return next_document();
   }
+  while (text && text->size() <= job_bytes_max && (is_blank(*text) || is_comment_line(*text))) {
+    text = line();
+  }
+  if (!text) return end();
 
   const std::size_t first = line_;
-  const char opening = (*text)[text->find_first_not_of(" \t\r")];
   constexpr const char* too_large = "the job is larger than 64 MiB, the most that one may have";
   if (text->size() > job_bytes_max) return given_up(first, too_large);
-  if (opening != '{' && opening != '[') return JobText{*text, first, {}};
+  const auto opening = std::string_view(*text).substr(text->find_first_not_of(" \t\r"), 2);
+  // Going on would submit the jobs that are commented out.
+  if (opening == "/*") return given_up(first, "a comment must fill one line: start each with //");
+  if (opening[0] != '{' && opening[0] != '[') return JobText{*text, first, {}};
 
   Nesting nesting;
   std::deque<std::string> lines;
