@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "host/text/escaped_search.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::text {
@@ -27,11 +28,17 @@ void Blotter::add(std::string_view secret) {
 
 std::string Blotter::blotted(std::string text) const {
   constexpr std::string_view blot = "[secret]";
+  const bool has_escapes = !forms_.empty() && text.find('\\') != std::string::npos;
   for (const std::string& form : forms_) {
     for (auto at = text.find(form); at != std::string::npos;
          at = text.find(form, at + blot.size())) {
       text.replace(at, form.size(), blot);
     }
+    if (!has_escapes) continue;
+    // Backslashes at the end cannot be told from those of what follows, so they stay.
+    const auto sought = std::string_view(form).substr(0, form.find_last_not_of('\\') + 1);
+    if (sought.size() >= shortest)
+      text = with_escaped_replaced(text, {.sought = sought, .by = blot});
   }
   return text;
 }
