@@ -12,6 +12,7 @@ set(quick_on_postgres
   "W3: a list of numbers is factored"
   "W3 J5: undoing a job undoes"
   "W2: an event that comes first"
+  "G9: the guide's webhooks"
   "M6: an order is paid and packed"
   "M13: a saga waits for a workflow"
   "M16: what an address refuses"

@@ -255,6 +255,12 @@ def check_well_formed_values(daemon):
         {"$regex": "a", "$options": "gi"}, {"t": -1, "options": "any", "subType": "any"}]
     results_of(daemon, submit(daemon, {"steps": [
         run_step({"insert": "forms", "documents": [{"values": values}]})]}))
+    dates = [{"$date": text} for text in ("2026-01-02T03:04:05+00:00", "2026-01-02 04:04:05+01",
+                                          "1969-12-31 23:59:59.999500+00:00")]
+    _, found = results_of(daemon, submit(daemon, {"steps": [run_step(
+        {"insert": "dates", "documents": [{"at": dates}]}, {"find": "dates"})]}))
+    require(found["rows"][0]["at"] ==
+            [{"$date": "2026-01-02T03:04:05Z"}] * 2 + [{"$date": {"$numberLong": "-1"}}], found)
 
 
 def check_refusals(daemon, server):

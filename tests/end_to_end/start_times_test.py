@@ -88,7 +88,7 @@ def _(daemon):
     for flags, words in (
             (("--delay", "2h", "--request-id", "r-1", "--reason", "snoozed"), "other content"),
             ((), "--run-at TIME or --delay SPAN"), (("--delay", "-5m"), "must be a duration"),
-            (("--run-at", "2040-01-01T09:00:00"), "with Z or an offset"),
+            (("--run-at", "2040-01-01T09:00:00"), "has no time zone"),
             (("--run-at", "2300-01-01T09:00:00Z"), "1970 to 2199")):
         require_in(words, refused(daemon, *move, *flags))
     for body in ({}, {"delay": "1h", "run_at": "2040-01-01T09:00:00Z"}, {"delay": 5}):
