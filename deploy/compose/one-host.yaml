@@ -5,7 +5,8 @@ services:
     pull_policy: ${STEPD_PULL_POLICY:-never}  # The image is your own build.
     environment:
       STEPD_ADMIN_TOKEN: ${STEPD_ADMIN_TOKEN:?set it to the output of openssl rand -hex 32}
-    ports: ["127.0.0.1:7711:7711"]
+      STEPD_CONFIG_WEBHOOKS__LISTEN: tcp:0.0.0.0:7712  # Put a proxy with HTTPS in front of it.
+    ports: ["127.0.0.1:7711:7711", "127.0.0.1:7712:7712"]
     volumes: ["state:/var/lib/stepd"]
     read_only: true
     tmpfs: [/tmp]

@@ -2,6 +2,7 @@
 x-environment: &environment
   STEPD_ADMIN_TOKEN: ${STEPD_ADMIN_TOKEN:?set it to the output of openssl rand -hex 32}
   STEPD_CONFIG_STORE__URL: postgresql://stepd:${POSTGRES_PASSWORD}@postgres/stepd
+  STEPD_CONFIG_WEBHOOKS__LISTEN: tcp:0.0.0.0:7712  # Put a proxy with HTTPS in front of it.
 
 x-host: &host
   image: ${STEPD_IMAGE:-stepd}
@@ -23,13 +24,13 @@ services:
     <<: *host
     hostname: stepd-1
     environment: {<<: *environment, STEPD_TLS_NAMES: stepd-1}
-    ports: ["127.0.0.1:7711:7711"]
+    ports: ["127.0.0.1:7711:7711", "127.0.0.1:7721:7712"]
     volumes: ["state-1:/var/lib/stepd"]
   stepd-2:
     <<: *host
     hostname: stepd-2
     environment: {<<: *environment, STEPD_TLS_NAMES: stepd-2}
-    ports: ["127.0.0.1:7712:7711"]
+    ports: ["127.0.0.1:7712:7711", "127.0.0.1:7722:7712"]
     volumes: ["state-2:/var/lib/stepd"]
   postgres:
     image: postgres:15

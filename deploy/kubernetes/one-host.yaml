@@ -7,6 +7,7 @@ spec:
   selector: {app.kubernetes.io/name: stepd}
   ports:
     - {name: https, port: 7711, targetPort: https}
+    - {name: webhooks, port: 7712, targetPort: webhooks}  # This is plain HTTP, for an Ingress.
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -43,8 +44,10 @@ spec:
             - {name: STEPD_CONFIG_TLS__CERTIFICATE, value: /etc/stepd/tls/tls.crt}
             - {name: STEPD_CONFIG_TLS__KEY, value: /etc/stepd/tls/tls.key}
             - {name: STEPD_CONFIG_LOG_FORMAT, value: json}
+            - {name: STEPD_CONFIG_WEBHOOKS__LISTEN, value: "tcp:0.0.0.0:7712"}
           ports:
             - {name: https, containerPort: 7711}
+            - {name: webhooks, containerPort: 7712}
           livenessProbe:
             httpGet: {scheme: HTTPS, port: https, path: /v1/health/live}
             timeoutSeconds: 5
