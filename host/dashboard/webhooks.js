@@ -12,7 +12,8 @@ import { distance, moment } from "./times.js";
  * @typedef {{at: string, from: string, status: number, outcome: string, id: ?string,
  *   type: ?string, key: ?string, detail: ?string}} Delivery
  * @typedef {import("./definitions.js").Definition & {path: string, url: ?string, error: ?string,
- *   accepted: number, repeated: number, refused: number, deliveries: Delivery[]}} Webhook
+ *   accepted: number, repeated: number, ignored: number, refused: number,
+ *   deliveries: Delivery[]}} Webhook
  */
 
 /** @param {Webhook} webhook */
@@ -29,8 +30,8 @@ function webhookAddress({ url, path }) {
 
 /** @param {Delivery} delivery */
 function deliveryMark({ outcome }) {
-  const look = { accepted: "succeeded", repeated: "skipped" }[outcome] ?? "refused";
-  return stateMark(look, word("delivery", outcome));
+  const look = { accepted: "succeeded", repeated: "skipped", ignored: "skipped" }[outcome];
+  return stateMark(look ?? "refused", word("delivery", outcome));
 }
 
 /** @param {Delivery} delivery */
@@ -46,7 +47,8 @@ function webhookDetails(webhook) {
   return [error && make("p", { class: "error", id: "refusal", lang: "en" }, error),
     definitionFacts([["address", webhookAddress(webhook)], ["scheme", webhook.definition.scheme],
       ["accepted", number(webhook.accepted)], ["repeated", number(webhook.repeated)],
-      ["refused", number(webhook.refused)], ["applied", moment(webhook.applied_at)]]),
+      ["ignored", number(webhook.ignored)], ["refused", number(webhook.refused)],
+      ["applied", moment(webhook.applied_at)]]),
     make("section", { id: "deliveries" }, make("h2", {}, say("webhook.deliveries")),
       rows.length === 0 ? emptyNote(say("webhook.no_deliveries")) : columnTable([
         ["outcome", "", deliveryMark], ["received", "n", ({ at }) => distance(at)],

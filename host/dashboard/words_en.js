@@ -229,6 +229,7 @@ export default {
   "definition.refused": "refused", "definition.last_delivery": "last delivery",
   "definition.outcome": "outcome", "definition.received": "received",
   "definition.http_status": "status", "definition.peer": "from", "definition.detail": "detail",
+  "definition.ignored": "ignored", "delivery.ignored": "ignored",
   "delivery.accepted": "accepted", "delivery.repeated": "repeated",
   "delivery.bad_request": "bad request", "delivery.body_too_large": "too large",
   "delivery.rate_exceeded": "rate exceeded", "delivery.bad_signature": "bad signature",

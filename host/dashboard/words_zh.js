@@ -168,6 +168,7 @@ export default {
   "definition.refused": "已拒绝", "definition.last_delivery": "最近投递",
   "definition.outcome": "结果", "definition.received": "接收时间",
   "definition.http_status": "状态码", "definition.peer": "来源", "definition.detail": "详情",
+  "definition.ignored": "已忽略", "delivery.ignored": "已忽略",
   "delivery.accepted": "已接受", "delivery.repeated": "重复",
   "delivery.bad_request": "请求无效", "delivery.body_too_large": "请求体过大",
   "delivery.rate_exceeded": "超出速率", "delivery.bad_signature": "签名无效",

@@ -11,7 +11,9 @@ namespace stepd::expression {
 // A scan is charged after it has run. Cutting the text bounds its time: a scan that reaches the cut
 // exceeds the cost limit, so its result is never used.
 Document::Document(Evaluation& evaluation, std::string_view name, std::string_view json)
-    : evaluation_(evaluation), name_(name), json_(json.substr(0, cost_max + 1)) {}
+    : evaluation_(evaluation),
+      name_(name),
+      json_(json.substr(0, evaluation.scan_bytes_max() + 1)) {}
 
 std::size_t Document::start() {
   const std::size_t blanks = text::JsonCursor(json_).place();
@@ -24,7 +26,7 @@ void Document::charge_scan(std::size_t offset, std::size_t length) {
   const std::size_t end = std::max(scanned_, offset + length);
   const std::size_t fresh = end - scanned_;
   scanned_ = end;
-  evaluation_.charge(fresh + (length - std::min(length, fresh)) / rescan_divisor);
+  evaluation_.charge_scan(fresh + (length - std::min(length, fresh)) / rescan_divisor);
 }
 
 std::string_view Document::text_at(std::size_t offset) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <forward_list>
 #include <map>
 #include <string>
@@ -18,11 +19,20 @@ namespace stepd::expression {
 class Evaluation {
  public:
   Evaluation() = default;
+  explicit Evaluation(std::size_t free_scan_bytes) : free_scan_bytes_(free_scan_bytes) {}
   Evaluation(const Evaluation&) = delete;
   Evaluation& operator=(const Evaluation&) = delete;
 
   /// Throws CostExceeded, as does every function that is given an Evaluation.
   void charge(std::size_t cost) { budget_.charge(cost); }
+  /// Charges for scanning a variable, once the free bytes are used up.
+  void charge_scan(std::size_t bytes) {
+    const std::size_t waived = std::min(bytes, free_scan_bytes_);
+    free_scan_bytes_ -= waived;
+    charge(bytes - waived);
+  }
+  /// A scan of more bytes exceeds the cost limit.
+  [[nodiscard]] std::size_t scan_bytes_max() const { return cost_max + free_scan_bytes_; }
   [[nodiscard]] std::size_t spent() const { return budget_.spent(); }
 
   /// The value of a variable. Only a scalar is read at once.
@@ -43,6 +53,7 @@ class Evaluation {
 
  private:
   Budget budget_;
+  std::size_t free_scan_bytes_ = 0;
   std::forward_list<Document> documents_;
   std::forward_list<std::string> strings_;
   std::forward_list<Collection> collections_;

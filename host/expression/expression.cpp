@@ -58,9 +58,10 @@ std::variant<text::JsonText, EvaluationError> Expression::evaluate(const Variabl
   return evaluate_metered(variables, now).result;
 }
 
-Metered Expression::evaluate_metered(const Variables& variables, Present now) const {
+Metered Expression::evaluate_metered(const Variables& variables, Present now,
+                                     std::size_t free_scan_bytes) const {
   try {
-    Evaluation evaluation;
+    Evaluation evaluation(free_scan_bytes);
     auto json = json_of(evaluation, evaluate_tree(parsed_->tree, variables, evaluation, now));
     if (auto* written = std::get_if<std::string>(&json)) {
       return {text::JsonText(std::move(*written)), evaluation.spent()};

@@ -71,8 +71,10 @@ class Expression {
   /// The result as JSON without blanks. Parts of variables that pass through keep every digit.
   [[nodiscard]] std::variant<text::JsonText, EvaluationError> evaluate(const Variables& variables,
                                                                        Present now = {}) const;
-  /// The same with its cost.
-  [[nodiscard]] Metered evaluate_metered(const Variables& variables, Present now = {}) const;
+  /// The same with its cost. The first `free_scan_bytes` that are scanned in variables cost
+  /// nothing, which lets an expression pick parts out of a variable that is larger than `cost_max`.
+  [[nodiscard]] Metered evaluate_metered(const Variables& variables, Present now = {},
+                                         std::size_t free_scan_bytes = 0) const;
 
  private:
   struct Parsed;

@@ -17,16 +17,18 @@ MARKUP = "<img src=x onerror=alert(1)>"
 def _(daemon):
     write_secret(daemon.place)
     listen_on_port(daemon)
-    apply(daemon, webhook("github"))
+    apply(daemon, webhook("github", **{"if": "!has(body.zen)"}))
     sender = sender_to(daemon, "github")
     sender.github("github", MARKUP)
     sender.github("github", "2", secret="guess")
+    sender.github("github", "3", b'{"zen": 1}')
     with Browser() as browser:
         page = Page(browser)
         page.open(at(daemon, "/webhooks"))
         page.wait_for_text("#webhooks", f"http://127.0.0.1:{sender.port}/hooks/default/github")
         page.click("#webhooks a", "github")
         page.wait_for_text("#deliveries", "does not match: check the secret")
+        page.wait_for_text("#deliveries", "ignored")
         look_at_all(browser, daemon, {"webhooks": ("/webhooks", "#webhooks .row"),
                                       "webhook": ("/webhooks?name=github", "#deliveries .row")})
         require(page.text("#verbs") == "Delete", page.text("#verbs"))

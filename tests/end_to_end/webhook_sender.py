@@ -59,7 +59,7 @@ class Sender:
             connection.request(method, path, body, headers)
             answer = connection.getresponse()
             self.headers = answer.headers
-            return answer.status, json.loads(answer.read())
+            return answer.status, json.loads(answer.read() or "null")
         finally:
             connection.close()
 

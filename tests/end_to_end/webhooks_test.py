@@ -284,7 +284,11 @@ BAD_DEFINITIONS = [
     ({"type": "a.b", "key": "k"}, "remove one of them"),
     ({"rate": "fast"}, "a count and a period"),
     ({"burst": 5}, "needs a rate"),
-    ({"body_bytes_max": 2**20 + 1}, "from 1 to 1048576"),
+    ({"body_bytes_max": 2**20 + 1}, "add a body that keeps"),
+    ({"body_bytes_max": 2**25 + 1, "body": {"$cel": "body"}}, "from 1 to 33554432"),
+    ({"body": "body.data"}, "must be one expression"),
+    ({"if": 1}, "must be a condition"),
+    ({"if": "args.paid"}, "only headers, body and digest"),
     ({"corelation": "c"}, 'did you mean "correlation"')]
 
 

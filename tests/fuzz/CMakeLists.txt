@@ -49,4 +49,4 @@ stepd_add_fuzzer(worker "worker messages are refused or give valid records"
 stepd_add_fuzzer(webhook "webhooks accept only correct signatures and valid bodies"
   RUNS 1000 PCH engine LIBRARY stepd_api
   PARSERS api/webhooks/webhook_signature.cpp api/webhooks/webhook_posting.cpp
-          text/json_check.cpp text/json_cause.cpp)
+          api/webhooks/webhook_form.cpp text/json_check.cpp text/json_cause.cpp)

@@ -37,6 +37,7 @@ const http::WebhookDefinition* webhook_at(std::string_view path) {
       {"/github", webhook_with(R"("scheme":"github","type":"git.push",
                                   "correlation":{"$cel":"body.ref"})")},
       {"/stripe", webhook_with(R"("scheme":"stripe","key":{"$text":"order/${body.data[0]}"})")},
+      {"/slack", webhook_with(R"("scheme":"slack","if":"size(body) > 1","key":"said")")},
       {"/hmac", webhook_with(R"("scheme":"hmac","header":"X-Signature","encoding":"base64",
                                 "id":{"$cel":"digest"},"key":"paid")")}};
   const auto found = all.find(path);
@@ -54,6 +55,7 @@ std::string signature_of(std::string_view body, const http::SignatureFormat& for
   std::string content;
   if (format.scheme == SignatureScheme::standard) content = "m1.1000.";
   if (format.scheme == SignatureScheme::stripe) content = "1000.";
+  if (format.scheme == SignatureScheme::slack) content = "v0:1000:";
   content += body;
   std::array<unsigned char, 32> digest{};
   HMAC(EVP_sha256(), signing_key.data(), signing_key.size(),
@@ -81,8 +83,11 @@ void check_verdicts(const http::SignatureFormat& format, std::string head_text,
   const bool is_standard = format.scheme == SignatureScheme::standard;
   const bool is_stripe = format.scheme == SignatureScheme::stripe;
   const std::string_view header = head->field(format.header).value_or("");
-  const bool has_signed_fields = !is_standard || (head->field("webhook-id") == "m1" &&
-                                                  head->field("webhook-timestamp") == "1000");
+  const bool is_slack = format.scheme == SignatureScheme::slack;
+  const bool has_signed_fields = is_slack
+                                     ? head->field("X-Slack-Request-Timestamp") == "1000"
+                                     : !is_standard || (head->field("webhook-id") == "m1" &&
+                                                        head->field("webhook-timestamp") == "1000");
 
   if (verdict(signing_key, body, signed_at) != Verdict::valid) {
     require(
@@ -96,7 +101,7 @@ void check_verdicts(const http::SignatureFormat& format, std::string head_text,
   require(verdict("other", body, signed_at) == Verdict::invalid, "another secret does not match");
   require(verdict(signing_key, std::string(body) + " ", signed_at) == Verdict::invalid,
           "another body does not match");
-  if (!is_standard && !is_stripe) return;
+  if (!is_standard && !is_stripe && !is_slack) return;
   const auto too_late = signed_at + format.tolerance + std::chrono::seconds(1);
   require(verdict(signing_key, body, too_late) == Verdict::untimely, "a late replay is refused");
 }
@@ -106,7 +111,9 @@ void check_posting(const http::WebhookDefinition& webhook, const http::Head& hea
   constexpr engine::Limits limits{.json_depth_max = 16, .name_bytes_max = 80};
   const engine::DefinitionKey key{.name = "hook"};
   const auto posting = http::webhook_posting(webhook, {key, head, body}, {}, limits);
-  const std::string id = std::visit([](const auto& each) { return each.id; }, posting);
+  if (std::holds_alternative<http::IgnoredRequest>(posting)) return;
+  const std::string id =
+      webhook.key ? std::get<engine::SentEvent>(posting).id : std::get<engine::Publish>(posting).id;
   require(id.starts_with("hook:") && is_utf8(id), "an id is UTF-8 and names its webhook");
   require(id.size() <= key.name.size() + 1 + limits.name_bytes_max, "an id is within its limit");
   const auto stored = reference_json(webhook.key ? std::get<engine::SentEvent>(posting).data.view()

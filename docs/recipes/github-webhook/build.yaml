@@ -2,7 +2,10 @@ kind: webhook
 name: github
 scheme: github
 secret: {$secret: github}
-type: {$text: "github.${headers['x-github-event']}"}
+if: headers['x-github-event'] == 'push' && !body.deleted  # Deleting a branch is a push too.
+type: github.push
+body_bytes_max: 26214400  # GitHub sends up to 25 MB.
+body: {$cel: "{'repository': body.repository.full_name, 'ref': body.ref, 'after': body.after}"}
 ---
 kind: subscription
 name: build-on-push
@@ -10,7 +13,7 @@ type: github.push
 job:
   workflow: build
   args:
-    repository: {$ref: /args/body/repository/full_name}
+    repository: {$ref: /args/body/repository}
     ref: {$ref: /args/body/ref}
     commit: {$ref: /args/body/after}
 ---

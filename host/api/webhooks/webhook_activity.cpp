@@ -9,18 +9,21 @@ namespace stepd::http {
 void DeliveryHistory::add(WebhookDelivery delivery) {
   constexpr std::size_t kept_of_each = 20;
   const bool is_repeat = delivery.outcome == DeliveryOutcome::repeated;
-  const bool is_refusal = !is_repeat && delivery.outcome != DeliveryOutcome::accepted;
+  const bool is_stored = is_repeat || delivery.outcome == DeliveryOutcome::accepted;
+  const bool is_ignored = delivery.outcome == DeliveryOutcome::ignored;
   const std::scoped_lock lock(mutex_);
-  ++(is_refusal ? refused_ : is_repeat ? repeated_ : accepted_);
-  std::deque<WebhookDelivery>& kept = is_refusal ? refusals_ : successes_;
+  ++(is_stored ? (is_repeat ? repeated_ : accepted_) : (is_ignored ? ignored_ : refused_));
+  auto& kept = is_stored ? successes_ : is_ignored ? ignored_deliveries_ : refusals_;
   kept.push_front(std::move(delivery));
   if (kept.size() > kept_of_each) kept.pop_back();
 }
 
 DeliveryHistory::Summary DeliveryHistory::summary() const {
   const std::scoped_lock lock(mutex_);
-  Summary summary{accepted_, repeated_, refused_, {successes_.begin(), successes_.end()}};
-  summary.deliveries.insert(summary.deliveries.end(), refusals_.begin(), refusals_.end());
+  Summary summary{accepted_, repeated_, ignored_, refused_};
+  for (const auto* kept : {&successes_, &ignored_deliveries_, &refusals_}) {
+    summary.deliveries.insert(summary.deliveries.end(), kept->begin(), kept->end());
+  }
   std::ranges::stable_sort(summary.deliveries, std::greater{}, &WebhookDelivery::at);
   return summary;
 }

@@ -21,6 +21,7 @@ namespace stepd::http {
 enum class DeliveryOutcome : std::uint8_t {
   accepted,
   repeated,
+  ignored,
   no_such_webhook,
   bad_request,
   body_too_large,
@@ -57,6 +58,7 @@ class DeliveryHistory {
   struct Summary {
     std::uint64_t accepted = 0;
     std::uint64_t repeated = 0;
+    std::uint64_t ignored = 0;
     std::uint64_t refused = 0;
     std::vector<WebhookDelivery> deliveries{};  // The newest is the first.
   };
@@ -68,9 +70,11 @@ class DeliveryHistory {
   mutable std::mutex mutex_;  // It guards what follows.
   std::uint64_t accepted_ = 0;
   std::uint64_t repeated_ = 0;
+  std::uint64_t ignored_ = 0;
   std::uint64_t refused_ = 0;
-  // Refusals are kept apart, so that a flood of either kind does not hide the other.
+  // These are kept apart, so that a flood of one kind does not hide the others.
   std::deque<WebhookDelivery> successes_;
+  std::deque<WebhookDelivery> ignored_deliveries_;
   std::deque<WebhookDelivery> refusals_;
 };
 

@@ -29,9 +29,8 @@ class WebhookReader {
     read_secrets(whole.member("secret"));
     read_target(whole);
     read_rate(whole);
-    if (const Sent size = whole.member("body_bytes_max")) {
-      webhook_.body_bytes_max = fields_.count(size, engine::message_limits::body_bytes_max);
-    }
+    if (const Sent condition = whole.member("if")) read_condition(condition);
+    read_body(whole);
     return {std::move(webhook_), fields_.take_problems()};
   }
 
@@ -41,8 +40,9 @@ class WebhookReader {
   using Expression = expression::Expression;
 
   static constexpr auto field_names = std::to_array<std::string_view>(
-      {"scheme", "secret", "type", "correlation", "key", "id", "rate", "burst", "body_bytes_max",
-       "tolerance", "header", "prefix", "hash", "encoding", "kind", "name", "description"});
+      {"scheme", "secret", "type", "correlation", "key", "id", "if", "body", "rate", "burst",
+       "body_bytes_max", "tolerance", "header", "prefix", "hash", "encoding", "kind", "name",
+       "description"});
 
   template <class Enum>
   std::optional<Enum> choice(const Sent& sent) {
@@ -144,7 +144,13 @@ class WebhookReader {
                      R"(must be a string, {"$cel": "body.id"} or {"$text": "order/${body.id}"})");
       return {};
     }
-    auto parsed = cel ? Expression::parse(*cel) : Expression::parse_text(pattern.value_or(""));
+    auto computed = checked_expression(
+        cel ? Expression::parse(*cel) : Expression::parse_text(pattern.value_or("")), sent);
+    return computed ? WebhookValue(*std::move(computed)) : WebhookValue();
+  }
+
+  std::optional<Expression> checked_expression(
+      std::variant<Expression, expression::SyntaxError> parsed, const Sent& sent) {
     if (const auto* error = std::get_if<expression::SyntaxError>(&parsed)) {
       fields_.refuse(
           sent.place, "bad_expression",
@@ -183,11 +189,43 @@ class WebhookReader {
     return result;
   }
 
+  /// Like a step's condition, it needs no `$cel` around it.
+  void read_condition(const Sent& sent) {
+    auto source = only_field(sent, "$cel");
+    if (sent.kind() == Kind::string) source = text::unquoted(sent.text);
+    if (sent.kind() == Kind::boolean) source = std::string(sent.text);
+    if (!source) {
+      return fields_.refuse(sent.place, "wrong_type",
+                            R"(must be a condition, such as "body.type == 'invoice.paid'")");
+    }
+    webhook_.condition = checked_expression(Expression::parse(*source), sent);
+  }
+
+  void read_body(const Sent& whole) {
+    constexpr std::uint32_t request_bytes_max = 32U << 20U;
+    const std::string example = R"({"$cel": "{'ref': body.ref}"})";
+    const Sent body = whole.member("body");
+    if (const auto source = only_field(body, "$cel")) {
+      webhook_.body = checked_expression(Expression::parse(*source), body);
+    } else if (body) {
+      fields_.refuse(body.place, "wrong_type", "must be one expression, such as " + example);
+    }
+    const Sent size = whole.member("body_bytes_max");
+    if (!size) return;
+    webhook_.body_bytes_max = fields_.count(size, request_bytes_max);
+    if (body || webhook_.body_bytes_max <= engine::message_limits::body_bytes_max) return;
+    fields_.refuse(size.place, "out_of_range",
+                   "is over the 1048576 bytes that can be stored: add a body that keeps only what "
+                   "is needed, such as " +
+                       example);
+  }
+
   void read_id(const Sent& whole) {
     // These are in the order of SignatureScheme.
-    constexpr std::array<std::string_view, 4> defaults{R"({"$cel":"headers['webhook-id']"})",
-                                                       R"({"$cel":"headers['x-github-delivery']"})",
-                                                       R"({"$cel":"body.id"})", ""};
+    constexpr auto defaults = std::to_array<std::string_view>(
+        {R"({"$cel":"headers['webhook-id']"})", R"({"$cel":"headers['x-github-delivery']"})",
+         R"({"$cel":"body.id"})", "", R"({"$cel":"has(body.event_id) ? body.event_id : digest"})",
+         R"({"$cel":"headers['svix-id']"})"});
     Sent id = whole.member("id");
     if (!id) id.text = defaults.at(static_cast<std::size_t>(webhook_.signature.scheme));
     const std::size_t problems = fields_.problem_count();

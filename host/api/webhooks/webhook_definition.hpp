@@ -29,6 +29,10 @@ struct WebhookDefinition {
   WebhookValue type{};
   WebhookValue correlation{};
   std::optional<WebhookValue> key{};  // With a key, a request becomes an event and not a message.
+  /// A request for which this is false is acknowledged and not stored (G9).
+  std::optional<expression::Expression> condition{};
+  /// Its result is stored in place of the request's body.
+  std::optional<expression::Expression> body{};
 };
 
 struct ParsedWebhook {

@@ -7,13 +7,14 @@
 #include <utility>
 
 #include "host/access/secret_text.hpp"
-#include "host/api/request.hpp"
+#include "host/api/webhooks/webhook_form.hpp"
 #include "host/definition/message_check.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/problem.hpp"
 #include "host/model/name_check.hpp"
 #include "host/text/json_check.hpp"
 #include "host/text/json_cursor.hpp"
+#include "host/text/json_pointer.hpp"
 #include "host/text/utf8.hpp"
 
 namespace stepd::http {
@@ -35,15 +36,24 @@ std::string headers_as_json(const Head& head) {
   return object;
 }
 
-/// By default, GitHub sends its JSON as the one field of a form.
-std::optional<std::string> form_payload(std::string_view raw) try {
-  constexpr std::string_view field = "payload=";
-  if (!raw.starts_with(field)) return std::nullopt;
-  std::string encoded(raw.substr(field.size()));
-  std::ranges::replace(encoded, '+', ' ');
-  return percent_decoded(encoded);
-} catch (const Refusal&) {
-  return std::nullopt;  // The body is then refused for not being JSON.
+/// Senders name their events as they like, such as `orders/create` or `waitlistEntry.created`.
+std::string as_message_type(std::string_view name) {
+  std::string type = in_lower_case(name);
+  std::ranges::replace(type, '/', '.');
+  std::ranges::replace(type, '-', '_');
+  return type;
+}
+
+/// Before Slack sends events to an address, it wants a challenge back from it.
+std::optional<IgnoredRequest> slack_handshake(std::string_view body) {
+  if (text::child(body, "type") != R"("url_verification")") return std::nullopt;
+  const std::string_view challenge = text::child(body, "challenge");
+  constexpr std::size_t challenge_bytes_max = 1024;
+  if (!challenge.starts_with('"') || challenge.size() > challenge_bytes_max) {
+    refuse(422, "bad_body", "a url_verification needs a challenge that is a short string");
+  }
+  return IgnoredRequest{"Slack has verified this address",
+                        R"({"challenge":)" + std::string(challenge) + "}"};
 }
 
 text::JsonText checked_json(std::string_view raw, const engine::Limits& limits) {
@@ -85,6 +95,32 @@ class RequestValues {
     return result;
   }
 
+  text::JsonText json_of(const expression::Expression& source, std::string_view field) {
+    // The second half pays for scanning nested parts again.
+    const std::size_t free_scan_bytes = 2 * body_.view().size();
+    auto metered = source.evaluate_metered([this](std::string_view name) { return variable(name); },
+                                           {}, free_scan_bytes);
+    if (const auto* error = std::get_if<expression::EvaluationError>(&metered.result)) {
+      fail(field, "cannot be evaluated (" + error->message + ")");
+    }
+    return std::get<text::JsonText>(std::move(metered.result));
+  }
+
+  /// An error does not count as false, or a mistake in the condition would drop every request.
+  bool holds(const expression::Expression& condition) {
+    const text::JsonText result = json_of(condition, "if");
+    if (result.view() != "true" && result.view() != "false")
+      fail("if", "is neither true nor false");
+    return result.view() == "true";
+  }
+
+  /// Names a request that is not stored, and therefore needs no valid id.
+  std::string description(const WebhookValue& id) try {
+    return "the delivery " + needed(id, "id");
+  } catch (const Refusal&) {
+    return "a delivery without an id";
+  }
+
  private:
   [[noreturn]] static void fail(std::string_view field, const std::string& fact) {
     refuse(422, "bad_value",
@@ -93,11 +129,8 @@ class RequestValues {
   }
 
   std::string evaluated(const expression::Expression& source, std::string_view field) {
-    const auto result = source.evaluate([this](std::string_view name) { return variable(name); });
-    if (const auto* error = std::get_if<expression::EvaluationError>(&result)) {
-      fail(field, "cannot be evaluated (" + error->message + ")");
-    }
-    const std::string_view json = std::get<text::JsonText>(result).view();
+    const text::JsonText result = json_of(source, field);
+    const std::string_view json = result.view();
     using Kind = text::JsonCursor::Kind;
     const Kind kind = text::JsonCursor(json).kind();
     if (kind == Kind::string) return text::unquoted(json);
@@ -124,15 +157,43 @@ class RequestValues {
   std::string digest_;
 };
 
+text::JsonText storable_body(text::JsonText part, std::size_t bytes_max) {
+  if (part.view().size() <= bytes_max) return part;
+  refuse(413, "body_too_large",
+         "the body to store has " + std::to_string(part.view().size()) +
+             " bytes, and the limit is " + std::to_string(bytes_max) +
+             ": keep less with the webhook's field body");
+}
+
 }  // namespace
+
+std::size_t stored_bytes_max(const WebhookDefinition& definition, const engine::Limits& limits) {
+  constexpr std::size_t bytes_max = engine::message_limits::body_bytes_max;
+  if (!definition.key) return bytes_max;
+  // The output of `wait.event` holds the body and the event's id, which may be escaped.
+  const std::size_t reserve = std::min(limits.output_bytes_max / 2, 8 * limits.name_bytes_max);
+  return std::min(bytes_max, limits.output_bytes_max - reserve);
+}
 
 WebhookPosting webhook_posting(const WebhookDefinition& definition, const SignedRequest& request,
                                const engine::Catalogue& catalogue, const engine::Limits& limits) {
-  const auto form = definition.signature.scheme == SignatureScheme::github
-                        ? form_payload(request.body)
-                        : std::nullopt;
+  const auto form = form_as_json(definition.signature.scheme, request.body);
   text::JsonText body = checked_json(form ? std::string_view(*form) : request.body, limits);
+  if (definition.signature.scheme == SignatureScheme::slack) {
+    if (auto handshake = slack_handshake(body.view())) return *std::move(handshake);
+  }
   RequestValues values(request, body, limits.name_bytes_max);
+  if (definition.condition && !values.holds(*definition.condition)) {
+    return IgnoredRequest{.reason =
+                              "the condition is false for " + values.description(definition.id)};
+  }
+  // The other expressions see the whole body, so this comes after them.
+  const auto take_body = [&] {
+    return storable_body(definition.body
+                             ? checked_json(values.json_of(*definition.body, "body").view(), limits)
+                             : std::move(body),
+                         stored_bytes_max(definition, limits));
+  };
   // A name has no colon, so the ids of two webhooks never collide.
   std::string id = request.webhook.name + ":" + values.needed(definition.id, "id");
   if (definition.key) {
@@ -140,12 +201,12 @@ WebhookPosting webhook_posting(const WebhookDefinition& definition, const Signed
     return engine::SentEvent{.tenant = request.webhook.tenant,
                              .id = std::move(id),
                              .key = std::move(key),
-                             .data = std::move(body)};
+                             .data = take_body()};
   }
   engine::Publish message{.id = std::move(id),
-                          .type = values.needed(definition.type, "type"),
+                          .type = as_message_type(values.needed(definition.type, "type")),
                           .correlation = values.text_of(definition.correlation, "correlation")};
-  message.body = std::move(body);
+  message.body = take_body();
   const std::vector<text::Problem> problems = engine::problems_of(message, catalogue, limits);
   if (problems.empty()) return message;
   const text::Problem& first = problems.front();

@@ -40,6 +40,7 @@ void write_webhook_fields(JsonWriter& json, const Scope& scope, const engine::St
   json.member_or_null("error", fault);
   json.member("accepted", summary.accepted);
   json.member("repeated", summary.repeated);
+  json.member("ignored", summary.ignored);
   json.member("refused", summary.refused);
   if (summary.deliveries.size() > deliveries_max) summary.deliveries.resize(deliveries_max);
   json.key("deliveries");

@@ -7,6 +7,7 @@
 #include "host/api/damage.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/proxy/peer.hpp"
+#include "host/api/webhooks/webhook_form.hpp"
 #include "host/api/webhooks/webhook_posting.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/text/utf8.hpp"
@@ -35,36 +36,40 @@ DeliveryOutcome outcome_of_refusal(const Problem& problem) {
 /// One request to a known webhook, from its checks to its commit.
 class WebhookRequest final : public Pending {
  public:
-  WebhookRequest(runtime::Host& host, std::shared_ptr<LoadedWebhook> webhook, std::string peer)
-      : host_(host), webhook_(std::move(webhook)), delivery_{.from = std::move(peer)} {}
+  /// All references are borrowed. The connection keeps the head and the body until it has the
+  /// answer.
+  WebhookRequest(runtime::Host& host, Webhooks& webhooks, const engine::Limits& limits,
+                 const Head& head, std::shared_ptr<LoadedWebhook> webhook, std::string peer)
+      : host_(host),
+        webhooks_(webhooks),
+        limits_(limits),
+        head_(head),
+        webhook_(std::move(webhook)),
+        delivery_{.from = std::move(peer)} {}
 
-  /// Throws Refusal, or BodyIncomplete before anything has been counted.
-  void check(const Head& head, Body& body, Webhooks& webhooks, const engine::Limits& limits) {
+  /// Throws Refusal, or BodyIncomplete before anything has been counted. A body that may be large
+  /// is left to `poll`.
+  void check(Body& body, UploadBudget& uploads) {
     const WebhookDefinition& definition = webhook_->definition;
-    if (head.method != "POST") refuse(405, "bad_request", "a webhook takes only POST");
+    if (head_.method != "POST") refuse(405, "bad_request", "a webhook takes only POST");
     if (!webhook_->fault.empty()) refuse(503, "unavailable", webhook_->fault);
-    // The output of `wait.event` holds the body and the event's id, which may be escaped.
-    const std::size_t reserve = std::min(limits.output_bytes_max / 2, 8 * limits.name_bytes_max);
-    const std::size_t bytes_max =
-        definition.key ? std::min(definition.body_bytes_max, limits.output_bytes_max - reserve)
-                       : definition.body_bytes_max;
-    body.limit(bytes_max);
-    const engine::Now now = host_.now();
-    refuse_unless_zero(webhook_->rate.wait(now.steady));
-    const std::string_view raw = body.raw(bytes_max);
-    const Webhooks::Secrets secrets = webhooks.secrets_of(definition);
-    const SignatureVerdict verdict =
-        check_signature(definition.signature, secrets.values, head, raw, now.wall);
-    if (verdict.kind == SignatureVerdict::Kind::untimely)
-      refuse(403, "bad_timestamp", verdict.reason);
-    if (verdict.kind == SignatureVerdict::Kind::invalid) {
-      if (!secrets.fault.empty()) refuse(503, "unavailable", secrets.fault);
-      refuse(403, "bad_signature", verdict.reason);
+    const std::size_t bytes_max = definition.body ? definition.body_bytes_max
+                                                  : std::min(definition.body_bytes_max,
+                                                             stored_bytes_max(definition, limits_));
+    if (!head_.chunked && head_.length > bytes_max) {
+      refuse(
+          413, "body_too_large",
+          "the body has " + std::to_string(head_.length) + " bytes, and the limit is " +
+              std::to_string(bytes_max) +
+              ": raise the webhook's body_bytes_max, and keep what is needed with its field body");
     }
-    // Only a signed request uses up the rate, or a stranger could lock the sender out.
-    refuse_unless_zero(webhook_->rate.take(host_.now().steady));
-    posting_ =
-        webhook_posting(definition, {webhook_->row.key, head, raw}, *host_.catalogue(), limits);
+    body.limit(bytes_max);
+    refuse_unless_zero(webhook_->rate.wait(host_.now().steady));
+    if ((head_.chunked ? bytes_max : head_.length) > ordinary_upload_bytes_max) {
+      upload_.emplace(body, uploads);
+    } else {
+      posting_ = posting_of(body.raw(bytes_max));
+    }
   }
 
   Reply refused(const Problem& problem) {
@@ -81,23 +86,61 @@ class WebhookRequest final : public Pending {
   }
 
   /// It waits for the commit even on the last turn, because the host always answers.
-  std::optional<Answer> poll(const Turn& turn) override {
+  std::optional<Answer> poll(const Turn& turn) override try {
+    if (upload_) {
+      if (!upload_->gather()) return std::nullopt;
+      const auto parsing = upload_->wait_for_turn();
+      posting_ = posting_of(upload_->bytes());
+      upload_.reset();
+    }
+    if (const auto* request = std::get_if<IgnoredRequest>(&posting_)) return ignored(*request);
     if (!std::exchange(is_posted_, true)) post(turn.wake);
     if (!commit_->is_answered.load()) return std::nullopt;
-    try {
-      refuse_unrecorded(host_, commit_->answer);
-    } catch (const Refusal& refusal) {
-      return refused(refusal.problem);
-    }
+    refuse_unrecorded(host_, commit_->answer);
     return stored(commit_->answer);
+  } catch (const Refusal& refusal) {
+    upload_.reset();
+    return refused(refusal.problem);
   }
-  [[nodiscard]] Lane lane() const override { return Lane::quick; }
+  [[nodiscard]] Lane lane() const override { return upload_ ? Lane::request : Lane::quick; }
 
  private:
   struct Commit {
     runtime::EventAnswer answer;
     std::atomic<bool> is_answered = false;
   };
+
+  WebhookPosting posting_of(std::string_view raw) {
+    const WebhookDefinition& definition = webhook_->definition;
+    if (is_certificate_probe(definition.signature.scheme, raw)) {
+      return IgnoredRequest{.reason = "it only tests the certificate"};
+    }
+    const Webhooks::Secrets secrets = webhooks_.secrets_of(definition);
+    const SignatureVerdict verdict =
+        check_signature(definition.signature, secrets.values, head_, raw, host_.now().wall);
+    if (verdict.kind == SignatureVerdict::Kind::untimely)
+      refuse(403, "bad_timestamp", verdict.reason);
+    if (verdict.kind == SignatureVerdict::Kind::invalid) {
+      if (!secrets.fault.empty()) refuse(503, "unavailable", secrets.fault);
+      refuse(403, "bad_signature", verdict.reason);
+    }
+    // Only a signed request uses up the rate, or a stranger could lock the sender out.
+    refuse_unless_zero(webhook_->rate.take(host_.now().steady));
+    return webhook_posting(definition, {webhook_->row.key, head_, raw}, *host_.catalogue(),
+                           limits_);
+  }
+
+  /// Slack would take a body for a message to its user, so it gets none.
+  [[nodiscard]] Reply acknowledgement(std::string json) const {
+    const bool is_slack = webhook_->definition.signature.scheme == SignatureScheme::slack;
+    return is_slack ? Reply{.content_type = "text/plain"} : Reply{.body = std::move(json)};
+  }
+
+  Reply ignored(const IgnoredRequest& request) {
+    record(DeliveryOutcome::ignored, request.reason);
+    if (!request.answer.empty()) return {.body = request.answer};
+    return acknowledgement(R"({"ignored":true})");
+  }
 
   void refuse_unless_zero(engine::Duration wait) {
     if (wait == engine::Duration::zero()) return;
@@ -143,14 +186,14 @@ class WebhookRequest final : public Pending {
       const bool differs = std::holds_alternative<runtime::EventIdTaken>(answer);
       detail = differs ? "its content differs from the first delivery with this id" : "";
     }
-    Reply reply;
-    JsonWriter json(reply.body);
+    std::string body;
+    JsonWriter json(body);
     json.begin_object();
     json.member("id", delivery_.id);
     json.member("repeated", is_repeat);
     json.end_object();
     record(is_repeat ? DeliveryOutcome::repeated : DeliveryOutcome::accepted, detail);
-    return reply;
+    return acknowledgement(std::move(body));
   }
 
   void record(DeliveryOutcome outcome, std::string_view detail) {
@@ -163,8 +206,12 @@ class WebhookRequest final : public Pending {
   }
 
   runtime::Host& host_;
+  Webhooks& webhooks_;
+  const engine::Limits& limits_;
+  const Head& head_;
   const std::shared_ptr<LoadedWebhook> webhook_;
   WebhookDelivery delivery_;
+  std::optional<LargeUpload> upload_;
   WebhookPosting posting_;
   const std::shared_ptr<Commit> commit_ = std::make_shared<Commit>();  // The host shares it.
   std::chrono::seconds retry_after_{};
@@ -227,9 +274,10 @@ Answer WebhookServer::answer(const Head& head, Body& body, const std::string& pe
                          "there is no webhook at this path; this port serves only "
                          "/hooks/TENANT/NAME (see: stepctl webhook list)");
   }
-  auto request = std::make_shared<WebhookRequest>(host_, std::move(webhook), peer);
+  auto request = std::make_shared<WebhookRequest>(host_, webhooks_, settings_.limits, head,
+                                                  std::move(webhook), peer);
   try {
-    request->check(head, body, webhooks_, settings_.limits);
+    request->check(body, uploads_);
   } catch (const Refusal& refusal) {
     return request->refused(refusal.problem);
   }

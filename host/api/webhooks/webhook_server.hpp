@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "host/api/webhooks/large_upload.hpp"
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/http/server.hpp"
 #include "host/network/address_range.hpp"
@@ -43,6 +44,7 @@ class WebhookServer {
   runtime::Host& host_;
   const WebhookSettings settings_;
   Webhooks webhooks_;
+  UploadBudget uploads_;
   Server server_;
 };
 

@@ -43,6 +43,11 @@ std::string expected_signature(const SignatureFormat& format, std::string_view k
   return {digits.begin(), digits.begin() + length};
 }
 
+/// Svix signs as Standard Webhooks does, under other header names.
+bool signs_as_standard(SignatureScheme scheme) {
+  return scheme == SignatureScheme::standard || scheme == SignatureScheme::svix;
+}
+
 /// The key that a Standard Webhooks secret encodes in Base64, or nothing if it is not Base64.
 std::string standard_key(std::string_view secret) {
   constexpr std::string_view prefix = "whsec_";
@@ -64,7 +69,7 @@ std::string standard_key(std::string_view secret) {
 std::vector<std::string_view> entries_after(std::string_view prefix, std::string_view header,
                                             SignatureScheme scheme) {
   std::string_view separators;
-  if (scheme == SignatureScheme::standard) separators = " ";
+  if (signs_as_standard(scheme)) separators = " ";
   if (scheme == SignatureScheme::stripe) separators = ", ";
   std::vector<std::string_view> found;
   while (!header.empty()) {
@@ -86,7 +91,8 @@ struct SignatureClaim {
 SignatureClaim signature_claim(const SignatureFormat& format, const Head& head) {
   const std::string_view header = head.field(format.header).value_or("");
   if (header.empty()) {
-    return {.fault = "the header " + format.header + " is missing: give the sender the secret"};
+    return {.fault = "the header " + format.header +
+                     " is missing: give the sender the secret, or check the scheme"};
   }
   SignatureClaim claim{.signatures = entries_after(format.prefix, header, format.scheme)};
   if (claim.signatures.empty()) {
@@ -94,12 +100,18 @@ SignatureClaim signature_claim(const SignatureFormat& format, const Head& head) 
                      format.prefix + "\": check the webhook's scheme"};
   }
   std::string_view timestamp;
-  if (format.scheme == SignatureScheme::standard) {
-    const std::string_view id = head.field("webhook-id").value_or("");
-    if (id.empty())
-      return {.fault = "the header webhook-id is missing: check the webhook's scheme"};
+  if (signs_as_standard(format.scheme)) {
+    const bool is_svix = format.scheme == SignatureScheme::svix;
+    const std::string id_header = is_svix ? "svix-id" : "webhook-id";
+    const std::string_view id = head.field(id_header).value_or("");
+    if (id.empty()) {
+      return {.fault = "the header " + id_header + " is missing: check the webhook's scheme"};
+    }
     claim.preamble.append(id).append(".");
-    timestamp = head.field("webhook-timestamp").value_or("");
+    timestamp = head.field(is_svix ? "svix-timestamp" : "webhook-timestamp").value_or("");
+  } else if (format.scheme == SignatureScheme::slack) {
+    claim.preamble.append("v0:");
+    timestamp = head.field("X-Slack-Request-Timestamp").value_or("");
   } else if (format.scheme == SignatureScheme::stripe) {
     const auto times = entries_after("t=", header, format.scheme);
     timestamp = times.empty() ? "" : times.front();
@@ -112,7 +124,7 @@ SignatureClaim signature_claim(const SignatureFormat& format, const Head& head) 
     return {.fault = "the signature has no timestamp in whole seconds: check the webhook's scheme"};
   }
   claim.unix_time = seconds;
-  claim.preamble.append(timestamp).append(".");
+  claim.preamble.append(timestamp).append(format.scheme == SignatureScheme::slack ? ":" : ".");
   return claim;
 }
 
@@ -150,6 +162,10 @@ SignatureFormat signature_format(SignatureScheme scheme) {
       return {scheme, "X-Hub-Signature-256", "sha256="};
     case SignatureScheme::stripe:
       return {scheme, "Stripe-Signature", "v1="};
+    case SignatureScheme::slack:
+      return {scheme, "X-Slack-Signature", "v0="};
+    case SignatureScheme::svix:
+      return {scheme, "svix-signature", "v1,", SignatureHash::sha256, SignatureEncoding::base64};
     case SignatureScheme::hmac:
       break;
   }
@@ -161,8 +177,9 @@ SignatureVerdict check_signature(const SignatureFormat& format,
                                  std::string_view body, engine::TimePoint now) {
   const SignatureClaim claim = signature_claim(format, head);
   if (!claim.fault.empty()) return {SignatureVerdict::Kind::invalid, claim.fault};
-  const std::string content = claim.preamble + std::string(body);
-  const bool is_standard = format.scheme == SignatureScheme::standard;
+  std::string content = claim.preamble;
+  content.append(body);
+  const bool is_standard = signs_as_standard(format.scheme);
   const bool matches = std::ranges::any_of(secrets, [&](const std::string& secret) {
     // Some Standard Webhooks senders, `http.request` among them, can use a secret undecoded.
     return (is_standard && is_signed_with(standard_key(secret), format, claim, content)) ||

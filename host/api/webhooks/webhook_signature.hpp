@@ -12,7 +12,7 @@
 namespace stepd::http {
 
 /// The enumerators of these three types are the words of a definition.
-enum class SignatureScheme : std::uint8_t { standard, github, stripe, hmac };
+enum class SignatureScheme : std::uint8_t { standard, github, stripe, hmac, slack, svix };
 enum class SignatureHash : std::uint8_t { sha256, sha512, sha1 };
 enum class SignatureEncoding : std::uint8_t { hex, base64 };
 
@@ -28,7 +28,7 @@ struct SignatureFormat {
 
 /// The format that a scheme prescribes. `hmac` leaves the header to the definition. The sources
 /// are the Standard Webhooks specification, GitHub's "Validating webhook deliveries" and
-/// Stripe's library for Node.js.
+/// the libraries of Stripe for Node.js, Slack for Python and Svix for Go.
 [[nodiscard]] SignatureFormat signature_format(SignatureScheme scheme);
 
 /// `untimely` means that the signature is correct, but its timestamp is beyond the tolerance.

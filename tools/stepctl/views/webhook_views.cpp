@@ -11,7 +11,7 @@ std::string webhook_address(const json::object& webhook) {
 Cell delivery_outcome(const json::object& delivery) {
   const std::string outcome = text_at(delivery, "outcome");
   if (outcome == "accepted") return {outcome, Tone::good};
-  return {outcome, outcome == "repeated" ? Tone::dim : Tone::bad};
+  return {outcome, outcome == "repeated" || outcome == "ignored" ? Tone::dim : Tone::bad};
 }
 
 std::string delivery_age(const json::object& delivery, std::optional<Instant> now) {
@@ -75,7 +75,8 @@ ExitCode view_webhook(const Session& session, const Answered& answered) {
   add_line(facts, "applied", moment(webhook, "applied_at", answered.answer.at));
   add_line(facts, "requests",
            text_at(webhook, "accepted") + " accepted, " + text_at(webhook, "repeated") +
-               " repeated, " + text_at(webhook, "refused") + " refused since this host started");
+               " repeated, " + std::to_string(number_at(webhook, "ignored")) + " ignored, " +
+               text_at(webhook, "refused") + " refused since this host started");
   print_facts(session, facts);
   const json::array& deliveries = list_at(webhook, "deliveries");
   if (deliveries.empty()) return ExitCode::done;
