@@ -64,7 +64,8 @@ engine::LetterAsked asked_of(const storage::LetterLine& letter, const std::strin
                       .correlation = message.correlation,
                       .body = message.body,
                       .headers = message.headers},
-          .keys_spent = letter.keys_spent};
+          .keys_spent = letter.keys_spent,
+          .published_at = message.at};
 }
 
 /// Whether the letter is dead once more.
@@ -79,8 +80,25 @@ bool see_to(const Scope& scope, const engine::LetterAsked& letter, const std::st
   return delivered != nullptr && delivered->dead > 0;
 }
 
+/// What a replay has come to.
+struct Replayed {
+  std::optional<engine::JobId> job{};  // This is the rerun; a new delivery names no job.
+  bool dead = false;
+  bool new_keys = false;
+
+  void write(JsonWriter& json) const {
+    write_job_id(json, "job", job);
+    json.member("dead", dead);
+    json.member("new_keys", new_keys);
+  }
+};
+
+Replayed replayed_as(const Scope& scope, engine::JobId job) {
+  return {.job = job, .new_keys = has_new_keys(scope, job)};
+}
+
 Reply answer_about(const storage::LetterLine& letter, std::string_view verb,
-                   const std::optional<engine::JobId>& job, bool dead) {
+                   const Replayed& result) {
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
@@ -88,8 +106,7 @@ Reply answer_about(const storage::LetterLine& letter, std::string_view verb,
   json.member("subscriber", letter.subscriber);
   json.member("verb", verb);
   json.member("accepted", true);
-  write_job_id(json, "job", job);
-  json.member("dead", dead);
+  result.write(json);
   json.end_object();
   return reply;
 }
@@ -100,9 +117,8 @@ std::optional<engine::JobId> job_to_rerun(const Scope& scope, const storage::Let
   return verb.latest ? std::nullopt : job_to_rerun(scope.host.reader(), letter);
 }
 
-/// Whether the letter is dead once more.
-bool redeliver(const Scope& scope, const std::string& tenant, const storage::LetterLine& letter,
-               const engine::Verb& verb) {
+Replayed redeliver(const Scope& scope, const std::string& tenant, const storage::LetterLine& letter,
+                   const engine::Verb& verb) {
   if (letter.message.damaged) {
     refuse(409, "not_possible", engine::damage_of_message(letter.message.id).what());
   }
@@ -112,8 +128,9 @@ bool redeliver(const Scope& scope, const std::string& tenant, const storage::Let
                " was removed after its retention period; discard the letter, or publish the "
                "message again");
   }
-  return see_to(scope, asked_of(letter, tenant),
-                " actor=" + in_quotes(verb.actor) + " reason=" + in_quotes(verb.reason));
+  const bool dead = see_to(scope, asked_of(letter, tenant),
+                           " actor=" + in_quotes(verb.actor) + " reason=" + in_quotes(verb.reason));
+  return {.dead = dead, .new_keys = !dead && letter.keys_spent};
 }
 
 constexpr std::size_t letters_counted_max = 10'000;
@@ -161,7 +178,10 @@ class BulkReplay final : public Pending {
       const auto letter = scope_->host.reader().dead_letter(tenant_, number);
       if (!letter) refuse(404, "no_such_letter", "it has been replayed or discarded meanwhile");
       const auto job = job_to_rerun(*scope_, *letter, verb_);
-      if (!job) return write_accepted(number, {}, redeliver(*scope_, tenant_, *letter, verb_));
+      if (!job) {
+        rerun_queued();  // The older letters reach their queue first (Q16).
+        return write_accepted(number, redeliver(*scope_, tenant_, *letter, verb_));
+      }
       jobs_.push_back(*job);
       numbers_.push_back(number);
     } catch (const Refusal& refusal) {
@@ -176,19 +196,19 @@ class BulkReplay final : public Pending {
       if (const auto* refusal = std::get_if<engine::Refused>(&verdicts[at])) {
         write_refused(numbers_.at(at), problem_of(scope_->host, *refusal));
       } else {
-        write_accepted(numbers_.at(at), std::get<engine::Accepted>(verdicts[at]).job, false);
+        write_accepted(numbers_.at(at),
+                       replayed_as(*scope_, std::get<engine::Accepted>(verdicts[at]).job));
       }
     }
     numbers_.clear();
   }
 
-  void write_accepted(engine::EventNumber number, std::optional<engine::JobId> job, bool dead) {
+  void write_accepted(engine::EventNumber number, const Replayed& result) {
     ++accepted_;
     json_.begin_object();
     json_.member("number", number.value);
     json_.member("accepted", true);
-    write_job_id(json_, "job", job);
-    json_.member("dead", dead);
+    result.write(json_);
     json_.end_object();
   }
 
@@ -296,10 +316,9 @@ Answer replay_letter(const Scope& scope, Request& request) {
   const engine::Verb verb = verb_in(scope, json_body_of(scope, request), engine::Verb::Kind::rerun);
   const storage::LetterLine letter = find_letter(scope, request);
   if (const auto job = job_to_rerun(scope, letter, verb)) {
-    return answer_about(letter, "replay", rerun(scope, *job, verb), false);
+    return answer_about(letter, "replay", replayed_as(scope, rerun(scope, *job, verb)));
   }
-  return answer_about(letter, "replay", std::nullopt,
-                      redeliver(scope, request.tenant, letter, verb));
+  return answer_about(letter, "replay", redeliver(scope, request.tenant, letter, verb));
 }
 
 Answer discard_letter(const Scope& scope, Request& request) {
@@ -308,7 +327,7 @@ Answer discard_letter(const Scope& scope, Request& request) {
   engine::LetterAsked asked = asked_of(letter, request.tenant);
   asked.forget = true;
   see_to(scope, asked, " actor=" + in_quotes(actor));
-  return answer_about(letter, "discard", std::nullopt, false);
+  return answer_about(letter, "discard", {});
 }
 
 }  // namespace stepd::http

@@ -159,6 +159,16 @@ std::optional<Problem> output_problem(const Scope& scope, const engine::LoadedJo
   return job_refused(std::move(verdict.problems));
 }
 
+/// The commit decides that, so it is read from the record. In doubt, the operator is warned.
+bool has_new_keys(const Scope& scope, engine::JobId rerun) try {
+  const auto job = engine::unless_damaged(scope.host.reader().find(rerun));
+  if (!job) return true;
+  const engine::JobDefinition definition = engine::decode_definition(job->definition);
+  return definition.key_root.empty() && !engine::undone_job(definition);
+} catch (const storage::StoreError&) {
+  return true;
+}
+
 std::string actor_of(const Scope& scope, const Request& request) {
   std::string actor = request.query.one("actor").value_or("");
   const std::size_t bytes_max = scope.settings.limits.name_bytes_max;
@@ -199,6 +209,7 @@ Answer act_on_job(const Scope& scope, Request& request, const Verb& verb) {
   json.member("accepted", true);
   json.member("changed", changed);
   if (made != engine::JobId{}) json.member("job", engine::to_text(made));
+  if (verb.kind == Verb::Kind::rerun) json.member("new_keys", has_new_keys(scope, made));
   json.end_object();
   return reply;
 }

@@ -12,6 +12,9 @@ namespace stepd::http {
 
 [[nodiscard]] Problem problem_of(const runtime::Host& host, const engine::Refused& refused);
 
+/// Says whether the calls of this rerun have other idempotency keys than its origin's (A11).
+[[nodiscard]] bool has_new_keys(const Scope& scope, engine::JobId rerun);
+
 /// Asks for it and answers as every verb is answered.
 [[nodiscard]] Answer act_on_job(const Scope& scope, Request& request, const engine::Verb& verb);
 

@@ -152,19 +152,28 @@ bool is_of_the_host(engine::Refused::Why why) {
   return why == Why::not_stored || why == Why::ending || why == Why::unsure;
 }
 
+/// These verbs send jobs to their queues, which the oldest must reach first (Q16).
+bool goes_oldest_first(Verb::Kind kind) {
+  return kind == Verb::Kind::rerun || kind == Verb::Kind::resume || kind == Verb::Kind::retry ||
+         kind == Verb::Kind::reschedule;
+}
+
 /// Asks the jobs one handful after the other and writes what each was answered.
 class Asking {
  public:
   Asking(const Scope& scope, const Verb& verb, const std::set<JobId>& two_phase, JsonWriter& json)
       : scope_(scope), verb_(verb), two_phase_(two_phase), json_(json) {}
 
-  void ask(const std::vector<JobId>& jobs) {
+  void ask(std::vector<JobId> jobs) {
+    if (goes_oldest_first(verb_.kind)) std::ranges::reverse(jobs);
     for (std::size_t at = 0; at < jobs.size() && !host_refuses_; at += verbs_per_commit) {
       const auto first = jobs.begin() + static_cast<std::ptrdiff_t>(at);
       const auto count = std::min(verbs_per_commit, jobs.size() - at);
       ask_some({first, first + static_cast<std::ptrdiff_t>(count)});
     }
     left_ = jobs.size() - accepted_ - refused_ - already_rerun_;
+    if (goes_oldest_first(verb_.kind)) std::ranges::reverse(results_);
+    for (std::string& result : results_) json_.json(text::JsonText(std::move(result)));
   }
 
   [[nodiscard]] std::size_t accepted() const { return accepted_; }
@@ -229,28 +238,32 @@ class Asking {
     }
     ++accepted_;
     const auto& [made, changed] = std::get<engine::Accepted>(verdict);
-    json_.begin_object();
-    json_.member("id", engine::to_text(id));
-    json_.member("accepted", true);
-    json_.member("changed", changed);
-    if (made != JobId{}) json_.member("job", engine::to_text(made));
-    json_.end_object();
+    JsonWriter json(results_.emplace_back());
+    json.begin_object();
+    json.member("id", engine::to_text(id));
+    json.member("accepted", true);
+    json.member("changed", changed);
+    if (made != JobId{}) json.member("job", engine::to_text(made));
+    if (verb_.kind == Verb::Kind::rerun) json.member("new_keys", has_new_keys(scope_, made));
+    json.end_object();
   }
 
   void write_refused(JobId id, const Problem& problem) {
     ++refused_;
-    json_.begin_object();
-    json_.member("id", engine::to_text(id));
-    json_.member("accepted", false);
-    json_.member("code", problem.code);
-    json_.member("detail", problem.detail);
-    json_.end_object();
+    JsonWriter json(results_.emplace_back());
+    json.begin_object();
+    json.member("id", engine::to_text(id));
+    json.member("accepted", false);
+    json.member("code", problem.code);
+    json.member("detail", problem.detail);
+    json.end_object();
   }
 
   const Scope& scope_;
   const Verb& verb_;
   const std::set<JobId>& two_phase_;
   JsonWriter& json_;
+  std::vector<std::string> results_;  // Each is a JSON object.
   std::size_t accepted_ = 0;
   std::size_t refused_ = 0;
   std::size_t already_rerun_ = 0;

@@ -132,6 +132,11 @@ export function ask(asked) {
 /** Goes to the job that was made; else what is shown is looked at anew. */
 function after({ go, look }) {
   return (answer) => {
+    // The dialog of a rerun has said that beforehand.
+    if (answer.verb === "replay" && answer.new_keys) {
+      look();
+      return say("dialog.new_keys", { n: 1 });
+    }
     if (answer.job) {
       go(`/jobs/${answer.job}`);
       return "";
@@ -196,9 +201,11 @@ function bulkOutcome(done) {
     done();
     const each = answer.jobs ?? answer.letters;
     const dead = each.filter((one) => one.dead).length;
+    const rekeyed = each.filter((one) => one.new_keys).length;
     return [say("many.outcome", { accepted: number(answer.accepted),
       refused: number(answer.refused), left: number(answer.left) }),
     dead > 0 && say("letter.dead_again", { n: dead }),
+    rekeyed > 0 && say("dialog.new_keys", { n: rekeyed }),
     each.find((one) => !one.accepted)?.detail].filter(Boolean).join(" ");
   };
 }

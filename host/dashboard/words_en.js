@@ -351,6 +351,8 @@ export default {
   "letters.none": "No such dead letters.", "letters.early": "Waiting for a saga",
   "letters.early_about": "These are delivered when their saga instance starts. One that stays " +
     "usually has a wrong correlation id.",
+  "dialog.new_keys": ["{n} job has new idempotency keys, so its effects are repeated.",
+    "{n} jobs have new idempotency keys, so their effects are repeated."],
   "letter.dead_again": ["{n} became a dead letter again.", "{n} became dead letters again."],
   "letter_verb.replay": "Replay", "saga.none": "No such saga instances.", "saga.live": "not ended",
   "saga.saved": "Saved state", "saga.nothing_saved": "No state is saved.",

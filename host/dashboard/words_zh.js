@@ -266,6 +266,7 @@ export default {
   "delivery.dead": "死信", "letters.n": "{n} 条死信", "letters.none": "没有符合条件的死信。",
   "letters.early": "等待 Saga",
   "letters.early_about": "这些消息会在其 Saga 实例启动时投递。长时间停留的消息通常是关联 ID 有误。",
+  "dialog.new_keys": "{n} 个任务使用新的幂等键，因此效果会重复。",
   "letter.dead_again": "{n} 条再次成为死信。", "letter_verb.replay": "重放",
   "saga.none": "没有符合条件的 Saga 实例。", "saga.live": "未结束", "saga.saved": "已保存的状态",
   "saga.nothing_saved": "没有已保存的状态。", "saga.timeouts": "待触发的超时",

@@ -92,6 +92,7 @@ struct LetterAsked {
   Publish message{};  // as it was published
   bool forget = false;
   bool keys_spent = false;  // see GivenUp
+  TimePoint published_at{};
 };
 struct SubscriptionAsked {
   ReplyToken reply{};

@@ -65,7 +65,7 @@ TEST_CASE("M16: a letter to a saga is replayed with its message as it was publis
 
   CHECK(told.status == 200);
   CHECK(told.json() == boost::json::parse(R"({"number":7,"subscriber":"x.y","verb":"replay",
-      "accepted":true,"job":null,"dead":false})"));
+      "accepted":true,"job":null,"dead":false,"new_keys":false})"));
   CHECK(served.host.acts().empty());
   const auto asked = served.host.kept_messages().letters_asked;
   REQUIRE(asked.size() == 1);

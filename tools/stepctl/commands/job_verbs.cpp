@@ -39,6 +39,9 @@ ExitCode act_on_one(const Session& session, const ActOnJob& command) {
   if (!answer.is_good()) return refuse(session, answer);
   const std::optional<json::object> told = parse_object(answer.body);
   const std::string made = told ? text_at(*told, "job") : "";
+  if (told && true_at(*told, "new_keys")) {
+    session.output.note("the rerun has new idempotency keys, so its effects are repeated\n");
+  }
   if (!made.empty()) return tell_new_job(session, command, answer, made);
   const std::string state = told ? text_at(*told, "state") : "";
   if (session.json) {
@@ -86,10 +89,12 @@ ExitCode tell_many(const Session& session, const std::string& verb, const Answer
     session.output.print(indented(answer.body));
     return code;
   }
+  std::int64_t with_new_keys = 0;
   for (const json::value& entry : list_at(*told, "jobs")) {
     if (!entry.is_object()) continue;
     const json::object& job = entry.get_object();
     const std::string made = text_at(job, "job");
+    if (true_at(job, "new_keys")) ++with_new_keys;
     if (!true_at(job, "accepted")) {
       session.output.say(error_line(with_commands(text_at(job, "detail")), session.output.err()));
     } else if (!made.empty()) {
@@ -102,6 +107,10 @@ ExitCode tell_many(const Session& session, const std::string& verb, const Answer
   if (refused > 0) sum += ", " + counted(refused, "job") + " refused";
   if (left > 0) sum += ", " + counted(left, "job") + " not processed; repeat the command";
   session.output.note(sum + "\n");
+  if (with_new_keys > 0) {
+    session.output.note("new idempotency keys repeat the effects of " +
+                        counted(with_new_keys, "job") + "\n");
+  }
   return code;
 }
 

@@ -201,10 +201,12 @@ ExitCode view_letters_replayed(const Session& session, const Answered& answered)
   const json::object& result = answered.document;
   const std::int64_t matched = number_at(result, "matched");
   std::int64_t dead = 0;
+  std::int64_t with_new_keys = 0;
   for (const json::value& entry : list_at(result, "letters")) {
     if (!entry.is_object()) continue;
     const json::object& letter = entry.get_object();
     if (true_at(letter, "dead")) ++dead;
+    if (true_at(letter, "new_keys")) ++with_new_keys;
     if (true_at(letter, "accepted")) continue;
     session.output.note(
         printable("delivery " + text_at(letter, "number") + ": " + text_at(letter, "detail")) +
@@ -220,6 +222,10 @@ ExitCode view_letters_replayed(const Session& session, const Answered& answered)
   } else {
     session.output.print("replayed " + text_at(result, "accepted") + " of " + letters +
                          (dead == 0 ? "" : "; " + std::to_string(dead) + " failed again") + "\n");
+  }
+  if (with_new_keys > 0) {
+    session.output.note("new idempotency keys repeat the effects of " +
+                        counted(with_new_keys, "job") + "\n");
   }
   const bool is_partial = number_at(result, "refused") + number_at(result, "left") > 0;
   return is_partial ? ExitCode::refused : ExitCode::done;
@@ -262,6 +268,9 @@ ExitCode view_letter_answer(const Session& session, const Answered& answered) {
                                    : " is replayed") +
                            (job.empty() ? "" : ", as job " + job);
   session.output.print(printable(text) + "\n");
+  if (true_at(letter, "new_keys")) {
+    session.output.note("the replay has new idempotency keys, so its effects are repeated\n");
+  }
   return ExitCode::done;
 }
 
