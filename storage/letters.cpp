@@ -212,6 +212,7 @@ bool Exchange::deliver(LetterRow& letter, const Delivery& to, const Address& add
     bury(letter, DeadReason::no_subscriber, address.now);
   } else {
     made_jobs_ = make(*to.job) || made_jobs_;
+    if (to.child) start(*to.child);
     queue(letter, to.job->id);
     letter.state = LetterState::taken;
   }

@@ -132,6 +132,7 @@ std::vector<Permit> Permits::choose(OpenSemaphore& semaphore, std::int64_t budge
   Semaphore& state = semaphore.state;
   const SemaphoreLevel& numbers = level(state.name);
   adapt(state, numbers, now_);
+  if (doubted_breakers_.contains(state.name)) spare_bystander(state);
   const std::int64_t count =
       std::min(std::max(budget, grants_least), grantable(state, numbers, now_));
   if (count == 0 || is_paused(state.name)) return {};
@@ -141,11 +142,31 @@ std::vector<Permit> Permits::choose(OpenSemaphore& semaphore, std::int64_t budge
   return chosen;
 }
 
+std::optional<Permit> Permits::bystander(const Semaphore& breaker) {
+  if (!breaker.open || breaker.failed_by == 0 || breaker.counts.waiting == 0) return std::nullopt;
+  write_new_permits();
+  return rows_.waiter_of_another(breaker.name, breaker.failed_by);
+}
+
+void Permits::spare_bystander(Semaphore& breaker) {
+  if (!bystander(breaker)) return;
+  breaker.failed_at = std::min(breaker.failed_at, now_ - level(breaker.name).breaker_pause);
+  if (breaker.trial == 0) return;
+  for (const Permit& holder : rows_.holders(breaker.name, grants_max)) {
+    if (holder.ticket == breaker.trial && holder.caller == breaker.failed_by) breaker.trial = 0;
+  }
+}
+
 /// A call that has failed before says least about the partner. Among equals, the oldest and the
 /// newest alternate, so that neither a backlog nor a stream of bad calls takes every trial.
 std::vector<Permit> Permits::choose_trial(const OpenSemaphore& semaphore) {
   const Semaphore& state = semaphore.state;
   const SemaphoreLevel& numbers = level(state.name);
+  const bool is_rate_spent = next_by_rate(state, numbers).value_or(engine::TimePoint::max()) > now_;
+  if (auto other = bystander(state)) {
+    // A spent rate admits only a compensation. The bystander then takes over the trial.
+    if (other->first || !is_rate_spent) return {*std::move(other)};
+  }
   std::vector<Permit> waiters = first_waiters(semaphore, trial_candidates);
   if (waiters.empty()) return {};
   if (waiters.size() == trial_candidates) {
@@ -161,7 +182,6 @@ std::vector<Permit> Permits::choose_trial(const OpenSemaphore& semaphore) {
                       std::back_inserter(waiters));
     std::ranges::sort(waiters, goes_before);
   }
-  const bool is_rate_spent = next_by_rate(state, numbers).value_or(engine::TimePoint::max()) > now_;
   if (is_rate_spent && waiters.front().first) {
     std::erase_if(waiters, [](const Permit& waiter) { return !waiter.first; });
   }

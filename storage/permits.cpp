@@ -4,6 +4,7 @@
 #include <chrono>
 #include <iterator>
 #include <limits>
+#include <tuple>
 
 #include "host/model/assertion.hpp"
 #include "host/model/record.hpp"
@@ -38,6 +39,10 @@ bool is_schedule(const engine::SemaphoreOwner& owner) {
 }
 
 bool ignores_overlap(const Permit& permit) { return permit.first || permit.patient; }
+
+engine::JobId place_in_queue(const Permit& permit) {
+  return permit.place == engine::JobId{} ? permit.job : permit.place;
+}
 
 /// A waiter may have the trial's ticket, because tickets can repeat after a restart with a clock
 /// that was set back.
@@ -127,6 +132,10 @@ void Permits::update(const Permit& permit, const PermitUpdate& update, engine::T
     if (is_use || permit.state != PermitState::used) return;
     assert_that(semaphore.counts.used > 0, permit.job,
                 "a semaphore counts each permit that is in use");
+    if (update.health == engine::CallHealth::failing) {
+      const bool is_alone = semaphore.failures == 0 || semaphore.failed_by == permit.caller;
+      semaphore.failed_by = is_alone ? permit.caller : 0;
+    }
     note_call_end(semaphore, numbers, update, now);
     const bool is_refunded = update.health == engine::CallHealth::not_made && !permit.first;
     if (is_refunded) semaphore.full_at -= numbers.interval;
@@ -179,11 +188,8 @@ void Permits::request(engine::PermitRequest asked) {
 Permit Permits::debounce(const engine::PermitRequest& asked) {
   Permit permit = in_state(asked.permit, first_state(asked.permit));
   const SemaphoreName name{permit.owner, permit.key};
+  if (count_newer(asked) > 0) return in_state(permit, PermitState::dropped);
   const std::vector<Permit> waiters = replaceable(name);
-  const auto is_newer = [&permit](const Permit& waiter) { return waiter.job > permit.job; };
-  if (asked.is_late && std::ranges::any_of(waiters, is_newer)) {
-    return in_state(permit, PermitState::dropped);
-  }
   const engine::Duration by_priority = permit.turn - permit.since;
   permit.since = now_;
   for (const Permit& waiter : waiters) {
@@ -238,10 +244,26 @@ bool Permits::drops(const engine::PermitRequest& asked) {
   const PermitCounts& counts = open(name).state.counts;
   const std::int64_t beyond = counts.contending + 1 - places;
   if (places == 0 || beyond <= 0) return false;
-  if (asked.overlap == Overlap::cancel) cancel_older(asked.permit, beyond);
+  if (asked.overlap == Overlap::cancel) {
+    if (count_newer(asked) >= places) return true;
+    cancel_older(asked.permit, beyond);
+  }
   // The firing before it may be late only because it waits behind a backfill (K4).
   if (is_schedule(name.owner) && has_backlog(name)) return false;
   return asked.overlap == Overlap::skip || (asked.overlap == Overlap::queue_one && beyond > 1);
+}
+
+std::int64_t Permits::count_newer(const engine::PermitRequest& asked) {
+  const SemaphoreName name{asked.permit.owner, asked.permit.key};
+  if (!asked.is_late || is_schedule(name.owner) || open(name).state.counts.contending == 0)
+    return 0;
+  write_new_permits();
+  const auto is_newer = [&asked](const Permit& other) {
+    return !ignores_overlap(other) && !other.cancelled &&
+           place_in_queue(other) > place_in_queue(asked.permit);
+  };
+  return std::ranges::count_if(rows_.holders(name, grants_max), is_newer) +
+         std::ranges::count_if(rows_.waiters(name, grants_max), is_newer);
 }
 
 bool Permits::has_backlog(const SemaphoreName& schedule) {
@@ -271,9 +293,15 @@ void Permits::cancel_older(const Permit& newer, std::int64_t count) {
     news_.insert_or_assign({replaced.job, replaced.slot}, replaced);
   }
   for (Permit& waiter : rows_.waiters(name, grants_max)) older.push_back(std::move(waiter));
-  const auto age = [](const Permit& permit) { return std::pair(permit.since, permit.job); };
+  // In a queue, the order of commits has decided that the request stays, whatever the clocks say.
+  const bool goes_by_time = is_schedule(name.owner);
+  const auto age = [goes_by_time](const Permit& permit) {
+    return std::tuple(goes_by_time ? permit.since : engine::TimePoint{}, place_in_queue(permit),
+                      permit.job);
+  };
   std::erase_if(older, [&](const Permit& permit) {
-    return ignores_overlap(permit) || permit.cancelled || age(permit) > age(newer);
+    return ignores_overlap(permit) || permit.cancelled ||
+           (goes_by_time && age(permit) > age(newer));
   });
   std::ranges::sort(older, {}, age);
   older.resize(std::min(older.size(), static_cast<std::size_t>(count)));
@@ -292,7 +320,8 @@ void Permits::cancel_older(const Permit& newer, std::int64_t count) {
 void Permits::remind(engine::JobId job, const engine::PermitChanges& changes) {
   std::vector<Permit> permits = rows_.permits_of(job);
   for (Permit& permit : permits) {
-    const bool is_unheeded = permit.state == PermitState::granted ||
+    const bool is_kept = changes.awaits_quota && permit.slot >= engine::schedule_slot;
+    const bool is_unheeded = (permit.state == PermitState::granted && !is_kept) ||
                              permit.state == PermitState::dropped ||
                              (permit.cancelled && !changes.knows_cancellation);
     if (!is_unheeded) continue;
@@ -403,6 +432,10 @@ void Permits::change(const Permit& before, const Permit& after) {
 void Permits::count(const Permit& permit, std::int64_t sign) {
   if (permit.state == PermitState::dropped) return;
   for_semaphores(permit, [&](Semaphore& semaphore, const SemaphoreLevel&) {
+    if (semaphore.open &&
+        (permit.caller != semaphore.failed_by || permit.state == PermitState::used)) {
+      doubted_breakers_.insert(semaphore.name);
+    }
     PermitCounts& counts = semaphore.counts;
     if (!permit.patient && !permit.cancelled) counts.contending += sign;
     if (permit.state == waiting_state_at(semaphore.name)) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -60,6 +61,8 @@ class Permits {
   [[nodiscard]] bool drops(const engine::PermitRequest& asked);
   /// Whether a caught-up or backfilled firing of this schedule has yet to start (K4).
   [[nodiscard]] bool has_backlog(const SemaphoreName& schedule);
+  /// Counts the jobs at a late request's key that have newer work than it has (Q16).
+  [[nodiscard]] std::int64_t count_newer(const engine::PermitRequest& asked);
   void cancel_older(const Permit& newer, std::int64_t count);
   /// Returns the new permit, after it has replaced the waiting ones of its key (Q10).
   [[nodiscard]] Permit debounce(const engine::PermitRequest& asked);
@@ -82,6 +85,10 @@ class Permits {
   [[nodiscard]] bool has_line(const engine::SemaphoreOwner& owner);
   /// Returns the waiters that the semaphore allows now, at most `budget`, in their order.
   [[nodiscard]] std::vector<Permit> choose(OpenSemaphore& semaphore, std::int64_t budget);
+  /// Returns a waiter of another tenant than the one that has opened the breaker alone (Q17).
+  [[nodiscard]] std::optional<Permit> bystander(const Semaphore& breaker);
+  /// Lets a bystander wait neither for the breaker's pause nor for that tenant's trial call.
+  void spare_bystander(Semaphore& breaker);
   /// Returns the waiter that makes the trial call of an open breaker (Q5).
   [[nodiscard]] std::vector<Permit> choose_trial(const OpenSemaphore& semaphore);
   [[nodiscard]] std::vector<Permit> first_waiters(const OpenSemaphore& semaphore,
@@ -109,6 +116,7 @@ class Permits {
   std::map<SemaphoreName, OpenSemaphore> semaphores_;
   std::map<PermitId, Permit> unwritten_;
   std::map<PermitId, Permit> news_;
+  std::set<SemaphoreName> doubted_breakers_;  // These may have got a bystander.
   std::map<engine::SemaphoreOwner, std::uint64_t> skipped_;
 };
 

@@ -27,6 +27,7 @@ inline constexpr std::size_t claim_bytes_max = std::size_t{2} << 20U;
   std::size_t bytes = message.body.view().size();
   for (const engine::Delivery& each : message.deliveries) {
     if (each.job) bytes += bytes_in(*each.job);
+    if (each.child) bytes += bytes_in(*each.child);
   }
   return bytes;
 }

@@ -39,6 +39,7 @@ struct Semaphore {
   bool open = false;              // its breaker; it admits one call at failed_at + breaker_pause
   std::int64_t trial = 0;         // the ticket of that call; 0: none is admitted
   std::optional<engine::TimePoint> due{};  // when time alone lets it grant, or lets it be deleted
+  std::int64_t failed_by = 0;  // This `Permit::caller` has had all `failures`; or zero (Q17).
   friend bool operator==(const Semaphore&, const Semaphore&) = default;
 };
 
@@ -111,6 +112,9 @@ class PermitRows : public PermitReader {
   /// Returns one answer for each of `ends`, in the same order.
   [[nodiscard]] virtual std::vector<std::vector<engine::Permit>> line_ends(
       const std::vector<LineEnd>& ends) = 0;
+  /// Returns the first waiter whose `caller` is known and is not this one. It may read all waiters.
+  [[nodiscard]] virtual std::optional<engine::Permit> waiter_of_another(const SemaphoreName& name,
+                                                                        std::int64_t caller) = 0;
   virtual void insert(const engine::Permit& permit) = 0;
   /// Only the state, the turn, the round, `passed_at` and `cancelled` may differ.
   virtual void update(const engine::Permit& before, const engine::Permit& after) = 0;

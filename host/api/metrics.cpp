@@ -210,7 +210,7 @@ std::optional<Page> recorded_figures(const Scope& scope,
   write_hosts(page, host);
   write_workers(page, listed_workers(scope));
   const std::vector<BacklogFigures> backlogs = backlog_figures(scope, loads);
-  write_backlogs(page, backlogs);
+  write_backlogs(page, of_step_types(backlogs));
   write_waiting_times(page, waiting_times(scope, backlogs), queues, limits, now);
   return page;
 } catch (const storage::StoreError& error) {

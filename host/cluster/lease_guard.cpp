@@ -176,6 +176,10 @@ bool LeaseGuard::pause(const engine::CallId& call) {
   });
 }
 
+void LeaseGuard::add_outbox_jobs(const engine::CallRequest& call, engine::Outcome& outcome) {
+  at_.sink.add_outbox_jobs(call, outcome);
+}
+
 void LeaseGuard::progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
                             std::string note) {
   at_.sink.progressed(call, std::move(step), permille, std::move(note));

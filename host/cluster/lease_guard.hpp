@@ -55,6 +55,7 @@ class LeaseGuard final : public runtime::AttemptRunner, public runtime::AttemptS
   void overran(engine::CallOverran overran) override;
   [[nodiscard]] plugin::HostAnswer answer(const engine::CallRequest& call,
                                           plugin::CallQuestion question) override;
+  void add_outbox_jobs(const engine::CallRequest& call, engine::Outcome& outcome) override;
   void progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
                   std::string note) override;
 

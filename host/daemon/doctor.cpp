@@ -252,6 +252,7 @@ class Doctor {
   void remember_need(const storage::JobLine& line, bool has_crashed) {
     constexpr std::size_t types_named_max = 20;
     constexpr std::size_t tenants_named_max = 10;
+    if (line.head.needs == engine::quota_need) return;
     const engine::StepType* served = find_type(line.head.needs);
     if (!has_crashed && served != nullptr && served->pool == engine::PoolState::serving) return;
     const std::string type(engine::needed_type(line.head.needs));

@@ -13,6 +13,7 @@
 #include "host/engine/job_permits.hpp"
 #include "host/engine/job_size.hpp"
 #include "host/engine/job_timers.hpp"
+#include "host/engine/tenant_table.hpp"
 #include "host/engine/worker_slots.hpp"
 #include "host/model/origin.hpp"
 #include "host/model/tags.hpp"
@@ -24,8 +25,6 @@
 #include "host/rules/step_bodies.hpp"
 
 namespace stepd::engine {
-
-struct TenantLoad;
 
 /// What a turn adds to one job, before it becomes a record.
 struct Draft {
@@ -148,6 +147,14 @@ class ActiveJob {
     return std::exchange(draft_, {});
   }
 
+  /// It is set aside with this turn's record, because its tenant's quota has no room (Q12).
+  [[nodiscard]] bool awaits_quota() const { return is_over_quota && worker_use.is_in_backlog; }
+  /// The step asks for its limit's permit only when its turn under the quota has come (Q12).
+  [[nodiscard]] bool defers_permit(StepIndex step) const {
+    return tenant->quota.calls_max != 0 && permits.find(step) == nullptr &&
+           (tenant->is_at_quota() || tenant->calls.waiting() != 0);
+  }
+
   /// A step is waiting for a slot already.
   [[nodiscard]] bool is_queued(StepIndex step) const { return queued_.contains(step); }
   void queue(StepIndex step) { queued_.insert(step); }
@@ -248,6 +255,7 @@ class ActiveJob {
   bool may_be_evicted = false;           // It may have grown, or was loaded without a claim.
   JobSize size{};
   CountedBytes counted{};
+  bool is_over_quota = false;  // It returns to disk as soon as it needs a call (Q12).
   JobHead head_on_record{};
   JobPermits permits{};
   ConditionBudget condition_budget{};  // of this turn

@@ -9,7 +9,10 @@ namespace stepd::engine {
 
 void Engine::State::batch_settled(const BatchOutcome& outcome) {
   if (outcome.woke) note_store_grew();  // also of no batch: a bundle of letters was opened
-  if (outcome.woke && is_shared()) workers.doubt_backlogs();
+  if (outcome.woke && is_shared()) {
+    workers.doubt_backlogs();
+    quota_backlog.is_in_doubt = true;
+  }
   if (outcome.admit_at) note_admission(*outcome.admit_at);
   const auto open = std::ranges::find(batches, outcome.batch, &OpenBatch::id);
   if (open == batches.end()) return;

@@ -54,6 +54,22 @@ void Engine::State::spawn(ActiveJob& active, StepIndex step, const std::vector<S
   }
 }
 
+/// The consumer's job is recorded as if its call had started the child, so the keys are the same.
+void Engine::State::start_outbox_job(SentMessage& row, const Spawn& spawn) {
+  for (Delivery& delivery : row.deliveries) {
+    if (!delivery.job) continue;
+    NewJob& consumer = *delivery.job;
+    auto definition = std::make_shared<const JobDefinition>(decode_definition(consumer.definition));
+    if (!definition->is_own || !starts_outbox_job(definition->steps.front(), spawn)) continue;
+    const Entries first_row{
+        Submitted{}, ChildrenSpawned{0, 1},
+        StepMoved{.effect = Effect::done, .to = Succeeded{}, .output = text::JsonText("{}")}};
+    consumer.first_row = encode(first_row);
+    consumer.head = {.word = JobWord::waiting};
+    delivery.child = child_of(fresh(consumer.id, std::move(definition)), 0, spawn);
+  }
+}
+
 /// Of two deadlines the earlier one counts (A5).
 NewJob Engine::State::child_of(const JobState& job, StepIndex step, const Spawn& spawn) {
   const std::vector<Entry> first{Submitted{}};
@@ -62,6 +78,11 @@ NewJob Engine::State::child_of(const JobState& job, StepIndex step, const Spawn&
   definition.key_root = cause_digest({"child", key_of(job, step, Phase::execute), spawn.key});
   inherit_permits(definition, job);
   definition.from_outbox = starts_outbox_job(job.definition->steps[step], spawn);
+  // A row that was refused at first keeps its place through the job that holds it (Q16).
+  if (definition.from_outbox && job.calls != 0 &&
+      (definition.admission || starts_outbox_job(definition.steps.front(), spawn))) {
+    definition.admission.ensure().place = place_of(job);
+  }
   if (definition.enclosure) {
     definition.enclosure = enclosure_for(job, step, *std::move(definition.enclosure));
     definition.priority = job.priority;

@@ -26,6 +26,8 @@ void Engine::State::remove_job(ActiveJob& active) {
   leave_worker_lines(active);
   set_outside_window(active, false);
   count_bytes(active, {});
+  // Only a turn frees the call that is reserved for its request.
+  if (active.tenant->reserved != 0 && active.permits.awaits_answer()) note_due_in_store(now.wall);
   tenants.remove_job(*active.tenant);
   note_body_left(active.state());
   const bool has_rivals = tenants.with_jobs() > 1;
@@ -64,7 +66,7 @@ void Engine::State::ask_store() {
     requests.emplace_back(OfferTypes{std::exchange(types_to_offer, {})});
     note_store_grew();
   }
-  wake_quota_backlogs();
+  if (tenants.quotas()) claim_quota_backlog();
   claim_backlogs();
   const bool wanted = store_has_more && !claim_pending && !ending && !draining;
   if (!wanted) return;
@@ -82,8 +84,10 @@ void Engine::State::ask_store() {
 void Engine::State::claim(ClaimJobs ask) {
   ask.held = tenants.held();
   ask.foreign_targets = foreign_targets;
-  ask.quotas = quotas_for_claim();
-  (claim_pending ? claim_quotas : beyond_quotas) = ask.quotas;
+  if (const auto& quotas = tenants.quotas()) {
+    ask.quotas =
+        std::make_shared<const ClaimQuotas>(ClaimQuotas{.quotas = quotas, .steps_per_call = 0});
+  }
   requests.emplace_back(std::move(ask));
 }
 
@@ -117,13 +121,8 @@ void Engine::State::on(JobsClaimed& event) {
     is_behind = is_full;
     store_has_more = store_grew || is_behind;
     store_grew = false;
-    std::erase_if(quota_backlogs,
-                  [](const auto& each) { return each.second == QuotaBacklog::is_being_claimed; });
   }
-  if (const auto asked = std::exchange(was_beyond ? beyond_quotas : claim_quotas, nullptr)) {
-    note_quota_backlogs(*asked, event);
-  }
-  for (LoadedJob& job : event.jobs) take_in(std::move(job));
+  for (LoadedJob& job : event.jobs) take_due_job(std::move(job));
   may_lack_share = may_lack_share || (is_full && tenants.with_jobs() > 1);
   note_due_in_store(event.next_due);
 }

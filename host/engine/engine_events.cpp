@@ -271,7 +271,7 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   if (!due) return note_backlogs(submits.back().head);
   if (hold_at_gate(submits.back(), *definition)) return;
   if (!waits_for_quota(*definition)) return note_backlog(definition->tenant);
-  quota_backlogs[definition->tenant] = QuotaBacklog::waits_for_room;
+  hold_for_quota(submits.back(), *definition);
 }
 
 NewJob Engine::State::new_job(JobId id, Acceptance accepted, std::string first_row,

@@ -28,6 +28,7 @@ void Engine::State::on(HostsChanged& event) {
     subscribe_plugins();
     // A host that did not count this one may have set jobs aside for its types, and then ended.
     for (const auto& [name, type] : catalogue->types) offer_type(name);
+    types_to_offer.emplace(quota_need);
   }
   if (!toggles_drain && !is_joined) return;
   for (auto& [id, active] : jobs) {

@@ -262,6 +262,11 @@ Delivery Engine::State::delivery_of(const SentMessage& message, const Subscriber
     definition.message->replayed = replay != nullptr;
     if (!replay || !replay->keys_spent) definition.key_root = key_root_of(message, to);
   }
+  if (replay != nullptr && definition.admission) {
+    // This is below the id of each job that a later message has made (Q16).
+    const TimePoint published = std::chrono::floor<std::chrono::milliseconds>(replay->published_at);
+    definition.admission->place = JobId{first_id_from(published).value - 1};
+  }
   delivery.job = job_made(std::move(definition), to.workflow ? "" : std::string_view(message.type));
   return delivery;
 }
@@ -338,7 +343,10 @@ void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& ou
     const bool has_given_id = !wish.id.empty();
     if (!has_given_id) wish.id = own_id;
     const bool inherits_correlation = wish.correlation.empty();
+    const bool holds_job = outcome.flow && outcome.flow->outbox_jobs.contains(wish.name);
+    const Spawn* checked = holds_job ? &outcome.flow->outbox_jobs.at(wish.name) : nullptr;
     SentMessage& sent = active.draft().messages.emplace_back(message_of(std::move(wish), from));
+    if (checked != nullptr) start_outbox_job(sent, *checked);
     sent.may_repeat = comes_again;
     sent.inherits_correlation = inherits_correlation;
     if (has_given_id) sent.spare_id = own_id;

@@ -4,9 +4,11 @@
 #include <vector>
 
 #include "host/engine/engine_state.hpp"
+#include "host/model/checksum.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/rules.hpp"
 #include "host/text/json_cursor.hpp"
 
 /// Asking for permits, using them and giving them back (L1, Q1, K1, S1). The store grants them.
@@ -44,6 +46,20 @@ bool is_patient_firing(const JobDefinition& job, Overlap overlap) {
   return !job.submitter.empty() || overlap == Overlap::skip || overlap == Overlap::queue_one;
 }
 
+bool has_start_time(const JobDefinition& job) {
+  return next_gate(job, std::nullopt) == Gate::start_time;
+}
+
+/// A prepared job waits from its submit, or without one from its acceptance (Q16).
+TimePoint at_gate_since(const JobState& job) {
+  return has_start_time(*job.definition) ? job.begun_at
+                                         : job.submitted_at.value_or(job.accepted_at);
+}
+
+bool is_outside_limits(const JobState& job, StepIndex step) {
+  return job.definition->is_own || has_bodies(job, step) || transaction_of(*job.definition) == step;
+}
+
 CallHealth health_of_last_call(const Entries& entries, StepIndex step) {
   for (const Entry& entry : std::views::reverse(entries)) {
     const auto* ended = std::get_if<CallEnded>(&entry);
@@ -57,7 +73,7 @@ CallHealth health_of_last_call(const Entries& entries, StepIndex step) {
 Permit Engine::State::new_permit(const JobState& job, PermitSlot slot, SemaphoreOwner owner) {
   const bool is_of_call = slot < schedule_slot;
   const TimePoint since =
-      std::min(now.wall, is_of_call ? job.steps[slot].ready_since : job.begun_at);
+      std::min(now.wall, is_of_call ? job.steps[slot].ready_since : at_gate_since(job));
   return {.job = job.id,
           .slot = slot,
           .ticket = ids.next(now.wall).value,
@@ -110,8 +126,10 @@ Engine::State::GateAnswer Engine::State::ask_at_gate(const JobState& job) {
       new_permit(job, queue_slot, {definition.tenant, DefinitionKind::queue, admission.queue});
   permit.key = std::move(wanted.key);
   if (is_patient_firing(definition, queue->overlap)) permit.patient = true;
-  return PermitRequest{std::move(permit), queue->overlap, std::move(spellings),
-                       queue->debounce_max};
+  const bool counts_from_start = queue->overlap == Overlap::cancel && has_start_time(definition);
+  permit.place = counts_from_start ? place_from(job, job.begun_at) : place_of(job);
+  return PermitRequest{std::move(permit), queue->overlap, std::move(spellings), queue->debounce_max,
+                       admission.place.has_value()};
 }
 
 /// Jobs ask in the order in which they are accepted, and wait without ever being loaded (Q3).
@@ -152,6 +170,8 @@ void Engine::State::pass_gates(ActiveJob& active) {
     Entries entries{Admitted{gate}};
     if (const auto* known = active.permits.find(slot_at(gate))) {
       if (known->permit.state != PermitState::granted) return;
+      // The permit stays unused, or jobs that a rate has spread would start together (Q4).
+      if (active.is_over_quota && may_join_backlog(active, {})) return;
       entries = {Admitted{gate, known->permit.key}};
       active.permits.use(slot_at(gate));
     } else if (gate != Gate::start_time) {
@@ -171,20 +191,39 @@ void Engine::State::pass_gates(ActiveJob& active) {
 
 bool Engine::State::obtain_call_permit(ActiveJob& active, StepIndex step) {
   if (const auto* known = active.permits.find(step)) {
-    return known->permit.state == PermitState::granted;
+    const bool is_granted = known->permit.state == PermitState::granted;
+    if (is_granted) active.tenant->note_permit(known->permit.job, step);
+    return is_granted;
   }
   const JobState& job = active.state();
   const JobDefinition& definition = *job.definition;
-  if (definition.is_own || has_bodies(job, step) || transaction_of(definition) == step) {
-    return true;
-  }
+  if (is_outside_limits(job, step)) return true;
   auto limit = semaphores.limit_for(definition.steps[step].type, definition.tenant,
                                     [&] { return next_args(job, step, rulebook()); });
   if (!limit) return true;
   Permit permit = new_permit(job, step, {{}, DefinitionKind::limit, std::move(limit->name)});
   permit.key = std::move(limit->key);
+  permit.caller = std::int64_t{Checksum{}.add(definition.tenant).value()} + 1;
   active.permits.request({.permit = std::move(permit), .spellings = std::move(limit->spellings)});
+  if (active.tenant->note_permit(job.id, step)) update_at_quota(*active.tenant);
   return false;
+}
+
+void Engine::State::park_at_damaged_limits(ActiveJob& active) {
+  const JobState& job = active.state();
+  Entries entries;
+  for (const StepIndex step : job.progress.active) {
+    if (!std::holds_alternative<Ready>(job.steps[step].condition) || is_outside_limits(job, step) ||
+        awaits_condition(job, step) || obstacle(job, step, *catalogue) != Obstacle::none) {
+      continue;
+    }
+    const std::string* limit =
+        semaphores.damaged_limit_for(job.definition->steps[step].type, *catalogue);
+    if (limit == nullptr || active.permits.find(step) != nullptr) continue;
+    const DamagedRecord damage = damage_of(DefinitionKey{{}, DefinitionKind::limit, *limit});
+    entries.emplace_back(moved(job, step, Parked{ParkReason::record_damaged, damage.error()}));
+  }
+  active.write(std::move(entries), now.wall);
 }
 
 bool Engine::State::needs(const JobState& job, const Permit& permit) const {

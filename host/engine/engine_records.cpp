@@ -104,6 +104,8 @@ void Engine::State::follow_up(ActiveJob& active) {
   if (active.state().gate) pass_gates(active);
   if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);
   if (ending || draining) return;
+  if (semaphores.has_damaged_limit()) park_at_damaged_limits(active);
+  if (active.is_over_quota && join_quota_backlog(active)) return;
   boost::container::small_vector<StepIndex, 4> for_workers;
   for (const StepIndex step : active.state().progress.active) {
     const StepState& state = active.state().steps[step];
@@ -115,10 +117,14 @@ void Engine::State::follow_up(ActiveJob& active) {
       if (!active.permits.waits(step)) for_workers.push_back(step);
       continue;
     }
-    if (!may_call(active, step)) continue;
+    if (!active.defers_permit(step) && !may_call(active, step)) continue;
     active.queue(step);
     const bool quick = !active.size.is_large() && lanes.is_quick(called_type(active.state(), step));
-    const Duration waits_since = now.steady.time_since_epoch();
+    Duration waits_since = now.steady.time_since_epoch();
+    if (active.tenant->quota.calls_max != 0 && active.permits.is_granted(step)) {
+      // It has had its turn under the quota, and would lose the permit to later steps (Q12).
+      waits_since -= std::max(now.wall - state.ready_since, Duration::zero()) + Duration(1);
+    }
     lanes.wait(active.tenant->lane_share(active.state().definition->is_own), quick,
                {active.state().id, step},
                {.first = state.phase == Phase::compensate,
@@ -130,9 +136,11 @@ void Engine::State::follow_up(ActiveJob& active) {
 
 void Engine::State::start_calls() {
   if (ending) return;
+  if (tenants.quotas()) return_permits_at_quota();
   // A step whose arguments fail rolls its job back, which may make a step of the other kind ready.
   start_plugin_calls();
   while (workers.has_waiting() && start_worker_calls()) start_plugin_calls();
+  if (tenants.quotas()) return_permits_at_quota();
 }
 
 void Engine::State::start_plugin_calls() {
@@ -249,6 +257,7 @@ void Engine::State::record(ActiveJob& active) {
     return;
   }
   if (release && !head.needs.empty()) note_backlogs(head);
+  if (release && active.awaits_quota()) quota_backlog.note(active.state().definition->tenant);
   if (release && head.target == 0) note_due_in_store(head.due);
   active.leaving = active.leaving || release || settled || removed;
   ++active.batches_open;
@@ -308,6 +317,7 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
                 .permits = active.permits.take_changes(now.wall, goes_on),
                 .replacement = std::move(draft.replacement),
                 .discarded = std::move(draft.discarded)};
+  if (change.permits) change.permits->awaits_quota = active.awaits_quota();
   if (now.wall < change.at) change.clock = now.wall;
   if (!draft.entries.empty()) {
     change.row = active.state().rows;
@@ -375,17 +385,21 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
                                               parked->reason == ParkReason::workflow_changed));
     const bool waits_for_permit = active.permits.waits(step);
     const bool is_callable = ready && has_build && !waits_for_permit;
-    const bool waits_for_slot = is_callable && active.worker_use.is_in_backlog;
+    const bool waits_for_slot =
+        active.worker_use.is_in_backlog && (is_callable || hindered == Obstacle::gate);
     if (waits_for_type || waits_for_slot) {
       const std::string& type = job.definition->steps[step].type;
       std::string need = waits_for_slot ? type : need_of(type);
+      if (waits_for_slot && (job.gate || !is_for_workers(job, step))) need = quota_need;
       if (head.needs.empty()) head.needs = need;
       if (head.needs != need) also_needs.insert(std::move(need));
     }
     lacks_permit = lacks_permit || waits_for_permit;
     can_go_on = can_go_on || (is_callable && !waits_for_slot) || is_in_call(state);
   }
-  const bool is_idle = head.word == JobWord::queued || head.word == JobWord::running;
+  const bool stays_queued = active.awaits_quota() && job.rows == 1 && !lacks_permit;
+  const bool is_idle =
+      (head.word == JobWord::queued && !stays_queued) || head.word == JobWord::running;
   if (is_idle && !can_go_on && (!head.needs.empty() || lacks_permit)) head.word = JobWord::waiting;
   head.due = can_go_on ? std::optional(now.wall) : active.due();
   head.also_needs.assign(also_needs.begin(), also_needs.end());
@@ -433,8 +447,6 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   if (!active.near_bodies.empty() && !is_handed_over(active) && !ending) return false;
   const auto look_at = active.look_at();
   if (!look_at || is_handed_over(active)) return true;
-  // On disk, a job of stepd's own would wait behind the backlog of its tenant's quota (Q12).
-  if (job.definition->is_own && active.tenant->quota.calls_max != 0) return false;
   if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;
   const bool crowded = (places() * 2 > settings.window && store_has_more) || lacks_bytes();
   return *look_at - now.steady > (crowded ? set_aside_when_crowded : settings.set_aside_after);

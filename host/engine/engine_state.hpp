@@ -17,6 +17,7 @@
 #include "host/engine/check_pace.hpp"
 #include "host/engine/engine.hpp"
 #include "host/engine/queues_and_limits.hpp"
+#include "host/engine/quota_backlog.hpp"
 #include "host/engine/subscribers.hpp"
 #include "host/engine/tenant_table.hpp"
 #include "host/model/shared_catalogue.hpp"
@@ -96,6 +97,7 @@ struct Engine::State {
   static void keep_checkpoint(ActiveJob& active, const Entry& entry, const std::string& bytes);
   void answer(ActiveJob& active, const VerbRequested& event);
   void spawn(ActiveJob& active, StepIndex step, const std::vector<Spawn>& spawns);
+  void start_outbox_job(SentMessage& row, const Spawn& spawn);
   [[nodiscard]] NewJob child_of(const JobState& job, StepIndex step, const Spawn& spawn);
   [[nodiscard]] NewJob undo_of_child(const JobState& job, StepIndex step, const Spawn& spawn);
   /// `says_head`: it goes on, and its head is written.
@@ -157,6 +159,7 @@ struct Engine::State {
     return (!semaphores.has_limits() && active.permits.empty()) || obtain_call_permit(active, step);
   }
   [[nodiscard]] bool obtain_call_permit(ActiveJob& active, StepIndex step);
+  void park_at_damaged_limits(ActiveJob& active);
   [[nodiscard]] bool needs(const JobState& job, const Permit& permit) const;
   /// Gives back those that the job needs no longer, and lets the others follow its priority.
   void return_permits(ActiveJob& active);
@@ -212,8 +215,13 @@ struct Engine::State {
   [[nodiscard]] std::shared_ptr<const ClaimQuotas> quotas_for_claim() const;
   /// Notes the tenants of which the answered claim may have left jobs because of their quotas.
   void note_quota_backlogs(const ClaimQuotas& asked, const JobsClaimed& answer);
-  /// Has the store asked again for tenants that have jobs there and have got room since.
-  void wake_quota_backlogs();
+  void hold_for_quota(NewJob& made, const JobDefinition& definition);
+  void take_due_job(LoadedJob loaded);
+  [[nodiscard]] bool join_quota_backlog(ActiveJob& active);
+  void return_permits_at_quota();
+  [[nodiscard]] std::size_t plan_quota_claim();
+  void claim_quota_backlog();
+  [[nodiscard]] bool take_quota_backlog(JobsClaimed& event);
 
   // Steps on workers (engine_workers.cpp)
   [[nodiscard]] bool is_for_workers(const JobState& job, StepIndex step) const;
@@ -456,16 +464,11 @@ struct Engine::State {
   std::size_t claim_factor = 1;  // beside other hosts: doubles while claims leave workers idle
   bool may_lack_share = false;   // a tenant below `share_beyond_window` may have due jobs there
   std::size_t beyond_limit = 0;  // of a pending claim beyond the window; 0: there is none
-  /// These tenants may have jobs that wait there for their quota, and new jobs queue behind those.
-  enum class QuotaBacklog : std::uint8_t { waits_for_room, is_being_claimed };
-  std::map<std::string, QuotaBacklog> quota_backlogs;
-  // These are the `ClaimJobs::quotas` of the pending claims.
-  std::shared_ptr<const ClaimQuotas> claim_quotas;
-  std::shared_ptr<const ClaimQuotas> beyond_quotas;
-  std::shared_ptr<const ClaimQuotas> backlog_quotas;
+  QuotaBacklog quota_backlog;
+  std::shared_ptr<const ClaimQuotas> backlog_quotas;  // The workers' pending claim has these.
   std::optional<TimePoint> store_due_at;
   SteadyPoint store_look_at{};
-  std::set<std::string> types_to_offer;
+  std::set<std::string> types_to_offer{std::string(quota_need)};  // The quotas may have changed.
   Subscribers subscribers;
   std::optional<SteadyPoint> resubscribe_at;  // see check_subscriptions
   QueuesAndLimits semaphores;

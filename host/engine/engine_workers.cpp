@@ -81,7 +81,7 @@ WorkerSlots::Demand Engine::State::demand_of(ActiveJob& active, StepIndex step) 
       .may_go_ahead = !snapshot(job, step)->not_repeatable && !active.size.is_large(),
       .is_suspect = job.steps[step].lost_in_row >= suspect_after_losses,
       .must_stay = active.worker_use.must_stay};
-  if (!may_call(active, step)) return demand;
+  if (!active.defers_permit(step) && !may_call(active, step)) return demand;
   const PoolChoice choice = choose_pools(job, step, *catalogue);
   for (const StepType* pool : choice.here) demand.pools.push_back(pool->module);
   const bool is_apart = demand.must_stay || choice.passes_over_a_pool;
@@ -171,6 +171,7 @@ void Engine::State::claim_backlogs() {
 }
 
 void Engine::State::take_backlogs(JobsClaimed& event) {
+  if (take_quota_backlog(event)) return;
   workers.claimed(event);
   if (const auto asked = std::exchange(backlog_quotas, nullptr)) note_quota_backlogs(*asked, event);
   for (LoadedJob& job : event.jobs) {

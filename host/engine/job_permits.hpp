@@ -33,6 +33,10 @@ class JobPermits {
     const Known* known = find(slot);
     return known != nullptr && known->is_answered && is_waiting(known->permit.state);
   }
+  [[nodiscard]] bool is_granted(PermitSlot slot) const {
+    const Known* known = find(slot);
+    return known != nullptr && known->permit.state == PermitState::granted;
+  }
   [[nodiscard]] bool awaits_answer() const {
     return std::ranges::any_of(known_, [](const auto& one) { return !one.second.is_answered; });
   }

@@ -20,11 +20,13 @@ std::optional<PolicyEdit> QueuesAndLimits::put(const StoredDefinition& row, Time
     damaged_queues_.erase({key.tenant, key.name});
   } else {
     std::erase_if(limits_, [&key](const Limit& limit) { return limit.name == key.name; });
+    damaged_limits_.erase(key.name);
   }
   PolicyEdit edit{.owner = {key.tenant, key.kind, key.name}, .at = now};
   if (row.deleted_at) return edit;
   ParsedSemaphore parsed = parse_semaphore(key.kind, row.content.view());
   if (row.damaged && is_queue) damaged_queues_.emplace(key.tenant, key.name);
+  if (row.damaged && !is_queue) damaged_limits_[key.name].step = parsed.definition.step;
   // The store keeps its numbers apart from its text, and the daemon reports the damage (D10).
   if (row.damaged && !parsed.problems.empty()) return std::nullopt;
   if (!parsed.problems.empty()) {
@@ -49,6 +51,21 @@ const SemaphoreDefinition* QueuesAndLimits::queue(const std::string& tenant,
                                                   const std::string& name) const {
   const auto found = queues_.find({tenant, name});
   return found == queues_.end() ? nullptr : &found->second;
+}
+
+/// Damage hardly turns a pattern into one of other step types. A pattern of none may have been any.
+const std::string* QueuesAndLimits::damaged_limit_for(std::string_view step_type,
+                                                      const Catalogue& catalogue) const {
+  for (const auto& damaged : damaged_limits_) {
+    const auto is_meant = [&](const auto& type) {
+      return matches_step(damaged.second, type.first);
+    };
+    if (matches_step(damaged.second, step_type) ||
+        std::ranges::none_of(catalogue.types, is_meant)) {
+      return &damaged.first;
+    }
+  }
+  return nullptr;
 }
 
 bool QueuesAndLimits::has_breaker(std::string_view limit) const {

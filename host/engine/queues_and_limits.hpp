@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "host/definition/semaphore_definition.hpp"
+#include "host/model/catalogue.hpp"
 #include "host/model/stored_definition.hpp"
 
 namespace stepd::engine {
@@ -38,6 +39,11 @@ class QueuesAndLimits {
     return active_schedules_.contains({tenant, schedule});
   }
 
+  [[nodiscard]] bool has_damaged_limit() const { return !damaged_limits_.empty(); }
+  /// Returns the name of a damaged limit that may be meant for this step type, or null (D10).
+  [[nodiscard]] const std::string* damaged_limit_for(std::string_view step_type,
+                                                     const Catalogue& catalogue) const;
+
   /// Whether the limit has a circuit breaker, overall or for its keys.
   [[nodiscard]] bool has_breaker(std::string_view limit) const;
 
@@ -60,6 +66,7 @@ class QueuesAndLimits {
   std::map<std::pair<std::string, std::string>, SemaphoreDefinition> queues_;  // by tenant and name
   std::vector<Limit> limits_;                                                  // by precedence
   std::set<std::pair<std::string, std::string>> damaged_queues_;
+  std::map<std::string, SemaphoreDefinition> damaged_limits_;  // Only `step` is used.
   std::set<std::pair<std::string, std::string>> active_schedules_;
 };
 

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -23,17 +24,26 @@ struct TenantLoad {
   WorkerSlots::Tenant worker_calls{};
   CallLanes::Tenant own_calls{};  // Jobs that stepd runs for itself make these, outside the quota.
   Quota quota{};
+  /// Under a quota of calls, these steps may have a grant or an unanswered request of a limit.
+  std::set<std::pair<JobId, StepIndex>> permit_steps{};
+  std::size_t reserved = 0;  // So many calls of the quota are kept for those requests.
+
+  /// Returns whether the tenant has a quota of calls.
+  bool note_permit(JobId job, StepIndex step) {
+    if (quota.calls_max != 0) permit_steps.emplace(job, step);
+    return quota.calls_max != 0;
+  }
   std::size_t window_bytes = 0;
 
   [[nodiscard]] CallLanes::Tenant& lane_share(bool is_own) { return is_own ? own_calls : calls; }
   [[nodiscard]] std::size_t running() const { return calls.taken() + worker_calls.running; }
   [[nodiscard]] bool is_at_quota() const {
-    return quota.calls_max != 0 && running() >= quota.calls_max;
+    return quota.calls_max != 0 && running() + reserved >= quota.calls_max;
   }
   /// Counts the steps that use the quota of calls or are next to use it. Below the quota, a step
   /// that waits for a worker lacks a slot, possibly for long, and must not keep other jobs out.
   [[nodiscard]] std::size_t steps_for_quota() const {
-    return running() + calls.waiting() + (is_at_quota() ? worker_calls.waiting : 0);
+    return running() + reserved + calls.waiting() + (is_at_quota() ? worker_calls.waiting : 0);
   }
   [[nodiscard]] std::size_t jobs_in_window() const { return jobs - jobs_on_workers; }
   [[nodiscard]] std::size_t places() const { return places_of(jobs_in_window(), window_bytes); }
@@ -97,7 +107,7 @@ class TenantTable {
   void drop_idle_if_large() {
     if (tenants_.size() < size_max_) return;
     std::erase_if(tenants_, [](const auto& entry) {
-      return entry.second.jobs == 0 && entry.second.calls.is_idle() &&
+      return entry.second.jobs == 0 && entry.second.reserved == 0 && entry.second.calls.is_idle() &&
              entry.second.own_calls.is_idle() && entry.second.worker_calls.running == 0;
     });
     size_max_ = std::max(size_kept, 2 * tenants_.size());

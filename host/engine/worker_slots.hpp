@@ -122,6 +122,7 @@ class WorkerSlots {
   void doubt_backlogs();
   /// Returns what is worth claiming now. Nothing is, until `claimed` has answered the last claim.
   [[nodiscard]] std::vector<BacklogRoom> plan_claim(SteadyPoint now);
+  [[nodiscard]] bool is_claiming() const { return !pending_claim_.empty(); }
   void claimed(const JobsClaimed& answer);
 
  private:

@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 
+#include "host/model/id.hpp"
 #include "host/model/time.hpp"
 
 /// What a job waits for before its first step: its start time, its schedule and its queue.
@@ -45,6 +46,8 @@ struct Admission {
   std::optional<ScheduleLink> schedule{};
   std::optional<HeldQueue> inherited{};         // set by the engine for a child job
   std::optional<std::string> schedule_above{};  // A job above holds this schedule's permit (K8).
+  /// The job does older work, and counts as old as a job with this id (Q16).
+  std::optional<JobId> place{};
   friend bool operator==(const Admission&, const Admission&) = default;
 };
 

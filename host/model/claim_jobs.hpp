@@ -29,7 +29,8 @@ struct BacklogRoom {
 /// How the quotas of tenants restrict one claim (Q12, Q13).
 struct ClaimQuotas {
   std::shared_ptr<const Quotas> quotas{};  // The engine shares them. They never change.
-  std::size_t steps_per_call = 1;  // A tenant may have so many steps for each call of its quota.
+  /// A tenant may have so many steps for each call of its quota. With zero, only priorities count.
+  std::size_t steps_per_call = 1;
   /// These steps of a tenant run or wait in the host's memory. A tenant that is absent has none.
   std::map<std::string, std::size_t, std::less<>> steps{};
 

@@ -205,9 +205,9 @@ void fields(A& archive, typename A::template Field<HeldQueue> queue) {
 
 template <class A>
 void fields(A& archive, typename A::template Field<Admission> admission) {
-  auto& [run_at, delay, queue, schedule, inherited, schedule_above] = admission;
+  auto& [run_at, delay, queue, schedule, inherited, schedule_above, place] = admission;
   archive(queue);
-  archive.optionals(run_at, delay, schedule, inherited, schedule_above);
+  archive.optionals(run_at, delay, schedule, inherited, schedule_above, place);
 }
 
 template <class A>

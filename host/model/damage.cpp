@@ -48,7 +48,7 @@ DamagedRecord damage_of(const DefinitionKey& definition) {
   fact += quoted_name(definition.name);
   if (definition.kind != DefinitionKind::workflow) {
     return {fact + " is damaged",
-            definition.kind == DefinitionKind::queue
+            definition.kind == DefinitionKind::queue || definition.kind == DefinitionKind::limit
                 ? "apply its definition again, and retry the jobs that it has parked"
                 : "apply its definition again"};
   }

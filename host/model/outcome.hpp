@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -58,11 +59,12 @@ struct Spawn {
   friend bool operator==(const Spawn&, const Spawn&) = default;
 };
 
-/// What only the host adds to an outcome, for stepd.flow and for workflow functions.
+/// What only the host adds to an outcome, for stepd.flow, workflow functions and outboxes.
 struct FlowOutcome {
   text::JsonText shared_values{};        // stored with the spawns, as a memo of the step (B5)
   std::string failed_type{};             // of the innermost step whose error this is (B2)
   std::vector<std::string> discarded{};  // These keys name children that are to roll back (G3).
+  std::map<std::string, Spawn> outbox_jobs{};  // Each starts with the message of that name (Q16).
   friend bool operator==(const FlowOutcome&, const FlowOutcome&) = default;
 };
 

@@ -79,6 +79,8 @@ struct Permit {
   std::int64_t round = 0;
   TimePoint passed_at{};       // when it joined that round; the earliest goes first within it
   std::uint32_t attempts = 0;  // the attempts that its step has been charged so far (Q5)
+  JobId place{};  // In a queue, the job counts as old as this id; zero means its own (Q16).
+  std::int64_t caller = 0;  // At a limit, this is a digest of the tenant; zero is unknown (Q17).
   friend bool operator==(const Permit&, const Permit&) = default;
 };
 
@@ -90,7 +92,7 @@ struct PermitRequest {
   std::vector<std::string> spellings{};
   /// With `debounce`: how long after the first of a series of jobs the last may start (Q10).
   std::optional<Duration> debounce_max{};
-  bool is_late = false;  // The job was accepted earlier, and newer ones may have asked since.
+  bool is_late = false;  // The work was committed earlier, and newer jobs may have asked since.
 };
 
 /// What the end of a call tells a circuit breaker (Q5). One that was not made costs no rate (L1).
@@ -116,6 +118,7 @@ struct PermitChanges {
   std::vector<PermitUpdate> updates{};
   std::vector<PermitRequest> requests{};
   bool knows_cancellation = false;  // see Permit::cancelled
+  bool awaits_quota = false;  // The grant of its queue or schedule does not make it due (Q12).
   /// The job is a firing of this schedule, and is dropped by its queue or by a pause (K8).
   std::optional<SemaphoreOwner> skipped{};
 };

@@ -10,6 +10,10 @@
 
 namespace stepd::engine {
 
+/// The `JobHead::needs` of a job that waits on disk for its tenant's quota of calls (Q12). The
+/// blank keeps it apart from all step types.
+inline constexpr std::string_view quota_need = " quota";
+
 /// What one tenant may use (Q12 to Q15). A count of zero means no limit.
 struct Quota {
   std::size_t calls_max = 0;  // These run at once on one host, in plugins and on workers together.

@@ -255,6 +255,7 @@ struct Delivery {
   std::shared_ptr<const BadArguments> bad_arguments{};  // why there is no job; owned by all copies
   /// If `name` is made from a number, these are the names to look up, in order.
   std::vector<std::string> spellings{};
+  Rare<NewJob> child{};  // The first row of `job` has started this job of an outbox (Q16).
 };
 
 /// A message on its way to the store, with all who are to get it.

@@ -82,6 +82,18 @@ std::optional<std::string> schedule_held_by(const JobDefinition& job) {
   return link && link->overlap != Overlap::allow ? link->name : job.admission->schedule_above;
 }
 
+JobId place_of(const JobState& job) {
+  const Rare<Admission>& admission = job.definition->admission;
+  const JobId own = job.submitted_at ? place_from(job, *job.submitted_at) : job.id;
+  return admission ? admission->place.value_or(own) : own;
+}
+
+/// The last ids of a millisecond, which no job gets, stand for its microseconds.
+JobId place_from(const JobState& job, TimePoint time) {
+  const JobId next = first_id_from(time + Duration(1));
+  return std::max(job.id, JobId{next.value - (created_at(next) - time).count()});
+}
+
 Rare<Admission> admission_of_derived(const JobDefinition& origin) {
   if (!origin.admission) return {};
   Admission admission{.queue = origin.admission->queue, .schedule = origin.admission->schedule};

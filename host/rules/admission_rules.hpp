@@ -35,6 +35,11 @@ namespace stepd::engine {
 /// Cancels a firing whose schedule was paused or deleted during its jitter (K6).
 [[nodiscard]] Decision withdrawn_firing(const JobState& job);
 
+/// Returns the id that tells a queue how old the job's work is (Q16).
+[[nodiscard]] JobId place_of(const JobState& job);
+/// Returns the place of a job that counts from this time, which is not before its acceptance.
+[[nodiscard]] JobId place_from(const JobState& job, TimePoint time);
+
 /// What a rerun or an undo of the job waits for: its permits, but no time.
 [[nodiscard]] Rare<Admission> admission_of_derived(const JobDefinition& origin);
 

@@ -90,6 +90,9 @@ class Deriving {
     }
     made_.derivation.newest_rerun_seen = verb_.newest_rerun_seen;
     if (verb_.replacement) use_replacement();
+    if (Rare<Admission>& admission = made_.definition.admission; admission || old_.is_own) {
+      admission.ensure().place = place_of(job_);
+    }
     const auto transaction = transaction_of(old_);
     if (transaction && !is_kept(job_.steps[*transaction])) {
       return refuse("was discarded: its transaction was not committed, so there is nothing to run",

@@ -171,6 +171,7 @@ class Fold {
     if (entry.verb == "retry") {
       for (const StepIndex step : progress_.active) job_.steps[step].changed_in.clear();
     }
+    if (entry.verb == "submit" && !job_.submitted_at) job_.submitted_at = job_.last_at;
     if (entry.verb == "pause") job_.has_own_pause = true;
     job_.quarantine = {};
     if (entry.verb == quarantine_verb) job_.quarantine = entry.reason;

@@ -88,6 +88,7 @@ struct JobState {
   std::int32_t priority = 0;
   TimePoint accepted_at{};
   TimePoint begun_at{};  // likewise; or its transaction's commit, or its start time
+  std::optional<TimePoint> submitted_at{};  // This is the first submit of a prepared job (Q16).
   TimePoint last_at{};
   JobProgress progress;
 

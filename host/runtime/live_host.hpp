@@ -192,6 +192,7 @@ class LiveHost final : public Host, public AttemptSink {
   void overran(engine::CallOverran overran) override;
   [[nodiscard]] plugin::HostAnswer answer(const engine::CallRequest& call,
                                           plugin::CallQuestion question) override;
+  void add_outbox_jobs(const engine::CallRequest& call, engine::Outcome& outcome) override;
   void progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
                   std::string note) override;
 

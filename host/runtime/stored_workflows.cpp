@@ -8,36 +8,19 @@
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::runtime {
-namespace {
 
-/// Reads each workflow once, and notices an `apply` that came between two reads.
-class WorkflowReads {
- public:
-  WorkflowReads(storage::Reader& reader, const std::string& tenant)
-      : reader_(reader), tenant_(tenant) {}
+std::optional<engine::WorkflowText> WorkflowReads::find(const engine::WorkflowName& name) {
+  const auto known = std::ranges::find(reads_, name, &Read::first);
+  if (known != reads_.end()) return known->second;
+  return reads_.emplace_back(name, find_workflow(reader_, tenant_, name)).second;
+}
 
-  std::optional<engine::WorkflowText> find(const engine::WorkflowName& name) {
-    const auto known = std::ranges::find(reads_, name, &Read::first);
-    if (known != reads_.end()) return known->second;
-    return reads_.emplace_back(name, find_workflow(reader_, tenant_, name)).second;
-  }
-
-  /// All reads but the last still give the same version, so they did at the time of the last.
-  [[nodiscard]] bool are_consistent() const {
-    const auto version = [](const auto& found) { return found ? found->version : 0; };
-    return reads_.empty() || std::all_of(reads_.begin(), reads_.end() - 1, [&](const Read& read) {
-             return version(read.second) == version(find_workflow(reader_, tenant_, read.first));
-           });
-  }
-
- private:
-  using Read = std::pair<engine::WorkflowName, std::optional<engine::WorkflowText>>;
-  storage::Reader& reader_;
-  const std::string& tenant_;
-  std::vector<Read> reads_;
-};
-
-}  // namespace
+bool WorkflowReads::are_consistent() const {
+  const auto version = [](const auto& found) { return found ? found->version : 0; };
+  return reads_.empty() || std::all_of(reads_.begin(), reads_.end() - 1, [&](const Read& read) {
+           return version(read.second) == version(find_workflow(reader_, tenant_, read.first));
+         });
+}
 
 engine::DefinitionKey function_key(const std::string& name) {
   return {{}, engine::DefinitionKind::function, name, 1};

@@ -3,6 +3,8 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "host/definition/job_parser.hpp"
 #include "host/definition/queue_check.hpp"
@@ -39,5 +41,22 @@ namespace stepd::runtime {
 
 /// A plugin or a connected worker offers a workflow function of this name, on any host.
 [[nodiscard]] bool offers_function(const engine::Catalogue& catalogue, const std::string& name);
+
+/// Reads each workflow once, and notices an `apply` that came between two reads. One thread.
+class WorkflowReads {
+ public:
+  WorkflowReads(storage::Reader& reader, const std::string& tenant)
+      : reader_(reader), tenant_(tenant) {}
+
+  [[nodiscard]] std::optional<engine::WorkflowText> find(const engine::WorkflowName& name);
+  /// All reads but the last still give the same version, so they did at the time of the last.
+  [[nodiscard]] bool are_consistent() const;
+
+ private:
+  using Read = std::pair<engine::WorkflowName, std::optional<engine::WorkflowText>>;
+  storage::Reader& reader_;
+  const std::string& tenant_;
+  std::vector<Read> reads_;
+};
 
 }  // namespace stepd::runtime

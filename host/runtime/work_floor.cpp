@@ -167,6 +167,7 @@ engine::CallReported WorkPlace::run(const engine::CallRequest& request, plugin::
   // quick lane by it would never get back there.
   const auto in_its_code = std::min(took, outcome->used.ran.value_or(took));
   ports.correct(*outcome);
+  if (!outcome->messages.empty()) floor_.sink.add_outbox_jobs(request, *outcome);
   complete(*outcome, request, took);
   return {.call = request.id, .outcome = *std::move(outcome), .took = in_its_code};
 }

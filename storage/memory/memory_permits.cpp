@@ -104,6 +104,14 @@ std::vector<std::vector<Permit>> MemoryPermits::line_ends(const std::vector<Line
   return found;
 }
 
+std::optional<Permit> MemoryPermits::waiter_of_another(const SemaphoreName& name,
+                                                       std::int64_t caller) {
+  for (const Permit& waiter : waiters(name, record_.permits.size())) {
+    if (waiter.caller != 0 && waiter.caller != caller) return waiter;
+  }
+  return std::nullopt;
+}
+
 void MemoryPermits::insert(const Permit& permit) {
   record_.permits.emplace(std::pair(permit.job, permit.slot), permit);
 }

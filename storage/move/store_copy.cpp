@@ -108,15 +108,16 @@ constexpr std::array<TableSource, 24> table_sources{{
         WHERE whole.per_key = 0 AND keyed.per_key = 1)"},
     {"semaphore",
      "tenant$ kind name$ has_key? key$ waiting waiting_first granted used waiting_for_keys "
-     "contending full_at failures failed_at open? trial due",
+     "contending full_at failures failed_at open? trial due failed_by",
      R"(SELECT tenant, kind, name, key <> '', substr(CAST(key AS BLOB), 2), waiting, waiting_first,
           granted, used, waiting_for_keys, contending, full_at, failures, failed_at, open, trial,
-          due FROM semaphore)"},
+          due, failed_by FROM semaphore)"},
     {"permit",
      "job slot ticket tenant$ kind name$ has_key? key$ state since turn first? patient? cancelled? "
-     "round passed_at attempts",
+     "round passed_at attempts place caller",
      R"(SELECT job, slot, ticket, tenant, kind, name, key IS NOT NULL, key, iif(used, 3, stage),
-          since, turn, NOT later, patient, cancelled, round, passed_at, attempts FROM permit)"},
+          since, turn, NOT later, patient, cancelled, round, passed_at, attempts, place, caller
+        FROM permit)"},
 }};
 
 /// What a `LoadedJob` does not have.

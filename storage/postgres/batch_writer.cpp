@@ -178,6 +178,11 @@ void BatchWriter::want_more(const Change& change) {
 void BatchWriter::want(const std::string& tenant, const engine::Delivery& to) {
   letters_.want(tenant, to);
   if (to.job) want(*to.job);
+  if (const auto parent = to.child ? to.child->parent : std::nullopt) {
+    want(*to.child);
+    children_.want(*parent);
+    children_.want_brood(parent->job, parent->step);
+  }
   if (to.once) settings_.want(engine::Subscription{tenant, to.subscriber, to.hears});
   if (to.bad_arguments && to.bad_arguments->fault) want(*to.bad_arguments->fault);
 }

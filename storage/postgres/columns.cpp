@@ -115,7 +115,8 @@ engine::Permit read_permit(const Row& row, int first) {
   int next = row.read(first, permit.job, permit.slot, permit.ticket);
   next = read_owner_and_key(row, next, permit.owner, permit.key);
   row.read(next, permit.state, permit.since, permit.turn, permit.first, permit.patient,
-           permit.cancelled, permit.round, permit.passed_at, permit.attempts);
+           permit.cancelled, permit.round, permit.passed_at, permit.attempts, permit.place,
+           permit.caller);
   return permit;
 }
 
@@ -125,7 +126,8 @@ Semaphore read_semaphore(const Row& row, int first) {
   const int next = read_owner_and_key(row, first, semaphore.name.owner, semaphore.name.key);
   row.read(next, counts.waiting, counts.waiting_first, counts.granted, counts.used,
            counts.waiting_for_keys, counts.contending, semaphore.full_at, semaphore.failures,
-           semaphore.failed_at, semaphore.open, semaphore.trial, semaphore.due);
+           semaphore.failed_at, semaphore.open, semaphore.trial, semaphore.due,
+           semaphore.failed_by);
   return semaphore;
 }
 

@@ -104,14 +104,14 @@ inline constexpr std::string_view unsettled_children_sql =
 inline constexpr std::string_view permit_columns = R"(
   permit.job, permit.slot, permit.ticket, permit.tenant, permit.kind, permit.name, permit.has_key,
   permit.key, permit.state, permit.since, permit.turn, permit.first, permit.patient,
-  permit.cancelled, permit.round, permit.passed_at, permit.attempts)";
+  permit.cancelled, permit.round, permit.passed_at, permit.attempts, permit.place, permit.caller)";
 [[nodiscard]] engine::Permit read_permit(const Row& row, int first = 0);
 
 inline constexpr std::string_view semaphore_columns = R"(
   semaphore.tenant, semaphore.kind, semaphore.name, semaphore.has_key, semaphore.key,
   semaphore.waiting, semaphore.waiting_first, semaphore.granted, semaphore.used,
   semaphore.waiting_for_keys, semaphore.contending, semaphore.full_at, semaphore.failures,
-  semaphore.failed_at, semaphore.open, semaphore.trial, semaphore.due)";
+  semaphore.failed_at, semaphore.open, semaphore.trial, semaphore.due, semaphore.failed_by)";
 [[nodiscard]] Semaphore read_semaphore(const Row& row, int first = 0);
 
 inline constexpr std::string_view policy_columns = R"(

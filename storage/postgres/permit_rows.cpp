@@ -16,13 +16,14 @@ constexpr std::size_t waiters_ahead_max = 16;
 
 constexpr std::string_view write_permit_sql = R"(
   INSERT INTO permit (job, slot, ticket, tenant, kind, name, has_key, key, state, since, turn,
-    first, patient, cancelled, round, passed_at, attempts)
+    first, patient, cancelled, round, passed_at, attempts, place, caller)
   SELECT * FROM unnest($*)
   ON CONFLICT (job, slot) DO UPDATE SET ticket = excluded.ticket, tenant = excluded.tenant,
     kind = excluded.kind, name = excluded.name, has_key = excluded.has_key, key = excluded.key,
     state = excluded.state, since = excluded.since, turn = excluded.turn, first = excluded.first,
     patient = excluded.patient, cancelled = excluded.cancelled, round = excluded.round,
-    passed_at = excluded.passed_at, attempts = excluded.attempts)";
+    passed_at = excluded.passed_at, attempts = excluded.attempts, place = excluded.place,
+    caller = excluded.caller)";
 
 constexpr std::string_view delete_permit_sql = R"(
   DELETE FROM permit USING unnest($*) AS gone (job, slot)
@@ -30,13 +31,14 @@ constexpr std::string_view delete_permit_sql = R"(
 
 constexpr std::string_view write_semaphore_sql = R"(
   INSERT INTO semaphore (tenant, kind, name, has_key, key, waiting, waiting_first, granted, used,
-    waiting_for_keys, contending, full_at, failures, failed_at, open, trial, due)
+    waiting_for_keys, contending, full_at, failures, failed_at, open, trial, due, failed_by)
   SELECT * FROM unnest($*)
   ON CONFLICT (tenant, kind, name, has_key, short(key)) DO UPDATE SET waiting = excluded.waiting,
     waiting_first = excluded.waiting_first, granted = excluded.granted, used = excluded.used,
     waiting_for_keys = excluded.waiting_for_keys, contending = excluded.contending,
     full_at = excluded.full_at, failures = excluded.failures, failed_at = excluded.failed_at,
-    open = excluded.open, trial = excluded.trial, due = excluded.due)";
+    open = excluded.open, trial = excluded.trial, due = excluded.due,
+    failed_by = excluded.failed_by)";
 
 constexpr std::string_view delete_semaphore_sql = R"(
   DELETE FROM semaphore WHERE ctid = ANY(ARRAY(
@@ -103,6 +105,16 @@ constexpr std::size_t soonest_read_ahead = 8;
 constexpr Lookup soonest_semaphores{
     "count", semaphore_columns,
     "FROM semaphore WHERE due IS NOT NULL ORDER BY due LIMIT wanted.count"};
+
+constexpr std::string_view first_of_another_caller = R"(
+  FROM (
+    (SELECT * FROM permit WHERE $4 AND tenant = $1 AND kind = $2 AND name = $3 AND has_key
+       AND short(key) = short($5) AND state = 0 AND caller NOT IN (0, $6)
+     ORDER BY rank, round, passed_at, turn, ticket LIMIT 1)
+    UNION ALL
+    (SELECT * FROM permit WHERE NOT $4 AND tenant = $1 AND kind = $2 AND name = $3
+       AND state = 1 AND caller NOT IN (0, $6)
+     ORDER BY rank, round, passed_at, turn, ticket LIMIT 1)) AS permit)";
 
 constexpr std::string_view end_rounds_sql = R"(
   UPDATE permit SET round = 0, passed_at = 0
@@ -281,6 +293,16 @@ std::vector<std::vector<engine::Permit>> CachedPermits::line_ends(
   return found;
 }
 
+std::optional<engine::Permit> CachedPermits::waiter_of_another(const SemaphoreName& name,
+                                                               std::int64_t caller) {
+  const auto& [owner, key] = name;
+  const std::vector<Permit> found = read_all(
+      buffer_.query(select_sql(permit_columns, first_of_another_caller), owner.tenant, owner.kind,
+                    owner.name, key.has_value(), key.value_or(std::string()), caller),
+      read_permit);
+  return found.empty() ? std::nullopt : std::optional(found.front());
+}
+
 void CachedPermits::insert(const Permit& permit) {
   store(permit, permit);
   if (auto* slots = slots_.peek(permit.job)) slots->insert(permit.slot);
@@ -355,7 +377,8 @@ void CachedPermits::write_permit(const Place& place, const std::optional<Permit>
   write_permit_.add(place, permit->ticket, owner.tenant, owner.kind, owner.name,
                     permit->key.has_value(), permit->key.value_or(std::string()), permit->state,
                     permit->since, permit->turn, permit->first, permit->patient, permit->cancelled,
-                    permit->round, permit->passed_at, permit->attempts);
+                    permit->round, permit->passed_at, permit->attempts, permit->place,
+                    permit->caller);
 }
 
 void CachedPermits::write_semaphore(const NameKey& name,
@@ -365,7 +388,7 @@ void CachedPermits::write_semaphore(const NameKey& name,
   write_semaphore_.add(name, counts.waiting, counts.waiting_first, counts.granted, counts.used,
                        counts.waiting_for_keys, counts.contending, semaphore->full_at,
                        semaphore->failures, semaphore->failed_at, semaphore->open, semaphore->trial,
-                       semaphore->due);
+                       semaphore->due, semaphore->failed_by);
 }
 
 void CachedPermits::write_policy(const OwnerKey& owner,

@@ -34,6 +34,8 @@ class CachedPermits final : public PermitRows {
   std::optional<engine::Permit> permit(JobId job, engine::PermitSlot slot) override;
   std::vector<engine::Permit> permits_of(JobId job) override;
   std::vector<std::vector<engine::Permit>> line_ends(const std::vector<LineEnd>& ends) override;
+  std::optional<engine::Permit> waiter_of_another(const SemaphoreName& name,
+                                                  std::int64_t caller) override;
   void insert(const engine::Permit& permit) override;
   void update(const engine::Permit& before, const engine::Permit& after) override;
   void remove(const engine::Permit& permit) override;

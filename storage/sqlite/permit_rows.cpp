@@ -28,13 +28,13 @@ std::string of_owner(const std::string& rest) {
 
 std::string select_semaphores(const std::string& rest) {
   return "SELECT tenant, kind, name, key, waiting, waiting_first, granted, used, waiting_for_keys, "
-         "contending, full_at, failures, failed_at, open, trial, due FROM semaphore " +
+         "contending, full_at, failures, failed_at, open, trial, due, failed_by FROM semaphore " +
          rest;
 }
 
 std::string select_permits(const std::string& rest) {
   return "SELECT tenant, kind, name, key, job, slot, ticket, stage, used, since, turn, later, "
-         "patient, cancelled, round, passed_at, attempts FROM permit " +
+         "patient, cancelled, round, passed_at, attempts, place, caller FROM permit " +
          rest;
 }
 
@@ -53,6 +53,9 @@ std::string within_ranks(bool from_back) {
          (from_back ? "rank DESC, round DESC, passed_at DESC, turn DESC, ticket DESC"
                     : "rank, round, passed_at, turn, ticket");
 }
+
+constexpr const char* of_another_caller =
+    "stage = ? AND caller NOT IN (0, ?) ORDER BY rank, round, passed_at, turn, ticket";
 
 std::int64_t kind_column(const SemaphoreOwner& owner) {
   return static_cast<std::int64_t>(owner.kind);
@@ -80,7 +83,8 @@ std::vector<Semaphore> semaphores_in(Rows found) {
                  .failed_at = time_of(found.integer(12)),
                  .open = found.integer(13) != 0,
                  .trial = found.integer(14),
-                 .due = time_of(found.maybe_integer(15))};
+                 .due = time_of(found.maybe_integer(15)),
+                 .failed_by = found.integer(16)};
     if (!found.view(3).empty()) semaphore.name.key = found.view(3).substr(1);
   }
   return semaphores;
@@ -104,7 +108,9 @@ std::vector<Permit> permits_found(Rows found) {
                        .cancelled = found.integer(13) != 0,
                        .round = found.integer(14),
                        .passed_at = time_of(found.integer(15)),
-                       .attempts = static_cast<std::uint32_t>(found.integer(16))});
+                       .attempts = static_cast<std::uint32_t>(found.integer(16)),
+                       .place = {found.integer(17)},
+                       .caller = found.integer(18)});
   }
   return permits;
 }
@@ -130,6 +136,8 @@ SqlitePermits::SqlitePermits(Database& database)
       key_back_(database, select_at_key(within_ranks(true))),
       front_(database, select_overall(within_ranks(false))),
       back_(database, select_overall(within_ranks(true))),
+      other_at_key_(database, select_at_key(of_another_caller)),
+      other_(database, select_overall(of_another_caller)),
       key_holders_(database, select_at_key("stage IN (1, 2)")),
       holders_(database, select_overall("stage = 2")),
       next_admission_(database, "SELECT min(due) FROM semaphore WHERE due IS NOT NULL"),
@@ -138,7 +146,7 @@ SqlitePermits::SqlitePermits(Database& database)
       permits_of_(database, select_permits("WHERE job = ? ORDER BY slot")),
       insert_permit_(
           database,
-          "INSERT INTO permit VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
+          "INSERT INTO permit VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
       mark_permit_(database,
                    "UPDATE permit SET used = ?, cancelled = ? WHERE job = ? AND slot = ?"),
       move_permit_(database,
@@ -147,7 +155,7 @@ SqlitePermits::SqlitePermits(Database& database)
       delete_permit_(database, "DELETE FROM permit WHERE job = ? AND slot = ?"),
       write_semaphore_(
           database,
-          "REPLACE INTO semaphore VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
+          "REPLACE INTO semaphore VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"),
       delete_semaphore_(database, "DELETE FROM semaphore " + of_owner("AND key = ?")),
       due_semaphores_(
           database,
@@ -244,6 +252,17 @@ std::vector<std::vector<Permit>> SqlitePermits::line_ends(const std::vector<Line
   return found;
 }
 
+std::optional<Permit> SqlitePermits::waiter_of_another(const SemaphoreName& name,
+                                                       std::int64_t caller) {
+  const SemaphoreOwner& owner = name.owner;
+  const auto read = [&](Statement& query, PermitState state, const auto&... key) {
+    return only_row(permits_found(query.query(owner.tenant, kind_column(owner), owner.name, key...,
+                                              stage_column(state), caller, row_limit(1))));
+  };
+  return name.key ? read(other_at_key_, PermitState::waiting_for_key, *name.key)
+                  : read(other_, PermitState::waiting);
+}
+
 void SqlitePermits::insert(const Permit& permit) {
   const auto key = permit.key ? std::optional<std::string_view>(*permit.key) : std::nullopt;
   insert_permit_.run(permit.job.value, std::int64_t{permit.slot}, permit.ticket,
@@ -251,7 +270,8 @@ void SqlitePermits::insert(const Permit& permit) {
                      stage_column(permit.state), std::int64_t{permit.state == PermitState::used},
                      column(permit.since), column(permit.turn), std::int64_t{!permit.first},
                      std::int64_t{permit.patient}, std::int64_t{permit.cancelled}, permit.round,
-                     column(permit.passed_at), std::int64_t{permit.attempts}, rank_of(permit));
+                     column(permit.passed_at), std::int64_t{permit.attempts}, rank_of(permit),
+                     permit.place.value, permit.caller);
 }
 
 void SqlitePermits::update(const Permit& before, const Permit& after) {
@@ -273,11 +293,11 @@ void SqlitePermits::remove(const Permit& permit) {
 void SqlitePermits::write(const Semaphore& semaphore) {
   const SemaphoreOwner& owner = semaphore.name.owner;
   const PermitCounts& counts = semaphore.counts;
-  write_semaphore_.run(owner.tenant, kind_column(owner), owner.name, key_column(semaphore.name.key),
-                       counts.waiting, counts.waiting_first, counts.granted, counts.used,
-                       counts.waiting_for_keys, counts.contending, column(semaphore.full_at),
-                       std::int64_t{semaphore.failures}, column(semaphore.failed_at),
-                       std::int64_t{semaphore.open}, semaphore.trial, column(semaphore.due));
+  write_semaphore_.run(
+      owner.tenant, kind_column(owner), owner.name, key_column(semaphore.name.key), counts.waiting,
+      counts.waiting_first, counts.granted, counts.used, counts.waiting_for_keys, counts.contending,
+      column(semaphore.full_at), std::int64_t{semaphore.failures}, column(semaphore.failed_at),
+      std::int64_t{semaphore.open}, semaphore.trial, column(semaphore.due), semaphore.failed_by);
 }
 
 void SqlitePermits::remove(const SemaphoreName& name) {

@@ -26,6 +26,8 @@ class SqlitePermits final : public PermitRows {
   std::optional<engine::Permit> permit(JobId job, engine::PermitSlot slot) override;
   std::vector<engine::Permit> permits_of(JobId job) override;
   std::vector<std::vector<engine::Permit>> line_ends(const std::vector<LineEnd>& ends) override;
+  std::optional<engine::Permit> waiter_of_another(const SemaphoreName& name,
+                                                  std::int64_t caller) override;
   void insert(const engine::Permit& permit) override;
   void update(const engine::Permit& before, const engine::Permit& after) override;
   void remove(const engine::Permit& permit) override;
@@ -49,6 +51,8 @@ class SqlitePermits final : public PermitRows {
   Statement key_back_;
   Statement front_;
   Statement back_;
+  Statement other_at_key_;
+  Statement other_;
   Statement key_holders_;
   Statement holders_;
   Statement next_admission_;

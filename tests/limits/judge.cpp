@@ -274,6 +274,7 @@ void Judge::call_begins(const CallRequest& request) {
     throw Breach("Q3: " + job_text(job) + " is charged an attempt that was no call");
   }
   Call& call = calls_[request.id] = {.type = request.type, .key = key_in(request.args)};
+  call.tenant = request.tenant;
   call.holds = limit_of(job, call);
   for (const Name& name : call.holds) {
     const auto running = std::ranges::count_if(calls_, [&](const auto& other) {
@@ -322,7 +323,12 @@ void Judge::check_breaker(const Name& name, CallId call) {
                        gauge.failures_least >= level.breaker_failures;
   if (!is_open) return;
   ++seen["trial calls"];
-  if (gauge.trial || clock_.elapsed() < gauge.paused_from + level.breaker_pause) {
+  // Another tenant waits neither for the pause nor for the trial of the only one that fails (Q17).
+  const auto is_bystander = [&](CallId id) {
+    return gauge.failed_tenants.size() == 1 && !gauge.failed_tenants.contains(calls_.at(id).tenant);
+  };
+  const bool is_spared = is_bystander(call) && !(gauge.trial && is_bystander(*gauge.trial));
+  if (!is_spared && (gauge.trial || clock_.elapsed() < gauge.paused_from + level.breaker_pause)) {
     throw Breach("Q5: the open breaker of " + name_text(name) + " admits a call too many");
   }
   gauge.trial = call;
@@ -343,6 +349,7 @@ void Judge::note_endings(const Name& name, const std::vector<Ending>& endings) {
   }
   if (may_have_closed) {
     gauge.failures_least = 0;
+    gauge.failed_tenants.clear();
     gauge.trial.reset();
   }
   const bool was_closed = gauge.failures_most < threshold;
@@ -354,6 +361,7 @@ void Judge::note_endings(const Name& name, const std::vector<Ending>& endings) {
     if (was_closed)
       gauge.paused_from = std::min(gauge.paused_from, call.ended_at.value_or(Duration{}));
     const bool counts = is_known && !may_have_closed && has(call.holds, name);
+    if (counts) gauge.failed_tenants.insert(call.tenant);
     if (counts && ++gauge.failures_least == threshold) gauge.opened_in = commit_;
   }
 }

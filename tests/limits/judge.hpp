@@ -96,6 +96,7 @@ class Judge {
     std::string key{};
     std::vector<Name> holds{};
     std::optional<Duration> ended_at{};
+    std::string tenant{};
   };
   /// What is known of one semaphore since its definition last changed.
   struct Gauge {
@@ -103,8 +104,9 @@ class Judge {
     // Bounds of its failures in a row: the order of the calls that end in one commit is unknown.
     std::uint32_t failures_least = 0;
     std::uint32_t failures_most = 0;
-    std::uint64_t opened_in = 0;  // a commit
-    Duration paused_from{};       // at the earliest
+    std::set<std::string> failed_tenants{};  // Those of `failures_least` are of these tenants.
+    std::uint64_t opened_in = 0;             // a commit
+    Duration paused_from{};                  // at the earliest
     std::optional<engine::CallId> trial{};
     engine::SteadyPoint granted_at{};  // when it was last seen with an unused grant
     engine::SteadyPoint asked_at{};    // when it was last seen with a new request

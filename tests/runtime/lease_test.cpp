@@ -23,6 +23,7 @@ struct NotedCalls final : runtime::AttemptRunner, runtime::AttemptSink {
     if (failures-- > 0) throw storage::StoreError(storage::StoreError::Kind::away, "planted");
     return plugin::answered_by(plugin::EmptyHost{}, question);
   }
+  void add_outbox_jobs(const engine::CallRequest&, engine::Outcome&) override {}
   void progressed(const engine::CallId&, std::string, std::uint32_t, std::string) override {}
 
   std::size_t started = 0;

@@ -43,6 +43,8 @@ class CollectingSink final : public AttemptSink {
     if (std::holds_alternative<plugin::SaveRecord>(question)) return engine::BlobStatus::stored;
     return plugin::answered_by(plugin::EmptyHost(), question);
   }
+  void add_outbox_jobs(const engine::CallRequest&, engine::Outcome&) override {}
+
   void progressed(const engine::CallId&, std::string step, std::uint32_t permille,
                   std::string note) override {
     heard.change([&](Heard& all) {

@@ -113,6 +113,8 @@ TEST_CASE("U3: the migration to PostgreSQL schema 5 puts waiting jobs into backl
   connection.query("ALTER TABLE brood DROP has_discarded");
   connection.query("ALTER TABLE job DROP has_log");
   connection.query("DROP TABLE job_log, job_log_link");
+  connection.query("ALTER TABLE permit DROP place, DROP caller");
+  connection.query("ALTER TABLE semaphore DROP failed_by");
   connection.query("UPDATE store SET schema_version = 4");
 
   JoinedHost host(url);

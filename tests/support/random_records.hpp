@@ -276,6 +276,7 @@ class RandomRecords {
 
   engine::Admission admission() {
     engine::Admission made{.delay = maybe_span(), .queue = text()};
+    if (made.delay) made.place = engine::JobId{std::int64_t{1} << 61U};
     if (chance_.coin()) made.run_at = engine::TimePoint(span());
     if (chance_.coin()) {
       made.schedule = {text(), engine::TimePoint(span()), any_of(engine::Overlap::allow),

@@ -14,7 +14,8 @@ using engine::TimePoint;
 
 constexpr std::size_t jobs_read_max = 20;
 
-/// Returns `latest` unless a step of this type has been ready in the job for longer.
+/// Returns `latest` unless a step of this type has been ready in the job for longer. The backlog of
+/// the quotas has no type, and any step counts there.
 TimePoint ready_since(storage::Reader& reader, engine::JobId id, const std::string& type,
                       TimePoint latest) try {
   const auto loaded = engine::unless_damaged(reader.find(id));
@@ -23,7 +24,8 @@ TimePoint ready_since(storage::Reader& reader, engine::JobId id, const std::stri
   for (const engine::StepIndex step : job.progress.active) {
     const engine::StepState& state = job.steps[step];
     if (!std::holds_alternative<engine::Ready>(state.condition)) continue;
-    if (job.definition->steps[step].type == type) latest = std::min(latest, state.ready_since);
+    if (type.empty() || job.definition->steps[step].type == type)
+      latest = std::min(latest, state.ready_since);
   }
   return latest;
 } catch (const engine::UnreadableRecord&) {

@@ -11,6 +11,7 @@ namespace stepd::http {
 namespace {
 
 std::string_view backlog_reason(const engine::Catalogue& catalogue, std::string_view needs) {
+  if (needs == engine::quota_need) return "slot";
   const engine::StepType* type = catalogue.find(engine::needed_type(needs));
   if (type == nullptr) return "type";
   if (type->pool == engine::PoolState::vacant) return "worker";
@@ -91,6 +92,11 @@ std::vector<BacklogFigures> backlog_figures(const Scope& scope,
     backlog_of(load.type).jobs += load.ready;
   }
   return largest_first(std::move(backlogs), &BacklogFigures::jobs);
+}
+
+std::vector<BacklogFigures> of_step_types(std::vector<BacklogFigures> backlogs) {
+  std::erase_if(backlogs, [](const BacklogFigures& each) { return each.type.empty(); });
+  return backlogs;
 }
 
 }  // namespace stepd::http

@@ -46,4 +46,7 @@ struct BacklogFigures {
 [[nodiscard]] std::vector<BacklogFigures> backlog_figures(
     const Scope& scope, const std::vector<runtime::StepLoad>& loads);
 
+/// Leaves out the jobs that wait for their tenants' quotas, whose backlog has no type (Q12).
+[[nodiscard]] std::vector<BacklogFigures> of_step_types(std::vector<BacklogFigures> backlogs);
+
 }  // namespace stepd::http

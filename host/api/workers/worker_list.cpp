@@ -56,7 +56,8 @@ void write_listed(JsonWriter& json, std::string_view name, const std::vector<Lin
 Answer list_workers(const Scope& scope, Request&) {
   constexpr std::size_t backlogs_max = 1000;
   const std::vector<workers::WorkerLine> lines = listed_workers(scope);
-  std::vector<BacklogFigures> backlogs = backlog_figures(scope, scope.host.step_loads());
+  std::vector<BacklogFigures> backlogs =
+      of_step_types(backlog_figures(scope, scope.host.step_loads()));
   if (backlogs.size() > backlogs_max) backlogs.resize(backlogs_max);
   Reply reply;
   JsonWriter json(reply.body);
