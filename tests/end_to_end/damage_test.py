@@ -270,6 +270,32 @@ def _(daemon):
     require(shown(daemon, again)["output"] == RIGHT, shown(daemon, again))
 
 
+@case("D10: a damaged limit parks the calls that it may be meant for", PLUGINS)
+def _(daemon):
+    limit = {"kind": "limit", "name": "partner", "step": "demo.greet", "concurrency": 1,
+             "if": f"args.name == '{RIGHT}'"}
+    greeting = {"steps": [step("it", "demo.greet", {"name": str(RIGHT)})]}
+    daemon.start()
+    apply(daemon, limit)
+    flip(daemon, "definition", "content")
+    jobs = [submit(daemon, greeting)]
+    wait_until_parked(daemon, jobs[0])
+    wait_for_state(daemon, submit(daemon, ("demo.noop",)), "succeeded")
+
+    # Nothing tells any more which calls it is for.
+    daemon.stop()
+    edit_store(daemon, "UPDATE definition SET content = substr(content, 2)")
+    daemon.start()
+    jobs.append(submit(daemon, ("demo.noop",)))
+    wait_until_parked(daemon, jobs[1])
+
+    apply(daemon, limit)
+    for job in jobs:
+        require_in('limit "partner" is damaged', daemon.stepctl("job", "why", job).stdout)
+        daemon.stepctl("job", "retry", job)
+        wait_for_state(daemon, job, "succeeded")
+
+
 @case("D10: damaged definitions make no jobs until they are applied again", PLUGINS)
 def _(daemon):
     steps = [{"id": "pay", "output": RIGHT}]

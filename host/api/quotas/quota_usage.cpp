@@ -152,11 +152,13 @@ std::vector<engine::Reason> with_quota_wait(const Scope& scope, const engine::Jo
     return reason.code == "ready" || reason.code == "waiting_for_slot";
   };
   // The reasons name only one job below a step, and the others may lack a slot.
-  const auto has_work_below = [](const engine::Reason& reason) {
-    return (reason.code == "running" && reason.child) || reason.code == "waiting_for_children";
+  // A job does not take up its queue's permit while it waits for the quota.
+  const auto may_lack_slot = [](const engine::Reason& reason) {
+    return (reason.code == "running" && reason.child) || reason.code == "waiting_for_children" ||
+           reason.code == "waiting_for_queue" || reason.code == "waiting_for_schedule";
   };
   const bool is_cause = std::ranges::any_of(reasons, lacks_slot);
-  if (max == 0 || (!is_cause && std::ranges::none_of(reasons, has_work_below))) return reasons;
+  if (max == 0 || (!is_cause && std::ranges::none_of(reasons, may_lack_slot))) return reasons;
   if (usage_of(scope.host.calls_by_tenant(), job.tenant).running < max) return reasons;
   const std::string where = scope.host.hosts() != nullptr ? " on this host" : "";
   reasons.insert(
