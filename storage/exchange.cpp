@@ -51,6 +51,9 @@ void Exchange::apply(const Change& change) {
   for (const engine::EventNumber event : change.taken) {
     change.hears_letters ? letters_.take_letter(event) : rows_.take(event);
   }
+  for (const engine::ReturnedEvent& letter : change.returned) {
+    if (change.hears_letters) return_letter(letter.number);
+  }
   for (const engine::GivenUp& letter : change.given_up) give_up(change.job, letter, change.now());
   for (const SentMessage& message : change.messages) record_of_call(message);
   for (const NewJob& child : change.children) start(child);
@@ -60,6 +63,7 @@ void Exchange::apply(const Change& change) {
     listen_for_event(change, said);
     if (said.children) listen_for_children(change, said);
   }
+  if (!change.returned.empty() && !change.hears_letters) return_events(change);
   if (change.for_parent) hear(change.job, *change.for_parent, change.now());
   if (const auto& raised = change.raised_tags) {
     for (const std::string& tag : raised->tags) rows_.add_tag(raised->job, tag);
@@ -86,10 +90,42 @@ void Exchange::listen_for_event(const Change& change, const StepWait& said) {
     return give_letter(*std::move(letter), change.job, change.now());
   }
   while (auto event = rows_.first_event(change.job, said.key)) {
-    if (event->at >= said.since) return give(*std::move(event), wait, change.now());  // (E11)
+    const bool is_kept = event->at >= said.since ||
+                         names_unsettled_job(rows_.tenant_of(change.job).value_or(""), event->id);
+    if (is_kept) return give(*std::move(event), wait, change.now());  // (E11)
     rows_.remove(event->number);
   }
   rows_.begin_wait(wait, said.key);
+}
+
+bool Exchange::names_unsettled_job(const std::string& tenant, const std::string& id) {
+  const std::optional<EventLine> event = rows_.event(tenant, id);
+  return event && event->job && !rows_.obstacle({.tenant = tenant, .job = event->job});
+}
+
+/// All are put back before any is given, so that the oldest wait gets the oldest event (E2, E12).
+void Exchange::return_events(const Change& change) {
+  std::vector<SentEvent> available;
+  for (const engine::ReturnedEvent& returned : change.returned) {
+    if (auto event = rows_.put_back(returned)) available.push_back(*std::move(event));
+  }
+  for (const SentEvent& sent : available) {
+    while (const auto wait = rows_.first_wait(sent)) {
+      auto event = rows_.first_event(wait->job, sent.key);
+      if (!event) break;
+      rows_.end_wait(wait->job, wait->step);
+      give(*std::move(event), *wait, change.now());
+    }
+  }
+}
+
+/// The instance handles a time-out first, and the letter stays at the head of its queue (M8).
+void Exchange::return_letter(engine::EventNumber number) {
+  std::optional<LetterRow> letter = letters_.letter(number);
+  if (!letter) return;
+  letter->state = LetterState::waiting;
+  letter->given_call.reset();
+  letters_.write(*letter);
 }
 
 EventResult Exchange::post(const Posting& posting) {
@@ -98,7 +134,8 @@ EventResult Exchange::post(const Posting& posting) {
 
 EventResult Exchange::record(const SentEvent& sent) {
   if (auto first = rows_.event(sent.tenant, sent.id)) {
-    const bool is_over = first->at < sent.since && !sent.is_of_dtm && rows_.remove(first->number);
+    const bool is_over = first->at < sent.since && !sent.is_of_dtm &&
+                         !names_unsettled_job(sent.tenant, sent.id) && rows_.remove(first->number);
     if (!is_over) return EventRepeated{*std::move(first)};
   }
   if (const auto why = rows_.obstacle(sent)) return *why;

@@ -63,6 +63,9 @@ class ExchangeRows {
                                                                       const std::string& key) = 0;
   virtual void give(engine::EventNumber event, const EventWait& to) = 0;
   virtual void take(engine::EventNumber event) = 0;
+  /// Makes a taken event available again, and returns its tenant, key and addressee. Absent: the
+  /// holder does not have it.
+  [[nodiscard]] virtual std::optional<SentEvent> put_back(const engine::ReturnedEvent& event) = 0;
   /// To the job, and not taken yet; by number.
   [[nodiscard]] virtual std::vector<engine::GivenEvent> given(JobId job) = 0;
 
@@ -135,6 +138,9 @@ class Exchange {
   void listen_for_event(const Change& change, const engine::StepWait& said);
   void listen_for_children(const Change& change, const engine::StepWait& said);
   void give(engine::TakenEvent event, const EventWait& to, TimePoint now);
+  void return_events(const Change& change);
+  void return_letter(engine::EventNumber number);
+  [[nodiscard]] bool names_unsettled_job(const std::string& tenant, const std::string& id);
 
   // Imports (imports.cpp)
   [[nodiscard]] EventResult record(const engine::JobImport& asked);

@@ -23,6 +23,7 @@
 #include "host/rules/job_machine.hpp"
 #include "host/rules/row_trim.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/rules/wait_rules.hpp"
 
 namespace stepd::engine {
 
@@ -36,6 +37,7 @@ struct Draft {
   std::vector<NewJob> children;
   std::vector<StepIndex> cancelled_children;
   std::vector<ParentLink> discarded;
+  std::vector<ReturnedEvent> returned;
   std::vector<GivenUp> given_up;
   std::vector<SentMessage> messages;
   Rare<Observations> observed;
@@ -99,7 +101,9 @@ class ActiveJob {
       assert_may_apply(state_, entry);
       const auto* moved = std::get_if<StepMoved>(&entry);
       const bool waited = moved && waits_for_others(moved->step);
+      const bool had_event = moved && state_.steps[moved->step].has_unseen_event;
       engine::apply(state_, entry);
+      if (had_event) return_event_if_ended(moved->step);
       if (waited || (moved && waits_for_others(moved->step))) draft_.waits.insert(moved->step);
       note_children(entry);
       if (std::holds_alternative<Rescheduled>(entry)) forget_start();
@@ -192,6 +196,8 @@ class ActiveJob {
     const auto deadline = deadline_of(state_);
     if (deadline && !state_.backward && !state_.deadline_passed && !state_.settled) {
       keep_or_set(std::nullopt, {*deadline, *state_.definition->deadline});
+    } else if (deadline && is_overtime_due(state_)) {
+      keep_or_set(std::nullopt, {.at = std::min(*deadline, now.wall)});
     }
     timers_ = std::move(timers);
     if (const auto aside = std::exchange(set_aside_, std::nullopt)) end_span(*aside, now);
@@ -274,6 +280,13 @@ class ActiveJob {
   std::uint32_t near_bodies_started = 0;  // since it came into memory
 
  private:
+  /// A step that ends before any code has had its event does not use that up (E12).
+  void return_event_if_ended(StepIndex step) {
+    const std::optional<TakenEvent>& event = state_.steps[step].ended_waits.back().event;
+    if (!event || state_.steps[step].has_unseen_event) return;
+    draft_.returned.push_back({.number = event->number, .holder = state_.id});
+  }
+
   void note_children(const Entry& entry) {
     if (const auto* spawned = std::get_if<ChildrenSpawned>(&entry)) {
       draft_.waits.insert(spawned->step);

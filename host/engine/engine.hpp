@@ -337,6 +337,7 @@ struct EngineSettings {
   std::vector<Suspect> suspects{};      // see D8
   std::optional<double> trace_ratio{};  // see JobTrace; none: traces are off
   Duration worker_lease = engine::worker_lease;
+  bool simulates_waits = false;  // A rehearsal answers waits like other calls, so E14 is off.
   Quotas quotas{};
 };
 

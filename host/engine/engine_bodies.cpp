@@ -49,6 +49,10 @@ void Engine::State::take_flow_outcome(ActiveJob& active, StepIndex step, const F
   for (const std::string& key : outcome.discarded) {
     if (goes_on) draft.discarded.push_back({.job = active.state().id, .step = step, .key = key});
   }
+  // A function's turn that was stopped is repeated, and may then keep the events.
+  if (goes_on || is_run_by_host(active.state(), step)) {
+    draft.returned.insert(draft.returned.end(), outcome.returned.begin(), outcome.returned.end());
+  }
   if (!outcome.failed_type.empty()) draft.failed_types.ensure()[step] = outcome.failed_type;
   if (outcome.shared_values.empty()) return;
   draft.blobs.push_back(

@@ -202,19 +202,6 @@ void Engine::State::read(ActiveJob& active, Mail& mail) {
   for (const Permit& news : mail.permits) hear_of_permit(active, news);
 }
 
-/// What has ended the wait here meanwhile will not be on disk: the store gave the event first (E5).
-/// The job is loaded anew then, and the event comes with it.
-void Engine::State::give(ActiveJob& active, GivenEvent post) {
-  const EventNumber number = post.event.number;
-  std::string state = std::move(post.state);
-  const Decision decision = take(active, EventArrived{std::move(post)});
-  const auto* ignored = std::get_if<Ignored>(&decision);
-  if (ignored && ignored->why != Ignored::Why::repeated_request) return;
-  if (!ignored) active.state_on_record = std::move(state);
-  touch(active);
-  active.draft().taken.push_back(number);
-}
-
 void Engine::State::accept(Acceptance accepted) {
   const JobId id = ids.next(now.wall);
   // One that a message has made may end as it begins, which is to be told of with a change.

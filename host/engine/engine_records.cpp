@@ -94,12 +94,6 @@ void Engine::State::follow_up(ActiveJob& active) {
   leave_worker_lines(active);
   if (active.leaving || held.contains(active.state().id)) return;
   write_what_follows(active);
-  if (is_instance(active.state())) {
-    // A time-out that is due goes before the letters that wait (M8).
-    active.reset_timers(now, leaps, false);
-    const Decision decision = take(active, active.over(now));
-    if (std::holds_alternative<Entries>(decision)) write_what_follows(active);
-  }
   if (!active.permits.empty()) return_permits(active);
   if (active.state().gate) pass_gates(active);
   if (!foreign_targets.empty() || active.hand_over) plan_hand_over(active);
@@ -178,7 +172,10 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
               "a step is not called while one of its calls runs");
   if (active.permits.find(step) != nullptr) active.permits.use(step);
   auto request = std::make_unique<CallRequest>(request_of(active.state(), step, fencing_token));
-  if (request->deadline) request->deadline = end_of_deadline(active.state());
+  if (request->deadline) {
+    const TimePoint end = end_of_deadline(active.state());
+    request->deadline = is_in_overtime(active.state()) ? std::min(end, now.wall) : end;
+  }
   request->depth = static_cast<std::uint32_t>(active.ancestors.size());
   const JobDefinition& definition = *active.state().definition;
   name_call(*request, definition);
@@ -316,7 +313,8 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
                 .remove = draft.remove,
                 .permits = active.permits.take_changes(now.wall, goes_on),
                 .replacement = std::move(draft.replacement),
-                .discarded = std::move(draft.discarded)};
+                .discarded = std::move(draft.discarded),
+                .returned = std::move(draft.returned)};
   if (change.permits) change.permits->awaits_quota = active.awaits_quota();
   if (now.wall < change.at) change.clock = now.wall;
   if (!draft.entries.empty()) {

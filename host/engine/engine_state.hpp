@@ -377,7 +377,8 @@ struct Engine::State {
             settings.defaults,
             settings.attention_after,
             settings.crashes_max,
-            settings.limits.args_bytes_max};
+            settings.limits.args_bytes_max,
+            settings.simulates_waits};
   }
   [[nodiscard]] bool has_call_alive(JobId id) const;
   /// By the wall clock as it goes now; of a job that has one.

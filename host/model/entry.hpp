@@ -96,7 +96,8 @@ struct CancelNoted {
   friend bool operator==(const CancelNoted&, const CancelNoted&) = default;
 };
 
-/// The deadline passed where it changes nothing any more: past the pivot (C4).
+/// The deadline passed without a rollback: past the pivot (C4), or in a body whose waits may have
+/// ended in time (E14).
 struct DeadlinePassed {
   friend bool operator==(const DeadlinePassed&, const DeadlinePassed&) = default;
 };

@@ -61,10 +61,11 @@ struct Spawn {
 
 /// What only the host adds to an outcome, for stepd.flow, workflow functions and outboxes.
 struct FlowOutcome {
-  text::JsonText shared_values{};        // stored with the spawns, as a memo of the step (B5)
-  std::string failed_type{};             // of the innermost step whose error this is (B2)
-  std::vector<std::string> discarded{};  // These keys name children that are to roll back (G3).
+  text::JsonText shared_values{};              // stored with the spawns, as a memo of the step (B5)
+  std::string failed_type{};                   // of the innermost step whose error this is (B2)
+  std::vector<std::string> discarded{};        // These children are to roll back (G3).
   std::map<std::string, Spawn> outbox_jobs{};  // Each starts with the message of that name (Q16).
+  std::vector<ReturnedEvent> returned{};
   friend bool operator==(const FlowOutcome&, const FlowOutcome&) = default;
 };
 

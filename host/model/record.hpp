@@ -428,6 +428,7 @@ struct Change {
   // The rows of these children, which may be among `children`, are marked as discarded. Those that
   // have not settled are told, now and whenever they are loaded (G3).
   std::vector<ParentLink> discarded{};
+  std::vector<ReturnedEvent> returned{};  // Some may also be among `taken`.
 
   /// From when the jobs are due that this change wakes.
   [[nodiscard]] TimePoint now() const { return clock.value_or(at); }

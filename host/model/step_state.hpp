@@ -198,6 +198,8 @@ struct StepState {
   Duration request_timeout{};              // It was recorded with the last call (C8).
   std::optional<Unanswered> unanswered{};
   bool is_output_left_out = false;  // Its output, or a part of it, was too large to keep (F4).
+  bool has_unseen_event = false;    // No code has had the event of its last wait (E12).
+  TimePoint wait_ended_at{};        // A bundled wait was due or woken then (E13).
   friend bool operator==(const StepState&, const StepState&) = default;
 };
 

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "host/model/child.hpp"
 #include "host/model/id.hpp"
@@ -45,6 +46,16 @@ struct TakenEvent {
   TimePoint at{};        // when it arrived
   bool damaged = false;  // The stored event fails its checksum, and no journal takes it (D10).
   friend bool operator==(const TakenEvent&, const TakenEvent&) = default;
+};
+
+/// The bundled step type that only hands an event on, and so does not use it up by itself (E12).
+inline constexpr std::string_view event_step_type = "wait.event";
+
+/// An event or letter that nobody has seen becomes available again, if `holder` still has it (E12).
+struct ReturnedEvent {
+  EventNumber number{};
+  JobId holder{};
+  friend bool operator==(const ReturnedEvent&, const ReturnedEvent&) = default;
 };
 
 /// How a wait with a key ended, for every later call of that phase of the step: with an event, or

@@ -54,7 +54,8 @@ class FlowRunner {
         tree_(tree),
         examples_(examples),
         variation_(variation),
-        stage_(store_, setting.catalogue, {.defaults = setting.defaults, .limits = setting.limits},
+        stage_(store_, setting.catalogue,
+               {.defaults = setting.defaults, .limits = setting.limits, .simulates_waits = true},
                curtain_up) {}
 
   FlowRun run() && {
@@ -319,7 +320,11 @@ class FlowRunner {
       numbers.times_max = std::min(branch.until->times_max, items_played_max);
       request.args = loop_arguments(branch, numbers, "");
     }
-    Outcome outcome = runtime::run_flow({request, store_, setting_.limits, stage_.now().wall});
+    Outcome outcome = runtime::run_flow({.request = request,
+                                         .reader = store_,
+                                         .limits = setting_.limits,
+                                         .now = stage_.now().wall,
+                                         .simulates_waits = true});
     if (!branch.racers.empty() && executes) {
       const RaceRun begun{.step = &step, .racers = branch.racers.size()};
       RaceRun& race = run_.races.try_emplace(side, begun).first->second;

@@ -37,6 +37,8 @@ struct Record {
   std::optional<engine::Cause> turned_back{};
   std::optional<engine::SettledState> settled{};
   std::uint64_t rows_after_settling = 0;
+  // These events count as taken with their step's next call, and are returned without one (E12).
+  std::map<engine::StepIndex, std::string> unseen_events{};
 
   static Record read(const engine::LoadedJob& job) {
     Record record{.definition = engine::decode_definition(job.definition)};
@@ -55,6 +57,8 @@ struct Record {
   void note(const engine::Entry& entry) {
     if (const auto* started = std::get_if<engine::CallStarted>(&entry)) {
       calls_started.emplace(started->call, *started);
+      auto event = unseen_events.extract(started->step);
+      if (event) taken_events.insert(event.mapped());
       if (paused) started_paused.insert(started->call);
       const bool forward = started->phase == engine::Phase::execute;
       if (turned_back && forward) started_backward.insert(started->call);
@@ -73,7 +77,9 @@ struct Record {
       request_ids.insert(acted->request_id);
       if (acted->verb == "retry" || acted->verb == "resolve") lost_in_row.clear();
     } else if (const auto* over = std::get_if<engine::WaitEnded>(&entry)) {
-      if (over->as.event) taken_events.insert(over->as.event->id);
+      const bool executes = over->as.phase == engine::Phase::execute;
+      if (over->as.event && executes) unseen_events[over->step] = over->as.event->id;
+      if (over->as.event && !executes) taken_events.insert(over->as.event->id);
     } else if (const auto* end = std::get_if<engine::Settled>(&entry)) {
       settled = end->state;
     }
@@ -95,6 +101,8 @@ struct Record {
     const bool done = std::holds_alternative<engine::Succeeded>(moved.to) ||
                       std::holds_alternative<engine::Skipped>(moved.to);
     if (done) succeeded.insert(moved.step);
+    if (done || std::holds_alternative<engine::Abandoned>(moved.to))
+      unseen_events.erase(moved.step);
     const auto* stopping = std::get_if<engine::Stopping>(&moved.to);
     const bool host_ends = stopping && stopping->cause == engine::StopCause::shutdown;
     if (host_ends) stopped_with_host.insert(stopping->call);

@@ -63,6 +63,7 @@ void Stage::restart(storage::Store& store, std::set<CallId> crashed) {
   EngineSettings settings{.epoch = epoch_,
                           .highest_id = std::max(setting_.ids_above, store_->highest_id())};
   settings.limits = setting_.limits;
+  settings.simulates_waits = setting_.simulates_waits;
   settings.defaults = setting_.defaults;
   settings.crashed = std::move(crashed);
   engine_ = std::make_unique<Engine>(std::move(settings), catalogue_);

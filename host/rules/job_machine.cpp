@@ -7,6 +7,7 @@
 #include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/rules/wait_rules.hpp"
 #include "host/text/span.hpp"
 
 namespace stepd::engine {
@@ -51,7 +52,7 @@ struct Decide {
   Decision operator()(const TimePassed& event) const {
     Entries entries;
     if (event.start && job.gate == Gate::start_time) return Entries{Admitted{Gate::start_time}};
-    if (event.deadline && !job.deadline_passed && !job.backward) {
+    if (event.deadline && ((!job.deadline_passed && !job.backward) || is_overtime_due(job))) {
       deadline(entries);
     } else {
       for (const StepIndex step : event.steps) wake(entries, step, event.time_out);
@@ -166,6 +167,10 @@ struct Decide {
   void deadline(Entries& entries) const {
     const Cause cause{Cause::Kind::deadline, 0, {"deadline", "the job's deadline passed", {}}};
     if (may_time_out(job)) {
+      if (auto overtime = grant_overtime(job, rules)) {
+        entries = *std::move(overtime);
+        return;
+      }
       const std::string limit = text::to_text(job.definition->deadline.value_or(Duration{}));
       const Error error{.code = std::string(timed_out_code),
                         .message = "it has not finished within its timeout of " + limit};

@@ -32,6 +32,7 @@ struct Rulebook {
   std::uint32_t attention_after = 10;
   std::uint32_t crashes_max = 3;
   std::size_t args_bytes_max = Limits{}.args_bytes_max;  // resolved
+  bool simulates_waits = false;                          // See EngineSettings.
   std::uint32_t losses_max = 10;                         // in a row, of one step (A4)
 };
 

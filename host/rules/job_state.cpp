@@ -12,6 +12,7 @@
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/rules/wait_rules.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -66,6 +67,9 @@ class Fold {
     step.last_call = entry.call;
     step.request_timeout = entry.request_timeout;
     step.children.news = false;
+    if (step.has_unseen_event && job_.definition->steps[entry.step].type != event_step_type) {
+      step.has_unseen_event = false;
+    }
     job_.calls = entry.call;
     move(entry.step, Running{entry.call});
   }
@@ -92,6 +96,7 @@ class Fold {
     }
     if (entry.outcome == OutcomeKind::succeeded) {
       if (step.phase != Phase::compensate) step.output = entry.output;
+      step.has_unseen_event = false;
       if (entry.error.code == output_left_out_code && job_.definition->steps[entry.step].flow) {
         step.is_output_left_out = true;
       }
@@ -251,7 +256,12 @@ class Fold {
   }
 
   void operator()(const WaitEnded& entry) const {
-    job_.steps[entry.step].ended_waits.push_back(entry.as);
+    StepState& step = job_.steps[entry.step];
+    step.ended_waits.push_back(entry.as);
+    // A DTM transaction reads its events in other phases and steps too (Y2).
+    step.has_unseen_event =
+        entry.as.event && entry.as.phase == Phase::execute && job_.definition->dtm == DtmType::none;
+    if (is_wait(job_.definition->steps[entry.step])) step.wait_ended_at = since_when_ready(step);
   }
 
  private:
@@ -272,6 +282,7 @@ class Fold {
       progress_.active.insert(index);
     } else {
       progress_.active.erase(index);
+      step.has_unseen_event = false;
     }
     if (job_.backward) {
       look_back_from(index);

@@ -300,6 +300,7 @@ class StepReason {
     if (branch.for_each) message = "waiting for its unfinished iterations";
     if (!branch.racers.empty()) message = "waiting for a winner, and then for the losers to end";
     if (is_function(job_, index_)) message = "waiting for its operations";
+    if (wait.children && until) message = "waiting for a wait that may have ended first";
     if (branch.until) {
       message =
           "waiting for an iteration; it repeats until " + text::in_quotes(branch.until->condition);

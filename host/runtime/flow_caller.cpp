@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "host/model/damage.hpp"
+#include "host/runtime/bodies/result_order.hpp"
+#include "host/runtime/bodies/unseen_events.hpp"
 #include "host/runtime/flow_step.hpp"
 #include "host/runtime/functions/function_turn.hpp"
 
@@ -16,8 +18,13 @@ namespace {
 
 engine::Outcome run_phase(const FlowCall& call) try {
   if (call.step().compensation) return compensate_by_body(call);
-  return call.request.phase == engine::Phase::compensate ? compensate_flow(call)
-                                                         : execute_flow(call);
+  if (call.request.phase != engine::Phase::compensate) {
+    return within_timeout(call, execute_flow(call));
+  }
+  engine::Outcome outcome = compensate_flow(call);
+  UnseenEvents unseen(call.reader);
+  if (!call.step().flow && !outcome.wait) unseen.add_function(call);
+  return unseen.returned_with(std::move(outcome));
 } catch (const engine::DamagedRecord& damage) {
   return engine::outcome_of_damage(damage, call.request.phase);
 }

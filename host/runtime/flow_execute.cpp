@@ -70,7 +70,10 @@ class Repetition {
         iterations_(call, progress_),
         is_new_(!call.request.has_children) {}
 
-  Outcome outcome() && {
+  Outcome outcome() && { return iterations_.unseen_events().returned_with(decide()); }
+
+ private:
+  Outcome decide() {
     if (auto saved = load_progress(call_, engine::Phase::execute)) {
       progress_ = *std::move(saved);
     } else if (until_ && !until_->initial.empty()) {
@@ -84,7 +87,6 @@ class Repetition {
     return stopped();
   }
 
- private:
   /// Absent: the next iteration follows at once.
   std::optional<Outcome> advance() {
     const Iteration iteration{
@@ -145,7 +147,10 @@ class ItemLoop {
         iterations_(call, progress_),
         items_(engine::items_in(call.request.args.view())) {}
 
-  Outcome outcome() && {
+  Outcome outcome() && { return iterations_.unseen_events().returned_with(decide()); }
+
+ private:
+  Outcome decide() {
     if (auto failed = take_settled()) return *std::move(failed);
     while (progress_.open.size() < parallel_ && has_item_at(progress_.offset)) {
       if (call_.stop.stop_requested()) return stopped();
@@ -162,7 +167,6 @@ class ItemLoop {
     return iterations_.suspend({.children = wait}, std::move(spawns_));
   }
 
- private:
   /// Goes on with the iterations whose children have settled since the last call.
   std::optional<Outcome> take_settled() {
     if (progress_.open.empty()) return std::nullopt;

@@ -221,6 +221,7 @@ Iterations::Run Iterations::ended(const storage::ChildLine& child,
     }
     return {Iteration::Failed{.error = outcome.error, .has_succeeded = true}, false};
   }
+  if (outcome.error.code == engine::timed_out_code) unseen_events_.add_body(child.job);
   const Residue residue = residue_of(call_.reader, child.job);
   const bool is_clean =
       outcome.word == engine::JobWord::failed && !residue.has_left && !residue.is_in_doubt;
@@ -254,7 +255,10 @@ Iterations::Run Iterations::start(const Body& body, const std::string& key,
     }
   }
   child->tenant = call_.request.tenant;
-  if (call_.step().output_is_used || !body.output.empty() || branch_.until) {
+  // A racer of one call may be skipped without an output, and then leaves the race (G3).
+  const bool may_leave =
+      !branch_.racers.empty() && child->steps.size() == 1 && !child->steps.front().flow;
+  if ((call_.step().output_is_used && !may_leave) || !body.output.empty() || branch_.until) {
     mark_result_as_used(*child);
   }
   return {Iteration::ToStart{{.key = key, .definition = std::move(child)}}};

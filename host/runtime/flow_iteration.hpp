@@ -8,6 +8,7 @@
 
 #include "host/definition/document.hpp"
 #include "host/runtime/bodies/flow_records.hpp"
+#include "host/runtime/bodies/unseen_events.hpp"
 #include "host/runtime/flow_progress.hpp"
 #include "host/runtime/flow_step.hpp"
 
@@ -47,6 +48,8 @@ class Iterations {
       : call_(call), branch_(call.branch()), progress_(progress), children_(call) {}
 
   [[nodiscard]] StepChildren& children() { return children_; }
+  /// It has the events of the bodies that `state_of` has found timed out.
+  [[nodiscard]] UnseenEvents& unseen_events() { return unseen_events_; }
   /// Suspends the step, and stores what the spawns need.
   [[nodiscard]] engine::Outcome suspend(engine::Wait wait,
                                         std::vector<engine::Spawn> spawns = {}) const;
@@ -83,6 +86,7 @@ class Iterations {
   const engine::Branch& branch_;
   FlowProgress& progress_;
   StepChildren children_;
+  UnseenEvents unseen_events_{call_.reader};
   text::JsonText new_shared_values_;
   std::optional<engine::TimePoint> settled_at_;  // of the last job that `state_of` has seen
   std::string index_;                            // the value of that variable

@@ -25,6 +25,7 @@ struct FlowCall {
   std::stop_token stop{};
   /// Called with the key of a body whose undo the step waits for but has not started (Q1).
   std::function<void(const std::string&)> awaits_undo{};
+  bool simulates_waits = false;  // A rehearsal answers waits like other calls (E13).
 
   [[nodiscard]] const engine::StepDefinition& step() const {
     return request.flow_job->steps[request.step_index];

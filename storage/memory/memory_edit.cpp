@@ -247,7 +247,8 @@ std::size_t MemoryEdit::expire(const Expiry& expiry, std::size_t limit) {
   for (auto event = record_.events.begin(); event != record_.events.end() && count < limit;) {
     const MemoryRecord::EventRow& row = event->second;
     const bool outlived = row.line.at < expiry.events_before &&
-                          (!row.line.given_to || row.recorded) && !record_.is_unsettled(row.by);
+                          (!row.line.given_to || row.recorded) && !record_.is_unsettled(row.by) &&
+                          !record_.is_unsettled(row.line.job);
     event = outlived ? (++count, record_.events.erase(event)) : std::next(event);
   }
   for (auto key = record_.keys.begin(); key != record_.keys.end() && count < limit;) {

@@ -172,6 +172,16 @@ class Edited final : public ExchangeRows {
     if (row != record_.events.end()) row->second.recorded = true;
   }
 
+  std::optional<SentEvent> put_back(const engine::ReturnedEvent& event) override {
+    const auto found = record_.events.find(event.number);
+    if (found == record_.events.end()) return std::nullopt;
+    MemoryRecord::EventRow& row = found->second;
+    if (!row.recorded || row.line.given_to != event.holder) return std::nullopt;
+    row.line.given_to.reset();
+    row.recorded = false;
+    return SentEvent{.tenant = row.tenant, .key = row.line.key, .job = row.line.job};
+  }
+
   std::vector<GivenEvent> given(JobId job) override { return given_to(record_, job); }
 
   std::optional<EventWait> first_wait(const SentEvent& event) override {
@@ -373,6 +383,18 @@ std::optional<JobId> MemoryStore::troubled_body(JobId outermost) {
 std::vector<JobId> MemoryStore::unsettled_children(JobId parent, StepIndex step) {
   const std::lock_guard lock{mutex_};
   return unsettled_in(record_, parent, step);
+}
+
+std::vector<ChildLine> MemoryStore::busy_children(StepOfJob step, TimePoint now) {
+  const std::lock_guard lock{mutex_};
+  std::vector<ChildLine> lines;
+  for (const auto& [name, child] : record_.children) {
+    if (std::get<0>(name) != step.job || child.step != step.step || child.outcome) continue;
+    const engine::JobHead& head = record_.jobs.at(child.job)->kept.head;
+    if (head.word == engine::JobWord::waiting && (!head.due || *head.due > now)) continue;
+    lines.push_back({.step = child.step, .key = child.key, .job = child.job});
+  }
+  return lines;
 }
 
 }  // namespace stepd::storage

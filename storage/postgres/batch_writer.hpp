@@ -40,6 +40,9 @@ class BatchWriter final : public ExchangeRows {
   }
   void give(engine::EventNumber event, const EventWait& to) override { events_.give(event, to); }
   void take(engine::EventNumber event) override { events_.take(event); }
+  std::optional<SentEvent> put_back(const engine::ReturnedEvent& event) override {
+    return events_.put_back(event);
+  }
   std::vector<engine::GivenEvent> given(JobId job) override { return events_.given(job); }
 
   std::optional<EventWait> first_wait(const SentEvent& event) override {

@@ -238,11 +238,23 @@ void EventRows::take(Number number) {
   if (std::optional<Event>& event = events_.edit(number)) event->recorded = true;
 }
 
+std::optional<SentEvent> EventRows::put_back(const engine::ReturnedEvent& returned) {
+  std::optional<Event>& event = events_.get(returned.number);
+  if (!event || !event->recorded || event->line.given_to != returned.holder) return std::nullopt;
+  event->line.given_to.reset();
+  event->step = 0;
+  event->call = 0;
+  event->recorded = false;
+  events_.edit(returned.number);
+  oldest_.refresh(on_event_key(event->tenant, event->line.key));
+  return SentEvent{.tenant = event->tenant, .key = event->line.key, .job = event->line.job};
+}
+
 std::vector<engine::GivenEvent> EventRows::given(JobId job) {
   std::vector<engine::GivenEvent> given;
   for (const Number number : given_.get(job)) {
     const std::optional<Event>& event = events_.get(number);
-    if (!event || event->recorded) continue;
+    if (!event || event->recorded || event->line.given_to != job) continue;
     given.push_back({event->step, event->call, as_taken(event->line)});
   }
   return given;

@@ -77,6 +77,7 @@ class EventRows {
   [[nodiscard]] std::optional<engine::TakenEvent> first(JobId job, const std::string& key);
   void give(engine::EventNumber number, const EventWait& to);
   void take(engine::EventNumber number);
+  [[nodiscard]] std::optional<SentEvent> put_back(const engine::ReturnedEvent& returned);
   [[nodiscard]] std::vector<engine::GivenEvent> given(JobId job);
 
  private:

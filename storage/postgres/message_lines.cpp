@@ -60,7 +60,8 @@ std::vector<EventLine> PostgresReader::events(const EventFilter& filter,
                                               std::optional<engine::EventNumber> before,
                                               std::size_t limit) {
   constexpr std::string_view of_tenant = R"(
-    FROM event WHERE tenant BETWEEN $1 AND $1 AND number < $2 AND at >= $3
+    FROM event WHERE tenant BETWEEN $1 AND $1 AND number < $2
+      AND (at >= $3 OR (SELECT settled_at IS NULL FROM job WHERE job.id = event.addressee))
       AND ($4 = '' OR key = $4) AND (NOT $5 OR given_to IS NULL)
     ORDER BY tenant DESC, number DESC LIMIT $6)";
   // `event_kept` orders a key's events by addressee first, so they are all read and sorted.
@@ -68,7 +69,9 @@ std::vector<EventLine> PostgresReader::events(const EventFilter& filter,
     FROM event WHERE number = ANY(ARRAY(
       SELECT number FROM (
         SELECT number FROM event WHERE tenant = $1 AND short(key) BETWEEN short($4) AND short($4)
-          AND given_to IS NULL AND number < $2 AND at >= $3 ORDER BY short(key) OFFSET 0) AS kept
+          AND given_to IS NULL AND number < $2
+          AND (at >= $3 OR (SELECT settled_at IS NULL FROM job WHERE job.id = event.addressee))
+        ORDER BY short(key) OFFSET 0) AS kept
       ORDER BY number DESC LIMIT $6))
     ORDER BY number DESC)";
   const bool is_indexed = filter.kept_only && !filter.key.empty();

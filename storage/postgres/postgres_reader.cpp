@@ -154,6 +154,19 @@ std::vector<JobId> PostgresReader::unsettled_children(JobId parent, engine::Step
   return jobs;
 }
 
+std::vector<ChildLine> PostgresReader::busy_children(StepOfJob step, TimePoint now) {
+  // The word 3 is `waiting`.
+  constexpr const char* select = R"(
+    SELECT key, job FROM child WHERE parent = $1 AND step = $2 AND word IS NULL
+      AND (SELECT body.word <> 3 OR body.due <= $3 FROM job AS body WHERE body.id = child.job)
+    ORDER BY key)";
+  std::vector<ChildLine> lines;
+  for (const postgres::Row& row : source_.query(select, step.job, step.step, now)) {
+    lines.push_back({.step = step.step, .key = row.get<std::string>(0), .job = row.get<JobId>(1)});
+  }
+  return lines;
+}
+
 std::vector<ChildLine> PostgresReader::settled_children(JobId parent, engine::StepIndex step,
                                                         std::uint32_t after, std::size_t limit) {
   constexpr std::string_view settled = R"(

@@ -43,6 +43,7 @@ constexpr std::string_view expire_events_sql = R"(
   DELETE FROM event WHERE number = ANY(ARRAY(
     SELECT number FROM event WHERE at < $1 AND (given_to IS NULL OR recorded)
       AND (SELECT settled_at IS NULL FROM job WHERE id = event.sender) IS NOT TRUE
+      AND (SELECT settled_at IS NULL FROM job WHERE id = event.addressee) IS NOT TRUE
     ORDER BY at LIMIT $2)))";
 
 constexpr std::string_view expire_keys_sql = R"(

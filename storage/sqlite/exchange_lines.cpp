@@ -22,18 +22,21 @@ WHERE tenant = ? AND id = ?)sql";
 
 constexpr std::string_view select_events = R"sql(
 SELECT number, id, key, data, at, checksum, job, given_to FROM event
-WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5
+WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL)
+  AND (at >= ?5 OR (SELECT settled_at IS NULL FROM job WHERE job.id = event.job))
 ORDER BY number DESC LIMIT ?4)sql";
 
 constexpr std::string_view select_events_of_key = R"sql(
 SELECT number, id, key, data, at, checksum, job, given_to FROM event
-WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL) AND at >= ?5 AND key = ?6
+WHERE tenant = ?1 AND number < ?2 AND (?3 = 0 OR given_to IS NULL)
+  AND (at >= ?5 OR (SELECT settled_at IS NULL FROM job WHERE job.id = event.job)) AND key = ?6
 ORDER BY number DESC LIMIT ?4)sql";
 
 constexpr std::string_view select_kept_events_of_key = R"sql(
 SELECT number, id, key, data, at, checksum, job, given_to FROM event WHERE number IN (
   SELECT number FROM event INDEXED BY event_kept
-  WHERE tenant = ?1 AND key = ?2 AND given_to IS NULL AND number < ?3 AND at >= ?4
+  WHERE tenant = ?1 AND key = ?2 AND given_to IS NULL AND number < ?3
+    AND (at >= ?4 OR (SELECT settled_at IS NULL FROM job WHERE job.id = event.job))
   ORDER BY number DESC LIMIT ?5)
 ORDER BY number DESC)sql";
 
@@ -99,6 +102,12 @@ constexpr std::string_view select_is_discarded =
 
 constexpr std::string_view select_unsettled =
     "SELECT job FROM child WHERE parent = ? AND step = ? AND number IS NULL ORDER BY key";
+
+// The word 3 is `waiting`.
+constexpr std::string_view select_busy_children = R"sql(
+SELECT child.key, child.job FROM child CROSS JOIN job ON job.id = child.job
+WHERE child.parent = ? AND child.step = ? AND child.number IS NULL
+  AND (job.word <> 3 OR job.due <= ?) ORDER BY child.key)sql";
 
 constexpr std::string_view select_parent =
     "SELECT parent, parent_step FROM job WHERE id = ? AND parent IS NOT NULL";
@@ -213,6 +222,7 @@ ChildLines::ChildLines(Database& database)
       settled_(database, select_of_step("AND number > ? ORDER BY number LIMIT ?")),
       last_settled_(database, select_of_step("AND number > 0 ORDER BY number DESC")),
       unsettled_(database, select_unsettled),
+      busy_(database, select_busy_children),
       parent_(database, select_parent),
       execute_blob_(database, select_execute_blob),
       troubled_body_(database, select_troubled_body),
@@ -290,6 +300,15 @@ std::vector<JobId> ChildLines::unsettled(JobId parent, StepIndex step) {
   Rows found = unsettled_.query(parent.value, std::int64_t{step});
   while (found.next()) jobs.push_back({found.integer(0)});
   return jobs;
+}
+
+std::vector<ChildLine> ChildLines::busy(StepOfJob step, TimePoint now) {
+  std::vector<ChildLine> lines;
+  Rows found = busy_.query(step.job.value, std::int64_t{step.step}, sqlite::column(now));
+  while (found.next()) {
+    lines.push_back({.step = step.step, .key = found.bytes(0), .job = {found.integer(1)}});
+  }
+  return lines;
 }
 
 std::vector<ChildCounts> ChildLines::counts(JobId parent) {

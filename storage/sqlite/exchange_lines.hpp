@@ -44,6 +44,7 @@ class ChildLines {
   [[nodiscard]] FromAbove from_above(JobId parent, engine::StepIndex step);
   [[nodiscard]] bool is_discarded(JobId child);
   [[nodiscard]] std::vector<JobId> unsettled(JobId parent, engine::StepIndex step);
+  [[nodiscard]] std::vector<ChildLine> busy(StepOfJob step, TimePoint now);
   /// Of the steps that have some; `as_of_row` is not filled in.
   [[nodiscard]] std::vector<engine::ChildCounts> counts(JobId parent);
   [[nodiscard]] std::optional<ChildLine> find(JobId parent, const ChildPlace& place);
@@ -65,6 +66,7 @@ class ChildLines {
   Statement settled_;
   Statement last_settled_;
   Statement unsettled_;
+  Statement busy_;
   Statement parent_;
   Statement execute_blob_;
   Statement troubled_body_;

@@ -29,6 +29,7 @@ constexpr std::string_view expire_events = R"sql(
 DELETE FROM event WHERE number IN (
   SELECT number FROM event WHERE at < ? AND (given_to IS NULL OR recorded = 1)
     AND NOT EXISTS (SELECT 1 FROM job WHERE job.id = event.by_job AND job.settled_at IS NULL)
+    AND NOT EXISTS (SELECT 1 FROM job WHERE job.id = event.job AND job.settled_at IS NULL)
   LIMIT ?))sql";
 
 // Removed at once with their parent.

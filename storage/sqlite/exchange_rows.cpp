@@ -37,6 +37,10 @@ constexpr std::string_view give_event =
 
 constexpr std::string_view take_event = "UPDATE event SET recorded = 1 WHERE number = ?";
 
+constexpr std::string_view put_event_back = R"sql(
+UPDATE event SET given_to = NULL, given_step = NULL, given_call = NULL, recorded = 0
+WHERE number = ? AND given_to = ? AND recorded = 1 RETURNING tenant, key, job)sql";
+
 constexpr std::string_view select_first_wait = R"sql(
 SELECT job, step, call FROM wait WHERE tenant = ? AND key = ? ORDER BY number LIMIT 1)sql";
 
@@ -160,6 +164,14 @@ class Written final : public ExchangeRows {
 
   void take(EventNumber event) override { take_.run(column(event)); }
 
+  std::optional<SentEvent> put_back(const engine::ReturnedEvent& event) override {
+    Rows found = put_back_.query(column(event.number), event.holder.value);
+    if (!found.next()) return std::nullopt;
+    SentEvent sent{.tenant = found.bytes(0), .key = found.bytes(1)};
+    if (const auto job = found.maybe_integer(2)) sent.job = JobId{*job};
+    return sent;
+  }
+
   std::vector<engine::GivenEvent> given(JobId job) override { return rows_.events().given(job); }
 
   std::optional<EventWait> first_wait(const SentEvent& event) override {
@@ -265,6 +277,7 @@ class Written final : public ExchangeRows {
   Statement retire_event_{database_, retire_event};
   Statement give_{database_, give_event};
   Statement take_{database_, take_event};
+  Statement put_back_{database_, put_event_back};
   Statement first_wait_{database_, select_first_wait};
   Statement first_wait_of_job_{database_, select_first_wait_of_job};
   Statement call_waiting_{database_, select_call_waiting};

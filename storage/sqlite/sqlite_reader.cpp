@@ -189,6 +189,10 @@ std::vector<JobId> SqliteReader::unsettled_children(JobId parent, engine::StepIn
   return Borrowed { *this } -> rows.children().unsettled(parent, step);
 }
 
+std::vector<ChildLine> SqliteReader::busy_children(StepOfJob step, TimePoint now) {
+  return Borrowed { *this } -> rows.children().busy(step, now);
+}
+
 std::vector<ChildLine> SqliteReader::settled_children(JobId parent, engine::StepIndex step,
                                                       std::uint32_t after, std::size_t limit) {
   return Borrowed { *this } -> rows.children().settled(parent, step, after, limit);

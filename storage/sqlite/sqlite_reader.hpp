@@ -38,6 +38,7 @@ class SqliteReader final : public Reader, public Survey, public JobLogReader {
   [[nodiscard]] std::optional<JobId> troubled_body(JobId outermost) override;
   [[nodiscard]] std::vector<JobId> unsettled_children(JobId parent,
                                                       engine::StepIndex step) override;
+  [[nodiscard]] std::vector<ChildLine> busy_children(StepOfJob step, TimePoint now) override;
   [[nodiscard]] std::vector<EventLine> events(const EventFilter& filter,
                                               std::optional<engine::EventNumber> before,
                                               std::size_t limit) override;

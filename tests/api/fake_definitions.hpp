@@ -8,6 +8,9 @@ namespace stepd::http::testing {
 /// The part of a reader that has no definitions; end-to-end tests cover those.
 class ReaderWithoutDefinitions : public storage::Reader {
  public:
+  std::vector<storage::ChildLine> busy_children(storage::StepOfJob, engine::TimePoint) override {
+    return {};
+  }
   std::uint64_t definitions_revision() override { return 0; }
   std::vector<engine::StoredDefinition> definitions(const std::string&,
                                                     engine::DefinitionKind) override {

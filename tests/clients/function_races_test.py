@@ -1,4 +1,4 @@
-"""A function that returns after the first of two results, which have arrived in one turn."""
+"""Races in workflow functions whose results arrive in one turn."""
 
 import contextlib
 import json
@@ -30,11 +30,45 @@ worker.run();
 """],
 }
 
+# With an argument, these print what their test kit makes of the events that it lists.
+CARTS = {
+    "python": [PYTHON, "-B", "-c", """
+import json, sys, stepd, stepd.testing
+worker = stepd.Worker()
+@worker.workflow("python.cart")
+async def cart(flow: stepd.Flow) -> list[int]:
+    seen = []
+    while (won := await flow.first(*map(flow.event, ("pay", "add", "remove")))).index:
+        seen.append(won.value.data)
+    return seen
+if not sys.argv[1:]:
+    sys.exit(worker.run())
+kit = stepd.testing.WorkflowKit(worker)
+for number, key in enumerate(sys.argv[1:]):
+    kit.event(key, number)
+print(json.dumps(kit.run(cart).output))
+"""],
+    "node": ["node", "-e", f"const lib = {json.dumps(str(TREE / 'sdk/node/lib'))};" + """
+const worker = new (require(`${lib}/worker.js`).Worker)();
+const cart = worker.workflow("node.cart", async (flow) => {
+  for (const seen = []; ;) {
+    const won = await flow.first(...["pay", "add", "remove"].map((key) => flow.event(key)));
+    if (won.index === 0) return seen;
+    seen.push(won.value.data);
+  }
+});
+const kit = new (require(`${lib}/testing.js`).WorkflowKit)(worker);
+process.argv.slice(1).forEach((key, number) => kit.event(key, number));
+if (process.argv[1]) kit.run(cart).then(({ output }) => console.log(JSON.stringify(output)));
+else worker.run();
+"""],
+}
+SDKS = {"NODE_PATH": str(NODE_MODULES), "PYTHONPATH": str(TREE / "sdk/python/src")}
+
 
 @contextlib.contextmanager
 def running(daemon, command):
-    environment = os.environ | {"STEPD_SERVER": daemon.server, "NODE_PATH": str(NODE_MODULES),
-                                "PYTHONPATH": str(TREE / "sdk/python/src")}
+    environment = os.environ | SDKS | {"STEPD_SERVER": daemon.server}
     with subprocess.Popen(command, env=environment) as worker:
         try:
             yield
@@ -62,6 +96,32 @@ def _(daemon):
 
         require((undo["phase"], undo["args"]) == ("compensate", calls[1]["args"]), undo)
         require(not steps.inbox, steps.inbox)
+
+
+@case("E12 E13 H2 H6: a loop over first sees all events in order and replays so", ("wait",))
+def _(daemon):
+    def send(numbers):
+        for number in numbers:
+            daemon.stepctl("event", "send", keys[number], "--data", str(number), "--job", job)
+
+    def is_idle():
+        children = daemon.get(f"/v1/jobs/{job}/children")["children"]
+        return {"9", "10", "11"} <= {each["key"] for each in children}
+
+    require_node_modules()
+    daemon.start()
+    keys = ["remove", "add", "remove", "remove", "add", "add", "pay"]
+    for language, command in CARTS.items():
+        job = submit(daemon, (f"{language}.cart",))
+        send(range(3))
+        with running(daemon, command):
+            wait_for("the fourth round begins", is_idle)
+        send(range(3, 7))
+        with running(daemon, command):
+            seen = wait_for_state(daemon, job, "succeeded")["output"]
+        in_kit = subprocess.check_output([*command, *keys], env=os.environ | SDKS)
+
+        require(seen == json.loads(in_kit) == [*range(6)], (language, seen, in_kit))
 
 
 if __name__ == "__main__":

@@ -2,6 +2,8 @@
 
 # These run on PostgreSQL too (see stores.py). The other cases of this folder do so in a long run.
 set(quick_on_postgres
+  "E12 E13: the oldest of the stored events"
+  "E12 E13 E14: a pause and a restart"
   "K4 K8: a queue keeps a backfill"
   "H1: the name of a function can be deleted"
   "submit prints the id alone"

@@ -103,8 +103,8 @@ def _(daemon):
     publish(daemon, "notes.say", "set")
     instance(daemon, 2)
     daemon.ask("POST", f"/v1/jobs/{job}:pause", "{}")
-    publish(daemon, "notes.say", "waited")
     submit(daemon, ("wait.sleep", {"time": "1500ms"}), "--wait")
+    publish(daemon, "notes.say", "waited")
     daemon.stepctl("job", "resume", job)
 
     noted(daemon, "waited")

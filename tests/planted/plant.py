@@ -71,13 +71,6 @@ planted(PlantedBug::never_checks_back)
         {event.kind, step, phase, std::move(event.key), std::move(event.bytes)});
   }
 """),
-        ("  const EventNumber number = post.event.number;\n", """\
-  const EventNumber number = post.event.number;
-  if (planted(PlantedBug::loses_given_event)) {
-    active.draft().taken.push_back(number);
-    return;
-  }
-"""),
         ("  if (!goes_on) return;\n  // The phase that the call was of",
          "  if (!goes_on || planted(PlantedBug::forgets_last_checkpoint)) return;\n"
          "  // The phase that the call was of"),
@@ -247,9 +240,15 @@ Entries finish(const JobState& job) {
          "  if (!planted(PlantedBug::forgets_given_up_letters))\n"
          "    active.draft().given_up.push_back("),
     ),
-    "host/engine/engine_records.cpp": (
-        ("  if (is_instance(active.state())) {\n",
-         "  if (is_instance(active.state()) && !planted(PlantedBug::lets_time_outs_wait)) {\n"),
+    "host/engine/engine_waits.cpp": (
+        ("  const EventNumber number = post.event.number;\n", """\
+  const EventNumber number = post.event.number;
+  if (planted(PlantedBug::loses_given_event)) {
+    active.draft().taken.push_back(number);
+    return;
+  }
+"""),
+        ("  if (!due || job", "  if (!due || planted(PlantedBug::lets_time_outs_wait) || job"),
     ),
     "storage/letters.cpp": (
         ("  const bool is_live = there && !there->ended_at;\n",

@@ -319,17 +319,20 @@ TEST_CASE("M7: a message goes to every instance whose state has its value", "[ru
   CHECK(dead(host).empty());
 }
 
-TEST_CASE("M8 M14: a time-out that is due goes before the letters that wait", "[runtime]") {
+TEST_CASE("M8 M14: a time-out goes between the letters from before and after it", "[runtime]") {
   TurnByTurn host({order_saga()});
   tell(host, message("shop.ordered", "m1"));
   answer(host, next_letter({{"unpaid", 10s}}));
   tell(host, message("shop.paid", "m2"));
   tell(host, message("shop.paid", "m3"));
   host.pass(11s);
+  tell(host, message("shop.paid", "late"));
+  answer(host, next_letter());
+  CHECK(in_hand(host) == "m3");
   answer(host, next_letter());
   CHECK(host.started.back().letter->type == "timeout:unpaid");
   answer(host, next_letter());
-  CHECK(in_hand(host) == "m3");
+  CHECK(in_hand(host) == "late");
 }
 
 TEST_CASE("M15: what comes to an instance that has ended is dead unless the saga restarts",

@@ -161,7 +161,9 @@ class SagaStory {
     const Line last = lines.empty() ? Line{} : lines.back();
     if (is_timeout && last.due == 0) complain("a time-out came that was cancelled or never set");
     if (is_timeout && last.due > now()) complain("a time-out came too early");
-    if (!is_timeout && last.due != 0 && last.due < last.ended && !has_abandoned_) {
+    const std::int64_t published = call.letter->at.time_since_epoch() / std::chrono::seconds(1);
+    const bool was_due = last.due != 0 && last.due < last.ended && last.due < published;
+    if (!is_timeout && was_due && !has_abandoned_) {
       complain(call.letter->id + " went before a time-out that was due");
     }
     for (const Line& line : lines) {

@@ -321,6 +321,15 @@ TEST_CASE_METHOD(Shop, "H2: first takes the first success and discards the other
   CHECK(failed.ending.code == "broke");
 }
 
+TEST_CASE_METHOD(Shop, "H6 E12 E13: the older event wins and the other stays available") {
+  kit.event("old", 1, 0h).event("new", 2, 0h);
+  const auto done = run([](Flow& flow) {
+    const std::vector waits{flow.start_event<int>("new"), flow.start_event<int>("old")};
+    return json::value{flow.first(waits).index, flow.event<int>("new").data};
+  });
+  CHECK(done.ending.output == "[1,2]");
+}
+
 TEST_CASE_METHOD(Shop, "H6: events arrive in simulated time") {
   kit.event("approve", Item{"ada"}, 3h);
 

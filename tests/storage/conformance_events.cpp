@@ -274,6 +274,38 @@ STORE_TEST_CASE(
   CHECK(left == Strings{"young", "open"});
 }
 
+STORE_TEST_CASE("E11: an event that names an unsettled job does not expire") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1)});
+  send(store, epoch, {event("old", "k"), event_for(1, "mine", "k")});
+  Change begins = waits(1, "k");
+  begins.waits[0].since = noon + 1h;
+
+  CHECK(store.expire(epoch, {.events_before = noon + 1h}, 10) == 1);
+
+  CHECK(backend.reader().events({.tenant = "default", .since = noon + 1h}, {}, 10).size() == 1);
+  CHECK(given(store.commit(epoch, {}, std::vector{begins})) == Strings{"1 mine"});
+}
+
+STORE_TEST_CASE("E12: a returned event goes to the next wait and only its holder returns it") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  submit(store, epoch, {claimed_job(1), claimed_job(2), claimed_job(3)});
+  change(store, epoch, {waits(1, "k"), waits(2, "k"), waits(3, "k")});
+  const auto number = send(store, epoch, {event("e", "k")}).mail.at(0).posts.at(0).event.number;
+  Change returns = row(1, 3);
+  Change takes = row(2, 3);
+  Change repeats = row(1, 4);
+  returns.taken = takes.taken = {number};
+  returns.returned = repeats.returned = {{.number = number, .holder = id_of(1)}};
+
+  CHECK(given(store.commit(epoch, {}, std::vector{returns})) == Strings{"2 e"});
+  CHECK(given(store.commit(epoch, {}, std::vector{takes, repeats})).empty());
+}
+
 STORE_TEST_CASE("events are listed by key and kept and newest first and only the tenant's") {
   TestType backend;
   Store& store = backend.store();

@@ -1,9 +1,12 @@
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "host/rules/wait_rules.hpp"
+#include "host/runtime/bodies/result_order.hpp"
 #include "host/runtime/child_undo.hpp"
 #include "host/runtime/flow_iteration.hpp"
 #include "host/runtime/flow_residue.hpp"
@@ -22,6 +25,33 @@ bool is_bug(const engine::Error& error) {
   return error.code == "bad_arguments" || error.code == "unresolved_reference";
 }
 
+std::uint32_t racer_of(const storage::ChildLine& child) {
+  const bool is_undo = engine::is_name_of_undo(child.key);
+  return static_cast<std::uint32_t>(
+      std::stoul(child.key.substr(is_undo ? engine::name_of_undo("").size() : 0)));
+}
+
+/// The body has succeeded only because an operator has skipped all its steps without an output.
+bool was_skipped(storage::Reader& reader, engine::JobId body) {
+  const auto loaded = reader.find(body);
+  if (!loaded) return false;
+  const engine::JobState job = engine::fold(*loaded);
+  bool has_skip = false;
+  for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+    const engine::StepState& state = job.steps[step];
+    const engine::StepDefinition& definition = job.definition->steps[step];
+    if (definition.is_finally || (state.choice && !state.choice->branch)) continue;
+    if (std::holds_alternative<engine::Skipped>(state.condition)) {
+      if (!state.output.empty()) return false;
+    } else {
+      const auto inner = definition.flow ? reader.child(body, {step, "body"}) : std::nullopt;
+      if (!inner || !was_skipped(reader, inner->job)) return false;
+    }
+    has_skip = true;
+  }
+  return has_skip;
+}
+
 /// Runs the bodies of a `race` (G3). In the checkpoint, `open` lists the bodies that have not
 /// settled or are being undone, and `previous` is the step's output once there is a winner.
 class Race {
@@ -32,11 +62,20 @@ class Race {
         progress_(load_progress(call, engine::Phase::execute).value_or(FlowProgress{})),
         iterations_(call, progress_) {}
 
-  Outcome outcome() && {
+  Outcome outcome() && { return iterations_.unseen_events().returned_with(decide()); }
+
+ private:
+  Outcome decide() {
     if (progress_.index == 0) {
       start();
-    } else if (auto failure = take_settled()) {
-      return *std::move(failure);
+    } else if (auto early = take_settled()) {
+      return *std::move(early);
+    }
+    if (progress_.open.empty() && progress_.previous.empty()) {
+      return {.kind = OutcomeKind::bad_answer,
+              .error = {.code = "no_winner",
+                        .message = "every step of the race was skipped or has failed; resolve the "
+                                   "race with an output, or abandon it"}};
     }
     if (progress_.open.empty()) return {.output = progress_.previous};
     const engine::ChildWait wait{.until = engine::ChildWait::Until::another_settled,
@@ -46,7 +85,6 @@ class Race {
     return outcome;
   }
 
- private:
   /// A body of a race is an inline job without a timeout of its own, so it can always start.
   void start() {
     for (; progress_.index < racers_.size(); ++progress_.index) {
@@ -56,30 +94,53 @@ class Race {
     }
   }
 
-  /// Returns the step's outcome if it fails.
+  /// Returns the step's outcome if it fails, or if it cannot tell yet which body was first (E13).
   std::optional<Outcome> take_settled() {
-    for (const storage::ChildLine& child :
-         iterations_.children().settled(progress_.seen, progress_.open.size())) {
-      progress_.seen = child.number;
-      const bool is_undo = engine::is_name_of_undo(child.key);
-      const auto index = static_cast<std::uint32_t>(
-          std::stoul(child.key.substr(is_undo ? engine::name_of_undo("").size() : 0)));
-      progress_.open.erase(index);
-      const engine::ChildOutcome outcome = child.outcome.value_or(engine::ChildOutcome{});
-      if (outcome.word == JobWord::failed &&
-          (is_undo || residue_of(call_.reader, child.job).has_left)) {
-        return effect_left(index, child.job);
+    StepChildren& children = iterations_.children();
+    if (!progress_.previous.empty() || call_.simulates_waits || !contains_wait(call_.step())) {
+      for (const auto& child : children.settled(progress_.seen, progress_.open.size())) {
+        if (auto failed = take(child)) return failed;
       }
-      if (is_undo) continue;
-      if (outcome.word != JobWord::succeeded) {
-        if (!progress_.previous.empty()) continue;
-        if (progress_.open.empty() || is_bug(outcome.error)) return failure(index, child);
-      } else if (progress_.previous.empty()) {
-        win(index, outcome.output);
-      } else if (auto refusal = undo(index, child.key)) {
-        return refusal;
-      }
+      return std::nullopt;
     }
+    const Contenders contenders{
+        .includes = [this](const storage::ChildLine& child) { return has_waits(child); },
+        .unsettled =
+            [this](engine::TimePoint /*now*/) {
+              return call_.reader.unsettled_children(call_.parent(), call_.request.step_index);
+            }};
+    const OrderedResults results = results_in_order(call_, progress_.seen, contenders);
+    if (results.hold) return iterations_.suspend(*results.hold);
+    for (const std::uint32_t number : results.numbers) {
+      if (auto failed = take(StepChildren(call_).settled(number - 1, 1).at(0))) return failed;
+    }
+    return std::nullopt;
+  }
+
+  [[nodiscard]] bool has_waits(const storage::ChildLine& child) const {
+    return !engine::is_name_of_undo(child.key) && contains_wait(*racers_.at(racer_of(child)).job);
+  }
+
+  std::optional<Outcome> take(const storage::ChildLine& child) {
+    progress_.seen = std::max(progress_.seen, child.number);
+    const bool is_undo = engine::is_name_of_undo(child.key);
+    const std::uint32_t index = racer_of(child);
+    progress_.open.erase(index);
+    const engine::ChildOutcome outcome = child.outcome.value_or(engine::ChildOutcome{});
+    if (outcome.word == JobWord::failed &&
+        (is_undo || residue_of(call_.reader, child.job).has_left)) {
+      return effect_left(index, child.job);
+    }
+    if (is_undo) return std::nullopt;
+    const bool has_succeeded = outcome.word == JobWord::succeeded;
+    const bool is_open = progress_.previous.empty();
+    if (has_succeeded && is_open && !was_skipped(call_.reader, child.job)) {
+      win(index, outcome.output);
+      return std::nullopt;
+    }
+    if (has_waits(child)) iterations_.unseen_events().add_body(child.job);
+    if (has_succeeded) return undo(index, child.key);
+    if (is_open && (progress_.open.empty() || is_bug(outcome.error))) return failure(index, child);
     return std::nullopt;
   }
 

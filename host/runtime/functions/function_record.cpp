@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <map>
 #include <utility>
 
 #include "host/model/damage.hpp"
@@ -37,6 +38,18 @@ engine::Error effect_left_by(const storage::ChildLine& child, const engine::Erro
           .details = cause.details};
 }
 
+/// Returns the places of the moved results by their numbers.
+std::map<std::int64_t, std::size_t> places_in(const FunctionState& state) {
+  std::map<std::int64_t, std::size_t> places;
+  const std::string list = '[' + state.moved + ']';
+  text::JsonCursor cursor(list);
+  for (cursor.open(); cursor.more();) {
+    const auto place = static_cast<std::size_t>(stored_number(cursor.take()));
+    if (cursor.more()) places[stored_number(cursor.take())] = place;
+  }
+  return places;
+}
+
 }  // namespace
 
 FunctionState function_state(const FlowProgress& progress) {
@@ -46,6 +59,8 @@ FunctionState function_state(const FlowProgress& progress) {
                       .patches = std::string(text::child(json, "patches")),
                       .cache = std::string(text::child(json, "cache")),
                       .key = text::unquoted(text::child(json, "key"))};
+  const std::string_view moved = text::child(json, "moved");
+  if (!moved.empty()) state.moved = moved.substr(1, moved.size() - 2);
   const std::string_view end = text::child(json, "end");
   if (end.empty()) return state;
   state.end = {.output = text::JsonText(std::string(text::child(end, "output"))),
@@ -57,12 +72,13 @@ FunctionState function_state(const FlowProgress& progress) {
   return state;
 }
 
-/// Without `key` and `end`, this is also the beginning of a turn.
+/// Without `key`, `moved` and `end`, this is also the beginning of a turn.
 text::JsonText encode(const FunctionState& state) {
   std::string json = R"({"started_at_ms":)" + std::to_string(state.started_at_ms);
   json.append(R"(,"patches":)").append(state.patches);
   if (!state.cache.empty()) json.append(R"(,"cache":)").append(state.cache);
   if (!state.key.empty()) json.append(R"(,"key":)").append(text::in_quotes(state.key));
+  if (!state.moved.empty()) json.append(R"(,"moved":[)").append(state.moved) += ']';
   if (const auto& end = state.end) {
     std::vector<std::string> discarded;
     discarded.reserve(end->discarded.size());
@@ -117,8 +133,10 @@ OperationResult result_of(storage::Reader& reader, const storage::ChildLine& chi
 std::string history_json(storage::Reader& reader, storage::StepOfJob step,
                          const FlowProgress& progress) {
   constexpr std::size_t page = 128;
-  const FunctionState::End end =
-      function_state(progress).end.value_or(FunctionState::End{.seen = progress.seen});
+  const FunctionState state = function_state(progress);
+  const FunctionState::End end = state.end.value_or(FunctionState::End{.seen = progress.seen});
+  const auto places = places_in(state);
+  std::map<std::size_t, storage::ChildLine> moved;  // by number
   std::vector<std::string> operations(progress.index);
   std::vector<std::string> results(end.seen);
   storage::ChildPlace after{.step = step.step, .key = ""};
@@ -128,7 +146,9 @@ std::string history_json(storage::Reader& reader, storage::StepOfJob step,
     for (const storage::ChildLine& child : children) {
       if (child.step != step.step) break;
       after.key = child.key;
-      if (child.number != 0 && child.number <= end.seen) {
+      if (child.number <= end.seen && places.contains(child.number)) {
+        moved[child.number] = child;
+      } else if (child.number != 0 && child.number <= end.seen) {
         results[child.number - 1] = result_of(reader, child, true).json;
       }
       const std::uint32_t index = operation_of(child.key);
@@ -139,6 +159,14 @@ std::string history_json(storage::Reader& reader, storage::StepOfJob step,
                           text::in_quotes(child.operation.substr(0, child.operation.find(' '))) +
                           (is_discarded ? R"(,"discarded":true})" : R"(,"discarded":false})");
     }
+  }
+  for (const auto& entry : moved) {
+    storage::ChildLine child = entry.second;
+    const auto displaced = moved.find(places.at(child.number));
+    if (displaced == moved.end()) continue;
+    const std::optional<engine::ChildOutcome>& other = displaced->second.outcome;
+    if (child.outcome && other) child.outcome->settled_at = other->settled_at;
+    results[displaced->first - 1] = result_of(reader, child, true).json;
   }
   if (std::ranges::any_of(operations, &std::string::empty) ||
       std::ranges::any_of(results, &std::string::empty)) {
@@ -151,6 +179,7 @@ text::JsonText turn_json(const FlowProgress& progress, std::string_view results,
                          std::string_view history) {
   FunctionState state = function_state(progress);
   state.key.clear();
+  state.moved.clear();
   state.end.reset();
   std::string json = encode(state).text();
   json.pop_back();

@@ -16,6 +16,7 @@ namespace stepd::runtime {
 namespace open_operation {
 inline constexpr std::uint64_t wanted = 0;
 inline constexpr std::uint64_t discarded = 1;
+inline constexpr std::uint64_t wanted_wait = 2;  // It may end before it settles (E13).
 }  // namespace open_operation
 
 /// A function's checkpoint is a FlowProgress. There `index` counts its operations, `seen` its
@@ -32,6 +33,9 @@ struct FunctionState {
     std::vector<std::uint32_t> discarded{};  // The host has discarded these, not the function.
   };
   std::optional<End> end{};
+  /// The results that were not handed over by their numbers (E13), as "place,number,place,…". Each
+  /// has the time of the result whose place it takes, so the function's clock does not go back.
+  std::string moved{};
 };
 [[nodiscard]] FunctionState function_state(const FlowProgress& progress);
 [[nodiscard]] text::JsonText encode(const FunctionState& state);

@@ -1,5 +1,6 @@
 #include "host/runtime/functions/function_turn.hpp"
 
+#include <algorithm>
 #include <charconv>
 #include <chrono>
 #include <utility>
@@ -7,6 +8,7 @@
 #include "host/call/call_limits.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
+#include "host/rules/wait_rules.hpp"
 #include "host/runtime/bodies/flow_records.hpp"
 #include "host/runtime/flow_residue.hpp"
 #include "host/text/json_cursor.hpp"
@@ -74,9 +76,15 @@ std::optional<Outcome> FunctionTurn::begin() {
     }
     progress_ = recorded_;
     state_ = function_state(recorded_);
-    const std::string results = read_results();
+    const std::optional<OrderedResults> order = order_of_results();
+    if (order && order->hold) {
+      ended = suspend_flow(recorded_, *order->hold);
+      return;
+    }
+    const std::string results = order ? read_results(*order) : read_results();
     if (state_.end) {
-      ended = progress_.open.empty() ? Outcome{.output = state_.end->output} : suspend();
+      ended = unseen_events_.returned_with(
+          progress_.open.empty() ? Outcome{.output = state_.end->output} : suspend());
       return;
     }
     if (progress_.offset > results_bytes_max) {
@@ -113,6 +121,41 @@ std::string FunctionTurn::read_results() {
   return results;
 }
 
+std::optional<OrderedResults> FunctionTurn::order_of_results() const {
+  const auto is_wait = [](const auto& open) { return open.second == open_operation::wanted_wait; };
+  if (progress_.open.size() < 2 || std::ranges::none_of(progress_.open, is_wait)) return {};
+  const auto includes = [&](const storage::ChildLine& child) {
+    const auto found = progress_.open.find(operation_of(child.key));
+    return found != progress_.open.end() && is_wait(*found);
+  };
+  const auto unsettled = [&](engine::TimePoint now) {
+    std::vector<engine::JobId> waits;
+    const storage::StepOfJob step{.job = call_.parent(), .step = call_.request.step_index};
+    for (const storage::ChildLine& child : call_.reader.busy_children(step, now)) {
+      if (includes(child)) waits.push_back(child.job);
+    }
+    return waits;
+  };
+  return results_in_order(call_, progress_.seen, {.includes = includes, .unsettled = unsettled});
+}
+
+/// Beyond the limit in bytes the step parks, so it does not matter which results are left unread.
+std::string FunctionTurn::read_results(const OrderedResults& order) {
+  std::string results;
+  for (std::size_t at = 0; at < order.numbers.size() && progress_.offset <= results_bytes_max;
+       ++at) {
+    storage::ChildLine child = StepChildren(call_).settled(order.numbers[at] - 1, 1).at(0);
+    if (const std::uint32_t place = progress_.seen + 1; place != child.number && child.outcome) {
+      state_.moved.append(state_.moved.empty() ? "" : ",").append(std::to_string(place));
+      state_.moved.append(",").append(std::to_string(child.number));
+      child.number = place;
+      child.outcome->settled_at = order.times[at];
+    }
+    take(child, results);
+  }
+  return results;
+}
+
 void FunctionTurn::take(const storage::ChildLine& child, std::string& results) {
   const std::uint32_t operation = operation_of(child.key);
   const auto open = progress_.open.find(operation);
@@ -125,6 +168,7 @@ void FunctionTurn::take(const storage::ChildLine& child, std::string& results) {
   progress_.seen = child.number;
   progress_.offset += result.json.size();
   results.append(results.empty() ? "" : ",") += result.json;
+  if (is_discarded && !engine::is_name_of_undo(child.key)) unseen_events_.add_body(child.job);
   if (is_discarded && result.has_succeeded) {
     spawns_.push_back(undo_operation(call_, check_, operation));
   } else {
@@ -139,9 +183,9 @@ Outcome FunctionTurn::end(Outcome answer, std::uint64_t worker) {
   Outcome outcome;
   const auto failure = failure_of([&] {
     if (answer.kind == OutcomeKind::succeeded) {
-      outcome = finish(answer);
+      outcome = unseen_events_.returned_with(finish(answer));
     } else if (answer.kind == OutcomeKind::suspended) {
-      outcome = go_on(answer.turn.view());
+      outcome = unseen_events_.returned_with(go_on(answer.turn.view()));
     } else {
       outcome = fail(std::move(answer));
     }
@@ -160,7 +204,9 @@ Outcome FunctionTurn::go_on(std::string_view answer) {
   }
   for (const std::string_view operation : operations) {
     spawns_.push_back(start_operation(call_, check_, progress_.index, operation));
-    progress_.open[progress_.index++] = open_operation::wanted;
+    const bool waits = std::ranges::all_of(spawns_.back().definition->steps, engine::is_wait);
+    progress_.open[progress_.index++] =
+        waits ? open_operation::wanted_wait : open_operation::wanted;
   }
   for (const std::string_view json : list_in(answer, "discard")) {
     const auto operation = operation_number(json, progress_.index);
@@ -218,7 +264,7 @@ void FunctionTurn::discard(std::uint32_t operation) {
   const std::string key = std::to_string(operation);
   const auto open = progress_.open.find(operation);
   if (open != progress_.open.end()) {
-    if (std::exchange(open->second, open_operation::discarded) == open_operation::wanted) {
+    if (std::exchange(open->second, open_operation::discarded) != open_operation::discarded) {
       discarded_.push_back(key);
     }
     return;
@@ -229,6 +275,7 @@ void FunctionTurn::discard(std::uint32_t operation) {
   if (!child || child->discarded) return;
   discarded_.push_back(key);
   if (!child->outcome || child->outcome->word != engine::JobWord::succeeded) return;
+  unseen_events_.add_body(child->job);
   spawns_.push_back(undo_operation(call_, check_, operation));
   progress_.open[operation] = open_operation::discarded;
 }

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "host/runtime/bodies/result_order.hpp"
+#include "host/runtime/bodies/unseen_events.hpp"
 #include "host/runtime/functions/function_record.hpp"
 #include "host/runtime/functions/operation.hpp"
 
@@ -30,6 +32,9 @@ class FunctionTurn {
 
  private:
   [[nodiscard]] std::string read_results();
+  /// Absent: the results go by their numbers, because no wait competes with another operation.
+  [[nodiscard]] std::optional<OrderedResults> order_of_results() const;
+  [[nodiscard]] std::string read_results(const OrderedResults& order);
   void take(const storage::ChildLine& child, std::string& results);
   [[nodiscard]] engine::Outcome go_on(std::string_view answer);
   [[nodiscard]] engine::Outcome finish(const engine::Outcome& answer);
@@ -48,6 +53,7 @@ class FunctionTurn {
   FunctionState state_;
   std::vector<engine::Spawn> spawns_;
   std::vector<std::string> discarded_;
+  UnseenEvents unseen_events_{call_.reader};
 };
 
 }  // namespace stepd::runtime

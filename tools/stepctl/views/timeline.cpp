@@ -197,7 +197,7 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
   if (type == "snapshot_completed") return row.say(step, "its plugin is now loaded", Tone::plain);
   if (type == "attention_raised") return row.say(step, "flagged for attention", Tone::warn);
   if (type == "deadline_passed") {
-    return row.say("", "the deadline passed, too late to roll back", Tone::warn);
+    return row.say("", "the deadline passed without a rollback", Tone::warn);
   }
   if (type == "cancel_noted") {
     return row.say(

@@ -13,6 +13,7 @@
 #include <stepd/testing/workflow_turns.hpp>
 #include <stepd/workflow/replay.hpp>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -67,6 +68,7 @@ class WorkflowPlay final {
     std::optional<testing::Time> due;  // It is empty if the result never comes.
     std::size_t row = 0;               // This is its index in the run's operations.
     bool is_open = true;
+    WorkflowPlay* inner = nullptr;  // This plays the operation, if it is a sub-workflow.
   };
 
   void record(const TurnAnswer& answer) {
@@ -83,7 +85,9 @@ class WorkflowPlay final {
       const std::size_t row = run_->operations.size();
       const std::string name = start_.prefix + asked.name;
       run_->operations.push_back({name, asked.type(), asked.args.text()});
+      const std::size_t plays = inner_.size();
       Entry entry{.played = play_operation(asked, name), .due = {}, .row = row};
+      if (inner_.size() > plays) entry.inner = inner_[plays].get();
       const auto given = script_->durations.find(asked.type());
       if (given != script_->durations.end()) entry.played.duration = given->second;
       if (entry.played.duration) entry.due = now_ + *entry.played.duration;
@@ -174,9 +178,8 @@ class WorkflowPlay final {
 
   /// Undoes the operation and makes its last result due at once.
   void discard(Entry& entry) {
-    if (entry.is_open && entry.played.event != nullptr && entry.due > now_) {
-      entry.played.event->is_taken = false;
-    }
+    if (auto* const event = std::exchange(entry.played.event, nullptr)) event->is_taken = false;
+    if (entry.inner != nullptr) entry.inner->return_events_after(now_);
     if (const auto undo = std::exchange(entry.played.undo, nullptr)) undo();
     entry.played.result = {.state = entry.is_open ? "cancelled" : "undone"};
     run_->operations[entry.row].state = entry.played.result.state;
@@ -184,10 +187,26 @@ class WorkflowPlay final {
     entry.is_open = true;
   }
 
+  /// A sub-workflow is played ahead of time, so it has not seen what comes after it is discarded.
+  void return_events_after(testing::Time end) {
+    for (Entry& entry : entries_) {
+      if (entry.inner != nullptr) entry.inner->return_events_after(end);
+      if (entry.played.event == nullptr || entry.due <= end) continue;
+      std::exchange(entry.played.event, nullptr)->is_taken = false;
+    }
+  }
+
+  /// Of the results that are due together, events go first, in the order of their arrival.
+  [[nodiscard]] static auto rank_of(const Entry& entry) {
+    const ScriptedEvent* const event = entry.played.event;
+    return std::tuple(entry.due, event != nullptr ? event->at : testing::Time::max(), event);
+  }
+
   [[nodiscard]] bool settle_next() {
     Entry* next = nullptr;
     for (Entry& entry : entries_) {
-      if (entry.is_open && entry.due && (next == nullptr || entry.due < next->due)) next = &entry;
+      if (!entry.is_open || !entry.due) continue;
+      if (next == nullptr || rank_of(entry) < rank_of(*next)) next = &entry;
     }
     if (next == nullptr) return false;
     next->is_open = false;

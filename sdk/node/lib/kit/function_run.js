@@ -14,6 +14,7 @@ const { recorded } = require("./world.js");
  * @property {Body} body
  * @property {import("../../types/testing.js").OperationReport} report
  * @property {FunctionRun} [run] It is set if the operation is a workflow function.
+ * @property {import("./world.js").SentEvent} [event] The operation has taken it.
  */
 
 const OPERATIONS_MAX = 10_000;
@@ -97,6 +98,7 @@ class FunctionRun {
     }
     for (const operation of end.start) this.#start(operation);
     for (const number of end.discard) await this.#discard(this.#children[number]);
+    this.#world.deliver();
   }
 
   /** @param {{ output: unknown, open: number[] } | { error: any }} end */
@@ -110,7 +112,9 @@ class FunctionRun {
     await this.#stop();
     // An operation whose result the function has not had counts as open, and is discarded.
     for (const child of [...this.#succeeded].reverse()) {
-      if (end.open.includes(child.number)) await this.#undo(child);
+      if (!end.open.includes(child.number)) continue;
+      if (child.event) this.#world.putBack(child.event);
+      await this.#undo(child);
     }
     return this.#onEnd({ state: "succeeded", output: copyOf(end.output) });
   }
@@ -129,7 +133,13 @@ class FunctionRun {
     world.report.operations.push(child.report);
     for (const handle of handles) world.learn(handle);
     const { injected, delays } = world.setup;
-    this.#later(child, delays.get(child.report.name) ?? delays.get(type) ?? 0, () => {
+    const delay = delays.get(child.report.name) ?? delays.get(type) ?? 0;
+    // An event that has arrived already goes before the other operations of this turn.
+    if (type === "wait.event" && !delay && !world.entry(type) && injected !== child.report.name) {
+      this.#wait(child);
+      return;
+    }
+    this.#later(child, delay, () => {
       if (injected !== child.report.name) return this.#perform(child, name);
       const error = { code: "injected", message: `the test has failed ${injected}` };
       return this.#settle(child, { state: "failed", error });
@@ -172,11 +182,19 @@ class FunctionRun {
       throw new TypeError(`the kit has no code for ${name}: call kit.stub("${type}", …), or give `
         + "it the step's worker");
     }
-    this.#later(child, found[0], () => {
-      const output = found[1]();
-      if (output === undefined) this.#wait(child);
-      else this.#settle(child, { state: "succeeded", output });
-    });
+    /** @type {(output: unknown) => void} */
+    const succeed = (output) => this.#settle(child, { state: "succeeded", output });
+    if (type === "wait.event") {
+      this.#world.listen({
+        key: child.body.args.key,
+        isOpen: () => child.report.state === "running",
+        take: (event) => {
+          child.event = event;
+          succeed({ timed_out: false, id: event.id, data: event.data });
+        },
+      });
+    }
+    this.#later(child, found[0], () => succeed(found[1]()));
   }
 
   /**
@@ -195,6 +213,7 @@ class FunctionRun {
     const { state } = child.report;
     if (state !== "running" && state !== "succeeded") return;
     this.#history.operations[child.number].discarded = true;
+    if (child.event) this.#world.putBack(child.event);
     await (state === "running" ? this.#cancel(child) : this.#undo(child));
   }
 

@@ -24,6 +24,10 @@ const { copyOf } = require("./replays.js");
  * @typedef {{ step?: string, workflow?: string, args: any, secrets?: Record<string, string>,
  *   retry?: { attempts_max?: number | string }, compensate?: Body }} Body
  */
+/**
+ * @typedef {{ key: string, data: unknown, id: string, at: number, isTaken: boolean }} SentEvent
+ * @typedef {{ key: string, isOpen: () => boolean, take: (event: SentEvent) => void }} Listener
+ */
 
 const ATTEMPTS_DEFAULT = 5;
 const CALLS_MAX = 1000;
@@ -41,16 +45,20 @@ class World {
   #agenda = [];
   /** @type {Set<Registry>} */
   #registries = new Set();
+  /** @type {SentEvent[]} These are in the order of their arrival. */
   #events;
-  #startedAt;
+  /** @type {Listener[]} */
+  #listeners = [];
 
   /** @param {Setup} setup */
   constructor(setup) {
     this.setup = setup;
     this.tenant = setup.tenant ?? "default";
     this.time = setup.now?.getTime() ?? Date.now();
-    this.#events = [...setup.events];
-    this.#startedAt = this.time;
+    this.#events = setup.events.map(({ key, data, afterMs }) => (
+      { key, data, id: randomUUID(), at: this.time + afterMs, isTaken: false }));
+    this.#events.sort((left, right) => left.at - right.at);
+    for (const { at } of this.#events) this.schedule(at - this.time, () => this.deliver());
     if (setup.worker) this.#registries.add(setup.worker);
   }
 
@@ -95,8 +103,8 @@ class World {
   }
 
   /**
-   * Returns how long a bundled step takes, and what then gives its output. That gives undefined if
-   * another wait has taken the event.
+   * Returns how long a bundled step takes, and what then gives its output. For a wait for an
+   * event, this is its timeout.
    * @param {Body} body
    * @returns {[milliseconds: number, output: () => unknown] | undefined}
    */
@@ -105,14 +113,30 @@ class World {
     if (step === "message.publish") return [0, () => this.#publish(args)];
     if (step !== "wait.event") return undefined;
     const timeout = args.timeout === undefined ? Infinity : millisecondsOf(args.timeout);
-    const event = this.#events.find(({ key }) => key === args.key);
-    const wait = Math.max(this.#startedAt + (event?.afterMs ?? 0) - this.time, 0);
-    if (!event || wait > timeout) return [timeout, () => ({ timed_out: true })];
-    return [wait, () => {
-      if (!this.#events.includes(event)) return undefined;
-      this.#events.splice(this.#events.indexOf(event), 1);
-      return { timed_out: false, id: randomUUID(), data: event.data };
-    }];
+    return [timeout, () => ({ timed_out: true })];
+  }
+
+  /** @param {Listener} listener */
+  listen(listener) {
+    this.#listeners.push(listener);
+    this.schedule(0, () => this.deliver());
+  }
+
+  /** Gives the events that have arrived to the open waits, the oldest first. */
+  deliver() {
+    this.#listeners = this.#listeners.filter(({ isOpen }) => isOpen());
+    for (const event of this.#events) {
+      if (event.isTaken || event.at > this.time) continue;
+      const listener = this.#listeners.find(({ key, isOpen }) => key === event.key && isOpen());
+      event.isTaken = listener !== undefined;
+      listener?.take(event);
+    }
+  }
+
+  /** @param {SentEvent} event No function has seen it. */
+  putBack(event) {
+    event.isTaken = false;
+    this.schedule(0, () => this.deliver());
   }
 
   /**

@@ -1,6 +1,7 @@
 """Plays stepd's part for the test kit: runs operations in simulated time, and compensates."""
 
 import asyncio
+import bisect
 import copy
 import functools
 import heapq
@@ -111,7 +112,8 @@ class Simulation:
     def __post_init__(self) -> None:
         self._agenda: list[tuple[int, int, Body | None, Callable[[], object]]] = []
         self._order = itertools.count()
-        self._arrived: list[tuple[str, Json]] = []
+        self._arrived: list[tuple[int, str, Json]] = []
+        self._taken: dict[Body, tuple[int, str, Json]] = {}
         self._listeners: list[Body] = []
 
     def run(self, workflow: Workflow[Any, Any], args: Json) -> Json:
@@ -157,11 +159,22 @@ class Simulation:
             self.plan(body, _milliseconds(args["time"]), lambda: self.succeed(body, None))
         elif body.target == "wait.event":
             self._listeners.append(body)
-            self.plan(body, 0, self._deliver)
             if "timeout" in args:
                 self.plan(body, _milliseconds(args["timeout"]), lambda: self._time_out(body))
         else:
             self.plan(body, 0, lambda: self._execute(body))
+
+    def deliver(self) -> None:
+        """Gives the events to the open waits, in the order in which they have arrived."""
+        self._listeners = [body for body in self._listeners if body.state == "open"]
+        for arrival in list(self._arrived):
+            _, key, event = arrival
+            for body in self._listeners:
+                if body.state == "open" and body.request["args"]["key"] == key:
+                    self._arrived.remove(arrival)
+                    self._taken[body] = arrival
+                    self.succeed(body, event)
+                    break
 
     def succeed(self, body: Body, output: Any) -> None:
         body.output = output
@@ -176,6 +189,9 @@ class Simulation:
         if body.state == "succeeded":
             self.compensate(body)
             self._settle(body, "undone")
+            if body in self._taken:
+                bisect.insort(self._arrived, self._taken.pop(body))
+                self.plan(None, 0, self.deliver)
         elif body.state == "open":
             if body.function:
                 body.function.roll_back()
@@ -204,15 +220,8 @@ class Simulation:
         body.report(body, {"state": state, "at_ms": self.now_ms, **fields})
 
     def _send(self, key: str, event: Json) -> None:
-        self._arrived.append((key, event))
-        self._deliver()
-
-    def _deliver(self) -> None:
-        self._listeners = [body for body in self._listeners if body.state == "open"]
-        for body in self._listeners:
-            keys = [key for key, _ in self._arrived]
-            if (key := body.request["args"]["key"]) in keys:
-                self.succeed(body, self._arrived.pop(keys.index(key))[1])
+        self._arrived.append((next(self._order), key, event))
+        self.deliver()
 
     def _time_out(self, body: Body) -> None:
         if body.request["args"].get("on_timeout") == "go_on":
@@ -384,6 +393,7 @@ class Function:
             self._simulation.start(body)
         for number in answer["discard"]:
             self._simulation.discard(self._numbered[number])
+        self._simulation.deliver()
 
     def _take_result(self, body: Body, result: Json) -> None:
         self._results.append({"operation": self._bodies[body], **result})

@@ -1,0 +1,128 @@
+#include "host/rules/wait_rules.hpp"
+
+#include <algorithm>
+
+#include "host/model/flow.hpp"
+#include "host/rules/rules.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/zoned_time.hpp"
+
+namespace stepd::engine {
+namespace {
+
+Occurrence awaited_instant(const JobState& job, StepIndex step) {
+  const std::string_view time = text::child(args_of(job, step).view(), "time");
+  if (!time.starts_with('"')) return possibly_past;  // It is not resolved yet.
+  const auto parsed = text::parse_zoned_time(text::unquoted(time)).time;
+  return parsed ? Occurrence{.at = parsed->instant()} : not_occurred;
+}
+
+bool has_only_waits_left(const JobState& job) {
+  for (StepIndex step = 0; step < job.steps.size(); ++step) {
+    const StepDefinition& definition = job.definition->steps[step];
+    const bool is_left = job.progress.active.contains(step) ||
+                         std::holds_alternative<Pending>(job.steps[step].condition);
+    const bool has_work = is_left || job.steps[step].children.open;
+    if (has_work && !definition.is_finally && !only_waits(definition)) return false;
+  }
+  return !job.gate && contains_wait(*job.definition);
+}
+
+/// A wait for an event counts only if `are_waits_stored`, because the store may have its event.
+/// A call of stepd.flow reports that its bodies are too late by the key of its wait.
+bool has_missed_timeout(const JobState& job, bool are_waits_stored) {
+  for (StepIndex step = 0; step < job.steps.size(); ++step) {
+    const StepCondition& condition = job.steps[step].condition;
+    const auto* suspended = std::get_if<Suspended>(&condition);
+    if (std::holds_alternative<Parked>(condition)) return true;
+    if (!is_wait(job.definition->steps[step])) {
+      if (suspended != nullptr && suspended->wait.key == timed_out_code) return true;
+    } else if (are_waits_stored || suspended == nullptr || !suspended->wait.takes_event) {
+      if (end_of_wait(job, step).value_or(possibly_past).at > deadline_of(job)) return true;
+    }
+  }
+  return false;
+}
+
+/// The step waits for its bodies, and has not compared them with the timeout.
+bool sleeps_through_timeout(const StepState& step) {
+  const auto* suspended = std::get_if<Suspended>(&step.condition);
+  return suspended != nullptr && suspended->wait.children && !suspended->wait.due;
+}
+
+}  // namespace
+
+bool is_wait(const StepDefinition& step) {
+  return step.type == event_step_type || step.type == "wait.sleep" || step.type == "wait.until";
+}
+
+bool contains_wait(const StepDefinition& step) {
+  if (!step.flow) return is_wait(step);
+  return std::ranges::any_of(body_jobs(step), [](const auto* job) { return contains_wait(*job); });
+}
+
+bool contains_wait(const JobDefinition& job) {
+  return std::ranges::any_of(job.steps, [](const auto& step) { return contains_wait(step); });
+}
+
+bool only_waits(const StepDefinition& step) {
+  if (!step.flow) return is_wait(step) && step.snapshot && !step.compensation;
+  const auto repeats = [](const Branch& branch) { return branch.until.has_value(); };
+  return std::ranges::none_of(step.flow->branches, repeats) &&
+         std::ranges::all_of(body_jobs(step), [](const JobDefinition* job) {
+           return std::ranges::all_of(job->steps, only_waits);
+         });
+}
+
+std::optional<Occurrence> end_of_wait(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  const std::string& type = job.definition->steps[step].type;
+  if (std::holds_alternative<Pending>(state.condition)) return possibly_past;
+  if (std::holds_alternative<Parked>(state.condition)) return not_occurred;
+  if (std::holds_alternative<Skipped>(state.condition)) return std::nullopt;
+  if (!state.ended_waits.empty()) {
+    const std::optional<TakenEvent>& event = state.ended_waits.back().event;
+    if (!event) return Occurrence{.at = state.wait_ended_at};
+    return Occurrence{.at = event->at, .event = event->number.value};
+  }
+  const bool is_active = job.progress.active.contains(step);
+  if (type == "wait.until" && (is_active || state.effect == Effect::done)) {
+    return awaited_instant(job, step);
+  }
+  if (!is_active) return std::nullopt;
+  if (const auto* suspended = std::get_if<Suspended>(&state.condition)) {
+    return suspended->wait.due ? Occurrence{.at = suspended->wait.due->at} : not_occurred;
+  }
+  return type == event_step_type ? possibly_past : not_occurred;
+}
+
+std::optional<EventNumber> event_of(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  if (job.definition->steps[step].type != event_step_type || state.ended_waits.empty()) return {};
+  const std::optional<TakenEvent>& event = state.ended_waits.back().event;
+  if (!event || !std::holds_alternative<Succeeded>(state.condition)) return {};
+  return event->number;
+}
+
+bool is_in_overtime(const JobState& job) {
+  return job.deadline_passed && !job.backward && !job.settled && !job.cancel_wanted &&
+         may_time_out(job);
+}
+
+bool is_overtime_due(const JobState& job) {
+  return is_in_overtime(job) &&
+         (has_missed_timeout(job, true) || std::ranges::any_of(job.steps, sleeps_through_timeout));
+}
+
+std::optional<Entries> grant_overtime(const JobState& job, const Rulebook& rules) {
+  if (rules.simulates_waits || !has_only_waits_left(job)) return std::nullopt;
+  if (has_missed_timeout(job, job.deadline_passed || job.last_at < rules.now)) return std::nullopt;
+  Entries entries;
+  if (!job.deadline_passed) entries.emplace_back(DeadlinePassed{});
+  for (const StepIndex step : job.progress.active) {
+    if (sleeps_through_timeout(job.steps[step])) entries.emplace_back(moved(job, step, Ready{}));
+  }
+  return entries;
+}
+
+}  // namespace stepd::engine

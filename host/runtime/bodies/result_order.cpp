@@ -1,0 +1,209 @@
+#include "host/runtime/bodies/result_order.hpp"
+
+#include <algorithm>
+#include <numeric>
+#include <utility>
+
+#include "host/model/codec.hpp"
+#include "host/model/damage.hpp"
+#include "host/rules/rules.hpp"
+#include "host/rules/wait_rules.hpp"
+
+namespace stepd::runtime {
+namespace {
+
+using engine::not_occurred;
+using engine::Occurrence;
+using engine::possibly_past;
+
+/// Finds when a body has ended, or the earliest time at which it can end. Waits count from their
+/// event or time, and all other work from when it was recorded.
+class EndFinder {
+ public:
+  explicit EndFinder(storage::Reader& reader) : reader_(reader) {}
+
+  Occurrence of_job(engine::JobId id) try {
+    if (jobs_left_ == 0) return not_occurred;
+    --jobs_left_;
+    const auto loaded = reader_.find(id);
+    if (!loaded) return not_occurred;
+    std::vector<Occurrence> last_moves;
+    const auto note = [&last_moves](const engine::JobState& job, const engine::JournalRow& row) {
+      last_moves.resize(job.steps.size(), possibly_past);
+      for (const engine::Entry& entry : row.entries) {
+        if (const auto* move = std::get_if<engine::StepMoved>(&entry)) {
+          last_moves[move->step] = {.at = row.at};
+        }
+      }
+    };
+    const engine::JobState job = engine::fold(*loaded, note);
+    const bool has_work = !std::ranges::all_of(job.definition->steps, engine::only_waits);
+    const bool is_held_up = job.gate || job.quarantine || job.has_own_pause ||
+                            !loaded->head.needs.empty() || (job.backward && has_work);
+    if (!job.settled && is_held_up) return not_occurred;
+    Occurrence end = possibly_past;
+    for (engine::StepIndex step = 0; step < job.steps.size() && end != not_occurred; ++step) {
+      end = std::max(end, of_step(job, step, loaded->mail).value_or(last_moves.at(step)));
+    }
+    const auto deadline = engine::deadline_of(job);
+    if (has_work || !deadline || !engine::may_time_out(job)) return end;
+    return std::min(end, Occurrence{.at = *deadline});
+  } catch (const engine::UnreadableRecord&) {
+    return not_occurred;  // The job reports its own damage.
+  }
+
+  /// A race ends with its first success, and any other step with its last body.
+  Occurrence of_bodies(const engine::JobState& job, engine::StepIndex step) {
+    constexpr std::size_t page = 32;  // Each child comes with its output.
+    const bool is_race = !engine::branch_in(job, step).racers.empty();
+    std::optional<Occurrence> first;
+    Occurrence last = possibly_past;
+    for (storage::ChildPlace after{.step = step, .key = ""}; is_race || last != not_occurred;) {
+      const auto children = reader_.children(job.id, after, page);
+      for (const storage::ChildLine& child : children) {
+        if (child.step != step) break;
+        after.key = child.key;
+        const Occurrence end = of_job(child.job);
+        last = std::max(last, end);
+        const bool may_win = !child.outcome || child.outcome->word == engine::JobWord::succeeded;
+        if (is_race && may_win) first = std::min(end, first.value_or(end));
+      }
+      if (children.size() < page || children.back().step != step) break;
+    }
+    return first.value_or(last);
+  }
+
+ private:
+  /// Absent: the step has ended with its last move.
+  std::optional<Occurrence> of_step(const engine::JobState& job, engine::StepIndex step,
+                                    const engine::Mail& mail) {
+    const engine::StepDefinition& definition = job.definition->steps[step];
+    const engine::StepState& state = job.steps[step];
+    if (state.choice && !state.choice->branch) return possibly_past;
+    if (std::holds_alternative<engine::Pending>(state.condition)) {
+      return only_waits(definition) ? possibly_past : not_occurred;
+    }
+    if (std::holds_alternative<engine::Parked>(state.condition)) return not_occurred;
+    if (std::holds_alternative<engine::Skipped>(state.condition)) return std::nullopt;
+    if (is_wait(definition)) {
+      const auto given = std::ranges::find(mail.posts, step, &engine::GivenEvent::step);
+      const std::optional<Occurrence> end = end_of_wait(job, step);
+      if (given == mail.posts.end() || !end) return end;
+      return std::min(*end, Occurrence{.at = given->event.at, .event = given->event.number.value});
+    }
+    if (definition.flow) {
+      const engine::Branch& branch = engine::branch_in(job, step);
+      const bool ends_with_bodies = branch.racers.empty() && !branch.until;
+      if (only_waits(definition) || (ends_with_bodies && contains_wait(definition))) {
+        return of_bodies(job, step);
+      }
+    }
+    return job.progress.active.contains(step) ? std::optional(not_occurred) : std::nullopt;
+  }
+
+  storage::Reader& reader_;
+  std::size_t jobs_left_ = 300;  // A larger tree counts when it settles.
+};
+
+/// Of the waits that end at one instant, the one that was started first goes first.
+using ResultRank = std::pair<Occurrence, engine::JobId>;
+
+engine::TimePoint settling_time(const storage::ChildLine& child) {
+  if (child.damaged || !child.outcome) throw engine::damage_of(child);
+  return child.outcome->settled_at.value_or(engine::TimePoint{});
+}
+
+/// Children that are no contenders keep the order of their numbers, whatever the clocks say.
+std::vector<ResultRank> ranks_of(storage::Reader& reader, const Contenders& contenders,
+                                 const std::vector<storage::ChildLine>& children) {
+  std::vector<ResultRank> ranks;
+  Occurrence settled;
+  for (const storage::ChildLine& child : children) {
+    settled.at = std::max(settled.at, settling_time(child));
+    const Occurrence end =
+        contenders.includes(child) ? EndFinder(reader).of_job(child.job) : settled;
+    const bool is_earlier = end != possibly_past && end < settled;
+    ranks.push_back(is_earlier ? ResultRank{end, child.job} : ResultRank{settled, {}});
+  }
+  return ranks;
+}
+
+/// Returns the children that have settled after the first `seen`, without their outputs.
+std::vector<storage::ChildLine> settled_after(const FlowCall& call, std::uint32_t seen) {
+  constexpr std::size_t page = 32;
+  std::vector<storage::ChildLine> all;
+  for (std::size_t count = page; count == page;) {
+    auto lines = call.reader.settled_children(call.parent(), call.request.step_index, seen, page);
+    count = lines.size();
+    for (storage::ChildLine& child : lines) {
+      seen = child.number;
+      if (child.outcome) child.outcome->output = {};
+      all.push_back(std::move(child));
+    }
+  }
+  return all;
+}
+
+/// Nothing wakes the step if a wait finds that it has to wait, so the step looks again.
+engine::Due next_look(engine::TimePoint now, engine::TimePoint since) {
+  const auto pause = std::clamp<engine::Duration>(now - since, std::chrono::milliseconds(20),
+                                                  std::chrono::seconds(1));
+  return {.at = now + pause, .span = pause};
+}
+
+}  // namespace
+
+OrderedResults results_in_order(const FlowCall& call, std::uint32_t seen,
+                                const Contenders& contenders) {
+  const std::vector<storage::ChildLine> settled = settled_after(call, seen);
+  if (settled.empty()) return {};
+  const engine::TimePoint latest = settling_time(settled.back());
+  std::vector<engine::JobId> rivals = contenders.unsettled(std::max(call.now, latest));
+  // A body that has settled between the two readings is in neither.
+  for (const storage::ChildLine& child : settled_after(call, settled.back().number)) {
+    if (contenders.includes(child)) rivals.push_back(child.job);
+  }
+  if (settled.size() == 1 && rivals.empty()) return {.numbers = {seen + 1}, .times = {latest}};
+  const std::vector<ResultRank> ranks = ranks_of(call.reader, contenders, settled);
+  ResultRank horizon{not_occurred, {}};
+  for (const engine::JobId rival : rivals) {
+    if (horizon < ranks.front()) break;
+    horizon = std::min(horizon, ResultRank{EndFinder(call.reader).of_job(rival), rival});
+  }
+  std::vector<std::uint32_t> numbers(settled.size());
+  std::iota(numbers.begin(), numbers.end(), seen + 1);
+  const auto rank_of = [&](std::uint32_t number) { return ranks[number - seen - 1]; };
+  std::ranges::stable_sort(numbers, {}, rank_of);
+  // A checkpoint counts the results that were taken, so their numbers must leave no gap.
+  std::size_t count = 0;
+  std::uint32_t highest = 0;
+  for (std::size_t at = 0; at < numbers.size() && rank_of(numbers[at]) <= horizon; ++at) {
+    highest = std::max(highest, numbers[at]);
+    if (highest == seen + at + 1) count = at + 1;
+  }
+  numbers.resize(count);
+  std::vector<engine::TimePoint> times(settled.size());
+  std::ranges::transform(settled, times.begin(), settling_time);
+  if (count != 0) return {.numbers = std::move(numbers), .times = std::move(times)};
+  const engine::ChildWait next{.until = engine::ChildWait::Until::another_settled,
+                               .seen = settled.back().number};
+  return {.hold = engine::Wait{.due = next_look(call.now, latest), .children = next}};
+}
+
+engine::Outcome within_timeout(const FlowCall& call, engine::Outcome outcome) {
+  const std::optional<engine::TimePoint>& limit = call.request.deadline;
+  if (!limit || call.now < *limit || call.simulates_waits) return outcome;
+  if (!engine::has_timeout(*call.request.flow_job) || !only_waits(call.step())) return outcome;
+  const auto loaded = call.reader.find(call.request.id.job);
+  if (!loaded) return outcome;
+  const engine::JobState job = engine::fold(*loaded);
+  if (!engine::may_time_out(job)) return outcome;
+  if (EndFinder(call.reader).of_bodies(job, call.request.step_index).at > *limit) {
+    return {.kind = engine::OutcomeKind::suspended,
+            .wait = engine::Wait{.key = std::string(engine::timed_out_code)}};
+  }
+  if (outcome.wait && !outcome.wait->due) outcome.wait->due = next_look(call.now, *limit);
+  return outcome;
+}
+
+}  // namespace stepd::runtime

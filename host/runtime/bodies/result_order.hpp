@@ -1,0 +1,38 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "host/runtime/flow_step.hpp"
+
+/// Bodies settle when the host gets to them. These functions read from their journals when they
+/// would have ended without that delay (E13, E14). They throw what the reader throws.
+namespace stepd::runtime {
+
+/// The bodies of a race or a function that may have ended before they settle.
+struct Contenders {
+  std::function<bool(const storage::ChildLine&)> includes{};
+  /// Returns the unsettled ones that may have ended by this time.
+  std::function<std::vector<engine::JobId>(engine::TimePoint)> unsettled{};
+};
+
+struct OrderedResults {
+  /// These numbers of children follow `seen` without a gap, and are sorted by when those ended.
+  std::vector<std::uint32_t> numbers{};
+  /// When the children after `seen` have settled, by number.
+  std::vector<engine::TimePoint> times{};
+  /// There are results, but an unsettled body may precede them. The step waits for this instead.
+  std::optional<engine::Wait> hold{};
+};
+
+/// Returns the results after the first `seen`, as far as no other body can precede them.
+[[nodiscard]] OrderedResults results_in_order(const FlowCall& call, std::uint32_t seen,
+                                              const Contenders& contenders);
+
+/// Returns the call's outcome as it counts under the timeout of the call's own job. Once that has
+/// passed, a step of waits goes on only while they may have ended in time.
+[[nodiscard]] engine::Outcome within_timeout(const FlowCall& call, engine::Outcome outcome);
+
+}  // namespace stepd::runtime

@@ -1,0 +1,100 @@
+#include "host/runtime/bodies/unseen_events.hpp"
+
+#include <algorithm>
+
+#include "host/model/codec.hpp"
+#include "host/rules/wait_rules.hpp"
+#include "host/runtime/flow_progress.hpp"
+
+namespace stepd::runtime {
+namespace {
+
+/// Returns, by step, whether a later step other than a wait has been called.
+std::vector<bool> steps_acted_on(const engine::JobState& job) {
+  const std::vector<engine::StepDefinition>& steps = job.definition->steps;
+  std::vector<engine::StepIndex> open;
+  for (engine::StepIndex step = 0; step < steps.size(); ++step) {
+    const bool has_acted = job.steps[step].last_call != 0 && !only_waits(steps[step]);
+    if (has_acted && !steps[step].is_finally) open.push_back(step);
+  }
+  std::vector<bool> acted_on(steps.size(), false);
+  while (!open.empty()) {
+    const engine::StepIndex later = open.back();
+    open.pop_back();
+    for (const engine::StepIndex before : steps[later].after) {
+      if (!acted_on[before]) open.push_back(before);
+      acted_on[before] = true;
+    }
+  }
+  return acted_on;
+}
+
+}  // namespace
+
+/// A body that has failed may have done so because of an event, and an `until` has judged all but
+/// its last iteration. Those events have been seen.
+void UnseenEvents::add_body(engine::JobId body) try {
+  const auto loaded = reader_.find(body);
+  if (!loaded) return;
+  const engine::JobState job = engine::fold(*loaded);
+  if (!contains_wait(*job.definition) || undone_job(*job.definition)) return;
+  if (job.cause && job.cause->kind == engine::Cause::Kind::step_abandoned &&
+      job.cause->error.code != engine::timed_out_code) {
+    return;
+  }
+  const std::vector<bool> acted_on = steps_acted_on(job);
+  for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+    const engine::StepDefinition& definition = job.definition->steps[step];
+    if (acted_on[step] || definition.is_finally) continue;
+    if (const auto event = event_of(job, step)) events_.push_back({*event, body});
+    if (!definition.flow || !contains_wait(definition)) continue;
+    const engine::Branch& branch = engine::branch_in(job, step);
+    if (!branch.until) {
+      add_children({.job = body, .step = step}, 0, false);
+    } else if (const auto loop = stored_progress(reader_, {body, step}, engine::Phase::execute)) {
+      const auto last = reader_.child(body, {.step = step, .key = body_key(branch, loop->index)});
+      if (last) add_body(last->job);
+    }
+  }
+} catch (const engine::UnreadableRecord&) {
+  return;  // Nothing is decided from a damaged record (D10).
+}
+
+/// The turn in which a function returns or fails saves no checkpoint, but has had its results.
+void UnseenEvents::add_function(const FlowCall& call) {
+  const storage::StepOfJob step{.job = call.request.id.job, .step = call.request.step_index};
+  const auto progress = stored_progress(reader_, step, engine::Phase::execute);
+  const auto loaded = progress ? reader_.find(step.job) : std::nullopt;
+  if (!loaded || call.request.executed_in) return;
+  bool has_ended = false;
+  const auto note = [&](const engine::JobState& /*job*/, const engine::JournalRow& row) {
+    for (const engine::Entry& entry : row.entries) {
+      const auto* turn = std::get_if<engine::CallEnded>(&entry);
+      if (turn == nullptr || turn->step != step.step) continue;
+      has_ended = has_ended || turn->outcome == engine::OutcomeKind::succeeded ||
+                  turn->outcome == engine::OutcomeKind::failed ||
+                  turn->outcome == engine::OutcomeKind::refused;
+    }
+  };
+  static_cast<void>(engine::fold(*loaded, note));
+  add_children(step, progress->seen, has_ended);
+}
+
+void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded) {
+  constexpr std::size_t page = 32;  // Each child comes with its output.
+  for (std::size_t count = page; count == page;) {
+    const auto children = reader_.settled_children(step.job, step.step, after, page);
+    count = children.size();
+    for (const storage::ChildLine& child : children) {
+      after = child.number;
+      if (child.discarded || !only_discarded) add_body(child.job);
+    }
+  }
+}
+
+engine::Outcome UnseenEvents::returned_with(engine::Outcome outcome) const {
+  if (!events_.empty()) outcome.flow.ensure().returned = events_;
+  return outcome;
+}
+
+}  // namespace stepd::runtime

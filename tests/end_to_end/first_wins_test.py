@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+"""What happened first wins, and an event that nobody has seen stays available (E11 to E14, G3)."""
+
+import datetime
+import json
+import sys
+
+from case import (case, main, require, require_in, require_in_time, step, submit, wait_for,
+                  wait_for_state, wait_for_step)
+
+PLUGINS = ("demo", "wait")
+WHY = ("--reason", "a test")
+
+
+def event(key, **more):
+    return step(key, "wait.event", {"key": key, **more})
+
+
+def until(instant):
+    return step("late", "wait.until", {"time": instant.isoformat()})
+
+
+def now():
+    return datetime.datetime.now(datetime.UTC)
+
+
+def send(daemon, *keys):
+    for key in keys:
+        daemon.ask("POST", "/v1/events", json.dumps({"key": key}))
+
+
+def available(daemon):
+    return sorted(each["key"] for each in daemon.get("/v1/events")["events"]
+                  if not each["given_to"])
+
+
+def start(daemon, **body):
+    return submit(daemon, {"steps": [{"id": "it", **body}],
+                           "output": {"$ref": "/steps/it/output"}})
+
+
+def output(daemon, job):
+    return wait_for_state(daemon, job, "succeeded")["output"]
+
+
+def waits_for(daemon, *keys):
+    def suspended():
+        jobs = [daemon.get(f"/v1/jobs/{each['id']}") for each in daemon.get("/v1/jobs")["jobs"]]
+        return {each["id"] for job in jobs for each in job["steps"] if each["state"] == "suspended"}
+
+    wait_for(f"the waits for {keys} have begun", lambda: set(keys) <= suspended())
+
+
+@case("E12 E13: the oldest of the stored events and past instants wins a race", PLUGINS)
+def _(daemon):
+    daemon.start()
+    send(daemon, "rejected", "confirmed", "inner", "approved", "also")
+    limit = now()
+    send(daemon, "tardy")
+    nested = {"id": "nested", "race": [event("also"), event("inner")]}
+
+    winners = [output(daemon, start(daemon, race=racers))["winner"] for racers in (
+        [event("approved"), nested, event("rejected")], [until(limit), event("confirmed")],
+        [event("tardy"), until(limit)], [event("approved"), event("never"), nested])]
+
+    require(winners == ["rejected", "confirmed", "late", "nested"], winners)
+    require(available(daemon) == ["also", "approved", "tardy"], available(daemon))
+
+
+@case("E12 E13 E14: a pause and a restart across a time limit change no winner", PLUGINS)
+def _(daemon):
+    daemon.start()
+    limit = now() + datetime.timedelta(seconds=8)
+    timed = {"timeout": "8s", "catch": {"codes": ["timed_out"], "output": "too late"}}
+    jobs = [start(daemon, **body) for when in ("early", "tardy") for body in (
+        {"steps": [step("work", "demo.noop"), event(f"{when}1")], "output": "in time", **timed},
+        {"race": [event("never"), event(f"{when}2")], "output": "in time", **timed},
+        {"race": [until(limit), event(f"{when}3")], "output": {"$ref": "/output/winner"}})]
+    early, tardy = ([f"{when}{number}" for number in (1, 2, 3)] for when in ("early", "tardy"))
+    waits_for(daemon, *early, *tardy)
+    all_over = now() + datetime.timedelta(seconds=8)
+    for job in jobs:
+        daemon.ask("POST", f"/v1/jobs/{job}:pause", "{}")
+    send(daemon, *early)
+    require_in_time(now() < limit, "the early events are late")
+    wait_for("the limits have passed", lambda: now() > all_over)
+    send(daemon, *tardy)
+    daemon.kill()
+    daemon.start()
+    for job in jobs:
+        daemon.ask("POST", f"/v1/jobs/{job}:resume", "{}")
+
+    results = [output(daemon, job) for job in jobs]
+
+    require(results == ["in time", "in time", "early3", "too late", "too late", "late"], results)
+    require(available(daemon) == tardy, available(daemon))
+
+
+@case("E12: an event is used up only if a step has acted after it", PLUGINS)
+def _(daemon):
+    daemon.start()
+    send(daemon, "used", "unused")
+    race = start(daemon, race=[event("wins"), {"id": "loses", "steps": [
+        event("used"), step("work", "demo.noop"), event("unused"), event("never")]}])
+    paused = submit(daemon, {"steps": [event("unread")]})
+    waits_for(daemon, "never", "unread")
+    daemon.stepctl("job", "pause", paused)
+
+    send(daemon, "wins", "unread")
+    daemon.ask("POST", f"/v1/jobs/{paused}:cancel", "{}")
+
+    wait_for_state(daemon, race, "succeeded")
+    wait_for_state(daemon, paused, "cancelled")
+    require(available(daemon) == ["unread", "unused"], available(daemon))
+
+
+@case("G3: a racer that is skipped without an output leaves the race", PLUGINS)
+def _(daemon):
+    daemon.start()
+    one, both = (start(daemon, race=[event(key) for key in keys]) for keys in ("ab", "cd"))
+    waits_for(daemon, *"abcd")
+
+    for job, path in (one, "it[0]"), (both, "it[0]"), (both, "it[1]"):
+        daemon.stepctl("job", "skip", job, path, *WHY)
+    wait_for_step(daemon, both, "it", "parked")
+    send(daemon, "b")
+
+    require(output(daemon, one)["winner"] == "b", "the skipped racer has won")
+    require_in("every step of the race was skipped", daemon.stepctl("job", "why", both).stdout)
+    daemon.stepctl("job", "resolve", both, "it", "--output", '{"winner":"c"}', *WHY)
+    require(output(daemon, both) == {"winner": "c"}, "the race has another output")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
