@@ -230,6 +230,7 @@ std::size_t MemoryEdit::offer(const std::set<std::string>& types, TimePoint now,
     auto offered = std::make_shared<Job>(*job);
     offered->kept.head.needs.clear();
     offered->kept.head.also_needs.clear();
+    if (head.due > now) offered->kept.head.wait = {};  // Its wait does not end now.
     offered->kept.head.due = std::min(head.due.value_or(now), now);
     job = std::move(offered);
     ++count;

@@ -314,6 +314,7 @@ void JobRows::offer(JobId id, TimePoint now) {
   if (!job) return;
   job->head.needs.clear();
   job->head.also_needs.clear();
+  if (job->head.due > now) job->head.wait = {};  // Its wait does not end now.
   job->head.due = std::min(job->head.due.value_or(now), now);
 }
 

@@ -15,8 +15,10 @@ constexpr std::string_view select_jobs_of_type = R"sql(
 SELECT id FROM backlog CROSS JOIN job ON id = backlog.job WHERE type = ? AND needs <> ''
 LIMIT ?)sql";
 
-constexpr std::string_view offer_job =
-    "UPDATE job SET needs = '', due = min(coalesce(due, ?1), ?1) WHERE id = ?2";
+// With its `wait` kept, the new due time would count as the end of a deadline or a sleep.
+constexpr std::string_view offer_job = R"sql(
+UPDATE job SET needs = '', wait = iif(due > ?1, 0, wait), due = min(coalesce(due, ?1), ?1)
+WHERE id = ?2)sql";
 
 // With `>`, SQLite would step through all rows that are equal.
 constexpr std::string_view select_next_backlog_group = R"sql(

@@ -110,7 +110,7 @@ def _(daemon):
     apply(daemon, {"kind": "queue", "name": "mail", "concurrency": 5})
     fill_quota(daemon, service)
     backlog = submit_all(daemon, {n: job("backlog") for n in range(4)}
-                         | {"queued": job("backlog", queue="mail")})
+                         | {"queued": job("backlog", queue="mail", deadline="1h")})
 
     hurried = submit_all(daemon, {
         "plain": job("late", deadline="300ms"),

@@ -221,6 +221,19 @@ STORE_TEST_CASE("J8: a job that waits for several step types becomes due with ea
   CHECK(store.offer(epoch, {"a", "b", "c"}, noon, 10) == 0);
 }
 
+STORE_TEST_CASE("J8 T1: an offer makes a job due without ending its deadline or sleep") {
+  TestType backend;
+  Store& store = backend.store();
+  const auto epoch = store.acquire();
+  const JobHead head{.word = JobWord::waiting, .due = noon + 1h, .wait = 1h, .needs = "a"};
+  submit(store, epoch, {job(1, head)});
+
+  CHECK(store.offer(epoch, {"a"}, noon, 10) == 1);
+
+  CHECK(store.claim(epoch, noon, 10).jobs.at(0).head ==
+        JobHead{.word = JobWord::waiting, .due = noon});
+}
+
 STORE_TEST_CASE("an offer finds no more than its limit and asking again finds the rest") {
   TestType backend;
   Store& store = backend.store();
