@@ -3,6 +3,7 @@
 #include <optional>
 #include <string>
 
+#include "host/definition/step_snapshot.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_place.hpp"
 
@@ -34,7 +35,8 @@ class Linter {
         warn(index, "step", "saga_after_pivot",
              "is a saga step after the pivot " + pivot +
                  ": the job cannot roll back from there, so its compensation never runs");
-      } else if (!is_saga && !is_behind && snapshot->retry.ends()) {
+      } else if (!is_saga && !is_behind && snapshot->retry.ends() &&
+                 !only_reads(job_.steps[index], *snapshot, job_.steps[index].args)) {
         warn(index, "step", "left_before_pivot",
              "fails permanently after " + std::to_string(snapshot->retry.attempts_max) +
                  (snapshot->retry.attempts_max == 1 ? " attempt" : " attempts") +

@@ -375,8 +375,9 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     const bool has_build = hindered == Obstacle::none || hindered == Obstacle::elsewhere;
     const bool lacks_build = !has_build && hindered != Obstacle::paused &&
                              hindered != Obstacle::gate && hindered != Obstacle::bodies;
-    const bool is_undecidable = lacks_build && is_prepared(job);   // (P7)
-    const bool is_outdated = hindered == Obstacle::version_unfit;  // (M20)
+    const bool is_undecidable = lacks_build && is_prepared(job);  // (P7)
+    const bool is_outdated =
+        hindered == Obstacle::version_unfit || hindered == Obstacle::build_missing;  // (M20, J8)
     head.attention = head.attention || is_undecidable || is_outdated || wants_attention(state);
     const bool waits_for_type =
         lacks_build || (parked != nullptr && (parked->reason == ParkReason::crashes ||

@@ -132,8 +132,8 @@ def _(daemon):
         job = start(daemon, pivot, FAILS | {"retry": retry}, *BLOCKED["steps"])
         wait_for_attention(daemon, job)
         wait_for_why(daemon, job, "After the pivot a step is retried without end")
-        wait_for("the step is skipped between two calls", lambda job=job: post(
-            daemon, f"/v1/jobs/{job}:skip", {"step": "ship"})[0] == 200)
+        wait_for("the step is skipped between two calls", lambda job=job: daemon.stepctl(
+            "job", "skip", job, "ship", "--reason", "shipped", check=False).returncode == 0)
         require(not shown(daemon, job)["attention"], "a skipped step still needs attention")
 
     define(daemon, kind="queue", name="single", concurrency=1)
@@ -234,6 +234,21 @@ def _(daemon):
     require(daemon.get("/v1/workflows")["workflows"] == [], "it is still listed")
     join(daemon)
     require(status_of(daemon, ORDER) == 201, "a worker does not bring the name back")
+
+
+@case("J8: a job whose pinned build is gone asks for attention until that is back", PLUGINS)
+def _(daemon):
+    daemon.start()
+    old = join(daemon, build="1")
+    job = start(daemon, *BLOCKED["steps"], step("work", "shop.plain"), pin="exact")
+    old.leave()
+    join(daemon, build="2")
+
+    daemon.stepctl("event", "send", "go")
+
+    wait_for_attention(daemon, job)
+    join(daemon, build="1")
+    require(not wait_for_state(daemon, job, "succeeded")["attention"], "the flag stays")
 
 
 @case("X70: a reload warns of a secret that cannot be read", PLUGINS)
