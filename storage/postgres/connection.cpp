@@ -165,10 +165,10 @@ bool Connection::adopt_spare() try {
   return false;
 }
 
-std::chrono::steady_clock::duration Connection::ping() {
+std::chrono::steady_clock::duration Connection::ping(std::size_t bytes) {
   connect();
   const auto sent_at = std::chrono::steady_clock::now();
-  run({{.sql = "SELECT 1"}});
+  run({{.sql = "SELECT $1 IS NULL", .parameters = {to_parameter(std::string(bytes, ' '))}}});
   note_transfer();
   return std::chrono::steady_clock::now() - sent_at;
 }
@@ -249,6 +249,7 @@ PreparedStatements::Use Connection::write(const Statement& statement) {
   for (const auto& [type, is_array, bytes] : statement.parameters) {
     types.push_back(oid_of(type, is_array));
     values.push_back(bytes ? bytes->data() : nullptr);
+    if (bytes) bytes_sent_ += bytes->size();
     lengths.push_back(bytes ? static_cast<int>(bytes->size()) : 0);
   }
   constexpr int binary = 1;

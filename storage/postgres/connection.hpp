@@ -138,8 +138,10 @@ class Connection {
   void roll_back() noexcept;
   /// Like `sync` with nothing queued, but it connects.
   void connect();
-  /// Measures a round trip without work, outside a transaction. It counts as a transfer.
-  [[nodiscard]] std::chrono::steady_clock::duration ping();
+  /// Measures a round trip that only sends so many bytes. It counts as a transfer.
+  [[nodiscard]] std::chrono::steady_clock::duration ping(std::size_t bytes);
+  /// The size of all parameters that it has sent.
+  [[nodiscard]] std::uint64_t bytes_sent() const { return bytes_sent_; }
   /// How often `sync` has sent something.
   [[nodiscard]] std::uint64_t round_trips() const { return round_trips_; }
   [[nodiscard]] const std::string& url() const { return options_.url; }
@@ -177,6 +179,7 @@ class Connection {
   std::vector<Statement> queued_;
   PreparedStatements prepared_;
   std::uint64_t round_trips_ = 0;
+  std::uint64_t bytes_sent_ = 0;
   bool is_commit_local_ = false;  // The server has stopped waiting for its synchronous standby.
   bool holds_lock_ = false;
   std::atomic<std::chrono::steady_clock::time_point> transferred_at_{};

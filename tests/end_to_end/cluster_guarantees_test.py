@@ -110,25 +110,34 @@ def _(daemon):
         require(status == 503 and "store_away" in text, f"{status} {text}")
 
 
-@case("N19: a host on a slow link leaves the lock to a busy one and still finishes its work")
-def _(daemon):
+def check_slow_link(daemon, job_bytes, **link):
     done = threading.Event()
 
-    def keep_submitting(host):
+    def keep_submitting(host, size):
         while not done.wait(0.01):
-            post(host, "/v1/jobs", NOOP | {"delay": "1h"})
+            post(host, "/v1/jobs", NOOP | {"delay": "1h", "args": {"text": "x" * size}})
 
     with Cluster(daemon) as cluster, ThreadPoolExecutor() as pool:
         near, far = cluster.add(), cluster.add_behind_proxy()
         cluster.start()
-        far.proxy.slow_down(latency=0.05)
+        far.proxy.slow_down(**link)
         try:
-            for host in cluster.hosts:
-                pool.submit(keep_submitting, host)
+            pool.submit(keep_submitting, near, 0)
+            pool.submit(keep_submitting, far, job_bytes)
             wait_for("it yields", lambda: "link is slow" in log_of(far))
             wait_for("a job runs", lambda: '"succeeded"' in post(far, "/v1/jobs?wait=20s", NOOP)[1])
         finally:
             done.set()
+
+
+@case("N19: a distant host leaves the lock to a busy one and still finishes its work")
+def _(daemon):
+    check_slow_link(daemon, 0, latency=0.05)
+
+
+@case("N19: a host that sends large jobs over a narrow link leaves the lock to a busy one")
+def _(daemon):
+    check_slow_link(daemon, 200_000, rate=1e6)
 
 
 @case("X55: no step reaches a listener of another host that needs no token", ("http",))
