@@ -391,7 +391,9 @@ std::vector<ChildLine> MemoryStore::busy_children(StepOfJob step, TimePoint now)
   for (const auto& [name, child] : record_.children) {
     if (std::get<0>(name) != step.job || child.step != step.step || child.outcome) continue;
     const engine::JobHead& head = record_.jobs.at(child.job)->kept.head;
-    if (head.word == engine::JobWord::waiting && (!head.due || *head.due > now)) continue;
+    const bool awaits_call = !head.needs.empty() || !permits_in(record_, child.job).empty();
+    const bool sleeps = !awaits_call && (!head.due || *head.due > now);
+    if (head.word == engine::JobWord::waiting && sleeps) continue;
     lines.push_back({.step = child.step, .key = child.key, .job = child.job});
   }
   return lines;

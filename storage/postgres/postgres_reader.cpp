@@ -155,10 +155,12 @@ std::vector<JobId> PostgresReader::unsettled_children(JobId parent, engine::Step
 }
 
 std::vector<ChildLine> PostgresReader::busy_children(StepOfJob step, TimePoint now) {
-  // The word 3 is `waiting`.
+  // The word 3 is `waiting`. A job in a backlog or with a permit waits for a call (Q12, L1).
   constexpr const char* select = R"(
     SELECT key, job FROM child WHERE parent = $1 AND step = $2 AND word IS NULL
-      AND (SELECT body.word <> 3 OR body.due <= $3 FROM job AS body WHERE body.id = child.job)
+      AND (SELECT body.word <> 3 OR body.due <= $3 OR cardinality(body.needs) > 0
+             OR (SELECT true FROM permit WHERE permit.job = body.id LIMIT 1)
+           FROM job AS body WHERE body.id = child.job)
     ORDER BY key)";
   std::vector<ChildLine> lines;
   for (const postgres::Row& row : source_.query(select, step.job, step.step, now)) {

@@ -103,11 +103,12 @@ constexpr std::string_view select_is_discarded =
 constexpr std::string_view select_unsettled =
     "SELECT job FROM child WHERE parent = ? AND step = ? AND number IS NULL ORDER BY key";
 
-// The word 3 is `waiting`.
+// The word 3 is `waiting`. A job in a backlog or with a permit waits for a call (Q12, L1).
 constexpr std::string_view select_busy_children = R"sql(
 SELECT child.key, child.job FROM child CROSS JOIN job ON job.id = child.job
 WHERE child.parent = ? AND child.step = ? AND child.number IS NULL
-  AND (job.word <> 3 OR job.due <= ?) ORDER BY child.key)sql";
+  AND (job.word <> 3 OR job.due <= ? OR job.needs <> ''
+    OR EXISTS (SELECT 1 FROM permit WHERE permit.job = child.job)) ORDER BY child.key)sql";
 
 constexpr std::string_view select_parent =
     "SELECT parent, parent_step FROM job WHERE id = ? AND parent IS NOT NULL";

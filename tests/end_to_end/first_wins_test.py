@@ -35,7 +35,7 @@ def available(daemon):
 
 
 def start(daemon, **body):
-    return submit(daemon, {"steps": [{"id": "it", **body}],
+    return submit(daemon, {"expressions": True, "steps": [{"id": "it", **body}],
                            "output": {"$ref": "/steps/it/output"}})
 
 
@@ -129,6 +129,50 @@ def _(daemon):
     require_in("every step of the race was skipped", daemon.stepctl("job", "why", both).stdout)
     daemon.stepctl("job", "resolve", both, "it", "--output", '{"winner":"c"}', *WHY)
     require(output(daemon, both) == {"winner": "c"}, "the race has another output")
+
+
+@case("G3 E13: a skipped racer does not hold up the race around its own", PLUGINS)
+def _(daemon):
+    daemon.start()
+    job = start(daemon, race=[{"id": "inner", "race": [event("a"), event("b")]}, event("c")])
+    waits_for(daemon, *"abc")
+    [racer] = [each["id"] for each in daemon.get("/v1/jobs")["jobs"] if each["name"] == "a"]
+    daemon.stepctl("job", "skip", racer, "a", *WHY)
+    wait_for_state(daemon, racer, "succeeded")
+
+    send(daemon, "c")
+
+    require(output(daemon, job)["winner"] == "c", "the skipped racer has won")
+
+
+@case("E12: an event is used up if a later wait has made its key from it", PLUGINS)
+def _(daemon):
+    def paid(name):
+        return step(f"paid_{name}", "wait.event", {"key": {"$cel": f"steps.{name}.output.id"}})
+
+    daemon.start()
+    send(daemon, "a", "b", "unused")
+    job = start(daemon, race=[
+        event("wins"), {"id": "plain", "steps": [event("unused"), event("a"), paid("a")]},
+        {"id": "nested", "steps": [event("b"), {"id": "or", "race": [paid("b"), event("no")]}]}])
+    waits_for(daemon, "paid_a", "paid_b")
+
+    send(daemon, "wins")
+
+    wait_for_state(daemon, job, "succeeded")
+    require(available(daemon) == ["unused"], available(daemon))
+
+
+@case("E13 Q12: a backlog under a quota changes no winner", PLUGINS,
+      "[quotas.tenants.default]\ncalls_max = 1\n")
+def _(daemon):
+    daemon.start()
+    keys = [f"key{number}" for number in range(12)]
+    send(daemon, *reversed(keys))
+
+    job = start(daemon, race=[event(key) for key in keys])
+
+    require(output(daemon, job)["winner"] == keys[-1], output(daemon, job))
 
 
 if __name__ == "__main__":

@@ -31,27 +31,6 @@ std::uint32_t racer_of(const storage::ChildLine& child) {
       std::stoul(child.key.substr(is_undo ? engine::name_of_undo("").size() : 0)));
 }
 
-/// The body has succeeded only because an operator has skipped all its steps without an output.
-bool was_skipped(storage::Reader& reader, engine::JobId body) {
-  const auto loaded = reader.find(body);
-  if (!loaded) return false;
-  const engine::JobState job = engine::fold(*loaded);
-  bool has_skip = false;
-  for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
-    const engine::StepState& state = job.steps[step];
-    const engine::StepDefinition& definition = job.definition->steps[step];
-    if (definition.is_finally || (state.choice && !state.choice->branch)) continue;
-    if (std::holds_alternative<engine::Skipped>(state.condition)) {
-      if (!state.output.empty()) return false;
-    } else {
-      const auto inner = definition.flow ? reader.child(body, {step, "body"}) : std::nullopt;
-      if (!inner || !was_skipped(reader, inner->job)) return false;
-    }
-    has_skip = true;
-  }
-  return has_skip;
-}
-
 /// Runs the bodies of a `race` (G3). In the checkpoint, `open` lists the bodies that have not
 /// settled or are being undone, and `previous` is the step's output once there is a winner.
 class Race {

@@ -6,6 +6,7 @@
 
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
+#include "host/model/quota.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/wait_rules.hpp"
 
@@ -15,6 +16,12 @@ namespace {
 using engine::not_occurred;
 using engine::Occurrence;
 using engine::possibly_past;
+
+/// Returns when a timer ends that has not fired. If the wall clock has leapt ahead since its span
+/// began, only the job's head knows that (T1).
+Occurrence after_leaps(engine::TimePoint due, const engine::JobHead& head) {
+  return {.at = head.wait > engine::Duration::zero() ? std::max(due, head.due.value_or(due)) : due};
+}
 
 /// Finds when a body has ended, or the earliest time at which it can end. Waits count from their
 /// event or time, and all other work from when it was recorded.
@@ -38,16 +45,19 @@ class EndFinder {
     };
     const engine::JobState job = engine::fold(*loaded, note);
     const bool has_work = !std::ranges::all_of(job.definition->steps, engine::only_waits);
-    const bool is_held_up = job.gate || job.quarantine || job.has_own_pause ||
-                            !loaded->head.needs.empty() || (job.backward && has_work);
+    const std::string& needs = loaded->head.needs;
+    const bool lacks_type = !needs.empty() && needs != engine::quota_need;
+    const bool is_held_up =
+        job.gate || job.quarantine || job.has_own_pause || lacks_type || (job.backward && has_work);
     if (!job.settled && is_held_up) return not_occurred;
     Occurrence end = possibly_past;
     for (engine::StepIndex step = 0; step < job.steps.size() && end != not_occurred; ++step) {
-      end = std::max(end, of_step(job, step, loaded->mail).value_or(last_moves.at(step)));
+      end = std::max(end, of_step(job, step, *loaded).value_or(last_moves.at(step)));
     }
     const auto deadline = engine::deadline_of(job);
     if (has_work || !deadline || !engine::may_time_out(job)) return end;
-    return std::min(end, Occurrence{.at = *deadline});
+    if (job.deadline_passed) return std::min(end, Occurrence{.at = *deadline});
+    return std::min(end, after_leaps(*deadline, loaded->head));
   } catch (const engine::UnreadableRecord&) {
     return not_occurred;  // The job reports its own damage.
   }
@@ -65,8 +75,7 @@ class EndFinder {
         after.key = child.key;
         const Occurrence end = of_job(child.job);
         last = std::max(last, end);
-        const bool may_win = !child.outcome || child.outcome->word == engine::JobWord::succeeded;
-        if (is_race && may_win) first = std::min(end, first.value_or(end));
+        if (is_race && may_win(child)) first = std::min(end, first.value_or(end));
       }
       if (children.size() < page || children.back().step != step) break;
     }
@@ -74,9 +83,14 @@ class EndFinder {
   }
 
  private:
+  bool may_win(const storage::ChildLine& racer) {
+    if (!racer.outcome) return true;
+    return racer.outcome->word == engine::JobWord::succeeded && !was_skipped(reader_, racer.job);
+  }
+
   /// Absent: the step has ended with its last move.
   std::optional<Occurrence> of_step(const engine::JobState& job, engine::StepIndex step,
-                                    const engine::Mail& mail) {
+                                    const engine::LoadedJob& loaded) {
     const engine::StepDefinition& definition = job.definition->steps[step];
     const engine::StepState& state = job.steps[step];
     if (state.choice && !state.choice->branch) return possibly_past;
@@ -86,9 +100,12 @@ class EndFinder {
     if (std::holds_alternative<engine::Parked>(state.condition)) return not_occurred;
     if (std::holds_alternative<engine::Skipped>(state.condition)) return std::nullopt;
     if (is_wait(definition)) {
-      const auto given = std::ranges::find(mail.posts, step, &engine::GivenEvent::step);
-      const std::optional<Occurrence> end = end_of_wait(job, step);
-      if (given == mail.posts.end() || !end) return end;
+      const auto given = std::ranges::find(loaded.mail.posts, step, &engine::GivenEvent::step);
+      std::optional<Occurrence> end = end_of_wait(job, step);
+      if (end && std::holds_alternative<engine::Suspended>(state.condition)) {
+        end = after_leaps(end->at, loaded.head);
+      }
+      if (given == loaded.mail.posts.end() || !end) return end;
       return std::min(*end, Occurrence{.at = given->event.at, .event = given->event.number.value});
     }
     if (definition.flow) {
@@ -152,6 +169,26 @@ engine::Due next_look(engine::TimePoint now, engine::TimePoint since) {
 }
 
 }  // namespace
+
+bool was_skipped(storage::Reader& reader, engine::JobId body) {
+  const auto loaded = reader.find(body);
+  if (!loaded) return false;
+  const engine::JobState job = engine::fold(*loaded);
+  bool has_skip = false;
+  for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+    const engine::StepState& state = job.steps[step];
+    const engine::StepDefinition& definition = job.definition->steps[step];
+    if (definition.is_finally || (state.choice && !state.choice->branch)) continue;
+    if (std::holds_alternative<engine::Skipped>(state.condition)) {
+      if (!state.output.empty()) return false;
+    } else {
+      const auto inner = definition.flow ? reader.child(body, {step, "body"}) : std::nullopt;
+      if (!inner || !was_skipped(reader, inner->job)) return false;
+    }
+    has_skip = true;
+  }
+  return has_skip;
+}
 
 OrderedResults results_in_order(const FlowCall& call, std::uint32_t seen,
                                 const Contenders& contenders) {

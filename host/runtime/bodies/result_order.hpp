@@ -27,6 +27,9 @@ struct OrderedResults {
   std::optional<engine::Wait> hold{};
 };
 
+/// The body has succeeded only because an operator has skipped all its steps without an output.
+[[nodiscard]] bool was_skipped(storage::Reader& reader, engine::JobId body);
+
 /// Returns the results after the first `seen`, as far as no other body can precede them.
 [[nodiscard]] OrderedResults results_in_order(const FlowCall& call, std::uint32_t seen,
                                               const Contenders& contenders);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "host/definition/document.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/wait_rules.hpp"
 #include "host/runtime/flow_progress.hpp"
@@ -9,13 +10,46 @@
 namespace stepd::runtime {
 namespace {
 
-/// Returns, by step, whether a later step other than a wait has been called.
+/// Returns the steps whose outputs a step of waits reads, for example to make a key.
+std::vector<engine::StepIndex> steps_read_by(const engine::JobState& job, engine::StepIndex step) {
+  std::vector<engine::StepIndex> read;
+  const auto output_of = [&](engine::StepIndex other) {
+    read.push_back(other);
+    return job.steps[other].output.view();
+  };
+  const engine::Document document{
+      .job = *job.definition, .id = job.id, .output_of = output_of, .now = job.last_at};
+  const auto resolve = [&document](const text::JsonText& json) {
+    if (!json.empty()) static_cast<void>(engine::resolve_template(json.view(), document));
+  };
+  const auto enter = [&](const engine::Body& body) {
+    resolve(body.args);
+    static_cast<void>(engine::project(document, body.reads));
+  };
+  const engine::StepDefinition& definition = job.definition->steps[step];
+  if (definition.flow) {
+    const engine::Branch& branch = engine::branch_in(job, step);
+    enter(branch.body);
+    std::ranges::for_each(branch.racers, enter);
+    if (branch.for_each && branch.for_each->is_template) {
+      resolve(text::JsonText(branch.for_each->items));
+    } else if (branch.for_each) {
+      static_cast<void>(engine::evaluate(branch.for_each->items, document));
+    }
+  } else if (definition.args_have_references) {
+    resolve(definition.args);
+  }
+  return read;
+}
+
+/// Returns, by step, whether a later step has been called that is no wait or reads its output.
 std::vector<bool> steps_acted_on(const engine::JobState& job) {
   const std::vector<engine::StepDefinition>& steps = job.definition->steps;
   std::vector<engine::StepIndex> open;
+  std::vector<engine::StepIndex> waits;
   for (engine::StepIndex step = 0; step < steps.size(); ++step) {
-    const bool has_acted = job.steps[step].last_call != 0 && !only_waits(steps[step]);
-    if (has_acted && !steps[step].is_finally) open.push_back(step);
+    if (job.steps[step].last_call == 0 || steps[step].is_finally) continue;
+    (only_waits(steps[step]) ? waits : open).push_back(step);
   }
   std::vector<bool> acted_on(steps.size(), false);
   while (!open.empty()) {
@@ -25,6 +59,10 @@ std::vector<bool> steps_acted_on(const engine::JobState& job) {
       if (!acted_on[before]) open.push_back(before);
       acted_on[before] = true;
     }
+  }
+  for (const engine::StepIndex wait : waits) {
+    if (steps[wait].after.empty()) continue;
+    for (const engine::StepIndex read : steps_read_by(job, wait)) acted_on[read] = true;
   }
   return acted_on;
 }
