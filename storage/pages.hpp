@@ -34,11 +34,13 @@ struct Page {
 
 /// Returns up to `limit` lines, and ends with the one that reaches `page_bytes_max`.
 /// `read(last, count)` returns up to `count` lines after `*last`, or the first ones if it is null.
+/// It may stop one line behind the end of the page.
 template <class Line, class Read>
-[[nodiscard]] Page<Line> read_page(std::size_t limit, const Read& read) {
+[[nodiscard]] Page<Line> read_page(std::size_t limit, const Read& read,
+                                   std::size_t count_max = lines_per_read) {
   Page<Line> page;
   for (std::size_t bytes = 0;;) {
-    const std::size_t count = std::min(lines_per_read, limit + 1 - page.lines.size());
+    const std::size_t count = std::min(count_max, limit + 1 - page.lines.size());
     std::vector<Line> lines = read(page.lines.empty() ? nullptr : &page.lines.back(), count);
     for (Line& line : lines) {
       page.has_more = page.lines.size() == limit || bytes >= page_bytes_max;

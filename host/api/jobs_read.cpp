@@ -175,7 +175,9 @@ Answer list_children(const Scope& scope, Request& request) {
     return is_numeric ? scope.settings.survey->numbered_children(loaded.id, filter, after, count)
                       : scope.host.reader().children(loaded.id, after, count);
   };
-  const auto [lines, more] = storage::read_page<storage::ChildLine>(limit, read);
+  // Each numeric read sorts all children, so there is only one, and the store bounds its bytes.
+  const auto [lines, more] = storage::read_page<storage::ChildLine>(
+      limit, read, is_numeric ? limit + 1 : storage::lines_per_read);
   const StepIds steps = step_ids(job);
   Reply reply;
   JsonWriter json(reply.body);

@@ -18,7 +18,8 @@ void Engine::State::start_in_memory(ActiveJob& parent, StepIndex step, const Spa
   if (ending || is_handed_over(parent) || parent.near_bodies_started == started_max) return;
   if (!has_room(1) || (settings.shares_work && room_beside_others() <= near_bodies_coming)) return;
   // Parents that stay for their bodies must leave most of the window's bytes to others (D13).
-  if (parent.size.is_large() || 2 * window_bytes > settings.window * place_bytes ||
+  weigh(parent);
+  if (body.definition.size() > place_bytes || 2 * window_bytes > settings.window * place_bytes ||
       workers.is_crowded())
     return;
   if (!has_quota_room(body.tenant)) return;

@@ -53,6 +53,11 @@ bool Engine::State::has_quota_room(const std::string& tenant) const {
   const std::size_t calls_max = tenants.quotas() ? tenants.quotas()->of(tenant).calls_max : 0;
   if (calls_max == 0) return true;
   const auto known = tenants.all().find(tenant);
+  // Large jobs that only wait for their quota must not close the window to other tenants (D13).
+  if (known != tenants.all().end() && known->second.is_at_quota() &&
+      8 * known->second.window_bytes > settings.window * place_bytes) {
+    return false;
+  }
   const auto arrived = arrivals.find(tenant);
   const std::size_t steps = (known == tenants.all().end() ? 0 : known->second.steps_for_quota()) +
                             (arrived == arrivals.end() ? 0 : arrived->second);

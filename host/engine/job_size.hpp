@@ -32,7 +32,7 @@ class JobSize {
   }
 
   [[nodiscard]] std::size_t bytes() const { return structure_ + data(); }
-  /// Such a job's calls are never sent ahead, and it does not stay in memory for its bodies.
+  /// Such a job's calls are never sent ahead.
   [[nodiscard]] bool is_large() const { return data() > 4 * place_bytes; }
 
  private:

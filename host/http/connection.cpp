@@ -174,9 +174,11 @@ Connection::Step Connection::run_route(const Wakeup& wakeup) {
   }
   body_->let_go();
   if (body_->finished() && body_->gathered_bytes() != 0) {
-    // A request that goes on to wait does not keep its large body.
+    // A request that goes on to wait does not keep its large body. The job or message that was
+    // made of it counts in its place until the commit (D13).
+    const bool is_pending = std::holds_alternative<Later>(answer);
+    static_cast<void>(place_->hold_body_bytes(is_pending ? body_->gathered_bytes() : 0));
     body_ = std::make_unique<Body>(wire_, Head{});
-    static_cast<void>(place_->hold_body_bytes(0));
   }
   if (const auto* upgrade = std::get_if<Upgrade>(&answer)) {
     begin_websocket(*upgrade, wakeup.wake);
@@ -214,6 +216,7 @@ Connection::Step Connection::poll_pending(const Wakeup& wakeup) {
     answer = reply_to_exception();
   }
   if (answer) {
+    static_cast<void>(place_->hold_body_bytes(0));
     take(*std::move(answer));
   } else {
     due_at_ = Clock::now() + pending_->patience();

@@ -2,6 +2,7 @@
 #include <ranges>
 
 #include "host/definition/step_snapshot.hpp"
+#include "host/model/left_out.hpp"
 #include "host/model/names.hpp"
 #include "host/rehearsal/flow_run.hpp"
 #include "host/rules/resolution.hpp"
@@ -82,7 +83,8 @@ class FlowReview {
     }
     if (job.state.settled != SettledState::succeeded) return;
     const Resolution output = job_output(job.state, limits_.output_bytes_max);
-    if (const auto* error = std::get_if<Error>(&output)) {
+    const auto* error = std::get_if<Error>(&output);
+    if (error != nullptr && error->code != output_left_out_code) {
       const std::string owner = job.parent ? '"' + job.node->address + '"' : "the job";
       bad_value("the output of " + owner + " cannot be built", *error);
     }

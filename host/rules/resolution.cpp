@@ -76,6 +76,10 @@ text::JsonText outcome_for(const Body& body, const JobState& job, std::size_t by
                                 ? job_output(job, bytes_max)
                                 : Resolution(job.cause.value_or(Cause{}).error);
   const auto* error = std::get_if<Error>(&result);
+  // A cleanup that tests `outcome.error` must not take a large result for a failure (F4).
+  if (state == SettledState::succeeded && error != nullptr && error->code == output_left_out_code) {
+    error = nullptr;
+  }
   const auto* output = std::get_if<text::JsonText>(&result);
   std::string outcome = R"({"state":)" + text::in_quotes(name_of(state));
   outcome.append(R"(,"error":)").append(error != nullptr ? error_json(*error) : "null");

@@ -173,6 +173,7 @@ class ItemLoop {
     // An iteration has at most one child that has not been seen.
     for (const storage::ChildLine& child :
          iterations_.children().settled(progress_.seen, progress_.open.size())) {
+      if (started_bytes_ > started_bytes_max) break;  // The next wait then ends at once.
       progress_.seen = child.number;
       const auto open = progress_.open.find(static_cast<std::uint32_t>(std::stoul(child.key)));
       if (open == progress_.open.end()) continue;

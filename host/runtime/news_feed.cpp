@@ -44,6 +44,7 @@ void NewsFeed::publish(std::vector<Row> rows) {
     std::size_t taken = 0;
     for (; taken < rows.size() && pieces.size() < capacity_ && row_bytes_ < row_bytes_max;
          ++taken) {
+      if (rows[taken].entries.empty()) break;  // The store has read no further.
       row_bytes_ += rows[taken].entries.size();
       pieces.emplace_back(std::move(rows[taken]));
     }

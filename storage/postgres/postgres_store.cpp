@@ -351,11 +351,13 @@ std::vector<engine::Ancestor> PostgresStore::read_marks() {
   return marks;
 }
 
-/// Those of a job that has been removed meanwhile are left out.
+/// Those of a job that has been removed meanwhile are left out. Beyond 32 MiB, rows come without
+/// their entries, and the feed counts them as dropped (D14).
 std::vector<JournalNews> PostgresStore::read_rows() {
   if (unreported_.rows.empty()) return {};
   const postgres::Rows found = postgres::run_without_lock(connection_, R"sql(
-SELECT wanted.job, wanted.number, at, bytes
+SELECT wanted.job, wanted.number, at,
+  CASE WHEN sum(length(bytes)) OVER (ORDER BY n) - length(bytes) < 33554432 THEN bytes ELSE '' END
 FROM unnest($1, $2) WITH ORDINALITY wanted(job, number, n), LATERAL (
   SELECT at, bytes FROM journal WHERE job = wanted.job AND number = wanted.number LIMIT 1) found
 ORDER BY n)sql",

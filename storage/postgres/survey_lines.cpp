@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "storage/pages.hpp"
 #include "storage/postgres/columns.hpp"
 #include "storage/postgres/due_jobs.hpp"
 #include "storage/postgres/postgres_reader.hpp"
@@ -54,21 +55,37 @@ std::vector<RerunLine> PostgresReader::reruns(const std::vector<JobId>& origins)
 std::vector<ChildLine> PostgresReader::numbered_children(JobId parent, const ChildFilter& filter,
                                                          const std::optional<ChildPlace>& after,
                                                          std::size_t limit) {
-  // Word 7 is `succeeded`.
+  // Word 7 is `succeeded`. The line behind a full page shows that there are more (D14).
   constexpr std::string_view rest = R"(,
       coalesce(child.word, (SELECT shown FROM job WHERE job.id = child.job))
-    FROM child WHERE parent = $1 AND ($2 IS NULL OR step = $2) AND (NOT $3 OR word <> 7)
-      AND (step, length(key), key) > ($4, length($5), $5)
-      AND EXISTS (SELECT FROM job WHERE id = $1)
-    ORDER BY step, length(key), key LIMIT $6)";
-  const std::int64_t step = after ? std::int64_t{after->step} : -1;
+    FROM (
+      SELECT *, sum(length(output) + length(error_message) + length(error_details)) OVER (
+        ORDER BY step, length(key), key ROWS BETWEEN UNBOUNDED PRECEDING AND 2 PRECEDING) AS earlier
+      FROM (
+        SELECT * FROM child
+        WHERE parent = $1 AND ($2 IS NULL OR step = $2) AND (NOT $3 OR word <> 7)
+          AND (step, length(key), key) > ($4, length($5), $5)
+          AND EXISTS (SELECT FROM job WHERE id = $1)
+        ORDER BY step, length(key), key LIMIT $6) AS listed) AS child
+    WHERE coalesce(earlier, 0) < $7 ORDER BY step, length(key), key)";
+  std::optional<ChildPlace> last = after;
   std::vector<ChildLine> lines;
-  for (const postgres::Row& row :
-       source_.query(postgres::select_sql(postgres::child_columns, rest), parent, filter.step,
-                     filter.unsuccessful_only, step, after ? after->key : std::string(),
-                     postgres::clamped(limit))) {
-    ChildLine& line = lines.emplace_back(read_child(row));
-    row.read(postgres::count_columns(postgres::child_columns), line.word);
+  std::size_t bytes_before_last = 0;
+  // A damaged line loses its output, which leaves room in the page.
+  for (bool has_room = true;
+       has_room && lines.size() < limit && bytes_before_last < page_bytes_max;) {
+    has_room = false;
+    const postgres::Rows rows = source_.query(
+        postgres::select_sql(postgres::child_columns, rest), parent, filter.step,
+        filter.unsuccessful_only, last ? std::int64_t{last->step} : -1,
+        last ? last->key : std::string(), postgres::clamped(limit - lines.size()), page_bytes_max);
+    for (const postgres::Row& row : rows) {
+      if (!lines.empty()) bytes_before_last += bytes_in(lines.back());
+      ChildLine& line = lines.emplace_back(read_child(row));
+      row.read(postgres::count_columns(postgres::child_columns), line.word);
+      has_room = has_room || line.damaged;
+      last = ChildPlace{.step = line.step, .key = line.key};
+    }
   }
   return lines;
 }

@@ -8,6 +8,7 @@
 
 #include "storage/checksums.hpp"
 #include "storage/derivations.hpp"
+#include "storage/pages.hpp"
 #include "storage/sqlite/definition_rows.hpp"
 #include "storage/sqlite/job_columns.hpp"
 #include "storage/sqlite/job_lines.hpp"
@@ -355,11 +356,16 @@ std::vector<ChildLine> SqliteReader::numbered_children(JobId parent, const Child
                                                        std::size_t limit) {
   const Borrowed connection{*this};
   std::vector<ChildLine> lines = connection->survey.child_places(parent, filter, after, limit);
-  for (ChildLine& line : lines) {
+  std::size_t bytes = 0;
+  for (std::size_t at = 0; at < lines.size(); ++at) {
+    // The line behind a full page shows that there are more (D14).
+    if (bytes >= page_bytes_max) lines.resize(at + 1);
+    ChildLine& line = lines[at];
     auto whole = connection->rows.children().find(parent, {line.step, line.key});
     if (!whole) continue;
     whole->word = whole->outcome ? whole->outcome->word : line.word;
     line = *std::move(whole);
+    bytes += bytes_in(line);
   }
   return lines;
 }

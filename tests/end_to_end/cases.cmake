@@ -61,6 +61,7 @@ set(quick_on_postgres
   "D10: damaged definitions"
   "D13 D14: large jobs wait"
   "D13: large bodies"
+  "D14: a wide loop"
   "U2: a worker executes"
   "U6: a worker's latest checkpoint"
   "H1 H2 H4: results come in settling order"

@@ -74,6 +74,20 @@ def _(daemon: Daemon) -> None:
     require(sorted(call["job"] for call in witness.calls()) == jobs, "each job makes one visit")
 
 
+@case("D13 Q12: large jobs that wait for their quota leave the window to other tenants",
+      config="workers = 26\n[quotas]\ncalls_max = 20\n")
+def _(daemon: Daemon) -> None:
+    witness = hold_visits(daemon)
+    daemon.start()
+    for _ in range(40):
+        post(daemon, "/v1/jobs", {"args": {"text": MEGABYTE}, "steps": [VISIT]})
+
+    wait_for_memory(daemon, 21, 30)
+
+    witness.release(daemon)
+    wait_for_successes(daemon, 40)
+
+
 @case("D13: large bodies in long calls take all slots and keep no job out",
       config="workers = 81\n")
 def _(daemon: Daemon) -> None:
@@ -145,6 +159,11 @@ def _(daemon: Daemon) -> None:
     job = wait_for_state(daemon, middle["id"], "succeeded")
     require(job["output"] == {"text": "hello A"} and job["output_error"] is None, job)
     require(job["steps"][0]["error"]["code"] == "output_left_out", job)
+
+    alarm = step("alarm", "demo.suspend", {"milliseconds": 600_000},
+                 **{"if": "outcome.error != null"})
+    cleaned = post(daemon, "/v1/jobs", {"steps": [loop], "finally": {"steps": [alarm]}})
+    wait_for_state(daemon, cleaned["id"], "succeeded")
 
 
 @case("A10: an error says that its details were too large",

@@ -132,7 +132,8 @@ OperationResult result_of(storage::Reader& reader, const storage::ChildLine& chi
 
 std::string history_json(storage::Reader& reader, storage::StepOfJob step,
                          const FlowProgress& progress) {
-  constexpr std::size_t page = 128;
+  // The recorded results have a limit in bytes, but those of open operations have none (D14).
+  const std::size_t page = progress.open.size() > 32 ? 32 : 128;
   const FunctionState state = function_state(progress);
   const FunctionState::End end = state.end.value_or(FunctionState::End{.seen = progress.seen});
   const auto places = places_in(state);

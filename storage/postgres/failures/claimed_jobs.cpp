@@ -13,24 +13,24 @@ namespace stepd::storage::postgres {
 namespace {
 
 // `length` reads the size of a large value without fetching it. The sum is that of `bytes_in`.
+// A job that shows as `queued` (1) has not waited for anything, which spares two lookups.
 constexpr const char* take_within_limit = R"sql(
 UPDATE job SET holder = $1, target = 0 WHERE id = ANY (ARRAY(
   SELECT id FROM (
-    SELECT id, place, sum(size) OVER (ORDER BY place) AS total
+    SELECT id, place, sum(size + more) OVER (ORDER BY place) AS total
     FROM unnest($2) WITH ORDINALITY AS asked (id, place), LATERAL (
-      SELECT coalesce(sum(part), 0) AS size FROM (
-        SELECT length(bytes) AS part FROM journal WHERE job = asked.id
-        UNION ALL
-        SELECT length(data) FROM event WHERE given_to = asked.id AND NOT recorded
-        UNION ALL
-        SELECT (SELECT length(body) FROM message WHERE number = letter.message)
-        FROM letter WHERE job = asked.id AND state = 1
-        UNION ALL
-        SELECT CASE WHEN outermost IS NOT NULL THEN (
-          SELECT length(bytes) FROM step_blob
-          WHERE job = body.parent AND step = body.parent_step AND phase = 0 AND kind = 1 LIMIT 1
-        ) END
-        FROM job AS body WHERE id = asked.id) AS parts) AS record
+      SELECT coalesce(sum(length(bytes)), 0) AS size FROM journal WHERE job = asked.id) AS record,
+    LATERAL (
+      SELECT CASE WHEN shown = 1 THEN 0 ELSE (
+        SELECT coalesce(sum(length(data)), 0) FROM event WHERE given_to = head.id AND NOT recorded
+      ) + (
+        SELECT coalesce(sum((SELECT length(body) FROM message WHERE number = letter.message)), 0)
+        FROM letter WHERE job = head.id AND state = 1
+      ) END + CASE WHEN outermost IS NULL THEN 0 ELSE coalesce((
+        SELECT length(bytes) FROM step_blob
+        WHERE job = head.parent AND step = head.parent_step AND phase = 0 AND kind = 1 LIMIT 1
+      ), 0) END AS more
+      FROM job AS head WHERE head.id = asked.id OFFSET 0) AS given
   ) AS sizes WHERE place = 1 OR total <= $3))
 RETURNING id)sql";
 
