@@ -15,26 +15,29 @@ namespace {
 
 struct BundledConnector {
   std::string_view type{};
-  int seconds = 0;  // This is the default of its plugin's `timeout`, if that has one.
+  std::string_view title{};  // Its title begins so, unlike that of a user's type of the same name.
+  int seconds = 0;           // Unless it is configured otherwise, it waits so long for an answer.
   bool has_barrier = false;
 };
 
-/// The others need no entry: `program` and `bank` do nothing once their call is over, and DTM's
-/// protocol demands a barrier of each participant.
+/// The others need no entry: `sqlite` and `bank` do nothing once their call is over, and DTM's
+/// protocol demands a barrier of each participant. A program's requests get as long as `http`'s.
 constexpr auto bundled_connectors = std::to_array<BundledConnector>({
-    {.type = "grpc.call", .seconds = 30},
-    {.type = "http.request", .seconds = 30},
-    {.type = "long_request.notify", .seconds = 10},
-    {.type = "long_request.submit", .seconds = 10},
-    {.type = "mail.send", .seconds = 300},
-    {.type = "mariadb.sql", .seconds = 10, .has_barrier = true},
-    {.type = "mongodb.run", .seconds = 10, .has_barrier = true},
-    {.type = "mqtt.publish", .seconds = 10},
-    {.type = "nats.publish", .seconds = 10},
-    {.type = "postgres.sql", .seconds = 10, .has_barrier = true},
-    {.type = "rabbitmq.publish", .seconds = 10},
-    {.type = "redis.publish", .seconds = 10},
-    {.type = "sms.send", .seconds = 30},
+    {.type = "grpc.call", .title = "Call a gRPC method", .seconds = 30},
+    {.type = "http.request", .title = "Send an HTTP request", .seconds = 30},
+    {.type = "long_request.notify", .title = "Tell somebody the decision", .seconds = 10},
+    {.type = "long_request.submit", .title = "Submit a request to a partner", .seconds = 10},
+    {.type = "mail.send", .title = "Send a mail", .seconds = 300},
+    {.type = "mariadb.sql", .title = "Run SQL statements", .seconds = 30, .has_barrier = true},
+    {.type = "mongodb.run", .title = "Run MongoDB commands", .seconds = 30, .has_barrier = true},
+    {.type = "mqtt.publish", .title = "Send a message to a broker", .seconds = 10},
+    {.type = "nats.publish", .title = "Send a message to a broker", .seconds = 10},
+    {.type = "postgres.sql", .title = "Run SQL statements", .seconds = 30, .has_barrier = true},
+    {.type = "program.run", .title = "Run a program", .seconds = 30},
+    {.type = "program.run_undoable", .title = "Run a program", .seconds = 30},
+    {.type = "rabbitmq.publish", .title = "Send a message to a broker", .seconds = 10},
+    {.type = "redis.publish", .title = "Send a message to a broker", .seconds = 10},
+    {.type = "sms.send", .title = "Send a text message", .seconds = 30},
 });
 
 std::optional<engine::Duration> configured_timeout(std::string_view plugin,
@@ -55,7 +58,9 @@ std::optional<engine::Connector> connector_of(const engine::StepType& type,
   const auto* found = std::ranges::find(bundled_connectors, type.name, &BundledConnector::type);
   if (found == bundled_connectors.end()) return std::nullopt;
   if (found->type.substr(0, found->type.find('.')) != plugin) return std::nullopt;
+  if (!type.title.starts_with(found->title)) return std::nullopt;
   const std::chrono::seconds usual(found->seconds);
+  if (plugin == "program") return engine::Connector{.timeout = usual};
   return engine::Connector{.timeout = configured_timeout(plugin, settings).value_or(usual),
                            .has_barrier = found->has_barrier};
 }

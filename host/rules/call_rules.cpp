@@ -150,8 +150,8 @@ class CallEnd {
 
   void succeed() {
     // An abandoned request was left to finish only so that it can be undone (C8).
-    if (cause_ == StopCause::abandon && step_.request_timeout != Duration{} &&
-        may_turn_back(job_) && !job_.definition->steps[index_].pivot) {
+    if (cause_ == StopCause::abandon && is_awaited_request(job_, index_) && may_turn_back(job_) &&
+        !job_.definition->steps[index_].pivot) {
       turn_back(entries_, job_, {Cause::Kind::step_abandoned, index_, error()}, index_);
     }
     StepMoved entry = after(Succeeded{});

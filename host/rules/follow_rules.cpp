@@ -341,7 +341,8 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const 
   const text::JsonText& given =
       entries.empty() ? args_of(job, step) : std::get<ArgumentsResolved>(entries.front()).args;
   const Duration request_timeout =
-      request_timeout_of(job, step, type->kind, given, rules.catalogue);
+      type->is_of_workers() ? Duration{}
+                            : request_timeout_of(job, step, type->kind, given, rules.catalogue);
   if (state.phase == Phase::execute) {
     withdraw_read_only(entries, job, step, *type);
     adopt_compensation(entries, job, step, *type, rules);
@@ -388,7 +389,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
                       .children_open = state.children.open,
                       // Only a call before this one can have left something.
                       .has_blobs = state.calls > 1 || state.phase != Phase::execute};
-  if (state.request_timeout == Duration{}) {
+  if (!is_awaited_request(job, step)) {
     if (!job.backward) request.deadline = deadline_of(job);
   } else if (request.timeout == Duration{}) {
     // No rollback stops this call, so it needs an end even if its connector hangs (C8).

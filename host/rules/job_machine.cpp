@@ -266,8 +266,9 @@ StepMoved turned(const JobState& job, StepIndex step, const Cause& cause) {
   const auto call = call_under_way(state);
   if (call) {
     const bool cancelled = cause.kind == Cause::Kind::cancel;
-    return moved(job, step,
-                 stop_for_rollback(state, cancelled ? StopCause::cancel : StopCause::turned_back));
+    return moved(
+        job, step,
+        stop_for_rollback(job, step, cancelled ? StopCause::cancel : StopCause::turned_back));
   }
   const bool never_called = state.last_call == 0;
   if (never_called && std::holds_alternative<Ready>(state.condition)) {

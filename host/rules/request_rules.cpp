@@ -25,6 +25,9 @@ bool has_follower(const JobDefinition& job) {
          (job.admission && (!job.admission->queue.empty() || job.admission->inherited));
 }
 
+/// A program may run for hours, so a rollback stops it. A request that it has sent goes on.
+bool runs_program(const StepDefinition& step) { return step.type.starts_with("program.run"); }
+
 bool is_unanswered(const Outcome& outcome) {
   // With these codes, connectors report a lost answer as a temporary failure.
   constexpr std::array<std::string_view, 7> codes{
@@ -47,14 +50,14 @@ void expect_request_until(StepMoved& entry, Due due) {
 
 Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
                             const text::JsonText& args, const Catalogue& catalogue) {
+  const bool is_undone = kind == StepKind::saga || takes_part_in_undo(job, step);
+  if (!is_undone && !has_follower(*job.definition)) return {};
   const StepDefinition& definition = job.definition->steps[step];
   const auto found = catalogue.connectors.find(definition.type);
   if (found == catalogue.connectors.end()) return {};
   const Connector& connector = found->second;
   const Phase phase = job.steps[step].phase;
   if (phase == Phase::probe || is_run_by_host(job, step)) return {};
-  const bool is_undone = kind == StepKind::saga || takes_part_in_undo(job, step);
-  if (!is_undone && !has_follower(*job.definition)) return {};
   if (connector.has_barrier && !definition.compensation) return {};
   const StepTypeSnapshot& type = known_snapshot(job, step);
   if (phase == Phase::execute && only_reads(definition, type, args)) return {};
@@ -62,17 +65,24 @@ Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
     return std::max(connector.timeout,
                     phase == Phase::execute ? type.timeout : type.compensate_timeout);
   }
+  if (runs_program(definition)) return connector.timeout;
   const std::string_view given = text::child(args.view(), "timeout");
   const auto own = given.starts_with('"') ? text::parse_span(text::unquoted(given)) : std::nullopt;
   return std::max(connector.timeout, own.value_or(Duration{}));
 }
 
-Stopping stop_for_rollback(const StepState& step, StopCause cause) {
-  const auto* stopping = std::get_if<Stopping>(&step.condition);
+bool is_awaited_request(const JobState& job, StepIndex step) {
+  return job.steps[step].request_timeout != Duration{} &&
+         !runs_program(job.definition->steps[step]);
+}
+
+Stopping stop_for_rollback(const JobState& job, StepIndex step, StopCause cause) {
+  const StepState& state = job.steps[step];
+  const auto* stopping = std::get_if<Stopping>(&state.condition);
   const bool is_withheld = stopping != nullptr
                                ? stopping->is_withheld
-                               : step.phase == Phase::execute && step.request_timeout != Duration{};
-  return {.call = step.last_call, .cause = cause, .is_withheld = is_withheld};
+                               : state.phase == Phase::execute && is_awaited_request(job, step);
+  return {.call = state.last_call, .cause = cause, .is_withheld = is_withheld};
 }
 
 void note_unanswered(StepMoved& entry, const JobState& job, const Outcome& outcome, TimePoint now) {

@@ -16,8 +16,11 @@ namespace stepd::engine {
 [[nodiscard]] Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
                                           const text::JsonText& args, const Catalogue& catalogue);
 
+/// The step's last call is a request that no rollback hangs up on.
+[[nodiscard]] bool is_awaited_request(const JobState& job, StepIndex step);
+
 /// Returns the condition of a step in a call once it is abandoned or its job rolls back.
-[[nodiscard]] Stopping stop_for_rollback(const StepState& step, StopCause cause);
+[[nodiscard]] Stopping stop_for_rollback(const JobState& job, StepIndex step, StopCause cause);
 
 /// Notes in the entry that the step's call has ended now, if this outcome is no answer.
 void note_unanswered(StepMoved& entry, const JobState& job, const Outcome& outcome, TimePoint now);

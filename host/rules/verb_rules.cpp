@@ -249,7 +249,7 @@ class VerbRules {
     }
     if (!job_.progress.active.contains(step)) return refuse_step(step, "is not active");
     if (std::holds_alternative<Running>(state.condition)) {
-      entries_.push_back(moved(job_, step, stop_for_rollback(state, StopCause::abandon)));
+      entries_.push_back(moved(job_, step, stop_for_rollback(job_, step, StopCause::abandon)));
       return std::move(entries_);
     }
     if (const auto* stopping = std::get_if<Stopping>(&state.condition)) {

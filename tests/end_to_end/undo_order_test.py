@@ -3,12 +3,16 @@
 
 import contextlib
 import json
+import socket
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from case import case, main, require, require_in, shown, step, wait_for, wait_for_state
+from case import (
+    case, main, require, require_in, require_in_time, shown, step, wait_for, wait_for_state,
+    wait_for_step,
+)
 from connector import start_with
 from daemon import Daemon
 from held_calls import Service, apply, call, reason, start_with_service
@@ -125,7 +129,10 @@ def _(daemon: Daemon) -> None:
             end()
             daemon.start()
     daemon.stepctl("job", "abandon", jobs["abandon"], "it", *NOW)
-    service.hold("slow")
+    service.hold("slow", "overdue")
+    jobs["overdue"] = run(daemon, booking(f"{api}/overdue") | {"timeout": "2s"})
+    wait_for("it is sent", lambda: service.names("overdue"))
+    daemon.stepctl("job", "cancel", jobs["overdue"])
     jobs["slow"] = run(daemon, {"id": "each", "for_each": [1], "steps": [
         booking(f"{api}/slow") | {"timeout": "200ms", "retry": ONCE}]})
 
@@ -163,6 +170,87 @@ def _(daemon: Daemon) -> None:
     daemon.stepctl("job", "resolve", parks, parked["path"], "--undone", *NOW)
     require("compensated_in_doubt" not in wait_for_state(daemon, parks, "compensated")["steps"][0],
             shown(daemon, parks))
+
+
+BROKERS = {"rabbitmq": ("amqp", "key"), "redis": ("redis", "stream"), "nats": ("nats", "subject"),
+           "mqtt": ("mqtt", "topic")}
+DATABASES = {"postgres": "postgresql", "mariadb": "mysql", "mongodb": "mongodb"}
+UNDONE = {"compensate": {"step": "demo.noop"}}
+
+
+def connectors_at(daemon: Daemon, port: int) -> dict[str, Json]:
+    """Starts the daemon with all its services at this port, and returns arguments by step type."""
+    url, at = f"http://127.0.0.1:{port}/a", f"://127.0.0.1:{port}"
+    config = f"""
+        [plugin]
+        grpc.servers.it.address = "http{at}"
+        long_request.database = "{daemon.place}/requests.sqlite"
+        mail.servers.it = {{host = "127.0.0.1", port = {port}, from = "a@example.org"}}
+        sms.gateways.it = {{url = "{url}", query = {{to = "{{{{to}}}}", text = "{{{{text}}}}"}}}}
+        """
+    sql = {"statements": [{"sql": "DELETE FROM a"}]}
+    envelope = dict.fromkeys("message_id correlation_id created_at sender payload".split(), "a")
+    decision = dict.fromkeys("correlation_id request_id reference".split(), "a")
+    calls: dict[str, Json] = {
+        "grpc.call": {"server": "it", "method": "a.B/C", "message": {}},
+        "long_request.submit": {"url": url, "envelope": envelope},
+        "long_request.notify": {"url": url,
+                                "decision": {**decision, "verdict": "denied", "units": 0}},
+        "mail.send": {"to": ["b@example.org"], "subject": "a", "text": "a"},
+        "sms.send": {"to": "+491701234567", "text": "a"},
+        "postgres.sql": {"database": "postgres", **sql},
+        "mariadb.sql": {"database": "mariadb", **sql},
+        "mongodb.run": {"database": "mongodb", "commands": [{"insert": "a", "documents": [{}]}]}}
+    for name, (scheme, target) in BROKERS.items():
+        config += f'[broker.{name}]\ndriver = "{name}"\nurl = "{scheme}{at}"\n'
+        calls[f"{name}.publish"] = {"broker": name, target: "a", "body": 1}
+    for name, scheme in DATABASES.items():
+        config += f'[database.{name}]\ndriver = "{name}"\nurl = "{scheme}{at}/a"\n'
+        config += "sql_steps = true\n"
+    start_with(daemon, config)
+    return calls
+
+
+@case("C8: a cancel waits for the answer to each of the other connectors",
+      ("demo", "grpc", "long_request", "mail", "sms", *BROKERS, *DATABASES))
+def _(daemon: Daemon) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        for kind, args in connectors_at(daemon, silent.getsockname()[1]).items():
+            job = run(daemon, step("it", kind, args) | UNDONE)
+            wait_for_step(daemon, job, "it", "running")
+            daemon.ask("POST", f"/v1/jobs/{job}:cancel", "{}")
+            why = json.dumps(daemon.get(f"/v1/jobs/{job}/why"))
+            # Some connectors wait only five seconds for their server's greeting.
+            require_in_time("waiting_for_answer" in why, f"{kind}: {why}")
+
+
+@case("C8: the undo of a stopped program waits but not that of a user's own http plugin",
+      ("demo", "program"), '[plugin.program]\nany_command = true\ntimeout = "1h"\n')
+def _(daemon: Daemon) -> None:
+    bundled = (daemon.build / "plugins/http.so").read_bytes()
+    own = bundled.replace(b"Send an ", b"Our own ")  # This changes its title.
+    (daemon.place / "plugins/http.so").write_bytes(own)
+    daemon.start()
+    service = Service()
+    service.hold("own")
+    post = {"method": "POST", "url": f"{rest_api(service)}/own", "timeout": "1h"}
+
+    job = run(daemon, step("it", "http.request", post) | UNDONE)
+    service.wait_for_active("own")
+    daemon.stepctl("job", "cancel", job)
+    wait_for_state(daemon, job, "cancelled")
+
+    began = daemon.place / "began"
+    script = {"command": "sh", "arguments": ["-c", f": > {began}; exec sleep 3600"]}
+    for it in (step("it", "program.run", script) | UNDONE,
+               step("it", "program.run_undoable", {"run": script, "undo": {"command": "true"}})):
+        job = run(daemon, it)
+        wait_for("the program runs", began.exists)
+        began.unlink()
+        daemon.stepctl("job", "cancel", job)
+        require_in("30s", reason(daemon, job, "request_in_doubt")["message"])
+        daemon.stepctl("job", "retry", job, "it")
+        require(wait_for_state(daemon, job, "cancelled")["steps"][0]["compensated_in_doubt"], it)
 
 
 @case("C8: a probe that overtakes its request is repeated", ("remote",))
