@@ -10,7 +10,7 @@ steps:
   - id: read
     step: http.request
     retry: {attempts_max: 10}
-    args: {url: {$text: "${args.api}/${url_encode(args.account)}"}}
+    args: {method: GET, url: {$text: "${args.api}/${url_encode(args.account)}"}}
   - id: write
     pivot: true
     step: http.request
