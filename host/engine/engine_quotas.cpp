@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <chrono>
-#include <limits>
 #include <map>
 #include <memory>
 #include <string_view>
@@ -19,7 +18,10 @@ void Engine::State::on(QuotasChanged& event) {
   if (tenants.quotas() && *tenants.quotas() == event.quotas) return;
   if (tenants.quotas()) types_to_offer.emplace(quota_need);
   tenants.set_quotas(std::move(event.quotas));
-  for (auto& [name, tenant] : tenants.all()) update_at_quota(tenant);
+  for (auto& [name, tenant] : tenants.all()) {
+    tenant.passed_over.reset();
+    update_at_quota(tenant);
+  }
   for (auto& [id, active] : jobs) {
     const bool is_affected = std::exchange(active->is_over_quota, false) ||
                              active->state().priority > 0 || !active->permits.empty();
@@ -42,7 +44,8 @@ void Engine::State::update_at_quota(TenantLoad& tenant) {
     ++granted;
     return false;
   });
-  const std::size_t asking = tenant.permit_steps.size() - granted;
+  std::size_t asking = tenant.permit_steps.size() - granted;
+  if (tenant.passed_over && tenant.passed_over->keeps_call_until) ++asking;
   tenant.reserved = asking - std::min(asking, granted);
   const bool is_at_quota = tenant.is_at_quota();
   lanes.set_at_quota(tenant.calls, is_at_quota);
@@ -83,8 +86,7 @@ void Engine::State::take_due_job(LoadedJob loaded) {
   const JobId id = loaded.id;
   const std::string& tenant = loaded.tenant;
   const bool must_wait = tenants.quotas() && find(id) == nullptr &&
-                         (!has_quota_room(tenant) || (quota_backlog.tenants.contains(tenant) &&
-                                                      !quota_backlog.resting.contains(tenant)));
+                         (!has_quota_room(tenant) || quota_backlog.tenants.contains(tenant));
   take_in(std::move(loaded));
   if (ActiveJob* active = must_wait ? find(id) : nullptr) {
     active->is_over_quota = !active->state().definition->is_own;
@@ -113,10 +115,31 @@ bool Engine::State::join_quota_backlog(ActiveJob& active) {
   return active.is_over_quota;
 }
 
+/// The call is kept only for a while, because the limit may be paused or held by long calls.
+void Engine::State::review_passed_over(TenantLoad& tenant) {
+  constexpr Duration call_kept_max = std::chrono::seconds(30);
+  if (!tenant.passed_over) return;
+  const PassedOverStep passed = *tenant.passed_over;
+  tenant.passed_over.reset();
+  ActiveJob* active = find(passed.job);
+  if (active == nullptr || active->leaving) return;
+  const JobState& job = active->state();
+  const SteadyPoint until = passed.keeps_call_until.value_or(now.steady + call_kept_max);
+  if (until <= now.steady || !std::holds_alternative<Ready>(job.steps[passed.step].condition) ||
+      obstacle(job, passed.step, *catalogue) != Obstacle::none) {
+    return touch(*active);  // Its job may leave memory now.
+  }
+  const bool waits = active->permits.waits(passed.step);
+  tenant.passed_over =
+      PassedOverStep{passed.job, passed.step, waits ? std::optional(until) : std::nullopt};
+  if (waits) note_due_in_store(now.wall + (until - now.steady));
+}
+
 /// A step that returns its grant asks again at its turn, with the age that it has (Q2).
 void Engine::State::return_permits_at_quota() {
   for (auto& [name, tenant] : tenants.all()) {
-    if (tenant.permit_steps.empty()) continue;
+    if (tenant.permit_steps.empty() && !tenant.passed_over) continue;
+    review_passed_over(tenant);
     update_at_quota(tenant);
     if (tenant.quota.calls_max == 0 || tenant.running() < tenant.quota.calls_max) continue;
     const auto steps = tenant.permit_steps;
@@ -125,6 +148,8 @@ void Engine::State::return_permits_at_quota() {
       if (!active.permits.is_granted(step)) continue;
       active.permits.release(step, CallHealth::not_made);
       touch(active);
+      if (!tenant.passed_over) tenant.passed_over = PassedOverStep{id, step};
+      if (tenant.passed_over->job == id) continue;
       if (tenant.steps_for_quota() <= steps_per_call() * tenant.quota.calls_max) continue;
       active.is_over_quota = true;
       withdraw_steps(active);
@@ -168,7 +193,7 @@ std::size_t Engine::State::plan_quota_claim() {
     if (!has_quota_room(name)) continue;
     if (std::exchange(stage, Stage::has_room) == Stage::waits_for_room) workers.doubt_backlogs();
     const std::size_t lacks = share - std::min(share, tenants.places_taken_by(name));
-    if (std::min(room + lacks, most) == 0 || quota_backlog.resting.contains(name)) continue;
+    if (std::min(room + lacks, most) == 0) continue;
     stage = Stage::is_being_claimed;
     is_wanted = true;
     lacking += lacks;
@@ -178,21 +203,20 @@ std::size_t Engine::State::plan_quota_claim() {
 
 void Engine::State::claim_quota_backlog() {
   if (quota_backlog.pending || ending || draining) return;
-  std::erase_if(quota_backlog.resting,
-                [this](const auto& each) { return each.second <= now.steady; });
-  for (const auto& [name, until] : quota_backlog.resting) {
-    note_due_in_store(now.wall + (until - now.steady));
+  std::optional<SteadyPoint>& own_until = quota_backlog.own_part_until;
+  if (own_until && *own_until <= now.steady) {
+    own_until.reset();
+    quota_backlog.is_in_doubt = true;
   }
+  if (own_until) note_due_in_store(now.wall + (*own_until - now.steady));
   const std::size_t limit = plan_quota_claim();
   if (limit == 0) return;
-  auto quotas = std::make_shared<ClaimQuotas>(*quotas_for_claim());
-  for (const auto& [name, until] : quota_backlog.resting) {
-    quotas->steps[name] = std::numeric_limits<std::size_t>::max();
-  }
+  auto quotas = quotas_for_claim();
+  const std::string need = own_until ? own_quota_need(foreign_targets) : std::string(quota_need);
   quota_backlog.pending = QuotaBacklog::Claim{quotas, limit, workers.is_claiming()};
   requests.emplace_back(ClaimJobs{.limit = limit,
                                   .held = tenants.held(),
-                                  .backlogs = {{std::string(quota_need), limit}},
+                                  .backlogs = {{need, limit}},
                                   .quotas = std::move(quotas)});
 }
 
@@ -218,8 +242,9 @@ bool Engine::State::take_quota_backlog(JobsClaimed& event) {
     // The host that it is handed to may be at the quota, and would send it back at once.
     plan_hand_over(*active);
     if (!active->hand_over) continue;
-    quota_backlog.resting[active->state().definition->tenant] =
-        now.steady + std::chrono::seconds(1);
+    quota_backlog.own_part_until = now.steady + std::chrono::seconds(1);
+    const std::string part = own_quota_need(foreign_targets);
+    if (std::exchange(quota_backlog.own_part, part) != part) types_to_offer.emplace(quota_need);
   }
   return true;
 }

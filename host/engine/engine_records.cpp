@@ -401,6 +401,10 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
       (head.word == JobWord::queued && !stays_queued) || head.word == JobWord::running;
   if (is_idle && !can_go_on && (!head.needs.empty() || lacks_permit)) head.word = JobWord::waiting;
   head.due = can_go_on ? std::optional(now.wall) : active.due();
+  if (!foreign_targets.empty() && active.awaits_quota() &&
+      (head.needs == quota_need || also_needs.contains(std::string(quota_need)))) {
+    also_needs.insert(own_quota_need(foreign_targets));
+  }
   head.also_needs.assign(also_needs.begin(), also_needs.end());
   return head;
 }
@@ -443,7 +447,8 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
       return false;
     }
   }
-  if (!active.near_bodies.empty() && !is_handed_over(active) && !ending) return false;
+  const bool is_awaited = !active.near_bodies.empty() || active.tenant->keeps_call_for(job.id);
+  if (is_awaited && !is_handed_over(active) && !ending) return false;
   const auto look_at = active.look_at();
   if (!look_at || is_handed_over(active)) return true;
   if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;

@@ -218,6 +218,7 @@ struct Engine::State {
   void hold_for_quota(NewJob& made, const JobDefinition& definition);
   void take_due_job(LoadedJob loaded);
   [[nodiscard]] bool join_quota_backlog(ActiveJob& active);
+  void review_passed_over(TenantLoad& tenant);
   void return_permits_at_quota();
   [[nodiscard]] std::size_t plan_quota_claim();
   void claim_quota_backlog();

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -16,6 +17,14 @@
 
 namespace stepd::engine {
 
+/// This step has returned a limit's grant at the quota. While it waits for the next grant, it keeps
+/// one call of the quota, or a busy limit and a busy quota would never have room together (Q12).
+struct PassedOverStep {
+  JobId job{};
+  StepIndex step = 0;
+  std::optional<SteadyPoint> keeps_call_until{};  // It is set while the step waits for the limit.
+};
+
 /// What one tenant has in the engine.
 struct TenantLoad {
   std::size_t jobs = 0;  // in memory
@@ -27,14 +36,18 @@ struct TenantLoad {
   /// Under a quota of calls, these steps may have a grant or an unanswered request of a limit.
   std::set<std::pair<JobId, StepIndex>> permit_steps{};
   std::size_t reserved = 0;  // So many calls of the quota are kept for those requests.
+  std::optional<PassedOverStep> passed_over{};
+  std::size_t window_bytes = 0;
 
   /// Returns whether the tenant has a quota of calls.
   bool note_permit(JobId job, StepIndex step) {
     if (quota.calls_max != 0) permit_steps.emplace(job, step);
     return quota.calls_max != 0;
   }
-  std::size_t window_bytes = 0;
 
+  [[nodiscard]] bool keeps_call_for(JobId job) const {
+    return passed_over && passed_over->job == job && passed_over->keeps_call_until.has_value();
+  }
   [[nodiscard]] CallLanes::Tenant& lane_share(bool is_own) { return is_own ? own_calls : calls; }
   [[nodiscard]] std::size_t running() const { return calls.taken() + worker_calls.running; }
   [[nodiscard]] bool is_at_quota() const {

@@ -7,6 +7,7 @@ from case import case, main, require, require_in, step, submit, wait_for, wait_f
 from held_calls import (
     PLUGINS, apply, call, reason, start_with_service, submit_all, wait_for_all, wait_for_counts,
 )
+from postgres import Cluster
 from raw_worker import RawWorker
 
 LIMIT = {"kind": "limit", "name": "partner", "step": "api.*"}
@@ -80,6 +81,50 @@ def _(daemon):
     service.release()
     wait_for_all(daemon, jobs.values())
     require(service.names("early") == list(jobs)[:6], service.names())
+
+
+@case("Q12 L1: a step starts although its quota and its limit are always busy", PLUGINS, ONE_CALL)
+def _(daemon):
+    service = start_with_service(daemon)
+    apply(daemon, {**LIMIT, "concurrency": 1})
+    service.hold("calm 1", "calm 2", "calm 3", "later")
+    require_calm_is_called(daemon, service, "calm 1")
+    limited = submit(daemon, job("limited"))
+    submit_all(daemon, {n: job(f"calm {n}") for n in (2, 3)}, *CALM)
+    wait_for_counts(daemon, PATH, running=1, waiting=3)
+    service.hold("busy")
+    submit_all(daemon, {name: job(name, "free.call") for name in ("busy", "later")})
+    service.wait_for_active("busy", "calm 1")
+    service.release("calm 1")
+    service.wait_for_active("busy", "calm 2")
+
+    service.release("busy")
+    wait_for_counts(daemon, PATH, running=1, waiting=2)
+    service.release("calm 2")
+
+    service.wait_for_active("later", "calm 3")
+    require("limited" in service.names(), service.names())
+    wait_for_state(daemon, limited, "succeeded")
+    service.release()
+
+
+@case("Q12 N8: a host passes the jobs in a backlog that need another host", PLUGINS, ONE_CALL)
+def _(daemon):
+    service = start_with_service(daemon)
+    daemon.stop()
+    with Cluster(daemon) as cluster:
+        cluster.add(plugins=("remote",))
+        cluster.add(plugins=("demo",), config=ONE_CALL)
+        blocked, free = cluster.start()
+        fill_quota(blocked, service)
+        older = submit_all(blocked, {n: job("older") for n in range(3)})
+
+        newer = submit_all(free, {n: {"steps": [step("it", "demo.noop")]} for n in range(8)})
+
+        wait_for_all(free, newer.values())
+        require(not free.get("/v1/workers")["backlogs"], "the jobs seem to wait for a step type")
+        service.release()
+        wait_for_all(free, older.values())
 
 
 @case("Q12 L1: a step of a worker returns its permit at the quota too", PLUGINS, ONE_CALL)

@@ -11,7 +11,7 @@ namespace stepd::http {
 namespace {
 
 std::string_view backlog_reason(const engine::Catalogue& catalogue, std::string_view needs) {
-  if (needs == engine::quota_need) return "slot";
+  if (needs.starts_with(engine::quota_need)) return "slot";
   const engine::StepType* type = catalogue.find(engine::needed_type(needs));
   if (type == nullptr) return "type";
   if (type->pool == engine::PoolState::vacant) return "worker";
