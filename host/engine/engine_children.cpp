@@ -88,7 +88,12 @@ NewJob Engine::State::child_of(const JobState& job, StepIndex step, const Spawn&
     definition.priority = job.priority;
   }
   if (const auto trace = trace_of(job)) definition.trace = trace->call(job.steps[step].last_call);
-  // A timeout is not inherited: it reaches the children as a rollback (G4).
+  if (definition.enclosure && !settings.simulates_waits &&
+      inherits_timeout(job, step, definition)) {
+    definition.deadline = std::max(Duration(1), end_of_deadline(job) - now.wall);
+    definition.enclosure->times_out = true;
+  }
+  // Otherwise a timeout is not inherited: it reaches the children as a rollback (G4).
   if (job.definition->deadline && !job.past_pivot && !is_cleanup(definition) &&
       !has_timeout(*job.definition)) {
     const Duration left = end_of_deadline(job) - now.wall;

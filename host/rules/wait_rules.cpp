@@ -20,10 +20,13 @@ Occurrence awaited_instant(const JobState& job, StepIndex step) {
 bool has_only_waits_left(const JobState& job) {
   for (StepIndex step = 0; step < job.steps.size(); ++step) {
     const StepDefinition& definition = job.definition->steps[step];
-    const bool is_left = job.progress.active.contains(step) ||
-                         std::holds_alternative<Pending>(job.steps[step].condition);
-    const bool has_work = is_left || job.steps[step].children.open;
-    if (has_work && !definition.is_finally && !only_waits(definition)) return false;
+    if (definition.is_finally) continue;
+    const bool is_left =
+        std::holds_alternative<Pending>(job.steps[step].condition) || job.steps[step].children.open;
+    if (job.progress.active.contains(step) ? !may_end_by_wait(definition)
+                                           : is_left && !only_waits(definition)) {
+      return false;
+    }
   }
   return !job.gate && contains_wait(*job.definition);
 }
@@ -72,6 +75,17 @@ bool only_waits(const StepDefinition& step) {
          std::ranges::all_of(body_jobs(step), [](const JobDefinition* job) {
            return std::ranges::all_of(job->steps, only_waits);
          });
+}
+
+bool may_end_by_wait(const StepDefinition& step) {
+  const auto is_race = [](const Branch& branch) { return !branch.racers.empty(); };
+  return only_waits(step) ||
+         (step.flow && std::ranges::all_of(step.flow->branches, is_race) && contains_wait(step));
+}
+
+bool inherits_timeout(const JobState& job, StepIndex step, const JobDefinition& racer) {
+  return may_time_out(job) && !job.backward && may_end_by_wait(job.definition->steps[step]) &&
+         !std::ranges::all_of(racer.steps, only_waits);
 }
 
 std::optional<Occurrence> end_of_wait(const JobState& job, StepIndex step) {

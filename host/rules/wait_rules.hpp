@@ -27,6 +27,12 @@ inline constexpr Occurrence not_occurred{.at = TimePoint::max()};
 [[nodiscard]] bool contains_wait(const JobDefinition& job);
 /// The step and its bodies call nothing but waits, and have no `until`.
 [[nodiscard]] bool only_waits(const StepDefinition& step);
+/// The step only waits, or is a race that a wait can win.
+[[nodiscard]] bool may_end_by_wait(const StepDefinition& step);
+/// The step is a race that may outlast its job's timeout. This racer has work, which must stop on
+/// time even if no slot is free to decide the race, so it gets that timeout too (E14).
+[[nodiscard]] bool inherits_timeout(const JobState& job, StepIndex step,
+                                    const JobDefinition& racer);
 
 /// Returns when the wait has ended, or the earliest time at which it can end as far as its journal
 /// knows. Absent: something else has ended the step, such as an operator.

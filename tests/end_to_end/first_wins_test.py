@@ -72,9 +72,10 @@ def _(daemon):
     daemon.start()
     limit = now() + datetime.timedelta(seconds=8)
     timed = {"timeout": "8s", "catch": {"codes": ["timed_out"], "output": "too late"}}
+    chase = {"id": "chase", "steps": [event("never"), step("work", "demo.noop")]}
     jobs = [start(daemon, **body) for when in ("early", "tardy") for body in (
         {"steps": [step("work", "demo.noop"), event(f"{when}1")], "output": "in time", **timed},
-        {"race": [event("never"), event(f"{when}2")], "output": "in time", **timed},
+        {"race": [chase, event(f"{when}2")], "output": "in time", **timed},
         {"race": [until(limit), event(f"{when}3")], "output": {"$ref": "/output/winner"}})]
     early, tardy = ([f"{when}{number}" for number in (1, 2, 3)] for when in ("early", "tardy"))
     waits_for(daemon, *early, *tardy)

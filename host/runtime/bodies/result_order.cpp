@@ -9,6 +9,7 @@
 #include "host/model/quota.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/wait_rules.hpp"
+#include "host/runtime/flow_progress.hpp"
 
 namespace stepd::runtime {
 namespace {
@@ -109,8 +110,7 @@ class EndFinder {
       return std::min(*end, Occurrence{.at = given->event.at, .event = given->event.number.value});
     }
     if (definition.flow) {
-      const engine::Branch& branch = engine::branch_in(job, step);
-      const bool ends_with_bodies = branch.racers.empty() && !branch.until;
+      const bool ends_with_bodies = !engine::branch_in(job, step).until;
       if (only_waits(definition) || (ends_with_bodies && contains_wait(definition))) {
         return of_bodies(job, step);
       }
@@ -230,7 +230,7 @@ OrderedResults results_in_order(const FlowCall& call, std::uint32_t seen,
 engine::Outcome within_timeout(const FlowCall& call, engine::Outcome outcome) {
   const std::optional<engine::TimePoint>& limit = call.request.deadline;
   if (!limit || call.now < *limit || call.simulates_waits) return outcome;
-  if (!engine::has_timeout(*call.request.flow_job) || !only_waits(call.step())) return outcome;
+  if (!engine::has_timeout(*call.request.flow_job) || !may_end_by_wait(call.step())) return outcome;
   const auto loaded = call.reader.find(call.request.id.job);
   if (!loaded) return outcome;
   const engine::JobState job = engine::fold(*loaded);
@@ -239,7 +239,13 @@ engine::Outcome within_timeout(const FlowCall& call, engine::Outcome outcome) {
     return {.kind = engine::OutcomeKind::suspended,
             .wait = engine::Wait{.key = std::string(engine::timed_out_code)}};
   }
-  if (outcome.wait && !outcome.wait->due) outcome.wait->due = next_look(call.now, *limit);
+  if (!outcome.wait || outcome.wait->due) return outcome;
+  // A race that has its winner only waits for the losers, which may be parked for long.
+  constexpr engine::Duration rarely = std::chrono::hours(1);
+  const auto progress = load_progress(call, engine::Phase::execute);
+  const bool is_won = progress && !progress->previous.empty();
+  outcome.wait->due =
+      is_won ? engine::Due{.at = call.now + rarely, .span = rarely} : next_look(call.now, *limit);
   return outcome;
 }
 
