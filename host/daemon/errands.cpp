@@ -101,10 +101,9 @@ void take_over_dump(const std::string& url, bool keeps_tokens) {
     throw std::runtime_error("there are no jobs in PostgreSQL at " + place +
                              "; restore the dump first, or name another database (--store)");
   }
-  const storage::PostgresStore store(url, {.is_moved = true, .keeps_tokens = keeps_tokens});
-  if (store.was_copy() && !keeps_tokens) {
-    log::info("all tokens are revoked; create new ones with: stepctl token add");
-  }
+  const auto warn = [](const std::string& sentence) { log::warn(sentence); };
+  const storage::PostgresStore store(
+      url, {.is_moved = true, .listeners = {.on_warning = warn}, .keeps_tokens = keeps_tokens});
   log::info("jobs go on here once stepd is started" + log::field("store", place));
 }
 

@@ -9,7 +9,7 @@
 namespace stepd::daemon {
 
 /// The state folder or database was moved from elsewhere, and nobody else goes on with its jobs.
-/// A database loses its tokens, unless they are to be kept (X38).
+/// A dump of running hosts loses its tokens, unless they are to be kept (X38).
 void take_over_moved(const Config& config, bool keeps_tokens);
 
 /// Moves the SQLite store of the state folder into PostgreSQL, or undoes that.

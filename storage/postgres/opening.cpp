@@ -23,24 +23,49 @@ void require_all_settled(Connection& connection) {
                        "jobs (" +
                        std::to_string(unsettled) +
                        "). They would run twice if the original runs, too. If it will never run "
-                       "again, run `stepd --moved` once with the same store, and start as before. "
-                       "That revokes all tokens, unless you add --keep-tokens");
+                       "again, run `stepd --moved` once with the same store, and start as before");
 }
 
-/// Tokens are not revoked unasked, because a major upgrade of the server also looks like a copy.
-void require_no_tokens(Connection& connection) {
-  if (connection.query("SELECT 1 FROM token WHERE revoked_at IS NULL LIMIT 1").empty()) return;
-  throw StoreError(
-      StoreError::Kind::broken,
-      "PostgreSQL at " + describe(connection.url()) +
-          ": the store is a copy, or was restored or upgraded, and has tokens that "
-          "may have been revoked since. Run `stepd --moved` once with the same store to "
-          "revoke them all, or add --keep-tokens if the copy is up to date");
+bool has_unrevoked_tokens(Connection& connection) {
+  return !connection.query("SELECT 1 FROM token WHERE revoked_at IS NULL LIMIT 1").empty();
+}
+
+/// Such a copy lacks what its hosts did afterwards. pg_upgrade loses nothing, and is the only way
+/// in which a row comes to be older than its table.
+bool is_dump_of_running_hosts(Connection& connection) {
+  const Rows hosts = connection.query(R"sql(
+SELECT 1 FROM host, pg_type
+WHERE typrelid = 'host'::regclass AND age(host.xmin) <= age(pg_type.xmin))sql");
+  return !hosts.empty();
+}
+
+/// Tokens are not revoked unasked, because that cannot be undone.
+void require_no_stale_tokens(Connection& connection) {
+  if (!has_unrevoked_tokens(connection) || !is_dump_of_running_hosts(connection)) return;
+  throw StoreError(StoreError::Kind::broken,
+                   "PostgreSQL at " + describe(connection.url()) +
+                       ": the store is a copy that was made while hosts ran, and has tokens that "
+                       "may have been revoked since. If the original will never run again, run "
+                       "`stepd --moved` once with the same store to "
+                       "revoke them all, or add --keep-tokens if the copy is up to date");
 }
 
 void require_harmless_copy(Connection& connection) {
+  require_no_stale_tokens(connection);
   require_all_settled(connection);
-  require_no_tokens(connection);
+}
+
+void revoke_stale_tokens(Connection& connection) {
+  if (!has_unrevoked_tokens(connection)) return;
+  if (!is_dump_of_running_hosts(connection)) {
+    return connection.warn(
+        "this copy keeps its tokens. If the original has run since, revoke again those that were "
+        "revoked there");
+  }
+  connection.send(std::string("UPDATE token SET revoked_at = ") + database_now +
+                  " WHERE revoked_at IS NULL");
+  connection.send("DELETE FROM session");
+  connection.warn("all tokens are revoked; create new ones with: stepctl token add");
 }
 
 /// It ends no session that holds the lock: that may be `stepd --move-jobs`.
@@ -98,11 +123,7 @@ void take_over_copy(Connection& connection, const PostgresOptions& options) {
     if (!store || !store->is_copy) return transaction.discard();
     if (!options.is_moved) require_harmless_copy(connection);
     if (store->version < schema_version) set_replica_identities(connection);
-    if (!options.keeps_tokens) {
-      connection.send(std::string("UPDATE token SET revoked_at = ") + database_now +
-                      " WHERE revoked_at IS NULL");
-      connection.send("DELETE FROM session");
-    }
+    if (!options.keeps_tokens) revoke_stale_tokens(connection);
     transaction.raise_numbers();
     renew_mark(connection);
     end_all_hosts(transaction);

@@ -181,6 +181,12 @@ def _(daemon):
             require((asked.returncode == 0) == bool(flags), f"{name}: {asked}")
             require_in(["has tokens", "--keep-tokens"], checked.stdout + checked.stderr)
 
+        server.sql("CREATE DATABASE moved TEMPLATE stepd OWNER stepd", database="postgres")
+        moved = cluster.add(server.url_of("moved"))  # No host ran while this copy was made.
+        moved.start()
+        moved.stepctl("--token-file", token, "job", "list")
+        require_in("keeps its tokens", log_of(moved))
+
 
 @case("N9: a drained host gives back the messages that RabbitMQ has sent ahead", ("rabbitmq",))
 def _(daemon):
