@@ -185,10 +185,12 @@ void fields(A& archive, typename A::template Field<CatchFilter> filter) {
 
 template <class A>
 void fields(A& archive, typename A::template Field<Enclosure> enclosure) {
-  auto& [outermost, message, past_pivot, catches, is_cleanup, is_in_cleanup, times_out] = enclosure;
+  auto& [outermost, message, past_pivot, catches, is_cleanup, is_in_cleanup, times_out,
+         precedes_finally] = enclosure;
   archive(outermost, message, past_pivot, catches);
   archive.since(13, is_cleanup);
   archive.since(14, is_in_cleanup, times_out);
+  archive.since(15, precedes_finally);
 }
 
 template <class A>

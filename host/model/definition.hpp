@@ -115,6 +115,7 @@ struct Enclosure {
   bool is_cleanup = false;             // It never rolls back (G1, G2).
   bool is_in_cleanup = false;          // A job around it is a cleanup body.
   bool times_out = false;              // Its deadline is the `timeout` of its step (G4).
+  bool precedes_finally = false;       // The `finally` of a job around it is still to come (C8).
   friend bool operator==(const Enclosure&, const Enclosure&) = default;
 };
 

@@ -9,6 +9,7 @@
 #include "host/model/id.hpp"
 #include "host/model/message.hpp"
 #include "host/model/outcome.hpp"
+#include "host/model/rare.hpp"
 
 /// The life of one step, in one phase ("States" in RULES.md):
 ///
@@ -197,6 +198,7 @@ struct StepState {
   bool has_returned = false;               // Its function has returned, and the host ends it (H4).
   Duration request_timeout{};              // It was recorded with the last call (C8).
   std::optional<Unanswered> unanswered{};
+  Rare<Abandoned> abandoned{};      // It returns to this once it has waited out its request (C8).
   bool is_output_left_out = false;  // Its output, or a part of it, was too large to keep (F4).
   bool has_unseen_event = false;    // No code has had the event of its last wait (E12).
   TimePoint wait_ended_at{};        // A bundled wait was due or woken then (E13).

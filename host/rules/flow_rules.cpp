@@ -100,6 +100,8 @@ Enclosure enclosure_for(const JobState& job, StepIndex step, Enclosure own) {
     own.message->chain = letter->chain;
   }
   own.is_in_cleanup = outer && (outer->is_cleanup || outer->is_in_cleanup);
+  own.precedes_finally = (outer && outer->precedes_finally) ||
+                         (finally_of(*job.definition) && !job.definition->steps[step].is_finally);
   if (own.is_cleanup) own.past_pivot = true;
   if (!job.past_pivot || own.is_cleanup) {
     own.catches.clear();

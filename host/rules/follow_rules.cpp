@@ -276,6 +276,10 @@ Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budg
   if (job.backward) {
     for (const StepIndex step : job.progress.to_undo) entries.push_back(begin_to_undo(job, step));
   }
+  if (entries.empty() && job.backward && job.progress.open == 0) {
+    wait_before_finally(entries, job, rules.now);
+    if (!job.progress.active.empty()) return entries;
+  }
   if (entries.empty()) return finish(job);
   return entries;
 }

@@ -120,6 +120,11 @@ class Fold {
     step.crashes_in_row = entry.crashes_in_row;
     step.lost_in_row = entry.lost_in_row;
     step.unanswered = entry.unanswered;
+    if (is_any_of<Abandoned>(step.condition) && is_any_of<Suspended>(entry.to)) {
+      step.abandoned = std::get<Abandoned>(step.condition);
+    } else if (step.abandoned && !is_active(entry.to)) {
+      step.abandoned = {};
+    }
     if (!entry.output.empty()) step.output = entry.output;
     // An instance waits again: it is done with the letter in its hand.
     if (is_any_of<Suspended>(entry.to)) step.letter.reset();

@@ -19,25 +19,33 @@ bool takes_part_in_undo(const JobState& job, StepIndex step) {
          cleans_up(*job.definition);
 }
 
+bool is_before_finally(const JobDefinition& job) {
+  return finally_of(job) || (job.enclosure && job.enclosure->precedes_finally);
+}
+
 /// A `finally`, or the next job of a queue, relies on the job's requests being over.
 bool has_follower(const JobDefinition& job) {
-  return finally_of(job) ||
+  return is_before_finally(job) ||
          (job.admission && (!job.admission->queue.empty() || job.admission->inherited));
 }
 
 /// A program may run for hours, so a rollback stops it. A request that it has sent goes on.
 bool runs_program(const StepDefinition& step) { return step.type.starts_with("program.run"); }
 
-bool is_unanswered(const Outcome& outcome) {
-  // With these codes, connectors report a lost answer as a temporary failure.
+/// With these codes, connectors report a lost answer.
+bool tells_of_lost_answer(const Error& error) {
   constexpr std::array<std::string_view, 7> codes{
       "broken_answer", "connection_lost", "http_502", "http_504",
       "no_answer",     "not_confirmed",   "timed_out"};
+  return std::ranges::count(codes, error.code) != 0;
+}
+
+bool is_unanswered(const Outcome& outcome) {
   constexpr std::array kinds{OutcomeKind::effect_unknown, OutcomeKind::timed_out,
                              OutcomeKind::crashed,        OutcomeKind::lost,
                              OutcomeKind::cancelled,      OutcomeKind::interrupted};
   if (outcome.kind != OutcomeKind::retry) return std::ranges::count(kinds, outcome.kind) != 0;
-  return !outcome.no_effect && std::ranges::count(codes, outcome.error.code) != 0;
+  return !outcome.no_effect && tells_of_lost_answer(outcome.error);
 }
 
 void expect_request_until(StepMoved& entry, Due due) {
@@ -51,7 +59,9 @@ void expect_request_until(StepMoved& entry, Due due) {
 Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
                             const text::JsonText& args, const Catalogue& catalogue) {
   const bool is_undone = kind == StepKind::saga || takes_part_in_undo(job, step);
-  if (!is_undone && !has_follower(*job.definition)) return {};
+  if (!is_undone && !has_follower(*job.definition) && !known_snapshot(job, step).offers_probe) {
+    return {};
+  }
   const StepDefinition& definition = job.definition->steps[step];
   const auto found = catalogue.connectors.find(definition.type);
   if (found == catalogue.connectors.end()) return {};
@@ -72,8 +82,10 @@ Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
 }
 
 bool is_awaited_request(const JobState& job, StepIndex step) {
-  return job.steps[step].request_timeout != Duration{} &&
-         !runs_program(job.definition->steps[step]);
+  if (job.steps[step].request_timeout == Duration{}) return false;
+  const bool is_only_probed = known_snapshot(job, step).offers_probe &&
+                              !takes_part_in_undo(job, step) && !has_follower(*job.definition);
+  return !is_only_probed && !runs_program(job.definition->steps[step]);
 }
 
 Stopping stop_for_rollback(const JobState& job, StepIndex step, StopCause cause) {
@@ -91,7 +103,15 @@ void note_unanswered(StepMoved& entry, const JobState& job, const Outcome& outco
   // A 502 mostly comes from a service that restarts, and must not slow down every rollback.
   const bool undoes = entry.phase == Phase::compensate || cleans_up(*job.definition);
   if (undoes && outcome.error.code == "http_502") return;
-  if (takes_part_in_undo(job, entry.step)) expect_request_until(entry, {now + timeout, timeout});
+  // A service that itself reports an unknown effect has ended the request, so it may be probed.
+  // Over gRPC, a lost answer comes as a status.
+  const bool delays_probe =
+      known_snapshot(job, entry.step).offers_probe &&
+      (outcome.kind != OutcomeKind::effect_unknown || tells_of_lost_answer(outcome.error) ||
+       outcome.error.code.starts_with("grpc_"));
+  if (delays_probe || takes_part_in_undo(job, entry.step) || is_before_finally(*job.definition)) {
+    expect_request_until(entry, {now + timeout, timeout});
+  }
 }
 
 bool suspend_if_unanswered(StepMoved& entry) {
@@ -120,6 +140,19 @@ std::optional<StepMoved> before_next_request(const JobState& job, StepIndex step
   return entry;
 }
 
+void wait_before_finally(Entries& entries, const JobState& job, TimePoint now) {
+  if (!is_before_finally(*job.definition) || undone_job(*job.definition)) return;
+  for (StepIndex step = 0; step < job.steps.size(); ++step) {
+    const StepState& state = job.steps[step];
+    if (!state.unanswered || state.unanswered->due.at <= now) continue;
+    if (!std::holds_alternative<Abandoned>(state.condition) || state.effect == Effect::none) {
+      continue;
+    }
+    StepMoved entry = moved(job, step, state.condition);
+    if (suspend_if_unanswered(entry)) entries.emplace_back(std::move(entry));
+  }
+}
+
 bool waits_out_request(const StepState& step) {
   const auto* suspended = std::get_if<Suspended>(&step.condition);
   return suspended != nullptr && step.unanswered && suspended->wait.due == step.unanswered->due;
@@ -127,6 +160,7 @@ bool waits_out_request(const StepState& step) {
 
 StepMoved woken(const JobState& job, StepIndex step) {
   StepMoved entry = moved(job, step, Ready{});
+  if (job.steps[step].abandoned) entry.to = *job.steps[step].abandoned;
   if (entry.unanswered && waits_out_request(job.steps[step])) {
     entry.unanswered->is_waited_out = true;
   }
@@ -144,8 +178,9 @@ std::optional<Reason> reason_of_request(const JobState& job, StepIndex step) {
   if (state.unanswered && waits_out_request(state)) {
     return Reason{.step = id,
                   .code = "request_in_doubt",
-                  .message = "a request got no answer, so the next call gives the service " +
-                             text::to_text(state.unanswered->due.span) +
+                  .message = "a request got no answer, so " +
+                             std::string(state.abandoned ? "finally" : "the next call") +
+                             " gives the service " + text::to_text(state.unanswered->due.span) +
                              " to finish it; if you know that it is over, retry this step by name",
                   .until = state.unanswered->due.at};
   }

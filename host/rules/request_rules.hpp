@@ -32,10 +32,14 @@ bool suspend_if_unanswered(StepMoved& entry);
 [[nodiscard]] std::optional<StepMoved> before_next_request(const JobState& job, StepIndex step,
                                                            const Rulebook& rules);
 
+/// At the end of a rollback that a `finally` follows, suspends each abandoned step whose service
+/// may still work on a request.
+void wait_before_finally(Entries& entries, const JobState& job, TimePoint now);
+
 /// The step is suspended because of an unanswered request.
 [[nodiscard]] bool waits_out_request(const StepState& step);
 
-/// Makes a waiting step ready. If it has waited out a request, it does not do so again.
+/// Makes a waiting step ready, or abandoned if it was. It does not wait out a request twice.
 [[nodiscard]] StepMoved woken(const JobState& job, StepIndex step);
 
 /// The step's compensation has begun although a request of its execute was never answered.

@@ -377,6 +377,10 @@ class VerbRules {
   }
 
   void begin_again(StepIndex step) {
+    if (job_.steps[step].abandoned) {
+      entries_.emplace_back(woken(job_, step));
+      return;
+    }
     // Parked on the way forward, though the job has turned back: its record was not taken (C3).
     if (job_.backward && job_.steps[step].phase == Phase::execute) {
       entries_.push_back(moved(job_, step, Abandoned{AbandonReason::turned_back, {}}));

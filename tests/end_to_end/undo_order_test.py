@@ -115,6 +115,43 @@ def _(daemon: Daemon) -> None:
         require(wait_for_state(daemon, job, "cancelled")["steps"][0]["effect"] == "done", job)
 
 
+@case("C8: a finally waits for nested and for unanswered requests", PLUGINS, PATIENT)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    service, lossy = Service(), Recorder()
+    api = rest_api(service)
+
+    def post(url: str) -> Json:
+        return {"step": "http.request", "args": {"method": "POST", "url": url}}
+
+    def nested(it: Json) -> Json:
+        return {"id": "each", "for_each": [1], "steps": [{"id": "block", "steps": [it]}]}
+
+    ending = {"finally": post(f"{api}/exit")}
+    lossy.script = [None, None, None]
+    lost = {"id": "it", "retry": ONCE, **post(lossy.url)}
+    jobs = [run(daemon, it, **ending) for it in (lost, nested(lost))]
+    waits = {job: reason(daemon, job, "request_in_doubt") for job in jobs}
+    alone = wait_for_state(daemon, run(daemon, lost), "failed")
+    daemon.kill()
+    daemon.start()
+    service.hold("put")
+    held = run(daemon, nested({"id": "it", **post(f"{api}/put")}), **ending)
+    service.wait_for_active("put")
+    daemon.stepctl("job", "cancel", held)
+    reason(daemon, held, "waiting_for_answer")
+    require(not service.names("exit"), service.calls)
+
+    service.release()
+    wait_for_state(daemon, held, "cancelled")
+    for job, wait in waits.items():
+        daemon.stepctl("job", "retry", job, wait.get("path") or "it")
+        wait_for_state(daemon, job, "failed", "compensated")
+    require(len(service.names("exit")) == len(lossy.requests) == 3, service.calls)
+    first = shown(daemon, jobs[0])["steps"][0]
+    require(first["error"]["code"] == alone["steps"][0]["error"]["code"], first)
+
+
 @case("C8: an undo waits after a timeout or a kill and is shown as made in doubt", PLUGINS, PATIENT)
 def _(daemon: Daemon) -> None:
     daemon.start()
@@ -258,8 +295,19 @@ def _(daemon: Daemon) -> None:
     server = Recorder()
     server.script = [None, (200, {}, b'{"outcome": "no_effect"}'),
                      (200, {}, b'{"outcome": "succeeded", "output": 7}')]
+    plain = Recorder()
+    plain.script = list(server.script)
     start_with(daemon, f'[plugin.remote.steps."shop.pay"]\nurl = "{server.url}"\n'
-               'compensate = true\nprobe = true\ntimeout = "1h"\nretry = {initial = "1ms"}\n')
+               'compensate = true\nprobe = true\ntimeout = "1h"\nretry = {initial = "1ms"}\n'
+               f'[plugin.remote.steps."shop.note"]\nurl = "{plain.url}"\n'
+               'probe = true\ntimeout = "1h"\nretry = {initial = "1ms"}\n')
+
+    job = run(daemon, step("it", "shop.note"))
+    reason(daemon, job, "request_in_doubt")
+    daemon.stepctl("job", "retry", job, "it")
+    wait_for_state(daemon, job, "succeeded")
+    phases = [json.loads(each.body)["phase"] for each in plain.requests]
+    require(phases == ["execute", "probe", "probe"], phases)
 
     job = run(daemon, step("it", "shop.pay"))
     reason(daemon, job, "request_in_doubt")

@@ -338,6 +338,14 @@ TEST_CASE("G1 G2 G3 G4: each new field alone makes a definition of format 14 and
   CHECK(encode(with({.body = body}, &StepDefinition::compensation)).front() == 13);
 }
 
+TEST_CASE("C8: a body that precedes a finally is of format 15 and reads back") {
+  JobDefinition job{.name = "t", .steps = {{.id = "a", .type = "demo.a"}}};
+  job.enclosure = Enclosure{.precedes_finally = true};
+
+  CHECK(encode(job).front() == 15);
+  CHECK(decode_definition(encode(job)) == job);
+}
+
 TEST_CASE("K1 Q1: only records with a gate are of format 9") {
   const JobDefinition plain{.name = "t", .steps = {{.id = "a", .type = "demo.a"}}};
   JobDefinition job = plain;
