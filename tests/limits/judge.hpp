@@ -111,6 +111,11 @@ class Judge {
     engine::SteadyPoint granted_at{};  // when it was last seen with an unused grant
     engine::SteadyPoint asked_at{};    // when it was last seen with a new request
     engine::SteadyPoint held_at{};     // when it was last seen with any holder
+    bool has_had_bystander = false;    // One has waited since the last trial began (Q17).
+
+    [[nodiscard]] bool is_bystander(const std::string& tenant) const {
+      return failed_tenants.size() == 1 && !failed_tenants.contains(tenant);
+    }
   };
   struct Ending {
     engine::CallId call{};
@@ -141,6 +146,7 @@ class Judge {
   // judge_permits.cpp: permit rows and firings
   void check_counts(storage::Reader& reader);
   void check_waiters(const Name& name, const storage::PermitCounts& counts);
+  void note_waiter(const Job& job, const engine::Permit& permit);
   void note_queue_request(Job& job, const engine::Permit& permit);
   void check_debounced_waiters() const;
   void check_resting_job(const Job& job) const;

@@ -38,6 +38,7 @@ void Judge::check_counts(storage::Reader& reader) {
       if (permit.state == PermitState::dropped) continue;
       add_permit(counts_[{permit.owner}], permit, false);
       if (permit.key) add_permit(counts_[{permit.owner, permit.key}], permit, true);
+      if (permit.state != PermitState::used) note_waiter(job, permit);
     }
   }
   std::map<Name, storage::PermitCounts> stored;
@@ -58,6 +59,13 @@ void Judge::check_counts(storage::Reader& reader) {
     const auto known = before.find(name);
     if (known != before.end() && known->second.waiting != 0) continue;
     gauge_of(name).granted_at = gauge_of(name).held_at = clock_.now.steady;
+  }
+}
+
+void Judge::note_waiter(const Job& job, const Permit& permit) {
+  for (const Name& name : {Name{permit.owner}, Name{permit.owner, permit.key}}) {
+    Gauge& gauge = gauge_of(name);
+    if (gauge.is_bystander(job.state.definition->tenant)) gauge.has_had_bystander = true;
   }
 }
 

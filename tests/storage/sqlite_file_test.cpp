@@ -403,7 +403,7 @@ TEST_CASE("the write-ahead log stays bounded without tidying", "[storage]") {
   const auto wal = std::filesystem::file_size(sqlite_file(folder.path()).string() + "-wal");
   // Creating the schema takes about 100 pages at once, and the jobs take over 1000 together.
   CHECK(wal < std::uintmax_t{150} * 4096);
-  CHECK(store.claim(epoch, noon, 1000).jobs.size() == 200);
+  for (int half = 0; half < 2; ++half) CHECK(store.claim(epoch, noon, 100).jobs.size() == 100);
 }
 
 TEST_CASE("a write-ahead log written beforehand does not grow up to its limit", "[storage]") {
