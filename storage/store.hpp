@@ -410,6 +410,7 @@ class Reader : public PermitReader {
   [[nodiscard]] virtual std::vector<JobId> unsettled_children(JobId parent,
                                                               engine::StepIndex step) = 0;
   /// The same, as key and job, without those that read `waiting` and are not due by `now`.
+  /// Those that wait in a quota's backlog, for a step type or for a permit are included.
   [[nodiscard]] virtual std::vector<ChildLine> busy_children(StepOfJob step, TimePoint now) = 0;
   /// The oldest body that needs attention in the tree of this outermost job (B2).
   [[nodiscard]] virtual std::optional<JobId> troubled_body(JobId outermost) = 0;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "host/model/damage.hpp"
+#include "host/rules/wait_rules.hpp"
 #include "host/runtime/bodies/result_order.hpp"
 #include "host/runtime/bodies/unseen_events.hpp"
 #include "host/runtime/flow_step.hpp"
@@ -23,7 +24,9 @@ engine::Outcome run_phase(const FlowCall& call) try {
   }
   engine::Outcome outcome = compensate_flow(call);
   UnseenEvents unseen(call.reader);
-  if (!call.step().flow && !outcome.wait) unseen.add_function(call);
+  const bool takes_results =
+      !call.step().flow || (!call.branch().racers.empty() && engine::contains_wait(call.step()));
+  if (takes_results && !outcome.wait) unseen.add_untaken(call);
   return unseen.returned_with(std::move(outcome));
 } catch (const engine::DamagedRecord& damage) {
   return engine::outcome_of_damage(damage, call.request.phase);

@@ -115,6 +115,47 @@ def _(daemon):
     require(available(daemon) == ["unread", "unused"], available(daemon))
 
 
+@case("E12: a race that is compensated before it has a winner returns its events", PLUGINS)
+def _(daemon):
+    daemon.start()
+    send(daemon, "won", "a")
+    saga = {"id": "saga", "steps": [event("no"), step("work", "demo.undoable", {"note": "x"})]}
+    job = submit(daemon, {"expressions": True, "steps": [
+        {"id": "decided", "race": [event("won"), saga]},
+        {"id": "open", "race": [saga, {"id": "both", "steps": [event("a"), event("b")]}]}]})
+    waits_for(daemon, "b")
+
+    daemon.ask("POST", f"/v1/jobs/{job}:cancel", "{}")
+
+    wait_for_state(daemon, job, "cancelled")
+    require(available(daemon) == ["a"], available(daemon))
+
+
+@case("E14: a paused wait.event takes an event only if it came before the timeout", PLUGINS)
+def _(daemon):
+    daemon.start()
+    span = datetime.timedelta(seconds=5)
+    limit = now() + span
+    jobs = [start(daemon, step="wait.event",
+                  args={"key": key, "timeout": "5s", "on_timeout": "go_on"})
+            for key in ("early", "tardy")]
+    for job in jobs:
+        wait_for_step(daemon, job, "it", "suspended")
+        daemon.ask("POST", f"/v1/jobs/{job}:pause", "{}")
+    all_over = now() + span
+    send(daemon, "early")
+    require_in_time(now() < limit, "the early event is late")
+    wait_for("the timeouts have passed", lambda: now() > all_over)
+
+    send(daemon, "tardy")
+    for job in jobs:
+        daemon.ask("POST", f"/v1/jobs/{job}:resume", "{}")
+
+    results = [output(daemon, job)["timed_out"] for job in jobs]
+    require(results == [False, True], results)
+    require(available(daemon) == ["tardy"], available(daemon))
+
+
 @case("G3: a racer that is skipped without an output leaves the race", PLUGINS)
 def _(daemon):
     daemon.start()

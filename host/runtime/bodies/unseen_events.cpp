@@ -98,8 +98,8 @@ void UnseenEvents::add_body(engine::JobId body) try {
   return;  // Nothing is decided from a damaged record (D10).
 }
 
-/// The turn in which a function returns or fails saves no checkpoint, but has had its results.
-void UnseenEvents::add_function(const FlowCall& call) {
+/// The call in which a function or race ends saves no checkpoint, but has had its results.
+void UnseenEvents::add_untaken(const FlowCall& call) {
   const storage::StepOfJob step{.job = call.request.id.job, .step = call.request.step_index};
   const auto progress = stored_progress(reader_, step, engine::Phase::execute);
   const auto loaded = progress ? reader_.find(step.job) : std::nullopt;

@@ -14,8 +14,8 @@ class UnseenEvents {
 
   /// Adds the events in the tree of this settled body after which no step has acted.
   void add_body(engine::JobId body);
-  /// Adds those of the results that a function, which is being compensated, was never given.
-  void add_function(const FlowCall& call);
+  /// Adds those of the results that a function or race, which is being compensated, never took.
+  void add_untaken(const FlowCall& call);
   [[nodiscard]] engine::Outcome returned_with(engine::Outcome outcome) const;
 
  private:
