@@ -321,13 +321,15 @@ TEST_CASE_METHOD(Shop, "H2: first takes the first success and discards the other
   CHECK(failed.ending.code == "broke");
 }
 
-TEST_CASE_METHOD(Shop, "H6 E12 E13: the older event wins and the other stays available") {
-  kit.event("old", 1, 0h).event("new", 2, 0h);
+TEST_CASE_METHOD(Shop, "H6 E12 E13: the older event wins and the others stay available") {
+  kit.event("old", 1, 0h).event("new", 2, 0h).event("last", 3, 0h);
   const auto done = run([](Flow& flow) {
-    const std::vector waits{flow.start_event<int>("new"), flow.start_event<int>("old")};
-    return json::value{flow.first(waits).index, flow.event<int>("new").data};
+    const std::vector waits{flow.start_event<int>("new"), flow.start_event<int>("old"),
+                            flow.start_event<int>("last")};
+    auto open = flow.start_event<int>("last");
+    return json::value{flow.first(waits).index, flow.event<int>("new").data, open.get().data};
   });
-  CHECK(done.ending.output == "[1,2]");
+  CHECK(done.ending.output == "[1,2,3]");
 }
 
 TEST_CASE_METHOD(Shop, "H6: events arrive in simulated time") {

@@ -68,7 +68,9 @@ class WorkflowPlay final {
     std::optional<testing::Time> due;  // It is empty if the result never comes.
     std::size_t row = 0;               // This is its index in the run's operations.
     bool is_open = true;
-    WorkflowPlay* inner = nullptr;  // This plays the operation, if it is a sub-workflow.
+    WorkflowPlay* inner = nullptr;   // This plays the operation, if it is a sub-workflow.
+    std::optional<JsonText> wait{};  // These are the arguments of a simulated wait.event.
+    testing::Time started{};
   };
 
   void record(const TurnAnswer& answer) {
@@ -86,7 +88,8 @@ class WorkflowPlay final {
       const std::string name = start_.prefix + asked.name;
       run_->operations.push_back({name, asked.type(), asked.args.text()});
       const std::size_t plays = inner_.size();
-      Entry entry{.played = play_operation(asked, name), .due = {}, .row = row};
+      Entry entry{.played = play_operation(asked, name), .due = {}, .row = row, .started = now_};
+      if (is_simulated_wait(asked, name)) entry.wait = asked.args;
       if (inner_.size() > plays) entry.inner = inner_[plays].get();
       const auto given = script_->durations.find(asked.type());
       if (given != script_->durations.end()) entry.played.duration = given->second;
@@ -98,6 +101,29 @@ class WorkflowPlay final {
     for (const std::size_t number : answer.discard) {
       turn.history.operations.at(number).discarded = true;
       discard(entries_[number]);
+    }
+    if (!answer.discard.empty()) offer_returned_events();
+  }
+
+  [[nodiscard]] bool is_simulated_wait(const AskedOperation& asked, const std::string& name) const {
+    return asked.step == "wait.event" && !asked.compensate && !script_->failures.contains(name) &&
+           !script_->stubs.contains(asked.step) && !script_->durations.contains(asked.step);
+  }
+
+  /// The open waits whose event has not arrived yet choose again, the oldest first.
+  void offer_returned_events() {
+    std::vector<std::pair<Entry*, JsonText>> waiting;
+    for (Entry& entry : entries_) {
+      ScriptedEvent* const event = entry.played.event;
+      if (!entry.is_open || !entry.wait || (event != nullptr && event->at <= now_)) continue;
+      if (event != nullptr) event->is_taken = false;
+      waiting.emplace_back(&entry, *entry.wait);
+    }
+    for (const auto& [entry, arguments] : waiting) {
+      entry->played = play_event(*script_, arguments.value(), entry->started);
+      const auto duration = entry->played.duration;
+      entry->due.reset();
+      if (duration) entry->due = std::max<testing::Time>(now_, entry->started + *duration);
     }
   }
 
@@ -178,6 +204,7 @@ class WorkflowPlay final {
 
   /// Undoes the operation and makes its last result due at once.
   void discard(Entry& entry) {
+    entry.wait.reset();
     if (auto* const event = std::exchange(entry.played.event, nullptr)) event->is_taken = false;
     if (entry.inner != nullptr) entry.inner->return_events_after(now_);
     if (const auto undo = std::exchange(entry.played.undo, nullptr)) undo();
