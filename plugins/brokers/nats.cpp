@@ -7,11 +7,13 @@
 #include <charconv>
 #include <map>
 #include <optional>
+#include <thread>
 #include <utility>
 
 #include "host/network/certificate_authorities.hpp"
 #include "plugins/brokers/names.hpp"
 #include "plugins/brokers/nats_headers.hpp"
+#include "plugins/brokers/nats_order.hpp"
 #include "plugins/brokers/steps.hpp"
 #include "plugins/brokers/url.hpp"
 
@@ -28,6 +30,7 @@ struct Free {
   void operator()(natsMsg* message) const { natsMsg_Destroy(message); }
   void operator()(natsInbox* inbox) const { natsInbox_Destroy(inbox); }
   void operator()(jsCtx* context) const { jsCtx_Destroy(context); }
+  void operator()(jsConsumerInfo* info) const { jsConsumerInfo_Destroy(info); }
   void operator()(jsMsgMetaData* facts) const { jsMsgMetaData_Destroy(facts); }
 };
 template <class T>
@@ -301,6 +304,7 @@ class NatsReceiver final : public Receiver {
   /// So that the broker does not wait for a confirmation that nobody sends.
   ~NatsReceiver() override {
     for (const Owned<natsMsg>& message : taken_) natsMsg_Nak(message.get(), nullptr);
+    for (const auto& [position, message] : held_) natsMsg_Nak(message.get(), nullptr);
   }
 
   std::vector<Incoming> take(milliseconds wait, int stop) override {
@@ -322,27 +326,70 @@ class NatsReceiver final : public Receiver {
 
  private:
   [[nodiscard]] std::vector<Incoming> fetched(milliseconds wait) {
-    natsMsgList list{};
-    const natsStatus status =
-        natsSubscription_Fetch(&list, subscription_.get(), count_, wait.count(), nullptr);
-    if (status == NATS_TIMEOUT) return {};
-    expect(status);
-    std::vector<Incoming> messages;
-    std::size_t bytes = 0;
-    for (int at = 0; at < list.Count; ++at) {
-      taken_.emplace_back(std::exchange(list.Msgs[at], nullptr));
-      messages.push_back(message_in(*taken_.back()));
-      bytes += messages.back().body.size();
+    if (held_.empty() || order_.is_holding()) {
+      const auto began = Clock::now();
+      const bool should_fetch = held_.empty() || order_.should_fetch(began);
+      if (!should_fetch) std::this_thread::sleep_for(wait);
+      const bool found_only_older = should_fetch && fetch(held_.empty() ? wait : milliseconds{500});
+      if (order_.is_holding()) review_order(found_only_older, began);
     }
-    natsMsgList_Destroy(&list);
-    count_ = bytes > received_bytes_max ? 1 : std::min(count_ * 8, int{received_max});
+    std::vector<Incoming> messages;
+    while (!order_.is_holding() && !held_.empty() && messages.size() < received_max) {
+      taken_.push_back(std::move(held_.extract(held_.begin()).mapped()));
+      messages.push_back(message_in(*taken_.back()));
+    }
     return messages;
   }
 
-  [[nodiscard]] Incoming message_in(natsMsg& got) const {
+  /// Adds a batch to `held_`. Returns whether that has grown, and by redeliveries alone.
+  [[nodiscard]] bool fetch(milliseconds wait) {
+    natsMsgList list{};
+    const natsStatus status =
+        natsSubscription_Fetch(&list, subscription_.get(), count_, wait.count(), nullptr);
+    if (status == NATS_TIMEOUT) return false;
+    expect(status);
+    const std::unique_ptr<natsMsgList, void (*)(natsMsgList*)> owner{&list, &natsMsgList_Destroy};
+    const std::size_t before = held_.size();
+    bool has_new = false;
+    std::size_t bytes = 0;
+    for (int at = 0; at < list.Count; ++at) {
+      Owned<natsMsg> message{std::exchange(list.Msgs[at], nullptr)};
+      const auto facts = facts_of(*message);
+      order_.note_delivery(facts->Sequence.Consumer);
+      has_new = has_new || facts->NumDelivered == 1;
+      bytes += static_cast<std::size_t>(natsMsg_GetDataLength(message.get()));
+      held_[facts->Sequence.Stream] = std::move(message);
+    }
+    count_ = bytes > received_bytes_max ? 1 : std::min(count_ * 8, int{received_max});
+    return !has_new && held_.size() > before;
+  }
+
+  void review_order(bool found_only_older, Clock::time_point began) {
+    jsConsumerInfo* info = nullptr;
+    const auto facts = facts_of(*held_.begin()->second);
+    expect(js_GetConsumerInfo(&info, context_.get(), facts->Stream, facts->Consumer, nullptr,
+                              nullptr));
+    const Owned<jsConsumerInfo> owner{info};
+    order_.review({.last_delivery = info->Delivered.Consumer,
+                   .unacknowledged = static_cast<std::size_t>(info->NumAckPending),
+                   .ack_wait = std::chrono::nanoseconds{info->Config->AckWait}},
+                  held_.size(), found_only_older, began);
+    std::size_t bytes = 0;
+    for (const auto& [position, message] : held_) {
+      expect(natsMsg_InProgress(message.get(), nullptr));  // Waiting must not use up `max_deliver`.
+      bytes += static_cast<std::size_t>(natsMsg_GetDataLength(message.get()));
+    }
+    if (bytes > 32 * received_bytes_max) order_.release();
+  }
+
+  [[nodiscard]] static Owned<jsMsgMetaData> facts_of(natsMsg& message) {
     jsMsgMetaData* read = nullptr;
-    expect(natsMsg_GetMetaData(&read, &got));
-    const Owned<jsMsgMetaData> facts{read};
+    expect(natsMsg_GetMetaData(&read, &message));
+    return Owned<jsMsgMetaData>{read};
+  }
+
+  [[nodiscard]] Incoming message_in(natsMsg& got) const {
+    const auto facts = facts_of(got);
     const std::string number = std::to_string(facts->Sequence.Stream);
     const NatsHeaders headers = nats_headers_of(got);
     Metadata metadata{.omitted = headers.malformed};
@@ -372,6 +419,8 @@ class NatsReceiver final : public Receiver {
   Owned<natsSubscription> subscription_;
   int count_ = 8;                      // to be fetched next
   std::vector<Owned<natsMsg>> taken_;  // to be confirmed
+  NatsOrder order_;
+  std::map<std::uint64_t, Owned<natsMsg>> held_;  // The key is the position in the stream.
 };
 
 struct ToNats {

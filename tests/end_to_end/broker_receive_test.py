@@ -116,6 +116,50 @@ def _(daemon):
                             "bad_header")
 
 
+def nats_backlog(port, ack_wait_s):
+    """Stores 60 messages. Returns a function that fetches some from stepd's consumer, for good."""
+    name = "stepd-" + hashlib.sha256(b"4:s.in").hexdigest()[:8]
+    ask_jetstream(port, "STREAM.CREATE.s", '{"name": "s", "subjects": ["s.*"]}')
+    ask_jetstream(port, f"CONSUMER.DURABLE.CREATE.s.{name}", json.dumps({
+        "stream_name": "s", "config": {
+            "durable_name": name, "ack_policy": "explicit", "filter_subject": "s.in",
+            "max_ack_pending": 1000, "ack_wait": ack_wait_s * 10**9}}))
+    client = NatsClient(port, "mine", 60)
+    for _ in range(60):
+        client.write("PUB s.other 0\r\n\r\nPUB s.in mine 2\r\n{}\r\n")
+        client.read_until("MSG")
+
+    def fetch(count):
+        for _ in range(count):
+            client.write(f"PUB $JS.API.CONSUMER.MSG.NEXT.s.{name} mine 1\r\n1\r\n")
+            client.read_until("MSG")
+
+    return fetch
+
+
+@case("NATS: newer messages wait for those that a crashed receiver had fetched", ("nats",))
+def _(daemon):
+    port, = free_ports(1)
+    with nats_server(daemon, port):
+        nats_backlog(port, ack_wait_s=5)(20)
+        start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "s.in")
+        require_equal([one["headers"]["sequence"] for one in received(daemon, 60)],
+                      list(range(2, 121, 2)))
+
+
+@case("NATS: another reader of the consumer keeps its messages and holds up none", ("nats",))
+def _(daemon):
+    port, = free_ports(1)
+    with nats_server(daemon, port):
+        fetch = nats_backlog(port, ack_wait_s=120)
+        fetch(1)
+        start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "s.in")
+        wait_for("stepd has fetched", lambda: ask_jetstream(
+            port, "CONSUMER.LIST.s")["consumers"][0]["num_ack_pending"] > 1)
+        fetch(1)
+        received(daemon, 58)
+
+
 def amqp_delivery(tag, key, table):
     """A message with the body {}, the message id m, the type t and this header table."""
     head = struct.pack(">HHQH", 60, 0, 2, 0x20A0) + sized(table, ">I") + b"\1m\1t"

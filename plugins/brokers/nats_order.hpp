@@ -1,0 +1,70 @@
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+
+namespace brokers {
+
+/// Decides how long a NATS receiver holds back the messages that it has fetched.
+///
+/// JetStream redelivers the messages of a crashed receiver only after `ack_wait`, and hands out
+/// newer ones meanwhile. A gap in the consumer's delivery numbers shows that another connection
+/// got messages. The receiver then waits until those are acknowledged or redelivered. It takes
+/// nothing away from the other connection and does not change the consumer.
+class NatsOrder {
+ public:
+  using Time = std::chrono::steady_clock::time_point;
+
+  /// JetStream reports this about the consumer.
+  struct Consumer {
+    std::uint64_t last_delivery = 0;
+    std::size_t unacknowledged = 0;
+    std::chrono::nanoseconds ack_wait{};
+  };
+
+  [[nodiscard]] bool is_holding() const { return has_gap_ && !is_shared_; }
+
+  /// While it waits, fetching would only pile up newer messages.
+  [[nodiscard]] bool should_fetch(Time now) const {
+    return !due_ || now >= *due_ || may_have_more_;
+  }
+
+  void note_delivery(std::uint64_t number) {
+    if (number != last_delivery_ + 1) {
+      // A second gap comes from a live reader. Waiting for it would slow down every batch.
+      is_shared_ = is_shared_ || has_gap_;
+      has_gap_ = true;
+    }
+    last_delivery_ = number;
+  }
+
+  /// Ends the wait if it can. `found_only_older` says that the fetch that began at `began` brought
+  /// only missing messages, so that more of them may be ready.
+  void review(const Consumer& consumer, std::size_t held, bool found_only_older, Time began) {
+    if (!due_) due_ = std::chrono::steady_clock::now() + consumer.ack_wait + timer_slack;
+    may_have_more_ = found_only_older || consumer.last_delivery != last_delivery_;
+    const bool is_overdue = began >= *due_ && !found_only_older;
+    if (consumer.unacknowledged <= held || is_overdue || consumer.ack_wait > ack_wait_max) {
+      release();
+    }
+  }
+
+  void release() {
+    has_gap_ = false;
+    due_.reset();
+  }
+
+ private:
+  static constexpr std::chrono::seconds timer_slack{2};
+  static constexpr std::chrono::minutes ack_wait_max{2};  // A longer wait would be an outage.
+
+  std::uint64_t last_delivery_ = 0;
+  std::optional<Time> due_;  // By then, JetStream has queued the missing messages again.
+  bool has_gap_ = false;
+  bool is_shared_ = false;
+  bool may_have_more_ = false;
+};
+
+}  // namespace brokers
