@@ -8,7 +8,6 @@
 #include <cstdlib>
 #include <deque>
 #include <filesystem>
-#include <iterator>
 
 #include "plugins/databases/connection.hpp"
 #include "plugins/databases/keywords.hpp"
@@ -328,7 +327,9 @@ class MariadbConnection final : public Connection {
     // The library does not count the warnings that arise while it streams a result's rows.
     const bool may_have_warned =
         mysql_warning_count(connection_.get()) != 0 || mysql_field_count(connection_.get()) != 0;
-    if (may_have_warned) refuse_ignored_offsets(sql, parameters);
+    if (may_have_warned) refuse_ignored_offsets(offset_times_in(sql, parameters));
+    const auto probe = is_mariadb() ? std::nullopt : with_utc_literals(sql, parameters);
+    answer.has_ignored_offset = probe && would_ignore_offset(*probe);
     return answer;
   }
   [[nodiscard]] bool finish_job_statements() override {
@@ -395,25 +396,32 @@ class MariadbConnection final : public Connection {
 
   /// The server takes a time whose offset it cannot read for a time in the session's zone, and only
   /// warns. That is the right instant only if the zone has the same offset.
-  void refuse_ignored_offsets(const std::string& sql,
-                              const std::vector<stepd::JsonText>& parameters) {
-    std::vector<OffsetTime> times = offset_times_in(sql);
-    for (const stepd::JsonText& parameter : parameters) {
-      std::ranges::move(offset_times_in(parameter.text()), std::back_inserter(times));
-    }
-    if (times.empty()) return;
+  [[nodiscard]] std::optional<OffsetTime> ignored_offset(const std::vector<OffsetTime>& times) {
+    if (times.empty()) return std::nullopt;
     const std::vector<std::string> warnings = truncation_warnings();
     for (const OffsetTime& time : times) {
-      // A warning about a column quotes no value, so it may be about any of the times.
-      const auto warning = std::ranges::find_if(warnings, [&time](const std::string& message) {
-        return message.empty() || message.find(time.text) != std::string::npos;
-      });
-      if (warning == warnings.end() || is_in_session_zone(time)) continue;
-      throw SqlError{Trouble::refused,
-                     "the server ignores the offset of the time " + time.text +
-                         ": pass the time without it, and convert it with CONVERT_TZ(time, "
-                         "offset, @@time_zone)"};
+      if (is_warned_of(time, warnings) && !is_in_session_zone(time)) return time;
     }
+    return std::nullopt;
+  }
+  void refuse_ignored_offsets(const std::vector<OffsetTime>& times) {
+    const auto time = ignored_offset(times);
+    if (!time) return;
+    throw SqlError{Trouble::refused,
+                   "the server ignores the offset of the time " + time->text +
+                       ": pass the time without it, and convert it with CONVERT_TZ(time, "
+                       "offset, @@time_zone)"};
+  }
+  /// MySQL warns of a compared literal, though not of a parameter. Preparing runs nothing.
+  [[nodiscard]] bool would_ignore_offset(const std::string& sql) {
+    try {
+      const Statement prepared{connection_.get(), sql};
+    } catch (const SqlError& failure) {
+      // In strict mode the warning is an error, which SHOW WARNINGS lists too.
+      if (failure.trouble() == Trouble::lost || failure.trouble() == Trouble::locked)
+        throw_noted(failure);
+    }
+    return ignored_offset(offset_times_in(sql)).has_value();
   }
   /// The last statement's warnings about cut values. One that names only a column is empty.
   [[nodiscard]] std::vector<std::string> truncation_warnings() {

@@ -1,6 +1,7 @@
 #include "plugins/databases/offset_times.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <optional>
 #include <utility>
 
@@ -52,6 +53,40 @@ std::vector<OffsetTime> offset_times_in(std::string_view text) {
     if (time) times.push_back(*std::move(time));
   }
   return times;
+}
+
+std::vector<OffsetTime> offset_times_in(std::string_view sql,
+                                        const std::vector<stepd::JsonText>& parameters) {
+  std::vector<OffsetTime> times = offset_times_in(sql);
+  for (const stepd::JsonText& parameter : parameters) {
+    std::ranges::move(offset_times_in(parameter.text()), std::back_inserter(times));
+  }
+  return times;
+}
+
+std::optional<std::string> with_utc_literals(std::string_view sql,
+                                             const std::vector<stepd::JsonText>& parameters) {
+  if (std::ranges::count(sql, '?') != std::ssize(parameters)) return std::nullopt;
+  std::string written{sql};
+  std::size_t at = 0;
+  for (const stepd::JsonText& parameter : parameters) {
+    at = written.find('?', at);
+    const std::string_view json = parameter.text();
+    const bool ends_in_z = json.ends_with("Z\"") || json.ends_with("z\"");
+    const auto time = ends_in_z ? offset_time_at(json.substr(1)) : std::nullopt;
+    // No character of a time needs escaping.
+    if (time && time->text.size() + 2 == json.size())
+      written.replace(at, 1, " '" + time->text + "' ");
+    ++at;
+  }
+  if (written == sql) return std::nullopt;
+  return written;
+}
+
+bool is_warned_of(const OffsetTime& time, const std::vector<std::string>& warnings) {
+  return std::ranges::any_of(warnings, [&time](const std::string& message) {
+    return message.empty() || message.find(time.text) != std::string::npos;
+  });
 }
 
 }  // namespace databases

@@ -1,5 +1,7 @@
 """Checks of times, floats and error classes that sql_steps_test.py runs on each of its servers."""
 
+from case import require, wait_for
+
 AT = "2026-07-01T02:30:00+02:00"
 AT_SECONDS = 1782865800
 
@@ -30,7 +32,9 @@ def check_mariadb_times(shop, reads_offsets):
             shop.gives([1], zone, statement)
         else:
             shop.fails([AT, "CONVERT_TZ"], zone, statement)
-    if not reads_offsets:
+    if reads_offsets:
+        check_ignored_z_is_logged(shop, zone)
+    else:
         in_utc = "2026-07-01T00:30:00.000Z"
         utc = (compare + "?", f'["{in_utc}"]')
         shop.fails(in_utc, zone, utc)
@@ -40,6 +44,22 @@ def check_mariadb_times(shop, reads_offsets):
         shop.fails(AT, zone, ("INSERT IGNORE INTO sale VALUES (?)", f'["{AT}"]'))
     # Another warning refuses nothing.
     shop.gives([AT, 12], zone, ("SELECT ? AS said, CAST('12x' AS SIGNED) AS n", f'["{AT}"]'))
+
+
+def check_ignored_z_is_logged(shop, zone):
+    """MySQL gives no warning of its own when it compares such a parameter as a local time."""
+    def warnings():
+        return [line for line in shop.daemon.log.read_text().splitlines()
+                if "ignores the Z" in line]
+
+    params = '[1, "2026-07-01T00:30:00.000Z"]'
+    count = ("SELECT count(*) AS n FROM sale WHERE 1 = ? AND at <= ?", params)
+    shop.gives([1], "SET time_zone = '+00:00'", count)
+    shop.gives([], zone, ("SELECT id FROM people WHERE id = ? AND name = ?", params))
+    shop.gives([0], zone, zone, count)
+    shop.gives([], zone, zone, zone, ("DELETE FROM sale WHERE 1 = ? AND at = ?", params))
+    wait_for("the DELETE is logged", lambda: "/statements/3" in "".join(warnings()))
+    require(len(warnings()) == 2 and "/statements/2" in warnings()[0], warnings())
 
 
 def check_permanent_errors(shop, is_mysql):
