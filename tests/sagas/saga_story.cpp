@@ -161,6 +161,7 @@ class SagaStory {
     const Line last = lines.empty() ? Line{} : lines.back();
     if (is_timeout && last.due == 0) complain("a time-out came that was cancelled or never set");
     if (is_timeout && last.due > now()) complain("a time-out came too early");
+    if (!call.letter) return complain("a call came without a letter");
     const std::int64_t published = call.letter->at.time_since_epoch() / std::chrono::seconds(1);
     const bool was_due = last.due != 0 && last.due < last.ended && last.due < published;
     if (!is_timeout && was_due && !has_abandoned_) {
