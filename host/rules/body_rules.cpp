@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "host/rules/abandoned_race.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 
@@ -33,7 +34,7 @@ Entries skip_idle_steps(const JobState& job) {
     const StepState& state = job.steps[step];
     if (is_in_call(state)) continue;
     if (job.backward) {
-      entries.emplace_back(moved(job, step, Left{}));
+      entries.emplace_back(end_of_compensation(job, moved(job, step, Left{})));
     } else if (!job.definition->steps[step].pivot || state.effect != Effect::possible) {
       StepMoved entry = moved(job, step, Skipped{});
       entry.phase = Phase::execute;

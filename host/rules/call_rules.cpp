@@ -3,6 +3,7 @@
 
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
+#include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
@@ -160,6 +161,7 @@ class CallEnd {
       entry.to = Compensated{};
       const bool had_none = type_.is_function && outcome_.no_effect;
       if (had_none && entry.effect == Effect::possible) entry.effect = Effect::none;
+      entry = end_of_compensation(job_, std::move(entry));
     } else {
       if (step_.phase == Phase::probe) entry.attempts = attempts_of_execute();
       entry.phase = Phase::execute;

@@ -3,6 +3,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
+#include "host/rules/abandoned_race.hpp"
 #include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/late_compensation.hpp"
@@ -277,6 +278,7 @@ Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budg
     for (const StepIndex step : job.progress.to_undo) entries.push_back(begin_to_undo(job, step));
   }
   if (entries.empty() && job.backward && job.progress.open == 0) {
+    if (!rules.simulates_waits) recall_abandoned_races(entries, job);
     wait_before_finally(entries, job, rules.now);
     if (!job.progress.active.empty()) return entries;
   }

@@ -9,8 +9,10 @@
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/model/left_out.hpp"
+#include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/pool_rules.hpp"
+#include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/rules/wait_rules.hpp"
 
@@ -100,7 +102,7 @@ class Fold {
       if (entry.error.code == output_left_out_code && job_.definition->steps[entry.step].flow) {
         step.is_output_left_out = true;
       }
-      step.last_error = {};
+      if (!is_recalled_race(step)) step.last_error = {};
     } else {
       step.last_error = entry.error;
     }
@@ -120,9 +122,10 @@ class Fold {
     step.crashes_in_row = entry.crashes_in_row;
     step.lost_in_row = entry.lost_in_row;
     step.unanswered = entry.unanswered;
-    if (is_any_of<Abandoned>(step.condition) && is_any_of<Suspended>(entry.to)) {
+    if (is_any_of<Abandoned>(step.condition) &&
+        (is_any_of<Suspended>(entry.to) || recalls_race(entry))) {
       step.abandoned = std::get<Abandoned>(step.condition);
-    } else if (step.abandoned && !is_active(entry.to)) {
+    } else if (step.abandoned && !is_active(entry.to) && !job_.definition->steps[entry.step].flow) {
       step.abandoned = {};
     }
     if (!entry.output.empty()) step.output = entry.output;
@@ -270,6 +273,11 @@ class Fold {
   }
 
  private:
+  [[nodiscard]] bool recalls_race(const StepMoved& entry) const {
+    return entry.phase == Phase::compensate && job_.definition->steps[entry.step].flow &&
+           known_snapshot(job_, entry.step).kind != StepKind::saga;
+  }
+
   static void enter(StepState& step, Phase phase) {
     if (step.phase == phase) return;
     step.earlier[static_cast<std::size_t>(step.phase)] = {step.calls, step.attempts};

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "host/definition/step_snapshot.hpp"
+#include "host/rules/abandoned_race.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -160,7 +161,8 @@ bool waits_out_request(const StepState& step) {
 
 StepMoved woken(const JobState& job, StepIndex step) {
   StepMoved entry = moved(job, step, Ready{});
-  if (job.steps[step].abandoned) entry.to = *job.steps[step].abandoned;
+  const StepState& state = job.steps[step];
+  if (state.abandoned && !is_recalled_race(state)) entry.to = *state.abandoned;
   if (entry.unanswered && waits_out_request(job.steps[step])) {
     entry.unanswered->is_waited_out = true;
   }

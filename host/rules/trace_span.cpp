@@ -45,6 +45,8 @@ class FlowSpans {
 
   void add(const JobState& job, const Entry& entry, TimePoint at) {
     if (const auto* started = std::get_if<CallStarted>(&entry)) {
+      // A race that only returns its events compensates nothing (E12).
+      if (started->phase == Phase::compensate && job.steps[started->step].abandoned) return;
       if (has_bodies(job, started->step)) begin(job, *started, at);
     } else if (const auto* moved = std::get_if<StepMoved>(&entry)) {
       if (TraceSpan* span = find(moved->step, moved->phase)) end(*span, moved->to, at);

@@ -2,6 +2,7 @@
 
 #include "host/definition/reference.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/body_rules.hpp"
 #include "host/rules/dtm_verbs.hpp"
@@ -302,7 +303,7 @@ class VerbRules {
       return refuse_step(step, "cannot be skipped: it is neither waiting nor parked");
     }
     if (state.phase == Phase::compensate || job_.backward) {
-      entries_.push_back(moved(job_, step, Left{}));
+      entries_.push_back(end_of_compensation(job_, moved(job_, step, Left{})));
       return std::move(entries_);
     }
     if (job_.definition->steps[step].pivot && state.effect == Effect::possible) {
@@ -345,7 +346,7 @@ class VerbRules {
     if (verb_.truth != Verb::Truth::undone) {
       return refuse_step(step, "is being compensated; resolve it as undone, or skip it");
     }
-    entries_.push_back(moved(job_, step, Compensated{}));
+    entries_.push_back(end_of_compensation(job_, moved(job_, step, Compensated{})));
     return std::move(entries_);
   }
 
@@ -377,7 +378,7 @@ class VerbRules {
   }
 
   void begin_again(StepIndex step) {
-    if (job_.steps[step].abandoned) {
+    if (job_.steps[step].abandoned && !is_recalled_race(job_.steps[step])) {
       entries_.emplace_back(woken(job_, step));
       return;
     }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "host/model/damage.hpp"
+#include "host/rules/abandoned_race.hpp"
 #include "host/rules/wait_rules.hpp"
 #include "host/runtime/bodies/result_order.hpp"
 #include "host/runtime/bodies/unseen_events.hpp"
@@ -17,12 +18,20 @@ namespace stepd::runtime {
 
 namespace {
 
+bool only_returns_events(const FlowCall& call) {
+  if (!call.step().flow || call.branch().racers.empty()) return false;
+  if (call.step().snapshot && call.step().snapshot->kind == engine::StepKind::saga) return false;
+  // The race may have gained a compensation since it was accepted (C9).
+  const auto loaded = call.reader.find(call.request.id.job);
+  return loaded && engine::is_recalled_race(engine::fold(*loaded).steps[call.request.step_index]);
+}
+
 engine::Outcome run_phase(const FlowCall& call) try {
   if (call.step().compensation) return compensate_by_body(call);
   if (call.request.phase != engine::Phase::compensate) {
     return within_timeout(call, execute_flow(call));
   }
-  engine::Outcome outcome = compensate_flow(call);
+  engine::Outcome outcome = only_returns_events(call) ? engine::Outcome{} : compensate_flow(call);
   UnseenEvents unseen(call.reader);
   const bool takes_results =
       !call.step().flow || (!call.branch().racers.empty() && engine::contains_wait(call.step()));

@@ -131,6 +131,29 @@ def _(daemon):
     require(available(daemon) == ["a"], available(daemon))
 
 
+@case("E12: a race of waits alone returns its events when its job rolls back", PLUGINS)
+def _(daemon):
+    def race(key):
+        return [event("no"), {"id": "both", "steps": [event(key), event(f"after_{key}")]}]
+
+    daemon.start()
+    send(daemon, "won", "a", "b", "c")
+    cancelled = submit(daemon, {"expressions": True, "steps": [
+        {"id": "decided", "race": [event("won"), event("no")]}, {"id": "it", "race": race("a")}]})
+    nested = start(daemon, steps=[step("work", "demo.noop"), {"id": "inner", "race": race("b")}])
+    failed = start(daemon, race=race("c"))
+    waits_for(daemon, "after_a", "after_b", "after_c")
+
+    for job in cancelled, nested:
+        daemon.ask("POST", f"/v1/jobs/{job}:cancel", "{}")
+    daemon.stepctl("job", "abandon", failed, "it", *WHY)
+
+    for job, state in (cancelled, "cancelled"), (nested, "cancelled"), (failed, "failed"):
+        last = wait_for_state(daemon, job, state)["steps"][-1]
+        require(last["state"] == "abandoned", last)
+    require(available(daemon) == ["a", "b", "c"], available(daemon))
+
+
 @case("E14: a paused wait.event takes an event only if it came before the timeout", PLUGINS)
 def _(daemon):
     daemon.start()

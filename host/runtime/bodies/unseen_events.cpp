@@ -98,7 +98,8 @@ void UnseenEvents::add_body(engine::JobId body) try {
   return;  // Nothing is decided from a damaged record (D10).
 }
 
-/// The call in which a function or race ends saves no checkpoint, but has had its results.
+/// The call in which a function or race ends saves no checkpoint, but has had its results. A race
+/// that fails has shown them to nobody.
 void UnseenEvents::add_untaken(const FlowCall& call) {
   const storage::StepOfJob step{.job = call.request.id.job, .step = call.request.step_index};
   const auto progress = stored_progress(reader_, step, engine::Phase::execute);
@@ -110,7 +111,7 @@ void UnseenEvents::add_untaken(const FlowCall& call) {
       const auto* turn = std::get_if<engine::CallEnded>(&entry);
       if (turn == nullptr || turn->step != step.step) continue;
       has_ended = has_ended || turn->outcome == engine::OutcomeKind::succeeded ||
-                  turn->outcome == engine::OutcomeKind::failed ||
+                  (turn->outcome == engine::OutcomeKind::failed && !call.step().flow) ||
                   turn->outcome == engine::OutcomeKind::refused;
     }
   };
