@@ -83,6 +83,11 @@ def _(daemon):
     open_dump(daemon, 7)
 
 
+@case("D7: a dump of PostgreSQL schema 8 opens whole after --moved and goes on", **WITH)
+def _(daemon):
+    open_dump(daemon, 8)
+
+
 @case("A11: loops and catches and rollbacks that 16cae557 began on PostgreSQL end with their keys",
       flows.PLUGINS, flows.CONFIG)
 def _(daemon):

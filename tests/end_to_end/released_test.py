@@ -328,6 +328,11 @@ def _(daemon):
     open_whole(daemon, 21)
 
 
+@case("a state folder of schema version 22 opens whole and what was open goes on", **WITH)
+def _(daemon):
+    open_whole(daemon, 22)
+
+
 @case("a program written for the routes of the released stepd works", plugins=("demo", "wait"))
 def _(daemon):
     daemon.start()
