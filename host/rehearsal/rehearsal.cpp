@@ -215,11 +215,12 @@ void leave_to_code(Script& script) {
 
 Played play(const RehearsalSetting& setting, const Script& script) {
   storage::MemoryStore store;
-  Performance::Setting played{.job = setting.job,
-                              .key = {},
-                              .catalogue = setting.catalogue,
-                              .stage = {.defaults = setting.defaults, .limits = setting.limits},
-                              .code = setting.code};
+  Performance::Setting played{
+      .job = setting.job,
+      .key = {},
+      .catalogue = setting.catalogue,
+      .stage = {.defaults = setting.defaults, .limits = setting.limits, .simulates_waits = true},
+      .code = setting.code};
   if (setting.code) {
     played.begin.wall = setting.now().wall;
     played.stage.ids_above = setting.code->ids_above(played.begin.wall);
