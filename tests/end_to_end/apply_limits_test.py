@@ -130,8 +130,8 @@ def _(daemon):
                 WORKFLOW.replace("demo.suspend", "absent.type"), SCHEDULE]
     warnings = daemon.stepctl("apply", "-", "--dry-run", given="---\n".join(doubtful)).stderr
     require_in(['no loaded step type matches "demo.gret" (did you mean', "has no concurrency",
-                'reads the argument "nmae"', '"absent.type"'], warnings)
-    require(warnings.count("warning:") == 4, warnings)
+                'reads the argument "nmae"', '"absent.type"', "is never reached"], warnings)
+    require(warnings.count("warning:") == 5, warnings)
 
     apply(daemon, QUEUE, flags=["--tenant", "acme"])
     pruned = apply(daemon, "kind: queue\nname: other\n", flags=["--prune", "--force"])

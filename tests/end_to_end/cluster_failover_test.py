@@ -152,7 +152,7 @@ def _(daemon):
 @case("calls that read the store wait while it refuses connections and are not charged")
 def _(daemon):
     with Cluster(daemon) as cluster:
-        host, server = cluster.add(), cluster.server
+        host, server = cluster.add_behind_proxy(), cluster.server
         witness = start(daemon, cluster)
         witness.hold(host)
         jobs = [submit(host, {"steps": [step("first", "witness.visit", {"stubborn": False}), it]})
@@ -161,12 +161,8 @@ def _(daemon):
                            step("it", "demo.greet", {"name": "A" * 5000}, for_each="[1, 2]"))]
         wait_for("both jobs run", lambda: len(witness.calls()) == 2)
 
-        # The connections for writes and heartbeats are never idle for long, and stay.
         server.sql("ALTER ROLE stepd NOLOGIN")
-        sessions = "FROM pg_stat_activity WHERE usename = 'stepd'"
-        wait_for("the connections for reads have ended", lambda: int(server.sql(
-            f"SELECT pg_terminate_backend(pid) {sessions} AND state_change < now() - interval '3s';"
-            f"SELECT count(*) {sessions}").split()[-1]) <= 3, interval=0.5)
+        host.proxy.cut_readers()
         witness.release(host)
         wait_for("reads are refused again and again",
                  lambda: server.last_words().count("not permitted to log in") > 20)

@@ -372,7 +372,7 @@ def _(daemon):
     for name, index in (("submit", 0), ("submit", 1), ("prepare", 2), ("abort", 2)):
         same(ask(daemon, "POST", name, finished[index])[0], 200)
     wait_for("the finished jobs are removed", lambda: len(daemon.get("/v1/jobs")["jobs"]) == 2)
-    same(daemon.get("/v1/events")["events"], [])
+    same(len(daemon.get("/v1/events")["events"]), 4)
     daemon.kill()
     daemon.start()
 

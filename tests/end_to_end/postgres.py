@@ -193,7 +193,8 @@ class Proxy:
                        for name in ("requests", "answers", "writer", "full speed")}
         self._rate = float("inf")
         self._latency = 0
-        self._writer = self._heartbeat = self._deaf = None
+        self._writer = self._heartbeat = ()
+        self._deaf = None
         self._lock = threading.Lock()
         self._sockets = set()
         self._trap = None
@@ -229,12 +230,19 @@ class Proxy:
 
     def cut_writer(self):
         """Closes only the connection on which the host writes."""
-        self._shut(self._writer)
+        self._shut(self._writer[0])
 
     def cut_all_but_heartbeat(self):
         """Leaves the host its lease, and no idle connection that could replace the writing one."""
+        wait_for("a heartbeat has passed", lambda: self._heartbeat)
         with self._lock:
             self._shut(*self._sockets.difference(self._heartbeat))
+
+    def cut_readers(self):
+        """Leaves the host only the connections of its writes and its heartbeats."""
+        wait_for("a heartbeat and a write have passed", lambda: self._heartbeat and self._writer)
+        with self._lock:
+            self._shut(*self._sockets.difference(self._heartbeat, self._writer))
 
     def silence_writer(self, answers=True):
         """Silences only that connection, from the next time that it holds the store's lock until
@@ -316,8 +324,8 @@ class Proxy:
             # A new connection for writing may take the lock before it has read the log.
             succeeds_silenced = b"FROM begin_write(" in data and not self._flows["writer"].is_set()
             if b"FROM read_log(" in data or succeeds_silenced:
-                self._writer = client
-            if holds_lock and client is self._writer and not self._flows["writer"].is_set():
+                self._writer = (client, server)
+            if holds_lock and client in self._writer and not self._flows["writer"].is_set():
                 self._deaf = client if self._silences_answers else None
                 self._writer_silenced.set()
                 self._flows["writer"].wait()

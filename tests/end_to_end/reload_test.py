@@ -66,7 +66,8 @@ def check_secrets(daemon):
     answer = reload(daemon, secret("bank", "demo.greet"))
     require(answer["changes"] == ["added secret.bank"], answer)
     schema = daemon.get("/v1/openapi.json")["components"]["schemas"]["ConfigReload"]
-    require(set(answer) == set(schema["required"]) == set(schema["properties"]), schema)
+    require(set(answer) == set(schema["required"]) == set(schema["properties"]) - {"warnings"},
+            schema)
     require(metric(daemon, "last_reload_successful") == 1, "the metric shows a failure")
     require_in("added secret.bank", deeds(daemon, "reload_config")[0]["details"])
     require(output_of(daemon, "demo.greet", greets["args"]) == {"text": "hello [secret]"}, "unread")
