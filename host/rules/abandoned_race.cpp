@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 
@@ -32,6 +33,9 @@ void recall_abandoned_races(Entries& entries, const JobState& job) {
 
 StepMoved end_of_compensation(const JobState& job, StepMoved entry) {
   const StepState& state = job.steps[entry.step];
+  if (!state.abandoned) return entry;
+  // A step that only waits before a `finally` has no compensation that a skip could omit (C8).
+  if (state.phase == Phase::execute) return woken(job, entry.step);
   if (!is_recalled_race(state)) return entry;
   entry.phase = Phase::execute;
   entry.attempts = state.earlier[static_cast<std::size_t>(Phase::execute)].attempts;

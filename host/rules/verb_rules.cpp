@@ -249,6 +249,9 @@ class VerbRules {
       return refuse_step(step, "cannot be abandoned: the job is past its point of no return");
     }
     if (!job_.progress.active.contains(step)) return refuse_step(step, "is not active");
+    if (state.abandoned && waits_out_request(state)) {
+      return refuse_step(step, "only waits out an unanswered request; retry it to end that wait");
+    }
     if (std::holds_alternative<Running>(state.condition)) {
       entries_.push_back(moved(job_, step, stop_for_rollback(job_, step, StopCause::abandon)));
       return std::move(entries_);
