@@ -323,13 +323,15 @@ class MariadbConnection final : public Connection {
       run_alone("SAVEPOINT stepd_step");
       has_savepoint_ = true;
     }
+    // The probe resets ROW_COUNT(), which the next statement may read, so it comes first.
+    const auto probe = is_mariadb() ? std::nullopt : with_utc_literals(sql, parameters);
+    const bool ignores_offset = probe && would_ignore_offset(*probe);
     Answer answer = run_prepared(sql, parameters);
     // The library does not count the warnings that arise while it streams a result's rows.
     const bool may_have_warned =
         mysql_warning_count(connection_.get()) != 0 || mysql_field_count(connection_.get()) != 0;
     if (may_have_warned) refuse_ignored_offsets(offset_times_in(sql, parameters));
-    const auto probe = is_mariadb() ? std::nullopt : with_utc_literals(sql, parameters);
-    answer.has_ignored_offset = probe && would_ignore_offset(*probe);
+    answer.has_ignored_offset = ignores_offset;
     return answer;
   }
   [[nodiscard]] bool finish_job_statements() override {

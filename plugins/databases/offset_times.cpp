@@ -1,6 +1,7 @@
 #include "plugins/databases/offset_times.hpp"
 
 #include <algorithm>
+#include <cctype>
 #include <iterator>
 #include <optional>
 #include <utility>
@@ -80,6 +81,11 @@ std::optional<std::string> with_utc_literals(std::string_view sql,
     ++at;
   }
   if (written == sql) return std::nullopt;
+  // A probe would change what this statement reads about the one before it.
+  const auto lower = [](char letter) { return std::tolower(static_cast<unsigned char>(letter)); };
+  for (const std::string_view name : {"row_count", "found_rows", "warning_count"}) {
+    if (!std::ranges::search(sql, name, {}, lower, lower).empty()) return std::nullopt;
+  }
   return written;
 }
 
