@@ -150,7 +150,7 @@ def _(daemon):
         request = {"method": "GET", "url": f"http://127.0.0.1:{port}/api/dtmsvr/newGid"}
         other.stepctl("host", "drain", other.name)
         known = caller.state / "listeners"
-        wait_for("the port is known", lambda: not known.exists() or f":{port}" in known.read_text())
+        wait_for("the port is known", lambda: known.exists() and f":{port}" in known.read_text())
 
         require_refused(caller, "http.request", request, "address_denied", "needs no token")
 

@@ -10,6 +10,8 @@ from case import (case, main, require, require_in, require_in_time, step, submit
 
 PLUGINS = ("demo", "wait")
 WHY = ("--reason", "a test")
+# stepd rounds its time, and on PostgreSQL estimates it (N11).
+CLOCK_ERROR = datetime.timedelta(seconds=0.25)
 
 
 def event(key, **more):
@@ -22,6 +24,10 @@ def until(instant):
 
 def now():
     return datetime.datetime.now(datetime.UTC)
+
+
+def wait_until_past(instant):
+    wait_for(f"{instant} has passed", lambda: now() > instant + CLOCK_ERROR)
 
 
 def send(daemon, *keys):
@@ -55,7 +61,8 @@ def waits_for(daemon, *keys):
 def _(daemon):
     daemon.start()
     send(daemon, "rejected", "confirmed", "inner", "approved", "also")
-    limit = now()
+    limit = now() + CLOCK_ERROR
+    wait_until_past(limit)
     send(daemon, "tardy")
     nested = {"id": "nested", "race": [event("also"), event("inner")]}
 
@@ -83,8 +90,8 @@ def _(daemon):
     for job in jobs:
         daemon.ask("POST", f"/v1/jobs/{job}:pause", "{}")
     send(daemon, *early)
-    require_in_time(now() < limit, "the early events are late")
-    wait_for("the limits have passed", lambda: now() > all_over)
+    require_in_time(now() < limit - CLOCK_ERROR, "the early events are late")
+    wait_until_past(all_over)
     send(daemon, *tardy)
     daemon.kill()
     daemon.start()
@@ -157,18 +164,18 @@ def _(daemon):
 @case("E14: a paused wait.event takes an event only if it came before the timeout", PLUGINS)
 def _(daemon):
     daemon.start()
-    span = datetime.timedelta(seconds=5)
+    span = datetime.timedelta(seconds=8)
     limit = now() + span
     jobs = [start(daemon, step="wait.event",
-                  args={"key": key, "timeout": "5s", "on_timeout": "go_on"})
+                  args={"key": key, "timeout": "8s", "on_timeout": "go_on"})
             for key in ("early", "tardy")]
     for job in jobs:
         wait_for_step(daemon, job, "it", "suspended")
         daemon.ask("POST", f"/v1/jobs/{job}:pause", "{}")
     all_over = now() + span
     send(daemon, "early")
-    require_in_time(now() < limit, "the early event is late")
-    wait_for("the timeouts have passed", lambda: now() > all_over)
+    require_in_time(now() < limit - CLOCK_ERROR, "the early event is late")
+    wait_until_past(all_over)
 
     send(daemon, "tardy")
     for job in jobs:

@@ -34,8 +34,8 @@ def require_calm_is_called(daemon, service, name):
 @case("Q17: a breaker that one tenant has opened holds up no other tenant", PLUGINS)
 def _(daemon):
     def wait_until_blocked(waiting):
-        wait_for("the breaker is open", lambda: daemon.get(f"/v1/{PATH}")["open_breakers"])
-        wait_for_counts(daemon, PATH, running=0, waiting=waiting)
+        wait_for("the breaker is open", lambda: wait_for_counts(
+            daemon, PATH, running=0, waiting=waiting)["open_breakers"])
 
     breaker = {"breaker": {"failures": 2, "pause": "1h"}}
     service = start_with_service(daemon)

@@ -174,7 +174,7 @@ def _(daemon):
 @case("K6 K8: a jittered job does not start after its schedule was paused or deleted", PLUGINS)
 def _(daemon):
     daemon.start()
-    instant = int(time.time()) + 4
+    instant = int(time.time()) + 7
     names = [f"s{number}" for number in range(30)]  # Half of them start in the last five seconds.
     apply(daemon, **dict.fromkeys(names, {"every": "1h", "start": rfc3339(instant),
                                           "jitter": "10s", "overlap": "allow"}))

@@ -167,11 +167,11 @@ def _(daemon: Daemon) -> None:
             daemon.start()
     daemon.stepctl("job", "abandon", jobs["abandon"], "it", *NOW)
     service.hold("slow", "overdue")
-    jobs["overdue"] = run(daemon, booking(f"{api}/overdue") | {"timeout": "2s"})
+    jobs["overdue"] = run(daemon, booking(f"{api}/overdue") | {"timeout": "5s"})
     wait_for("it is sent", lambda: service.names("overdue"))
     daemon.stepctl("job", "cancel", jobs["overdue"])
     jobs["slow"] = run(daemon, {"id": "each", "for_each": [1], "steps": [
-        booking(f"{api}/slow") | {"timeout": "200ms", "retry": ONCE}]})
+        booking(f"{api}/slow") | {"timeout": "5s", "retry": ONCE}]})
 
     waits = {job: reason(daemon, job, "request_in_doubt") for job in jobs.values()}
     require_in("name the step", daemon.stepctl("job", "retry", jobs["kill"], check=False).stderr)

@@ -9,7 +9,7 @@ import select
 import socket
 import sys
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from urllib.parse import urlencode
 
@@ -132,9 +132,17 @@ def overfill(sender, stack):
                        b"Content-Length: 26214400\r\n\r\n")
     for _ in range(24):
         for upload in uploads:
-            upload.sendall(bytes(2**20))
+            with suppress(ConnectionError):  # The host soon closes the one that it has refused.
+                upload.sendall(bytes(2**20))
     answered, _, _ = select.select(uploads, [], [], 60)
     require_in_time(answered and b" 503 " in answered[0].recv(100), "no upload was refused")
+
+
+def has_room(sender):
+    try:
+        return sender.post("pushes", bytes(25 * 2**20), {})[0] == 403
+    except ConnectionError:
+        return False
 
 
 @case("G9: a large push is cut down and large uploads are bounded in bytes", (), CONFIG)
@@ -161,8 +169,7 @@ def _(daemon):
         overfill(sender, stack)
         require_accepted(post("4", 1, chunked=True))
         require_in("256 MiB", daemon.stepctl("webhook", "show", "pushes").stdout)
-    wait_for("abandoned uploads give their room back",
-             lambda: sender.post("pushes", bytes(25 * 2**20), {})[0] == 403)
+    wait_for("abandoned uploads give their room back", lambda: has_room(sender))
 
 
 if __name__ == "__main__":
