@@ -6,6 +6,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/rules/abandoned_race.hpp"
+#include "host/rules/admission_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -24,9 +25,9 @@ bool is_before_finally(const JobDefinition& job) {
   return finally_of(job) || (job.enclosure && job.enclosure->precedes_finally);
 }
 
-/// A `finally`, or the next job of a queue, relies on the job's requests being over.
+/// A `finally`, or the next job of a queue or schedule, relies on the job's requests being over.
 bool has_follower(const JobDefinition& job) {
-  return is_before_finally(job) ||
+  return is_before_finally(job) || schedule_held_by(job) ||
          (job.admission && (!job.admission->queue.empty() || job.admission->inherited));
 }
 

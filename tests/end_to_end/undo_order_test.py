@@ -104,7 +104,10 @@ def _(daemon: Daemon) -> None:
     alone = run(daemon, put)
     others = [run(daemon, put, queue="serial"),
               run(daemon, put, **{"finally": {"step": "demo.noop"}})]
-    service.wait_for_active("put", "put", "put")
+    apply(daemon, {"kind": "schedule", "name": "yearly", "cron": "0 0 1 1 *",
+                   "start": "2100-01-01T00:00:00Z", "job": {"steps": [put]}})
+    others.append(daemon.stepctl("-q", "schedule", "run", "yearly").stdout.strip())
+    service.wait_for_active("put", "put", "put", "put")
 
     for job in (*others, alone):
         daemon.stepctl("job", "cancel", job)
@@ -150,6 +153,25 @@ def _(daemon: Daemon) -> None:
     require(len(service.names("exit")) == len(lossy.requests) == 3, service.calls)
     first = shown(daemon, jobs[0])["steps"][0]
     require(first["error"]["code"] == alone["steps"][0]["error"]["code"], first)
+
+
+@case("C8: skipping the wait before a finally keeps the outcome of the job", PLUGINS, PATIENT)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    lossy = Recorder()
+    lossy.script = [None]
+    lost = step("it", "http.request", {"method": "POST", "url": lossy.url}, retry={"initial": "4m"})
+    job = run(daemon, lost, **{"finally": {"step": "demo.noop"}})
+    wait_for_step(daemon, job, "it", "retrying")
+    daemon.stepctl("job", "cancel", job)
+    reason(daemon, job, "request_in_doubt")
+
+    refusal = daemon.stepctl("job", "abandon", job, "it", *NOW, check=False).stderr
+    daemon.stepctl("job", "skip", job, "it", *NOW)
+
+    require_in("only waits out an unanswered request", refusal)
+    ended = wait_for_state(daemon, job, "cancelled", "failed")
+    require(ended["state"] == "cancelled", ended)
 
 
 @case("C8: an undo waits after a timeout or a kill and is shown as made in doubt", PLUGINS, PATIENT)
