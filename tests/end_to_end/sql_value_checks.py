@@ -60,6 +60,8 @@ def check_ignored_z_is_logged(shop, zone):
     shop.gives([], zone, zone, zone, ("DELETE FROM sale WHERE 1 = ? AND at = ?", params))
     wait_for("the DELETE is logged", lambda: "/statements/3" in "".join(warnings()))
     require(len(warnings()) == 2 and "/statements/2" in warnings()[0], warnings())
+    shop.gives([0], zone, ("DELETE FROM sale WHERE 1 = ? AND at = ?", params),
+               "SELECT ROW_COUNT() AS n")
 
 
 def check_permanent_errors(shop, is_mysql):
