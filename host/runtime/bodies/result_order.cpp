@@ -10,6 +10,7 @@
 #include "host/rules/rules.hpp"
 #include "host/rules/wait_rules.hpp"
 #include "host/runtime/flow_progress.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::runtime {
 namespace {
@@ -65,7 +66,7 @@ class EndFinder {
 
   /// A race ends with its first success, and any other step with its last body.
   Occurrence of_bodies(const engine::JobState& job, engine::StepIndex step) {
-    constexpr std::size_t page = 32;  // Each child comes with its output.
+    constexpr std::size_t page = storage::lines_per_read;
     const bool is_race = !engine::branch_in(job, step).racers.empty();
     std::optional<Occurrence> first;
     Occurrence last = possibly_past;
@@ -147,7 +148,7 @@ std::vector<ResultRank> ranks_of(storage::Reader& reader, const Contenders& cont
 
 /// Returns the children that have settled after the first `seen`, without their outputs.
 std::vector<storage::ChildLine> settled_after(const FlowCall& call, std::uint32_t seen) {
-  constexpr std::size_t page = 32;
+  constexpr std::size_t page = storage::lines_per_read;
   std::vector<storage::ChildLine> all;
   for (std::size_t count = page; count == page;) {
     auto lines = call.reader.settled_children(call.parent(), call.request.step_index, seen, page);

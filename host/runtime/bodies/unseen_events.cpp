@@ -6,6 +6,7 @@
 #include "host/model/codec.hpp"
 #include "host/rules/wait_rules.hpp"
 #include "host/runtime/flow_progress.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::runtime {
 namespace {
@@ -120,7 +121,7 @@ void UnseenEvents::add_untaken(const FlowCall& call) {
 }
 
 void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded) {
-  constexpr std::size_t page = 32;  // Each child comes with its output.
+  constexpr std::size_t page = storage::lines_per_read;
   for (std::size_t count = page; count == page;) {
     const auto children = reader_.settled_children(step.job, step.step, after, page);
     count = children.size();
