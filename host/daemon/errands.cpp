@@ -9,14 +9,18 @@
 
 #include "host/access/access.hpp"
 #include "host/daemon/doctor.hpp"
+#include "host/daemon/functions/restored_functions.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
 #include "host/system/durable_files.hpp"
 #include "host/text/instant.hpp"
 #include "storage/move/move_jobs.hpp"
+#include "storage/postgres/postgres_reader.hpp"
 #include "storage/postgres/postgres_store.hpp"
+#include "storage/postgres/schema.hpp"
 #include "storage/postgres/server_condition.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
+#include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 
 namespace stepd::daemon {
@@ -102,8 +106,13 @@ void take_over_dump(const std::string& url, bool keeps_tokens) {
                              "; restore the dump first, or name another database (--store)");
   }
   const auto warn = [](const std::string& sentence) { log::warn(sentence); };
-  const storage::PostgresStore store(
+  const auto before = storage::postgres::find_store(connection);
+  storage::PostgresStore store(
       url, {.is_moved = true, .listeners = {.on_warning = warn}, .keeps_tokens = keeps_tokens});
+  if (before && before->is_copy) {
+    storage::PostgresReader reader(url, 1);
+    if (const auto epoch = warn_restored_functions(reader, store, store)) store.leave(*epoch);
+  }
   log::info("jobs go on here once stepd is started" + log::field("store", place));
 }
 
@@ -158,7 +167,11 @@ void take_over_moved(const Config& config, bool keeps_tokens) {
   const fs::path& state_dir = config.state_dir;
   require_store_present(config);
   require_jobs(state_dir);
-  const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
+  storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
+  if (store.is_another_file()) {
+    storage::SqliteReader reader(state_dir);
+    warn_restored_functions(reader, store, store);
+  }
   log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
 }
 
