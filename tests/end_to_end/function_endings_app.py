@@ -46,6 +46,18 @@ async def locked(flow: Flow, end: str) -> str:
     return end
 
 
+@worker.workflow("app.changed")
+async def changed(flow: Flow, change: str) -> None:
+    is_old = not os.path.exists("deployed")
+    has_fee = is_old and change != "defer" and flow.patched("fee")
+    if is_old and change == "defer":
+        flow.defer(act, what="removed")
+    data = {"revert": str(has_fee), "random": os.urandom(8).hex()}.get(change, "")
+    await flow.options(id="charge").run(act, what="charge", data=data)
+    await flow.event(change)
+    flow.defer(act, what="later")
+
+
 @worker.workflow("app.outer")
 async def outer(flow: Flow) -> None:
     await flow.workflow(locked, end="return")

@@ -216,6 +216,25 @@ def _(daemon: Daemon) -> None:
     restore(daemon, backup)
     with running(daemon):
         require(pay("bob", "ann") == before, "the keys have changed")
+        require_in("this function may have run further", daemon.stepctl("job", "logs", job).stdout)
+
+
+@case("H3 H11: a reverted patch parks its job and a removed defer replaces no other", PLUGINS)
+def _(daemon: Daemon) -> None:
+    with running(daemon):
+        jobs = {change: start(daemon, "changed", change=change)
+                for change in ("defer", "drop", "random", "revert")}
+        for job in jobs.values():
+            why_has(daemon, job, "waiting for event")
+        (daemon.place / "ledger").write_bytes(b"")
+        (daemon.place / "deployed").touch()
+        for change, job in jobs.items():
+            daemon.stepctl("event", "send", change)
+            if change == "revert":
+                wait_for_state(daemon, job, "parked")
+                why_has(daemon, job, "would mix two versions")
+                daemon.stepctl("job", "retry", job)
+            ends(daemon, job, "succeeded", "later removed" if change == "defer" else "later")
 
 
 if __name__ == "__main__":

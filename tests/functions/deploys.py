@@ -3,7 +3,6 @@
 
 The old version of an interpreter knows no patch, and the new one knows all. A job must end as a
 plain run does in which each function has one answer for each patch, or park until its code is back.
-Only after a revert may it mix two versions, and then with a warning in its log (H3).
 No idempotency key may serve two steps. --seed or STEPD_SEED selects the programs.
 """
 
@@ -87,7 +86,6 @@ class Stories:
         self.rig, self.host, self.seeds, self.depth = rig, rig.hosts[0], seeds, depth
         self.builds = itertools.count(1)
         self.names = itertools.count()
-        self.reverted: set[Run] = set()
 
     def deploy(self, version: str) -> None:
         """Adds workers of this version, and makes it the plugin's newest build."""
@@ -159,12 +157,7 @@ class Stories:
     def judge(self, run: Run, job: Node) -> None:
         lines = run.lines()
         faults = ["it has mixed two versions"]
-        versions = list(versions_of(run.body, {line.get("name") for line in lines}, {}))
-        if not versions and run in self.reverted:
-            wait_for(f"{run.ledger} has a warning", lambda: "has not reached the job's patches"
-                     in self.host.stepctl("job", "logs", run.job).stdout)
-            return
-        for body, _ in versions:
+        for body, _ in versions_of(run.body, {line.get("name") for line in lines}, {}):
             if not (faults := faults_of(body, job, lines)):
                 break
         require(not faults, "\n".join([f"{run.ledger}, job {run.job}:", *faults, run.document()]))
@@ -187,14 +180,14 @@ class Stories:
         self.withdraw("old")
         runs = self.submit([*self.programs(), NEW_STEP, TWO_PLACES])
         rolling = self.submit([TWO_PLACES] * 2)
-        # On one host, a plugin's build replaces the one before at once.
-        self.reverted = {*runs, *(run for run in rolling if run.variant == "cpp")}
         self.deploy("old")
         self.release(rolling)
-        self.finish(rolling)
+        # On one host, a plugin's build replaces the one before at once.
+        self.finish([run for run in rolling if run.variant != "cpp"])
+        parked = self.finish([run for run in rolling if run.variant == "cpp"], may_park=True)
         self.withdraw("new")
         self.release(runs)
-        parked = self.finish(runs, may_park=True)
+        parked += self.finish(runs, may_park=True)
         require(all(run in parked for run in runs if run.body == NEW_STEP and run.variant != "cpp"),
                 "a job has gone on without its code")
         self.deploy("new")

@@ -79,6 +79,7 @@ text::JsonText stored_json(const FunctionState& state) {
   if (!state.key.empty()) json.append(R"(,"key":)").append(text::in_quotes(state.key));
   if (!state.moved.empty()) json.append(R"(,"moved":[)").append(state.moved) += ']';
   state.keys.store(json);
+  if (!state.patch_record.empty()) json.append(R"(,"patch_record":)") += state.patch_record;
   if (state.kept_results != 0) json.append(R"(,"kept":)") += std::to_string(state.kept_results);
   if (const auto& end = state.end) {
     std::vector<std::string> discarded;
@@ -118,6 +119,7 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   // Most functions have none of the other fields, which are stored after the key.
   if (!key.empty() && key.data() + key.size() == &json.back()) return state;
   state.keys = OperationKeys::from(json);
+  state.patch_record = text::child(json, "patch_record");
   if (const std::string_view kept = text::child(json, "kept"); !kept.empty()) {
     state.kept_results = static_cast<std::uint32_t>(stored_number(kept));
   }

@@ -54,7 +54,8 @@ struct FunctionState {
   /// has the time of the result whose place it takes, so the function's clock does not go back.
   std::string moved{};
   OperationKeys keys{};
-  std::string origins{};  // A rerun from an operation has this JSON list in its turns (H12).
+  std::string patch_record{};  // This is from `next_patch_record`.
+  std::string origins{};       // A rerun from an operation has this JSON list in its turns (H12).
   std::uint32_t kept_results = 0;  // It has had so many results before those that `seen` counts.
 
   /// This is not stored. Whoever needs the history sets it to `kept_operations` of the job.

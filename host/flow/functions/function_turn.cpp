@@ -8,6 +8,7 @@
 #include "host/call/call_limits.hpp"
 #include "host/flow/flow_residue.hpp"
 #include "host/flow/functions/function_values.hpp"
+#include "host/flow/functions/patch_record.hpp"
 #include "host/flow/functions/turn_deferrals.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
@@ -183,12 +184,14 @@ Outcome FunctionTurn::end(Outcome answer, std::uint64_t worker) {
 /// Reads the rare fields of an answer in one pass.
 void FunctionTurn::take_notes(std::string_view answer) {
   std::string_view missed_patches;
+  std::string_view checksums;
   bool defers = false;
   text::JsonCursor cursor(answer);
   for (cursor.open(); cursor.more();) {
     const std::string_view key = cursor.key();
     const std::string_view value = cursor.take();
     if (key == R"("missed_patches")") missed_patches = value;
+    if (key == R"("checksums")") checksums = value;
     if (key == R"("defer")") defers = true;
     if (key == R"("memo")") merge_memo(value);
     if (key == R"("more")") state_.has_more = value == "true";
@@ -196,8 +199,13 @@ void FunctionTurn::take_notes(std::string_view answer) {
     if (key == R"("lost")") judge_losers(value, Winner::other);
   }
   check_patches(missed_patches);
+  state_.patch_record = next_patch_record(call_, recorded_.patch_record, missed_patches, checksums);
   if (!defers) return;
-  deferred_ = new_deferred_steps(call_, check_, list_in(answer, "defer"), state_.keys, warnings_);
+  const std::vector<std::string_view> wanted = list_in(answer, "defer");
+  const auto count = static_cast<std::uint32_t>(wanted.size());
+  const auto replayed = operation_number(text::child(answer, "deferred_before"), count);
+  deferred_ =
+      new_deferred_steps(call_, check_, wanted, replayed.value_or(count), state_.keys, warnings_);
 }
 
 void FunctionTurn::judge_losers(std::string_view operations, Winner winner) {

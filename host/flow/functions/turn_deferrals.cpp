@@ -29,25 +29,28 @@ struct DeferralChanges {
 };
 
 /// A deploy may have moved a recorded step or changed its arguments, and it must still run once. So
-/// those with equal digests are paired first, and then the rest by type or id.
-DeferralChanges compare_deferrals(std::span<const std::string_view> wanted,
-                                  std::vector<std::string> recorded) {
+/// those with equal digests are paired first, and then the rest by type or id. A step beyond the
+/// `replayed` ones is other work than the `earlier` ones of its type, which previous turns
+/// recorded.
+DeferralChanges compare_deferrals(std::span<const std::string_view> wanted, std::size_t replayed,
+                                  std::vector<std::string> recorded, std::size_t earlier) {
   DeferralChanges changes;
-  changes.added.assign(wanted.begin(), wanted.end());
+  std::vector<bool> is_paired(wanted.size());
   for (const bool needs_digest : {true, false}) {
-    for (const std::string_view json : std::exchange(changes.added, {})) {
-      const std::string name = string_field(json, "name");
-      const std::string digest = string_field(json, "digest");
-      const auto same = std::ranges::find_if(recorded, [&](std::string_view operation) {
-        return without_count(operation_name(operation)) == without_count(name) &&
+    for (std::size_t at = 0; at < wanted.size(); ++at) {
+      if (is_paired[at]) continue;
+      const std::string name = string_field(wanted[at], "name");
+      const std::string digest = string_field(wanted[at], "digest");
+      const bool may_be_earlier = needs_digest || at < replayed || without_count(name) == name;
+      const auto candidates = std::span(recorded).subspan(may_be_earlier ? 0 : earlier);
+      const auto same = std::ranges::find_if(candidates, [&](std::string_view operation) {
+        return !operation.empty() &&
+               without_count(operation_name(operation)) == without_count(name) &&
                (!needs_digest || operation_digest(operation) == digest);
       });
-      if (same == recorded.end()) {
-        changes.added.push_back(json);
-      } else {
-        recorded.erase(same);
-        if (!needs_digest) changes.changed.push_back(json);
-      }
+      is_paired[at] = same != candidates.end();
+      if (is_paired[at]) same->clear();
+      if (!needs_digest) (is_paired[at] ? changes.changed : changes.added).push_back(wanted[at]);
     }
   }
   return changes;
@@ -93,7 +96,7 @@ void require_deferrable(std::string_view json) {
 
 std::vector<engine::DeferredStep> new_deferred_steps(const FlowCall& call, const CheckJob& check,
                                                      std::span<const std::string_view> wanted,
-                                                     OperationKeys& keys,
+                                                     std::size_t replayed, OperationKeys& keys,
                                                      std::vector<std::string>& warnings) {
   std::size_t bytes = 0;
   for (const std::string_view json : wanted) {
@@ -103,10 +106,11 @@ std::vector<engine::DeferredStep> new_deferred_steps(const FlowCall& call, const
                     "passes the limit of 1 MiB for all deferred steps; store large content "
                     "elsewhere and pass a reference to it");
   }
-  DeferralChanges changes = compare_deferrals(wanted, keys.deferred());
+  const std::size_t earlier = keys.deferred().size();
+  DeferralChanges changes = compare_deferrals(wanted, replayed, keys.deferred(), earlier);
   if (!changes.added.empty()) {
     add_deferred_from_journal(call, keys);
-    changes = compare_deferrals(wanted, keys.deferred());
+    changes = compare_deferrals(wanted, replayed, keys.deferred(), earlier);
   }
   for (const std::string_view json : changes.changed) {
     if (keys.note_changed_deferred(string_field(json, "name"))) {

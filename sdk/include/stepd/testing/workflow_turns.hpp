@@ -93,13 +93,14 @@ struct TakenTurn {
     return ending.workflow_answer.empty() ? TurnAnswer{}
                                           : read_leniently<TurnAnswer>(ending.workflow_answer);
   }
-  /// Returns what must be equal in a replay. The memo is sent only once.
+  /// Returns what must be equal in a replay. The memo is sent only once, and the checksums cover
+  /// arguments that may differ.
   [[nodiscard]] std::string summary() const {
     std::string json = "{";
     if (!ending.workflow_answer.empty()) {
       JsonView(ending.workflow_answer)
           .each_member([&](const std::string& name, const JsonView& value) {
-            if (name != "memo") append_field(json, name, value.text());
+            if (name != "memo" && name != "checksums") append_field(json, name, value.text());
           });
     }
     return ending.sentence() + " " + ending.details + json + "}";

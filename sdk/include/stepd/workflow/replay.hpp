@@ -161,6 +161,13 @@ class Replay final {
     return true;
   }
 
+  /// Takes the hash of a deferred step, or of an operation with an id and its arguments. With their
+  /// sum, the host tells a reverted patch from a dropped one.
+  void add_to_checksum(std::uint64_t hash) {
+    checksum_ += static_cast<std::uint32_t>(hash >> 32U) ^ static_cast<std::uint32_t>(hash);
+    if (is_in_history_) checksum_before_ = checksum_;
+  }
+
   /// Counts a random draw, and returns how many came before it.
   [[nodiscard]] std::uint64_t draw() {
     if (is_running()) drawn_ = {.count = draws_ + 1, .results = taken_};
@@ -268,6 +275,11 @@ class Replay final {
   void append_to(std::string& answer) const {
     if (!turn_.patches.empty())
       append_field(answer, "missed_patches", json_text_of(missed_patches_));
+    if (!turn_.patches.empty() && checksum_ != 0) {
+      append_field(answer, "checksums",
+                   "{\"before\":" + std::to_string(checksum_before_) +
+                       ",\"after\":" + std::to_string(checksum_) + "}");
+    }
     if (!lost_.empty()) append_field(answer, "lost", json_text_of(lost_));
     if (!lost_to_timer_.empty())
       append_field(answer, "lost_to_timer", json_text_of(lost_to_timer_));
@@ -388,6 +400,8 @@ class Replay final {
   std::map<std::string, std::size_t> numbers_;
   std::map<std::string, bool> patches_;
   std::vector<std::string> missed_patches_;
+  std::uint32_t checksum_ = 0;
+  std::uint32_t checksum_before_ = 0;
   std::vector<std::size_t> settled_;
   std::size_t started_ = 0;
   std::size_t taken_ = 0;

@@ -89,6 +89,8 @@ class FlowRequests final {
     if (type == submit_type) check_submit(name, arguments, settings);
     const std::string subject = subject_of(target, type);
     const std::string digest = digest_of(subject, arguments, options.id);
+    if (!options.id.empty())
+      replay_->add_to_checksum(hash_of(arguments.canonical(), hash_of(name)));
     const std::size_t number = replay_->start(name, kind_of_operation(type), [&] {
       return request_of(name, digest, subject + arguments.fields() + settings);
     });
@@ -128,6 +130,8 @@ class FlowRequests final {
     }
     const OperationArguments arguments = written("the deferred step ", name, given);
     const std::string subject = subject_of(Target::step, type);
+    replay_->add_to_checksum(hash_of(arguments.canonical(), hash_of(name)));
+    if (!replay_->is_live()) ++deferred_before_;
     deferred_ += deferred_.empty() ? '[' : ',';
     deferred_ += request_of(name, digest_of(subject, arguments, options.id),
                             subject + arguments.fields() + policy_fields(options));
@@ -183,7 +187,9 @@ class FlowRequests final {
   /// Adds the values and the deferred steps to an answer that is still open.
   void append_to(std::string& answer) const {
     if (!values_.empty()) append_field(answer, "values", json_text(values_));
-    if (!deferred_.empty()) append_field(answer, "defer", deferred_ + ']');
+    if (deferred_.empty()) return;
+    append_field(answer, "defer", deferred_ + ']');
+    append_field(answer, "deferred_before", std::to_string(deferred_before_));
   }
 
  private:
@@ -292,6 +298,7 @@ class FlowRequests final {
   Counts deferred_counts_;
   std::set<std::string> deferred_names_;
   std::string deferred_;
+  std::size_t deferred_before_ = 0;
   JsonFields values_;
   std::size_t values_bytes_ = 0;
   std::map<std::string, std::vector<std::size_t>> waits_;

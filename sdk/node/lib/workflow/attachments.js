@@ -2,6 +2,7 @@
 // What a turn's answer carries beside its operations, however the turn ends: values, deferred steps
 // and the losers of `flow.first`.
 
+const { digestOf } = require("./operations.js");
 const { jsonOf } = require("./values.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
@@ -16,6 +17,12 @@ class Attachments {
   /** @type {Operation[]} */
   deferred = [];
   #deferredSent = 0;
+  #deferredBefore = 0;
+  /**
+   * They cover the deferred steps and the arguments of the operations that have an id. With them,
+   * stepd tells a reverted patch from a dropped one.
+   */
+  checksums = { before: 0, after: 0 };
   #deferredBytes = 1;
   /** @type {Map<string, string>} The JSON of the values that no answer has carried yet. */
   #values = new Map();
@@ -51,11 +58,24 @@ class Attachments {
     this.#values.set(name, text);
   }
 
+  /** The function has done what earlier turns have recorded. */
+  endHistory() {
+    this.checksums.before = this.checksums.after;
+    this.#deferredBefore = this.deferred.length;
+  }
+
+  /** @param {Operation} operation */
+  addToChecksum({ name, fullDigest }) {
+    const hash = Number.parseInt(digestOf(`${name} ${fullDigest}`).slice(0, 8), 16);
+    this.checksums.after = (this.checksums.after + hash) % 2 ** 32;
+  }
+
   /**
    * Throws beyond the limits.
    * @param {Operation} step
    */
   defer(step) {
+    this.addToChecksum(step);
     this.#deferredBytes += Buffer.byteLength(step.text) + 1;
     if (this.deferred.push(step) > DEFERRED_MAX || this.#deferredBytes > DEFERRED_BYTES_MAX) {
       throw new RangeError(`a function can defer ${DEFERRED_MAX} steps, with 1 MiB together: move `
@@ -82,6 +102,7 @@ class Attachments {
     }
     if (this.#deferredSent < this.deferred.length) {
       fields += `,"defer":[${this.deferred.map(({ text }) => text).join(",")}]`;
+      fields += `,"deferred_before":${this.#deferredBefore}`;
       this.#deferredSent = this.deferred.length;
     }
     for (const [name, numbers] of Object.entries(this.#losers)) {

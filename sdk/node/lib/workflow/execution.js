@@ -135,6 +135,7 @@ class Execution {
     this.#rejections.beginTurn();
     try {
       if (this.#main) yield* this.#begin(this.#main, turn);
+      if (turn.operations > 0) this.#attachments?.endHistory();
       for (const result of turn.results ?? []) {
         if (this.#end) break;
         this.#handOver(result);
@@ -168,6 +169,9 @@ class Execution {
     const { names, missed } = this.patches;
     let fields = this.#attachments?.take() ?? "";
     if (names.length > 0) fields += `,"missed_patches":${JSON.stringify(missed)}`;
+    if (names.length > 0 && this.#attachments?.checksums.after) {
+      fields += `,"checksums":${JSON.stringify(this.#attachments.checksums)}`;
+    }
     if (this.#turn.origins) fields += ',"origins":true';
     if (this.#end) return fields;
     if (this.#toStart.length > 0) fields += ',"more":true';
@@ -267,6 +271,7 @@ class Execution {
 
   /** @param {Operation} operation */
   enqueue(operation) {
+    if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
     this.#queue.push(operation);
   }
 

@@ -127,6 +127,9 @@ class Operation {
     this.isWait = WAITS.includes(this.type);
     this.eventKey = this.type === "wait.event" ? Object(args).key : undefined;
     this.digest = digestOfRequest(request, (pointer) => (this.sets ??= []).push(pointer));
+    /** Unlike `digest`, this also covers the arguments of an operation with an id. */
+    this.fullDigest = options.id === undefined
+      ? this.digest : digestOfRequest({ ...request, options: {} });
     this.text = `{"name":${JSON.stringify(name)},"digest":"${this.digest}",${fields}}`;
     this.handles = [target, options.compensate?.step];
     this.convert = convert;

@@ -162,7 +162,7 @@ class Operations:
                                       request.get("secrets"))
         try:
             if self._replay.accepts("flow.defer"):
-                self._replay.additions.defer(request, self._id)
+                self._replay.additions.defer(request, text, self._id)
         except ValueError as error:
             self._replay.refuse(f"flow.defer: {error}")
 

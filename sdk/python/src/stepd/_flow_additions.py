@@ -1,5 +1,6 @@
 """What a function adds to its answers besides operations: values, deferred steps and losers."""
 
+import hashlib
 import re
 from typing import Any
 
@@ -23,7 +24,14 @@ class Additions:
         self.pending: Json = {}
         self._sizes: dict[str, int] = {}
         self._values_bytes = self._defers_bytes = 0
-        self._defers: list[Json] = []
+        self.defers: list[Json] = []
+        #: It covers the deferred steps and the arguments of the operations that have an id. With
+        #: it, stepd tells a reverted patch from a dropped one.
+        self.checksum = 0
+
+    def add_to_checksum(self, name: str, args: bytes) -> None:
+        digest = hashlib.sha256(name.encode() + args).digest()
+        self.checksum = (self.checksum + int.from_bytes(digest[:4], "big")) % 2**32
 
     def set(self, name: str, value: Any) -> None:
         if (not isinstance(name, str) or _CONTROL.search(name)
@@ -46,8 +54,8 @@ class Additions:
                              "names, or continue in a new job with flow.submit")
         self.pending.setdefault("values", {})[name] = data
 
-    def defer(self, request: Json, id: str | None) -> None:
-        names, prefix = [each["name"] for each in self._defers], request["step"] + "#"
+    def defer(self, request: Json, args: bytes, id: str | None) -> None:
+        names, prefix = [each["name"] for each in self.defers], request["step"] + "#"
         if id in names:
             raise ValueError(f"two deferred steps have the id {id}: give each its own, or none")
         request["name"] = id or f"{prefix}{sum(name.startswith(prefix) for name in names) + 1}"
@@ -55,4 +63,5 @@ class Additions:
         if len(names) == _DEFERS_MAX or self._defers_bytes >= _DEFERS_BYTES_MAX:
             raise ValueError(f"{request['name']} exceeds the limit of {_DEFERS_MAX} deferred steps "
                              "and 1 MiB: defer it in a sub-workflow")
-        self.pending["defer"] = self._defers = [*self._defers, request]
+        self.pending["defer"] = self.defers = [*self.defers, request]
+        self.add_to_checksum(request["name"], args)

@@ -97,6 +97,9 @@ class Replay:
         if self._main is None:
             self._begin_as_recorded(turn)
         assert self._main
+        checksum, deferred = 0, 0
+        if turn["operations"]:
+            checksum, deferred = self.additions.checksum, len(self.additions.defers)
         for result in turn["results"]:
             if not self._main.done():
                 self.loop.run(self._hand_over, result)
@@ -107,8 +110,12 @@ class Replay:
         if self.additions.pending:
             fields.update(self.additions.pending)
             self.additions.pending = {}
+            if "defer" in fields:
+                fields["deferred_before"] = deferred
         if True in self._patches.values():
             fields["missed_patches"] = list(self._missed_patches)
+            if self.additions.checksum:
+                fields["checksums"] = {"before": checksum, "after": self.additions.checksum}
         if self._origins:
             fields["origins"] = True
         return answer
@@ -214,6 +221,7 @@ class Replay:
             self.refuse(f"two operations have the id {id}: give each its own, or none")
         if id:
             self._ids.add(id)
+            self.additions.add_to_checksum(id, text)
         else:
             self._counts[target] = self._counts.get(target, 0) + 1
         if len(self._open) < _OPEN_MAX:

@@ -443,7 +443,8 @@ class Function:
         fields = answer["workflow"]
         return answer | {"output": without_notes(answer.get("output")), "workflow": fields | {
             "values": self.values | fields.get("values", {}),
-            "defer": fields.get("defer", self._defers), "memo": None}}
+            "defer": fields.get("defer", self._defers), "deferred_before": None, "checksums": None,
+            "memo": None}}
 
     def _apply(self, answer: Json) -> None:
         self._keys.take_answer(answer)

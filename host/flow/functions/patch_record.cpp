@@ -1,0 +1,95 @@
+#include "host/flow/functions/patch_record.hpp"
+
+#include <chrono>
+#include <variant>
+
+#include "host/flow/functions/operation.hpp"
+#include "host/model/codec.hpp"
+#include "host/rules/function_rules.hpp"
+#include "host/rules/step_bodies.hpp"
+#include "host/text/json_cursor.hpp"
+#include "host/text/utf8.hpp"
+
+namespace stepd::flow {
+namespace {
+
+constexpr std::size_t patch_report_bytes_max = std::size_t{33} << 10U;
+constexpr std::size_t shown_patches_bytes_max = 1000;
+
+std::string checksum_in(std::string_view checksums, std::string_view field) {
+  const std::string_view json = text::child(checksums, field);
+  return json.empty() ? "0" : std::string(json);
+}
+
+/// What the journal says about the refusals of the current turn.
+struct EarlierRefusals {
+  std::string checksum{};  // The last call had this one, and was to be repeated.
+  bool is_overruled = false;
+};
+
+EarlierRefusals earlier_refusals(const FlowCall& call) {
+  EarlierRefusals found;
+  const auto job = call.reader.find(call.request.id.job);
+  if (!job) return found;
+  bool is_refused = false;
+  for (const engine::StoredRow& row : job->rows) {
+    for (const engine::Entry& entry : engine::decode_entries(row.entries)) {
+      const auto* acted = std::get_if<engine::OperatorActed>(&entry);
+      if (acted != nullptr && acted->verb == "retry" && is_refused &&
+          acted->step.value_or(call.request.step_index) == call.request.step_index) {
+        found.is_overruled = true;
+      }
+      const auto* ended = std::get_if<engine::CallEnded>(&entry);
+      if (ended == nullptr || ended->step != call.request.step_index) continue;
+      if (ended->outcome == engine::OutcomeKind::suspended) found = {};
+      const std::string_view checksum = text::child(ended->error.details.view(), "checksum");
+      is_refused = !checksum.empty() && engine::is_workflow_changed(ended->outcome, ended->error);
+      found.checksum = engine::is_patch_missed(ended->outcome, ended->error) ? checksum : "";
+    }
+  }
+  return found;
+}
+
+/// Arguments under an `id` may differ in every replay, and then say nothing about the branch. So
+/// the turn is first repeated, and the code does not fit only if its checksum stays the same.
+void refuse_other_branch(const FlowCall& call, std::string_view patches,
+                         const std::string& checksum) {
+  const EarlierRefusals earlier = earlier_refusals(call);
+  if (earlier.is_overruled || (!earlier.checksum.empty() && earlier.checksum != checksum)) return;
+  engine::Error error{.code = std::string(engine::patch_missed_code),
+                      .message = "a deploy has removed or put back the patches " +
+                                 text::readable(patches, shown_patches_bytes_max) +
+                                 ", and has changed a deferred step or the arguments of an "
+                                 "earlier operation with an id",
+                      .details = text::JsonText(R"({"checksum":)" + checksum + '}')};
+  if (earlier.checksum.empty()) {
+    throw TurnRefused({.kind = engine::OutcomeKind::not_started,
+                       .error = error,
+                       .retry_after = std::chrono::seconds(1)});
+  }
+  error.code = engine::workflow_changed_code;
+  error.message +=
+      ", so the job would mix two versions; deploy its previous code, or retry the job to continue "
+      "with this code anyway";
+  throw TurnRefused({.kind = engine::OutcomeKind::retry, .error = error});
+}
+
+}  // namespace
+
+std::string next_patch_record(const FlowCall& call, std::string_view recorded,
+                              std::string_view missed, std::string_view checksums) {
+  if (!missed.starts_with('[')) return {};
+  if (missed.size() + checksums.size() > patch_report_bytes_max) {
+    refuse_as_bug("the answer's missed_patches and checksums are too long; name each patch once");
+  }
+  const std::string names = text::without_blanks(missed);
+  const std::string_view earlier_names = text::child(recorded, "missed");
+  const std::string replayed = checksum_in(checksums, "before");
+  if (!recorded.empty() && names != earlier_names && replayed != checksum_in(recorded, "after")) {
+    refuse_other_branch(call, names.size() < earlier_names.size() ? earlier_names : names,
+                        replayed);
+  }
+  return R"({"missed":)" + names + R"(,"after":)" + checksum_in(checksums, "after") + '}';
+}
+
+}  // namespace stepd::flow
