@@ -57,6 +57,23 @@ def logged():
     logger.removeHandler(handler)
 
 
+def check_each_run_has_its_own_idempotency_keys():
+    worker, keys = stepd.Worker(), set()
+
+    @worker.step("test.pay")
+    def pay(call: stepd.Call):
+        keys.add(call.idempotency_key)
+
+    @worker.workflow("test.payout")
+    async def payout(flow):
+        await flow.run(pay)
+
+    kit = WorkflowKit(worker)
+    kit.run(payout)
+    kit.run(payout)
+    assert len(keys) == 2, keys
+
+
 def check_the_example_and_its_rollbacks():
     kit, mails = WorkflowKit(shop.worker), []
     late = kit.run(shop.order, order=1)

@@ -77,6 +77,7 @@ class WorkflowKit:
         self._secrets = dict(secrets or {})
         self._stubs: dict[str, Stub] = {}
         self._events: list[tuple[int, str, Any]] = []
+        self._runs = 0
 
     def stub(self, step: Step[Any, Any] | str, function: Callable[..., Any] | None = None, *,
              compensate: Callable[..., Any] | None = None, takes: Duration = 0) -> None:
@@ -141,7 +142,10 @@ class WorkflowKit:
             replay.close()
 
     def _simulation(self, failing: str | None) -> Simulation:
-        return Simulation(Caller(self._worker, self._stubs, self._secrets), self._events, failing)
+        self._runs += 1
+        key_prefix = "test" if self._runs == 1 else f"test-{self._runs}"
+        caller = Caller(self._worker, self._stubs, self._secrets, key_prefix)
+        return Simulation(caller, self._events, failing)
 
     def _run(self, function: Workflow[Any, Any], args: Json,
              simulation: Simulation) -> WorkflowRun[Any]:

@@ -83,6 +83,8 @@ class Caller:
     registry: Registry
     stubs: Mapping[str, Stub]
     secrets: Mapping[str, str]
+    #: Each run of a kit is other work, so its steps get other idempotency keys.
+    key_prefix: str
     messages: list[Json] = field(default_factory=list)
     submitted: list[Json] = field(default_factory=list)
 

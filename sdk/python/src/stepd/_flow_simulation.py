@@ -288,7 +288,7 @@ class Simulation:
         plan_call(0)
 
     def _attempts(self, body: Body, request: Json, phase: str) -> Attempts:
-        key = f"test/{body.path}"
+        key = f"{self.caller.key_prefix}/{body.path}"
         is_execute = request is body.request and phase == "execute"
         is_limited = is_execute and self._is_saga(body) and not body.is_deferred
         return Attempts(self.caller, request, {
