@@ -12,7 +12,9 @@ namespace {
 
 /// While the type is unknown, only the job's name tells that a client has made it from a function.
 bool is_made_from_function(const JobDefinition& job, const Catalogue& catalogue) {
-  if (job.steps.size() != 1 || job.name.empty() || job.workflow || !job.args.empty()) return false;
+  const std::size_t steps = job.transaction ? 2 : 1;  // The parser appends a transaction's step.
+  if (job.steps.size() != steps || job.name.empty() || job.workflow || !job.args.empty())
+    return false;
   const StepDefinition& step = job.steps.front();
   const std::string_view name = step.type;
   if (step.flow || step.id != name.substr(name.rfind('.') + 1)) return false;

@@ -122,7 +122,8 @@ std::optional<JobDefinition> JobReader::named_workflow(const Sent& sent) {
   if (is_new && expansion_.lookup) stored = expansion_.lookup(*name);
   if (!stored) {
     return refused("unknown_workflow", "names the workflow " + text::in_quotes(written) +
-                                           ", which this tenant does not have; apply it first "
+                                           ", which this tenant does not have; apply it first, "
+                                           "or start the worker or plugin of that function "
                                            "(see: GET /v1/workflows)");
   }
   if (stored->damaged) {
