@@ -11,6 +11,7 @@
 #include "host/flow/flow_step.hpp"
 #include "host/flow/spawn_size.hpp"
 #include "host/flow/states.hpp"
+#include "host/model/codec.hpp"
 #include "host/rules/derived_job.hpp"
 #include "storage/pages.hpp"
 
@@ -19,6 +20,23 @@ namespace {
 
 using engine::Outcome;
 using engine::OutcomeKind;
+
+/// A child that is stopped while it runs ends `cancelled`, whether or not it undoes an effect.
+bool was_compensated(storage::Reader& reader, const storage::ChildLine& child) try {
+  if (!child.outcome) return false;
+  if (child.outcome->word != engine::JobWord::cancelled) {
+    return child.outcome->word == engine::JobWord::compensated;
+  }
+  const auto loaded = reader.find(child.job);
+  if (!loaded) return false;
+  const engine::JobState job = engine::fold(*loaded);
+  return std::ranges::any_of(job.steps, [](const engine::StepState& step) {
+    return std::holds_alternative<engine::Compensated>(step.condition) &&
+           step.effect != engine::Effect::none;
+  });
+} catch (const engine::UnreadableRecord&) {
+  return false;  // Only the name of the end state depends on this, so the rollback goes on.
+}
 
 /// Undoes the children that have succeeded, the last iteration first, `parallel` at a time (F7,
 /// B6). A function's go one at a time, the last settled first (H4). All children have settled
@@ -75,7 +93,7 @@ class Rollback {
           call_.reader.settled_children(call_.parent(), call_.request.step_index, after, page);
       for (const storage::ChildLine& child : children) {
         after = child.number;
-        if (child.outcome && child.outcome->word == engine::JobWord::compensated) return false;
+        if (was_compensated(call_.reader, child)) return false;
       }
       if (children.size() < page) return true;
     }

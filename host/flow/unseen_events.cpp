@@ -1,6 +1,7 @@
 #include "host/flow/unseen_events.hpp"
 
 #include <algorithm>
+#include <optional>
 
 #include "host/definition/document.hpp"
 #include "host/flow/states.hpp"
@@ -68,6 +69,24 @@ std::vector<bool> steps_acted_on(const engine::JobState& job) {
   return acted_on;
 }
 
+bool has_thrown(const engine::CallEnded& turn) {
+  return turn.outcome == engine::OutcomeKind::retry &&
+         (turn.error.code == "exception" || turn.error.code == "workflow_bug");
+}
+
+/// Returns whether a function that threw at this time had exactly one new result. If that is a
+/// malformed event, it would make the next job throw too. Among several, the cause is unknown.
+bool threw_on_next_result(storage::Reader& reader, storage::StepOfJob step, std::uint32_t seen,
+                          engine::TimePoint threw_at) {
+  const auto next = reader.settled_children(step.job, step.step, seen, 2);
+  const auto was_given = [&](const storage::ChildLine& child) {
+    return child.outcome && child.outcome->settled_at && *child.outcome->settled_at <= threw_at;
+  };
+  if (std::ranges::count_if(next, was_given) != 1) return false;
+  const storage::ChildLine& first = next.front();
+  return !first.discarded && first.outcome && first.outcome->word == engine::JobWord::succeeded;
+}
+
 }  // namespace
 
 /// A body that has failed may have done so because of an event, and an `until` has judged all but
@@ -107,17 +126,22 @@ void UnseenEvents::add_untaken(const FlowCall& call) {
   const auto loaded = progress ? reader_.find(step.job) : std::nullopt;
   if (!loaded || call.request.executed_in) return;
   bool has_ended = false;
-  const auto note = [&](const engine::JobState& /*job*/, const engine::JournalRow& row) {
+  std::optional<engine::TimePoint> throws_since;
+  const auto note = [&](const engine::JobState& job, const engine::JournalRow& row) {
     for (const engine::Entry& entry : row.entries) {
       const auto* turn = std::get_if<engine::CallEnded>(&entry);
       if (turn == nullptr || turn->step != step.step) continue;
+      if (turn->outcome == engine::OutcomeKind::suspended && !job.backward) throws_since.reset();
+      if (!throws_since && !call.step().flow && has_thrown(*turn)) throws_since = row.at;
       has_ended = has_ended || turn->outcome == engine::OutcomeKind::succeeded ||
                   (turn->outcome == engine::OutcomeKind::failed && !call.step().flow) ||
                   turn->outcome == engine::OutcomeKind::refused;
     }
   };
   static_cast<void>(engine::fold(*loaded, note));
-  add_children(step, progress->seen, has_ended);
+  std::uint32_t seen = progress->seen;
+  if (throws_since && threw_on_next_result(reader_, step, seen, *throws_since)) ++seen;
+  add_children(step, seen, has_ended);
 }
 
 void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded) {

@@ -60,6 +60,8 @@ def check_transactions_start_functions():
         connection.commit()
         started = client.transaction(connection, "shop", function.job(data), lambda _: None)
         assert output_of(started.job) == data
+        job = client.job(started.job)
+        assert (job["args"], job["tags"]) == ({"data": data}, {"workflow": "test.echo"}), job
         connection.execute("BEGIN")
         stepd.Outbox(connection).start(function, data=2)
         asyncio.run(stepd.AsyncOutbox(run_sql).start(function, data=3))
@@ -71,6 +73,42 @@ def check_transactions_start_functions():
         wait_for("the outbox is read", lambda: len(list(client.search(name="test.echo"))) == 4)
         outputs = [output_of(each["id"]) for each in client.search(name="test.echo")]
         assert sorted(outputs[:3]) == [2, 3, 4], outputs
+
+
+def check_a_cancel_returns_later_events_but_not_the_one_on_which_the_function_threw():
+    async def approve(flow):
+        await flow.run(shop.reserve, order=1)
+        remark = flow.event("remark")
+        return [(await flow.event("verdict")).data["ok"], (await remark).data]
+
+    worker, function = worker_with(approve=approve)
+    with worker:
+        job = client.start(function).id
+        client.send_event("verdict", "malformed")
+        wait_for("it throws", lambda: "TypeError" in str(client.job(job)["steps"]))
+        client.send_event("remark", "unseen")
+        wait_for("the wait takes it", lambda: client.job(job)["children"]["settled"] == 3)
+        client.cancel(job)
+        client.wait(job, timeout=PATIENCE)
+        client.send_event("verdict", {"ok": True})
+        assert output_of(client.rerun(job)["job"]) == [True, "unseen"]
+
+
+def check_a_job_is_compensated_if_only_an_open_operation_was():
+    def pay():
+        client.send_event("paying", None)
+        raise stepd.steps.Retry("pending", after=3600)
+
+    async def payout(flow):
+        flow.run("test.pay")
+        await flow.event("paying")
+        raise stepd.CallRefused("declined")
+
+    worker, function = worker_with(payout=payout)
+    worker.step("test.pay")(pay).compensate(lambda: effects.append("recall"))
+    with worker:
+        job = client.run(function.job(), timeout=PATIENCE)
+    assert (job.state, effects) == ("compensated", ["recall"]), job
 
 
 def check_the_example_runs_forward_and_rolls_back():
