@@ -17,7 +17,6 @@
 #include "storage/move/move_jobs.hpp"
 #include "storage/postgres/postgres_reader.hpp"
 #include "storage/postgres/postgres_store.hpp"
-#include "storage/postgres/schema.hpp"
 #include "storage/postgres/server_condition.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
 #include "storage/sqlite/sqlite_reader.hpp"
@@ -106,13 +105,15 @@ void take_over_dump(const std::string& url, bool keeps_tokens) {
                              "; restore the dump first, or name another database (--store)");
   }
   const auto warn = [](const std::string& sentence) { log::warn(sentence); };
-  const auto before = storage::postgres::find_store(connection);
   storage::PostgresStore store(
       url, {.is_moved = true, .listeners = {.on_warning = warn}, .keeps_tokens = keeps_tokens});
-  if (before && before->is_copy) {
-    storage::PostgresReader reader(url, 1);
-    if (const auto epoch = warn_restored_functions(reader, store, store)) store.leave(*epoch);
-  }
+  storage::PostgresReader reader(url, 1);
+  std::optional<storage::Epoch> epoch;
+  warn_restored_functions(reader, store, [&](engine::StoreName name) {
+    return epoch.emplace(
+        store.join({.name = "stepd --moved", .lease = std::chrono::minutes(1)}, name).epoch);
+  });
+  if (epoch) store.leave(*epoch);
   log::info("jobs go on here once stepd is started" + log::field("store", place));
 }
 
@@ -168,10 +169,9 @@ void take_over_moved(const Config& config, bool keeps_tokens) {
   require_store_present(config);
   require_jobs(state_dir);
   storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
-  if (store.is_another_file()) {
-    storage::SqliteReader reader(state_dir);
-    warn_restored_functions(reader, store, store);
-  }
+  storage::SqliteReader reader(state_dir);
+  warn_restored_functions(reader, store,
+                          [&](engine::StoreName name) { return store.acquire(name); });
   log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
 }
 

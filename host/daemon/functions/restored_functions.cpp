@@ -50,9 +50,9 @@ std::optional<storage::LogChunk> warning_for_restored(storage::Reader& reader,
 
 }  // namespace
 
-std::optional<storage::Epoch> warn_restored_functions(storage::Reader& reader,
-                                                      storage::Store& store,
-                                                      storage::JobLogWriter& logs) {
+void warn_restored_functions(
+    storage::Reader& reader, storage::JobLogWriter& logs,
+    const std::function<storage::Epoch(engine::StoreName)>& begin_epoch) try {
   using enum engine::JobWord;
   storage::JobFilter unsettled{};
   unsettled.words = {prepared, queued, running, waiting, paused, parked};
@@ -70,10 +70,13 @@ std::optional<storage::Epoch> warn_restored_functions(storage::Reader& reader,
     if (chunks.empty()) continue;
     log::warn("workflow functions may take another path after a restore; see their jobs' logs" +
               log::field("jobs", jobs));
-    if (!epoch) epoch = store.acquire(runtime::random_store_name());
+    if (!epoch) epoch = begin_epoch(runtime::random_store_name());
     static_cast<void>(logs.commit_with_logs(*epoch, chunks, {}, {}, {}));
   }
-  return epoch;
+} catch (const storage::StoreError& error) {
+  log::warn(
+      "not all restored workflow functions have a warning in their logs; repeat stepd --moved" +
+      log::field("reason", error.what()));
 }
 
 }  // namespace stepd::daemon

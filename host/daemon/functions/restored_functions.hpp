@@ -1,15 +1,14 @@
 #pragma once
 
-#include <optional>
+#include <functional>
 
 #include "storage/job_logs.hpp"
 
 namespace stepd::daemon {
 
 /// Writes a warning to the log of each unsettled job that has a workflow function ahead of it
-/// (H10). No host may run on the store. Returns the epoch, if it has had to acquire the store.
-std::optional<storage::Epoch> warn_restored_functions(storage::Reader& reader,
-                                                      storage::Store& store,
-                                                      storage::JobLogWriter& logs);
+/// (H10). It calls `begin_epoch` before its first write, and only logs a failure of the store.
+void warn_restored_functions(storage::Reader& reader, storage::JobLogWriter& logs,
+                             const std::function<storage::Epoch(engine::StoreName)>& begin_epoch);
 
 }  // namespace stepd::daemon

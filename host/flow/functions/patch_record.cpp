@@ -1,6 +1,7 @@
 #include "host/flow/functions/patch_record.hpp"
 
 #include <chrono>
+#include <set>
 #include <variant>
 
 #include "host/flow/functions/operation.hpp"
@@ -15,54 +16,61 @@ namespace {
 
 constexpr std::size_t patch_report_bytes_max = std::size_t{33} << 10U;
 constexpr std::size_t shown_patches_bytes_max = 1000;
+constexpr std::size_t unequal_replays_max = 3;  // The repeats may go to several builds.
 
 std::string checksum_in(std::string_view checksums, std::string_view field) {
   const std::string_view json = text::child(checksums, field);
+  if (json.find_first_not_of("0123456789") != std::string_view::npos) {
+    refuse_as_bug("the answer's checksums must be whole numbers from 0");
+  }
   return json.empty() ? "0" : std::string(json);
 }
 
-/// What the journal says about the refusals of the current turn.
+/// These are the checksums with which the current turn has been refused.
 struct EarlierRefusals {
-  std::string checksum{};  // The last call had this one, and was to be repeated.
-  bool is_overruled = false;
+  std::set<std::string> repeated{};
+  std::set<std::string> unfit{};
+  std::set<std::string> overruled{};  // They were unfit before an operator's retry.
 };
 
 EarlierRefusals earlier_refusals(const FlowCall& call) {
   EarlierRefusals found;
   const auto job = call.reader.find(call.request.id.job);
   if (!job) return found;
-  bool is_refused = false;
   for (const engine::StoredRow& row : job->rows) {
     for (const engine::Entry& entry : engine::decode_entries(row.entries)) {
       const auto* acted = std::get_if<engine::OperatorActed>(&entry);
-      if (acted != nullptr && acted->verb == "retry" && is_refused &&
+      if (acted != nullptr && acted->verb == "retry" &&
           acted->step.value_or(call.request.step_index) == call.request.step_index) {
-        found.is_overruled = true;
+        found.overruled = found.unfit;
       }
       const auto* ended = std::get_if<engine::CallEnded>(&entry);
       if (ended == nullptr || ended->step != call.request.step_index) continue;
       if (ended->outcome == engine::OutcomeKind::suspended) found = {};
       const std::string_view checksum = text::child(ended->error.details.view(), "checksum");
-      is_refused = !checksum.empty() && engine::is_workflow_changed(ended->outcome, ended->error);
-      found.checksum = engine::is_patch_missed(ended->outcome, ended->error) ? checksum : "";
+      if (checksum.empty()) continue;
+      if (engine::is_workflow_changed(ended->outcome, ended->error)) found.unfit.emplace(checksum);
+      if (engine::is_patch_missed(ended->outcome, ended->error)) found.repeated.emplace(checksum);
     }
   }
   return found;
 }
 
 /// Arguments under an `id` may differ in every replay, and then say nothing about the branch. So
-/// the turn is first repeated, and the code does not fit only if its checksum stays the same.
+/// the turn is first repeated, and the code does not fit only if its checksum comes again.
 void refuse_other_branch(const FlowCall& call, std::string_view patches,
                          const std::string& checksum) {
   const EarlierRefusals earlier = earlier_refusals(call);
-  if (earlier.is_overruled || (!earlier.checksum.empty() && earlier.checksum != checksum)) return;
+  if (earlier.overruled.contains(checksum)) return;
+  const bool is_stable = earlier.repeated.contains(checksum) || earlier.unfit.contains(checksum);
+  if (!is_stable && earlier.repeated.size() >= earlier.unfit.size() + unequal_replays_max) return;
   engine::Error error{.code = std::string(engine::patch_missed_code),
                       .message = "a deploy has removed or put back the patches " +
                                  text::readable(patches, shown_patches_bytes_max) +
                                  ", and has changed a deferred step or the arguments of an "
                                  "earlier operation with an id",
                       .details = text::JsonText(R"({"checksum":)" + checksum + '}')};
-  if (earlier.checksum.empty()) {
+  if (!is_stable) {
     throw TurnRefused({.kind = engine::OutcomeKind::not_started,
                        .error = error,
                        .retry_after = std::chrono::seconds(1)});

@@ -26,6 +26,7 @@ std::string_view without_count(std::string_view name) {
 struct DeferralChanges {
   std::vector<std::string_view> added{};
   std::vector<std::string_view> changed{};  // Each is taken for a recorded one of another digest.
+  std::string unpaired{};  // This names a recorded step that the code has not reached.
 };
 
 /// A deploy may have moved a recorded step or changed its arguments, and it must still run once. So
@@ -52,6 +53,9 @@ DeferralChanges compare_deferrals(std::span<const std::string_view> wanted, std:
       if (is_paired[at]) same->clear();
       if (!needs_digest) (is_paired[at] ? changes.changed : changes.added).push_back(wanted[at]);
     }
+  }
+  for (const std::string& operation : recorded) {
+    if (!operation.empty()) changes.unpaired = operation_name(operation);
   }
   return changes;
 }
@@ -116,6 +120,12 @@ std::vector<engine::DeferredStep> new_deferred_steps(const FlowCall& call, const
     if (keys.note_changed_deferred(string_field(json, "name"))) {
       warnings.push_back(changed_deferral_warning(json));
     }
+  }
+  if (!changes.added.empty() && !changes.unpaired.empty()) {
+    warnings.push_back("the code no longer defers the recorded step " +
+                       text::in_quotes(changes.unpaired) +
+                       ", but defers a new one; both will run. To move or rename a deferred step, "
+                       "give it an id from the start");
   }
   std::vector<engine::DeferredStep> steps;
   for (const std::string_view json : changes.added) {

@@ -130,7 +130,7 @@ class FlowRequests final {
     }
     const OperationArguments arguments = written("the deferred step ", name, given);
     const std::string subject = subject_of(Target::step, type);
-    replay_->add_to_checksum(hash_of(arguments.canonical(), hash_of(name)));
+    replay_->add_to_checksum(hash_of(arguments.canonical(), hash_of(subject + name)));
     if (!replay_->is_live()) ++deferred_before_;
     deferred_ += deferred_.empty() ? '[' : ',';
     deferred_ += request_of(name, digest_of(subject, arguments, options.id),

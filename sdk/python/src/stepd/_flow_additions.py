@@ -64,4 +64,4 @@ class Additions:
             raise ValueError(f"{request['name']} exceeds the limit of {_DEFERS_MAX} deferred steps "
                              "and 1 MiB: defer it in a sub-workflow")
         self.pending["defer"] = self.defers = [*self.defers, request]
-        self.add_to_checksum(request["name"], args)
+        self.add_to_checksum(prefix + request["name"], args)
