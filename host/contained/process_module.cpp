@@ -356,8 +356,10 @@ engine::Outcome ProcessModule::outcome_of(const Death& death, std::uint32_t line
     return crashed;
   }
   if (culprit) {
+    text::JsonText details;
+    if (death.by_host == Death::ByHost::overran) details = text::JsonText(R"({"killed":true})");
     return unsuccessful(OutcomeKind::interrupted,
-                        {"interrupted", fact + ", through a call of another step", {}});
+                        {"interrupted", fact + ", through a call of another step", details});
   }
   if (!has_suspects(death)) {
     return unsuccessful(OutcomeKind::interrupted, {"interrupted", fact + ", through no call", {}});

@@ -7,6 +7,7 @@
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/lost_process.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
@@ -138,6 +139,7 @@ class CallEnd {
     if (is_an_attempt()) ++entry.attempts;
     entry.in_doubt = leaves_outcome_open(recorded_kind());
     note_unanswered(entry, job_, outcome_, rules_.now);
+    note_lost_process(entry, job_, outcome_, rules_);
     if (outcome_.kind == OutcomeKind::crashed) {
       ++entry.crashes_in_row;
     } else if (outcome_.kind != OutcomeKind::lost && outcome_.kind != OutcomeKind::interrupted) {

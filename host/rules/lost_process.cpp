@@ -1,0 +1,62 @@
+#include "host/rules/lost_process.hpp"
+
+#include <chrono>
+
+#include "host/model/worker_pool.hpp"
+#include "host/rules/step_bodies.hpp"
+#include "host/text/json_cursor.hpp"
+
+namespace stepd::engine {
+namespace {
+
+/// A plugin's own request timeout is unknown. This is the default of HTTP steps and programs.
+constexpr Duration wait_after_kill = std::chrono::seconds(30);
+
+/// Of several calls that do not stop, the first is killed, and that interrupts the others.
+bool was_killed_while_stopping(const StepState& step, const Outcome& outcome) {
+  if (is_pool_build(step.module)) return false;
+  if (outcome.kind == OutcomeKind::interrupted) {
+    return std::holds_alternative<Stopping>(step.condition) &&
+           text::child(outcome.error.details.view(), "killed") == "true";
+  }
+  return outcome.kind == OutcomeKind::effect_unknown &&
+         (outcome.error.code == "killed" || outcome.error.code == "over_budget");
+}
+
+bool has_lost_process(const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::lost || outcome.kind == OutcomeKind::crashed ||
+         outcome.kind == OutcomeKind::interrupted || outcome.is_suspect;
+}
+
+bool is_users_saga_step(const JobState& job, StepIndex step, const Catalogue& catalogue) {
+  const StepTypeSnapshot& type = known_snapshot(job, step);
+  if (type.kind != StepKind::saga || type.is_function || is_run_by_host(job, step)) return false;
+  // A type that the catalogue lacks may belong to a step server, which is a connector.
+  const std::string& name = job.definition->steps[step].type;
+  const bool is_known = is_pool_build(job.steps[step].module) || catalogue.find(name) != nullptr;
+  return is_known && !catalogue.connectors.contains(name) && !only_reads(job, step);
+}
+
+}  // namespace
+
+void note_lost_process(StepMoved& entry, const JobState& job, const Outcome& outcome,
+                       const Rulebook& rules) {
+  const StepState& step = job.steps[entry.step];
+  if (step.phase != Phase::execute) return;
+  const Unanswered without_wait{.of_execute = true, .is_waited_out = true};
+  if (outcome.kind == OutcomeKind::succeeded) {
+    if (entry.unanswered == without_wait) entry.unanswered.reset();
+    return;
+  }
+  const bool was_killed = was_killed_while_stopping(step, outcome);
+  if (!was_killed && !has_lost_process(outcome)) return;
+  if (!is_users_saga_step(job, entry.step, rules.catalogue)) return;
+  if (was_killed) {
+    entry.unanswered =
+        Unanswered{.due = {rules.now + wait_after_kill, wait_after_kill}, .of_execute = true};
+  } else if (!entry.unanswered) {
+    entry.unanswered = without_wait;
+  }
+}
+
+}  // namespace stepd::engine
