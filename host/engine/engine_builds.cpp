@@ -2,6 +2,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/engine/engine_state.hpp"
+#include "host/rules/withdrawn_builds.hpp"
 
 /// Builds that come and go (J8), and handing a job to the host that has its build (N8).
 namespace stepd::engine {
@@ -56,7 +57,7 @@ void Engine::State::plan_hand_over(ActiveJob& active) const {
   }
   if (!active.hand_over) active.hand_over = HandOver{.last_calls = std::move(ready_here)};
   active.hand_over->target =
-      target_of(*build_for(job, *oldest, *catalogue), job.steps[*oldest].phase == Phase::execute);
+      target_of(*build_for(job, *oldest, *catalogue), !may_use_withdrawn_build(job, *oldest));
 }
 
 /// Jobs that were left to a host that has gone may be claimed now.

@@ -1,10 +1,19 @@
 #include "host/rules/build_advice.hpp"
 
+#include "host/model/worker_pool.hpp"
 #include "host/rules/job_machine.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 
 namespace stepd::engine {
+namespace {
+
+std::string way_around_pin(const JobState& job) {
+  const bool can_cancel = !job.past_pivot && !job.backward && !cleans_up(*job.definition);
+  return can_cancel ? "cancel the job and submit it again" : "skip the step";
+}
+
+}  // namespace
 
 std::string advice_on_fixed_build(const JobState& job, StepIndex step, const Catalogue& catalogue,
                                   const Error& error) {
@@ -30,6 +39,27 @@ std::string advice_on_fixed_build(const JobState& job, StepIndex step, const Cat
            std::to_string(recorded.version) + " of the step and run `stepctl job retry`";
   }
   return stays + " until `stepctl job retry` moves it to the deployed build " + loaded->plugin;
+}
+
+bool is_pinned_to_plugin(const JobState& job, StepIndex step) {
+  const StepTypeSnapshot* recorded = snapshot(job, step);
+  return recorded != nullptr && recorded->build && !is_pool_build(*recorded->build);
+}
+
+std::string advice_on_bug(const JobState& job, StepIndex step) {
+  if (is_pinned_to_plugin(job, step)) {
+    return "no fix reaches this job because it has pin exact, so " + way_around_pin(job);
+  }
+  std::string advice = "deploy a fix";
+  if (known_snapshot(job, step).build) advice += " with the same steps and build label (pin exact)";
+  return job.past_pivot ? advice : advice + ", or cancel the job";
+}
+
+std::string advice_on_missing_build(const JobState& job, StepIndex step) {
+  const std::string remedy = is_pinned_to_plugin(job, step)
+                                 ? "deploy it again (if it was rolled back, reinstate it)"
+                                 : "start a worker of that build";
+  return remedy + ", or " + way_around_pin(job);
 }
 
 }  // namespace stepd::engine

@@ -13,4 +13,13 @@ namespace stepd::engine {
 [[nodiscard]] std::string advice_on_fixed_build(const JobState& job, StepIndex step,
                                                 const Catalogue& catalogue, const Error& error);
 
+/// No deploy reaches such a step. Workers, in contrast, can run new code under an old build label.
+[[nodiscard]] bool is_pinned_to_plugin(const JobState& job, StepIndex step);
+
+/// Says what to do about a bug in the step's workflow function.
+[[nodiscard]] std::string advice_on_bug(const JobState& job, StepIndex step);
+
+/// Says what to do when the build to which the step is pinned cannot take its call.
+[[nodiscard]] std::string advice_on_missing_build(const JobState& job, StepIndex step);
+
 }  // namespace stepd::engine

@@ -15,6 +15,7 @@
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/rules/wait_rules.hpp"
+#include "host/rules/withdrawn_builds.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -85,12 +86,11 @@ const StepType* build_to_yield_to(const JobState& job, StepIndex step, const Cat
 const StepType* pinned_build(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   const StepTypeSnapshot* recorded = snapshot(job, step);
   if (!recorded) return nullptr;
-  const bool executes = job.steps[step].phase == Phase::execute;
   const std::string& name = job.definition->steps[step].type;
   bool has_pools = false;
   const auto fits = [&](const StepType& type, bool withdrawn) {
     has_pools = has_pools || type.is_of_workers();
-    if ((withdrawn && executes) || type.is_of_workers()) return false;
+    if ((withdrawn && !may_use_withdrawn_build(job, step)) || type.is_of_workers()) return false;
     return may_run(type, *recorded, job.definition->pin);
   };
   if (job.steps[step].yielded_by) {

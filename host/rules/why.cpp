@@ -110,8 +110,8 @@ class StepReason {
         return reason("waiting_for_build",
                       "waiting for the build of step type " + type + version() +
                           " that was loaded when the job was accepted (pin exact): it is no longer "
-                          "loaded; put it into the plugins folder in place of the newer one, or "
-                          "cancel the job and submit it again");
+                          "loaded; " +
+                          advice_on_missing_build(job_, index_));
       case Obstacle::gate:
         return at_gate();
       case Obstacle::elsewhere:
@@ -168,8 +168,7 @@ class StepReason {
     std::string message = what + " (" + in_words(state_.last_error) + "); a retry is scheduled";
     message += advice_on_fixed_build(job_, index_, catalogue_, state_.last_error);
     if (type.is_function && !is_run_by_host(job_, index_) && state_.lost_in_row == 0) {
-      message += ". A bug in a function rolls nothing back: deploy a fix";
-      if (!job_.past_pivot) message += ", or cancel the job";
+      message += ". A bug in a function rolls nothing back: " + advice_on_bug(job_, index_);
     } else if (state_.attention && job_.past_pivot && !cleans_up(*job_.definition)) {
       message += ". After the pivot a step is retried without end: fix the cause, or skip the step";
     } else if (const auto schedule = schedule_held_by(*job_.definition);
@@ -226,11 +225,12 @@ class StepReason {
     }
     if (!undoes() && !job_.past_pivot) hints.push_back({"abandon_step", job});
     const bool has_changed = awaits_untried_build(parked.reason);
+    const bool takes_fix = has_changed && !is_pinned_to_plugin(job_, index_);
     const std::string why = has_changed ? parked.error.message : in_words(parked.error);
     return reason("parked",
                   "parked (" + std::string(name_of(parked.reason)) + (why.empty() ? "" : ": ") +
                       why + ")" + advice_on_fixed_build(job_, index_, catalogue_, parked.error) +
-                      "; needs " + (has_changed ? "a deploy of code that fits, or " : "") +
+                      "; needs " + (takes_fix ? "a deploy of code that fits, or " : "") +
                       "an operator's decision" + advice_on_doubt(job_, index_, parked.error),
                   std::nullopt, std::move(hints));
   }

@@ -8,6 +8,7 @@
 
 #include "host/flow/flow_step.hpp"
 #include "host/flow/functions/function_turn.hpp"
+#include "host/rules/step_bodies.hpp"
 
 namespace stepd::runtime {
 
@@ -40,6 +41,14 @@ engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
   }
   engine::Outcome outcome = turn.end(std::move(answer));
   for (const std::string& warning : turn.warnings()) ports.log(STEPD_LOG_WARNING, warning, {});
+  // Unlike an old worker, a replaced build takes turns without anyone having kept it running (H3).
+  if (engine::is_workflow_changed(outcome.kind, outcome.error)) {
+    ports.log(STEPD_LOG_WARNING,
+              "a build of the plugin does not fit this job, so the function continues on a "
+              "replaced build that does, or else parks: " +
+                  outcome.error.message,
+              {});
+  }
   return outcome;
 }
 

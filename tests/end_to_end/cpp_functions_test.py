@@ -88,6 +88,8 @@ def _(daemon):
     parked = {"endless": "more than 1000 operations",
               "clock": "workflow_changed: the function starts checkout.charge#1 with other arg"}
     buggy = {item: start(daemon, "buggy", item) for item in (*retried, *parked)}
+    arguments = {"ledger": str(daemon.place / "pinned"), "item": "throws"}
+    pinned = submit(daemon, {"pin": "exact", "steps": [step("it", "checkout.buggy", arguments)]})
     for item, message in {**retried, **parked}.items():
         require_in(message, error_of(daemon, buggy[item]))
     for item in parked:
@@ -97,6 +99,10 @@ def _(daemon):
 
     reload(daemon, 2)
     approve(daemon, old["unguarded"], "unguarded")  # Build 2 refuses it, and build 1 finishes it.
+    wait_for("the log tells of it", lambda: "continues on a replaced build"
+             in daemon.stepctl("job", "logs", old["unguarded"]).stdout)
+    wait_for("why asks for no deploy",
+             lambda: "no fix reaches this job" in daemon.stepctl("job", "why", pinned).stdout)
     for item in retried:
         wait_for_state(daemon, buggy[item], "succeeded")
         require_ledger(daemon, item, f"reserve {item}")

@@ -5,7 +5,8 @@ import json
 import shutil
 import sys
 
-from case import case, main, require, require_in, require_sqlite, submit, wait_for, wait_for_state
+from case import (case, main, require, require_in, require_sqlite, step, submit, wait_for,
+                  wait_for_state)
 from deployed_plugin import build, fail_jobs, failing_step, number_from, require_number
 from postgres import Cluster
 
@@ -82,6 +83,46 @@ def _(daemon):
     fail_jobs(daemon, "throw", "throw", "throw")
     require_second_build_stays(daemon)
     require_number(daemon, 2)
+
+
+@case("J8: a job that is pinned to a rolled back build runs its cleanup on that build", ("wait",))
+def _(daemon):
+    start_on_second_build(daemon)
+    steps = [step("wait", "wait.event", {"key": "go"}), step("work", "tiny.work")]
+    job = submit(daemon, {"pin": "exact", "steps": steps, "finally": {"step": "tiny.work"}})
+    roll_back(daemon)
+    require_number(daemon, 1)
+    daemon.stepctl("event", "send", "go")
+    wait_for("why names the remedies",
+             lambda: "reinstate it), or cancel" in daemon.stepctl("job", "why", job).stdout)
+
+    daemon.stepctl("job", "cancel", job)
+
+    wait_for_state(daemon, job, "cancelled")
+
+
+@case("C8: a plugin's step is compensated in doubt if its process ended during the call", (),
+      'kill_after = "200ms"')
+def _(daemon):
+    daemon.start()
+    deploy(daemon, build(daemon, 1))
+    for how in ("crash", "outage"):
+        job = submit(daemon, {"steps": [failing_step(how)]})
+        undone = wait_for_state(daemon, job, "compensated")["steps"][0]
+        require(undone.get("compensated_in_doubt", False) == (how == "crash"), undone)
+
+    # The first call that does not stop is killed, and takes the other with it.
+    job = submit(daemon, {"steps": [failing_step("block") | {"id": name, "after": []}
+                                    for name in "ab"]})
+    wait_for("both calls block",
+             lambda: daemon.stepctl("job", "logs", job).stdout.count("a call blocks") == 2)
+    daemon.stepctl("job", "cancel", job)
+    wait_for("both undos wait",
+             lambda: daemon.stepctl("job", "why", job).stdout.count("gives the service 30s") == 2)
+    for name in "ab":
+        daemon.stepctl("job", "retry", job, name)
+    for undone in wait_for_state(daemon, job, "cancelled")["steps"]:
+        require(undone["compensated_in_doubt"], undone)
 
 
 @case("J14: a setting turns automatic rollback off", (), "plugins_auto_rollback = false")

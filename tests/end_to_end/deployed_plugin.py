@@ -10,6 +10,7 @@ TREE = Path(__file__).resolve().parents[2]
 SOURCE = r"""
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 #include "tests/plugin/modules/module.h"
 
 int vendor(void);
@@ -23,6 +24,10 @@ static stepd_outcome fail(stepd_context* call, const char* code, const char* mes
 static stepd_outcome work(void* self, stepd_context* call) {
   const stepd_str args = call->host->args_json(call);
   if (is_text(args, "{\"do\":\"crash\"}")) abort();
+  if (is_text(args, "{\"do\":\"block\"}")) {
+    call->host->log(call, STEPD_LOG_INFO, (stepd_str)TEXT("a call blocks"), (stepd_str)TEXT("{}"));
+    for (;;) pause();
+  }
   if (is_text(args, "{\"do\":\"throw\"}")) return fail(call, "exception", bug);
   if (is_text(args, "{\"do\":\"outage\"}")) return fail(call, "partner_down", bug);
   if (is_text(args, "{\"do\":\"escape\"}"))
