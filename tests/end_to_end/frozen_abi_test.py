@@ -60,6 +60,15 @@ def check_everything(daemon, job):
     require_in("there is no use for x", error["message"])
 
 
+def check_outermost_job(daemon):
+    """Plugins know this job from ABI 1.4 on."""
+    names = [name for name in PLUGINS if not name.startswith(("v1_0.", "v1_1.", "v1_2.", "v1_3."))]
+    job = post(daemon, {"steps": [{"id": f"loop{at}", "for_each": [0], "step": f"{name}.outermost"}
+                                  for at, name in enumerate(names)]})
+    outputs = [one["output"] for one in wait_for_state(daemon, job, "succeeded")["steps"]]
+    require(outputs == [[{"word": job}]] * len(names), outputs)
+
+
 def run_all(daemon):
     start_with_all(daemon)
     lingering = {name: post_step(daemon, f"{name}.linger", number=600_000) for name in PLUGINS}
@@ -72,6 +81,7 @@ def run_all(daemon):
         check_everything(daemon, job)
     for job in lingering.values():
         wait_for_state(daemon, job, "cancelled")
+    check_outermost_job(daemon)
     require(daemon.stop() == 0, "it did not end in good order")
     require_in([f"{name} is quiet" for name in PLUGINS], daemon.log.read_text(encoding="utf-8"))
 
