@@ -71,9 +71,9 @@ def _(daemon):
     daemon.start()
     names = names_of(daemon)
 
-    for release in ("16cae557", "1.0.0"):
-        released = lzma.decompress((TREE / f"tests/released/names/{release}.txt.xz").read_bytes())
-        missing = set(released.decode().splitlines()) - names
+    for file in sorted((TREE / "tests/released/names").iterdir()):
+        release = file.name.removesuffix(".txt.xz")
+        missing = set(lzma.decompress(file.read_bytes()).decode().splitlines()) - names
         require(not missing, f"these names of {release} are gone:\n" + "\n".join(sorted(missing)))
 
 

@@ -15,7 +15,8 @@ sys.path[:0] = [str(TREE / "tests/clients"), str(TREE / "sdk/python/src")]
 from applications import NODE_MODULES, require_node_modules  # noqa: E402
 from stepd.steps import Step  # noqa: E402
 
-RELEASES = ("16cae557", "4543852f")
+RELEASES = sorted(file.name.removesuffix(".tar.xz")
+                  for file in TREE.glob("tests/released/sources/*.tar.xz"))
 # Each break is a file of 4543852f, a text in it, its replacement, and what the check must report.
 PYTHON_BREAKS = (
     ("__init__.py", "import from_json", "import to_json", "stepd.from_json is gone"),
