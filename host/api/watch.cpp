@@ -167,6 +167,8 @@ class JobStream final : public Source {
         write_news(out, shared->news);
       } else {
         write_values(out);
+        // Some proxies hold the header back until the body begins.
+        if (!std::exchange(has_waited_, true) && out.empty()) out += ": still here\n\n";
         return Next::wait;
       }
     }
@@ -250,6 +252,7 @@ class JobStream final : public Source {
   std::deque<engine::StoredRow> rows_;  // read, and not sent yet
   ToRead to_read_ = ToRead::journal;
   bool settled_ = false;
+  bool has_waited_ = false;
   NewsIntake intake_;
 };
 

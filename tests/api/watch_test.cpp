@@ -247,6 +247,15 @@ TEST_CASE("a quiet stream shows a sign of life") {
   CHECK(watcher.comment().starts_with(":"));
 }
 
+TEST_CASE("a stream with nothing to send begins with a comment") {
+  using namespace std::chrono_literals;
+  Served served({{}, {.heartbeat = 1h}});
+
+  Watcher watcher(served, path_of(served.host.add({"only"})) + ":watch?after=999");
+
+  CHECK(watcher.comment().starts_with(":"));
+}
+
 TEST_CASE("a client that goes away ends its stream at once") {
   Served served;
   const auto id = served.host.add({"only"});

@@ -326,6 +326,7 @@ TEST_CASE("a client waits for a function's value and reads a job's error") {
     }
     if (heard.path.find("name=gone") != std::string::npos) return problem(404, "no_such_value");
     if (heard.path.find("name=old") != std::string::npos) return problem(404, "no_such_route");
+    if (heard.path.find("name=cut&wait") != std::string::npos) return Said{504, "<html>"};
     return ++asked < 3 ? problem(404, "value_not_set") : Said{200, R"({"value":7})"};
   });
   Client client(stepd.address());
@@ -333,6 +334,7 @@ TEST_CASE("a client waits for a function's value and reads a job's error") {
   CHECK_FALSE(client.value("J-1", "a/b").has_value());
   CHECK(client.value("J-1", "a/b", 1h).value_or(nullptr) == 7);
   CHECK(stepd.heard().back().path == "/v1/jobs/J-1/value?name=a%2Fb&wait=30000ms");
+  CHECK(client.value("J-1", "cut", 1h).value_or(nullptr) == 7);
   CHECK_THROWS_AS(client.value("J-1", "gone"), stepd::client::NotFound);
   CHECK_THROWS_WITH(client.value("J-1", "old"), Catch::Contains("needs a newer stepd"));
   CHECK(client.job("J-1").values().at("a") == 1);

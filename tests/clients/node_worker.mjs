@@ -1,6 +1,9 @@
 // A worker inside an application, on a private daemon.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import http from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Steps } from "../../sdk/node/lib/steps.js";
 import { startDaemon } from "../../sdk/node/lib/testing.js";
 import { Cancelled, Worker } from "../../sdk/node/lib/worker.js";
@@ -48,6 +51,15 @@ const worker = new Worker().around(hook("outer"))
     began(call.signal);
     await call.sleep(600_000);
   });
+const partner = http.createServer().listen(0, "127.0.0.1");
+await once(partner, "listening");
+let holding;
+worker.step("shop.hold", { timeoutMs: 90_000, compensate() {}, async execute({ by, method }, call) {
+  holding = call;
+  const request = [`http://127.0.0.1:${partner.address().port}`, { method, signal: call.signal }];
+  await (by === "fetch" ? fetch(...request) : once(http.request(...request).end(), "response"));
+  await call.sleep(600_000);
+} });
 const steps = new Steps().step("served.echo", echo).step("served.save", (_, call) => call.save(1));
 
 assert.throws(() => new Worker({ grace: 1 }), /has no option grace;/);
@@ -75,9 +87,27 @@ try {
   assert.deepEqual((await client.wait(id)).output, { page: 3 });
   assert.match(log(), /echoing.*harmless/);
 
+  // A rollback does not hang up on a request that may write, unless the worker has to leave.
+  for (const [by, method, leaves] of [["fetch", "POST"], ["http", "PUT"], ["fetch", "GET"],
+    ["fetch", "POST", true]]) {
+    const [[, response], held] = await Promise.all(
+      [once(partner, "request"), client.submit(jobOf("shop.hold", { by, method }))]);
+    await client.cancel(held.id);
+    while (!holding.cancelled) await sleep(10);
+    assert.equal(holding.signal.aborted, method === "GET", `${by} ${method}`);
+    if (leaves) await worker.stop({ graceMs: 0 }).then(() => worker.start({ server }));
+    response.end();
+    assert.equal((await client.wait(held.id, { timeout: 25_000 })).state, "cancelled");
+  }
+  assert.match(log(), /aborted during an HTTP request/);
+  await assert.rejects(client.follow(id, { timeout: "1m" }).next(), /number of milliseconds/);
+  await assert.rejects(client.rerun(id, "it"), /options of rerun/);
+
   const refused = new Worker({ server }).step("served.echo", echo).start();
   await assert.rejects(refused.connected(), { code: "no_step_types" });
 } finally {
+  partner.close();
+  partner.closeAllConnections();
   await close();
 }
 await worker.start({ server }).stop();

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import subprocess
 import sys
 from pathlib import Path
 
@@ -11,9 +12,10 @@ from applications import TREE, Application  # noqa: E402
 from case import case, main, require, step, wait_for, wait_for_state  # noqa: E402
 from harness import Fleet, listed_workers, submit  # noqa: E402
 from nginx import behind_nginx, token_file  # noqa: E402
+from relay import Relay  # noqa: E402
 
 sys.path.insert(0, str(TREE / "sdk/python/src"))
-from stepd import AsyncClient  # noqa: E402
+from stepd import AsyncClient, Client, WaitTimeout  # noqa: E402
 
 LANGUAGES = ("c++", "python", "node")
 NOOP = {"steps": [step("it", "demo.noop")]}
@@ -63,6 +65,36 @@ def _(daemon):
         daemon.start()
         for app in apps:
             require(app.result()["state"] == "succeeded", f"{app} has not waited for stepd")
+
+
+@case("X50: a wait for a value outlasts a proxy that ends held requests", ())
+def _(daemon):
+    async def wait_async():
+        async with AsyncClient(relay.address) as client:
+            await client.value(job, "it", wait=0.2)
+
+    daemon.start()
+    job = submit(daemon, {"steps": [step("it", "shop.order")]})
+    relay = Relay(str(daemon.socket), str(daemon.place / "relay"))
+    relay.trap(b"&wait=200ms", "request", every_time=True).release(forward=False)
+
+    with contextlib.suppress(WaitTimeout):
+        Client(relay.address).value(job, "it", wait=0.2)
+    with contextlib.suppress(WaitTimeout):
+        asyncio.run(wait_async())
+    script = """const [, library, server, job] = process.argv;
+        new (require(library).Client)(server).value(job, "it", { wait: 200 })
+          .catch((error) => console.log(error.name));"""
+    said = subprocess.check_output(
+        ["node", "-e", script, TREE / "sdk/node/lib/index.js", relay.address, job], text=True)
+    require(said == "WaitTimeout\n", said)
+
+    daemon.stepctl("job", "cancel", job)
+    relay.trap(b"&wait=", "request").release(forward=False)
+    said = subprocess.run(
+        [daemon.build / "bin/stepctl", "--server", f"unix:{relay.address}", "job", "value", job,
+         "it", "--wait", "5m"], capture_output=True, text=True, check=False).stderr
+    require("has settled as cancelled" in said, said)
 
 
 @case("X50: workers run steps behind nginx and return after a restart of stepd", ())

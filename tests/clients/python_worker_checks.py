@@ -6,6 +6,7 @@ import dataclasses
 import queue
 import sys
 import threading
+import time
 from typing import Annotated
 
 import stepd
@@ -87,6 +88,28 @@ def check_decorated_coroutine_is_cancelled():
         assert seen.get(timeout=PATIENCE) == "cleaned up"
 
 
+def check_rollback_waits_for_an_answer():
+    worker, seen = stepd.Worker(), queue.Queue()
+
+    @worker.step("seat.hold", timeout=600)
+    async def hold(call: Call, is_answered: bool):
+        seen.put("sent")
+        while not (call.cancelled and is_answered):
+            await asyncio.to_thread(time.sleep, 0.01)
+        await asyncio.to_thread(time.sleep, 0.1)
+        seen.put("answered")
+        await asyncio.sleep(600)
+
+    hold.compensate(lambda: seen.put("released"))
+    for worker.stop_limit, expected in (60, ["answered", "released"]), (8, ["released"]):
+        with worker:
+            submitted = client.submit(job("seat.hold", is_answered="answered" in expected))
+            assert seen.get(timeout=PATIENCE) == "sent"
+            client.cancel(submitted.id)
+            client.wait(submitted.id, timeout=PATIENCE)
+        assert [seen.get() for _ in range(seen.qsize())] == expected
+
+
 def check_own_defaults_stay_out_of_jobs():
     @dataclasses.dataclass
     class Box:
@@ -132,6 +155,7 @@ def check_no_thread_is_left():
 check_restart_continues_from_checkpoint()
 check_hooks_and_context()
 check_decorated_coroutine_is_cancelled()
+check_rollback_waits_for_an_answer()
 check_own_defaults_stay_out_of_jobs()
 asyncio.run(check_calls_share_the_callers_loop())
 check_no_thread_is_left()

@@ -8,6 +8,7 @@
 #include "host/flow/functions/function_values.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/model/damage.hpp"
+#include "host/model/names.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -84,8 +85,13 @@ std::string names_of_values(storage::Reader& reader, const engine::JobState& job
   if (!job.settled) {
     refuse(404, "value_not_set", fact + " yet" + others + "; check the name, or wait for it");
   }
+  const std::string advice =
+      *job.settled == engine::SettledState::succeeded
+          ? "use a name that its function gives to flow.set"
+          : "its function may not have reached that flow.set (see: GET /v1/jobs/" + id + ")";
   refuse(404, "no_such_value",
-         fact + others + ", and has settled; use a name that its function gives to flow.set");
+         fact + others + ", and has settled as " + std::string(engine::name_of(*job.settled)) +
+             "; " + advice);
 }
 
 bool may_decide_value(const engine::Entry& entry) {

@@ -3,6 +3,7 @@
 
 const { randomUUID } = require("node:crypto");
 
+const { Refused } = require("./errors.js");
 const { checkOptions } = require("./options.js");
 const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
@@ -205,10 +206,16 @@ class Client {
   /**
    * @param {string} id
    * @param {string} verb
-   * @param {import("../types/index.js").ActionOptions} [options]
+   * @param {import("../types/index.js").ActionOptions} [given]
    * @param {object} [fields]
    */
-  #act(id, verb, { requestId = randomUUID(), ...options } = {}, fields = {}) {
+  #act(id, verb, given = {}, fields = {}) {
+    if (given && typeof given === "string") {
+      const example = `{ ${verb === "rerun" ? "from" : "reason"}: "${given}" }`;
+      return Promise.reject(
+        new Refused(`the options of ${verb} must be an object, as in ${example}`, "wrong_type"));
+    }
+    const { requestId = randomUUID(), ...options } = given;
     return this.#transport.call("POST", `${jobPath(id)}:${verb}`,
       { ...options, ...fields, request_id: requestId }, { key: requestId });
   }

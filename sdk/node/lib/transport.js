@@ -80,7 +80,7 @@ function errorIn(status, body) {
   const Type = status === 409 && code.endsWith("_taken")
     ? errors.KeyTaken : QUOTA_ERROR_TYPES.get(code) ?? ERROR_TYPES[status] ?? errors.StepdError;
   const message = remarks.map((one) => `${one.pointer || one.code} ${one.message}`).join("; ");
-  return new Type(message || detail || `stepd answered with status ${status}`, code,
+  return new Type(message || detail || `stepd or a proxy answered with status ${status}`, code,
     { status, job: id, errors: remarks });
 }
 
@@ -203,18 +203,19 @@ class Transport {
    * Resolves to the response, or throws the error in it.
    *
    * `key` is what makes a repeat harmless. Without one, only a GET is sent again after its response
-   * was lost. `hold` is how long stepd may delay its response on purpose.
+   * was lost. `hold` is how long stepd may delay its response on purpose. Repeats go to
+   * `retryPath`, which asks for no delay: a proxy would end each of them like the first.
    * @param {string} method
    * @param {string} path
    * @param {unknown} [body]
-   * @param {{key?: string, timeout?: number, hold?: number}} [options]
+   * @param {{key?: string, timeout?: number, hold?: number, retryPath?: string}} [options]
    * @returns {Promise<any>}
    */
-  async call(method, path, body, { key, timeout = this.timeout, hold = 0 } = {}) {
+  async call(method, path, body, { key, timeout = this.timeout, hold = 0, retryPath = path } = {}) {
     const content = body === undefined ? undefined : encode(body);
     const backoff = new Backoff(timeout);
     const lastDeadline = backoff.deadline + hold;
-    for (let unsure = false; ;) {
+    for (let unsure = false; ; path = retryPath) {
       const began = performance.now();
       try {
         return await this.#json(await this.open(method, path, content, backoff.remaining() + hold));

@@ -91,8 +91,10 @@ async function* watch(transport, id, after, timeout) {
       throw Object.assign(failure, { job: id });
     }
   }
-  throw new WaitTimeout(`job ${id} has not settled in time (see: stepctl job why ${id})`,
-    "wait_timeout", { job: id });
+  const fact = Number.isNaN(Number(timeout))
+    ? `was not awaited: the timeout must be a number of milliseconds, not "${timeout}"`
+    : `has not settled in time (see: stepctl job why ${id})`;
+  throw new WaitTimeout(`job ${id} ${fact}`, "wait_timeout", { job: id });
 }
 
 /**
@@ -129,9 +131,11 @@ async function valueOf(transport, { id, name }, timeout) {
     const hold = Math.ceil(Math.min(Math.max(deadline - performance.now(), 0), VALUE_HOLD_MAX));
     try {
       const query = hold > 0 ? `&wait=${hold}ms` : "";
-      return (await transport.call("GET", path + query, undefined, { hold })).value;
+      const options = { hold, retryPath: path };
+      return (await transport.call("GET", path + query, undefined, options)).value;
     } catch (error) {
       if (!(error instanceof NotFound) || /^no_such_(job|value)$/.test(error.code)) throw error;
+      if (!error.code) throw error;
       if (error.code !== "value_not_set") {
         throw new NotFound(`client.value needs a newer stepd: ${error.message}`, error.code, error);
       }

@@ -67,7 +67,10 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
   readonly correlation?: string;
   /** The call is to stop. This changes even while the event loop is blocked. Only on a worker. */
   readonly cancelled: boolean;
-  /** Aborts with `Cancelled` when the call is to stop. */
+  /**
+   * Aborts with `Cancelled` when the call is to stop. If the step has a compensation, a rollback
+   * first waits up to 30 s for the answers to its HTTP requests that may write.
+   */
   readonly signal: Signal;
   /** Writes to stepd's log, with the job and step. A step server writes to the console. */
   readonly log: Logger;

@@ -1,4 +1,6 @@
+#include <algorithm>
 #include <array>
+#include <chrono>
 #include <sstream>
 #include <utility>
 
@@ -6,6 +8,7 @@
 #include "host/text/whole_text.hpp"
 #include "tools/stepctl/client/job_reader.hpp"
 #include "tools/stepctl/client/yaml_reader.hpp"
+#include "tools/stepctl/commands/follow.hpp"
 #include "tools/stepctl/commands/job_input.hpp"
 #include "tools/stepctl/views/build_views.hpp"
 #include "tools/stepctl/views/config_views.hpp"
@@ -32,6 +35,33 @@ void read_files(const Session& session, Asked& asked) {
     }
     demand_json(text, input.name());
     asked.set(name, std::move(text));
+  }
+}
+
+/// Goes on waiting when stepd restarts or a proxy ends the request. After a failure it asks without
+/// a wait, which tells a proxy's idle timeout from an outage.
+Answer await_value(const Client& client, Asked asked) {
+  using Clock = std::chrono::steady_clock;
+  const auto deadline = Clock::now() + parse_span(asked.text("wait")).value_or(Span{});
+  Patience patience;
+  for (bool is_first = true;; is_first = false) {
+    Span wait{};
+    try {
+      Answer answer = send(client, asked);
+      const bool is_unset =
+          text_at(parse_object(answer.body).value_or(json::object{}), "code") == "value_not_set";
+      if ((!is_unset && answer.status != 503) || Clock::now() >= deadline || !patience.wait_again())
+        return answer;
+      if (is_unset) {
+        patience.renew();
+        wait = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
+      }
+    } catch (const Unreachable&) {
+      if (is_first || Clock::now() >= deadline || !patience.wait_again()) throw;
+    } catch (const ConnectionLost&) {
+      if (Clock::now() >= deadline || !patience.wait_again()) throw;
+    }
+    asked.set("wait", text::to_text(std::max(wait, Span(std::chrono::milliseconds(1)))));
   }
 }
 
@@ -124,7 +154,8 @@ ExitCode run(const Session& session, const Ask& command) {
   Asked asked = command.asked;
   read_files(session, asked);
   sign(asked);
-  const Answer answer = send(session.client, asked);
+  const Answer answer = asked.operation->id == "show_value" ? await_value(session.client, asked)
+                                                            : send(session.client, asked);
   const std::optional<json::object> document = parse_object(answer.body);
   if (!answer.is_good() && asked.operation->id == "backfill_schedule") {
     return refuse_backfill(session, answer);

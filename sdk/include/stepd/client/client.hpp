@@ -225,10 +225,8 @@ inline std::optional<boost::json::value> Client::value(const std::string& job,
   detail::Pause pause;
   do {
     const detail::Span slice = std::min(time.now(), slice_max);
-    std::string path = path_of(job) + "/value?name=" + detail::encoded(name);
-    if (slice.count() > 0) path += "&wait=" + std::to_string(slice.count()) + "ms";
-    const detail::Span patience = detail::TimeLeft(requests_->timeout()).now() + slice;
-    const detail::Told told = requests_->ask({{"GET", path, {}, {}, {}}, {}}, patience);
+    const detail::Told told =
+        requests_->get_held(path_of(job) + "/value?name=" + detail::encoded(name), slice);
     boost::json::object answer = detail::object_in(told.body);
     if (told.status == 200) return std::move(answer["value"]);
     Refusal refusal = detail::refusal_in(told.status, answer);

@@ -214,6 +214,19 @@ class Requests {
     }
   }
 
+  /// Lets stepd delay its answer by `hold`. Repeats ask for no delay, because a proxy would end
+  /// each of them like the first. `path` has a query.
+  [[nodiscard]] Told get_held(const std::string& path, Span hold) {
+    if (hold > Span(0)) {
+      const std::string held = path + "&wait=" + std::to_string(hold.count()) + "ms";
+      HttpAnswer answer = exchange({"GET", held, {}, {}, {}}, TimeLeft(timeout_).now() + hold);
+      if (answer.end == HttpAnswer::End::answered && !is_temporary(answer)) {
+        return {answer.status, std::move(answer.body), false};
+      }
+    }
+    return ask({{"GET", path, {}, {}, {}}, {}}, timeout_);
+  }
+
   /// The object in a good answer; what is not good is thrown.
   boost::json::object call(const Asked& asked) { return call(asked, timeout_); }
   boost::json::object call(const Asked& asked, Span at_most) {

@@ -32,6 +32,8 @@ const { Session } = require("./session.js");
  * @property {() => void} flush All calls of a frame have been admitted.
  * @property {(call: OpenCall, reason?: import("./session.js").StopReason) => void} withdraw
  *   Answers `not_started` if the call has not begun. Otherwise it stops it, if there is a reason.
+ * @property {(call: OpenCall) => void} [interrupt] A stopped call may no longer wait for
+ *   the answers to its requests. A supervisor kills the process instead.
  * @property {(call: OpenCall, ask: number, line: string) => void} answer
  * @property {(time: number) => void} tick
  * @property {() => Slots} capacity

@@ -30,7 +30,7 @@ const { Turns } = require("./turns.js");
  * `places` has two numbers for each of the `lines`: the call's cell and its ticket.
  * @typedef {{ type: "welcome", limits: import("./link.js").Limits }
  *   | { type: "calls", lines: string[], places: number[] }
- *   | { type: "stop", call: number }
+ *   | { type: "stop" | "interrupt", call: number }
  *   | { type: "answer", ask: number, line: string }
  *   | { type: "probe" }} ToRunner
  */
@@ -55,6 +55,7 @@ const { Turns } = require("./turns.js");
 const SETTLED = Promise.resolve(); // Awaiting another value would make one more promise.
 const QUICK_MS = 1;
 const BATCH_LENGTH = 16_384;
+const ANSWER_WAIT_MS_MAX = 30_000;
 const HAS_NOT_FAILED = /^\{"type":"result","call":\d+,"outcome":"(succeeded|suspended|no_effect)"/;
 /** @type {Programs} */
 const UNTRACKED = { track: (_, step) => step(), ended: async () => {} };
@@ -110,6 +111,7 @@ class Runner {
     this.#stepLane = { free: settings.hello.slots, waiting: [], ahead: [] };
     this.#turnLane = { free: settings.hello.slots, waiting: [], ahead: [] };
     this.#turns = new Turns(entries, settings.workflowCache, this.ask.bind(this));
+    this.answerWaitMs = Math.min(settings.hello.stop_limit_ms / 2, ANSWER_WAIT_MS_MAX);
     this.cells = cells;
     this.post = post;
   }
@@ -118,6 +120,7 @@ class Runner {
   receive(message) {
     if (message.type === "calls") this.#offer(message);
     else if (message.type === "stop") this.#running.get(message.call)?.stopReason();
+    else if (message.type === "interrupt") this.#running.get(message.call)?.abort();
     else if (message.type === "answer") this.#answer(message);
     else if (message.type === "welcome") this.limits = message.limits;
     else this.post({ type: "pulse" });
@@ -200,9 +203,11 @@ class Runner {
     let answer;
     try {
       const call = new Call(request, running);
+      const step = () => invoke(entry, request.args, call, request.typed);
+      const mayBeUndone = request.phase === "execute" && entry.step.compensate;
       answer = request.workflow ? await this.#turns.take(waiting, call, defaults)
         : returned(request.phase, await this.#programs.track(running,
-          () => invoke(entry, request.args, call, request.typed)));
+          mayBeUndone ? () => running.trackRequests(step) : step));
     } catch (error) {
       answer = running.answerTo(error);
     }

@@ -4,9 +4,11 @@
 const { inspect } = require("node:util");
 const { Cancelled, Failed, Outcome, Retry, thrown } = require("../outcomes.js");
 const { encode, messageOf } = require("../transport.js");
+const { OpenRequests } = require("./open_requests.js");
 
 const TEXT_LENGTH_MAX = 8192;
 const LOG_FIELDS_MAX = 64;
+const ROLLBACKS = ["abandon", "cancel", "turned_back"];
 
 /**
  * Text for people is shortened and repaired, because it must never fail a call.
@@ -54,6 +56,8 @@ class RunningCall {
   #checkpoint;
   /** @type {string[] | undefined} */
   #messages;
+  /** @type {OpenRequests | undefined} */
+  #requests;
 
   /**
    * @param {import("./runner.js").Runner} runner
@@ -66,12 +70,32 @@ class RunningCall {
     this.number = number;
   }
 
-  /** Looks for a stop, and aborts the signal when it first finds one. */
+  /** @param {() => unknown} step It has a compensation, which must not overtake its requests. */
+  trackRequests(step) {
+    this.#requests = new OpenRequests();
+    return this.#requests.track(step);
+  }
+
+  /** Looks for a stop, and has the signal aborted when it first finds one. */
   stopReason() {
     if (this.#reason || this.#hasEnded) return this.#reason;
     this.#reason = this.#runner.cells.stopReason(this.#place);
-    if (this.#reason) this.#controller?.abort(new Cancelled(this.#reason));
+    if (this.#reason && ROLLBACKS.includes(this.#reason) && this.#requests?.count) {
+      this.#requests.whenAnswered(this.#runner.answerWaitMs, () => this.abort());
+    } else {
+      this.abort();
+    }
     return this.#reason;
+  }
+
+  /** Aborts the signal of a stopped call, even if a request is open. */
+  abort() {
+    if (!this.#reason || !this.#controller || this.#controller.signal.aborted) return;
+    if (this.#requests?.count) {
+      this.log("warn", "call.signal was aborted during an HTTP request, which may still take "
+        + "effect: if the step is compensated, check the service");
+    }
+    this.#controller.abort(new Cancelled(this.#reason));
   }
 
   signal() {
@@ -143,6 +167,8 @@ class RunningCall {
    */
   end(answer, milliseconds) {
     this.#hasEnded = true;
+    this.#requests?.close();
+    this.abort();
     try {
       return this.#result(this.#fields(answer), milliseconds);
     } catch (error) {

@@ -246,6 +246,7 @@ class Session {
    */
   stop(number, reason) {
     const call = this.calls.get(number);
+    if (call?.stopReason && reason === "interrupted") this.#executor.interrupt?.(call);
     if (!call || call.stoppedAt < Infinity) return;
     call.stoppedAt = now();
     call.stopReason = reason;

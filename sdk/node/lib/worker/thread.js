@@ -76,6 +76,11 @@ class MainThread {
     else if (reason && this.#cells.stop(call, reason)) post({ type: "stop", call: call.number });
   }
 
+  /** @param {{ number: number }} call */
+  interrupt(call) {
+    post({ type: "interrupt", call: call.number });
+  }
+
   /** @type {Executor["answer"]} */
   answer(_, ask, line) {
     post({ type: "answer", ask, line });

@@ -78,7 +78,7 @@ class AsyncTransport:
             writer.transport.abort()
 
     async def call(self, method: str, path: str, body: Any = None, *, key: str | None = None,
-                   timeout: float | None = None, hold: float = 0) -> Json:
+                   timeout: float | None = None, hold: float = 0, retry_path: str = "") -> Json:
         """See `Transport.call`."""
         content = body if body is None or isinstance(body, bytes) else encode(body)
         attempts = Attempts(method, key, self.settings.timeout if timeout is None else timeout,
@@ -91,6 +91,7 @@ class AsyncTransport:
                 if attempts.is_deleted(error):
                     return {}
                 pause = attempts.pause_after(error)
+            path = retry_path or path
             await asyncio.sleep(pause)
 
     async def watch(self, job_id: str, after: str, timeout: float | None) -> AsyncIterator[Update]:

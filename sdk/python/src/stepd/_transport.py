@@ -72,8 +72,8 @@ def error_in(status: int, body: bytes) -> errors.Error:
     kind = QUOTA_ERROR_TYPES.get(code, ERROR_TYPES.get(status, errors.Error))
     if status == 409 and code.endswith("_taken"):
         kind = errors.KeyTaken
-    return kind(message or problem.get("detail") or f"stepd answered with status {status}", code,
-                status=status, job=problem.get("id"), errors=details)
+    message = message or problem.get("detail") or f"stepd or a proxy answered with status {status}"
+    return kind(message, code, status=status, job=problem.get("id"), errors=details)
 
 
 def default_server() -> str:
@@ -216,11 +216,12 @@ class Transport:
         _close_all(self._idle)
 
     def call(self, method: str, path: str, body: Any = None, *, key: str | None = None,
-             timeout: float | None = None, hold: float = 0) -> Json:
+             timeout: float | None = None, hold: float = 0, retry_path: str = "") -> Json:
         """Returns the response, or raises the error in it.
 
         `key` is what makes a repeat harmless. Without one, only a GET is sent again after its
-        response was lost. `hold` is how long stepd may delay its response on purpose.
+        response was lost. `hold` is how long stepd may delay its response on purpose. Repeats go
+        to `retry_path`, which asks for no delay: a proxy would end each of them like the first.
         """
         content = body if body is None or isinstance(body, bytes) else encode(body)
         attempts = Attempts(method, key, self.timeout if timeout is None else timeout, hold)
@@ -232,6 +233,7 @@ class Transport:
                 if attempts.is_deleted(error):
                     return {}
                 time.sleep(attempts.pause_after(error))
+            path = retry_path or path
 
     @contextmanager
     def exchange(self, method: str, path: str, content: bytes | None,

@@ -16,6 +16,7 @@ class ValueWait:
 
     def __init__(self, job_id: str, name: str, wait: Duration | None) -> None:
         self._job_id, self._name = job_id, name
+        self.path = f"{job_path(job_id)}/value?name={quote(name, safe='')}"
         try:
             self._seconds = seconds_of(wait or 0)
         except ValueError as error:
@@ -25,12 +26,11 @@ class ValueWait:
     def request(self) -> tuple[str, float]:
         """The path, and the seconds for which stepd may hold the request."""
         hold = min(max(self._deadline - time.monotonic(), 0), _HOLD_SECONDS_MAX)
-        path = f"{job_path(self._job_id)}/value?name={quote(self._name, safe='')}"
-        return path + (f"&wait={duration(hold)}" if hold else ""), hold
+        return self.path + (f"&wait={duration(hold)}" if hold else ""), hold
 
     def pause_after(self, error: errors.NotFound) -> float:
         """Returns the seconds until the next request, or raises the final error."""
-        if error.code not in ("value_not_set", "no_such_value", "no_such_job"):
+        if error.code not in ("", "value_not_set", "no_such_value", "no_such_job"):
             raise errors.Error(f"client.value needs a newer stepd ({error}): upgrade stepd",
                                error.code, status=error.status) from None
         if error.code != "value_not_set" or self._seconds <= 0:

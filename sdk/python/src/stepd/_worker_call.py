@@ -28,6 +28,7 @@ from ._worker_background import BackgroundWork, running_call
 from ._worker_cache import FunctionCache
 from ._worker_link import Link, encode, now, post
 from ._worker_logging import traceback_of
+from ._worker_rollback import POLL_SECONDS, ROLLBACKS, may_await_answer
 
 INTERRUPTED = "interrupted"
 NOT_STARTED = b'"outcome":"not_started"'
@@ -72,7 +73,7 @@ class WorkerCall(Channel):
     _task: asyncio.Task[Any] | None = None
     _stopped: threading.Event | None = None
     _beat: dict[bytes, bytes] | None = None  # the fields of the heartbeat that is not sent yet
-    _next_beat = 0.0
+    _next_beat = _cancel_by = 0.0
     _last_ask = 0
     _held_log: deque[bytes] | None = None  # the last lines for which the link has had no room
     _held_log_bytes = _dropped_lines = 0
@@ -147,9 +148,13 @@ class WorkerCall(Channel):
         self._beat = None
         self._refuse_asks()
 
-    def stop(self, reason: str) -> None:
-        """It needs the lock. The first reason counts."""
+    def stop(self, reason: str, answer_wait: float = 0) -> None:
+        """It needs the lock. The first reason counts.
+
+        A rollback leaves an `async` step `answer_wait` seconds to finish its requests.
+        """
         if self.stop_reason is None:
+            self._cancel_by = now() + answer_wait if reason in ROLLBACKS else 0
             self.stop_reason = reason
             post(self._loop, self._cancel)
             if self._held_log:
@@ -157,6 +162,7 @@ class WorkerCall(Channel):
             if self._stopped:
                 self._stopped.set()
         if reason == INTERRUPTED:
+            self._cancel_by = 0
             self._refuse_asks()
 
     def answer(self, ask: int, answer: Json) -> None:
@@ -330,9 +336,17 @@ class WorkerCall(Channel):
             self._task = None
 
     def _cancel(self) -> None:
-        task, self._task = self._task, None
-        if task:
-            task.cancel(self.stop_reason)
+        if not (task := self._task) or task.done():
+            return
+        if (self.request["phase"] == "execute" and self._step and "compensate" in self._step._phases
+                and may_await_answer(task)):
+            if now() < self._cancel_by:
+                self._loop.call_later(POLL_SECONDS, self._cancel)
+                return
+            self.log("warning", "the step was cancelled at an await, and a request of it may still "
+                     "take effect: if the step is compensated, check the service", {})
+        self._task = None
+        task.cancel(self.stop_reason)
 
     def _raise_if_stopped(self) -> None:
         if self.stop_reason is None:

@@ -16,6 +16,7 @@ from ._transport import Json
 from ._worker_cache import FunctionCache
 from ._worker_call import INTERRUPTED, NOT_STARTED, WorkerCall
 from ._worker_link import Link, now, post
+from ._worker_rollback import ANSWER_WAIT_SECONDS_MAX
 
 WAIT_SECONDS_MAX = 0.1
 _POLL_SECONDS = 0.1
@@ -55,6 +56,7 @@ class Slots:
         #: A call's `is_turn` is the index.
         self._lanes = steps, _Lane(hello["turn_slots"]) if hello["turn_slots"] else steps
         self._lines = [line for lane in self._lanes for line in (lane.waiting, lane.ahead)]
+        self._answer_wait: float = min(hello["stop_limit_ms"] / 2000, ANSWER_WAIT_SECONDS_MAX)
         self._may_begin = may_begin
         self._awaits_background = awaits_background
         self._link = link
@@ -116,7 +118,7 @@ class Slots:
             call = self._calls.get(number)
             if call and call.has_begun:
                 self._stopped_at.setdefault(call, now())
-                call.stop(reason)
+                call.stop(reason, self._answer_wait)
             elif call:
                 self._end(call, NOT_STARTED)
 

@@ -138,7 +138,8 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
         while True:
             path, hold = state.request()
             try:
-                return (await self._streams.call("GET", path, hold=hold))["value"]
+                found = await self._streams.call("GET", path, hold=hold, retry_path=state.path)
+                return found["value"]
             except errors.NotFound as error:
                 await asyncio.sleep(state.pause_after(error))
 

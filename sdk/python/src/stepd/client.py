@@ -93,7 +93,7 @@ class Client(Requests[Json, Iterator[Json]]):
         while True:
             path, hold = state.request()
             try:
-                return self._transport.call("GET", path, hold=hold)["value"]
+                return self._transport.call("GET", path, hold=hold, retry_path=state.path)["value"]
             except errors.NotFound as error:
                 time.sleep(state.pause_after(error))
 

@@ -1,0 +1,23 @@
+"""When a rollback may cancel the task of an `async` step that has a compensation.
+
+A service goes on with a request after a hang-up, so the compensation could overtake it.
+"""
+
+import asyncio
+from typing import Any
+
+ROLLBACKS = ("abandon", "cancel", "turned_back")
+ANSWER_WAIT_SECONDS_MAX = 30
+POLL_SECONDS = 0.05
+
+
+def may_await_answer(task: asyncio.Task[Any]) -> bool:
+    """Only a task that sleeps or waits for a program is known to wait for no service."""
+    awaited: Any = task.get_coro()
+    while frame := getattr(awaited, "cr_frame", None):
+        if frame.f_globals.get("__name__") == "asyncio.subprocess":
+            return False
+        if frame.f_code is getattr(asyncio.sleep, "__code__", None):
+            return not frame.f_locals.get("delay")  # HTTP clients yield with `sleep(0)`.
+        awaited = awaited.cr_await
+    return True
