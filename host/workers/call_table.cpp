@@ -271,6 +271,9 @@ void CallTable::log_death(const Call& call, const ProcessDeath& death) {
   if (death.is_own_output && !death.output.empty()) {
     at_.job_logs.add({*call.request, log_level_of("error"), death.output, {}});
   }
+  if (call.stop_cause == engine::StopCause::timed_out && death.outcome.error.code != "timed_out") {
+    at_.job_logs.add({*call.request, log_level_of("warning"), "the call has timed out", {}});
+  }
   const bool is_blameless = death.outcome.kind == OutcomeKind::interrupted;
   at_.job_logs.add({*call.request, log_level_of(is_blameless ? "warning" : "error"), message, {}});
   const std::size_t hash = std::hash<std::string>{}(death.output);
