@@ -73,6 +73,10 @@ void warn_restored_functions(
     if (!epoch) epoch = begin_epoch(runtime::random_store_name());
     static_cast<void>(logs.commit_with_logs(*epoch, chunks, {}, {}, {}));
   }
+  if (reader.due_schedules(runtime::SystemClock().now().wall, 1).empty()) return;
+  log::warn(
+      "schedules will catch up; a workflow function that they start again can get other "
+      "idempotency keys if it takes another path, or if it first ran under stepd 1.0");
 } catch (const storage::StoreError& error) {
   log::warn(
       "not all restored workflow functions have a warning in their logs; repeat stepd --moved" +
