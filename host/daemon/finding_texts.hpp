@@ -103,7 +103,7 @@ inline constexpr FindingText plugin_refused{"plugin_refused", fault, "{error}",
 inline constexpr FindingText plugin_warning{"plugin_warning", warning, "{warning}",
                                             "see: stepctl plugin list"};
 inline constexpr FindingText plugin_withdrawn{
-    "plugin_withdrawn", warning, "{plugin} {version} is withdrawn: it runs only compensations",
+    "plugin_withdrawn", warning, "{plugin} {version} is withdrawn: it only undoes and cleans up",
     "see: stepctl plugin list"};
 inline constexpr FindingText table_without_plugin{
     "table_without_plugin", warning, "no loaded plugin uses the configuration table [{table}]",

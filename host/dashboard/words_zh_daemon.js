@@ -75,7 +75,7 @@ export default {
   "why.waiting_for_slot": "等待提供步骤类型 {type} 的 Worker 空出槽位。",
   "why.waiting_for_quota": "该租户运行中的调用已达配额：请等待其中一个结束，或调高 [quotas] 中的 calls_max。",
   "why.waiting_for_version": "等待步骤类型 {type}：已加载的插件版本无法接替。",
-  "why.waiting_for_build": "等待 {type} 在接受任务时所加载的构建：它已不在，请将其放回插件文件夹。",
+  "why.waiting_for_build": "等待 {type} 在接受任务时所加载的构建：它已不在，请重新部署或恢复该构建。",
   "why.prepared": "等待其事务提交。", "why.checking_back": "数据库尚未告知事务是否已提交，将再次询问。",
   "why.compensating": "任务正在回滚{reason}。", "why.cancel_noted": "已请求取消，待不可撤回的步骤有结果后生效。",
   "why.deadline": "届时若仍未成功，任务将回滚。", "why.settling": "任务即将结束。",

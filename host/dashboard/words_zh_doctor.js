@@ -55,7 +55,7 @@ export default {
   "remedy.plugin_refused": "参见：stepctl plugin list",
   "finding.plugin_warning": "插件警告：{warning}",
   "remedy.plugin_warning": "参见：stepctl plugin list",
-  "finding.plugin_withdrawn": "{plugin} {version} 已撤下：它只执行补偿",
+  "finding.plugin_withdrawn": "{plugin} {version} 已撤下：它只执行补偿和清理",
   "remedy.plugin_withdrawn": "参见：stepctl plugin list",
   "finding.table_without_plugin": "没有已加载的插件使用配置表 [{table}]",
   "remedy.table_without_plugin": "更正表名，或安装该插件",

@@ -19,6 +19,8 @@ bool was_killed_while_stopping(const StepState& step, const Outcome& outcome) {
     return std::holds_alternative<Stopping>(step.condition) &&
            text::child(outcome.error.details.view(), "killed") == "true";
   }
+  // A budget's error replaces that of the kill. A call that was stopped by its budget and itself
+  // reports an unknown effect has hung up on a request, so it needs the same wait.
   return outcome.kind == OutcomeKind::effect_unknown &&
          (outcome.error.code == "killed" || outcome.error.code == "over_budget");
 }
