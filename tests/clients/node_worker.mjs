@@ -58,7 +58,7 @@ worker.step("shop.hold", { timeoutMs: 90_000, compensate() {}, async execute({ b
   holding = call;
   const request = [`http://127.0.0.1:${partner.address().port}`, { method, signal: call.signal }];
   await (by === "fetch" ? fetch(...request) : once(http.request(...request).end(), "response"));
-  await call.sleep(600_000);
+  if (method !== "PUT") await call.sleep(600_000);
 } });
 const steps = new Steps().step("served.echo", echo).step("served.save", (_, call) => call.save(1));
 
@@ -92,12 +92,13 @@ try {
     ["fetch", "POST", true]]) {
     const [[, response], held] = await Promise.all(
       [once(partner, "request"), client.submit(jobOf("shop.hold", { by, method }))]);
-    await client.cancel(held.id);
+    if (method === "PUT") await client.abandon(held.id, "it", { reason: "slow" });
+    else await client.cancel(held.id);
     while (!holding.cancelled) await sleep(10);
     assert.equal(holding.signal.aborted, method === "GET", `${by} ${method}`);
     if (leaves) await worker.stop({ graceMs: 0 }).then(() => worker.start({ server }));
     response.end();
-    assert.equal((await client.wait(held.id, { timeout: 25_000 })).state, "cancelled");
+    assert.equal((await client.wait(held.id, { timeout: 25_000 })).steps[0].state, "compensated");
   }
   assert.match(log(), /aborted during an HTTP request/);
   await assert.rejects(client.follow(id, { timeout: "1m" }).next(), /number of milliseconds/);

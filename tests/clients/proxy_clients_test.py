@@ -76,7 +76,7 @@ def _(daemon):
     daemon.start()
     job = submit(daemon, {"steps": [step("it", "shop.order")]})
     relay = Relay(str(daemon.socket), str(daemon.place / "relay"))
-    relay.trap(b"&wait=200ms", "request", every_time=True).release(forward=False)
+    relay.trap(b"&wait=", "request", every_time=True).release(forward=False)
 
     with contextlib.suppress(WaitTimeout):
         Client(relay.address).value(job, "it", wait=0.2)
@@ -90,10 +90,12 @@ def _(daemon):
     require(said == "WaitTimeout\n", said)
 
     daemon.stepctl("job", "cancel", job)
-    relay.trap(b"&wait=", "request").release(forward=False)
+    wait_for_state(daemon, job, "cancelled")
+    trap = relay.trap(b"&wait=", "request").release(forward=False)
     said = subprocess.run(
         [daemon.build / "bin/stepctl", "--server", f"unix:{relay.address}", "job", "value", job,
          "it", "--wait", "5m"], capture_output=True, text=True, check=False).stderr
+    trap.wait()
     require("has settled as cancelled" in said, said)
 
 

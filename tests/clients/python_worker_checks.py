@@ -91,23 +91,34 @@ def check_decorated_coroutine_is_cancelled():
 def check_rollback_waits_for_an_answer():
     worker, seen = stepd.Worker(), queue.Queue()
 
-    @worker.step("seat.hold", timeout=600)
-    async def hold(call: Call, is_answered: bool):
+    def request(call):
         seen.put("sent")
-        while not (call.cancelled and is_answered):
-            await asyncio.to_thread(time.sleep, 0.01)
-        await asyncio.to_thread(time.sleep, 0.1)
+        while not call.cancelled:
+            time.sleep(0.01)
+        call.log.info("answering")  # This waits until the worker has scheduled the cancel.
+
+    @worker.step("seat.hold", timeout=600)
+    async def hold(call: Call, then: str):
+        if then == "idle":
+            seen.put("sent")
+            await asyncio.Event().wait()
+        await asyncio.to_thread(request, call)
         seen.put("answered")
-        await asyncio.sleep(600)
+        while then == "repeat":
+            await asyncio.to_thread(time.sleep, 0.01)
 
     hold.compensate(lambda: seen.put("released"))
-    for worker.stop_limit, expected in (60, ["answered", "released"]), (8, ["released"]):
-        with worker:
-            submitted = client.submit(job("seat.hold", is_answered="answered" in expected))
+    with worker:
+        for then in "return", "repeat", "idle":
+            submitted = client.submit(job("seat.hold", then=then))
             assert seen.get(timeout=PATIENCE) == "sent"
-            client.cancel(submitted.id)
-            client.wait(submitted.id, timeout=PATIENCE)
-        assert [seen.get() for _ in range(seen.qsize())] == expected
+            if then == "return":
+                client.abandon(submitted.id, "it", reason="slow")
+            else:
+                client.cancel(submitted.id)
+            assert not client.wait(submitted.id, timeout=25).succeeded
+            expected = ["released"] if then == "idle" else ["answered", "released"]
+            assert [seen.get() for _ in range(seen.qsize())] == expected
 
 
 def check_own_defaults_stay_out_of_jobs():

@@ -62,7 +62,8 @@ class Child {
       write(lineOf({ type: "ready", settings, signals }));
     });
     const programs = new Programs((call, result) => write(lineOf({ type: "hold", call, result })));
-    return { cells: this.#cells, post: this.#post, programs, ended: this.#listen(receive) };
+    return { cells: this.#cells, post: this.#post, programs, ended: this.#listen(receive),
+      excuse: (call, milliseconds) => write(lineOf({ type: "excuse", call, milliseconds })) };
   };
 
   /**

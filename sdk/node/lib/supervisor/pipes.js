@@ -21,6 +21,7 @@
  * @typedef {Exclude<import("../worker/runner.js").FromRunner, { type: "results" }>
  *   | { type: "ready", settings: import("../worker/link.js").Settings, signals: NodeJS.Signals[] }
  *   | { type: "hold", call: number, result: string }
+ *   | { type: "excuse", call: number, milliseconds: number }
  *   | { type: "retire", why: string } | { type: "signalled", isDirect: boolean }} FromMain
  */
 

@@ -242,7 +242,7 @@ class Pool {
     for (const call of stopped) {
       const hasTimedOut = call.stopReason === "timed_out" || call.stopReason === "silent";
       call.isSuspect ||= hasTimedOut && isBlocked && calls.size > 1 && this.link.hasSupervision;
-      if (time - call.stoppedAt < STOP_IGNORED_MS) continue;
+      if (time - call.stoppedAt < STOP_IGNORED_MS + (call.excusedMs ?? 0)) continue;
       child.retire(`a call of ${call.stepType} (job ${call.job}) has not stopped`);
     }
     const limit = this.settings.hello.stop_limit_ms;

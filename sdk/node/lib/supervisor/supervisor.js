@@ -169,6 +169,9 @@ class Supervisor {
     else if (message.type === "leave") {
       // A handler of SIGTERM that calls `worker.stop()` must not turn a reload into an exit.
       if (!child.wasSignalled || this.#status !== undefined) this.#leave(0, message.graceMs);
+    } else if (message.type === "excuse") {
+      const call = child.feeder.calls.get(message.call);
+      if (call) call.excusedMs = message.milliseconds;
     } else if (message.type === "hold") {
       const call = child.feeder.calls.get(message.call);
       if (call) call.failure = { result: message.result, at: now() };

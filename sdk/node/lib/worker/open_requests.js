@@ -14,6 +14,7 @@ const sender = new AsyncLocalStorage();
 const senders = new WeakMap();
 /** @type {object[] | undefined} Node.js drops a channel to which nothing refers. */
 let channels;
+let trackedCalls = 0;
 
 class OpenRequests {
   count = 0;
@@ -35,6 +36,7 @@ class OpenRequests {
       named.subscribe(listener);
       return named;
     });
+    trackedCalls += 1;
     return sender.run(this, step);
   }
 
@@ -54,6 +56,8 @@ class OpenRequests {
   close() {
     this.#onAnswered = undefined;
     this.#timers.forEach(clearTimeout);
+    trackedCalls -= 1;
+    if (trackedCalls === 0) sender.disable(); // It slows down every promise of the process.
   }
 
   /** @param {any} message */

@@ -44,6 +44,8 @@ const { Turns } = require("./turns.js");
  * @typedef {object} Channel It connects a runner to the connection's thread or to a supervisor.
  * @property {import("./cells.js").Cells} cells
  * @property {(message: FromRunner) => void} post
+ * @property {(call: number, milliseconds: number) => void} [excuse] Tells a supervisor that a
+ *   stopped call waits for an answer, and so does not ignore its stop.
  * @property {Promise<void>} ended
  * @property {Programs} [programs]
  */
@@ -105,7 +107,7 @@ class Runner {
    * @param {import("./link.js").Settings} settings
    * @param {Channel} channel
    */
-  constructor(entries, settings, { cells, post, programs = UNTRACKED }) {
+  constructor(entries, settings, { cells, post, excuse, programs = UNTRACKED }) {
     this.#entries = entries;
     this.#programs = programs;
     this.#stepLane = { free: settings.hello.slots, waiting: [], ahead: [] };
@@ -114,6 +116,7 @@ class Runner {
     this.answerWaitMs = Math.min(settings.hello.stop_limit_ms / 2, ANSWER_WAIT_MS_MAX);
     this.cells = cells;
     this.post = post;
+    this.excuse = excuse;
   }
 
   /** @param {ToRunner} message */

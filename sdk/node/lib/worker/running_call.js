@@ -82,6 +82,7 @@ class RunningCall {
     this.#reason = this.#runner.cells.stopReason(this.#place);
     if (this.#reason && ROLLBACKS.includes(this.#reason) && this.#requests?.count) {
       this.#requests.whenAnswered(this.#runner.answerWaitMs, () => this.abort());
+      if (this.#controller) this.#runner.excuse?.(this.number, this.#runner.answerWaitMs);
     } else {
       this.abort();
     }
@@ -166,6 +167,9 @@ class RunningCall {
    * @param {number} milliseconds
    */
   end(answer, milliseconds) {
+    // A success would override the abandon, and the step has only got so far to be undone in order.
+    const wasSpared = this.#reason === "abandon" && this.#controller?.signal.aborted === false;
+    if (wasSpared && answer.outcome === "succeeded") answer = { outcome: "cancelled" };
     this.#hasEnded = true;
     this.#requests?.close();
     this.abort();

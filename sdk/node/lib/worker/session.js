@@ -20,6 +20,7 @@ const { now } = require("./cells.js");
  * @property {number} receivedAt
  * @property {number} withdrawAt When it goes back to stepd, unless it has begun.
  * @property {number} stoppedAt
+ * @property {number} [excusedMs] It may wait this long after its stop for the answer to a request.
  * @property {StopReason | undefined} stopReason
  * @property {number} disownedUntil It is finite if a restarted stepd has not adopted the call.
  * @property {number} beatEvery

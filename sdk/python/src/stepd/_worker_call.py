@@ -28,7 +28,7 @@ from ._worker_background import BackgroundWork, running_call
 from ._worker_cache import FunctionCache
 from ._worker_link import Link, encode, now, post
 from ._worker_logging import traceback_of
-from ._worker_rollback import POLL_SECONDS, ROLLBACKS, may_await_answer
+from ._worker_rollback import BODY_SECONDS, POLL_SECONDS, ROLLBACKS, may_await_answer
 
 INTERRUPTED = "interrupted"
 NOT_STARTED = b'"outcome":"not_started"'
@@ -73,6 +73,8 @@ class WorkerCall(Channel):
     _task: asyncio.Task[Any] | None = None
     _stopped: threading.Event | None = None
     _beat: dict[bytes, bytes] | None = None  # the fields of the heartbeat that is not sent yet
+    _coroutine: object = None
+    _spared: list[object] | None = None  # It holds what the step awaited when a rollback came.
     _next_beat = _cancel_by = 0.0
     _last_ask = 0
     _held_log: deque[bytes] | None = None  # the last lines for which the link has had no room
@@ -330,18 +332,35 @@ class WorkerCall(Channel):
         if self._task is None and self.stop_reason:
             self._loop.call_soon(self._cancel)
         self._task = asyncio.current_task()
+        self._coroutine = result
         try:
-            return await result
+            output = await result
+            if self._spared and self._task and self.stop_reason == "abandon":
+                raise Cancelled("abandon")  # A success would override the abandon.
+            return output
         finally:
-            self._task = None
+            self._task = self._coroutine = self._spared = None
+
+    def _spare(self, awaited: object) -> None:
+        """Puts off the cancel until shortly after the step has got what it awaits."""
+        with self._link.lock:
+            if not self._spared and self._link.is_supervised:
+                self._link.lines.append(b'{"type":"excuse","call":%d,"seconds":%f}'
+                                        % (self.number, self._cancel_by - now()))
+                self._link.wake()
+            self._spared = self._spared or [awaited]
+            if awaited is not self._spared[0]:
+                self._cancel_by = min(self._cancel_by, now() + BODY_SECONDS)
+        self._loop.call_later(POLL_SECONDS, self._cancel)
 
     def _cancel(self) -> None:
         if not (task := self._task) or task.done():
             return
+        awaited = getattr(self._coroutine, "cr_await", None)
         if (self.request["phase"] == "execute" and self._step and "compensate" in self._step._phases
-                and may_await_answer(task)):
+                and may_await_answer(awaited)):
             if now() < self._cancel_by:
-                self._loop.call_later(POLL_SECONDS, self._cancel)
+                self._spare(awaited)
                 return
             self.log("warning", "the step was cancelled at an await, and a request of it may still "
                      "take effect: if the step is compensated, check the service", {})

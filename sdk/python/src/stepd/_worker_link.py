@@ -60,6 +60,7 @@ class Link:
         self._is_woken = self._is_timed = False
         #: This is the copy in a child that a step has forked. It sends nothing.
         self.is_forked = False
+        self.is_supervised = False
         _links.add(self)
 
     def wake(self) -> None:

@@ -8,12 +8,16 @@ from typing import Any
 
 ROLLBACKS = ("abandon", "cancel", "turned_back")
 ANSWER_WAIT_SECONDS_MAX = 30
+BODY_SECONDS = 1  # After its answer, a step gets this long to read the response and return.
 POLL_SECONDS = 0.05
 
 
-def may_await_answer(task: asyncio.Task[Any]) -> bool:
-    """Only a task that sleeps or waits for a program is known to wait for no service."""
-    awaited: Any = task.get_coro()
+def may_await_answer(awaited: Any) -> bool:
+    """`awaited` is what the step's own function awaits."""
+    # Deeper in the stack, HTTP clients use events and queues to wait for their sockets.
+    frame = getattr(awaited, "cr_frame", None)
+    if frame and frame.f_globals.get("__name__") in ("asyncio.locks", "asyncio.queues"):
+        return False
     while frame := getattr(awaited, "cr_frame", None):
         if frame.f_globals.get("__name__") == "asyncio.subprocess":
             return False

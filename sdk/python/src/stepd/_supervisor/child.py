@@ -79,6 +79,7 @@ class StepRunner:
         self.ended: Future[errors.Error | None] = Future()
         self._loop = asyncio.new_event_loop()
         self._link = Link(self._loop, self._flush)
+        self._link.is_supervised = True
         self._scoreboard = Scoreboard(inherited.scoreboard)
         self._functions = FunctionCache(worker.workflow_cache)
         try:

@@ -125,6 +125,8 @@ class Dispatcher:
             elif kind == b"result":
                 process.last_result_at = sent_at
                 self._end(call, blame.excused(line) if call.is_hindered else line)
+            elif kind == b"excuse":
+                call.excused_seconds = json.loads(line)["seconds"]
             elif kind == b"held":
                 call.held_result = line[head.end() + 1:-1]
                 self._start_stop_limit(call)
@@ -227,8 +229,8 @@ class Dispatcher:
         self._stopped.add(call)
 
     def _stubborn_calls(self) -> list[RelayedCall]:
-        stopped_by = now() - min(_STUBBORN_SECONDS, self._stop_limit)
-        return [call for call in self._stopped if call.stopped_at <= stopped_by]
+        return [call for call in self._stopped if now() - call.stopped_at
+                >= min(_STUBBORN_SECONDS + call.excused_seconds, self._stop_limit)]
 
     def _is_long_blocked(self, process: StepProcess) -> bool:
         """A replacement is of no use for a process that has no free slot anyway."""

@@ -35,6 +35,8 @@ class RelayedCall:
     #: stepd's reason, and when it came or the result was held.
     stop_reason: str | None = None
     stopped_at = math.inf
+    #: It may wait this long after its stop for the answer to a request.
+    excused_seconds = 0.0
     #: The fields of its failure, which waits for the end of the programs that it has started.
     held_result: bytes | None = None
     is_interrupted = False
