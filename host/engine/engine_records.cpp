@@ -29,6 +29,12 @@ void allow_yielding(CallRequest& turn, const JobState& job, const Catalogue& cat
   turn.may_linger = expects_pools && may_linger(job.steps[turn.step_index]);
 }
 
+/// A worker is told of the step's own `compensate`, which must not overtake the step's requests.
+void complete_for_worker(CallRequest& call, const JobState& job, std::uint32_t session_token) {
+  call.session_token = session_token;
+  if (job.definition->steps[call.step_index].compensation) call.flow_job = job.definition;
+}
+
 }  // namespace
 
 bool Engine::State::heed_clock() {
@@ -201,7 +207,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   const Duration waited = now.wall - active.state().steps[step].ready_since;
   request->ready_since = now.steady - std::max(waited, Duration::zero());
   if (pool != nullptr) {
-    request->session_token = settings.session_token;
+    complete_for_worker(*request, active.state(), settings.session_token);
     workers.take(slot, *request);
   } else {
     // Quick calls are sent ahead as they are, before anybody could put a secret in.

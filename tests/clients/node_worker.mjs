@@ -54,12 +54,14 @@ const worker = new Worker().around(hook("outer"))
 const partner = http.createServer().listen(0, "127.0.0.1");
 await once(partner, "listening");
 let holding;
-worker.step("shop.hold", { timeoutMs: 90_000, compensate() {}, async execute({ by, method }, call) {
+const hold = { timeoutMs: 90_000, async execute({ by, method }, call) {
   holding = call;
   const request = [`http://127.0.0.1:${partner.address().port}`, { method, signal: call.signal }];
   await (by === "fetch" ? fetch(...request) : once(http.request(...request).end(), "response"));
   if (method !== "PUT") await call.sleep(600_000);
-} });
+} };
+worker.step("shop.hold", { ...hold, compensate() {} }).step("shop.take", hold)
+  .step("shop.release", () => {});
 const steps = new Steps().step("served.echo", echo).step("served.save", (_, call) => call.save(1));
 
 assert.throws(() => new Worker({ grace: 1 }), /has no option grace;/);
@@ -89,9 +91,10 @@ try {
 
   // A rollback does not hang up on a request that may write, unless the worker has to leave.
   for (const [by, method, leaves] of [["fetch", "POST"], ["http", "PUT"], ["fetch", "GET"],
-    ["fetch", "POST", true]]) {
-    const [[, response], held] = await Promise.all(
-      [once(partner, "request"), client.submit(jobOf("shop.hold", { by, method }))]);
+    ["fetch", "PATCH"], ["fetch", "POST", true]]) {
+    const job = jobOf(method === "PATCH" ? "shop.take" : "shop.hold", { by, method });
+    if (method === "PATCH") job.steps[0].compensate = { step: "shop.release" };
+    const [[, response], held] = await Promise.all([once(partner, "request"), client.submit(job)]);
     if (method === "PUT") await client.abandon(held.id, "it", { reason: "slow" });
     else await client.cancel(held.id);
     while (!holding.cancelled) await sleep(10);
@@ -101,6 +104,7 @@ try {
     assert.equal((await client.wait(held.id, { timeout: 25_000 })).steps[0].state, "compensated");
   }
   assert.match(log(), /aborted during an HTTP request/);
+  assert.match(log(), /if that has cut a write short/);
   await assert.rejects(client.follow(id, { timeout: "1m" }).next(), /number of milliseconds/);
   await assert.rejects(client.rerun(id, "it"), /options of rerun/);
 

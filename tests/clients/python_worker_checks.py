@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+import contextlib
 import dataclasses
 import queue
 import sys
@@ -93,11 +94,10 @@ def check_rollback_waits_for_an_answer():
 
     def request(call):
         seen.put("sent")
-        while not call.cancelled:
-            time.sleep(0.01)
+        with contextlib.suppress(stepd.Cancelled):
+            call.sleep(600)
         call.log.info("answering")  # This waits until the worker has scheduled the cancel.
 
-    @worker.step("seat.hold", timeout=600)
     async def hold(call: Call, then: str):
         if then == "idle":
             seen.put("sent")
@@ -107,10 +107,16 @@ def check_rollback_waits_for_an_answer():
         while then == "repeat":
             await asyncio.to_thread(time.sleep, 0.01)
 
-    hold.compensate(lambda: seen.put("released"))
+    worker.step("seat.hold", timeout=600)(hold).compensate(lambda: seen.put("released"))
+    worker.step("seat.take", timeout=600)(hold)
+    worker.step("seat.release")(lambda: seen.put("released"))
     with worker:
-        for then in "return", "repeat", "idle":
-            submitted = client.submit(job("seat.hold", then=then))
+        for then in "return", "repeat", "idle", "option":
+            document = job("seat.hold", then=then)
+            if then == "option":
+                document["steps"][0] |= {"step": "seat.take",
+                                         "compensate": {"step": "seat.release"}}
+            submitted = client.submit(document)
             assert seen.get(timeout=PATIENCE) == "sent"
             if then == "return":
                 client.abandon(submitted.id, "it", reason="slow")

@@ -207,7 +207,8 @@ class Runner {
     try {
       const call = new Call(request, running);
       const step = () => invoke(entry, request.args, call, request.typed);
-      const mayBeUndone = request.phase === "execute" && entry.step.compensate;
+      const mayBeUndone = request.phase === "execute"
+        && (entry.step.compensate || request.has_compensation);
       answer = request.workflow ? await this.#turns.take(waiting, call, defaults)
         : returned(request.phase, await this.#programs.track(running,
           mayBeUndone ? () => running.trackRequests(step) : step));

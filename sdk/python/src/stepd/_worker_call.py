@@ -357,8 +357,9 @@ class WorkerCall(Channel):
         if not (task := self._task) or task.done():
             return
         awaited = getattr(self._coroutine, "cr_await", None)
-        if (self.request["phase"] == "execute" and self._step and "compensate" in self._step._phases
-                and may_await_answer(awaited)):
+        may_be_undone = (self.request.get("has_compensation")
+                         or (self._step and "compensate" in self._step._phases))
+        if self.request["phase"] == "execute" and may_be_undone and may_await_answer(awaited):
             if now() < self._cancel_by:
                 self._spare(awaited)
                 return
