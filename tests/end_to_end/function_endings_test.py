@@ -235,6 +235,8 @@ def _(daemon: Daemon) -> None:
                 why_has(daemon, job, "would mix two versions")
                 daemon.stepctl("job", "retry", job)
             ends(daemon, job, "succeeded", "later removed" if change == "defer" else "later")
+        wait_for("the removed defer is logged", lambda: "both will run"
+                 in daemon.stepctl("job", "logs", jobs["defer"]).stdout)
 
 
 if __name__ == "__main__":
