@@ -1,7 +1,7 @@
 /* The stepd plugin ABI, major 1: plain C, so that any compiler, C++ library or Boost version may
  * build a plugin that loads into any later stepd of the same major.
  *
- * 1.3 is frozen: whatever it declares keeps its place, its type and its meaning. A later minor
+ * 1.4 is frozen: whatever it declares keeps its place, its type and its meaning. A later minor
  * version only appends: behind the last field of a struct, and new names.
  *
  * Rules of the boundary
