@@ -274,6 +274,10 @@ class Store {
   /// from those that another makes from the same message id (A11).
   [[nodiscard]] virtual engine::StoreName lineage() = 0;
 
+  /// Returns when the store may last have lost commits to a restore, a copy or a failover, or zero
+  /// if never (H10). Any thread may ask, and the answer is as of this object's last write.
+  [[nodiscard]] virtual TimePoint restored_at() const { return {}; }
+
   /// All or nothing, on disk (synced) when it returns. Items are applied in order: all submits,
   /// then all changes, then all postings; an item that is a duplicate or conflict is left out, the
   /// rest stands. A wait and a look at the events kept for it are one, and so are an event and a

@@ -8,7 +8,7 @@ file(GLOB tables CONFIGURE_DEPENDS tables/*.cpp)
 target_sources(stepd_daemon PRIVATE
   deploy/file_changes.cpp deploy/plugin_changes.cpp
   egress/cluster_listeners.cpp egress/egress_config.cpp egress/token_free_listeners.cpp
-  functions/function_registry.cpp functions/hello_gate.cpp functions/restored_functions.cpp
+  functions/function_registry.cpp functions/hello_gate.cpp
   integrity/damaged_records.cpp monitoring/otlp.cpp monitoring/span_export.cpp
   monitoring/startup_probes.cpp reload/config_changes.cpp reload/config_reloader.cpp ${tables})
 stepd_optimise_lightly(stepd_daemon)

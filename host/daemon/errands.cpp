@@ -9,23 +9,24 @@
 
 #include "host/access/access.hpp"
 #include "host/daemon/doctor.hpp"
-#include "host/daemon/functions/restored_functions.hpp"
 #include "host/daemon/log.hpp"
 #include "host/daemon/remembered_store.hpp"
 #include "host/system/durable_files.hpp"
 #include "host/text/instant.hpp"
 #include "storage/move/move_jobs.hpp"
-#include "storage/postgres/postgres_reader.hpp"
 #include "storage/postgres/postgres_store.hpp"
 #include "storage/postgres/server_condition.hpp"
 #include "storage/sqlite/sqlite_access.hpp"
-#include "storage/sqlite/sqlite_reader.hpp"
 #include "storage/sqlite/sqlite_store.hpp"
 
 namespace stepd::daemon {
 namespace {
 
 namespace fs = std::filesystem;
+
+constexpr const char* lost_work_warning =
+    "if this store is from a backup, a job that it lacks gets new idempotency keys when you submit "
+    "it again, and a workflow function whose keys may have changed says so in its job's log";
 
 void require_jobs(const fs::path& state_dir) {
   std::error_code absent;
@@ -105,15 +106,9 @@ void take_over_dump(const std::string& url, bool keeps_tokens) {
                              "; restore the dump first, or name another database (--store)");
   }
   const auto warn = [](const std::string& sentence) { log::warn(sentence); };
-  storage::PostgresStore store(
+  const storage::PostgresStore store(
       url, {.is_moved = true, .listeners = {.on_warning = warn}, .keeps_tokens = keeps_tokens});
-  storage::PostgresReader reader(url, 1);
-  std::optional<storage::Epoch> epoch;
-  warn_restored_functions(reader, store, [&](engine::StoreName name) {
-    return epoch.emplace(
-        store.join({.name = "stepd --moved", .lease = std::chrono::minutes(1)}, name).epoch);
-  });
-  if (epoch) store.leave(*epoch);
+  log::warn(lost_work_warning);
   log::info("jobs go on here once stepd is started" + log::field("store", place));
 }
 
@@ -168,10 +163,8 @@ void take_over_moved(const Config& config, bool keeps_tokens) {
   const fs::path& state_dir = config.state_dir;
   require_store_present(config);
   require_jobs(state_dir);
-  storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
-  storage::SqliteReader reader(state_dir);
-  warn_restored_functions(reader, store,
-                          [&](engine::StoreName name) { return store.acquire(name); });
+  const storage::SqliteStore store(state_dir, {.prewrite_wal = false, .is_moved = true});
+  log::warn(lost_work_warning);
   log::info("jobs go on here once stepd is started" + log::field("state_dir", state_dir.string()));
 }
 

@@ -29,6 +29,8 @@ struct FlowCall {
   /// Called with the key of a body whose undo the step waits for but has not started (Q1).
   std::function<void(const std::string&)> awaits_undo{};
   bool simulates_waits = false;  // A rehearsal answers waits like other calls (E13).
+  std::function<void(const std::string&)> warn{};  // If set, it writes to the job's log.
+  engine::TimePoint restored_at{};                 // A turn needs `Store::restored_at`.
 
   [[nodiscard]] const engine::StepDefinition& step() const {
     return request.flow_job->steps[request.step_index];

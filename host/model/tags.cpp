@@ -6,8 +6,6 @@
 namespace stepd::engine {
 namespace {
 
-constexpr std::string_view job_submitter_prefix = "job:";
-
 /// Null: the step has not failed.
 const Error* failure_in(const StepCondition& condition) {
   if (const auto* parked = std::get_if<Parked>(&condition)) return &parked->error;

@@ -27,6 +27,7 @@ inline constexpr std::string_view submitter_tag = "submitted_by";
 /// Returns the `submitter` of the jobs that a function of this job submits. The index has it as
 /// their `submitter_tag` (H8).
 [[nodiscard]] std::string submitter_name(JobId function);
+inline constexpr std::string_view job_submitter_prefix = "job:";
 
 /// Returns the tag of the jobs with a call whose failure has counted for this breaker (Q5).
 [[nodiscard]] std::string breaker_tag(const BreakerName& breaker);

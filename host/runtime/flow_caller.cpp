@@ -27,9 +27,12 @@ bool wait_for_database(const std::stop_token& stop) {
 
 engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
                                          plugin::CallPorts& ports, const std::stop_token& stop) {
-  flow::FunctionTurn turn(
-      {.request = request, .reader = reader_, .limits = limits_, .now = clock_.now().wall},
-      [&ports](plugin::CheckJob wish) { return ports.ask(std::move(wish)); });
+  flow::FunctionTurn turn({.request = request,
+                           .reader = reader_,
+                           .limits = limits_,
+                           .now = clock_.now().wall,
+                           .restored_at = host_.restored_at()},
+                          [&ports](plugin::CheckJob wish) { return ports.ask(std::move(wish)); });
   if (auto outcome = turn.begin()) return *std::move(outcome);
   engine::CallRequest whole = request;
   whole.turn = turn.json();
@@ -69,9 +72,10 @@ engine::Outcome FlowCaller::run(const engine::CallRequest& request, plugin::Call
   const auto awaits_undo = [&ports](const std::string& key) {
     static_cast<void>(ports.ask(plugin::TellUndo{key}));
   };
+  const auto warn = [&ports](const std::string& line) { ports.log(STEPD_LOG_WARNING, line, {}); };
   while (true) {
     try {
-      return flow::run_phase({request, reader_, limits_, clock_.now().wall, stop, awaits_undo});
+      return flow::run_phase({.request = request, .reader = reader_, .limits = limits_, .now = clock_.now().wall, .stop = stop, .awaits_undo = awaits_undo, .warn = warn});
     } catch (const storage::StoreError& error) {
       const bool is_away = error.kind == storage::StoreError::Kind::away;
       if (!is_away || !wait_for_database(stop)) return flow::unreadable_records(error);

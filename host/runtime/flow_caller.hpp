@@ -4,6 +4,7 @@
 
 #include "host/model/flow.hpp"
 #include "host/runtime/clock.hpp"
+#include "host/runtime/host.hpp"
 #include "host/runtime/postings/function_submits.hpp"
 #include "host/runtime/step_caller.hpp"
 #include "storage/store.hpp"
@@ -14,12 +15,13 @@ namespace stepd::runtime {
 /// gives a plugin's workflow function its turn.
 class FlowCaller final : public StepCaller {
  public:
-  /// The first three are borrowed and outlive it.
-  FlowCaller(StepCaller& caller, storage::Reader& reader, const Clock& clock,
+  /// The first four are borrowed and outlive it.
+  FlowCaller(StepCaller& caller, storage::Reader& reader, const Clock& clock, const Host& host,
              const engine::Limits& limits, FunctionSubmits submits)
       : caller_(caller),
         reader_(reader),
         clock_(clock),
+        host_(host),
         limits_(limits),
         submits_(std::move(submits)) {}
 
@@ -44,6 +46,7 @@ class FlowCaller final : public StepCaller {
   StepCaller& caller_;
   storage::Reader& reader_;
   const Clock& clock_;
+  const Host& host_;
   const engine::Limits limits_;
   const FunctionSubmits submits_;
 };

@@ -173,6 +173,8 @@ class Host {
   [[nodiscard]] virtual engine::StoreName store_of(engine::JobId job) const = 0;
   /// See Store::lineage.
   [[nodiscard]] virtual engine::StoreName lineage() const { return {}; }
+  /// See Store::restored_at.
+  [[nodiscard]] virtual engine::TimePoint restored_at() const { return {}; }
 
   [[nodiscard]] virtual std::shared_ptr<const engine::Catalogue> catalogue() const = 0;
   [[nodiscard]] virtual std::vector<plugin::PluginLine> plugins() const = 0;

@@ -158,6 +158,7 @@ class LiveHost final : public Host, public AttemptSink {
 
   /// See Store::lineage. It is known after `start`.
   [[nodiscard]] engine::StoreName lineage() const override { return settings_.engine.lineage; }
+  [[nodiscard]] engine::TimePoint restored_at() const override { return at_.store.restored_at(); }
 
   [[nodiscard]] engine::Duration keys_kept() const override {
     return settings_.committer.retention.keys;

@@ -256,7 +256,7 @@ void CallTable::take_result(Call& call, const Message& result) {
       death ? death->outcome
             : runtime::without_secrets(
                   outcome_of(result, *call.request, settings_.limits, now_.wall), call.secrets);
-  if (call.fault) outcome = {.kind = OutcomeKind::bad_answer, .error = *call.fault};
+  if (call.fault && !death) outcome = {.kind = OutcomeKind::bad_answer, .error = *call.fault};
   at_.secrets.blot(outcome.error);
   engine::Duration took = now_.steady - call.sent_at;
   if (const auto told = result.number("duration_us")) {
@@ -415,7 +415,9 @@ void CallTable::report(const Call& call, engine::CallReported reported) {
               reported = std::move(reported)]() mutable -> TaskThreads::Completion {
     reported.outcome = turn->end(std::move(reported.outcome), worker);
     for (const std::string& warning : turn->warnings()) {
-      at_.job_logs.add({*request, log_level_of("warning"), warning, {}});
+      const runtime::CallLogLine line{*request, log_level_of("warning"), warning, {}};
+      at_.job_logs.add(line);
+      at_.log_call(line);
     }
     return [this, reported = std::move(reported)]() mutable {
       pending_.reports.push_back(std::move(reported));

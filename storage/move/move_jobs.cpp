@@ -143,6 +143,7 @@ void copy_and_compare(const fs::path& folder, const MoveMark& mark,
   }
   const auto lineage = static_cast<std::uint64_t>(jobs.number("SELECT lineage FROM host"));
   postgres::create_schema(connection, {lineage}, mark.id);
+  connection.send("UPDATE store SET restored_at = $1", jobs.number("SELECT restored_at FROM host"));
   const postgres::Totals totals = move::copy_store(folder, connection);
   postgres::write_first_log_row(connection, jobs.number("SELECT epoch FROM host") + 1, totals);
   connection.query("ANALYZE job, journal, child, event, message, letter, permit, audit");

@@ -8,6 +8,7 @@
 #include "host/model/assertion.hpp"
 #include "storage/postgres/failures/lock_holders.hpp"
 #include "storage/postgres/failures/sqlstates.hpp"
+#include "storage/postgres/schema.hpp"
 #include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage::postgres {
@@ -200,7 +201,16 @@ DELETE FROM commit_log WHERE number = ANY (ARRAY(
   WHERE ordinal <= $2)))sql",
                      2 * pruned_at_once, row.ordinal - rows_kept_);
   }
+  // Work that belongs to no epoch starts no calls, and may meet an older schema.
+  std::optional<Rows> restore;
+  if (row.place.epoch != Epoch{} && row.place.server != checked_server_) {
+    restore = note_failover(connection_);
+  }
   connection_.query("COMMIT");
+  if (restore) {
+    restored_at_ = restore->front().get<std::int64_t>(0);
+    checked_server_ = row.place.server;
+  }
   last_written_ = row.place.number;
   take(std::move(row));
 }

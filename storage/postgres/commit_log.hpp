@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -52,6 +53,10 @@ class CommitLog {
   [[nodiscard]] std::int64_t last_written() const { return last_written_; }
   /// Any thread may ask.
   [[nodiscard]] LockUse lock_use() const;
+  /// See Store::restored_at.
+  [[nodiscard]] TimePoint restored_at() const {
+    return TimePoint(engine::Duration(restored_at_.load()));
+  }
 
  private:
   [[nodiscard]] Rows send_read(const char* function, Epoch epoch);
@@ -72,6 +77,8 @@ class CommitLog {
   std::optional<LogPlace> unanswered_;  // a commit whose answer was lost, until its row is read
   std::string silence_max_ms_ = "6000";
   bool is_writing_in_doubt_ = false;
+  std::int64_t checked_server_ = 0;  // `restored_at_` was read from this `LogPlace::server`.
+  std::atomic<std::int64_t> restored_at_ = 0;
   mutable std::mutex lock_use_mutex_;
   LockUse lock_use_;
 };

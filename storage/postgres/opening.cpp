@@ -148,6 +148,9 @@ bool open_store(Connection& connection, const PostgresOptions& options) {
   // The server is silent while it builds an index of a large table.
   Connection patient({.url = connection.url(), .silence_max = std::chrono::hours(1)});
   if (store && store->version < schema_version) migrate_store(patient);
+  if (is_copy || options.is_moved) {
+    CommitLog(patient).write_as_nobody([&](CommitLog::Transaction&) { note_restore(patient); });
+  }
   return is_copy;
 }
 

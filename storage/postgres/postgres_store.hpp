@@ -37,6 +37,7 @@ class PostgresStore final : public SharedStore, public JobLogWriter {
   void leave(Epoch epoch) override;
   [[nodiscard]] std::vector<engine::Era> eras() override;
   [[nodiscard]] engine::StoreName lineage() override;
+  [[nodiscard]] TimePoint restored_at() const override { return log_.restored_at(); }
 
   [[nodiscard]] BatchResult commit(Epoch epoch, std::span<const NewJob> submits,
                                    std::span<const Change> changes,

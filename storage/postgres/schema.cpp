@@ -5,6 +5,7 @@
 
 #include "storage/postgres/access_schema.hpp"
 #include "storage/postgres/log_row.hpp"
+#include "storage/postgres/migrations/schema_10.hpp"
 #include "storage/postgres/migrations/schema_3.hpp"
 #include "storage/postgres/migrations/schema_4.hpp"
 #include "storage/postgres/migrations/schema_5.hpp"
@@ -14,6 +15,7 @@
 #include "storage/postgres/migrations/schema_9.hpp"
 #include "storage/postgres/schema_1.hpp"
 #include "storage/postgres/schema_2.hpp"
+#include "storage/postgres/transaction.hpp"
 
 namespace stepd::storage::postgres {
 namespace {
@@ -80,6 +82,7 @@ std::vector<std::string_view> migrations_after(std::int64_t from) {
   add(7, schema_7);
   add(8, schema_8);
   add(9, schema_9);
+  add(10, schema_10);
   return all;
 }
 
@@ -136,6 +139,11 @@ void require_rights(const Connection& connection, const SchemaFacts& schema, con
   refuse_schema(connection, "the role " + schema.role + " may not read and write the table " +
                                 denied->get<std::string>(0) + ". Connect as its owner, " +
                                 denied->get<std::string>(2) + ": all hosts use the same role");
+}
+
+std::string update_restored_at() {
+  return std::string("UPDATE store SET timeline = current_timeline(), restored_at = ") +
+         database_now;
 }
 
 }  // namespace
@@ -215,11 +223,18 @@ void drop_schema(Connection& connection) {
   for (const std::string_view table : table_names()) {
     connection.send(std::string("DROP TABLE IF EXISTS ").append(table));
   }
-  connection.send("DROP FUNCTION short");
+  connection.send("DROP FUNCTION IF EXISTS short, current_timeline");
 }
 
 void renew_mark(Connection& connection) {
   connection.send(std::string("UPDATE store SET mark = ") + current_mark);
+}
+
+void note_restore(Connection& connection) { connection.send(update_restored_at()); }
+
+Rows note_failover(Connection& connection) {
+  connection.send(update_restored_at() + " WHERE timeline <> current_timeline()");
+  return connection.send("SELECT restored_at FROM store");
 }
 
 }  // namespace stepd::storage::postgres

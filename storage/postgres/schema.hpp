@@ -11,7 +11,7 @@
 /// The functions that return nothing only queue statements, for the caller's open transaction.
 namespace stepd::storage::postgres {
 
-inline constexpr std::uint32_t schema_version = 9;
+inline constexpr std::uint32_t schema_version = 10;
 
 /// The row of the table `store`.
 struct StoreRow {
@@ -43,5 +43,11 @@ void drop_schema(Connection& connection);
 
 /// From now on the store is an original (D7).
 void renew_mark(Connection& connection);
+
+/// Records the present time as `Store::restored_at`.
+void note_restore(Connection& connection);
+/// Does the same if the server is on another timeline than before (N13). The returned row holds
+/// `Store::restored_at` once the queued statements have been sent.
+[[nodiscard]] Rows note_failover(Connection& connection);
 
 }  // namespace stepd::storage::postgres

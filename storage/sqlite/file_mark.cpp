@@ -17,6 +17,10 @@ constexpr std::string_view select_mark = "SELECT born FROM host";
 
 constexpr std::string_view update_mark = "UPDATE host SET born = ?";
 
+// The Unix epoch is the Julian day 2440587.5, and SQLite's clock has whole milliseconds.
+constexpr const char* update_restored_at = R"sql(
+UPDATE host SET restored_at = round((julianday('now') - 2440587.5) * 86400000) * 1000)sql";
+
 constexpr const char* count_unsettled = R"sql(
 SELECT sum(jobs) + (SELECT coalesce(sum(letters), 0) FROM bundle) FROM word WHERE code < 7)sql";
 
@@ -69,11 +73,13 @@ void require_original(Database& database) {
 bool take_over_file(Database& database, bool is_moved) {
   const auto before = noted_mark(database);
   const FileMark now = mark_of(database.file());
-  if (before == now) return false;
   const bool is_another = before && !is_same_file(*before, now);
   if (is_another && !is_moved) require_original(database);
-  Statement{database, update_mark}.run(now.born);
+  if (is_another || is_moved) note_restore(database);
+  if (before != now) Statement{database, update_mark}.run(now.born);
   return is_another;
 }
+
+void note_restore(Database& database) { database.run(update_restored_at); }
 
 }  // namespace stepd::storage::sqlite

@@ -24,4 +24,7 @@ void require_original(Database& database);
 /// the file has. True: it is another file.
 bool take_over_file(Database& database, bool is_moved);
 
+/// Records the present time as `Store::restored_at`.
+void note_restore(Database& database);
+
 }  // namespace stepd::storage::sqlite

@@ -14,6 +14,7 @@
 #include "storage/sqlite/migrations/schema_21.hpp"
 #include "storage/sqlite/migrations/schema_22.hpp"
 #include "storage/sqlite/migrations/schema_23.hpp"
+#include "storage/sqlite/migrations/schema_24.hpp"
 #include "storage/sqlite/move_mark.hpp"
 #include "storage/store.hpp"
 
@@ -402,7 +403,7 @@ constexpr std::array all{
     Migration{13, version_13}, Migration{14, version_14}, Migration{15, version_15},
     Migration{16, version_16}, Migration{17, version_17}, Migration{18, version_18},
     Migration{19, version_19}, Migration{20, version_20}, Migration{21, version_21},
-    Migration{22, version_22}, Migration{23, version_23}};
+    Migration{22, version_22}, Migration{23, version_23}, Migration{24, version_24}};
 
 [[noreturn]] void refuse(const Database& database, const std::string& fact) {
   throw StoreError{StoreError::Kind::broken, database.file().string() + " " + fact};

@@ -98,7 +98,8 @@ SqliteStore::SqliteStore(const std::filesystem::path& folder, const SqliteOption
       exchange_(sqlite::exchange_rows(file_.database(), jobs_, rows_, *letters_)),
       epoch_(file_.database(), select_epoch),
       raise_epoch_(file_.database(), raise_epoch),
-      highest_id_(file_.database(), select_highest_id) {}
+      highest_id_(file_.database(), select_highest_id),
+      restored_at_(engine::Duration(file_.database().number("SELECT restored_at FROM host"))) {}
 
 template <typename Work>
 auto SqliteStore::unless_broken(const Work& work) {

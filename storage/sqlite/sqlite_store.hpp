@@ -33,6 +33,7 @@ class SqliteStore final : public Store, public JobLogWriter {
   [[nodiscard]] Epoch acquire(engine::StoreName name) override;
   [[nodiscard]] std::vector<engine::Era> eras() override;
   [[nodiscard]] engine::StoreName lineage() override;
+  [[nodiscard]] TimePoint restored_at() const override { return restored_at_; }
   using Store::commit;
   [[nodiscard]] BatchResult commit(Epoch epoch, std::span<const NewJob> submits,
                                    std::span<const Change> changes,
@@ -87,6 +88,7 @@ class SqliteStore final : public Store, public JobLogWriter {
   sqlite::Statement epoch_;
   sqlite::Statement raise_epoch_;
   sqlite::Statement highest_id_;
+  const TimePoint restored_at_;
   std::string broken_;  // why; empty: it is not
 };
 

@@ -13,6 +13,7 @@ set(quick_on_postgres
   "H1: the name of a function can be deleted"
   "H9: a timer that hides an effect"
   "H9: a new try waits for the undo"
+  "H10: after a restore a function warns once"
   "H11: deferred steps run once"
   "H12 J5: a rerun from an operation"
   "H7: values are committed with their turn"

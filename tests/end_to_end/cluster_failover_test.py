@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Hosts that die, freeze or lose their database, and databases that restart or fail over."""
 
+import json
 import signal
 import sys
 import time
@@ -11,6 +12,7 @@ from case import (case, main, require, require_in, require_in_time, shown, step,
                   wait_for_state, wait_for_step)
 from failover_support import (SLACK, accepted, add_hosts, calls_of, log_of, outcomes, post,
                               require_sound, run_on, start)
+from function_endings_test import require_key_warnings, running
 from postgres import (LEASE, LONG_LEASE, Cluster, Proxy, Standby, failover_url, heard_states,
                       host_states)
 from witness_plugin import Witness, judge_calls
@@ -235,6 +237,31 @@ def _(daemon):
         wait_for_state(host, accepted(host, "lost"), "succeeded")
         tokens = [call["token"] for call in witness.calls()]
         require(tokens[2] > tokens[1] + 10**8, tokens)
+
+
+@case("N13 H10: a function warns about its keys after a failover but not after a restart",
+      ("wait",))
+def _(daemon):
+    def approve(job):
+        event = {"key": "plain", "job": job, "id": job}
+        wait_for("the event is stored", lambda: post(host, "/v1/events", event)[0] < 300)
+        wait_for("the job has succeeded", lambda: json.loads(
+            host.ask("GET", f"/v1/jobs/{job}")[1]).get("state") == "succeeded")
+
+    with Cluster(daemon) as cluster:
+        standby = cluster.enter(Standby(cluster.server, synchronous=True))
+        host, = add_hosts(cluster, LONG_LEASE, url=failover_url(cluster.server, standby))
+        with running(host):
+            older = submit(host, ("app.approved", {"then": "plain"}))
+            cluster.server.stop(crash=True)
+            standby.promote()
+            approve(older)
+
+            newer = submit(host, ("app.approved", {"then": "plain"}))
+            standby.stop()
+            standby.start()
+            approve(newer)
+        require_key_warnings(host, [older], [newer])
 
 
 @case("N7: verbs and events reach a job on another host within a second", ("demo", "wait"))

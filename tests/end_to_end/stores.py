@@ -85,6 +85,7 @@ def _run(*command):
     ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
     if ended.returncode != 0:
         raise Trouble(f"{command[0]} ended with {ended.returncode}: {ended.stderr}")
+    return ended.stdout + ended.stderr
 
 
 def back_up(daemon):
@@ -98,10 +99,10 @@ def back_up(daemon):
 
 
 def restore(daemon, file):
-    """Replaces the store of a stopped daemon. No other daemon may run."""
+    """Replaces the store of a stopped daemon, and returns what `--moved` says. No other may run."""
     remove_store(daemon)
     if on_postgres():
         _run(postgres_program("pg_restore"), "--dbname", _server.url, file)
     else:
         _run(*daemon.command, "--restore", file)
-    _run(*daemon.command, "--moved")
+    return _run(*daemon.command, "--moved")

@@ -143,6 +143,8 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   run_at(url, "ALTER TABLE brood DROP has_discarded, DROP requests_until");
   run_at(url, "ALTER TABLE message DROP generation");
   run_at(url, "DROP TABLE expired_id");
+  run_at(url, "ALTER TABLE store DROP restored_at, DROP timeline");
+  run_at(url, "DROP FUNCTION current_timeline");
   run_at(url, "CREATE INDEX job_needs ON job (id)");
   run_at(url, "ALTER TABLE permit DROP place, DROP caller");
   run_at(url, "ALTER TABLE semaphore DROP failed_by");

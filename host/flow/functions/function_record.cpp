@@ -81,6 +81,9 @@ text::JsonText stored_json(const FunctionState& state) {
   state.keys.store(json);
   if (!state.patch_record.empty()) json.append(R"(,"patch_record":)") += state.patch_record;
   if (state.kept_results != 0) json.append(R"(,"kept":)") += std::to_string(state.kept_results);
+  if (const auto restore = state.checked_restore.time_since_epoch().count(); restore != 0) {
+    json.append(R"(,"restore":)") += std::to_string(restore);
+  }
   if (const auto& end = state.end) {
     std::vector<std::string> discarded;
     discarded.reserve(end->discarded.size());
@@ -122,6 +125,9 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   state.patch_record = text::child(json, "patch_record");
   if (const std::string_view kept = text::child(json, "kept"); !kept.empty()) {
     state.kept_results = static_cast<std::uint32_t>(stored_number(kept));
+  }
+  if (const std::string_view restore = text::child(json, "restore"); !restore.empty()) {
+    state.checked_restore = engine::TimePoint(engine::Duration(stored_number(restore)));
   }
   if (!moved.empty()) state.moved = moved.substr(1, moved.size() - 2);
   if (end.empty()) return state;

@@ -57,6 +57,7 @@ struct FunctionState {
   std::string patch_record{};  // This is from `next_patch_record`.
   std::string origins{};       // A rerun from an operation has this JSON list in its turns (H12).
   std::uint32_t kept_results = 0;  // It has had so many results before those that `seen` counts.
+  engine::TimePoint checked_restore{};  // The restore of this time needs no further warning (H10).
 
   /// This is not stored. Whoever needs the history sets it to `kept_operations` of the job.
   const engine::KeptOperations* kept = nullptr;
@@ -75,6 +76,10 @@ struct FunctionState {
 
 [[nodiscard]] inline std::string_view operation_digest(std::string_view operation) {
   return operation.substr(0, operation.find(' '));
+}
+
+[[nodiscard]] inline bool is_named_by_id(std::string_view operation) {
+  return operation.find('#') == std::string_view::npos;
 }
 
 /// A settled child of a function.

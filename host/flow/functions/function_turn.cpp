@@ -206,6 +206,7 @@ void FunctionTurn::take_notes(std::string_view answer) {
   const auto replayed = operation_number(text::child(answer, "deferred_before"), count);
   deferred_ =
       new_deferred_steps(call_, check_, wanted, replayed.value_or(count), state_.keys, warnings_);
+  for (const engine::DeferredStep& step : deferred_) warn_after_restore(step.operation);
 }
 
 void FunctionTurn::judge_losers(std::string_view operations, Winner winner) {
@@ -234,8 +235,9 @@ Outcome FunctionTurn::go_on(std::string_view answer) {
   // A wait has no effect, so its key need not survive a restore.
   const auto complete = [this](engine::JobDefinition& body, std::string_view operation) {
     if (body.enclosure) body.enclosure->turn = mark();
-    if (call_.request.flow_job->has_stable_keys &&
-        !std::ranges::all_of(body.steps, engine::only_waits)) {
+    if (std::ranges::all_of(body.steps, engine::only_waits)) return;
+    warn_after_restore(operation);
+    if (call_.request.flow_job->has_stable_keys) {
       body.key_root = state_.keys.add_operation(operation);
     }
   };

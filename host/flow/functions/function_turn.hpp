@@ -58,6 +58,9 @@ class FunctionTurn {
   [[nodiscard]] std::string take_kept_history();
   void check_answer_of_rerun(const engine::Outcome& answer) const;
 
+  /// This is defined in turn_restores.cpp. The turn starts or defers this `ChildLine::operation`.
+  void warn_after_restore(std::string_view operation);
+
   void take_notes(std::string_view answer);
   void judge_losers(std::string_view operations, Winner winner);
   [[nodiscard]] engine::Outcome go_on(std::string_view answer);

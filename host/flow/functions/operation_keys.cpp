@@ -24,10 +24,6 @@ std::string short_hash(std::string_view text) {
   return result;
 }
 
-bool is_named_by_id(std::string_view operation) {
-  return operation.find('#') == std::string_view::npos;
-}
-
 }  // namespace
 
 OperationKeys OperationKeys::from(std::string_view json) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "storage/sqlite/file_mark.hpp"
 #include "storage/sqlite/job_columns.hpp"
 
 namespace stepd::storage::sqlite {
@@ -43,6 +44,7 @@ CommitCount::CommitCount(Database& database)
       database_(database) {
   commits_ = commits_in(database) + missing_;
   if (missing_ == 0) return;
+  note_restore(database);
   Statement(database, "UPDATE host SET commits_lost = ?, commits_lost_at = unixepoch() * 1000000")
       .run(missing_);
 }
