@@ -19,10 +19,11 @@ sys.dont_write_bytecode = True
 TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/end_to_end"))
 from case import (  # noqa: E402
-    case, listen_on_port, main, require, step, submit, wait_for, wait_for_state,
+    case, listen_on_port, main, require, step, submit, wait_for, wait_for_state, wait_for_step,
 )
 from examples import blocks_of  # noqa: E402
 from postgres import Postgres  # noqa: E402
+from recorder import Recorder  # noqa: E402
 
 # These tests run all of a page.
 PAGE_RUN_BY = {
@@ -41,6 +42,7 @@ PAGE_RUN_BY = {
     "guides/other-languages.md": "tests/manual/steps_test.py",
     "reference/python-functions.md": "tests/clients/python_flow_test.py",
     "reference/node-functions.md": "tests/clients/node_functions_test.py",
+    "reference/set-and-submit.md": "tests/manual/function_guide_test.py",
 }
 # These tests run the sections whose headings they name.
 SECTIONS_RUN_BY = {
@@ -118,7 +120,7 @@ def local(toml, place):
 def secrets_for(text, steps=()):
     """Tables for the secrets that an example uses and leaves to the reader to declare."""
     return "".join(f'[secret.{name}]\nfile = "secret"\nsteps = {json.dumps(sorted(steps))}\n'
-                   for name in set(re.findall(r'"\$secret" *[=:] *"([\w-]+)"', text))
+                   for name in set(re.findall(r'(?:"\$secret" *[=:] *"|\{secret\.)([\w-]+)', text))
                    if f"[secret.{name}]" not in text)
 
 
@@ -187,6 +189,22 @@ def _(daemon):
                 f"{block}{answer}")
 
 
+@case("the manual's request with a bearer token sends the token", ("http",))
+def _(daemon):
+    page, bank = "operating/secrets.md", Recorder()
+    daemon.start()
+    (daemon.place / "bank.token").write_text("open-sesame\n", "utf-8")
+    with (daemon.place / "stepd.toml").open("a", encoding="utf-8") as config:
+        config.write("\n" + of("toml", page)[0].text)
+    daemon.stepctl("config", "reload")
+    job, = parsed(of("json", page)[0])
+    job["steps"][0]["args"]["url"] = bank.url
+
+    wait_for_state(daemon, submit(daemon, job), "succeeded")
+
+    require(bank.requests[0].fields["Authorization"] == "Bearer open-sesame", bank.requests)
+
+
 def run(daemon, block, placeholders):
     """`placeholders` maps a pattern to a function that returns the value for one occurrence."""
     programs = daemon.place / "bin"
@@ -247,6 +265,30 @@ def parked_step(daemon):
     job = submit(daemon, {"steps": [step("stuck", "demo.crash", retry={"initial": "1ms"})]})
     wait_for_state(daemon, job, "parked")
     return "stuck"
+
+
+@case("each command for a parked step does what the manual's table says", ("demo",))
+def _(daemon):
+    rows = re.findall(r"(?m)^\| (\w+) \| [^|]+ \| `(\w+) ?(\S*)` \| `(\w+)` \| (.*) \|$",
+                      (TREE / "docs/operating/jobs.md").read_text("utf-8"))
+    require(len(rows) == 6, rows)
+    daemon.start()
+    steps = {
+        "execution": [step("first", "demo.undoable", {"note": "a"}),
+                      step("stuck", "demo.crash", {"how": "exit"}, retry={"initial": "1ms"})],
+        "compensation": [step("stuck", "demo.noop", compensate={"step": "demo.refuse"}),
+                         step("last", "demo.refuse")]}
+    for phase, command, flag, state, outcome in rows:
+        job = submit(daemon, {"steps": steps[phase]})
+        wait_for("the job or its body is parked",
+                 lambda: daemon.get("/v1/jobs?state=parked")["jobs"])
+        wait_for_step(daemon, job, "stuck", "parked" if phase == "execution" else "suspended")
+
+        daemon.stepctl("job", command, job, "stuck", "--reason", "checked", *flag.split())
+
+        ending = "failed" if "`failed`" in outcome else "compensated"
+        settled = wait_for_state(daemon, job, "succeeded" if outcome == "continues" else ending)
+        require({one["id"]: one["state"] for one in settled["steps"]}["stuck"] == state, settled)
 
 
 CONFIG = """

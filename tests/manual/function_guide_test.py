@@ -140,5 +140,38 @@ def _(daemon):
     require(mails.read_text("utf-8").count("To: ada@example.org") == 3, mails.read_text("utf-8"))
 
 
+WEB_APPLICATION = """
+import { createServer, get } from "node:http";
+import { Client } from "stepd";
+import { sendProgress } from "./progress.mjs";
+
+const { id } = await new Client().start("report.build", { pages: 4 });
+const server = createServer((_, response) => sendProgress(id, response));
+server.listen("web.sock", () => get({ socketPath: "web.sock", agent: false }, (response) => {
+  response.on("end", () => server.close()).pipe(process.stdout);
+}));
+"""
+
+
+@case("the manual's web application streams the progress of a function", ())
+def _(daemon):
+    function, token, route, expected = (
+        block.text for block in blocks_of(TREE / "docs/reference/set-and-submit.md"))
+    route, count = re.subn(r'(?<=server: ")[^"]+', daemon.server, route)
+    require(count == 1, "the example's address was not replaced")
+    for name, text in {"report": function, "progress": route, "web": WEB_APPLICATION}.items():
+        (daemon.place / f"{name}.mjs").write_text(text, "utf-8")
+    install_node_package(daemon.place)
+    daemon.start()
+    shell(daemon, token)
+
+    with worker(daemon, "node_modules/.bin/stepd-node worker ./report.mjs"):
+        wait_for("the function is offered",
+                 lambda: daemon.ask("GET", "/v1/workflows/report.build")[0] == 200)
+        printed = shell(daemon, "node web.mjs")
+
+    require(matches(expected.strip(), printed), printed)
+
+
 if __name__ == "__main__":
     sys.exit(main())

@@ -85,5 +85,15 @@ def _(daemon):
     require(named and named <= known, f"these do not exist: {named - known}")
 
 
+@case("the reference lists every alert with its severity and duration", ())
+def _(daemon):
+    rules = (TREE / "host/daemon/monitoring/alerts.yml").read_text(encoding="utf-8")
+    shipped = {(name, severity, duration or "0m") for name, duration, severity in re.findall(
+        r"(?s)- alert: (\w+).*?(?:for: (\w+)\s+)?labels: \{severity: (\w+)", rules)}
+    listed = set(re.findall(r"(?m)^\| `(Stepd\w+)` \| (\w+) \| [^|]+ \| (\w+) \|",
+                            prose_of(TREE / "docs/reference/metrics.md")))
+    require(listed and listed == shipped, f"these differ: {sorted(listed ^ shipped)}")
+
+
 if __name__ == "__main__":
     sys.exit(main())
