@@ -103,6 +103,10 @@ def of(language, page=""):
 
 
 def is_accounted_for(block):
+    if block.page.startswith("recipes/") and block.language == "yaml":
+        files = (TREE / "docs" / block.page).parent.glob("*.yaml")
+        if any(block.text.strip() == file.read_text("utf-8").strip() for file in files):
+            return True  # The recipe's test applies that file.
     return block.page in PAGE_RUN_BY or any(
         block.page.startswith(page) and f'"{block.heading}"' in (TREE / test).read_text("utf-8")
         for page, test in SECTIONS_RUN_BY.items()
