@@ -18,6 +18,9 @@ constexpr int attempts_max = 6;
 constexpr std::int64_t gap_after_restart = 1'000'000'000;
 constexpr std::int64_t clock_lead_min = 100'000;
 constexpr std::chrono::milliseconds pause_before_asking_again{100};
+constexpr const char* failover_warning =
+    "the server has been promoted or recovered. Unless it was a synchronous standby, it may lack "
+    "the newest jobs, which get new idempotency keys if you submit them again";
 /// The first statements share a round trip with the lock, so only the server sees the wait.
 constexpr const char* age_of_transaction =
     ", (date_part('epoch', clock_timestamp() - now()) * 1000000)::bigint";
@@ -210,6 +213,7 @@ DELETE FROM commit_log WHERE number = ANY (ARRAY(
   if (restore) {
     restored_at_ = restore->front().get<std::int64_t>(0);
     checked_server_ = row.place.server;
+    if (restore->front().get<bool>(1)) connection_.warn(failover_warning);
   }
   last_written_ = row.place.number;
   take(std::move(row));
@@ -252,6 +256,7 @@ Rows CommitLog::send_read(const char* function, Epoch epoch) {
 
 void CommitLog::take(LogRow row) {
   if (row.place.number != last_written_) ++rows_of_others_;
+  if (row.place.epoch == Epoch{}) checked_server_ = 0;  // `stepd --moved` may have written it.
   if (row.news && row.place == unanswered_) unanswered_.reset();
   if (row.news && listener_) listener_(row.place.epoch, *row.news);
   row.news.reset();

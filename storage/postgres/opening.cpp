@@ -126,6 +126,7 @@ void take_over_copy(Connection& connection, const PostgresOptions& options) {
     if (!options.keeps_tokens) revoke_stale_tokens(connection);
     transaction.raise_numbers();
     renew_mark(connection);
+    if (store->version == schema_version) note_restore(connection);
     end_all_hosts(transaction);
   });
 }
@@ -148,7 +149,8 @@ bool open_store(Connection& connection, const PostgresOptions& options) {
   // The server is silent while it builds an index of a large table.
   Connection patient({.url = connection.url(), .silence_max = std::chrono::hours(1)});
   if (store && store->version < schema_version) migrate_store(patient);
-  if (is_copy || options.is_moved) {
+  // An older schema cannot record the restore, and a physical backup does not look like a copy.
+  if (is_copy ? store->version < schema_version : options.is_moved) {
     CommitLog(patient).write_as_nobody([&](CommitLog::Transaction&) { note_restore(patient); });
   }
   return is_copy;

@@ -233,8 +233,9 @@ void renew_mark(Connection& connection) {
 void note_restore(Connection& connection) { connection.send(update_restored_at()); }
 
 Rows note_failover(Connection& connection) {
-  connection.send(update_restored_at() + " WHERE timeline <> current_timeline()");
-  return connection.send("SELECT restored_at FROM store");
+  return connection.send("WITH noted AS (" + update_restored_at() + R"sql(
+  WHERE timeline <> current_timeline() RETURNING restored_at)
+SELECT coalesce((TABLE noted), restored_at), EXISTS (TABLE noted) FROM store)sql");
 }
 
 }  // namespace stepd::storage::postgres

@@ -46,8 +46,8 @@ void renew_mark(Connection& connection);
 
 /// Records the present time as `Store::restored_at`.
 void note_restore(Connection& connection);
-/// Does the same if the server is on another timeline than before (N13). The returned row holds
-/// `Store::restored_at` once the queued statements have been sent.
+/// Does the same if the server is on another timeline than before (N13). Once the statement has
+/// been sent, the returned row holds `Store::restored_at` and whether the timeline is new.
 [[nodiscard]] Rows note_failover(Connection& connection);
 
 }  // namespace stepd::storage::postgres

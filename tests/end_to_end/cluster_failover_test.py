@@ -3,19 +3,22 @@
 
 import json
 import signal
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from case import (case, main, require, require_in, require_in_time, shown, step, submit, wait_for,
-                  wait_for_state, wait_for_step)
+from case import (CASES, case, main, require, require_in, require_in_time, shown, step, submit,
+                  wait_for, wait_for_state, wait_for_step)
 from failover_support import (SLACK, accepted, add_hosts, calls_of, log_of, outcomes, post,
                               require_sound, run_on, start)
 from function_endings_test import require_key_warnings, running
 from postgres import (LEASE, LONG_LEASE, Cluster, Proxy, Standby, failover_url, heard_states,
                       host_states)
 from witness_plugin import Witness, judge_calls
+
+CASES.clear()  # The import of function_endings_test has registered its cases.
 
 
 @case("N3 N6: the jobs of a killed host go on after its lease and at once after a restart")
@@ -261,7 +264,13 @@ def _(daemon):
             standby.stop()
             standby.start()
             approve(newer)
-        require_key_warnings(host, [older], [newer])
+
+            # After a physical restore, hosts may have started before the operator declares it.
+            declared = submit(host, ("app.approved", {"then": "plain"}))
+            subprocess.run([*host.command, "--moved"], check=True, capture_output=True, timeout=60)
+            approve(declared)
+        require_key_warnings(host, [older, declared], [newer])
+        require_in("the server has been promoted", log_of(host))
 
 
 @case("N7: verbs and events reach a job on another host within a second", ("demo", "wait"))

@@ -11,8 +11,8 @@
 namespace stepd::flow {
 namespace {
 
-/// A job that is created this long after a restore counts as new work. By default, stepd also
-/// forgets a message's id after this time.
+/// This long after a restore, a cause of unknown age counts as new. By default, stepd also forgets
+/// a message's id after this time.
 constexpr std::chrono::days repeated_work_window{7};
 constexpr int causes_followed_max = 8;
 
@@ -24,19 +24,20 @@ std::optional<engine::JobId> creator_of(const engine::JobDefinition& job) {
 }
 
 /// Returns whether the cause of this job, which was created after the restore, may also have
-/// started it in the lost time (A11). A cause that cannot be followed to its end may have.
-bool may_repeat_lost_job(const FlowCall& call) try {
+/// started it in the lost time (A11). Other jobs are read only while the restore is recent.
+bool may_repeat_lost_job(const FlowCall& call, bool is_recent) try {
   const engine::JobDefinition* job = call.request.flow_job.get();
   engine::JobDefinition read;
   for (int followed = 0; followed < causes_followed_max; ++followed, job = &read) {
-    if (job->message || job->from_outbox) return true;
+    if (job->message || job->from_outbox) return is_recent;
     if (job->key_root.empty()) return false;
     const std::optional<engine::JobId> creator = creator_of(*job);
     if (!creator) {
       const auto firing = job->admission ? job->admission->schedule : std::nullopt;
-      return !firing || firing->scheduled_at <= call.restored_at;
+      return firing ? firing->scheduled_at <= call.restored_at : is_recent;
     }
     if (engine::created_at(*creator) <= call.restored_at) return true;
+    if (!is_recent) return false;
     const auto loaded = call.reader.find(*creator);
     if (!loaded) return true;
     read = engine::decode_definition(loaded->definition);
@@ -54,12 +55,13 @@ void FunctionTurn::warn_after_restore(std::string_view operation) {
   if (restored_at == state_.checked_restore) return;
   const engine::TimePoint accepted_at =
       engine::created_at(job.enclosure ? job.enclosure->outermost : call_.request.id.job);
-  if (accepted_at > restored_at + repeated_work_window) return;
   // An id does not protect a job that the backup lacks, because release 1.0 may have run it.
   const bool is_in_backup = accepted_at <= restored_at;
   if (is_in_backup && job.has_stable_keys && is_named_by_id(operation)) return;
-  state_.checked_restore = restored_at;
-  if (!is_in_backup && !may_repeat_lost_job(call_)) return;
+  const bool is_recent = accepted_at <= restored_at + repeated_work_window;
+  const bool is_at_risk = is_in_backup || may_repeat_lost_job(call_, is_recent);
+  if (is_recent || is_at_risk) state_.checked_restore = restored_at;
+  if (!is_at_risk) return;
   warnings_.push_back(
       "idempotency keys may have changed: the store was restored, copied or failed over at " +
       text::to_text(restored_at) +
