@@ -329,6 +329,32 @@ const tests = {
       [{ next: "string" }, [order.job({ order: 1 })], ["released 0", "notified 0"], 3_600_000]);
   },
 
+  async "a later defer does not take the place of one that a deploy has removed"() {
+    const version = (hasFirst) => async (flow) => {
+      if (hasFirst) flow.defer(echo, { what: "removed" });
+      await flow.sleep("1s");
+      flow.defer(echo, { what: "later" });
+    };
+    const { history } = await run(version(true));
+    const deferredBy = async (body) => {
+      const execution = new Execution(body, {}, {});
+      await isolated(execution.take({ ...history.workflow, features: ["defer"] }, {}));
+      const answer = JSON.parse(`{${execution.attachments.take().slice(1)}}`);
+      return [answer.defer.map(({ args }) => args.what), answer.deferred_before];
+    };
+    assert.deepEqual(await deferredBy(version(true)), [["removed", "later"], 1]);
+    assert.deepEqual(await deferredBy(version(false)), [["later"], 0]);
+  },
+
+  async "each run of each kit has its own idempotency keys"() {
+    const keys = new Set();
+    const stubs = { "shop.pay": (_, call) => void keys.add(call.idempotencyKey) };
+    const payout = functionOf((flow) => flow.run("shop.pay"));
+    const kit = kitOf({ stubs });
+    for (const each of [kit, kit, kitOf({ stubs })]) await each.run(payout);
+    assert.equal(keys.size, 3);
+  },
+
   async "failEach leaves out a run that only waits because its timer has failed"() {
     const raced = functionOf((flow) => flow.first(flow.event("never"), flow.sleep("1h")));
     for await (const { injected } of kitOf().failEach(raced)) assert.equal(injected, "wait.event#1");

@@ -61,17 +61,23 @@ def check_each_run_has_its_own_idempotency_keys():
     worker, keys = stepd.Worker(), set()
 
     @worker.step("test.pay")
-    def pay(call: stepd.Call):
+    def pay(call: stepd.Call) -> str:
         keys.add(call.idempotency_key)
+        return call.idempotency_key.partition("/")[0]
 
     @worker.workflow("test.payout")
     async def payout(flow):
-        await flow.run(pay)
+        await flow.options(id=await flow.run(pay)).run(pay)
+        return str(flow.uuid())
 
     kit = WorkflowKit(worker)
-    kit.run(payout)
-    kit.run(payout)
-    assert len(keys) == 2, keys
+    runs = [each.run(payout) for each in (kit, kit, WorkflowKit(worker))]
+    assert len(keys) == 6, keys
+    assert len({each.output for each in runs}) == 1, "the function's draws have changed"
+    kit.replay(runs[-1].history)
+    assert [each.succeeded for each in kit.fail_each(payout)] == [False, False]
+    WorkflowKit(worker, key_prefix="test").run(payout)
+    assert "test/test.pay#1" in keys, keys
 
 
 def check_the_example_and_its_rollbacks():

@@ -33,6 +33,14 @@ struct Ticket {
 };
 BOOST_DESCRIBE_STRUCT(Ticket, (), (number))
 
+std::string pay(stepd::Context& context, const Item&) {
+  return std::to_string(std::hash<std::string_view>{}(context.idempotency_key()));
+}
+std::string pay_twice(Flow& flow) {
+  const std::string receipt = flow.run<pay>({.id = "price"});
+  return flow.run<pay>({.id = "fee"}, {.id = "fee-" + receipt});
+}
+
 TEST_CASE_METHOD(Shop, "H3: only new defaults and the order of sets may differ in arguments") {
   kit.stub("a.b", [](const json::object&) {});
   const auto old = json::parse(R"({"lines": [{"id": 2}, {"id": 1}], "route": [1, 2]})");
@@ -75,6 +83,43 @@ TEST_CASE_METHOD(Shop, "H3: defaults and draws are recorded and a missed patch i
   CHECK(replay(done.history, version(1, true)).output == done.ending.output);
   CHECK(replay(done.history, version(1, false)).workflow_answer == R"({"missed_patches":["p"]})");
   CHECK_THROWS_WITH(replay(done.history, version(2, true)), Contains("2 times where the history"));
+}
+
+TEST_CASE_METHOD(Shop, "H11: a later defer does not take the place of one that a deploy removed") {
+  const auto version = [](bool has_first) {
+    return [=](Flow& flow) {
+      if (has_first) flow.defer<ship>({.id = "removed"});
+      flow.sleep(1s);
+      flow.defer<ship>({.id = "later"});
+      return json::value();
+    };
+  };
+  const std::string history = run(version(true)).history;
+
+  const auto kept = json::parse(replay(history, version(true)).workflow_answer);
+  const auto removed = json::parse(replay(history, version(false)).workflow_answer);
+
+  CHECK(kept.at("defer").as_array().size() == 2);
+  CHECK(kept.at("deferred_before") == 1);
+  CHECK(removed.at("defer").as_array().size() == 1);
+  CHECK(removed.at("deferred_before") == 0);
+}
+
+TEST_CASE("H6: each run has its own idempotency keys unless the test names the job") {
+  stepd::Plugin plugin("bank", "1");
+  plugin.step<pay>("bank.pay");
+  plugin.workflow<pay_twice>("bank.pay_twice");
+  WorkflowRehearsal one(plugin, "bank.pay_twice");
+  WorkflowRehearsal other(plugin, "bank.pay_twice");
+
+  const WorkflowRun first = one.run();
+
+  CHECK(other.run().ending.output != first.ending.output);
+  CHECK(one.run().ending.output != first.ending.output);
+  CHECK(other.replay(first.history).output == first.ending.output);
+  CHECK(one.rollbacks().at(1).ending.code == "injected");
+  one.surroundings.job_id = other.surroundings.job_id = "payout-7";
+  CHECK(one.run().ending.output == other.run().ending.output);
 }
 
 TEST_CASE_METHOD(Shop, "H5: large operations start in portions") {

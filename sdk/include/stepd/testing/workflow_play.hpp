@@ -334,6 +334,18 @@ class WorkflowPlay final {
     run_->operations.push_back({body.name, asked.type(), asked.args.text()});
     parent.operations.push_back(&body);
     parent.turn.workflow.history.operations.push_back({asked.name, asked.digest});
+    fail_if_renamed(body);
+  }
+
+  /// An id that is made from an idempotency key differs in each run, so its place counts.
+  void fail_if_renamed(const Body& body) {
+    const std::vector<std::string>& names = script_->undisturbed_names;
+    const bool is_clean_up = !bodies_.front().name.empty();
+    if (is_clean_up || body.row >= names.size() || names[body.row] != run_->failed_operation)
+      return;
+    if (std::find(names.begin(), names.end(), body.name) != names.end()) return;
+    run_->failed_operation = body.name;
+    script_->failures[body.name] = "injected";
   }
 
   void end(Body& body, const Ending& ending, testing::Time at) {

@@ -12,6 +12,7 @@
 #include <chrono>
 #include <functional>
 #include <optional>
+#include <random>
 #include <set>
 #include <stdexcept>
 #include <stepd/testing/rehearsal.hpp>
@@ -43,7 +44,8 @@ class WorkflowRehearsal {
                                 " offers no workflow function " + std::string(type));
   }
 
-  /// The job's id, its tenant and the plugin's configuration, for the function and its steps.
+  /// The job's id, its tenant and the plugin's configuration, for the function and its steps. The
+  /// steps get new idempotency keys in each run, unless the test changes the job's id.
   Surroundings surroundings;
 
   /// Replaces a step type or a workflow by `execute`, which takes `const Arguments&` and returns
@@ -85,7 +87,7 @@ class WorkflowRehearsal {
   /// Runs the function to its end. If it fails, its operations are compensated, last settled first.
   template <class Arguments = boost::json::object>
   WorkflowRun run(const Arguments& arguments = {}) {
-    return play(JsonText(json_text(arguments)), {}).value_or(WorkflowRun{});
+    return play(JsonText(json_text(arguments)), {}, {}).value_or(WorkflowRun{});
   }
 
   /// Runs the function once, and then once more for each of its operations, which it makes fail.
@@ -100,7 +102,7 @@ class WorkflowRehearsal {
     for (const RehearsedOperation& operation : undisturbed.operations) {
       if (operation.type == detail::submit_type) continue;
       try {
-        auto failed = play(json, operation);
+        auto failed = play(json, operation, undisturbed);
         if (!failed) continue;
         runs.push_back(*std::move(failed));
       } catch (const WorkflowFault& fault) {
@@ -167,12 +169,20 @@ class WorkflowRehearsal {
 
   /// Returns nothing if `failing` is a wait without which the function cannot end.
   [[nodiscard]] std::optional<WorkflowRun> play(const JsonText& arguments,
-                                                const RehearsedOperation& failing) {
+                                                const RehearsedOperation& failing,
+                                                const WorkflowRun& undisturbed) {
     if (before_each_run_) before_each_run_();
     detail::WorkflowScript script = script_;
     script.surroundings = surroundings;
     if (surroundings.outermost_job_id.empty())
       script.surroundings.outermost_job_id = surroundings.job_id;
+    if (surroundings.job_id == Surroundings{}.job_id) {
+      std::random_device device;
+      script.run_suffix = "-" + std::to_string(device()) + std::to_string(device());
+    }
+    for (const auto& operation : undisturbed.operations) {
+      script.undisturbed_names.push_back(operation.name);
+    }
     if (!failing.name.empty()) script.failures[failing.name] = "injected";
     WorkflowRun result{.failed_operation = failing.name};
     detail::WorkflowPlay host(script, result, start);

@@ -53,6 +53,8 @@ struct WorkflowScript {
   std::map<std::string, std::string> failures{};  // These are error codes, by operation.
   std::map<std::string, std::string> secrets{};
   std::vector<ScriptedEvent> events{};
+  std::string run_suffix{};  // It gives the steps of this run their own idempotency keys.
+  std::vector<std::string> undisturbed_names{};  // The failing operation was chosen from these.
 
   [[nodiscard]] const stepd_step* find(std::string_view type) const {
     for (std::uint32_t index = 0; index < plugin->step_count; ++index) {
@@ -110,7 +112,7 @@ class StepPlay final {
     if (stub_ != nullptr) return;
     real_ = std::make_unique<testing::Rehearsal>(*type_);
     testing::Surroundings& around = real_->surroundings = script.surroundings;
-    around.job_id += "/" + name;
+    around.job_id += script.run_suffix + "/" + name;
     around.execute_key.clear();
     around.attempts_max = attempts_max_;
     around.retries = false;

@@ -3,7 +3,7 @@
 import json
 import os
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
@@ -72,12 +72,13 @@ class WorkflowKit:
     is a bug. `secrets` has the values of `flow.secret`; the default is "secret:NAME".
     """
 
-    def __init__(self, worker: Registry, *, secrets: Mapping[str, str] | None = None) -> None:
+    def __init__(self, worker: Registry, *, secrets: Mapping[str, str] | None = None,
+                 key_prefix: str | None = None) -> None:
         self._worker = worker
+        self._key_prefix = key_prefix
         self._secrets = dict(secrets or {})
         self._stubs: dict[str, Stub] = {}
         self._events: list[tuple[int, str, Any]] = []
-        self._runs = 0
 
     def stub(self, step: Step[Any, Any] | str, function: Callable[..., Any] | None = None, *,
              compensate: Callable[..., Any] | None = None, takes: Duration = 0) -> None:
@@ -106,11 +107,12 @@ class WorkflowKit:
         """
         data, runs = function._checked(values, args), []
         self._run(function, data, plain := self._simulation(None))
+        paths = [body.path for body in plain.bodies]
         for body in plain.bodies:
             if body.target == SUBMIT or re.search("(^|/)deferred ", body.path):
                 continue
             try:
-                runs.append(self._run(function, data, self._simulation(body.path)))
+                runs.append(self._run(function, data, self._simulation(body.path, paths)))
             except WaitsForEver:
                 if body.target not in WAITS:
                     raise
@@ -141,11 +143,11 @@ class WorkflowKit:
         finally:
             replay.close()
 
-    def _simulation(self, failing: str | None) -> Simulation:
-        self._runs += 1
-        key_prefix = "test" if self._runs == 1 else f"test-{self._runs}"
+    def _simulation(self, failing: str | None, plain_paths: Sequence[str] = ()) -> Simulation:
+        # A counter would repeat in another process, and tests often seed `random`.
+        key_prefix = self._key_prefix or f"test-{os.urandom(8).hex()}"
         caller = Caller(self._worker, self._stubs, self._secrets, key_prefix)
-        return Simulation(caller, self._events, failing)
+        return Simulation(caller, self._events, failing, plain_paths)
 
     def _run(self, function: Workflow[Any, Any], args: Json,
              simulation: Simulation) -> WorkflowRun[Any]:

@@ -5,7 +5,7 @@ import copy
 import functools
 import heapq
 import itertools
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Sequence, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -88,6 +88,8 @@ class Simulation:
     caller: Caller
     events: list[tuple[int, str, Any]]
     failing: str | None
+    #: The paths of the bodies in the run from which `failing` was chosen.
+    plain_paths: Sequence[str] = ()
     now_ms: int = START_MS
     bodies: list[Body] = field(default_factory=list)
     compensated: list[str] = field(default_factory=list)
@@ -146,6 +148,10 @@ class Simulation:
 
     def start(self, body: Body) -> None:
         if not body.is_deferred:
+            # An id that is made from an idempotency key differs in each run, so its place counts.
+            place, paths = len(self.bodies), self.plain_paths
+            if place < len(paths) and paths[place] == self.failing and body.path not in paths:
+                self.failing = body.path
             self.bodies.append(body)
         args, stub = body.request["args"], self.caller.stubs.get(body.target)
         step = self.caller.registry._steps.get(body.target)
