@@ -3,7 +3,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { request } from "node:http";
 import { createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "stepd/worker";
 
 function note(name, event, pid = process.pid) {
@@ -50,6 +52,17 @@ worker.step("test.act", { compensate, async execute({ name, then }, call) {
 worker.step("test.spawn", { compensate, async execute({ name }, { signal }) {
   const command = `sleep 600 & echo ${name} child $! >>notes; wait`;
   await once(spawn(command, { shell: true, signal }), "exit");
+} });
+
+// It sends a request to the test. With "leave", it ends at its stop without the response.
+worker.step("test.request", { compensate, async execute({ name, then }, call) {
+  note(name, "began");
+  const sent = request({ socketPath: "partner", method: "POST", signal: call.signal }).end();
+  const answer = once(sent, "response").then(() => note(name, "answered"));
+  answer.catch(() => {});
+  while (!call.cancelled) await sleep(20);
+  note(name, "stopped");
+  await (then === "leave" ? call.heartbeat() : answer);
 } });
 
 worker.workflow("test.limited", async (flow, args) => {

@@ -1,6 +1,7 @@
 """The steps of supervisor_test.py in Python. Files in the current folder direct them."""
 
 import asyncio
+import contextlib
 import ctypes
 import logging
 import os
@@ -69,12 +70,34 @@ async def spawn(name: str, then: str) -> None:
     await child.wait()
 
 
+@worker.step("test.request")
+async def request(call: stepd.Call, name: str, then: str) -> None:
+    """It sends a request to the test. With "leave", it sleeps instead of awaiting the response."""
+    async def post() -> None:
+        reader, writer = await asyncio.open_unix_connection("partner")
+        with contextlib.closing(writer):
+            writer.write(b"POST / HTTP/1.1\r\n\r\n")
+            await reader.readuntil(b"\r\n\r\n")
+            note(name, "answered")
+
+    async def note_stop() -> None:
+        while not call.cancelled:
+            await asyncio.sleep(0.02)
+        note(name, "stopped")
+
+    note(name, "began")
+    leaked.append(asyncio.create_task(note_stop()))
+    answer = asyncio.create_task(post())
+    await (asyncio.sleep(600) if then == "leave" else answer)
+
+
 def undo(name: str, then: str) -> None:
     note(name, "undone")
 
 
 act.compensate(undo)
 spawn.compensate(undo)
+request.compensate(undo)
 
 
 @worker.workflow("test.limited")

@@ -2,7 +2,9 @@
 
 import os
 import signal
+import socket
 import sys
+import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
@@ -51,6 +53,68 @@ def _(test):
         test.ends(name, "cancelled")
         test.release(neighbour)
         test.ends(neighbour, "succeeded")
+
+
+def held_request(test: Supervised, name: str) -> socket.socket:
+    """Submits a saga step, and returns the connection on which its request has arrived."""
+    (path := test.folder / "partner").unlink(missing_ok=True)
+    with socket.create_server(str(path), family=socket.AF_UNIX) as partner:
+        partner.settimeout(60)
+        test.submit(name, name, "request")
+        connection = partner.accept()[0]
+    connection.recv(65536)
+    return connection
+
+
+@case("U5: a rollback waits for a step's request and the supervisor keeps its process", ())
+@in_each_language
+def _(test: Supervised) -> None:
+    test.start()
+    with held_request(test, "slow") as request:
+        test.stepctl("cancel", "slow")
+        process = test.noted("slow", "stopped")
+
+        # Any other call that goes on for a second after its stop has its process replaced.
+        until, is_late = time.monotonic() + 1.5, False
+        while not is_late:
+            is_late = time.monotonic() > until
+            require_in_time(test.run("other") == process, "the waiting process was replaced")
+        require(not test.notes("slow", "undone"), "the undo has overtaken the request")
+        request.sendall(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
+
+    test.ends("slow", "cancelled")
+    require(test.notes("slow", "answered") == test.notes("slow", "undone") == [process],
+            "the step was not answered and undone in its process")
+
+
+@case("U5 C8: a job reports a request that its stopped step has given up", ())
+@in_each_language
+def _(test: Supervised) -> None:
+    def has_warning(name: str) -> bool:
+        return "may still take effect" in test.stepctl("logs", name)
+
+    def is_in_doubt(name: str) -> bool:
+        return "compensated in doubt" in test.stepctl("why", name)
+
+    test.start()
+    for name, is_reported in ("leave", has_warning), ("broken", has_warning), ("lost", is_in_doubt):
+        with held_request(test, name) as request:
+            test.stepctl("cancel", name)
+            process = test.noted(name, "stopped")
+            if name == "broken":
+                request.close()
+            elif name == "lost":
+                os.kill(process, signal.SIGKILL)
+            test.ends(name, "cancelled")
+        wait_for(f"the job {name} reports its request", lambda: is_reported(name))
+
+    test.stop()
+    test.start("--stop-limit 1")
+    with held_request(test, "late"):
+        test.stepctl("cancel", "late")
+        test.ends("late", "cancelled")
+    # On a slow machine, the stop limit may end the process before it has sent its warning.
+    wait_for("the job reports its request", lambda: has_warning("late") or is_in_doubt("late"))
 
 
 @case("U3 U7: a blocked step process is replaced, and is killed when the worker leaves", ())

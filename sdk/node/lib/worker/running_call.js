@@ -44,10 +44,22 @@ function limited(what, text, bytesMax) {
     + `${bytesMax}: store the data elsewhere, and pass a reference`);
 }
 
+/**
+ * Whether the step may have stopped waiting for an answer, as at its HTTP client's timeout.
+ * @param {unknown} error
+ */
+function mayBeHangUp(error) {
+  if (!(error instanceof Outcome)) return !(error instanceof Cancelled);
+  /** @type {Record<string, unknown>} */
+  const answer = thrown(error);
+  return (answer.outcome === "retry" || answer.outcome === "effect_unknown") && !answer.no_effect;
+}
+
 class RunningCall {
   #runner;
   #place;
   #hasEnded = false;
+  #hasWarned = false;
   /** @type {import("../../types/steps.js").StopReason | undefined} */
   #reason;
   /** @type {AbortController | undefined} It is costly, and most calls never ask for it. */
@@ -95,9 +107,11 @@ class RunningCall {
   abort() {
     if (!this.#reason || !this.#controller || this.#controller.signal.aborted) return;
     if (this.#requests?.count) {
+      this.#hasWarned = true;
       this.log("warn", "call.signal was aborted during an HTTP request, which may still take "
         + "effect: if the step is compensated, check the service");
     } else if (this.#requests && this.sleeps === 0 && !this.#hasEnded) {
+      this.#hasWarned = true;
       this.log("warn", "call.signal was aborted: if that has cut a write short and the step is "
         + "compensated, check that the write has not taken effect afterwards");
     }
@@ -162,6 +176,7 @@ class RunningCall {
     if (!reason && !(error instanceof Outcome)) {
       this.log("error", "a step threw an exception", { stack: error });
     }
+    if (this.#requests?.count === 0 && mayBeHangUp(error)) this.#warnOfRequest("threw an error");
     if (!reason || error instanceof Outcome) return thrown(error);
     return { outcome: reason === "interrupted" ? "interrupted" : "cancelled" };
   }
@@ -175,6 +190,7 @@ class RunningCall {
     // A success would override the abandon, and the step has only got so far to be undone in order.
     const wasSpared = this.#reason === "abandon" && this.#controller?.signal.aborted === false;
     if (wasSpared && answer.outcome === "succeeded") answer = { outcome: "cancelled" };
+    if (this.#requests?.count) this.#warnOfRequest("ended without a response");
     this.#hasEnded = true;
     this.#requests?.close();
     this.abort();
@@ -185,6 +201,13 @@ class RunningCall {
       console.error(`stepd: a step's result cannot be recorded: ${message}`);
       return this.#result(this.#fields({ outcome: "bad_answer", message }), milliseconds);
     }
+  }
+
+  /** @param {string} fact */
+  #warnOfRequest(fact) {
+    if (!this.#reason || this.#hasWarned) return;
+    this.log("warn", `the step ${fact} after its stop, and a request of it may still take effect: `
+      + "if the step is compensated, check the service");
   }
 
   /** @param {Record<string, unknown>} answer */

@@ -28,7 +28,9 @@ from ._worker_background import BackgroundWork, running_call
 from ._worker_cache import FunctionCache
 from ._worker_link import Link, encode, now, post
 from ._worker_logging import traceback_of
-from ._worker_rollback import BODY_SECONDS, POLL_SECONDS, ROLLBACKS, may_await_answer
+from ._worker_rollback import (
+    BODY_SECONDS, POLL_SECONDS, ROLLBACKS, holds_running_task, may_await_answer,
+)
 
 INTERRUPTED = "interrupted"
 NOT_STARTED = b'"outcome":"not_started"'
@@ -51,6 +53,14 @@ class _Unavailable(Exception):
 def _text(value: object) -> str:
     """Text for people is shortened and repaired, so that it never fails a call."""
     return str(value)[:_TEXT_CHARACTERS_MAX].encode(errors="replace").decode()
+
+
+def _may_be_hang_up(error: BaseException) -> bool:
+    """Whether the step may have stopped waiting for an answer, as at its HTTP client's timeout."""
+    if isinstance(error, Outcome):
+        return (error._answer["outcome"] in ("retry", "effect_unknown")
+                and not error._answer.get("no_effect"))
+    return not isinstance(error, (*_CANCELLATIONS, errors.Refused))
 
 
 def _exit_forked_child(error: BaseException | None) -> NoReturn:
@@ -357,16 +367,24 @@ class WorkerCall(Channel):
         if not (task := self._task) or task.done():
             return
         awaited = getattr(self._coroutine, "cr_await", None)
-        may_be_undone = (self.request.get("has_compensation")
-                         or (self._step and "compensate" in self._step._phases))
-        if self.request["phase"] == "execute" and may_be_undone and may_await_answer(awaited):
+        if self._may_be_undone() and may_await_answer(awaited):
             if now() < self._cancel_by:
                 self._spare(awaited)
                 return
-            self.log("warning", "the step was cancelled at an await, and a request of it may still "
-                     "take effect: if the step is compensated, check the service", {})
+            self._warn_of_request("was cancelled at an await")
+        elif self._may_be_undone() and holds_running_task(self._coroutine):
+            self._warn_of_request("was cancelled while it had other tasks")
         self._task = None
         task.cancel(self.stop_reason)
+
+    def _may_be_undone(self) -> bool:
+        return self.request["phase"] == "execute" and not self.is_turn and bool(
+            self.request.get("has_compensation")
+            or self._step and "compensate" in self._step._phases)
+
+    def _warn_of_request(self, fact: str) -> None:
+        self.log("warning", f"the step {fact}, and a request of it may still take effect: if the "
+                 "step is compensated, check the service", {})
 
     def _raise_if_stopped(self) -> None:
         if self.stop_reason is None:
@@ -385,6 +403,8 @@ class WorkerCall(Channel):
             _log.warning("a call of %s is left to other workers: %s", self, error)
             return {"outcome": "not_started", "code": "step_unavailable", "message": error,
                     **({"bad_input": True} if error.is_bad_input else {})}
+        if self.stop_reason and self._may_be_undone() and _may_be_hang_up(error):
+            self._warn_of_request(f"raised {type(error).__name__} after its stop")
         if self.stop_reason is None or isinstance(error, (Outcome, errors.Refused)):
             return answer_for_error(error)
         if not isinstance(error, _CANCELLATIONS):

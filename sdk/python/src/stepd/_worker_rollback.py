@@ -12,6 +12,17 @@ BODY_SECONDS = 1  # After its answer, a step gets this long to read the response
 POLL_SECONDS = 0.05
 
 
+def holds_running_task(coroutine: Any) -> bool:
+    """Whether a step's variable has a task, which may send a request while the step sleeps."""
+    frame = getattr(coroutine, "cr_frame", None)
+    for value in frame.f_locals.values() if frame else ():
+        # Unlike `isinstance`, `type` does not evaluate a lazy object.
+        for each in tuple(value) if type(value) in (list, set, tuple) else (value,):
+            if type(each) is asyncio.TaskGroup or type(each) is asyncio.Task and not each.done():
+                return True
+    return False
+
+
 def may_await_answer(awaited: Any) -> bool:
     """`awaited` is what the step's own function awaits."""
     # Deeper in the stack, HTTP clients use events and queues to wait for their sockets.
