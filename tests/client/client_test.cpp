@@ -140,8 +140,8 @@ TEST_CASE("what is thrown says what to do next") {
   CHECK(thrown_for<NotAllowed>(problem(401, "no_token")).status() == 401);
   CHECK(thrown_for<NotStored>(problem(507, "not_stored")).status() == 507);
   CHECK(std::string(thrown_for<Error>(problem(500, "refused")).what()) == "said in a sentence");
-  CHECK(thrown_for<Error>({500, "<html>no stepd</html>"}).status() == 500);
-  for (const int gateway : {502, 503, 504}) {
+  CHECK(thrown_for<Error>({501, "<html>no stepd</html>"}).status() == 501);
+  for (const int gateway : {500, 502, 503, 504}) {
     CHECK(thrown_for<Unsure>({gateway, "<html>no stepd</html>"}).code() == "unsure");
   }
 }

@@ -40,6 +40,7 @@ class Relay:
         self.address = self._listener.getsockname()
         self.replace = (b"", b"")  # in requests
         self.own_response = b""  # if set, new connections get it and do not reach the server
+        self.next_responses: list[bytes] = []  # Each is the own response of one new connection.
         self._trap = None
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -61,8 +62,8 @@ class Relay:
 
     def _serve(self, client):
         with client, socket.socket(self._family(self._target)) as server:
-            if self.own_response:
-                client.sendall(self.own_response if client.recv(65536) else b"")
+            if own := self.next_responses.pop(0) if self.next_responses else self.own_response:
+                client.sendall(own if client.recv(65536) else b"")
                 while client.recv(65536):
                     pass
                 return

@@ -5,12 +5,13 @@ import re
 import subprocess
 import sys
 import threading
+import time
 from datetime import datetime, timedelta, timezone
 
 sys.dont_write_bytecode = True
 from applications import EXACT, Application  # noqa: E402
 from case import (  # noqa: E402
-    case, listen_on_port, main, require, shown, step, submit, wait_for, wait_for_state,
+    Daemon, case, listen_on_port, main, require, shown, step, submit, wait_for, wait_for_state,
 )
 from relay import Relay  # noqa: E402
 
@@ -133,6 +134,44 @@ def actions(daemon, app):
     wait_for_state(daemon, app.ask("act", verb="undo", id=again), "compensated")
 
 
+def response(status: int, body: str = "<html>", header: str = "Server: proxy") -> bytes:
+    return (f"HTTP/1.1 {status} Error\r\nConnection: close\r\n{header}\r\n"
+            f"Content-Length: {len(body)}\r\n\r\n{body}").encode()
+
+
+def problem(status: int, code: str) -> bytes:
+    return response(status, json.dumps({"status": status, "code": code, "detail": "of stepd"}),
+                    "Content-Type: application/problem+json")
+
+
+def proxy_errors(daemon: Daemon, app: Application) -> None:
+    relay = Relay(str(daemon.socket), str(daemon.place / "proxy"))
+
+    def answer_with(*responses: bytes) -> None:
+        app.ask("connect", server=relay.address)
+        relay.next_responses = list(responses)
+
+    answer_with(response(500, '{"status":"error"}'), response(429, '{"code":429}'),
+                response(429, header="Retry-After: soon"))
+    job = app.ask("submit", job=NOOP)["id"]
+    answer_with(response(500), response(429, header="Retry-After: 1"))
+    began = time.monotonic()
+    require(app.ask("wait", id=job, timeout_ms=60_000)["state"] == "succeeded", "the wait failed")
+    require(time.monotonic() - began >= 1, "Retry-After was ignored")
+
+    # These delays exceed the client's timeout. Only after a 500 may stepd have the request.
+    answer_with(response(429, header="Retry-After: Fri, 01 Jan 2100 00:00:00 GMT"))
+    app.fails("Unreachable", "unreachable", "submit", job=NOOP, says="status 429")
+    answer_with(response(500, header="Retry-After: 3600"))
+    app.fails("Unsure", "unsure", "submit", job=NOOP, says="status 500")
+
+    for status, code in (429, "too_many_refusals"), (500, "record_unreadable"):
+        answer_with(problem(status, code))
+        app.send("job", id=job)
+        require(app.reply().get("code") == code, f"stepd's own {status} was repeated")
+    app.ask("connect")
+
+
 def lost_responses(daemon, app):
     relay = Relay(str(daemon.socket), str(daemon.place / "relay"))
     app.ask("connect", server=relay.address)
@@ -166,8 +205,7 @@ def lost_responses(daemon, app):
     # The refusal of a retry says nothing about the first attempt.
     def refuse_the_retry():
         trap.wait()
-        relay.own_response = (b"HTTP/1.1 500 Server Error\r\nConnection: close\r\n"
-                              b"Content-Length: 2\r\n\r\n{}")
+        relay.own_response = problem(500, "refused")
         trap.release(forward=False)
 
     app.ask("connect", server=relay.address)
@@ -253,7 +291,8 @@ def scenarios(daemon, language):
     port = listen_on_port(daemon, "tcp" if language == "c++" else "tls")
     with Application(daemon, language) as app:
         app.ask("connect")
-        for scenario in (jobs_and_errors, events_and_messages, actions, lost_responses, quotas):
+        for scenario in (jobs_and_errors, events_and_messages, actions, lost_responses,
+                         proxy_errors, quotas):
             scenario(daemon, app)
         if language != "c++":  # its client has only `get` for this
             search(daemon, app)

@@ -21,6 +21,9 @@ const ERROR_TYPES = {
 };
 const QUOTA_ERROR_TYPES = new Map([["priority_quota", errors.Refused],
   ["unsettled_jobs_quota", errors.Unreachable], ["connections_quota", errors.Unreachable]]);
+const PROXY_STATUSES = [429, 500, 502, 503, 504];
+/** @type {WeakMap<Error, number>} The milliseconds for which a proxy has asked to wait. */
+const retryDelays = new WeakMap();
 
 /** @param {unknown} error */
 function messageOf(error) {
@@ -63,19 +66,31 @@ function objectIn(text) {
   }
 }
 
+/** @param {string} retryAfter It has seconds or a date (RFC 9110, 10.2.3), or counts as zero. */
+function millisecondsIn(retryAfter) {
+  if (/^\d+$/.test(retryAfter)) return 1000 * Number(retryAfter);
+  return Date.parse(retryAfter) - Date.now() || 0;
+}
+
 /**
  * The error for a problem document, or for whatever a proxy sent in its place.
  * @param {number} status
  * @param {string} body
+ * @param {string} [retryAfter]
  */
-function errorIn(status, body) {
+function errorIn(status, body, retryAfter = "") {
   /** @type {{code?: string, detail?: string, id?: string} & import("./errors.js").Details} */
   const problem = objectIn(body) ?? {};
   const { code = "", detail, id, errors: remarks = [] } = problem;
   const isHealth = "status" in problem && typeof problem.status === "string";
-  if ([502, 503, 504].includes(status) && !code && !isHealth) {
-    return new errors.Unreachable(`no response from stepd: a proxy answered with status ${status}`,
-      "connection_lost", { status });
+  const isOwn = code && problem.status === status;
+  if (PROXY_STATUSES.includes(status) && !isOwn && !(status === 503 && isHealth)) {
+    // A proxy that answers 429 has not passed the request on.
+    const error = new errors.Unreachable(
+      `no response from stepd: a proxy answered with status ${status}`,
+      status === 429 ? "unreachable" : "connection_lost", { status });
+    if (status === 429 || status === 500) retryDelays.set(error, millisecondsIn(retryAfter));
+    return error;
   }
   const Type = status === 409 && code.endsWith("_taken")
     ? errors.KeyTaken : QUOTA_ERROR_TYPES.get(code) ?? ERROR_TYPES[status] ?? errors.StepdError;
@@ -168,10 +183,16 @@ class Backoff {
     return Math.max(this.deadline - performance.now(), 1);
   }
 
-  /** Resolves to false at once if the pause would pass the deadline. */
-  async wait() {
-    if (this.#pause >= this.remaining()) return false;
-    await sleep(this.#pause);
+  /**
+   * Resolves to false at once if the pause would pass the deadline.
+   * @param {Error} failure
+   * @param {number} [until] The pause ends at this time at the latest.
+   */
+  async wait(failure, until = Infinity) {
+    const pause = Math.max(this.#pause, retryDelays.get(failure) ?? 0);
+    if (pause >= this.remaining()) return false;
+    // A timer may fire a millisecond early.
+    await sleep(Math.min(pause, Math.max(until - performance.now(), 0) + 2, TIMER_MAX));
     this.#pause = Math.min(2 * this.#pause, 1000);
     return true;
   }
@@ -226,7 +247,7 @@ class Transport {
         if (error instanceof errors.Unreachable) {
           unsure ||= method !== "GET" && ["connection_lost", "unsure"].includes(error.code);
           backoff.deadline = Math.min(backoff.deadline + performance.now() - began, lastDeadline);
-          if ((key || !unsure) && await backoff.wait()) continue;
+          if ((key || !unsure) && await backoff.wait(error)) continue;
         } else if (error.status < 500 && error.status !== 401 && error.status !== 403) {
           throw error; // other refusals come before stepd looks for the key
         }
@@ -268,8 +289,8 @@ class Transport {
       request.on("response", resolve).end(content);
     });
     const status = response.statusCode ?? 0;
-    if (status >= 300) throw errorIn(status, await this.#text(response));
-    return response;
+    if (status < 300) return response;
+    throw errorIn(status, await this.#text(response), response.headers["retry-after"]);
   }
 
   /** @param {unknown} cause */

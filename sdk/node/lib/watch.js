@@ -87,7 +87,7 @@ async function* watch(transport, id, after, timeout) {
       failure = error;
     }
     if (connected) backoff = new Backoff(transport.timeout);
-    if (performance.now() < deadline && !await backoff.wait()) {
+    if (performance.now() < deadline && !await backoff.wait(failure, deadline)) {
       throw Object.assign(failure, { job: id });
     }
   }

@@ -36,7 +36,8 @@ struct HttpAnswer {
   End end = End::unsent;
   int status = 0;
   std::string body;
-  std::string trouble;  // why it was not answered
+  std::string trouble;                  // why it was not answered
+  std::chrono::seconds retry_after{0};  // A proxy has asked the client to wait this long.
 };
 
 /// Takes a good answer piece by piece.
@@ -146,7 +147,9 @@ class HttpConnection {
     curl_easy_getinfo(curl_.get(), CURLINFO_OS_ERRNO, &reason);
     answer_.status = static_cast<int>(status);
     if (code == CURLE_OK && is_gateway_error(status)) {
-      answer_.end = HttpAnswer::End::lost;
+      // A proxy that answers 429 has not passed the request on.
+      answer_.end = status == 429 ? HttpAnswer::End::unsent : HttpAnswer::End::lost;
+      if (status == 429 || status == 500) answer_.retry_after = retry_after();
       answer_.trouble = "a proxy answered with status " + std::to_string(status);
       return;
     }
@@ -161,15 +164,25 @@ class HttpConnection {
     }
   }
 
-  /// Says whether a proxy reports that it got no response. stepd's own 503 and 504 are problem
-  /// documents, apart from the JSON of its health.
+  [[nodiscard]] std::chrono::seconds retry_after() const {
+    constexpr curl_off_t longest = 1'000'000'000;  // This still fits as nanoseconds.
+    curl_off_t seconds = 0;
+#if LIBCURL_VERSION_NUM >= 0x074200
+    curl_easy_getinfo(curl_.get(), CURLINFO_RETRY_AFTER, &seconds);
+#endif
+    return std::chrono::seconds(std::clamp<curl_off_t>(seconds, 0, longest));
+  }
+
+  /// Says whether a proxy reports a failure that may pass. stepd's own errors are problem documents
+  /// with a code, apart from the JSON of its health.
   [[nodiscard]] bool is_gateway_error(long status) const {
-    if (status < 502 || status > 504) return false;
+    if (status != 429 && status != 500 && (status < 502 || status > 504)) return false;
     const char* type = nullptr;
     curl_easy_getinfo(curl_.get(), CURLINFO_CONTENT_TYPE, &type);
     if (type == nullptr) return true;
     if (status == 503 && begins_with(type, "application/json")) return false;
-    return !begins_with(type, "application/problem+json");
+    return !begins_with(type, "application/problem+json") ||
+           answer_.body.find(R"("code")") == std::string::npos;
   }
 
   static std::size_t on_bytes(char* bytes, std::size_t size, std::size_t count, void* self) {

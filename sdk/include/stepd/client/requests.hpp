@@ -35,9 +35,10 @@ class TimeLeft {
 class Pause {
  public:
   /// False, and no wait, when that would take longer than there is time.
-  [[nodiscard]] bool wait(const TimeLeft& time) {
-    if (span_ >= time.now()) return false;
-    std::this_thread::sleep_for(span_);
+  [[nodiscard]] bool wait(const TimeLeft& time, Span at_least = Span(0)) {
+    const Span span = std::max(span_, at_least);
+    if (span >= time.now()) return false;
+    std::this_thread::sleep_for(span);
     span_ = std::min(2 * span_, Span(1000));
     return true;
   }
@@ -208,7 +209,7 @@ class Requests {
       }
       Refusal refusal = refusal_of(answer);
       unsure = unsure || answer.end == HttpAnswer::End::lost || refusal.code == "unsure";
-      if (pause.wait(time)) continue;
+      if (pause.wait(time, answer.retry_after)) continue;
       if (unsure && !asked.key.empty()) throw_unsure(std::move(refusal), asked.key);
       throw Unreachable(std::move(refusal));
     }
@@ -222,6 +223,9 @@ class Requests {
       HttpAnswer answer = exchange({"GET", held, {}, {}, {}}, TimeLeft(timeout_).now() + hold);
       if (answer.end == HttpAnswer::End::answered && !is_temporary(answer)) {
         return {answer.status, std::move(answer.body), false};
+      }
+      if (answer.retry_after > Span(0) && !Pause().wait(TimeLeft(timeout_), answer.retry_after)) {
+        throw Unreachable(refusal_of(answer));
       }
     }
     return ask({{"GET", path, {}, {}, {}}, {}}, timeout_);
@@ -261,6 +265,7 @@ class Requests {
       return refusal_in(answer.status, object_in(answer.body));
     }
     Refusal refusal;
+    if (answer.status == 429 || answer.status == 500) refusal.status = answer.status;
     refusal.code = answer.end == HttpAnswer::End::lost ? "connection_lost" : "unreachable";
     refusal.detail = "no stepd answers at " + server_.name + ": " + answer.trouble;
     return refusal;

@@ -89,7 +89,9 @@ class Watch {
         patience = TimeLeft(requests_.timeout());
         pause.renew();
       }
-      if (!pause.wait(patience)) throw Unreachable(requests_.refusal_of(answer));
+      if (!pause.wait(patience, std::min<Span>(answer.retry_after, time.now()))) {
+        throw Unreachable(requests_.refusal_of(answer));
+      }
     }
   }
 

@@ -32,6 +32,9 @@ class Response:
             fields = (line.partition(b":") for line in lines)
             self._headers = {name: value.strip() for name, _, value in fields}
 
+    def retry_after(self) -> str:
+        return self._headers.get(b"retry-after", b"").decode("latin-1")
+
     async def read(self) -> bytes:
         return b"".join([piece async for piece in self._pieces()])
 
@@ -127,7 +130,7 @@ class AsyncTransport:
             writer.write(request)
             await response.read_head()
             if response.status >= 300:
-                raise error_in(response.status, await response.read())
+                raise error_in(response.status, await response.read(), response.retry_after())
             yield response
         except (OSError, EOFError, ValueError, asyncio.LimitOverrunError) as error:
             raise self.settings.lost(error) from error

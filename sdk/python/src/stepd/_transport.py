@@ -56,7 +56,19 @@ def duration(seconds: float) -> str:
     return f"{round(seconds * 1000)}ms"
 
 
-def error_in(status: int, body: bytes) -> errors.Error:
+def _seconds_in(retry_after: str) -> float:
+    """The header has seconds or a date (RFC 9110, 10.2.3). Anything else counts as zero."""
+    from email.utils import mktime_tz, parsedate_tz
+
+    if retry_after.strip().isdecimal():
+        return float(retry_after)
+    with suppress(ValueError, OverflowError):
+        if date := parsedate_tz(retry_after):
+            return mktime_tz(date) - time.time()
+    return 0
+
+
+def error_in(status: int, body: bytes, retry_after: str = "") -> errors.Error:
     """The exception for a problem document, or for whatever a proxy sent in its place."""
     try:
         problem = dict(json.loads(body))
@@ -64,9 +76,15 @@ def error_in(status: int, body: bytes) -> errors.Error:
         problem = {}
     code = str(problem.get("code", ""))
     is_health = isinstance(problem.get("status"), str)
-    if status in (502, 503, 504) and not code and not is_health:
-        return errors.Unreachable(f"no response from stepd: a proxy answered with status {status}",
-                                  "connection_lost", status=status)
+    is_own = bool(code) and problem.get("status") == status
+    if status in (429, 500, 502, 503, 504) and not is_own and not (status == 503 and is_health):
+        # A proxy that answers 429 has not passed the request on.
+        error = errors.Unreachable(f"no response from stepd: a proxy answered with status {status}",
+                                   "unreachable" if status == 429 else "connection_lost",
+                                   status=status)
+        if status in (429, 500):
+            error._retry_after = _seconds_in(retry_after)
+        return error
     details = problem.get("errors") or []
     message = "; ".join(f"{one.get('pointer') or one['code']} {one['message']}" for one in details)
     kind = QUOTA_ERROR_TYPES.get(code, ERROR_TYPES.get(status, errors.Error))
@@ -110,11 +128,12 @@ class Backoff:
     def remaining(self) -> float:
         return max(self.deadline - time.monotonic(), 0.001)
 
-    def next_pause(self) -> float | None:
+    def next_pause(self, failure: errors.Unreachable | None) -> float | None:
         """Returns None if the pause would pass the deadline."""
-        if self._pause >= self.remaining():
+        pause = max(self._pause, failure._retry_after if failure else 0)
+        if pause >= self.remaining():
             return None
-        pause, self._pause = self._pause, min(2 * self._pause, 1.0)
+        self._pause = min(2 * self._pause, 1.0)
         return pause
 
 
@@ -167,7 +186,7 @@ class Attempts:
         self._unsure |= self._method != "GET" and error.code in ("connection_lost", "unsure")
         self._backoff.deadline = min(self._backoff.deadline + time.monotonic() - self._began,
                                      self._last_deadline)
-        if (self._key or not self._unsure) and (pause := self._backoff.next_pause()) is not None:
+        if (self._key or not self._unsure) and (pause := self._backoff.next_pause(error)):
             return pause
         if self._unsure:
             raise _unsure(error, self._key) from error
@@ -251,7 +270,8 @@ class Transport:
                 connection.request(method, self.prefix + path, content, headers)
             with connection.getresponse() as response:
                 if response.status >= 300:
-                    raise error_in(response.status, response.read())
+                    raise error_in(response.status, response.read(),
+                                   response.getheader("Retry-After", ""))
                 yield response, sock
                 reusable = response.isclosed() and connection.sock is not None
         except (OSError, HTTPException) as error:

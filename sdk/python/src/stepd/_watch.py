@@ -61,8 +61,8 @@ class Watch:
         if self._was_connected:
             self._backoff, self._was_connected = Backoff(self._transport.timeout), False
         self.patience()
-        if (pause := self._backoff.next_pause()) is not None:
-            return pause
+        if (pause := self._backoff.next_pause(failure)) is not None:
+            return min(pause, max(self._deadline - time.monotonic(), 0))
         failure = failure or errors.Unreachable(
             f"stepd at {self._transport.server} ended the event stream", "connection_lost")
         failure.job = self._job_id

@@ -52,6 +52,9 @@ class NotStored(Error):
 class Unreachable(Error):
     """stepd did not answer within the timeout, and nothing was recorded."""
 
+    #: The seconds for which a proxy has asked the client to wait.
+    _retry_after = 0.0
+
 
 class Unsure(Error):
     """The request may have been recorded. Repeat it with `key` as its key or id."""
