@@ -32,7 +32,7 @@ void allow_yielding(CallRequest& turn, const JobState& job, const Catalogue& cat
 /// A worker is told of the step's own `compensate`, which must not overtake the step's requests.
 void complete_for_worker(CallRequest& call, const JobState& job, std::uint32_t session_token) {
   call.session_token = session_token;
-  if (job.definition->steps[call.step_index].compensation) call.flow_job = job.definition;
+  call.has_compensation = static_cast<bool>(job.definition->steps[call.step_index].compensation);
 }
 
 }  // namespace

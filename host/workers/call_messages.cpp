@@ -153,9 +153,7 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
     call.string("outermost_job", engine::to_text(request.outermost));
     if (request.is_typed) call.flag("typed", true);
   }
-  if (request.flow_job && request.flow_job->steps[request.step_index].compensation) {
-    call.flag("has_compensation", true);
-  }
+  if (request.has_compensation) call.flag("has_compensation", true);
   if (placement.is_ahead) call.flag("ahead", true);
   if (placement.is_isolated) call.flag("isolated", true);
   if (!placement.ticket.empty()) call.string("ticket", placement.ticket);
