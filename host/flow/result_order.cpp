@@ -210,6 +210,15 @@ bool may_have_waited_in_time(const FlowCall& call, engine::JobId operation,
 
 }  // namespace
 
+std::vector<storage::ChildLine> untaken_results(const FlowCall& call, const FunctionState& state) {
+  const std::vector<std::uint32_t> singles = state.single_results();
+  auto children = settled_after(call, singles.empty() ? state.seen : std::ranges::min(singles) - 1);
+  std::erase_if(children, [&](const storage::ChildLine& child) {
+    return child.number <= state.singly_until && std::ranges::count(singles, child.number) == 0;
+  });
+  return children;
+}
+
 bool was_skipped(storage::Reader& reader, engine::JobId body) {
   const auto loaded = reader.find(body);
   if (!loaded) return false;
@@ -312,8 +321,8 @@ engine::Outcome check_overtime(const FlowCall& call) {
   // In this order, an operation that settles meanwhile is in at least one list.
   const auto unsettled = call.reader.unsettled_children(call.parent(), call.request.step_index);
   engine::ChildWait next{.until = engine::ChildWait::Until::another_settled, .seen = state.seen};
-  for (const storage::ChildLine& child : settled_after(call, state.seen)) {
-    next.seen = child.number;
+  for (const storage::ChildLine& child : untaken_results(call, state)) {
+    next.seen = std::max({next.seen, state.singly_until, child.number});
     const auto open = state.open.find(operation_of(child.key));
     if ((open != state.open.end() && is_discarded(*open)) || may_be_timely(child.job)) {
       return {

@@ -11,6 +11,8 @@
 /// would have ended without that delay (E13, E14). They throw what the reader throws.
 namespace stepd::flow {
 
+struct FunctionState;
+
 /// The bodies of a race or a function that may have ended before they settle.
 struct Contenders {
   std::function<bool(const storage::ChildLine&)> includes{};
@@ -26,6 +28,10 @@ struct OrderedResults {
   /// There are results, but an unsettled body may precede them. The step waits for this instead.
   std::optional<engine::Wait> hold{};
 };
+
+/// Returns the settled children that no recorded turn has had, by number and without outputs.
+[[nodiscard]] std::vector<storage::ChildLine> untaken_results(const FlowCall& call,
+                                                              const FunctionState& state);
 
 /// The body has succeeded only because an operator has skipped all its steps without an output.
 [[nodiscard]] bool was_skipped(storage::Reader& reader, engine::JobId body);

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "host/definition/document.hpp"
+#include "host/flow/functions/function_record.hpp"
 #include "host/flow/states.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/wait_rules.hpp"
@@ -74,20 +75,39 @@ bool has_thrown(const engine::CallEnded& turn) {
          (turn.error.code == "exception" || turn.error.code == "workflow_bug");
 }
 
-/// Returns whether a function that threw at this time had exactly one new result. If that is a
-/// malformed event, it would make the next job throw too. Among several, the cause is unknown.
-bool threw_on_next_result(storage::Reader& reader, storage::StepOfJob step, std::uint32_t seen,
-                          engine::TimePoint threw_at) {
-  const auto next = reader.settled_children(step.job, step.step, seen, 2);
-  const auto was_given = [&](const storage::ChildLine& child) {
-    return child.outcome && child.outcome->settled_at && *child.outcome->settled_at <= threw_at;
-  };
-  if (std::ranges::count_if(next, was_given) != 1) return false;
-  const storage::ChildLine& first = next.front();
-  return !first.discarded && first.outcome && first.outcome->word == engine::JobWord::succeeded;
+/// A function that is given this result sees the events in it.
+bool shows_its_events(const storage::ChildLine& child) {
+  return !child.discarded && child.outcome && child.outcome->word == engine::JobWord::succeeded;
 }
 
 }  // namespace
+
+LastTurns last_turns(const FlowCall& call, std::uint32_t seen) {
+  const storage::StepOfJob step{.job = call.request.id.job, .step = call.request.step_index};
+  const auto loaded = call.reader.find(step.job);
+  if (!loaded) return {};
+  bool has_ended = false;
+  std::optional<engine::TimePoint> throws_since;
+  const auto note = [&](const engine::JobState& job, const engine::JournalRow& row) {
+    for (const engine::Entry& entry : row.entries) {
+      const auto* turn = std::get_if<engine::CallEnded>(&entry);
+      if (turn == nullptr || turn->step != step.step) continue;
+      if (turn->outcome == engine::OutcomeKind::suspended && !job.backward) throws_since.reset();
+      if (!throws_since && !call.step().flow && has_thrown(*turn)) throws_since = row.at;
+      has_ended = has_ended || turn->outcome == engine::OutcomeKind::succeeded ||
+                  (turn->outcome == engine::OutcomeKind::failed && !call.step().flow) ||
+                  turn->outcome == engine::OutcomeKind::refused;
+    }
+  };
+  static_cast<void>(engine::fold(*loaded, note));
+  if (!throws_since) return {.has_ended = has_ended};
+  const auto was_there = [&](const storage::ChildLine& child) {
+    return child.outcome && child.outcome->settled_at && child.outcome->settled_at <= throws_since;
+  };
+  const auto next = call.reader.settled_children(step.job, step.step, seen, 2);
+  return {.has_ended = has_ended,
+          .results_at_throw = static_cast<std::size_t>(std::ranges::count_if(next, was_there))};
+}
 
 /// A body that has failed may have done so because of an event, and an `until` has judged all but
 /// its last iteration. Those events have been seen.
@@ -119,29 +139,34 @@ void UnseenEvents::add_body(engine::JobId body) try {
 }
 
 /// The call in which a function or race ends saves no checkpoint, but has had its results. A race
-/// that fails has shown them to nobody.
+/// that fails has shown them to nobody. An event on which a function has thrown may be malformed,
+/// and would then make the next job throw too.
 void UnseenEvents::add_untaken(const FlowCall& call) {
   const storage::StepOfJob step{.job = call.request.id.job, .step = call.request.step_index};
   const auto progress = stored_state<Progress>(reader_, step);
-  const auto loaded = progress ? reader_.find(step.job) : std::nullopt;
-  if (!loaded || call.request.executed_in) return;
-  bool has_ended = false;
-  std::optional<engine::TimePoint> throws_since;
-  const auto note = [&](const engine::JobState& job, const engine::JournalRow& row) {
-    for (const engine::Entry& entry : row.entries) {
-      const auto* turn = std::get_if<engine::CallEnded>(&entry);
-      if (turn == nullptr || turn->step != step.step) continue;
-      if (turn->outcome == engine::OutcomeKind::suspended && !job.backward) throws_since.reset();
-      if (!throws_since && !call.step().flow && has_thrown(*turn)) throws_since = row.at;
-      has_ended = has_ended || turn->outcome == engine::OutcomeKind::succeeded ||
-                  (turn->outcome == engine::OutcomeKind::failed && !call.step().flow) ||
-                  turn->outcome == engine::OutcomeKind::refused;
+  if (!progress || call.request.executed_in) return;
+  const LastTurns last = last_turns(call, progress->seen);
+  const auto function =
+      call.step().flow ? std::nullopt : stored_state<FunctionState>(reader_, step);
+  std::vector<std::uint32_t> singles;
+  if (function) singles = function->single_results();
+  const bool has_thrown_on_several = !singles.empty() || last.results_at_throw > 1U;
+  const bool has_had_all = last.has_ended && singles.empty();
+  if (singles.empty() && last.results_at_throw == 1U) singles.push_back(progress->seen + 1);
+  const bool has_had_first = !singles.empty() && (last.has_ended || last.results_at_throw);
+  for (const std::uint32_t number : singles) {
+    const auto child = reader_.settled_children(step.job, step.step, number - 1, 1).at(0);
+    if (!has_had_first || number != singles.front() || !shows_its_events(child)) {
+      add_body(child.job);
     }
-  };
-  static_cast<void>(engine::fold(*loaded, note));
-  std::uint32_t seen = progress->seen;
-  if (throws_since && threw_on_next_result(reader_, step, seen, *throws_since)) ++seen;
-  add_children(step, seen, has_ended);
+  }
+  add_children(step, progress->seen + static_cast<std::uint32_t>(singles.size()), has_had_all);
+  if (has_thrown_on_several && !has_had_first && !last.has_ended && !empty() && call.warn) {
+    call.warn(
+        "the function threw after several new results, and it is not known which of them it "
+        "saw, so their events are available again; if one is malformed, the next job that "
+        "waits for it will throw too");
+  }
 }
 
 void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded) {

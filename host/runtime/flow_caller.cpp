@@ -75,7 +75,13 @@ engine::Outcome FlowCaller::run(const engine::CallRequest& request, plugin::Call
   const auto warn = [&ports](const std::string& line) { ports.log(STEPD_LOG_WARNING, line, {}); };
   while (true) {
     try {
-      return flow::run_phase({.request = request, .reader = reader_, .limits = limits_, .now = clock_.now().wall, .stop = stop, .awaits_undo = awaits_undo, .warn = warn});
+      return flow::run_phase({.request = request,
+                              .reader = reader_,
+                              .limits = limits_,
+                              .now = clock_.now().wall,
+                              .stop = stop,
+                              .awaits_undo = awaits_undo,
+                              .warn = warn});
     } catch (const storage::StoreError& error) {
       const bool is_away = error.kind == storage::StoreError::Kind::away;
       if (!is_away || !wait_for_database(stop)) return flow::unreadable_records(error);

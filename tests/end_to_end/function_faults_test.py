@@ -4,8 +4,10 @@
 import json
 import sys
 
-from case import case, main, require, require_in, shown, step, submit, wait_for
+from case import (Daemon, case, main, require, require_in, shown, step, submit, wait_for,
+                  wait_for_state, wait_for_step)
 from functions_test import FLOW, FUNCTION, PLUGINS, REASON, STEPS, Shop, operation
+from raw_worker import Message
 from raw_worker_support import LEASE, SOON, join, require_fields
 
 
@@ -95,6 +97,71 @@ def _(daemon):
     shop.ends("failed")
     shop.job = submit(daemon, {"steps": waits[:1]})
     shop.ends("succeeded")
+
+
+def throw(shop: Shop, call: Message, pause_ms: int = 1) -> None:
+    shop.flow.answer(call, "retry", code="exception", after_ms=pause_ms)
+
+
+def turn_with_three_events(shop: Shop) -> Message:
+    """The events arrive in the order c, b, a, but their waits settle in the order a, b, c."""
+    for key in "cba":
+        shop.daemon.stepctl("event", "send", key, "--data", '"old"')
+    shop.job = submit(shop.daemon, {"steps": [step("order", FUNCTION)]})
+    call = shop.turn()
+    for count, key in enumerate("abc", 1):
+        shop.go_on(call, event(key), more=True)
+        call = shop.turn()
+        wait_for("the wait settles",
+                 lambda count=count: shown(shop.daemon, shop.job)["children"]["settled"] == count)
+    shop.go_on(call)
+    return shop.turn(*((number, "succeeded") for number in (2, 1, 0)))
+
+
+def throw_and_cancel(shop: Shop, call: Message) -> None:
+    throw(shop, call, 3_600_000)
+    wait_for_step(shop.daemon, shop.job, "order", "retrying")
+    shop.daemon.stepctl("job", "cancel", shop.job)
+    shop.ends("cancelled")
+
+
+def take_returned_events(daemon: Daemon) -> str:
+    """Returns the keys whose events are available, and leaves none."""
+    waits = [step(key, "wait.event", {"key": key, "timeout": "1ms", "on_timeout": "go_on"})
+             for key in "abc"]
+    job = wait_for_state(daemon, submit(daemon, {"steps": waits}), "succeeded")
+    return "".join(each["id"] for each in job["steps"] if each["output"].get("data") == "old")
+
+
+@case("E12 H2: after a throw results come singly and only unseen events return", PLUGINS)
+def _(daemon):
+    shop = Shop(daemon)
+    for ending in "cancelled", "failed", "succeeded":
+        call = turn_with_three_events(shop)
+        together = call["workflow"]["results"]
+        throw(shop, call)
+        shop.go_on(shop.turn())
+        shop.go_on(shop.turn((2, "succeeded")))
+        throw(shop, shop.turn((1, "succeeded")))
+        call = shop.turn((1, "succeeded"))
+        require(shop.history(call)["results"] + call["workflow"]["results"] == together[:2], call)
+        if ending == "cancelled":
+            throw_and_cancel(shop, call)
+        else:
+            shop.flow.answer(call, ending)
+            shop.ends(ending)
+        require(take_returned_events(daemon) == "a", ending)
+        require("available again" not in log_of(shop), log_of(shop))
+
+    # The cause stays unknown after only one throw, and if the replay itself throws.
+    for throws_in_replay in False, True:
+        call = turn_with_three_events(shop)
+        if throws_in_replay:
+            throw(shop, call)
+            call = shop.turn()
+        throw_and_cancel(shop, call)
+        require(take_returned_events(daemon) == "abc", throws_in_replay)
+        require_in("their events are available again", log_of(shop))
 
 
 @case("H3 H5: a function has its memo and its arguments and answers in portions", PLUGINS)

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <iterator>
 #include <map>
+#include <numeric>
 #include <utility>
 
 #include "host/flow/flow_iteration.hpp"
@@ -78,6 +79,9 @@ text::JsonText stored_json(const FunctionState& state) {
   std::string json = opening_of(state);
   if (!state.key.empty()) json.append(R"(,"key":)").append(text::in_quotes(state.key));
   if (!state.moved.empty()) json.append(R"(,"moved":[)").append(state.moved) += ']';
+  if (state.singly_until > state.seen) {
+    json.append(R"(,"singly_until":)") += std::to_string(state.singly_until);
+  }
   state.keys.store(json);
   if (!state.patch_record.empty()) json.append(R"(,"patch_record":)") += state.patch_record;
   if (state.kept_results != 0) json.append(R"(,"kept":)") += std::to_string(state.kept_results);
@@ -129,6 +133,9 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   if (const std::string_view restore = text::child(json, "restore"); !restore.empty()) {
     state.checked_restore = engine::TimePoint(engine::Duration(stored_number(restore)));
   }
+  if (const std::string_view place = text::child(json, "singly_until"); !place.empty()) {
+    state.singly_until = static_cast<std::uint32_t>(stored_number(place));
+  }
   if (!moved.empty()) state.moved = moved.substr(1, moved.size() - 2);
   if (end.empty()) return state;
   state.end = {.output = text::JsonText(std::string(text::child(end, "output"))),
@@ -155,6 +162,16 @@ Checkpoint FunctionState::stored() const {
                                  static_cast<std::uint64_t>(kind));
   }
   return checkpoint;
+}
+
+std::vector<std::uint32_t> FunctionState::single_results() const {
+  if (singly_until <= seen) return {};
+  std::vector<std::uint32_t> numbers(singly_until - seen);
+  std::iota(numbers.begin(), numbers.end(), seen + 1);
+  for (const auto& [number, place] : places_in(*this)) {
+    if (place > seen) numbers.at(place - seen - 1) = static_cast<std::uint32_t>(number);
+  }
+  return numbers;
 }
 
 std::uint32_t operation_of(std::string_view key) {
@@ -214,7 +231,7 @@ std::string history_json(storage::Reader& reader, storage::StepOfJob step,
     for (const storage::ChildLine& child : children) {
       if (child.step != step.step) break;
       after.key = child.key;
-      if (child.number <= end.seen && places.contains(child.number)) {
+      if (places.contains(child.number)) {
         moved[child.number] = child;
       } else if (child.number != 0 && child.number <= end.seen) {
         results[child.number - 1] = result_of(reader, child, true).json;
@@ -231,7 +248,7 @@ std::string history_json(storage::Reader& reader, storage::StepOfJob step,
   for (const auto& entry : moved) {
     storage::ChildLine child = entry.second;
     const auto displaced = moved.find(places.at(child.number));
-    if (displaced == moved.end()) continue;
+    if (displaced == moved.end() || displaced->first > end.seen) continue;
     const std::optional<engine::ChildOutcome>& other = displaced->second.outcome;
     if (child.outcome && other) child.outcome->settled_at = other->settled_at;
     results[displaced->first - 1] = result_of(reader, child, true).json;

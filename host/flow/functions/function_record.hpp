@@ -53,6 +53,8 @@ struct FunctionState {
   /// The results that were not handed over by their numbers (E13), as "place,number,place,…". Each
   /// has the time of the result whose place it takes, so the function's clock does not go back.
   std::string moved{};
+  /// Up to this place, each turn gets one result (E12), and `moved` already has their order.
+  std::uint32_t singly_until = 0;
   OperationKeys keys{};
   std::string patch_record{};  // This is from `next_patch_record`.
   std::string origins{};       // A rerun from an operation has this JSON list in its turns (H12).
@@ -65,6 +67,8 @@ struct FunctionState {
   static constexpr engine::Phase phase = engine::Phase::execute;
   [[nodiscard]] static FunctionState from(const Checkpoint& checkpoint);
   [[nodiscard]] Checkpoint stored() const;
+  /// Returns the numbers of the children at the places after `seen`, up to `singly_until`.
+  [[nodiscard]] std::vector<std::uint32_t> single_results() const;
 };
 
 /// Returns the number of the operation that a child runs or undoes.

@@ -101,7 +101,7 @@ std::optional<Outcome> FunctionTurn::begin() {
     state_ = recorded_;
     // No result comes between two portions, so the history is that of one large answer.
     const std::optional<OrderedResults> order =
-        std::exchange(state_.has_more, false) ? OrderedResults{} : order_of_results();
+        std::exchange(state_.has_more, false) ? OrderedResults{} : results_of_turn();
     if (order && order->hold) {
       ended = suspend_flow(call_, recorded_.stored(), *order->hold);
       return;

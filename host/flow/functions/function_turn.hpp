@@ -43,6 +43,8 @@ class FunctionTurn {
   [[nodiscard]] std::string read_results();
   /// Absent: the results go by their numbers, because no wait competes with another operation.
   [[nodiscard]] std::optional<OrderedResults> order_of_results() const;
+  /// Does the same, but gives at most one result if the function has thrown among several.
+  [[nodiscard]] std::optional<OrderedResults> results_of_turn();
   [[nodiscard]] std::string read_results(const OrderedResults& order);
   void take(const storage::ChildLine& child, std::string& results);
 

@@ -19,7 +19,62 @@ storage::ChildLine as_cancelled(storage::ChildLine child) {
   return child;
 }
 
+void record_move(FunctionState& state, std::uint32_t place, std::uint32_t number) {
+  state.moved.append(state.moved.empty() ? "" : ",").append(std::to_string(place));
+  state.moved.append(",").append(std::to_string(number));
+}
+
+bool has_events(storage::Reader& reader, const storage::ChildLine& child) {
+  UnseenEvents events(reader);
+  events.add_body(child.job);
+  return !events.empty();
+}
+
+/// An error that the function cannot catch fails its step, also behind a result on which it throws.
+void refuse_fatal_results(const FlowCall& call, const FunctionState& state) {
+  for (const storage::ChildLine& child : untaken_results(call, state)) {
+    const auto open = state.open.find(operation_of(child.key));
+    const bool is_discarded = open != state.open.end() && open->second == OpenOperation::discarded;
+    if (const auto fatal = result_of(call.reader, child, is_discarded).fatal) {
+      throw TurnRefused({.kind = engine::OutcomeKind::failed, .error = *fatal});
+    }
+  }
+}
+
+OrderedResults next_single_result(const FlowCall& call, const FunctionState& state) {
+  const storage::ChildLine displaced = StepChildren(call).settled(state.seen, 1).at(0);
+  const auto at = displaced.outcome ? displaced.outcome->settled_at : std::nullopt;
+  return {.numbers = {state.single_results().front()}, .times = {at.value_or(engine::TimePoint{})}};
+}
+
 }  // namespace
+
+/// An answer does not say on which result the function has thrown, but a rollback must know which
+/// events it has seen (E12). So the results then come one in each turn, in their usual order. A
+/// turn without results first records that order, and shows that the replay itself does not throw.
+std::optional<OrderedResults> FunctionTurn::results_of_turn() {
+  const bool is_retry = call_.request.attempt > 1;
+  if (state_.singly_until > state_.seen) {
+    if (is_retry) refuse_fatal_results(call_, state_);
+    return next_single_result(call_, state_);
+  }
+  std::optional<OrderedResults> order = order_of_results();
+  if (!is_retry || state_.open.size() < 2) return order;
+  const std::vector<storage::ChildLine> untaken = untaken_results(call_, state_);
+  const auto count = static_cast<std::uint32_t>(order ? order->numbers.size() : untaken.size());
+  const auto holds_event = [this](const auto& child) { return has_events(call_.reader, child); };
+  if (count < 2 || std::ranges::none_of(untaken, holds_event)) return order;
+  const std::optional<std::size_t> at_throw = last_turns(call_, state_.seen).results_at_throw;
+  if (!at_throw) return order;
+  refuse_fatal_results(call_, state_);
+  state_.singly_until = state_.seen + count;
+  for (std::uint32_t at = 0; order && at < count; ++at) {
+    const std::uint32_t place = state_.seen + at + 1;
+    if (order->numbers[at] != place) record_move(state_, place, order->numbers[at]);
+  }
+  // If the other results came after the throw, a recorded turn would erase what the journal knows.
+  return at_throw == 1U ? next_single_result(call_, state_) : OrderedResults{};
+}
 
 /// An open operation has at most one child that has not been seen. If some are left unread, the
 /// next wait ends at once.
@@ -61,8 +116,7 @@ std::string FunctionTurn::read_results(const OrderedResults& order) {
        ++at) {
     storage::ChildLine child = StepChildren(call_).settled(order.numbers[at] - 1, 1).at(0);
     if (const std::uint32_t place = state_.seen + 1; place != child.number && child.outcome) {
-      state_.moved.append(state_.moved.empty() ? "" : ",").append(std::to_string(place));
-      state_.moved.append(",").append(std::to_string(child.number));
+      if (place > state_.singly_until) record_move(state_, place, child.number);
       child.number = place;
       child.outcome->settled_at = order.times[at];
     }
