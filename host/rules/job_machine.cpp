@@ -4,6 +4,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/model/damage.hpp"
+#include "host/rules/lost_process.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -82,6 +83,7 @@ struct Decide {
         if (entry.effect == Effect::none && !only_reads(job, step)) entry.effect = Effect::possible;
         entry.in_doubt = true;
         note_unanswered(entry, job, {.kind = OutcomeKind::lost}, rules.now);
+        note_lost_process(entry, job, {.kind = OutcomeKind::lost}, rules);
         entry.resuming = false;
       }
       entries.push_back(std::move(entry));

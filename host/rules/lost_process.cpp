@@ -30,13 +30,22 @@ bool has_lost_process(const Outcome& outcome) {
          outcome.kind == OutcomeKind::interrupted || outcome.is_suspect;
 }
 
+/// A call that obeys its timeout or heartbeat timeout hangs up on its request.
+bool was_cut_short(const StepState& step, const Outcome& outcome) {
+  if (outcome.kind == OutcomeKind::timed_out) return true;
+  const auto* stopping = std::get_if<Stopping>(&step.condition);
+  if (stopping == nullptr || outcome.no_effect) return false;
+  return (stopping->cause == StopCause::timed_out || stopping->cause == StopCause::silent) &&
+         (outcome.kind == OutcomeKind::cancelled || outcome.kind == OutcomeKind::retry ||
+          outcome.kind == OutcomeKind::effect_unknown);
+}
+
 bool is_users_saga_step(const JobState& job, StepIndex step, const Catalogue& catalogue) {
   const StepTypeSnapshot& type = known_snapshot(job, step);
   if (type.kind != StepKind::saga || type.is_function || is_run_by_host(job, step)) return false;
-  // A type that the catalogue lacks may belong to a step server, which is a connector.
-  const std::string& name = job.definition->steps[step].type;
-  const bool is_known = is_pool_build(job.steps[step].module) || catalogue.find(name) != nullptr;
-  return is_known && !catalogue.connectors.contains(name) && !only_reads(job, step);
+  const bool is_connector = job.steps[step].request_timeout != Duration{} ||
+                            catalogue.connectors.contains(job.definition->steps[step].type);
+  return !is_connector && !only_reads(job, step);
 }
 
 }  // namespace
@@ -44,20 +53,15 @@ bool is_users_saga_step(const JobState& job, StepIndex step, const Catalogue& ca
 void note_lost_process(StepMoved& entry, const JobState& job, const Outcome& outcome,
                        const Rulebook& rules) {
   const StepState& step = job.steps[entry.step];
-  if (step.phase != Phase::execute) return;
-  const Unanswered without_wait{.of_execute = true, .is_waited_out = true};
-  if (outcome.kind == OutcomeKind::succeeded) {
-    if (entry.unanswered == without_wait) entry.unanswered.reset();
-    return;
-  }
+  if (step.phase != Phase::execute || outcome.kind == OutcomeKind::succeeded) return;
   const bool was_killed = was_killed_while_stopping(step, outcome);
-  if (!was_killed && !has_lost_process(outcome)) return;
+  if (!was_killed && !has_lost_process(outcome) && !was_cut_short(step, outcome)) return;
   if (!is_users_saga_step(job, entry.step, rules.catalogue)) return;
   if (was_killed) {
     entry.unanswered =
         Unanswered{.due = {rules.now + wait_after_kill, wait_after_kill}, .of_execute = true};
   } else if (!entry.unanswered) {
-    entry.unanswered = without_wait;
+    entry.unanswered = Unanswered{.of_execute = true, .is_waited_out = true};
   }
 }
 

@@ -156,7 +156,8 @@ std::optional<StepMoved> before_next_request(const JobState& job, StepIndex step
   const bool is_next = std::holds_alternative<Ready>(state.condition);
   if (!is_next && !job.progress.to_undo.contains(step)) return std::nullopt;
   StepMoved entry = moved(job, step, state.condition);
-  if (state.unanswered) {
+  // A doubt without a time may have been noted before the catalogue had the step's connector.
+  if (state.unanswered && state.unanswered->due != Due{}) {
     const bool undoes = job.backward || cleans_up(*job.definition);
     if (!is_next || !undoes || !suspend_if_unanswered(entry)) return std::nullopt;
     return entry;

@@ -124,6 +124,16 @@ def _(daemon):
     for undone in wait_for_state(daemon, job, "cancelled")["steps"]:
         require(undone["compensated_in_doubt"], undone)
 
+    # The pause keeps the next daemon from repeating the call.
+    job = submit(daemon, {"steps": [failing_step("block")]})
+    wait_for("the call blocks", lambda: "blocks" in daemon.stepctl("job", "logs", job).stdout)
+    daemon.stepctl("job", "pause", job)
+    daemon.kill()
+    daemon.start()
+    daemon.stepctl("job", "cancel", job)
+    undone = wait_for_state(daemon, job, "cancelled")["steps"][0]
+    require(undone["compensated_in_doubt"], undone)
+
 
 @case("J14: a setting turns automatic rollback off", (), "plugins_auto_rollback = false")
 def _(daemon):

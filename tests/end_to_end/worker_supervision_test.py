@@ -2,6 +2,7 @@
 """What the daemon does for supervised workers: blame, capacity, and calls across a restart."""
 
 import contextlib
+import itertools
 import json
 import signal
 import socket
@@ -113,6 +114,7 @@ def _(daemon):
 
     worker.answer(times_out(), "suspect")
     alone = worker.take("call")
+    require_in("the call has timed out", printed(daemon, "logs", alone))
     # The isolated call has no process yet, so a later call times out first.
     worker.answer(times_out(), "cancelled")
     worker.send("started", call=alone["call"])
@@ -135,7 +137,57 @@ def _(daemon):
     undo = worker.take("call")
     require_fields(undo, phase="compensate", isolated=None)
     worker.answer(undo)
-    wait_for_state(daemon, call["job"], "cancelled")
+    require_fields(wait_for_state(daemon, call["job"], "cancelled")["steps"][0],
+                   compensated_in_doubt=True)
+
+
+@case("C8: a worker's step or operation is compensated in doubt if its call was cut short", ())
+def _(daemon):
+    daemon.start()
+    worker = join(daemon, {**SAGA, "shop.plain": SOON, **FUNCTION})
+
+    def require_doubt(job, expected=True):
+        worker.answer(worker.take("call"))
+        wait_for_state(daemon, job, "compensated")
+        why = daemon.ask("GET", f"/v1/jobs/{job}/why")[1]
+        require(("compensated_in_doubt" in why) == expected, why)
+
+    def start_operation(**options):
+        job = submit(daemon, {"workflow": "shop.order"})
+        operation = {"name": "it", "digest": "d", "step": TYPE, "args": {}, **options}
+        worker.answer(worker.take("call"), "suspended", workflow={"start": [operation]})
+        return job
+
+    once = {"retry": {"attempts_max": 1}}
+    for limit, outcome in itertools.product(("timeout", "heartbeat"),
+                                            ("cancelled", "killed", "lost", "failed")):
+        call = called(daemon, worker, **once, **{limit: "50ms"})
+        while worker.take("stop")["call"] != call["call"]:
+            pass  # An earlier undo has passed the same limit.
+        worker.answer(call, outcome)
+        require_doubt(call["job"], outcome != "failed")
+    call = called(daemon, worker, "shop.plain", **once, compensate={"step": "shop.plain"})
+    require_fields(call, has_compensation=True)
+    worker.answer(call, "crashed")
+    require_doubt(call["job"])
+
+    # The first request may outlast both a successful attempt and the undo.
+    for outcome in "lost", "interrupted", "crashed", "retry":
+        job = start_operation()
+        worker.answer(call := worker.take("call"), outcome)
+        require_fields(call, has_compensation=None)
+        worker.answer(worker.take("call"))
+        worker.answer(worker.take("call"), "failed")
+        require_doubt(job, outcome != "retry")
+    job = start_operation(**once, timeout="50ms")
+    call = worker.take("call")
+    while worker.take("stop")["call"] != call["call"]:
+        pass
+    worker.answer(call, "lost")
+    worker.answer(worker.take("call"))
+    worker.answer(worker.take("call"), "failed")
+    wait_for_state(daemon, job, "compensated")
+    require_in("compensated in doubt", daemon.stepctl("job", "why", job).stdout)
 
 
 @case("U11: a blocked worker gets no calls and turns do not wait for steps", ())

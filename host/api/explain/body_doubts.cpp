@@ -16,11 +16,14 @@ class DoubtSearch {
 
   std::vector<engine::Reason> below(const engine::JobState& job) {
     std::vector<engine::Reason> reasons;
-    for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+    for (auto step = static_cast<engine::StepIndex>(job.steps.size()); step-- != 0;) {
       const engine::ChildrenState& children = job.steps[step].children;
-      if (children.unsuccessful == 0 || !engine::has_bodies(job, step)) continue;
-      for (std::uint32_t number = children.settled; number != 0 && reads_left_ != 0; --number) {
-        --reads_left_;
+      // The undo of a body counts as a successful child.
+      const bool is_undone = job.steps[step].phase == engine::Phase::compensate;
+      if ((children.unsuccessful == 0 && !is_undone) || !engine::has_bodies(job, step)) continue;
+      std::size_t& reads_left = children.unsuccessful != 0 ? reads_left_ : undo_reads_left_;
+      for (std::uint32_t number = children.settled; number != 0 && reads_left != 0; --number) {
+        --reads_left;
         const auto child = reader_.settled_children(job.id, step, number - 1, 1);
         if (child.empty()) continue;
         for (engine::Reason& reason : inside(child.front())) {
@@ -51,6 +54,7 @@ class DoubtSearch {
 
   storage::Reader& reader_;
   std::size_t reads_left_ = 100;
+  std::size_t undo_reads_left_ = 100;  // A long undone loop must not hide a failed body.
 };
 
 }  // namespace
