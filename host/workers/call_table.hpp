@@ -41,7 +41,7 @@ struct Call {
   std::uint32_t permille = 0;  // This is its last progress.
   bool has_overrun = false;
   std::optional<engine::Error> over_budget{};
-  std::optional<engine::Error> fault{};  // It parks the step, whatever the result says.
+  std::optional<engine::Error> fault{};  // It parks the step, unless its process has died.
   Checkpoints checkpoints{};
   std::shared_ptr<flow::FunctionTurn> turn{};  // See PreparedCall.
   bool reads_history = false;                  // A task uses the turn.
