@@ -355,6 +355,15 @@ const tests = {
     assert.equal(keys.size, 3);
   },
 
+  async "failEach fails an operation whose id differs in each run"() {
+    const named = functionOf((flow) => flow.run(echo, {}, { id: flow.uuid() }));
+    const failures = [];
+    for await (const { injected, operations: [only] } of kitOf().failEach(named)) {
+      failures.push([only.state, only.name === injected, only.name.includes("#")]);
+    }
+    assert.deepEqual(failures, [["failed", true, false]]);
+  },
+
   async "failEach leaves out a run that only waits because its timer has failed"() {
     const raced = functionOf((flow) => flow.first(flow.event("never"), flow.sleep("1h")));
     for await (const { injected } of kitOf().failEach(raced)) assert.equal(injected, "wait.event#1");

@@ -222,11 +222,17 @@ class FunctionRun {
     const child = this.#childOf(operation, name);
     this.#children.push(child);
     this.#history.operations.push({ name, digest, discarded: false });
-    world.report.operations.push(child.report);
+    // An id that is made from `flow.uuid()` or a key differs in each run, so its place counts.
+    const { setup, report } = world;
+    if (setup.injected && setup.plainNames?.[report.operations.length] === setup.injected
+      && !setup.plainNames.includes(child.report.name)) {
+      setup.injected = child.report.name;
+    }
+    report.operations.push(child.report);
     const withinMs = child.body.within ? millisecondsOf(child.body.within) : Infinity;
     this.#later(child, withinMs, () => this.#timeOut(child));
     if (withinMs === 0) return;
-    const { injected, delays } = world.setup;
+    const { injected, delays } = setup;
     const delay = delays.get(child.report.name) ?? delays.get(type) ?? 0;
     // An event that has arrived already goes before the other operations of this turn.
     if (type === "wait.event" && !delay && !world.entry(type) && injected !== child.report.name) {

@@ -118,9 +118,10 @@ class WorkflowKit {
     const { report, root, problem } = await simulate(workflow, args, this.#setup);
     if (!report) throw new Error(problem);
     await root.rollBack(); // The first run only finds the operations, and must leave nothing.
+    const setup = { ...this.#setup, plainNames: report.operations.map(({ name }) => name) };
     for (const { name, type } of report.operations) {
       if (type === SUBMIT || /(^|\/)deferred /.test(name)) continue;
-      const failure = await simulate(workflow, args, { ...this.#setup, injected: name });
+      const failure = await simulate(workflow, args, { ...setup, injected: name });
       // Without its timer, `first(event, sleep)` never ends. But stepd never fails a timer.
       if (failure.report) yield failure.report;
       else if (!WAITS.includes(type)) throw new Error(failure.problem);

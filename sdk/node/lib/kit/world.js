@@ -12,7 +12,7 @@ const { exactCopyOf } = require("./replays.js");
 
 /**
  * @typedef {import("../../types/testing.js").KitOptions & { worker?: Registry, injected?: string,
- *   stubs: Map<string, Entry["step"]>, delays: Map<string, number>,
+ *   stubs: Map<string, Entry["step"]>, delays: Map<string, number>, plainNames?: string[],
  *   events: { key: string, data: unknown, afterMs: number }[] }} Setup
  */
 /** @typedef {import("../../types/testing.js").WorkflowRun} Report */
