@@ -93,6 +93,19 @@ def _(daemon):
     open_dump(daemon, 9)
 
 
+@case("D7: a dump of PostgreSQL schema 10 opens whole after --moved and goes on", **WITH)
+def _(daemon):
+    open_dump(daemon, 10)
+
+
+@case("H2: functions that release 1.1.0 began on PostgreSQL end with their keys",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        functions.require_same_end(daemon, "500ab4fb", functions.LANGUAGES, cluster.server,
+                                   released_sdks=True)
+
+
 @case("A11: loops and catches and rollbacks that 16cae557 began on PostgreSQL end with their keys",
       flows.PLUGINS, flows.CONFIG)
 def _(daemon):

@@ -147,6 +147,11 @@ def _(daemon):
     functions.require_same_end(daemon, "4543852f", ["node"], released_sdks=True)
 
 
+@case("H2: functions that release 1.1.0 began end with their keys", functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "500ab4fb", functions.LANGUAGES, released_sdks=True)
+
+
 def rebuild_under_a_waiting_job(daemon, file):
     """Leaves the daemon stopped, and other bytes of the same version in the file."""
     daemon.start()
