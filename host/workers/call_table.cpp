@@ -203,11 +203,15 @@ void CallTable::stop(Call& call, StopCause cause) {
 }
 
 const Call* CallTable::check_times(Session& session) {
+  // A supervisor needs time to kill a process and report its calls, however short its limit is.
+  const engine::Duration kill_time =
+      std::chrono::seconds(session.hello.isolated_slots != 0 ? 10 : 0);
+  const engine::Duration limit = session.hello.stop_limit;
   const Call* stubborn = nullptr;
   for (const auto& [number, call] : session.calls) {
     if (!call->stopped_at) check_overrun(*call);
     const engine::Duration ignored_for = now_.steady - call->stopped_at.value_or(now_.steady);
-    if (ignored_for > 2 * session.hello.stop_limit) stubborn = call;
+    if (ignored_for > limit + std::max(limit, kill_time)) stubborn = call;
   }
   return stubborn;
 }

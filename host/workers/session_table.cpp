@@ -380,11 +380,11 @@ void SessionTable::check_times(Session& session) {
   if (silence >= settings_.lease / 2 && !std::exchange(session.is_silent, true)) note_change();
   const Call* stubborn = calls_.check_times(session);
   if (stubborn == nullptr) return;
-  end(session,
-      {"session_ended", "a call of " + stubborn->request->type + " in job " +
-                            engine::to_text(stubborn->request->id.job) + " has ignored stop for " +
-                            in_milliseconds(2 * session.hello.stop_limit) +
-                            "; make the step check for cancellation"});
+  end(session, {"session_ended", "a call of " + stubborn->request->type + " in job " +
+                                     engine::to_text(stubborn->request->id.job) +
+                                     " has ignored stop for over " +
+                                     in_milliseconds(2 * session.hello.stop_limit) +
+                                     "; make the step check for cancellation"});
 }
 
 std::vector<std::pair<std::string, std::function<bool()>>> SessionTable::tokens() const {

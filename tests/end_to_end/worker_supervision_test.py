@@ -102,6 +102,23 @@ def _(daemon):
                    park_reason="crashes", attempts=4)
 
 
+@case("U5: a supervisor with a short stop limit keeps its session while it kills a process", ())
+def _(daemon):
+    daemon.start()
+    worker = join(daemon, {TYPE: {"timeout_ms": 50}}, isolated_slots=1, stop_limit_ms=1)
+
+    calls = []
+    for _ in range(3):  # Each timeout shows that the earlier calls are far beyond the limit.
+        calls.append(called(daemon, worker, retry={"attempts_max": 1}))
+        worker.take("stop")
+
+    for call in calls:
+        worker.answer(call, "killed", message="the supervisor has killed it")
+    for call in calls:
+        wait_for_state(daemon, call["job"], "failed")
+        require_in("the supervisor has killed it", printed(daemon, "logs", call))
+
+
 @case("U5 U10: a shared timeout uses no attempt and a kill keeps its cause", ())
 def _(daemon):
     daemon.start()
