@@ -121,7 +121,7 @@ void check_posting(const http::WebhookDefinition& webhook, const http::Head& hea
   require(stored.has_value(), "only valid JSON is stored");
   const auto sent = reference_json(body);
   // Boost.JSON reads 0E444 as NaN, which equals nothing, so equal texts count too.
-  require(!sent || sent == stored || serialize(*sent) == serialize(*stored),
+  require(!sent || sent == stored || (stored && serialize(*sent) == serialize(*stored)),
           "the stored body has the value that was sent");
 } catch (const http::Refusal& refusal) {
   require(refusal.problem.status == 400 || refusal.problem.status == 422,
