@@ -141,9 +141,12 @@ void require_rights(const Connection& connection, const SchemaFacts& schema, con
                                 denied->get<std::string>(2) + ": all hosts use the same role");
 }
 
+/// The server's clock may be behind those that made the jobs' ids, which hold milliseconds above
+/// their lowest 21 bits.
 std::string update_restored_at() {
-  return std::string("UPDATE store SET timeline = current_timeline(), restored_at = ") +
-         database_now;
+  return std::string("UPDATE store SET timeline = current_timeline(), restored_at = greatest(") +
+         database_now +
+         ", (SELECT (highest_id >> 21) * 1000 FROM commit_log ORDER BY number DESC LIMIT 1))";
 }
 
 }  // namespace

@@ -17,9 +17,12 @@ constexpr std::string_view select_mark = "SELECT born FROM host";
 
 constexpr std::string_view update_mark = "UPDATE host SET born = ?";
 
-// The Unix epoch is the Julian day 2440587.5, and SQLite's clock has whole milliseconds.
+// The Unix epoch is the Julian day 2440587.5, and SQLite's clock has whole milliseconds. That clock
+// may be behind the one that made the jobs' ids, which hold milliseconds above their lowest 21
+// bits.
 constexpr const char* update_restored_at = R"sql(
-UPDATE host SET restored_at = round((julianday('now') - 2440587.5) * 86400000) * 1000)sql";
+UPDATE host SET restored_at = 1000 * max(round((julianday('now') - 2440587.5) * 86400000),
+                                         coalesce((SELECT max(id) FROM job), 0) >> 21))sql";
 
 constexpr const char* count_unsettled = R"sql(
 SELECT sum(jobs) + (SELECT coalesce(sum(letters), 0) FROM bundle) FROM word WHERE code < 7)sql";

@@ -160,6 +160,17 @@ TEST_CASE("N10: a store is migrated only when no older host runs", "[postgres]")
   CHECK_THAT(message_of([&] { return older.commit(epoch, {}, {}, {}); }), Contains("buried"));
 }
 
+TEST_CASE("H10: a restore is recorded after the newest job although the server's clock is behind",
+          "[postgres]") {
+  const std::string url = new_schema_url();
+  const TimePoint future = std::chrono::sys_days(std::chrono::year(2100) / 1 / 1);
+  JoinedHost(url).submit({claimed_job(stepd::engine::first_id_from(future).value)});
+
+  const PostgresStore moved(url, {.is_moved = true, .needs_fsync = false});
+
+  CHECK(JoinedHost(url).store.restored_at() == future);
+}
+
 TEST_CASE("D7: a copy of the database with unsettled jobs is refused until it is declared moved",
           "[postgres]") {
   const std::string original = postgres_server().url("original");

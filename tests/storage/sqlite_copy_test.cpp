@@ -39,6 +39,18 @@ std::filesystem::path copy_of(const std::filesystem::path& original) {
 
 }  // namespace
 
+TEST_CASE("H10: a restore is recorded after the newest job although the clock is behind") {
+  const TemporaryFolder folder;
+  const TimePoint future = std::chrono::sys_days(std::chrono::year(2100) / 1 / 1);
+  {
+    SqliteStore store{folder.path(), quick_start};
+    submit(store, store.acquire(), {job(stepd::engine::first_id_from(future).value)});
+    CHECK(store.restored_at() == TimePoint{});
+  }
+
+  CHECK(SqliteStore(folder.path(), moved).restored_at() == future);
+}
+
 TEST_CASE("D7: a copy with unsettled jobs is refused until it is said to be the only one",
           "[storage]") {
   const TemporaryFolder folder;
