@@ -437,6 +437,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
     request.timeout = 2 * state.request_timeout + std::chrono::minutes(1);
   }
   request.executed_in = undone;
+  request.may_overtake = state.unanswered && begins_phase_in_doubt(state);
   if (definition.enclosure) request.outermost = definition.enclosure->outermost;
   if (const auto& own = definition.enclosure) request.is_typed = own->turn && own->turn->is_typed;
   request.key_root = definition.key_root;
@@ -454,9 +455,8 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
     return request;
   }
   for (const Timeout& each : state.timeouts) request.timeouts.push_back(each.name);
-  for (const SecretUse& use : definition.secrets) {
-    if (use.step == step) request.secrets.push_back(use);
-  }
+  const auto is_own = [step](const SecretUse& use) { return use.step == step; };
+  std::ranges::copy_if(definition.secrets, std::back_inserter(request.secrets), is_own);
   return request;
 }
 

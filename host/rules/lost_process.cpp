@@ -30,14 +30,16 @@ bool has_lost_process(const Outcome& outcome) {
          outcome.kind == OutcomeKind::interrupted || outcome.is_suspect;
 }
 
-/// A call that obeys its timeout or heartbeat timeout hangs up on its request.
+/// A call that obeys its timeout or heartbeat timeout hangs up on its request. One that reports an
+/// unknown effect has got no answer either.
 bool was_cut_short(const StepState& step, const Outcome& outcome) {
-  if (outcome.kind == OutcomeKind::timed_out) return true;
+  if (outcome.kind == OutcomeKind::timed_out || outcome.kind == OutcomeKind::effect_unknown) {
+    return true;
+  }
   const auto* stopping = std::get_if<Stopping>(&step.condition);
   if (stopping == nullptr || outcome.no_effect) return false;
   return (stopping->cause == StopCause::timed_out || stopping->cause == StopCause::silent) &&
-         (outcome.kind == OutcomeKind::cancelled || outcome.kind == OutcomeKind::retry ||
-          outcome.kind == OutcomeKind::effect_unknown);
+         (outcome.kind == OutcomeKind::cancelled || outcome.kind == OutcomeKind::retry);
 }
 
 bool is_users_saga_step(const JobState& job, StepIndex step, const Catalogue& catalogue) {

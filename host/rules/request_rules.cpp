@@ -84,6 +84,13 @@ std::vector<RunningRequest> running_requests(const JobState& job) {
   return requests;
 }
 
+/// The step is not undone because its probe has found no effect, but a request may still have one.
+bool is_abandoned_in_doubt(const StepState& step) {
+  return step.unanswered && step.unanswered->of_execute && step.effect == Effect::none &&
+         std::holds_alternative<Abandoned>(step.condition) &&
+         step.earlier[static_cast<std::size_t>(Phase::probe)].calls != 0;
+}
+
 }  // namespace
 
 Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
@@ -247,6 +254,11 @@ bool is_compensated_in_doubt(const StepState& step) {
          step.calls != 0 && !std::holds_alternative<Left>(step.condition);
 }
 
+bool begins_phase_in_doubt(const StepState& step) {
+  return step.unanswered && step.unanswered->of_execute && step.phase != Phase::execute &&
+         (step.calls == 1 || (step.in_doubt && step.attempts == 0));
+}
+
 std::optional<Reason> reason_of_request(const JobState& job, StepIndex step) {
   const StepState& state = job.steps[step];
   const std::string& id = job.definition->steps[step].id;
@@ -273,6 +285,12 @@ void add_compensations_in_doubt(std::vector<Reason>& reasons, const JobState& jo
   constexpr std::size_t named_max = 20;
   const std::size_t end = reasons.size() + named_max;
   for (StepIndex step = 0; step < job.steps.size() && reasons.size() < end; ++step) {
+    if (is_abandoned_in_doubt(job.steps[step])) {
+      reasons.push_back({.step = job.definition->steps[step].id,
+                         .code = "abandoned_in_doubt",
+                         .message = "abandoned in doubt: a request was never answered; check that "
+                                    "the service has not carried it out after the probe"});
+    }
     if (!is_compensated_in_doubt(job.steps[step])) continue;
     reasons.push_back({.step = job.definition->steps[step].id,
                        .code = "compensated_in_doubt",

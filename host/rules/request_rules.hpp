@@ -65,10 +65,14 @@ void add_awaited_requests(std::vector<Reason>& reasons, const JobState& job);
 /// The step's compensation has begun although a request of its execute was never answered.
 [[nodiscard]] bool is_compensated_in_doubt(const StepState& step);
 
+/// The step's present call begins its compensation or probe after such a request, or repeats a call
+/// whose log may be lost.
+[[nodiscard]] bool begins_phase_in_doubt(const StepState& step);
+
 /// Explains an active step that waits for the answer to a request, or waits one out.
 [[nodiscard]] std::optional<Reason> reason_of_request(const JobState& job, StepIndex step);
 
-/// Adds a reason for each of the first steps that are compensated in doubt.
+/// Adds a reason for each of the first steps that are compensated or abandoned in doubt.
 void add_compensations_in_doubt(std::vector<Reason>& reasons, const JobState& job);
 
 /// Says what helps if only its doubt keeps a `catch` from taking a parked step's error (F6).

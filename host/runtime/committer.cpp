@@ -23,6 +23,18 @@ constexpr std::size_t mailbox_capacity = 1024;
 constexpr std::chrono::milliseconds reconnect_after{100};
 constexpr std::chrono::seconds interrupt_after{2};  // at the end, without progress
 
+/// A job's log includes those of its bodies, so it shows their doubts at any depth and number (C8).
+void log_doubts(JobLogs& logs, const std::vector<engine::BoxedCall>& starts) {
+  for (const engine::BoxedCall& call : starts) {
+    if (!call->may_overtake) continue;
+    logs.add({*call,
+              STEPD_LOG_WARNING,
+              "in doubt: a request of this step was never answered; check that the service does "
+              "not carry it out after this call",
+              {}});
+  }
+}
+
 }  // namespace
 
 engine::Duration expiry_interval(const Retention& retention) {
@@ -253,6 +265,7 @@ void Committer::carry_out(Consequences consequences) {
                 std::back_inserter(mail.events));
     });
   }
+  if (at_.job_logs != nullptr) log_doubts(*at_.job_logs, consequences.starts);
   flow::add_step_records(at_.store, consequences.starts);
   if (!consequences.starts.empty()) at_.runner.start(std::move(consequences.starts));
   for (const auto& stop : consequences.stops) at_.runner.stop(stop.call, stop.cause);
