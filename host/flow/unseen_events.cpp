@@ -7,7 +7,9 @@
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/states.hpp"
 #include "host/model/codec.hpp"
+#include "host/rules/step_bodies.hpp"
 #include "host/rules/wait_rules.hpp"
+#include "host/text/json_cursor.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::flow {
@@ -70,9 +72,14 @@ std::vector<bool> steps_acted_on(const engine::JobState& job) {
   return acted_on;
 }
 
+/// A malformed event may also cause a bug of another kind, such as an invalid operation or a crash.
 bool has_thrown(const engine::CallEnded& turn) {
-  return turn.outcome == engine::OutcomeKind::retry &&
-         (turn.error.code == "exception" || turn.error.code == "workflow_bug");
+  if (turn.outcome == engine::OutcomeKind::crashed ||
+      turn.outcome == engine::OutcomeKind::timed_out) {
+    return true;
+  }
+  return turn.outcome == engine::OutcomeKind::retry && turn.error.code != "host_trouble" &&
+         !engine::is_workflow_changed(turn.outcome, turn.error);
 }
 
 /// A function that is given this result sees the events in it.
@@ -80,33 +87,83 @@ bool shows_its_events(const storage::ChildLine& child) {
   return !child.discarded && child.outcome && child.outcome->word == engine::JobWord::succeeded;
 }
 
+/// An operation that has passed its `within` has shown its events to nobody either (H9).
+bool hides_its_events(const storage::ChildLine& child) {
+  return child.discarded || (!child.operation.empty() && child.outcome &&
+                             child.outcome->error.code == engine::timed_out_code);
+}
+
+/// Returns the settled operations whose events no recorded turn has seen or returned.
+std::vector<storage::ChildLine> untaken_operations(storage::Reader& reader, storage::StepOfJob step,
+                                                   const FunctionState& state,
+                                                   const LastTurns& last) {
+  std::set<std::uint32_t> operations = last.open;
+  for (const auto& open : state.open) operations.insert(open.first);
+  std::vector<storage::ChildLine> untaken;
+  for (const std::uint32_t operation : operations) {
+    auto child = reader.child(step.job, {.step = step.step, .key = std::to_string(operation)});
+    if (!child || child->number == 0) continue;
+    if (last.has_ended && !last.open.contains(operation) && !hides_its_events(*child)) continue;
+    // The turn that starts the undo of a discarded operation returns its events.
+    if (child->discarded && reader.child(step.job, {step.step, engine::name_of_undo(child->key)}))
+      continue;
+    if (child->outcome) child->outcome->output = {};
+    untaken.push_back(*std::move(child));
+  }
+  return untaken;
+}
+
+void note_turn(LastTurns& last, const engine::CallEnded& turn, bool is_function) {
+  using engine::OutcomeKind;
+  last.has_thrown = last.has_thrown || (is_function && has_thrown(turn));
+  const bool has_failed =
+      turn.outcome == OutcomeKind::refused || (is_function && turn.outcome == OutcomeKind::failed);
+  if (!has_failed && turn.outcome != OutcomeKind::succeeded) return;
+  last.has_ended = true;
+  last.open.clear();
+  if (!has_failed || turn.output.empty()) return;
+  text::JsonCursor cursor(text::child(turn.output.view(), "open_operations"));
+  for (cursor.open(); cursor.more();) last.open.insert(operation_of(cursor.take()));
+}
+
 }  // namespace
 
-LastTurns last_turns(const FlowCall& call, std::uint32_t seen) {
-  const storage::StepOfJob step{.job = call.request.id.job, .step = call.request.step_index};
-  const auto loaded = call.reader.find(step.job);
+text::JsonText output_of_failed_turn(const std::set<std::uint32_t>& open) {
+  if (open.empty()) return {};
+  std::string list;
+  for (const std::uint32_t operation : open) {
+    list.append(list.empty() ? "" : ",") += std::to_string(operation);
+  }
+  return text::JsonText(R"({"open_operations":[)" + list + "]}");
+}
+
+LastTurns last_turns(storage::Reader& reader, storage::StepOfJob step) {
+  using engine::OutcomeKind;
+  const auto loaded = reader.find(step.job);
   if (!loaded) return {};
-  bool has_ended = false;
-  std::optional<engine::TimePoint> throws_since;
+  LastTurns last;
+  bool compensates = false;
   const auto note = [&](const engine::JobState& job, const engine::JournalRow& row) {
+    const bool is_function = !job.definition->steps[step.step].flow;
     for (const engine::Entry& entry : row.entries) {
+      const auto* start = std::get_if<engine::CallStarted>(&entry);
+      if (start != nullptr && start->step == step.step) {
+        compensates = start->phase == engine::Phase::compensate;
+      }
       const auto* turn = std::get_if<engine::CallEnded>(&entry);
       if (turn == nullptr || turn->step != step.step) continue;
-      if (turn->outcome == engine::OutcomeKind::suspended && !job.backward) throws_since.reset();
-      if (!throws_since && !call.step().flow && has_thrown(*turn)) throws_since = row.at;
-      has_ended = has_ended || turn->outcome == engine::OutcomeKind::succeeded ||
-                  (turn->outcome == engine::OutcomeKind::failed && !call.step().flow) ||
-                  turn->outcome == engine::OutcomeKind::refused;
+      if (compensates) {
+        last.is_rolled_back = last.is_rolled_back || turn->outcome == OutcomeKind::succeeded ||
+                              turn->outcome == OutcomeKind::failed;
+      } else if (is_function && turn->outcome == OutcomeKind::suspended && !job.backward) {
+        last = {};
+      } else {
+        note_turn(last, *turn, is_function);
+      }
     }
   };
   static_cast<void>(engine::fold(*loaded, note));
-  if (!throws_since) return {.has_ended = has_ended};
-  const auto was_there = [&](const storage::ChildLine& child) {
-    return child.outcome && child.outcome->settled_at && child.outcome->settled_at <= throws_since;
-  };
-  const auto next = call.reader.settled_children(step.job, step.step, seen, 2);
-  return {.has_ended = has_ended,
-          .results_at_throw = static_cast<std::size_t>(std::ranges::count_if(next, was_there))};
+  return last;
 }
 
 /// A body that has failed may have done so because of an event, and an `until` has judged all but
@@ -139,33 +196,40 @@ void UnseenEvents::add_body(engine::JobId body) try {
 }
 
 /// The call in which a function or race ends saves no checkpoint, but has had its results. A race
-/// that fails has shown them to nobody. An event on which a function has thrown may be malformed,
-/// and would then make the next job throw too.
+/// that fails has shown them to nobody.
 void UnseenEvents::add_untaken(const FlowCall& call) {
   const storage::StepOfJob step{.job = call.request.id.job, .step = call.request.step_index};
-  const auto progress = stored_state<Progress>(reader_, step);
-  if (!progress || call.request.executed_in) return;
-  const LastTurns last = last_turns(call, progress->seen);
-  const auto function =
-      call.step().flow ? std::nullopt : stored_state<FunctionState>(reader_, step);
-  std::vector<std::uint32_t> singles;
-  if (function) singles = function->single_results();
-  const bool has_thrown_on_several = !singles.empty() || last.results_at_throw > 1U;
-  const bool has_had_all = last.has_ended && singles.empty();
-  if (singles.empty() && last.results_at_throw == 1U) singles.push_back(progress->seen + 1);
-  const bool has_had_first = !singles.empty() && (last.has_ended || last.results_at_throw);
-  for (const std::uint32_t number : singles) {
-    const auto child = reader_.settled_children(step.job, step.step, number - 1, 1).at(0);
-    if (!has_had_first || number != singles.front() || !shows_its_events(child)) {
+  if (call.request.executed_in) return;
+  if (!call.step().flow) {
+    add_untaken_operations(call, step);
+  } else if (const auto progress = stored_state<Progress>(reader_, step)) {
+    add_children(step, progress->seen, last_turns(reader_, step).has_ended);
+  }
+}
+
+/// An event on which a function has thrown may be malformed, and would make the next job throw too.
+void UnseenEvents::add_untaken_operations(const FlowCall& call, storage::StepOfJob step) {
+  const auto state = stored_state<FunctionState>(reader_, step);
+  if (!state) return;
+  const LastTurns last = last_turns(reader_, step);
+  const std::vector<std::uint32_t> singles = state->single_results();
+  const bool knows_cause = last.has_thrown && !singles.empty() && !state->has_more;
+  for (const storage::ChildLine& child : untaken_operations(reader_, step, *state, last)) {
+    if (!knows_cause || child.number != singles.front() || !shows_its_events(child)) {
       add_body(child.job);
+    } else if (call.warn && has_events(reader_, child)) {
+      call.warn("the function threw when it got the result of " +
+                std::string(operation_name(child.operation)) + " (job " +
+                engine::to_text(child.job) +
+                "), so that event stays used up; if it was not the cause, send it again");
     }
   }
-  add_children(step, progress->seen + static_cast<std::uint32_t>(singles.size()), has_had_all);
-  if (has_thrown_on_several && !has_had_first && !last.has_ended && !empty() && call.warn) {
+  const bool seeks_cause =
+      !knows_cause && (last.has_thrown || (!singles.empty() && !last.has_ended));
+  if (seeks_cause && !empty() && call.warn) {
     call.warn(
-        "the function threw after several new results, and it is not known which of them it "
-        "saw, so their events are available again; if one is malformed, the next job that "
-        "waits for it will throw too");
+        "the function threw, and is not known to have seen its last results, so their events are "
+        "available again; if one is malformed, the next job that waits for it will throw too");
   }
 }
 
@@ -176,10 +240,7 @@ void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bo
     count = children.size();
     for (const storage::ChildLine& child : children) {
       after = child.number;
-      // An operation that has passed its `within` has shown its events to nobody either (H9).
-      const bool has_timed_out = !child.operation.empty() && child.outcome &&
-                                 child.outcome->error.code == engine::timed_out_code;
-      if (child.discarded || has_timed_out || !only_discarded) add_body(child.job);
+      if (child.discarded || !only_discarded) add_body(child.job);
     }
   }
 }
@@ -187,6 +248,25 @@ void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bo
 engine::Outcome UnseenEvents::returned_with(engine::Outcome outcome) const {
   if (!events_.empty()) outcome.flow.ensure().returned = events_;
   return outcome;
+}
+
+bool has_events(storage::Reader& reader, const storage::ChildLine& child) {
+  UnseenEvents events(reader);
+  events.add_body(child.job);
+  return !events.empty();
+}
+
+std::vector<std::string> open_operations_with_events(storage::Reader& reader,
+                                                     storage::StepOfJob step) {
+  const auto state = stored_state<FunctionState>(reader, step);
+  if (!state) return {};
+  const LastTurns last = last_turns(reader, step);
+  if (last.is_rolled_back) return {};
+  std::vector<std::string> names;
+  for (const storage::ChildLine& child : untaken_operations(reader, step, *state, last)) {
+    if (has_events(reader, child)) names.emplace_back(operation_name(child.operation));
+  }
+  return names;
 }
 
 }  // namespace stepd::flow

@@ -1,7 +1,8 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "host/flow/flow_step.hpp"
@@ -11,11 +12,14 @@ namespace stepd::flow {
 /// What the journal says about the calls of a function or race after its last checkpoint.
 struct LastTurns {
   bool has_ended = false;
-  /// If the function has thrown, this counts its new results at the first throw, up to two.
-  std::optional<std::size_t> results_at_throw{};
+  bool has_thrown = false;
+  bool is_rolled_back = false;     // A compensation has ended, and has returned the unseen events.
+  std::set<std::uint32_t> open{};  // A function has failed without the results of these operations.
 };
-/// `seen` is from that checkpoint. It throws what the reader throws.
-[[nodiscard]] LastTurns last_turns(const FlowCall& call, std::uint32_t seen);
+/// It throws what the reader throws.
+[[nodiscard]] LastTurns last_turns(storage::Reader& reader, storage::StepOfJob step);
+/// A failed turn saves no checkpoint, so this output records `LastTurns::open`.
+[[nodiscard]] text::JsonText output_of_failed_turn(const std::set<std::uint32_t>& open);
 
 /// Collects the events that one call returns, because their waits have succeeded in bodies whose
 /// results nobody gets (E12). It throws what the reader throws. One thread.
@@ -31,10 +35,19 @@ class UnseenEvents {
   [[nodiscard]] engine::Outcome returned_with(engine::Outcome outcome) const;
 
  private:
+  void add_untaken_operations(const FlowCall& call, storage::StepOfJob step);
   void add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded);
 
   storage::Reader& reader_;
   std::vector<engine::ReturnedEvent> events_;
 };
+
+/// Returns whether this settled child has an event to return if nobody gets its result.
+[[nodiscard]] bool has_events(storage::Reader& reader, const storage::ChildLine& child);
+
+/// Returns the names of a function's operations with such an event that it has neither taken nor
+/// returned.
+[[nodiscard]] std::vector<std::string> open_operations_with_events(storage::Reader& reader,
+                                                                   storage::StepOfJob step);
 
 }  // namespace stepd::flow

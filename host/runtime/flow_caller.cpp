@@ -42,7 +42,7 @@ engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
     whole.turn = *std::move(again);
     answer = caller_.run(whole, ports, stop);
   }
-  engine::Outcome outcome = turn.end(std::move(answer));
+  engine::Outcome outcome = turn.end(answer);
   for (const std::string& warning : turn.warnings()) ports.log(STEPD_LOG_WARNING, warning, {});
   // Unlike an old worker, a replaced build takes turns without anyone having kept it running (H3).
   if (engine::is_workflow_changed(outcome.kind, outcome.error)) {

@@ -272,6 +272,7 @@ void CallTable::take_result(Call& call, const Message& result) {
 /// The calls of one process report the same output, which is logged once.
 void CallTable::log_death(const Call& call, const ProcessDeath& death) {
   const std::string& message = death.outcome.error.message;
+  if (call.fault) at_.job_logs.add({*call.request, log_level_of("error"), call.fault->message, {}});
   if (death.is_own_output && !death.output.empty()) {
     at_.job_logs.add({*call.request, log_level_of("error"), death.output, {}});
   }
@@ -417,7 +418,7 @@ void CallTable::report(const Call& call, engine::CallReported reported) {
   if (!call.turn || call.reads_history) return pending_.reports.push_back(std::move(reported));
   tasks_.put([this, request = call.request, turn = call.turn, worker = worker_of(call.session),
               reported = std::move(reported)]() mutable -> TaskThreads::Completion {
-    reported.outcome = turn->end(std::move(reported.outcome), worker);
+    reported.outcome = turn->end(reported.outcome, worker);
     for (const std::string& warning : turn->warnings()) {
       const runtime::CallLogLine line{*request, log_level_of("warning"), warning, {}};
       at_.job_logs.add(line);

@@ -1,6 +1,7 @@
 """Races in workflow functions whose results arrive in one turn."""
 
 import contextlib
+import itertools
 import json
 import os
 import subprocess
@@ -36,7 +37,7 @@ worker.run();
 # With an argument, these print what their test kit makes of the events that it lists.
 CARTS = {
     "python": [PYTHON, "-B", "-c", """
-import json, sys, stepd, stepd.testing
+import contextlib, json, sys, stepd, stepd.testing
 worker = stepd.Worker()
 @worker.workflow("python.cart")
 async def cart(flow: stepd.Flow) -> list[int]:
@@ -44,12 +45,22 @@ async def cart(flow: stepd.Flow) -> list[int]:
     while (won := await flow.first(*map(flow.event, ("pay", "add", "remove")))).index:
         seen.append(won.value.data)
     return seen
+@worker.workflow("python.decline")
+async def decline(flow: stepd.Flow) -> None:
+    verdict, _ = map(flow.event, ("verdict", "remark"))
+    await verdict
+    raise stepd.CallRefused("declined")
+@worker.workflow("python.appeal")
+async def appeal(flow: stepd.Flow) -> int:
+    with contextlib.suppress(stepd.StepFailed):
+        await flow.run(decline)
+    return (await flow.event("remark")).data
 if not sys.argv[1:]:
     sys.exit(worker.run())
 kit = stepd.testing.WorkflowKit(worker)
 for number, key in enumerate(sys.argv[1:]):
     kit.event(key, number)
-print(json.dumps(kit.run(cart).output))
+print(json.dumps(kit.run(appeal if "verdict" in sys.argv else cart).output))
 """],
     "node": ["node", "-e", f"const lib = {json.dumps(str(TREE / 'sdk/node/lib'))};" + """
 const worker = new (require(`${lib}/worker.js`).Worker)();
@@ -60,9 +71,18 @@ const cart = worker.workflow("node.cart", async (flow) => {
     seen.push(won.value.data);
   }
 });
+const decline = worker.workflow("node.decline", async (flow) => {
+  await ["verdict", "remark"].map((key) => flow.event(key))[0];
+  throw new (require(`${lib}/worker.js`).CallRefused)("declined");
+});
+const appeal = worker.workflow("node.appeal", async (flow) => {
+  await flow.run(decline, {}).catch(() => {});
+  return (await flow.event("remark")).data;
+});
+const chosen = process.argv.includes("verdict") ? appeal : cart;
 const kit = new (require(`${lib}/testing.js`).WorkflowKit)(worker);
 process.argv.slice(1).forEach((key, number) => kit.event(key, number));
-if (process.argv[1]) kit.run(cart).then(({ output }) => console.log(JSON.stringify(output)));
+if (process.argv[1]) kit.run(chosen).then(({ output }) => console.log(JSON.stringify(output)));
 else worker.run();
 """],
 }
@@ -125,6 +145,76 @@ def _(daemon):
         in_kit = subprocess.check_output([*command, *keys], env=os.environ | SDKS)
 
         require(seen == json.loads(in_kit) == [*range(6)], (language, seen, in_kit))
+
+
+@case("E12 H6: a function gets the event that its failed operation has not taken", ("wait",))
+def _(daemon):
+    require_node_modules()
+    daemon.start()
+    keys = ["verdict", "remark"]
+    for language, command in CARTS.items():
+        for number, key in enumerate(keys):
+            daemon.stepctl("event", "send", key, "--data", str(number))
+        with running(daemon, command):
+            job = wait_for_state(daemon, submit(daemon, (f"{language}.appeal",)), "succeeded")
+        in_kit = subprocess.check_output([*command, *keys], env=os.environ | SDKS)
+
+        require(job["output"] == json.loads(in_kit) == 1, (language, job, in_kit))
+
+
+# With an argument, these are a bad deploy, whose function throws before its first operation.
+APPROVALS = {
+    "python": [PYTHON, "-B", "-c", """
+import sys, stepd
+worker = stepd.Worker()
+@worker.workflow("python.approve")
+async def approve(flow: stepd.Flow) -> None:
+    assert not sys.argv[1:]
+    verdict = flow.event("verdict")
+    await flow.run("shop.hold")
+    await verdict
+worker.run()
+"""],
+    "node": ["node", "-e", f"const lib = {json.dumps(str(TREE / 'sdk/node/lib'))};" + """
+const worker = new (require(`${lib}/worker.js`).Worker)();
+worker.workflow("node.approve", async (flow) => {
+  if (process.argv[1]) throw new TypeError("a bad deploy");
+  const verdict = flow.event("verdict");
+  await flow.run("shop.hold");
+  await verdict;
+});
+worker.run();
+"""],
+}
+
+
+@case("E12: an event returns if a bad deploy or a failure keeps it from its function", ("wait",))
+def _(daemon):
+    def wait_for_results(count):
+        wait_for("it settles", lambda: shown(daemon, job)["children"]["settled"] == count)
+
+    require_node_modules()
+    daemon.start()
+    steps = join(daemon, {"shop.hold": SOON})
+    for (language, command), fails in itertools.product(APPROVALS.items(), (False, True)):
+        with running(daemon, command):
+            job = submit(daemon, (f"{language}.approve",))
+            hold = steps.take("call")
+        if fails:
+            steps.answer(hold, "refused", code="declined")
+            wait_for_results(1)
+        daemon.stepctl("event", "send", "verdict")
+        wait_for_results(1 + fails)
+
+        with running(daemon, command if fails else [*command, "bad"], subprocess.DEVNULL):
+            if not fails:
+                wait_for("a retry throws", lambda: shown(daemon, job)["steps"][0]["attempts"] > 1)
+                daemon.stepctl("job", "cancel", job)
+                steps.take("stop")
+                steps.answer(hold, "cancelled")
+            wait_for_state(daemon, job, "failed" if fails else "cancelled")
+
+        wait_for_state(daemon, submit(daemon, ("wait.event", {"key": "verdict"})), "succeeded")
 
 
 TIMED = [PYTHON, "-B", "-c", """

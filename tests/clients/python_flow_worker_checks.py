@@ -79,13 +79,16 @@ def check_a_cancel_returns_later_events_but_not_the_one_on_which_the_function_th
     async def approve(flow):
         await flow.run(shop.reserve, order=1)
         remark = flow.event("remark")
-        return [(await flow.event("verdict")).data["ok"], (await remark).data]
+        verdicts.append((await flow.event("verdict")).data)
+        return [verdicts[-1]["ok"], (await remark).data]
 
+    verdicts = []
     worker, function = worker_with(approve=approve)
     with worker:
         job = client.start(function).id
         client.send_event("verdict", "malformed")
-        wait_for("it throws", lambda: "TypeError" in str(client.job(job)["steps"]))
+        wait_for("it throws again", lambda: len(verdicts) > 1 and
+                 client.job(job)["steps"][0]["state"] == "retrying")
         client.send_event("remark", "unseen")
         wait_for("the wait takes it", lambda: client.job(job)["children"]["settled"] == 3)
         client.cancel(job)

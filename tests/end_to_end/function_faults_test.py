@@ -152,6 +152,7 @@ def _(daemon):
             shop.ends(ending)
         require(take_returned_events(daemon) == "a", ending)
         require("available again" not in log_of(shop), log_of(shop))
+        require(("stays used up" in log_of(shop)) == (ending == "cancelled"), log_of(shop))
 
     # The cause stays unknown after only one throw, and if the replay itself throws.
     for throws_in_replay in False, True:
@@ -162,6 +163,85 @@ def _(daemon):
         throw_and_cancel(shop, call)
         require(take_returned_events(daemon) == "abc", throws_in_replay)
         require_in("their events are available again", log_of(shop))
+
+
+def turn_with_one_event(shop: Shop, *others: Message) -> Message:
+    shop.daemon.stepctl("event", "send", "a", "--data", '"old"')
+    shop.begin(event("a"), *others)
+    return shop.turn((0, "succeeded"))
+
+
+@case("E12: a single new event is used up only if it has made the function throw", PLUGINS)
+def _(daemon):
+    shop = Shop(daemon)
+    for cause in "unknown", "replay", "event":
+        call = turn_with_one_event(shop)
+        if cause != "unknown":
+            shop.flow.answer(call, "retry", code="bad_result")
+            call = shop.turn()
+        if cause == "event":
+            shop.go_on(call)
+            call = shop.turn((0, "succeeded"))
+        throw_and_cancel(shop, call)
+        require(take_returned_events(daemon) == ("" if cause == "event" else "a"), cause)
+        require_in("stays used up" if cause == "event" else "available again", log_of(shop))
+
+
+@case("E12: why names the unseen event of a function that is skipped or resolved", PLUGINS)
+def _(daemon):
+    shop = Shop(daemon)
+    for verb in "skip", "resolve", None:
+        call = turn_with_one_event(shop)
+        if verb:
+            shop.flow.answer(call, "retry", code="workflow_changed")
+            wait_for_state(daemon, shop.job, "parked")
+            daemon.stepctl("job", verb, shop.job, "order", "--output", "1", *REASON)
+        else:
+            shop.flow.answer(call)
+        shop.ends("succeeded")
+        why = daemon.stepctl("job", "why", shop.job).stdout
+        require(("the event of a, which stays used up" in why) == bool(verb), why)
+
+    call = turn_with_one_event(shop, operation("book"))
+    shop.serve("book")
+    wait_for("both settle", lambda: shown(daemon, shop.job)["children"]["settled"] == 2)
+    throw(shop, call, 3_600_000)
+    wait_for_step(daemon, shop.job, "order", "retrying")
+    daemon.stepctl("job", "cancel", shop.job)
+    shop.serve("book", "failed", phase="compensate")
+    daemon.stepctl("job", "skip", shop.job, "order", *REASON)
+    shop.wait_for_why("the event of a, which stays used up; send it again")
+
+
+@case("E12: a function that fails returns the events that it has not taken", PLUGINS)
+def _(daemon):
+    shop = Shop(daemon)
+    for outcome, untaken, returned in (("failed", [0, 1], "ab"), ("refused", [0, 7], "a"),
+                                       ("failed", [], ""), ("failed", None, "")):
+        fields = {} if untaken is None else {"discard": untaken}  # An SDK of 1.0 sends no list.
+        shop.flow.answer(turn_with_three_events(shop), outcome, workflow=fields)
+        shop.ends("failed")
+        require(take_returned_events(daemon) == returned, (outcome, untaken))
+        require(("stay used up" in log_of(shop)) == (untaken is None), log_of(shop))
+
+    # This event arrives during the failing turn.
+    call = turn_with_one_event(shop, event("b"))
+    daemon.stepctl("event", "send", "b", "--data", '"old"')
+    wait_for("both settle", lambda: shown(daemon, shop.job)["children"]["settled"] == 2)
+    shop.flow.answer(call, "failed")
+    shop.ends("failed")
+    require(take_returned_events(daemon) == "b", log_of(shop))
+
+    # The function is not called for an error that it cannot catch.
+    daemon.stepctl("event", "send", "a", "--data", '"old"')
+    shop.job = submit(daemon, {"steps": [step("order", FUNCTION)]})
+    shop.go_on(shop.turn(), event("a"), operation("fatal"), more=True)
+    call = shop.turn()
+    shop.serve("fatal", "refused", code="deadline")
+    wait_for("both settle", lambda: shown(daemon, shop.job)["children"]["settled"] == 2)
+    shop.go_on(call)
+    shop.ends("failed")
+    require(take_returned_events(daemon) == "a", log_of(shop))
 
 
 @case("H3 H5: a function has its memo and its arguments and answers in portions", PLUGINS)

@@ -168,6 +168,8 @@ def _(daemon):
         wait_for_state(daemon, job, "compensated")
         why = daemon.ask("GET", f"/v1/jobs/{job}/why")[1]
         require(("compensated_in_doubt" in why) == expected, why)
+        log = daemon.stepctl("job", "logs", job).stdout
+        require(log.count("in doubt: a request") == expected, log)
 
     def start_operation(**options):
         job = submit(daemon, {"workflow": "shop.order"})
@@ -189,7 +191,7 @@ def _(daemon):
     require_doubt(call["job"])
 
     # The first request may outlast both a successful attempt and the undo.
-    for outcome in "lost", "interrupted", "crashed", "retry":
+    for outcome in "lost", "interrupted", "crashed", "effect_unknown", "retry":
         job = start_operation()
         worker.answer(call := worker.take("call"), outcome)
         require_fields(call, has_compensation=None)
@@ -205,6 +207,45 @@ def _(daemon):
     worker.answer(worker.take("call"), "failed")
     wait_for_state(daemon, job, "compensated")
     require_in("compensated in doubt", daemon.stepctl("job", "why", job).stdout)
+
+
+@case("C8: a job reports the doubt of a discarded operation and of a probe", ())
+def _(daemon):
+    daemon.start()
+    worker = join(daemon, {**SAGA, "shop.probed": {**SAGA[TYPE], "probe": True}, **FUNCTION})
+
+    job = submit(daemon, {"steps": [step("each", "shop.order", for_each=[1])]})
+    operation = {"name": "it", "digest": "d", "step": TYPE, "args": {}}
+    worker.answer(worker.take("call"), "suspended", workflow={"start": [operation]})
+    worker.answer(worker.take("call"), "lost")
+    worker.answer(worker.take("call"))
+    worker.answer(worker.take("call"), workflow={"discard": [0]})
+    worker.answer(worker.take("call"))
+    wait_for_state(daemon, job, "succeeded")
+    require_in("in doubt: a request", daemon.stepctl("job", "logs", job).stdout)
+
+    for outcome in "crashed", "retry":
+        call = called(daemon, worker, "shop.probed", retry={"attempts_max": 1})
+        worker.answer(call, outcome)
+        worker.answer(worker.take("call"), "no_effect")
+        wait_for_state(daemon, call["job"], "failed")
+        for verb, words in ("why", "abandoned in doubt"), ("logs", "in doubt: a request"):
+            text = printed(daemon, verb, call)
+            require((words in text) == (outcome == "crashed"), text)
+
+
+@case("U10: a refused checkpoint is logged if its process dies", (), WITH_SECRETS)
+def _(daemon):
+    start_with_secrets(daemon)
+    worker = join(daemon)
+    call = called(daemon, worker, args={"key": {"$secret": "bank"}}, retry={"attempts_max": 1})
+
+    worker.send("beat", call=call["call"], checkpoint=SECRET)
+    worker.answer(call, "crashed")
+
+    wait_for_state(daemon, call["job"], "failed")
+    log = printed(daemon, "logs", call)
+    require("its checkpoint" in log and SECRET not in log, log)
 
 
 @case("U11: a blocked worker gets no calls and turns do not wait for steps", ())

@@ -134,7 +134,7 @@ TEST_CASE_METHOD(Shop, "H4: StepFailed can be caught and does not catch StepInDo
             R"([["shop.reserve#1", "sold_out", "none is left", {"left": 0}],
           ["shop.reserve#2", "broke", "it broke", {}]])"));
   CHECK(done.ending.sentence() == "failed lost: the carrier does not answer");
-  CHECK(done.ending.workflow_answer == R"({"failed":3})");
+  CHECK(done.ending.workflow_answer == R"({"discard":[],"failed":3})");
   CHECK(done.compensated == Names{"shop.reserve#2", "shop.reserve#3"});
   CHECK(stock.empty());
 }

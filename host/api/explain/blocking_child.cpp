@@ -254,7 +254,10 @@ class BlockerSearch {
     std::optional<Reason> timeout;
     for (Reason& reason : why_on_any_host(job, catalogue_, mail)) {
       if (reason.code == "timeout") timeout = reason;
-      if (reason.code == "condition_false" || reason.code == "compensated_in_doubt") continue;
+      if (reason.code == "condition_false" || reason.code == "compensated_in_doubt" ||
+          reason.code == "abandoned_in_doubt") {
+        continue;
+      }
       if (reason.step.empty() && reason.code != "paused" && reason.code != "quarantined") continue;
       if (best && !waits_for_jobs(job, reason) && urgency_of(reason) == Urgency::normal) continue;
       std::string place = reason.step.empty() ? "" : ", step " + reason.step;
@@ -329,6 +332,9 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     for (Reason& doubt : doubts_of_bodies(scope.host.reader(), job)) {
       reasons.push_back(std::move(doubt));
     }
+  }
+  for (Reason& unseen : unseen_events_of(scope.host.reader(), job)) {
+    reasons.push_back(std::move(unseen));
   }
   return with_quota_wait(scope, *job.definition, std::move(reasons));
 }

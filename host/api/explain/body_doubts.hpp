@@ -12,4 +12,9 @@ namespace stepd::http {
 [[nodiscard]] std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader,
                                                            const engine::JobState& job);
 
+/// Returns a reason for each function that an operator has skipped or resolved before it got an
+/// event that one of its operations had taken (E12).
+[[nodiscard]] std::vector<engine::Reason> unseen_events_of(storage::Reader& reader,
+                                                           const engine::JobState& job);
+
 }  // namespace stepd::http

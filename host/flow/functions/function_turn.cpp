@@ -87,11 +87,20 @@ bool is_answer(OutcomeKind kind) {
          kind == OutcomeKind::failed || kind == OutcomeKind::refused;
 }
 
+/// Returns the output of a failed turn. The rollback returns the events of the operations that are
+/// open in this state, and of those that the function's answer lists as not taken (E12).
+text::JsonText untaken_in(const FunctionState& state, std::string_view answer = "{}") {
+  const auto listed = operation_numbers(text::child(answer, "discard"), state.operations);
+  std::set<std::uint32_t> open(listed.begin(), listed.end());
+  for (const auto& each : state.open) open.insert(each.first);
+  return output_of_failed_turn(open);
+}
+
 }  // namespace
 
 std::optional<Outcome> FunctionTurn::begin() {
   std::optional<Outcome> ended;
-  const auto failure = failure_of([&] {
+  auto failure = failure_of([&] {
     if (auto saved = load_state<FunctionState>(call_)) recorded_ = *std::move(saved);
     if (recorded_.key.empty() && recorded_.started_at_ms == 0) {
       recorded_.started_at_ms = call_.now.time_since_epoch() / std::chrono::milliseconds(1);
@@ -120,6 +129,7 @@ std::optional<Outcome> FunctionTurn::begin() {
     json_ = turn_json(recorded_, results,
                       call_.request.on_worker ? "" : history_json(call_.reader, step, recorded_));
   });
+  if (failure && is_answer(failure->kind)) failure->output = untaken_in(recorded_);
   return failure ? failure : ended;
 }
 
@@ -148,7 +158,7 @@ std::optional<text::JsonText> FunctionTurn::json_after(const Outcome& answer) {
 }
 
 /// Only the host saves a function's checkpoint, starts its jobs and says what it waits for.
-Outcome FunctionTurn::end(Outcome answer, std::uint64_t worker) {
+Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
   const engine::Usage used = answer.used;
   state_.worker = worker;
   Outcome outcome;
@@ -161,11 +171,14 @@ Outcome FunctionTurn::end(Outcome answer, std::uint64_t worker) {
     } else if (answer.kind == OutcomeKind::suspended) {
       outcome = unseen_events_.returned_with(go_on(answer.turn.view()));
     } else {
-      outcome = fail(std::move(answer));
+      outcome = fail(answer);
     }
     attach_values(outcome, std::move(values));
   });
   if (failure) outcome = *failure;
+  if (outcome.kind == OutcomeKind::failed || outcome.kind == OutcomeKind::refused) {
+    outcome.output = untaken_in(state_, answer.turn.view());
+  }
   // A function that has not discarded a late result may have acted on it.
   const bool has_answered = is_answer(outcome.kind);
   const bool keeps_late_failure =
@@ -290,6 +303,9 @@ Outcome FunctionTurn::fail(Outcome answer) {
   if (!is_answer(answer.kind) && history_failure_) return *history_failure_;
   const auto operation =
       operation_number(text::child(answer.turn.view(), "failed"), state_.operations);
+  if (is_answer(answer.kind) && text::child(answer.turn.view(), "discard").empty()) {
+    warn_of_unreported_results();
+  }
   answer.turn = {};
   if (recorded_.kept != nullptr && engine::is_workflow_changed(answer.kind, answer.error)) {
     answer.error.message += ". If the SDK is of release 1.0, upgrade it and retry this rerun";

@@ -34,7 +34,7 @@ class FunctionTurn {
   /// Returns the `worker` of the last recorded turn, which may have the function in its cache.
   [[nodiscard]] std::uint64_t last_worker() const { return recorded_.worker; }
   /// Turns what the function has answered into the outcome to record.
-  [[nodiscard]] engine::Outcome end(engine::Outcome answer, std::uint64_t worker = 0);
+  [[nodiscard]] engine::Outcome end(const engine::Outcome& answer, std::uint64_t worker = 0);
   /// Returns what `end` has found for the job's log.
   [[nodiscard]] const std::vector<std::string>& warnings() const { return warnings_; }
 
@@ -43,8 +43,11 @@ class FunctionTurn {
   [[nodiscard]] std::string read_results();
   /// Absent: the results go by their numbers, because no wait competes with another operation.
   [[nodiscard]] std::optional<OrderedResults> order_of_results() const;
-  /// Does the same, but gives at most one result if the function has thrown among several.
+  /// Does the same, but gives at most one result if the function has thrown with a new event.
   [[nodiscard]] std::optional<OrderedResults> results_of_turn();
+  /// The function has failed, and its SDK of release 1.0 does not list the results that it has
+  /// left.
+  void warn_of_unreported_results();
   [[nodiscard]] std::string read_results(const OrderedResults& order);
   void take(const storage::ChildLine& child, std::string& results);
 

@@ -24,12 +24,6 @@ void record_move(FunctionState& state, std::uint32_t place, std::uint32_t number
   state.moved.append(",").append(std::to_string(number));
 }
 
-bool has_events(storage::Reader& reader, const storage::ChildLine& child) {
-  UnseenEvents events(reader);
-  events.add_body(child.job);
-  return !events.empty();
-}
-
 /// An error that the function cannot catch fails its step, also behind a result on which it throws.
 void refuse_fatal_results(const FlowCall& call, const FunctionState& state) {
   for (const storage::ChildLine& child : untaken_results(call, state)) {
@@ -59,21 +53,32 @@ std::optional<OrderedResults> FunctionTurn::results_of_turn() {
     return next_single_result(call_, state_);
   }
   std::optional<OrderedResults> order = order_of_results();
-  if (!is_retry || state_.open.size() < 2) return order;
+  if (!is_retry || state_.open.empty()) return order;
   const std::vector<storage::ChildLine> untaken = untaken_results(call_, state_);
   const auto count = static_cast<std::uint32_t>(order ? order->numbers.size() : untaken.size());
   const auto holds_event = [this](const auto& child) { return has_events(call_.reader, child); };
-  if (count < 2 || std::ranges::none_of(untaken, holds_event)) return order;
-  const std::optional<std::size_t> at_throw = last_turns(call_, state_.seen).results_at_throw;
-  if (!at_throw) return order;
+  if (count == 0 || std::ranges::none_of(untaken, holds_event)) return order;
+  if (!last_turns(call_.reader, {call_.parent(), call_.request.step_index}).has_thrown)
+    return order;
   refuse_fatal_results(call_, state_);
   state_.singly_until = state_.seen + count;
   for (std::uint32_t at = 0; order && at < count; ++at) {
     const std::uint32_t place = state_.seen + at + 1;
     if (order->numbers[at] != place) record_move(state_, place, order->numbers[at]);
   }
-  // If the other results came after the throw, a recorded turn would erase what the journal knows.
-  return at_throw == 1U ? next_single_result(call_, state_) : OrderedResults{};
+  return OrderedResults{};
+}
+
+void FunctionTurn::warn_of_unreported_results() {
+  if (state_.seen < recorded_.seen + 2) return;
+  const auto may_be_unseen = [this](const storage::ChildLine& child) {
+    return child.number <= state_.seen && !child.discarded && has_events(call_.reader, child);
+  };
+  if (std::ranges::none_of(untaken_results(call_, recorded_), may_be_unseen)) return;
+  warnings_.emplace_back(
+      "the function failed after several new results, and its SDK does not say which of them it "
+      "saw, so their events stay used up; send an event again if it was not seen, and upgrade the "
+      "SDK");
 }
 
 /// An open operation has at most one child that has not been seen. If some are left unread, the

@@ -170,7 +170,8 @@ class WorkflowCall final {
                                    stepd_outcome outcome) {
     replay_.require_end_of_history("fails (" + error.code + ": " + error.message + ")");
     const auto number = replay_.number_of(operation);
-    complete_answer(number ? "{\"failed\":" + std::to_string(*number) : "{");
+    complete_answer("{\"discard\":" + json_text_of(replay_.open_numbers()) +
+                    (number ? ",\"failed\":" + std::to_string(*number) : ""));
     report(context_->abi(), {error.code, error.message, &error.details});
     return outcome;
   }

@@ -188,7 +188,10 @@ class FunctionRun {
   async #finish(end) {
     if (this.#hasOverlaps) await this.#checkKeys();
     if ("error" in end) {
+      const open = this.#execution.openNumbers();
+      const untaken = [...this.#succeeded].filter((each) => open.includes(each.operation.number));
       await this.rollBack();
+      for (const { event } of untaken) if (event) this.#world.putBack(event);
       const state = this.#children.some(FunctionRun.#isInDoubt) ? "in_doubt" : "failed";
       return this.#onEnd({ state, error: recorded(end.error) }, end.error);
     }

@@ -26,7 +26,7 @@ function failureOf(execution, error) {
   const { failed, ...answer } = answerTo(error, execution.identity.stepType);
   if (!isPermanent(error)) return answer;
   const fields = (failed === undefined ? "" : `,"failed":${failed}`) + execution.takeFields();
-  return { ...answer, workflow: fields.slice(1) };
+  return { ...answer, workflow: `"discard":[${execution.openNumbers().join(",")}]${fields}` };
 }
 
 class Turns {

@@ -164,6 +164,11 @@ class Execution {
       .map(([error, promise]) => ({ error, isTask: !(OPERATION in promise) }));
   }
 
+  /** Returns the operations that are not over, as far as the function has taken their results. */
+  openNumbers() {
+    return [...this.#open.keys(), ...this.#undoing.keys()];
+  }
+
   /** Returns the further JSON fields of the last turn's answer, each after a comma. */
   takeFields() {
     const { names, missed } = this.patches;
@@ -448,8 +453,7 @@ class Execution {
     const output = this.toSend("result", this.identity.stepType, this.#end.output,
       () => (this.identity.isTyped ? "notes" : "json"));
     try {
-      const open = [...this.#open.keys(), ...this.#undoing.keys()];
-      return { output, text: jsonOf("output", output), open };
+      return { output, text: jsonOf("output", output), open: this.openNumbers() };
     } catch (error) {
       throw this.bug(`the function's ${/** @type {Error} */ (error).message}`);
     }

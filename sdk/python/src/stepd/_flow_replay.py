@@ -448,8 +448,10 @@ class Replay:
         if main.cancelled():
             raise WorkflowBug("the function awaits an operation or task that it has cancelled, or "
                               "that has lost in flow.first: do not await that")
+        fields = {"discard": sorted({*self._open, *self._discarded})}
         if error := main.exception():
-            return answer_for_failure(error)
+            answer = answer_for_failure(error)
+            return answer | {"workflow": answer.get("workflow", {}) | fields}
         for each in () if self.is_replaying else (*self._open.values(), *self._queued):
             if each._request.get("step") == SUBMIT and not each._is_discarded:
                 message = f"{self.call.step_type} has returned before {each.name} ended: await " \
@@ -462,5 +464,4 @@ class Replay:
         if dropped and not self.is_replaying and not self.is_muted:
             self.call.log.warning("%s has returned before %s started, so that is dropped: await it",
                                   self.call.step_type, ", ".join(dropped[:10]))
-        return {"outcome": "succeeded", "output": main.result(),
-                "workflow": {"discard": sorted({*self._open, *self._discarded})}}
+        return {"outcome": "succeeded", "output": main.result(), "workflow": fields}

@@ -203,12 +203,15 @@ class Simulation:
         if body.state == "succeeded":
             self.compensate(body)
             self._settle(body, "undone")
-            if body in self._taken:
-                bisect.insort(self._arrived, self._taken.pop(body))
-                self.plan(None, 0, self.deliver)
+            self.return_event(body)
         elif body.state == "open":
             self._stop(body)
             self._settle(body, "cancelled")
+
+    def return_event(self, body: Body) -> None:
+        if body in self._taken:
+            bisect.insort(self._arrived, self._taken.pop(body))
+            self.plan(None, 0, self.deliver)
 
     def leaves_effect(self, body: Body, *, counts_success: bool) -> bool:
         """Whether a step without compensation in an ended body may have taken effect."""
@@ -354,15 +357,18 @@ class Function:
         self._take_additions(answer["workflow"])
         if answer["outcome"] == "suspended":
             return self._apply(answer["workflow"])
+        untaken = [self.numbered[number] for number in answer["workflow"].get("discard", ())
+                   if number < len(self.numbered)]
         if answer["outcome"] == "succeeded":
             self._discard_open()
-            for body in (self.numbered[number] for number in answer["workflow"]["discard"]
-                         if number < len(self.numbered)):
+            for body in untaken:
                 if not body.is_discarded:
                     self._simulation.discard(body)
             self._end(has_returned=True)
             return self._simulation.succeed(self._body, answer["output"])
         self.roll_back()
+        for body in untaken:
+            self._simulation.return_event(body)
         is_in_doubt = any(body.state == "in_doubt" for body in self.numbered)
         self._simulation.fail(self._body, "in_doubt" if is_in_doubt else "failed", answer)
 
