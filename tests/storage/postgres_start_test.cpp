@@ -164,11 +164,14 @@ TEST_CASE("H10: a restore is recorded after the newest job although the server's
           "[postgres]") {
   const std::string url = new_schema_url();
   const TimePoint future = std::chrono::sys_days(std::chrono::year(2100) / 1 / 1);
-  JoinedHost(url).submit({claimed_job(stepd::engine::first_id_from(future).value)});
+  NewJob newest = claimed_job(1);
+  newest.id = stepd::engine::first_id_from(future);
+  JoinedHost(url).submit({newest});
 
-  const PostgresStore moved(url, {.is_moved = true, .needs_fsync = false});
+  JoinedHost host(url, {.is_moved = true, .needs_fsync = false});
+  host.post(event_of_key("1", "key"));  // A host reads the time with its first write.
 
-  CHECK(JoinedHost(url).store.restored_at() == future);
+  CHECK(host.store.restored_at() == future);
 }
 
 TEST_CASE("D7: a copy of the database with unsettled jobs is refused until it is declared moved",

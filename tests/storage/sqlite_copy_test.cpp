@@ -44,7 +44,9 @@ TEST_CASE("H10: a restore is recorded after the newest job although the clock is
   const TimePoint future = std::chrono::sys_days(std::chrono::year(2100) / 1 / 1);
   {
     SqliteStore store{folder.path(), quick_start};
-    submit(store, store.acquire(), {job(stepd::engine::first_id_from(future).value)});
+    NewJob newest = job(1);
+    newest.id = stepd::engine::first_id_from(future);
+    submit(store, store.acquire(), {newest});
     CHECK(store.restored_at() == TimePoint{});
   }
 
