@@ -221,7 +221,8 @@ void UnseenEvents::add_untaken_operations(const FlowCall& call, storage::StepOfJ
       call.warn("the function threw when it got the result of " +
                 std::string(operation_name(child.operation)) + " (job " +
                 engine::to_text(child.job) +
-                "), so that event stays used up; if it was not the cause, send it again");
+                "), so that event stays used up, like those that it got earlier; send those again "
+                "that another job needs");
     }
   }
   const bool seeks_cause =

@@ -202,6 +202,13 @@ def _(daemon):
         why = daemon.stepctl("job", "why", shop.job).stdout
         require(("the event of a, which stays used up" in why) == bool(verb), why)
 
+    daemon.stepctl("event", "send", "a")
+    shop.begin(event("a"), job={"steps": [step("each", FUNCTION, for_each=[1])]})
+    throw(shop, call := shop.turn((0, "succeeded")), 3_600_000)
+    wait_for_state(daemon, call["job"], "waiting")
+    daemon.stepctl("job", "skip", shop.job, "each", "--output", "null", *REASON)
+    shop.wait_for_why(call["job"], "the event of a, which stays used up")
+
     call = turn_with_one_event(shop, operation("book"))
     shop.serve("book")
     wait_for("both settle", lambda: shown(daemon, shop.job)["children"]["settled"] == 2)
@@ -230,7 +237,13 @@ def _(daemon):
     wait_for("both settle", lambda: shown(daemon, shop.job)["children"]["settled"] == 2)
     shop.flow.answer(call, "failed")
     shop.ends("failed")
+    first = shop.job
+    shop.job = daemon.stepctl("-q", "job", "rerun", first, "--from", "order[0]").stdout.strip()
+    shop.flow.answer(shop.turn(), workflow={"origins": True})
+    shop.ends("succeeded")
     require(take_returned_events(daemon) == "b", log_of(shop))
+    refusal = daemon.ask("POST", f"/v1/jobs/{first}:rerun", '{"from": "order[0]"}')[1]
+    require_in("its effect stands", refusal)
 
     # The function is not called for an error that it cannot catch.
     daemon.stepctl("event", "send", "a", "--data", '"old"')

@@ -234,6 +234,23 @@ def _(daemon):
             require((words in text) == (outcome == "crashed"), text)
 
 
+@case("C8: why finds the doubt of a failed body behind many undos", ())
+def _(daemon):
+    def serve(call):
+        is_last = (call["phase"], call["args"]["n"]) == ("execute", 110)
+        return {"outcome": "effect_unknown" if is_last else "succeeded"}
+
+    daemon.start()
+    join(daemon, SAGA, serve=serve)
+    loop = step("each", TYPE, {"n": {"$ref": "/item"}}, for_each=[*range(111)],
+                retry={"attempts_max": 1})
+
+    job = wait_for_state(daemon, submit(daemon, {"steps": [loop]}), "compensated")
+
+    why = daemon.stepctl("job", "why", job["id"]).stdout
+    require(why.count("compensated in doubt") == 1, why)
+
+
 @case("U10: a refused checkpoint is logged if its process dies", (), WITH_SECRETS)
 def _(daemon):
     start_with_secrets(daemon)

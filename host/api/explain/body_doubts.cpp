@@ -1,6 +1,9 @@
 #include "host/api/explain/body_doubts.hpp"
 
+#include <algorithm>
 #include <cstdint>
+#include <optional>
+#include <string>
 #include <utility>
 
 #include "host/flow/unseen_events.hpp"
@@ -8,6 +11,7 @@
 #include "host/model/damage.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "storage/pages.hpp"
 
 namespace stepd::http {
 namespace {
@@ -19,31 +23,54 @@ class DoubtSearch {
   std::vector<engine::Reason> below(const engine::JobState& job) {
     std::vector<engine::Reason> reasons;
     for (auto step = static_cast<engine::StepIndex>(job.steps.size()); step-- != 0;) {
-      const engine::ChildrenState& children = job.steps[step].children;
-      // The undo of a body counts as a successful child.
-      const bool is_undone = job.steps[step].phase == engine::Phase::compensate;
-      if ((children.unsuccessful == 0 && !is_undone) || !engine::has_bodies(job, step)) continue;
-      std::size_t& reads_left = children.unsuccessful != 0 ? reads_left_ : undo_reads_left_;
-      for (std::uint32_t number = children.settled; number != 0 && reads_left != 0; --number) {
-        --reads_left;
-        const auto child = reader_.settled_children(job.id, step, number - 1, 1);
-        if (child.empty()) continue;
-        for (engine::Reason& reason : inside(child.front())) {
-          reason.step = job.definition->steps[step].id;
-          reasons.push_back(std::move(reason));
-        }
+      if (!engine::has_bodies(job, step)) continue;
+      for (engine::Reason& reason : below_step(job, step)) {
+        reason.step = job.definition->steps[step].id;
+        reasons.push_back(std::move(reason));
       }
     }
     return reasons;
   }
 
  private:
-  std::vector<engine::Reason> inside(const storage::ChildLine& child) {
-    if (!child.outcome || child.outcome->word == engine::JobWord::succeeded) return {};
-    const auto loaded = reader_.find(child.job);
+  /// Reads the step's last bodies that have rolled back or were skipped with it, and its undos.
+  std::vector<engine::Reason> below_step(const engine::JobState& job, engine::StepIndex step) {
+    const engine::StepState& state = job.steps[step];
+    const bool is_skipped = std::holds_alternative<engine::Skipped>(state.condition);
+    // The undo of a body counts as a successful child.
+    const bool is_undone = state.phase == engine::Phase::compensate;
+    std::uint32_t unsuccessful = state.children.unsuccessful;
+    std::vector<engine::Reason> reasons;
+    const auto may_find_more = [&] {
+      return (unsuccessful != 0 && failures_left_ != 0) ||
+             ((is_undone || is_skipped) && others_left_ != 0);
+    };
+    for (std::uint32_t end = state.children.settled;
+         end != 0 && pages_left_ != 0 && may_find_more();) {
+      --pages_left_;
+      const std::uint32_t count = std::min<std::uint32_t>(end, storage::lines_per_read);
+      end -= count;
+      auto page = reader_.settled_children(job.id, step, end, count);
+      std::ranges::reverse(page);
+      for (const storage::ChildLine& child : page) {
+        const bool has_succeeded =
+            !child.outcome || child.outcome->word == engine::JobWord::succeeded;
+        const bool has_failed = !has_succeeded && !engine::is_name_of_undo(child.key);
+        if (has_failed && unsuccessful != 0) --unsuccessful;
+        std::size_t& left = has_failed ? failures_left_ : others_left_;
+        if (left == 0 || (has_succeeded && !is_skipped)) continue;
+        --left;
+        for (engine::Reason& reason : inside(child.job)) reasons.push_back(std::move(reason));
+      }
+    }
+    return reasons;
+  }
+
+  std::vector<engine::Reason> inside(engine::JobId id) {
+    const auto loaded = reader_.find(id);
     if (!loaded || engine::damage_of(*loaded)) return {};
     const engine::JobState body = engine::fold(*loaded);
-    std::vector<engine::Reason> reasons;
+    std::vector<engine::Reason> reasons = unseen_events_of(reader_, body);
     engine::add_compensations_in_doubt(reasons, body);
     for (engine::Reason& reason : reasons) {
       reason.child = body.id;
@@ -55,8 +82,9 @@ class DoubtSearch {
   }
 
   storage::Reader& reader_;
-  std::size_t reads_left_ = 100;
-  std::size_t undo_reads_left_ = 100;  // A long undone loop must not hide a failed body.
+  std::size_t pages_left_ = 200;
+  std::size_t failures_left_ = 100;
+  std::size_t others_left_ = 100;  // A long undone loop must not hide a failed body.
 };
 
 /// A call that succeeds counts as an attempt and clears the last error, but a resolve does not.

@@ -7,8 +7,8 @@
 
 namespace stepd::http {
 
-/// Returns the reasons of steps that were compensated in doubt (C8) in those bodies of the job that
-/// have rolled back, and in their undos. It looks at the last 100 jobs below this one.
+/// Returns the doubts (C8) and unseen events (E12) in the job's bodies. It reads the last 100
+/// bodies that have rolled back, and 100 undos or skipped bodies, among at most 6,400 jobs.
 [[nodiscard]] std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader,
                                                            const engine::JobState& job);
 

@@ -31,6 +31,18 @@ OperationEffects effects_of_bodies(storage::Reader& reader, storage::StepOfJob s
   }
 }
 
+/// An event that has returned (E12) is no effect, if a rerun's wait can take it again.
+bool has_used_up_event(storage::Reader& reader, const engine::JobState& job,
+                       engine::StepIndex step) {
+  const auto number = event_of(job, step);
+  if (!number) return false;
+  const storage::EventFilter filter{.tenant = job.definition->tenant,
+                                    .key = job.steps[step].ended_waits.back().key,
+                                    .kept_only = true};
+  const auto kept = reader.events(filter, engine::EventNumber{number->value + 1}, 1);
+  return kept.empty() || kept.front().number != *number || kept.front().job.has_value();
+}
+
 OperationEffects effects_of_step(storage::Reader& reader, const engine::JobState& job,
                                  engine::StepIndex step) {
   const engine::StepDefinition& definition = job.definition->steps[step];
@@ -38,7 +50,7 @@ OperationEffects effects_of_step(storage::Reader& reader, const engine::JobState
     return effects_of_bodies(reader, {.job = job.id, .step = step});
   }
   if (engine::needs_compensation(job, step)) return {.has_compensable = true};
-  if (engine::is_wait(definition)) return {.has_lasting = event_of(job, step).has_value()};
+  if (engine::is_wait(definition)) return {.has_lasting = has_used_up_event(reader, job, step)};
   return {.has_lasting = job.steps[step].effect != engine::Effect::none && !only_reads(job, step)};
 }
 
