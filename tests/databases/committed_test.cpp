@@ -246,8 +246,9 @@ TEST_CASE("P2: whoever comes first the shop and the answer agree") {
   int committed = 0;
   for (int job = 0; job < 30; ++job) {
     const std::string id = "job-" + std::to_string(job);
+    // The shop connects first, because a check-back's slow commit can lock that out in SQLite.
+    const auto connection = shop.connect();
     auto order = std::async(std::launch::async, [&] {
-      const auto connection = shop.connect();
       try {
         connection->begin();
         Shop::place(*connection, Shop::key_of(id));
