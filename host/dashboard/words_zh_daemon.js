@@ -58,7 +58,7 @@ export default {
   "why.request_in_doubt": "有请求未得到响应，正在等待服务处理完毕；若确知其已结束，请重试该步骤。",
   "why.compensated_in_doubt": "补偿存疑：有请求始终未得到响应，请确认服务没有在补偿之后执行它。",
   "why.abandoned_in_doubt": "放弃存疑：有请求始终未得到响应，请确认服务没有在探测之后执行它。",
-  "why.unseen_event": "函数在处理某个事件之前已被跳过或人工了结，该事件仍算已消耗；若其他任务需要它，请重新发送。",
+  "why.unseen_event": "任务已取得某个事件，但没有使用。运行中的函数结束时会退回未读取的事件；其他情况下该事件仍算已消耗，若其他任务需要它，请重新发送。",
   "waits.waiting_for_answer": "等待请求的响应", "waits.request_in_doubt": "等待未响应的请求结束",
   "why.suspended": "休眠到指定时间。",
   "why.waiting_for_event": "等待事件“{key}”。",

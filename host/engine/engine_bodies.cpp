@@ -45,8 +45,9 @@ void Engine::State::note_body_left(const JobState& body) {
   if (parent && std::erase(parent->near_bodies, body.id) != 0 && !parent->leaving) touch(*parent);
 }
 
-void Engine::State::take_flow_outcome(ActiveJob& active, StepIndex step, const FlowOutcome& outcome,
+void Engine::State::take_flow_outcome(ActiveJob& active, StepIndex step, const Outcome& answer,
                                       bool goes_on) {
+  const FlowOutcome& outcome = *answer.flow;
   Draft& draft = active.draft();
   for (const std::string& key : outcome.discarded) {
     if (goes_on) draft.discarded.push_back({.job = active.state().id, .step = step, .key = key});
@@ -54,8 +55,9 @@ void Engine::State::take_flow_outcome(ActiveJob& active, StepIndex step, const F
   if (BodyTally* tally = active.tallies ? active.tallies->find(step) : nullptr) {
     if (!outcome.discarded.empty()) tally->records = {};  // Their rows get a mark.
   }
-  // A function's turn that was stopped is repeated, and may then keep the events.
-  if (goes_on || is_run_by_host(active.state(), step)) {
+  // A function's turn that was stopped is repeated, and may then keep the events. A success is
+  // recorded even during a rollback.
+  if (goes_on || answer.kind == OutcomeKind::succeeded || is_run_by_host(active.state(), step)) {
     draft.returned.insert(draft.returned.end(), outcome.returned.begin(), outcome.returned.end());
   }
   if (!outcome.failed_type.empty()) draft.failed_types.ensure()[step] = outcome.failed_type;

@@ -322,7 +322,7 @@ void Engine::State::take_report(ActiveJob& active, const CallReported& reported)
     if (const auto* ended = std::get_if<CallEnded>(&entry)) {
       goes_on = goes_on_with(active.state(), ended->step, outcome);
       if (goes_on && !outcome.messages.empty()) publish(active, ended->step, outcome);
-      if (outcome.flow) take_flow_outcome(active, ended->step, *outcome.flow, goes_on);
+      if (outcome.flow) take_flow_outcome(active, ended->step, outcome, goes_on);
     }
     if (const auto* spawned = std::get_if<ChildrenSpawned>(&entry)) spawning = spawned->step;
     // An instance goes on, too, where its call has failed for good; its state stays as it was.

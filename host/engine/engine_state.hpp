@@ -94,7 +94,7 @@ struct Engine::State {
   [[nodiscard]] ChildOutcome outcome_for_parent(const JobState& job) const;
 
   // Bodies, and the marks above them (engine_bodies.cpp)
-  static void take_flow_outcome(ActiveJob& active, StepIndex step, const FlowOutcome& outcome,
+  static void take_flow_outcome(ActiveJob& active, StepIndex step, const Outcome& answer,
                                 bool goes_on);
   [[nodiscard]] static Rare<RaisedTags> raised_tags(const ActiveJob& active, const Draft& draft);
   /// Claims the new body for this host, if there is room and it needs nothing from the store.

@@ -99,6 +99,7 @@ std::vector<storage::ChildLine> untaken_operations(storage::Reader& reader, stor
                                                    const LastTurns& last) {
   std::set<std::uint32_t> operations = last.open;
   for (const auto& open : state.open) operations.insert(open.first);
+  if (!state.end) operations.insert(state.unread.begin(), state.unread.end());
   std::vector<storage::ChildLine> untaken;
   for (const std::uint32_t operation : operations) {
     auto child = reader.child(step.job, {.step = step.step, .key = std::to_string(operation)});
@@ -130,11 +131,7 @@ void note_turn(LastTurns& last, const engine::CallEnded& turn, bool is_function)
 
 text::JsonText output_of_failed_turn(const std::set<std::uint32_t>& open) {
   if (open.empty()) return {};
-  std::string list;
-  for (const std::uint32_t operation : open) {
-    list.append(list.empty() ? "" : ",") += std::to_string(operation);
-  }
-  return text::JsonText(R"({"open_operations":[)" + list + "]}");
+  return text::JsonText(R"({"open_operations":)" + json_of_numbers(open) + '}');
 }
 
 LastTurns last_turns(storage::Reader& reader, storage::StepOfJob step) {
@@ -169,6 +166,8 @@ LastTurns last_turns(storage::Reader& reader, storage::StepOfJob step) {
 /// A body that has failed may have done so because of an event, and an `until` has judged all but
 /// its last iteration. Those events have been seen.
 void UnseenEvents::add_body(engine::JobId body) try {
+  if (bodies_left_ == 0) return;
+  --bodies_left_;
   const auto loaded = reader_.find(body);
   if (!loaded) return;
   const engine::JobState job = engine::fold(*loaded);
@@ -177,6 +176,13 @@ void UnseenEvents::add_body(engine::JobId body) try {
       job.cause->error.code != engine::timed_out_code) {
     return;
   }
+  add_steps(job);
+} catch (const engine::UnreadableRecord&) {
+  return;  // Nothing is decided from a damaged record (D10).
+}
+
+void UnseenEvents::add_steps(const engine::JobState& job) {
+  const engine::JobId body = job.id;
   const std::vector<bool> acted_on = steps_acted_on(job);
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
     const engine::StepDefinition& definition = job.definition->steps[step];
@@ -191,8 +197,6 @@ void UnseenEvents::add_body(engine::JobId body) try {
       if (last) add_body(last->job);
     }
   }
-} catch (const engine::UnreadableRecord&) {
-  return;  // Nothing is decided from a damaged record (D10).
 }
 
 /// The call in which a function or race ends saves no checkpoint, but has had its results. A race
@@ -213,20 +217,22 @@ void UnseenEvents::add_untaken_operations(const FlowCall& call, storage::StepOfJ
   if (!state) return;
   const LastTurns last = last_turns(reader_, step);
   const std::vector<std::uint32_t> singles = state->single_results();
-  const bool knows_cause = last.has_thrown && !singles.empty() && !state->has_more;
+  const bool knows_cause =
+      last.has_thrown && !last.has_ended && !singles.empty() && !state->has_more;
   for (const storage::ChildLine& child : untaken_operations(reader_, step, *state, last)) {
-    if (!knows_cause || child.number != singles.front() || !shows_its_events(child)) {
+    const bool was_unread = state->unread.contains(operation_of(child.key));
+    const bool may_be_cause = knows_cause && (was_unread || child.number == singles.front());
+    if (!may_be_cause || !shows_its_events(child)) {
       add_body(child.job);
     } else if (call.warn && has_events(reader_, child)) {
-      call.warn("the function threw when it got the result of " +
+      call.warn("the function threw when it may have read the result of " +
                 std::string(operation_name(child.operation)) + " (job " +
                 engine::to_text(child.job) +
-                "), so that event stays used up, like those that it got earlier; send those again "
+                "), so that event stays used up, like those that it read earlier; send those again "
                 "that another job needs");
     }
   }
-  const bool seeks_cause =
-      !knows_cause && (last.has_thrown || (!singles.empty() && !last.has_ended));
+  const bool seeks_cause = !knows_cause && !last.has_ended && (last.has_thrown || !singles.empty());
   if (seeks_cause && !empty() && call.warn) {
     call.warn(
         "the function threw, and is not known to have seen its last results, so their events are "
@@ -236,7 +242,7 @@ void UnseenEvents::add_untaken_operations(const FlowCall& call, storage::StepOfJ
 
 void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded) {
   constexpr std::size_t page = storage::lines_per_read;
-  for (std::size_t count = page; count == page;) {
+  for (std::size_t count = page; count == page && bodies_left_ != 0;) {
     const auto children = reader_.settled_children(step.job, step.step, after, page);
     count = children.size();
     for (const storage::ChildLine& child : children) {
@@ -255,6 +261,14 @@ bool has_events(storage::Reader& reader, const storage::ChildLine& child) {
   UnseenEvents events(reader);
   events.add_body(child.job);
   return !events.empty();
+}
+
+std::optional<storage::EventLine> stored_event(storage::Reader& reader, const std::string& tenant,
+                                               engine::EventNumber number) {
+  auto lines =
+      reader.events({.tenant = tenant, .key = {}}, engine::EventNumber{number.value + 1}, 1);
+  if (lines.empty() || lines.front().number != number) return std::nullopt;
+  return std::move(lines.front());
 }
 
 std::vector<std::string> open_operations_with_events(storage::Reader& reader,

@@ -5,6 +5,7 @@ set(quick_on_postgres
   "A7: a job keeps its stack trace"
   "E12 E13: the oldest of the stored events"
   "E12 E13 E14: a pause and a restart"
+  "E12 H12: a C++ function returns"
   "A11: a message that reuses an expired id"
   "C8: a queue and a schedule and a finally"
   "D5: events and dead letters that expire"

@@ -182,5 +182,27 @@ def _(daemon):
     daemon.stop()
 
 
+@case("E12 H12: a C++ function returns an unread event, and its rerun takes that", ("wait",))
+def _(daemon):
+    def is_available():
+        return not daemon.get("/v1/events")["events"][0]["given_to"]
+
+    install(daemon, 1)
+    daemon.start()
+    daemon.stepctl("event", "send", "verdict", "--data", '"ada"')
+    for item, state in ("returns", "succeeded"), ("fails", "failed"):
+        wait_for_state(daemon, failed := start(daemon, "review", item), state)
+        require(is_available(), item)
+    wait_for_state(daemon, start(daemon, "review", "reads"), "failed")
+    require(not is_available(), "an event that was read has returned")
+
+    reload(daemon, 2)
+    daemon.stepctl("event", "send", "verdict", "--data", '"bo"')
+    rerun = daemon.stepctl("-q", "job", "rerun", failed, "--from",
+                           shown(daemon, failed)["steps"][0]["id"] + "[3]").stdout.strip()
+    require(wait_for_state(daemon, rerun, "succeeded")["output"] == "bo", shown(daemon, rerun))
+    require(not is_available(), "the rerun has not used up its event")
+
+
 if __name__ == "__main__":
     sys.exit(main())

@@ -220,6 +220,59 @@ def _(daemon):
     shop.wait_for_why("the event of a, which stays used up; send it again")
 
 
+def turn_with_unread_event(shop: Shop) -> Message:
+    shop.go_on(turn_with_one_event(shop, event("b")), operation("book"), unread=[0])
+    shop.wait_for_why("holds the event of a, which it has not read")
+    shop.serve("book", "refused")
+    return shop.turn((2, "failed"))
+
+
+@case("E12: an unread event returns however its function ends, or the job says why not", PLUGINS)
+def _(daemon):
+    def require_end(returned, warning=None):
+        require(take_returned_events(daemon) == returned, shown(daemon, shop.job))
+        log = log_of(shop)
+        require(log.count(warning) == 1 if warning else "event" not in log, log)
+
+    shop = Shop(daemon)
+    for ending in "succeeded", "failed":
+        for unread in [0], []:
+            shop.flow.answer(turn_with_unread_event(shop), ending,
+                             workflow={"discard": [1], "unread": unread})
+            shop.ends(ending)
+            require_end("a" * len(unread))
+
+    # The function returns or goes on while its job is being cancelled.
+    for outcome, others in ("succeeded", []), ("succeeded", ["b"]), ("suspended", ["b"]):
+        call = turn_with_one_event(shop, *map(event, others))
+        daemon.stepctl("job", "cancel", shop.job)
+        shop.flow.take("stop")
+        shop.flow.answer(call, outcome, workflow={"unread": [0]})
+        shop.ends("cancelled")
+        require_end("a")
+
+    throw_and_cancel(shop, turn_with_unread_event(shop))
+    require_end("a", "available again")
+    throw(shop, turn_with_unread_event(shop))
+    shop.go_on(shop.turn(), unread=[0])
+    throw_and_cancel(shop, shop.turn((2, "failed")))
+    require_end("", "may have read the result of a")
+
+    # An SDK of 1.0 sends no list, and a later one cannot take back what that may have read.
+    shop.go_on(turn_with_one_event(shop, event("b"), event("c")))
+    daemon.stepctl("event", "send", "b", "--data", '"old"')
+    shop.go_on(shop.turn((1, "succeeded")))
+    daemon.stepctl("event", "send", "c", "--data", '"old"')
+    shop.flow.answer(shop.turn((2, "succeeded")), workflow={"unread": [0, 1, 2, 9]})
+    shop.ends("succeeded")
+    require_end("c", "upgrade the SDK")
+
+    shop.flow.answer(turn_with_unread_event(shop), "retry", code="workflow_changed")
+    wait_for_state(daemon, shop.job, "parked")
+    daemon.stepctl("job", "skip", shop.job, "order", "--output", "1", *REASON)
+    shop.wait_for_why("the event of a, which stays used up")
+
+
 @case("E12: a function that fails returns the events that it has not taken", PLUGINS)
 def _(daemon):
     shop = Shop(daemon)

@@ -68,6 +68,13 @@ inline void give_up(Flow& flow, const Item& item) {
   throw stepd::Failed{"gave_up", "it gives up"};
 }
 
+inline void review(Flow& flow, const Item& way) {
+  const auto verdict = flow.start_event("verdict");
+  flow.sleep(std::chrono::minutes(way.id == "loses" ? 100 : 1));
+  if (way.id == "fails") flow.all(verdict, flow.start<Reserve>({.id = "none"}));
+  if (way.id == "reads") flow.all(verdict);
+}
+
 using Body = std::function<json::value(Flow&)>;
 inline Body& current_body() {
   static Body body;
@@ -81,6 +88,7 @@ inline stepd::Plugin& described(stepd::Plugin& plugin, Names* stock) {
   plugin.step<quote>("shop.quote");
   plugin.workflow<pack>("shop.pack");
   plugin.workflow<give_up>("shop.give_up");
+  plugin.workflow<review>("shop.review");
   plugin.workflow<order>("shop.order");
   return plugin;
 }

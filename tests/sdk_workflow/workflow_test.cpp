@@ -233,6 +233,16 @@ TEST_CASE_METHOD(Shop, "H6 E12 E13: the older event wins and the others stay ava
   CHECK(done.ending.output == "[1,2,3]");
 }
 
+TEST_CASE_METHOD(Shop, "H6 E12: a function that ends returns the event that it has not read") {
+  const std::string way = GENERATE("reads", "returns", "fails", "loses");
+  kit.event("verdict", 1, 0h);
+  const auto done = run([&](Flow& flow) {
+    flow.first(flow.start_workflow<review>({way}), flow.start_sleep(1h));
+    return json::value(flow.event("verdict", 1h).has_value());
+  });
+  CHECK(done.ending.output == (way == "reads" ? "false" : "true"));
+}
+
 TEST_CASE_METHOD(Shop, "H6: events arrive in simulated time") {
   kit.event("approve", Item{"ada"}, 3h);
 

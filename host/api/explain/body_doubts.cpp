@@ -6,11 +6,13 @@
 #include <string>
 #include <utility>
 
+#include "host/flow/functions/function_record.hpp"
 #include "host/flow/unseen_events.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/rules/wait_rules.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {
@@ -97,6 +99,44 @@ bool may_be_ended_by_operator(const engine::StepState& step) {
          std::holds_alternative<engine::Left>(step.condition);
 }
 
+void add_unread_events(std::vector<engine::Reason>& reasons, storage::Reader& reader,
+                       const engine::JobState& job, engine::StepIndex step) {
+  if (job.backward || !job.progress.active.contains(step)) return;
+  const auto state = flow::stored_state<flow::FunctionState>(reader, {job.id, step});
+  if (!state || state->end || state->unread.empty()) return;
+  const auto first = reader.child(job.id, {step, std::to_string(*state->unread.begin())});
+  if (!first) return;
+  std::string message = "the function holds the event of ";
+  message += flow::operation_name(first->operation);
+  if (const std::size_t others = state->unread.size() - 1; others != 0) {
+    message += " and " + std::to_string(others) + " more";
+  }
+  message += ", which it has not read yet; an event that it never reads returns when it ends";
+  reasons.push_back({.step = job.definition->steps[step].id,
+                     .code = "unseen_event",
+                     .message = std::move(message)});
+}
+
+/// A wait that has succeeded keeps its event, because a rerun from a later step keeps its output.
+void add_unused_events(std::vector<engine::Reason>& reasons, storage::Reader& reader,
+                       const engine::JobState& job) {
+  constexpr std::size_t bodies_max = 300;
+  const engine::JobDefinition& definition = *job.definition;
+  if (definition.enclosure || undone_job(definition) || !contains_wait(definition)) return;
+  flow::UnseenEvents unseen(reader, bodies_max);
+  unseen.add_steps(job);
+  for (const auto& [number, holder] : unseen.events()) {
+    const auto event = flow::stored_event(reader, definition.tenant, number);
+    if (!event || event->given_to != holder) continue;
+    reasons.push_back(
+        {.step = {},
+         .code = "unseen_event",
+         .message = "the job rolled back before a later step used the event " +
+                    text::in_quotes(event->key) + " (id " + event->id +
+                    "), which stays used up; send it again with a new id if another job needs it"});
+  }
+}
+
 }  // namespace
 
 std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader, const engine::JobState& job) {
@@ -107,7 +147,9 @@ std::vector<engine::Reason> unseen_events_of(storage::Reader& reader,
                                              const engine::JobState& job) try {
   std::vector<engine::Reason> reasons;
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
-    if (!engine::is_function(job, step) || !may_be_ended_by_operator(job.steps[step])) continue;
+    if (!engine::is_function(job, step)) continue;
+    add_unread_events(reasons, reader, job, step);
+    if (!may_be_ended_by_operator(job.steps[step])) continue;
     const bool may_return = !job.settled && job.steps[step].phase == engine::Phase::execute;
     for (const std::string& name : flow::open_operations_with_events(reader, {job.id, step})) {
       std::string message = "the function was skipped or resolved before it handled the event of ";
@@ -119,6 +161,7 @@ std::vector<engine::Reason> unseen_events_of(storage::Reader& reader,
                          .message = std::move(message)});
     }
   }
+  if (job.settled && job.backward) add_unused_events(reasons, reader, job);
   return reasons;
 } catch (const engine::UnreadableRecord&) {
   return {};  // An operator may have skipped the step because of this damage (D10).

@@ -12,8 +12,8 @@ namespace stepd::http {
 [[nodiscard]] std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader,
                                                            const engine::JobState& job);
 
-/// Returns a reason for each function that an operator has skipped or resolved before it got an
-/// event that one of its operations had taken (E12).
+/// Returns reasons for the events that the job holds without having used them (E12): those that a
+/// running, skipped or resolved function has not read, and those of waits before a rollback.
 [[nodiscard]] std::vector<engine::Reason> unseen_events_of(storage::Reader& reader,
                                                            const engine::JobState& job);
 

@@ -82,6 +82,8 @@ text::JsonText stored_json(const FunctionState& state) {
   if (state.singly_until > state.seen) {
     json.append(R"(,"singly_until":)") += std::to_string(state.singly_until);
   }
+  if (!state.unread.empty()) json.append(R"(,"unread":)") += json_of_numbers(state.unread);
+  if (state.has_warned_of_unread) json += R"(,"warned_of_unread":true)";
   state.keys.store(json);
   if (!state.patch_record.empty()) json.append(R"(,"patch_record":)") += state.patch_record;
   if (state.kept_results != 0) json.append(R"(,"kept":)") += std::to_string(state.kept_results);
@@ -89,11 +91,8 @@ text::JsonText stored_json(const FunctionState& state) {
     json.append(R"(,"restore":)") += std::to_string(restore);
   }
   if (const auto& end = state.end) {
-    std::vector<std::string> discarded;
-    discarded.reserve(end->discarded.size());
-    for (const std::uint32_t index : end->discarded) discarded.push_back(std::to_string(index));
     json.append(R"(,"end":{"seen":)").append(std::to_string(end->seen));
-    json.append(R"(,"discarded":)").append(json_list(discarded));
+    json.append(R"(,"discarded":)").append(json_of_numbers(end->discarded));
     if (!end->output.empty()) json.append(R"(,"output":)").append(end->output.view());
     json += '}';
   }
@@ -126,16 +125,19 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   // Most functions have none of the other fields, which are stored after the key.
   if (!key.empty() && key.data() + key.size() == &json.back()) return state;
   state.keys = OperationKeys::from(json);
-  state.patch_record = text::child(json, "patch_record");
-  if (const std::string_view kept = text::child(json, "kept"); !kept.empty()) {
-    state.kept_results = static_cast<std::uint32_t>(stored_number(kept));
-  }
-  if (const std::string_view restore = text::child(json, "restore"); !restore.empty()) {
+  const auto [patch_record, kept, restore, singly, unread, warned] = text::fields_named(
+      json, "patch_record", "kept", "restore", "singly_until", "unread", "warned_of_unread");
+  state.patch_record = patch_record;
+  if (!kept.empty()) state.kept_results = static_cast<std::uint32_t>(stored_number(kept));
+  if (!restore.empty()) {
     state.checked_restore = engine::TimePoint(engine::Duration(stored_number(restore)));
   }
-  if (const std::string_view place = text::child(json, "singly_until"); !place.empty()) {
-    state.singly_until = static_cast<std::uint32_t>(stored_number(place));
+  if (!singly.empty()) state.singly_until = static_cast<std::uint32_t>(stored_number(singly));
+  if (!unread.empty()) {
+    text::JsonCursor cursor(unread);
+    for (cursor.open(); cursor.more();) state.unread.insert(operation_of(cursor.take()));
   }
+  state.has_warned_of_unread = !warned.empty();
   if (!moved.empty()) state.moved = moved.substr(1, moved.size() - 2);
   if (end.empty()) return state;
   state.end = {.output = text::JsonText(std::string(text::child(end, "output"))),

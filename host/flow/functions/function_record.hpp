@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -55,6 +56,9 @@ struct FunctionState {
   std::string moved{};
   /// Up to this place, each turn gets one result (E12), and `moved` already has their order.
   std::uint32_t singly_until = 0;
+  /// The function has been given the events of these waits, but its code has not read them (E12).
+  std::set<std::uint32_t> unread{};
+  bool has_warned_of_unread = false;  // The job's log says that the SDK does not report them.
   OperationKeys keys{};
   std::string patch_record{};  // This is from `next_patch_record`.
   std::string origins{};       // A rerun from an operation has this JSON list in its turns (H12).
@@ -70,6 +74,16 @@ struct FunctionState {
   /// Returns the numbers of the children at the places after `seen`, up to `singly_until`.
   [[nodiscard]] std::vector<std::uint32_t> single_results() const;
 };
+
+/// Returns the numbers of operations as a JSON list.
+template <class Numbers>
+[[nodiscard]] std::string json_of_numbers(const Numbers& numbers) {
+  std::string list = "[";
+  for (const std::uint32_t number : numbers) {
+    list.append(list.size() == 1 ? "" : ",") += std::to_string(number);
+  }
+  return list + ']';
+}
 
 /// Returns the number of the operation that a child runs or undoes.
 [[nodiscard]] std::uint32_t operation_of(std::string_view key);

@@ -88,11 +88,12 @@ bool is_answer(OutcomeKind kind) {
 }
 
 /// Returns the output of a failed turn. The rollback returns the events of the operations that are
-/// open in this state, and of those that the function's answer lists as not taken (E12).
+/// open or unread in this state, and of those that the function's answer lists as not taken (E12).
 text::JsonText untaken_in(const FunctionState& state, std::string_view answer = "{}") {
   const auto listed = operation_numbers(text::child(answer, "discard"), state.operations);
   std::set<std::uint32_t> open(listed.begin(), listed.end());
   for (const auto& each : state.open) open.insert(each.first);
+  open.insert(state.unread.begin(), state.unread.end());
   return output_of_failed_turn(open);
 }
 
@@ -164,7 +165,7 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
   Outcome outcome;
   const auto failure = failure_of([&] {
     if (is_answer(answer.kind) && recorded_.kept != nullptr) check_answer_of_rerun(answer);
-    if (is_answer(answer.kind)) take_notes(answer.turn.view());
+    if (is_answer(answer.kind)) take_notes(answer);
     text::JsonText values = values_after(call_, answer);
     if (answer.kind == OutcomeKind::succeeded) {
       outcome = unseen_events_.returned_with(finish(answer));
@@ -195,31 +196,62 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
 }
 
 /// Reads the rare fields of an answer in one pass.
-void FunctionTurn::take_notes(std::string_view answer) {
+void FunctionTurn::take_notes(const Outcome& answer) {
+  const std::string_view fields = answer.turn.view();
+  std::string_view unread;
   std::string_view missed_patches;
   std::string_view checksums;
   bool defers = false;
-  text::JsonCursor cursor(answer);
+  text::JsonCursor cursor(fields);
   for (cursor.open(); cursor.more();) {
     const std::string_view key = cursor.key();
     const std::string_view value = cursor.take();
     if (key == R"("missed_patches")") missed_patches = value;
     if (key == R"("checksums")") checksums = value;
+    if (key == R"("unread")") unread = value;
     if (key == R"("defer")") defers = true;
     if (key == R"("memo")") merge_memo(value);
     if (key == R"("more")") state_.has_more = value == "true";
     if (key == R"("lost_to_timer")") judge_losers(value, Winner::timer);
     if (key == R"("lost")") judge_losers(value, Winner::other);
   }
+  if (!state_.unread.empty()) keep_unread(answer, unread);
   check_patches(missed_patches);
   state_.patch_record = next_patch_record(call_, recorded_.patch_record, missed_patches, checksums);
   if (!defers) return;
-  const std::vector<std::string_view> wanted = list_in(answer, "defer");
+  const std::vector<std::string_view> wanted = list_in(fields, "defer");
   const auto count = static_cast<std::uint32_t>(wanted.size());
-  const auto replayed = operation_number(text::child(answer, "deferred_before"), count);
+  const auto replayed = operation_number(text::child(fields, "deferred_before"), count);
   deferred_ =
       new_deferred_steps(call_, check_, wanted, replayed.value_or(count), state_.keys, warnings_);
   for (const engine::DeferredStep& step : deferred_) warn_after_restore(step.operation);
+}
+
+/// An event that one build has read stays read, whatever the replay of another build says.
+void FunctionTurn::keep_unread(const Outcome& answer, std::string_view listed) {
+  if (listed.empty() && !state_.has_warned_of_unread && may_have_ignored_event(answer)) {
+    state_.has_warned_of_unread = true;
+    warnings_.emplace_back(
+        "the function got an event beside other operations, and its SDK does not say whether it "
+        "reads that, so the event counts as seen; upgrade the SDK, so that unread events return");
+  }
+  std::set<std::uint32_t> unread;
+  for (const std::uint32_t operation : operation_numbers(listed, state_.operations)) {
+    if (state_.unread.contains(operation)) unread.insert(operation);
+  }
+  state_.unread = std::move(unread);
+}
+
+/// A function has read an event if that was its only new result, and it has reacted.
+bool FunctionTurn::may_have_ignored_event(const Outcome& answer) const {
+  if (!recorded_.unread.empty()) return true;
+  const bool has_several = state_.seen > recorded_.seen + 1;
+  // A failure after several results has a warning of its own.
+  if (answer.kind != OutcomeKind::suspended) {
+    return has_several && answer.kind == OutcomeKind::succeeded;
+  }
+  const std::string_view fields = answer.turn.view();
+  return has_several || (list_in(fields, "start").empty() && list_in(fields, "discard").empty());
 }
 
 void FunctionTurn::judge_losers(std::string_view operations, Winner winner) {
@@ -286,6 +318,11 @@ Outcome FunctionTurn::finish(const Outcome& answer) {
   for (const std::string_view json : list_in(answer.turn.view(), "discard")) {
     if (const auto operation = operation_number(json, state_.operations)) discard(*operation);
   }
+  for (const std::uint32_t operation : state_.unread) {
+    const auto child = call_.reader.child(
+        call_.parent(), {.step = call_.request.step_index, .key = std::to_string(operation)});
+    if (child) unseen_events_.add_body(child->job);
+  }
   if (state_.open.empty()) return {.output = answer.output};
   for (const auto& open : state_.open) discard(open.first);
   FunctionState::End end{.output = answer.output, .seen = recorded_.seen};
@@ -320,6 +357,7 @@ Outcome FunctionTurn::fail(Outcome answer) {
 void FunctionTurn::discard(std::uint32_t operation) {
   const std::string key = std::to_string(operation);
   std::erase(late_, key);
+  state_.unread.erase(operation);
   const auto open = state_.open.find(operation);
   if (open != state_.open.end()) {
     if (std::exchange(open->second, OpenOperation::discarded) != OpenOperation::discarded) {

@@ -43,7 +43,7 @@ class FunctionTurn {
   [[nodiscard]] std::string read_results();
   /// Absent: the results go by their numbers, because no wait competes with another operation.
   [[nodiscard]] std::optional<OrderedResults> order_of_results() const;
-  /// Does the same, but gives at most one result if the function has thrown with a new event.
+  /// Does the same, but gives at most one result if the function has thrown with an unseen event.
   [[nodiscard]] std::optional<OrderedResults> results_of_turn();
   /// The function has failed, and its SDK of release 1.0 does not list the results that it has
   /// left.
@@ -66,7 +66,9 @@ class FunctionTurn {
   /// This is defined in turn_restores.cpp. The turn starts or defers this `ChildLine::operation`.
   void warn_after_restore(std::string_view operation);
 
-  void take_notes(std::string_view answer);
+  void take_notes(const engine::Outcome& answer);
+  void keep_unread(const engine::Outcome& answer, std::string_view listed);
+  [[nodiscard]] bool may_have_ignored_event(const engine::Outcome& answer) const;
   void judge_losers(std::string_view operations, Winner winner);
   [[nodiscard]] engine::Outcome go_on(std::string_view answer);
   [[nodiscard]] engine::Outcome finish(const engine::Outcome& answer);

@@ -12,8 +12,10 @@
 #include "host/flow/functions/kept_history.hpp"
 #include "host/flow/functions/operation.hpp"
 #include "host/flow/functions/operation_effects.hpp"
+#include "host/flow/unseen_events.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/wait_rules.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::flow {
@@ -49,6 +51,13 @@ std::string restarted_body(engine::JobDefinition body) {
   body.key_root.clear();
   if (body.enclosure) body.enclosure->catches = {{.in_doubt = true}};
   return engine::encode(body);
+}
+
+/// The new result has the time of the result `timed_like`.
+std::string result_without_output(std::uint32_t number, std::string_view state,
+                                  std::string_view timed_like) {
+  return R"({"operation":)" + std::to_string(number) + R"(,"state":)" + text::in_quotes(state) +
+         R"(,"at_ms":)" + std::string(text::child(timed_like, "at_ms")) + '}';
 }
 
 /// An operation in the old job's history. Places count the function's results from 1.
@@ -112,7 +121,9 @@ class RerunPlan {
     for (results.open(); results.more();) {
       const std::string& json = kept_.results.emplace_back(results.take());
       PastOperation& past = past_.at(operation_of(text::child(json, "operation")));
-      (string_field(json, "state") == "succeeded" ? past.success_place : past.end_place) =
+      const std::string state = string_field(json, "state");
+      if (state == "returned") continue;
+      (state == "succeeded" ? past.success_place : past.end_place) =
           static_cast<std::uint32_t>(kept_.results.size());
     }
   }
@@ -163,13 +174,18 @@ class RerunPlan {
                         (past.is_discarded && past.end_place <= cut_.results_before);
     if (kept.is_discarded) {
       if (past.end_place > cut_.results_after) end_discarded(number);
+    } else if (past.success_place <= cut_.results_after && has_returned_event(number, body)) {
+      // The result keeps its place, because draws and origins are recorded by counts of results.
+      std::string& result = kept_.results.at(past.success_place - 1);
+      result = result_without_output(number, "returned", result);
+      kept.restart = restarted_body(*body.definition);
     } else if (past.success_place <= cut_.results_after) {
       keep_success(number, body);
     } else if (past.end_place > cut_.results_after) {
       require_no_effect(number, body);
       kept.restart = restarted_body(*body.definition);
-      restarted_bytes_ += kept.restart.size();
     }
+    restarted_bytes_ += kept.restart.size();
     if (restarted_bytes_ > restarted_bytes_max) {
       throw RerunRefused(
           "the operations that overlap it have more than 16 MiB; rerun from an operation before "
@@ -181,10 +197,16 @@ class RerunPlan {
   /// The old job has settled, so an operation that it had discarded is over by now.
   void end_discarded(std::uint32_t number) {
     const bool has_succeeded = past_[number].success_place <= cut_.results_after;
-    std::string json = R"({"operation":)" + std::to_string(number);
-    json += has_succeeded ? R"(,"state":"undone","at_ms":)" : R"(,"state":"cancelled","at_ms":)";
-    json += text::child(kept_.results.at(cut_.results_after - 1), "at_ms");
-    kept_.results.push_back(json + '}');
+    kept_.results.push_back(result_without_output(number, has_succeeded ? "undone" : "cancelled",
+                                                  kept_.results.at(cut_.results_after - 1)));
+  }
+
+  /// Another job may take an event that the function has not read (E12), unless it names this job.
+  [[nodiscard]] bool has_returned_event(std::uint32_t number, const JobState& body) const {
+    const auto taken = state_.unread.contains(number) ? event_of(body, 0) : std::nullopt;
+    if (!taken) return false;
+    const auto event = stored_event(reader_, job_.definition->tenant, *taken);
+    return !event || (!event->job && event->given_to != body.id);
   }
 
   /// The store then keeps operators from undoing what the new job builds on (J5).

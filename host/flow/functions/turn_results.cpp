@@ -19,6 +19,11 @@ storage::ChildLine as_cancelled(storage::ChildLine child) {
   return child;
 }
 
+/// This tests the output of `wait.event`, so that a turn need not load the job of each result.
+bool may_be_event(const storage::ChildLine& child) {
+  return child.outcome && child.outcome->output.view().starts_with(R"({"timed_out":false,"id":)");
+}
+
 void record_move(FunctionState& state, std::uint32_t place, std::uint32_t number) {
   state.moved.append(state.moved.empty() ? "" : ",").append(std::to_string(place));
   state.moved.append(",").append(std::to_string(number));
@@ -57,7 +62,8 @@ std::optional<OrderedResults> FunctionTurn::results_of_turn() {
   const std::vector<storage::ChildLine> untaken = untaken_results(call_, state_);
   const auto count = static_cast<std::uint32_t>(order ? order->numbers.size() : untaken.size());
   const auto holds_event = [this](const auto& child) { return has_events(call_.reader, child); };
-  if (count == 0 || std::ranges::none_of(untaken, holds_event)) return order;
+  if (count == 0 || (state_.unread.empty() && std::ranges::none_of(untaken, holds_event)))
+    return order;
   if (!last_turns(call_.reader, {call_.parent(), call_.request.step_index}).has_thrown)
     return order;
   refuse_fatal_results(call_, state_);
@@ -158,6 +164,7 @@ void FunctionTurn::take(const storage::ChildLine& child, std::string& results) {
     unseen_events_.add_body(child.job);
   }
   if (std::string fact = hidden_effect_in(child); !fact.empty()) hidden_effect_ = std::move(fact);
+  if (!is_discarded && may_be_event(child)) state_.unread.insert(operation);
   if (is_discarded && result.has_succeeded) {
     spawns_.push_back(undo_operation(call_, check_, operation));
   } else {

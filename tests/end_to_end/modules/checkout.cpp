@@ -153,6 +153,18 @@ void careless(stepd::Flow& flow, const Order& wanted) {
   }
 }
 
+/// Waits for the verdict beside other operations, of which the last fails in build 1.
+std::string review(stepd::Flow& flow, const Order& wanted) {
+  const auto verdict = flow.start_event<std::string>("verdict");
+  flow.sleep(1ms);
+  flow.run<charge>({wanted.ledger, flow.uuid()});
+  if (wanted.item == "returns") return {};
+  if (wanted.item == "reads") verdict.get();
+  return std::get<0>(
+             flow.all(verdict, flow.start<ship>({wanted.ledger, build() == 1 ? "piano" : "book"})))
+      .data;
+}
+
 }  // namespace
 
 STEPD_PLUGIN("checkout", STEPD_TEST_CHECKOUT_VERSION, plugin) {
@@ -165,6 +177,7 @@ STEPD_PLUGIN("checkout", STEPD_TEST_CHECKOUT_VERSION, plugin) {
   plugin.workflow<deposit>("checkout.deposit");
   plugin.workflow<agent>("checkout.agent");
   plugin.workflow<careless>("checkout.careless");
+  plugin.workflow<review>("checkout.review");
   plugin.workflow<pack>("checkout.pack");
   plugin.workflow<order>("checkout.order");
   plugin.workflow<extras>("checkout.extras");

@@ -93,6 +93,7 @@ class WorkflowPlay final {
     std::vector<Body*> operations;
     std::vector<Body*> settled;
     std::vector<AskedOperation> deferred;
+    std::vector<std::size_t> unread;
     bool is_ordered = true;  // No result has arrived while several operations were open.
 
     [[nodiscard]] std::string prefix() const { return name.empty() ? "" : name + "/"; }
@@ -250,6 +251,7 @@ class WorkflowPlay final {
     const TurnAnswer answer = taken.answer();
     report(body, taken, answer);
     body.deferred = answer.defer;
+    body.unread = answer.unread;
     if (taken.ending.outcome == testing::Outcome::suspended) {
       record(body, answer);
       if (answer.more) call(body);
@@ -392,11 +394,17 @@ class WorkflowPlay final {
   /// Ends an operation whose result the function will not see, and returns its event.
   void stop(Body& body) {
     body.stage = Stage::stopped;
-    if (ScriptedEvent* const event = std::exchange(body.event, nullptr)) event->is_taken = false;
+    return_event(body);
     roll_back(body);
   }
 
+  static void return_event(Body& wait) {
+    if (ScriptedEvent* const event = std::exchange(wait.event, nullptr)) event->is_taken = false;
+  }
+
+  /// A function that ends also returns the events that it has not read.
   void cancel_open(Body& body) {
+    for (const std::size_t number : body.unread) return_event(*body.operations.at(number));
     for (Body* one : body.operations) {
       if (one->stage == Stage::stopped || one->stage == Stage::settled) continue;
       stop(*one);

@@ -71,14 +71,15 @@ struct TurnAnswer {
   JsonFields memo{};
   boost::json::object values{};
   std::vector<AskedOperation> defer{};
+  std::vector<std::size_t> unread{};
 };
 BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
                       (start, discard, patches, missed_patches, lost_to_timer, more, memo, values,
-                       defer))
+                       defer, unread))
 
 /// The feature `arguments` is left out, because a history has all the arguments that are known.
 [[nodiscard]] inline JsonText features_of_kit() {
-  return JsonText(R"(["set","submit","defer","within","more"])");
+  return JsonText(R"(["set","submit","defer","within","more","unread"])");
 }
 
 inline void print_kit_warning(const std::string& warning) {

@@ -154,6 +154,7 @@ class Operation {
       : replay_(&replay), number_(number), read_(read) {}
 
   [[nodiscard]] Valued<Output> output() const {
+    replay_->note_read(number_);
     try {
       return read_(*replay_, number_);
     } catch (const BadValue& error) {

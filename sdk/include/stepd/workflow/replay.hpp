@@ -103,7 +103,17 @@ class Replay final {
   [[nodiscard]] std::size_t wait_for_one(std::size_t number) {
     note_awaited(number);
     while (operations_[number].result == nullptr) take_result();
+    note_read(number);
     return number;
+  }
+
+  void note_read(std::size_t number) { operations_[number].is_read = true; }
+  /// Returns whether the operation has taken an event that the function has not read or discarded.
+  [[nodiscard]] bool is_unread(std::size_t number) const {
+    const State& operation = operations_[number];
+    return operation.kind == OperationKind::event && operation.result != nullptr &&
+           !operation.is_over && !operation.is_read && !operation.is_discarded &&
+           !has_timed_out(number);
   }
 
   /// Waits until one of the operations has succeeded, or if `success` is false, failed. Returns the
@@ -124,6 +134,7 @@ class Replay final {
 
   /// Cancels or undoes the operations other than the winner, and waits until they are over.
   void discard_losers(const std::vector<std::size_t>& numbers, std::size_t winner) {
+    note_read(winner);
     for (const std::size_t number : numbers) {
       State& loser = operations_[number];
       if (number == winner || loser.is_over || loser.is_discarded) continue;
@@ -280,6 +291,13 @@ class Replay final {
                    "{\"before\":" + std::to_string(checksum_before_) +
                        ",\"after\":" + std::to_string(checksum_) + "}");
     }
+    if (has_feature("unread")) {
+      std::vector<std::size_t> unread;
+      for (const std::size_t number : settled_) {
+        if (is_unread(number)) unread.push_back(number);
+      }
+      append_field(answer, "unread", json_text_of(unread));
+    }
     if (!lost_.empty()) append_field(answer, "lost", json_text_of(lost_));
     if (!lost_to_timer_.empty())
       append_field(answer, "lost_to_timer", json_text_of(lost_to_timer_));
@@ -305,6 +323,7 @@ class Replay final {
     OperationKind kind = OperationKind::work;
     std::size_t results_before = 0;  // The function had taken so many when it started this one.
     bool is_awaited = false;
+    bool is_read = false;
     bool is_discarded = false;
     bool is_over = false;                // It has had a result other than a success.
     const TurnResult* result = nullptr;  // This is its first result, which `turn_` owns.
@@ -357,6 +376,7 @@ class Replay final {
       changed(waits() + " where the history discards " + operation.name);
     }
     now_ms_ = result.at_ms;
+    if (result.state == "returned") return;  // A rerun has started this wait again.
     operation.is_over = !result.succeeded();
     if (operation.result != nullptr) return;
     operation.result = &result;

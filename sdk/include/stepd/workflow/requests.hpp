@@ -279,15 +279,19 @@ class FlowRequests final {
     if (field == fields.end()) return;
     const std::string key(field->second.text());
     std::vector<std::size_t>& waits = waits_[key];
-    std::erase_if(waits, [&](std::size_t wait) { return !replay_->is_pending(wait); });
+    std::erase_if(waits, [&](std::size_t wait) {
+      return !replay_->is_pending(wait) && !replay_->is_unread(wait);
+    });
     waits.push_back(number);
     if (!replay_->precedes_latest_result(waits.front())) return;
     if (!reported_keys_.insert(key).second || !replay_->is_live()) return;
-    context_->warning(replay_->name_of(number) + " waits for the event " + key +
-                          ", but the older " + replay_->name_of(waits.front()) +
-                          " is still open and gets it first; " +
-                          "reuse that wait, or use flow.first, which ends its losers",
-                      {{sdk_warning_field, "stale_wait"}});
+    context_->warning(
+        replay_->name_of(number) + " waits for the event " + key + ", but the older " +
+            replay_->name_of(waits.front()) +
+            (replay_->is_unread(waits.front()) ? " holds one that is unread; "
+                                               : " is still open and gets it first; ") +
+            "reuse that wait, or use flow.first, which ends its losers",
+        {{sdk_warning_field, "stale_wait"}});
   }
 
   Context* context_;

@@ -120,6 +120,11 @@ class FunctionRun {
     for (const child of this.#children) {
       if (child.report.state === "running") await this.#cancel(child);
     }
+    for (const { number } of this.#execution.unreadWaits()) {
+      const child = this.#children[number];
+      if (child.event) this.#world.putBack(child.event);
+      child.event = undefined;
+    }
   }
 
   /** @param {Result[]} results */

@@ -12,6 +12,7 @@ const { Flow } = require("./flow.js");
 const { Memo } = require("./memo.js");
 const { OPERATION, SUBMIT } = require("./operations.js");
 const { Patches } = require("./patches.js");
+const { isRead, watchReading } = require("./reading.js");
 const { fitsRecord } = require("./recorded_arguments.js");
 const { Rejections } = require("./rejections.js");
 const { Replay, differs } = require("./replay.js");
@@ -35,7 +36,7 @@ const { jsonOf } = require("./values.js");
 /**
  * @typedef {object} Result
  * @property {number} operation
- * @property {"succeeded" | "failed" | "in_doubt" | "cancelled" | "undone"} state
+ * @property {"succeeded" | "failed" | "in_doubt" | "cancelled" | "undone" | "returned"} state
  * @property {number} at_ms
  * @property {unknown} [output]
  * @property {import("./errors.js").Recorded} [error]
@@ -102,6 +103,8 @@ class Execution {
   #open = new Map();
   /** @type {Map<number, Operation>} These were discarded after they had succeeded. */
   #undoing = new Map();
+  /** @type {Operation[]} These waits have events that the function may not have read. */
+  #withEvents = [];
   #results = 0;
   /** @type {Operation[]} */
   #toStart = [];
@@ -169,6 +172,12 @@ class Execution {
     return [...this.#open.keys(), ...this.#undoing.keys()];
   }
 
+  /** Returns the waits whose events the function has been given, but has not read. */
+  unreadWaits() {
+    this.#withEvents = this.#withEvents.filter(({ over, promise }) => !over && !isRead(promise));
+    return this.#withEvents;
+  }
+
   /** Returns the further JSON fields of the last turn's answer, each after a comma. */
   takeFields() {
     const { names, missed } = this.patches;
@@ -178,6 +187,8 @@ class Execution {
       fields += `,"checksums":${JSON.stringify(this.#attachments.checksums)}`;
     }
     if (this.#turn.origins) fields += ',"origins":true';
+    const unread = this.unreadWaits().map(({ number }) => number);
+    if (this.hasFeature("unread")) fields += `,"unread":[${unread}]`;
     if (this.#end) return fields;
     if (this.#toStart.length > 0) fields += ',"more":true';
     return fields + this.#memo.changes(this.#turn.memo);
@@ -277,6 +288,7 @@ class Execution {
   /** @param {Operation} operation */
   enqueue(operation) {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
+    if (operation.eventKey !== undefined) watchReading(operation.promise);
     this.#queue.push(operation);
   }
 
@@ -355,6 +367,7 @@ class Execution {
     }
     this.time = result.at_ms;
     this.#results += 1;
+    if (state === "returned") return; // A rerun has started this wait again.
     if (operation.over && state === "succeeded") return;
     this.#open.delete(number);
     this.#undoing.delete(number);
@@ -365,6 +378,7 @@ class Execution {
     } else if (state === "succeeded") {
       const output = result.output ?? null;
       operation.isTimer = operation.isWait && Object(output).timed_out !== false;
+      if (operation.isWait && !operation.isTimer) this.#withEvents.push(operation);
       guardGetters("result", operation.type, output, this.#refuseRead);
       operation.value = operation.convert ? operation.convert(output) : output;
       operation.resolve(operation.value);
@@ -410,6 +424,11 @@ class Execution {
 
   /** @param {Operation} wait */
   #reportStaleWait({ name, eventKey, startedAfter }) {
+    const holder = this.unreadWaits().find((older) => older.eventKey === eventKey);
+    if (holder && this.#isNew(eventKey)) {
+      this.#warn(`${name} waits for the event "${eventKey}", but ${holder.name} holds one that is `
+        + "unread: use flow.first, which ends the waits that lose, or await the older wait");
+    }
     for (const older of this.#open.values()) {
       if (older.startedAfter === startedAfter) break;
       if (older.eventKey !== eventKey || older.over || !this.#isNew(eventKey)) continue;

@@ -204,7 +204,8 @@ class Flow {
       throw this.#execution.bug(`an earlier flow.first has discarded ${discarded.name}: start a `
         + "new operation");
     }
-    await Promise.any(promises).catch(() => {});
+    // An iterator makes each wait count as read, and the losers are discarded below.
+    await Promise.any(promises.values()).catch(() => {});
     const byOrder = [...operations].sort((left, right) => left.order - right.order);
     const winner = byOrder.find(({ state, over }) => state === "succeeded" && !over);
     if (!winner) throw byOrder[byOrder.length - 1].value;

@@ -3,6 +3,7 @@
 // therefore continue a function during its turn, and the promises that settle are its own.
 
 const { AsyncResource } = require("node:async_hooks");
+const { watchCombinators } = require("./reading.js");
 const { unwatched, watchPromises } = require("./rejections.js");
 
 const { nextTick } = process; // A test's fake timers may replace it later.
@@ -45,10 +46,14 @@ function resume(task) {
 }
 
 function advance() {
-  stopWatching ??= watchPromises();
+  if (!stopWatching) {
+    stopWatching = watchPromises();
+    watchCombinators(true);
+  }
   for (; finished < tasks.length; finished += 1) {
     if (!resume(tasks[finished])) return unwatched(advanceAfterMicrotasks);
   }
+  watchCombinators(false);
   stopWatching();
   stopWatching = undefined;
   finished = 0;

@@ -46,6 +46,16 @@ function unwatched(work) {
   settled = before;
 }
 
+/**
+ * Returns how many handlers the function has given its promise, if the hooks can tell.
+ * @param {any} promise
+ * @returns {number | undefined}
+ */
+function handlersOf(promise) {
+  // The hooks do not see the handlers of a subclass.
+  return promise.constructor === Promise ? promise[TRACE]?.handlers : undefined;
+}
+
 /** The rejections of one run of a function. */
 class Rejections {
   /** @type {Map<unknown, any> | undefined} The last promise that each error has rejected. */
@@ -70,12 +80,10 @@ class Rejections {
   unhandled() {
     if (!this.#promises) return [];
     for (const [error, promise] of this.#promises) {
-      // The hooks do not see the handlers of a subclass.
-      const isUnhandled = promise[TRACE]?.handlers === 0 && promise.constructor === Promise;
-      if (!isUnhandled) this.#promises.delete(error);
+      if (handlersOf(promise) !== 0) this.#promises.delete(error);
     }
     return [...this.#promises];
   }
 }
 
-module.exports = { Rejections, unwatched, watchPromises };
+module.exports = { Rejections, handlersOf, unwatched, watchPromises };

@@ -11,6 +11,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from ._flow_errors import OperationError, WorkflowBug
+from ._flow_reading import Watched
 
 _T = TypeVar("_T")
 _CALLBACKS_MAX = 1_000_000
@@ -50,6 +51,14 @@ class Task(asyncio.Task[Any]):
     def unretrieved_error(self) -> BaseException | None:
         error: BaseException | None = getattr(self, "_exception")
         return error if getattr(self, "_log_traceback") else None
+
+
+class _EventTask(Watched, Task):
+    """It only passes an event on, so the function reads the event by reading this task."""
+
+    def __init__(self, wait: Watched, loop: "FlowLoop", **options: Any) -> None:
+        self._reading = wait._reading
+        Task.__init__(self, _result_of(wait), loop, **options)
 
 
 async def _result_of(future: asyncio.Future[_T]) -> _T:
@@ -151,7 +160,10 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             coro.close()
             self.fail(WorkflowBug("asyncio.as_completed starts coroutines in a random order: pass "
                                   "it operations, or tasks from asyncio.create_task"))
-        task = Task(_result_of(coro) if asyncio.isfuture(coro) else coro, self, **options)
+        if isinstance(coro, Watched):
+            task: Task = _EventTask(coro, self, **options)
+        else:
+            task = Task(_result_of(coro) if asyncio.isfuture(coro) else coro, self, **options)
         if asyncio.isfuture(coro):  # The task may be cancelled before it awaits the operation.
             task.add_done_callback(lambda _: coro.cancel())
         if isinstance(parent := asyncio.current_task(self), Task):

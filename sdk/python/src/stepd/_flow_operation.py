@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from . import errors
 from ._flow_errors import OperationError, StepInDoubt, WorkflowBug
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, Future
+from ._flow_reading import Reading, Watched
 from ._steps_outcomes import Failed, Refused
 from ._steps_registry import Step, answer_for_error
 from ._transport import Json
@@ -57,6 +58,19 @@ class Operation(_Awaited[_T]):
         if not self.done():
             self._replay.discard(self)
         return super().cancel(msg)
+
+
+class EventWait(Watched, Operation[Any]):
+    """An operation of the type wait.event."""
+
+    def __init__(self, *arguments: Any) -> None:
+        self._reading = Reading()
+        Operation.__init__(self, *arguments)
+
+    @property
+    def _is_unread(self) -> bool:
+        return self._ending == "succeeded" and not (
+            self._reading.is_read or self._is_timer or self._is_discarded)
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:

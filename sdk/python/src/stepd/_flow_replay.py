@@ -17,7 +17,7 @@ from ._flow_defaults import Memo
 from ._flow_errors import BlockTimedOut, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
-from ._flow_operation import Operation, answer_for_failure
+from ._flow_operation import EventWait, Operation, answer_for_failure
 from ._flow_warnings import Waits, report_failure
 from ._steps_call import Call
 from ._steps_registry import Step
@@ -105,8 +105,11 @@ class Replay:
                 self.loop.run(self._hand_over, result)
         if self.loop.failed_tasks:
             self._report_failed_tasks()
+        unread = self._waits_for_events.keep_unread()
         answer = self._last_answer(self._main) if self._main.done() else self._suspension()
         fields = answer.setdefault("workflow", {})
+        if "unread" in self._features:
+            fields["unread"] = unread
         if self.additions.pending:
             fields.update(self.additions.pending)
             self.additions.pending = {}
@@ -203,7 +206,8 @@ class Replay:
             self.refuse(f"the name {name[:60]}... has over {_NAME_BYTES_MAX} bytes: pass a shorter "
                         "id to flow.options")
         digest = digest_of(target, None if id else text, request.get("secrets"))
-        operation = Operation(self, {"name": name, "digest": digest, **request}, load)
+        kind = EventWait if request.get("step") == "wait.event" else Operation
+        operation: Operation[_T] = kind(self, {"name": name, "digest": digest, **request}, load)
         if not self.accepts(name):
             return operation
         operation._bytes = len(text)
@@ -390,6 +394,10 @@ class Replay:
 
     def _hand_over(self, result: Json) -> None:
         number, state = result["operation"], result["state"]
+        self.now_ms = result["at_ms"]
+        self._results += 1
+        if state == "returned":  # A rerun has started this wait again.
+            return
         operation = self._open.pop(number, None) or self._discarded.get(number)
         if operation and state == "cancelled" and not (operation._is_discarded
                                                        or self.is_replaying):
@@ -399,11 +407,10 @@ class Replay:
         if operation is None or state in ("cancelled", "undone") and not operation._is_discarded:
             self._changed(f"keeps {operation.name if operation else f'operation {number}'}",
                           "discarded it")
-        self.now_ms = result["at_ms"]
-        self._results += 1
         operation._ending, operation._place = state, operation._place or self._results
         if (step := operation._request.get("step")) in WAITS:
-            self._waits_for_events.remove(operation)
+            if isinstance(operation, EventWait):
+                self._waits_for_events.settled.append(operation)
             output = result.get("output")
             operation._is_timer = step != "wait.event" or (
                 isinstance(output, dict) and bool(output.get("timed_out")))

@@ -26,7 +26,7 @@ from ._value_notes import without_notes
 from ._values import literal
 
 #: The kit takes an answer of any size, so it needs no portions.
-FEATURES = ["set", "submit", "defer", "within", "arguments"]
+FEATURES = ["set", "submit", "defer", "within", "arguments", "unread"]
 START_MS = 1_767_225_600_000  # 2026-01-01T00:00:00Z
 _OPERATIONS_MAX = 10_000
 _LEVELS_MAX = 8
@@ -336,6 +336,7 @@ class Function:
         self.values: Json = {}
         self._defers: list[Json] = []
         self._memo: Json = {}
+        self._unread: list[int] = []
         self._has_ended = False
         self.replay = self._new_replay()
         vars(self.replay.call)["_channel"] = _Log(simulation.warnings)
@@ -392,6 +393,8 @@ class Function:
         self._has_ended = True
         self.check_tasks(has_returned=has_returned)
         self._check_keys()
+        for number in self._unread:
+            self._simulation.return_event(self.numbered[number])
         for request in reversed(self._defers):
             self._simulation.deferred.append(self._path_of(request["name"]))
             self._simulation.run_alone(Body(
@@ -405,6 +408,7 @@ class Function:
         self.values |= answer.get("values", {})
         self._defers = answer.get("defer", self._defers)
         self._memo |= answer.get("memo", {})
+        self._unread = answer["unread"]
         for body in (self.numbered[number] for number in answer.get("lost_to_timer", ())):
             if self._simulation.leaves_effect(body, counts_success=True):
                 self.replay.warn(f"{body.path} has lost to a timer, but may have taken effect, so "

@@ -1,0 +1,207 @@
+"""A function uses up only the events that its code reads, in the daemon and in the test kits."""
+
+import json
+import os
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+from applications import PYTHON, TREE, require_node_modules  # noqa: E402
+from case import (  # noqa: E402
+    case, main, require, require_in, step, submit, wait_for, wait_for_state,
+)
+from function_races_test import SDKS, running  # noqa: E402
+from raw_worker_support import SOON, join  # noqa: E402
+
+# `use` runs a line of code with the waits `early` and `late`, whose events arrive in this order.
+# `probe` then returns whether the late event is available. With an argument, they run in the kit.
+WORKERS = {
+    "python": [PYTHON, "-B", "-c", """
+import asyncio, contextlib, json, sys, stepd, stepd.testing
+worker = stepd.Worker()
+@worker.workflow("python.fail")
+async def fail(flow: stepd.Flow) -> None:
+    await flow.sleep("1ms")
+    raise stepd.CallRefused("declined")
+@worker.workflow("python.use")
+async def use(flow: stepd.Flow, key: str, code: str) -> None:
+    names = vars(asyncio) | {
+        "flow": flow, "fail": fail, "early": flow.event(key + "early"), "late": flow.event(key),
+        "race": lambda *each: asyncio.wait(each, return_when=asyncio.FIRST_COMPLETED)}
+    exec(f"async def line():\\n {code}", names)
+    await names["line"]()
+    await flow.sleep("1ms")
+@worker.workflow("python.probe")
+async def probe(flow: stepd.Flow, key: str, code: str) -> bool:
+    with contextlib.suppress(stepd.StepFailed):
+        await flow.run(use, key, code)
+    return bool(await flow.event(key, "1ms"))
+@worker.workflow("python.review")
+async def review(flow: stepd.Flow, again: bool = False) -> int:
+    verdict = flow.event("verdict")
+    await flow.sleep("1ms")
+    await flow.sleep(f"{1 + int(flow.random() * 20)}ms")
+    await (flow.event("verdict") if again else flow.run("shop.hold"))
+    return (await verdict).data
+if not sys.argv[1:]:
+    sys.exit(worker.run())
+for code in sys.argv[1:]:
+    kit = stepd.testing.WorkflowKit(worker)
+    kit.event("kearly")
+    kit.event("k")
+    print(json.dumps(kit.run(probe, "k", code).output))
+"""],
+    "node": ["node", "-e", f"const lib = {json.dumps(str(TREE / 'sdk/node/lib'))};" + """
+const { CallRefused, Worker } = require(`${lib}/worker.js`);
+const worker = new Worker();
+const fail = worker.workflow("node.fail", async (flow) => {
+  await flow.sleep("1ms");
+  throw new CallRefused("declined");
+});
+const use = worker.workflow("node.use", async (flow, { key, code }) => {
+  const [early, late] = [flow.event(`${key}early`), flow.event(key)];
+  await eval(`async () => { ${code} }`)();
+  await flow.sleep("1ms");
+});
+const probe = worker.workflow("node.probe", async (flow, args) => {
+  await flow.run(use, args).catch(() => {});
+  return Boolean(await flow.event(args.key, "1ms"));
+});
+worker.workflow("node.review", async (flow, { again }) => {
+  const verdict = flow.event("verdict");
+  await flow.sleep("1ms");
+  await flow.sleep(`${1 + Math.floor(flow.random() * 20)}ms`);
+  await (again ? flow.event("verdict") : flow.run("shop.hold"));
+  return (await verdict).data;
+});
+if (!process.argv[1]) worker.run();
+(async (race) => {
+  for (const code of process.argv.slice(1)) {
+    const kit = new (require(`${lib}/testing.js`).WorkflowKit)(worker);
+    for (const key of ["kearly", "k"]) kit.event(key);
+    console.log(JSON.stringify((await kit.run(probe, { key: "k", code })).output));
+  }
+  require("node:assert").equal(Promise.race, race);
+})(Promise.race);
+"""],
+}
+PAUSE = "await flow.sleep('1ms'); "
+UNREAD = {
+    "both": ["await early", "await flow.run(fail); await late", "await flow.first(early, late)"],
+    "python": [
+        "await gather(late, flow.run(fail))", PAUSE + "await gather(late, flow.run(fail))",
+        "await gather(create_task(late), flow.run(fail))", "create_task(late)",
+        PAUSE + "late.cancel()", f"task = create_task(late); {PAUSE}task.cancel()",
+        "await race(early, late)", "await race(create_task(early), create_task(late))",
+        "assert not late.done()"],
+    "node": [
+        "await Promise.all([late, flow.run(fail)])", "Promise.all([late])",
+        "await Promise.race([late, early])", PAUSE + "await Promise.race([early, late])",
+        "await Promise.any(new Set([early, late]))",
+        "await Promise.race([early, Promise.all([late])])"],
+}
+READ = {
+    "both": ["await late", PAUSE + "await late", "await late; await flow.run(fail)",
+             "await flow.first(late, flow.sleep('1h'))", PAUSE + "await flow.first(late)"],
+    "python": [
+        "await gather(early, late)", PAUSE + "await gather(late, return_exceptions=True)",
+        "await race(late)", PAUSE + "await race(early, late)", "await wait([create_task(late)])",
+        "await create_task(late)", f"task = create_task(late); {PAUSE}await task",
+        PAUSE + "assert late.done()", PAUSE + "late.result()", "late.add_done_callback(id)",
+        "await shield(late)", "await next(as_completed([late]))", "await wait_for(late, None)",
+        "async with TaskGroup() as group: group.create_task(late)"],
+    "node": [
+        "(await Promise.all([early, late])).pop()", "await Promise.allSettled([late])",
+        "await Promise.race([late])", PAUSE + "await Promise.race([late, early])",
+        "await Promise.race([late, early]); await late", "await Promise.all([late].values())",
+        "await Promise.any([Promise.race([Promise.all([late, late])])])", "return late",
+        "late.then(() => {})", "late.finally(() => {})", "for await (const _ of [late]);",
+        "await new Promise((resolve) => resolve(late))", "return Promise.all([late])"],
+}
+
+
+def send(daemon, key, **fields):
+    daemon.ask("POST", "/v1/events", json.dumps({"key": key, **fields}))
+
+
+def available(daemon):
+    return [each["data"] for each in daemon.get("/v1/events")["events"] if not each["given_to"]]
+
+
+@case("E12 H6: only the events that a function's code reads are used up", ("wait",))
+def _(daemon):
+    require_node_modules()
+    daemon.start()
+    for language, command in WORKERS.items():
+        expected = (dict.fromkeys(UNREAD["both"] + UNREAD[language], True)
+                    | dict.fromkeys(READ["both"] + READ[language], False))
+        lines = subprocess.check_output([*command, *expected], env=os.environ | SDKS).splitlines()
+        jobs = []
+        for number, code in enumerate(expected):
+            send(daemon, (key := f"{language}{number}") + "early")
+            send(daemon, key)
+            jobs.append(submit(daemon, (f"{language}.probe", {"key": key, "code": code})))
+        with running(daemon, command):
+            outputs = [wait_for_state(daemon, job, "succeeded")["output"] for job in jobs]
+
+        wrong = [(code, output, line)
+                 for code, output, line in zip(expected, outputs, lines, strict=True)
+                 if not expected[code] == output == json.loads(line)]
+        require(not wrong, (language, wrong))
+
+
+@case("E12 H12: an unread event returns after a restart, and a rerun waits for it again", ("wait",))
+def _(daemon):
+    def start(**args):
+        return submit(daemon, {"steps": [step("it", f"{language}.review", args)]})
+
+    def rerun(job):
+        return daemon.stepctl("-q", "job", "rerun", job, "--from", "it[3]").stdout.strip()
+
+    def end(job, outcome):
+        steps.answer(steps.take("call"), outcome)
+        return wait_for_state(daemon, job, "failed" if outcome == "refused" else outcome)["output"]
+
+    require_node_modules()
+    daemon.start()
+    for language, command in WORKERS.items():
+        send(daemon, "verdict", data=1)
+        with running(daemon, command, subprocess.DEVNULL):
+            job = start(again=True)
+            wait_for("the second wait warns", lambda job=job: "holds one that is unread" in
+                     daemon.stepctl("job", "logs", job).stdout)
+        daemon.kill()
+        daemon.start()
+        daemon.stepctl("job", "cancel", job)
+        wait_for_state(daemon, job, "cancelled")
+        require(1 in available(daemon), language)
+
+        steps = join(daemon, {"shop.hold": SOON})
+        # No other job can take an event that names its job, so the rerun keeps that.
+        send(daemon, "verdict", data=2, job=(named := start()))
+        wait_for_state(daemon, submit(daemon, ("wait.event", {"key": "verdict"})), "succeeded")
+        with running(daemon, command):
+            end(named, "refused")
+            require(end(rerun(named), "succeeded") == 2, language)
+
+            send(daemon, "verdict", data=3)
+            end(job := start(), "refused")
+            end(job := rerun(job), "refused")
+            require(3 in available(daemon), language)
+            require(end(rerun(job), "succeeded") == 3 and 3 not in available(daemon), language)
+
+
+@case("E12: why names the event of a wait that has succeeded before a rollback", ("wait",))
+def _(daemon):
+    daemon.start()
+    for key, more in ("plain", {}), ("nested", {"for_each": [1]}):
+        send(daemon, key)
+        job = submit(daemon, {"steps": [
+            step("one", "wait.event", {"key": key}, **more),
+            step("two", "wait.event", {"key": "never", "timeout": "1ms"}, after=["one"])]})
+        wait_for_state(daemon, job, "failed")
+        require_in(f'used the event "{key}"', daemon.stepctl("job", "why", job).stdout)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
