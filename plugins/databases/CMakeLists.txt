@@ -1,7 +1,7 @@
 # What is the same for every database.
 stepd_add_plugin_library(stepd_database_steps
-  address.cpp answers.cpp connection.cpp fetch.cpp keywords.cpp once_table.cpp outbox_rows.cpp
-  pool.cpp refused_job.cpp run_sql.cpp sql_backend.cpp steps.cpp void_rows.cpp)
+  address.cpp answers.cpp connection.cpp fetch.cpp keywords.cpp offset_times.cpp once_table.cpp
+  outbox_rows.cpp pool.cpp refused_job.cpp run_sql.cpp sql_backend.cpp steps.cpp void_rows.cpp)
 target_link_libraries(stepd_database_steps PUBLIC stepd_build_options stepd::sdk Boost::headers)
 
 # stepd_add_database(<name> LIBRARY <library> <source>...): a plugin needs the library of its own
@@ -17,7 +17,7 @@ endfunction()
 stepd_add_database(sqlite LIBRARY SQLite::SQLite3 sqlite.cpp)
 stepd_add_database(postgres LIBRARY PkgConfig::libpq postgres.cpp)
 stepd_add_database(mariadb LIBRARY PkgConfig::mariadb mariadb.cpp mariadb_errors.cpp
-  mariadb_url.cpp offset_times.cpp)
+  mariadb_url.cpp)
 
 # All but the entry points, so that tests reach it without loading a module.
 add_library(stepd_databases INTERFACE)

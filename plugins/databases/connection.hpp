@@ -61,7 +61,7 @@ class Answer {
 
   std::int64_t changed = 0;  // rows
   std::vector<boost::json::object> rows{};
-  bool has_ignored_offset = false;  // The server took a UTC parameter for a local time.
+  std::string warning{};  // Unless it is empty, this goes to the job's log.
 
   void begin_row();
   /// A value of the row that was begun last.

@@ -303,7 +303,9 @@ class MariadbConnection final : public Connection {
     const bool may_have_warned =
         mysql_warning_count(connection_.get()) != 0 || mysql_field_count(connection_.get()) != 0;
     if (may_have_warned) refuse_ignored_offsets(offset_times_in(sql, sent));
-    answer.has_ignored_offset = ignores_offset;
+    if (ignores_offset) {
+      answer.warning = "the server ignores the Z of a time parameter; write +00:00 for UTC";
+    }
     return answer;
   }
   [[nodiscard]] bool finish_job_statements() override {

@@ -86,6 +86,12 @@ std::vector<OffsetTime> offset_times_in(std::string_view sql,
   return times;
 }
 
+bool has_nonzero_offset(const stepd::JsonText& parameter) {
+  const std::string_view json = parameter.text();
+  const auto time = json.starts_with('"') ? offset_time_at(json.substr(1)) : std::nullopt;
+  return time && time->offset_minutes != 0 && time->text.size() + 2 == json.size();
+}
+
 std::vector<UtcParameter> utc_parameters(std::string_view sql,
                                          const std::vector<stepd::JsonText>& parameters) {
   std::vector<UtcParameter> found;

@@ -20,6 +20,9 @@ struct OffsetTime {
 [[nodiscard]] std::vector<OffsetTime> offset_times_in(
     std::string_view sql, const std::vector<stepd::JsonText>& parameters);
 
+/// Says whether the whole parameter is a time whose offset is not zero.
+[[nodiscard]] bool has_nonzero_offset(const stepd::JsonText& parameter);
+
 /// A parameter that is a time ending in `Z`.
 struct UtcParameter {
   std::size_t index = 0;

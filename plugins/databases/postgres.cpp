@@ -1,12 +1,14 @@
 #include <libpq-fe.h>
 #include <poll.h>
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <cstdlib>
 #include <optional>
 
 #include "plugins/databases/connection.hpp"
+#include "plugins/databases/offset_times.hpp"
 
 namespace databases {
 namespace {
@@ -203,7 +205,14 @@ class PostgresConnection final : public Connection {
       scalars.push_back(scalar_of(parameter));
       if (scalars.back().is_double()) scalars.back() = value(parameter.text());
     }
-    return run(sql, scalars);
+    const bool ignores = ignores_offset(sql, parameters);
+    Answer answer = run(sql, scalars);
+    if (ignores) {
+      answer.warning =
+          "the server ignores the offset of a timestamp parameter; cast it with ::timestamptz for "
+          "the instant, or ::text::timestamp for the local time";
+    }
+    return answer;
   }
   /// Deferred triggers run first, while the job's role and search path still apply.
   [[nodiscard]] bool finish_job_statements() override {
@@ -242,6 +251,27 @@ class PostgresConnection final : public Connection {
   }
 
  private:
+  /// Asks the server for the parameters' types, but only if one has an offset to lose. That is safe
+  /// behind a pooler, because the statement is unnamed and the transaction is open. It must happen
+  /// before the statement runs, which may change what its names refer to.
+  [[nodiscard]] bool ignores_offset(const std::string& sql,
+                                    const std::vector<stepd::JsonText>& parameters) {
+    if (std::ranges::none_of(parameters, has_nonzero_offset)) return false;
+    sent(PQsendPrepare(connection_.get(), "", sql.c_str(), 0, nullptr));
+    each_result([](const PGresult*) {});
+    sent(PQsendDescribePrepared(connection_.get(), ""));
+    bool ignores = false;
+    each_result([&](const PGresult* described) {
+      constexpr Oid timestamp = 1114;
+      const int count = std::min(PQnparams(described), static_cast<int>(parameters.size()));
+      for (int at = 0; at < count && !ignores; ++at) {
+        ignores = PQparamtype(described, at) == timestamp &&
+                  has_nonzero_offset(parameters[static_cast<std::size_t>(at)]);
+      }
+    });
+    return ignores;
+  }
+
   static void read_row(const PGresult* row, Answer& answer) {
     answer.begin_row();
     for (int column = 0; column < PQnfields(row); ++column) {

@@ -78,10 +78,9 @@ void check_statements(const Backend& backend, const Statements& statements,
       where = "/" + list + "/" + std::to_string(at) + ": ";
       context.throw_if_stop_requested();
       Answer answer = session->run_job_statement(statements[at].sql, statements[at].params);
-      if (answer.has_ignored_offset) {
-        context.warning("the server ignores the Z of a time parameter; write +00:00 for UTC",
-                        {{"database", session.address().name},
-                         {"statement", "/" + list + "/" + std::to_string(at)}});
+      if (!answer.warning.empty()) {
+        context.warning(answer.warning, {{"database", session.address().name},
+                                         {"statement", "/" + list + "/" + std::to_string(at)}});
       }
       all.results.push_back({answer.changed, std::move(answer.rows)});
       if (!session->in_transaction()) throw transaction_ended(where);

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import database_servers
 from case import SETTLED, Skip, case, main, require, require_in, step, wait_for, wait_for_state
-from sql_value_checks import check_mariadb_times, check_permanent_errors, check_postgres_formats
+from sql_value_checks import (check_mariadb_times, check_permanent_errors, check_postgres_formats,
+                              check_postgres_offsets)
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "sdk/example/shop"))
 import servers  # noqa: E402
@@ -299,6 +300,7 @@ def postgres_steps(daemon):
         check_tidy(shop, old.execute)
         check_postgres_settings(shop, old)
         check_postgres_formats(shop, old)
+        check_postgres_offsets(shop)
 
         shop.fails(["$1", "zero byte"], ("DELETE FROM people WHERE name = $1", r'["ada\u0000m"]'))
         shop.fails("23503", INSERT_BOB, "INSERT INTO pets VALUES (9)")

@@ -1,6 +1,8 @@
 """Checks of times, floats and error classes that sql_steps_test.py runs on each of its servers."""
 
-from case import require, wait_for
+from typing import Any
+
+from case import require, wait_for, wait_for_state
 
 AT = "2026-07-01T02:30:00+02:00"
 AT_SECONDS = 1782865800
@@ -19,6 +21,24 @@ def check_postgres_formats(shop, server):
     shop.fails("55P02", "SET shared_buffers = 1000")
     shop.fails("55P04", "CREATE TYPE mood AS ENUM ('a')", "ALTER TYPE mood ADD VALUE 'b'",
                "SELECT 'b'::mood")
+
+
+def check_postgres_offsets(shop: Any) -> None:
+    """Only a parameter that loses its offset gets a warning, and no result changes."""
+    at = f'["{AT}"]'
+    job = shop.submit(
+        ("SELECT $1::timestamptz AS a, $2::timestamp AS b", f'["{AT}", "2026-07-01T00:30:00Z"]'),
+        ("SELECT $1::text::timestamp", at),
+        ("INSERT INTO sale VALUES ($1) RETURNING at", at),
+        ("SELECT set_config('search_path', '', true), $1::text FROM sale", at))
+    results = wait_for_state(shop.daemon, job, "succeeded")["steps"][0]["output"]["results"]
+    require(results[2]["rows"] == [{"at": "2026-07-01 02:30:00"}], results)
+    warnings = wait_for("the lost offset is logged", lambda: [
+        line for line in shop.daemon.stepctl("job", "logs", job).stdout.splitlines()
+        if "ignores the offset" in line])
+    require(len(warnings) == 1 and "/statements/2" in warnings[0], warnings)
+    shop.fails("42P01", ("INSERT INTO missing VALUES ($1)", at))
+    shop.fails("08P01", ("SELECT $1::text, $2::timestamp", at))
 
 
 def check_mariadb_times(shop, reads_offsets):
