@@ -3,6 +3,7 @@
 
 #include "host/model/cause_digest.hpp"
 #include "host/text/canonical.hpp"
+#include "host/text/json_value.hpp"
 #include "storage/delivery_names.hpp"
 #include "storage/exchange.hpp"
 #include "storage/expired_ids.hpp"
@@ -68,6 +69,28 @@ std::size_t letters_in_next_bundle(std::span<const Delivery*> deliveries) {
   return letters;
 }
 
+/// Returns the exchange, routing key and type in a RabbitMQ message's headers, or an empty string.
+std::string route_in(const text::JsonText& headers) {
+  if (headers.empty()) return {};
+  const boost::json::value all = text::value_of(headers.view());
+  std::string route;
+  for (const char* pointer : {"/exchange", "/routing_key", "/properties/type"}) {
+    boost::system::error_code absent;
+    if (const auto* part = all.find_pointer(pointer, absent)) route += text::text_of(*part);
+  }
+  return route;
+}
+
+/// Returns the route of a repeated RabbitMQ message if the first came by another one, or an empty
+/// string. The plugin's ids include the route only while its connection remembers the first (M2).
+std::string changed_route(const MessageLine& first, const SentMessage& sent) {
+  if (first.damaged || !sent.id.starts_with("rabbitmq-")) return {};
+  const std::string before = route_in(first.headers);
+  std::string route = route_in(sent.headers);
+  if (before.empty() || route == before) return {};
+  return route;
+}
+
 }  // namespace
 
 bool is_repeat(const MessageLine& first, const SentMessage& message) {
@@ -82,19 +105,27 @@ bool is_repeat(const MessageLine& first, const SentMessage& message) {
 void Exchange::record_of_call(const SentMessage& sent) {
   const EventResult result = record(sent);
   const auto* repeated = std::get_if<MessageRepeated>(&result);
-  if (!repeated || sent.spare_id.empty() || is_repeat(repeated->first, sent)) return;
+  if (!repeated || sent.spare_id.empty()) return;
+  const bool has_same_content = is_repeat(repeated->first, sent);
+  const std::string route = has_same_content ? changed_route(repeated->first, sent) : "";
+  if (has_same_content && route.empty()) return;
   SentMessage renamed = sent;
-  renamed.id = engine::cause_digest(
-      {sent.spare_id, sent.id, sent.type, sent.correlation, sent.to, sent.body.view()});
+  renamed.id = has_same_content
+                   ? engine::cause_digest({sent.id, route})
+                   : engine::cause_digest({sent.spare_id, sent.id, sent.type, sent.correlation,
+                                           sent.to, sent.body.view()});
   const auto number = letters_.insert(renamed);
   if (!number) return;  // the same again
+  const char* const explanation =
+      has_same_content
+          ? "another exchange, routing key or type; give each message its own message_id, and "
+            "replay this one unless it was delivered before"
+          : "other content; give each message its own id, and replay this one to deliver it";
   for (const Delivery& to : sent.deliveries) {
     LetterRow letter{.message = *number, .subscriber = to.subscriber, .starts = to.hears.starts};
     bury(letter, DeadReason::id_taken, sent.at);
-    letter.error = {"message_id_taken",
-                    "it was published with the id \"" + sent.id +
-                        "\", which names a message with other content; give each message its own "
-                        "id, and replay this one to deliver it"};
+    letter.error = {"message_id_taken", "it was published with the id \"" + sent.id +
+                                            "\", which names a message with " + explanation};
     letters_.write(letter);
   }
 }

@@ -335,8 +335,10 @@ class NatsReceiver final : public Receiver {
     }
     std::vector<Incoming> messages;
     while (!order_.is_holding() && !held_.empty() && messages.size() < received_max) {
-      taken_.push_back(std::move(held_.extract(held_.begin()).mapped()));
+      auto oldest = held_.extract(held_.begin());
+      taken_.push_back(std::move(oldest.mapped()));
       messages.push_back(message_in(*taken_.back()));
+      messages.back().is_overtaken = passed_on_.note_is_late(oldest.key());
     }
     return messages;
   }
@@ -420,6 +422,7 @@ class NatsReceiver final : public Receiver {
   int count_ = 8;                      // to be fetched next
   std::vector<Owned<natsMsg>> taken_;  // to be confirmed
   NatsOrder order_;
+  RecentPositions passed_on_;
   std::map<std::uint64_t, Owned<natsMsg>> held_;  // The key is the position in the stream.
 };
 

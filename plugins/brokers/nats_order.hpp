@@ -1,8 +1,10 @@
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <optional>
 
 namespace brokers {
@@ -65,6 +67,26 @@ class NatsOrder {
   bool has_gap_ = false;
   bool is_shared_ = false;
   bool may_have_more_ = false;
+};
+
+/// Remembers which stream positions a receiver has passed on lately, in order to tell a message
+/// that newer ones have overtaken from a harmless repeat. It is for one thread.
+class RecentPositions {
+ public:
+  /// Returns whether the position is new and comes after a higher one.
+  [[nodiscard]] bool note_is_late(std::uint64_t position) {
+    const bool is_late = !sorted_.empty() && position <= sorted_.back();
+    const auto place = is_late ? std::ranges::lower_bound(sorted_, position) : sorted_.end();
+    if (is_late && *place == position) return false;
+    sorted_.insert(place, position);
+    if (sorted_.size() > positions_max) sorted_.pop_front();
+    return is_late;
+  }
+
+ private:
+  static constexpr std::size_t positions_max = 10'000;
+
+  std::deque<std::uint64_t> sorted_;
 };
 
 }  // namespace brokers

@@ -80,10 +80,7 @@ class Publisher {
       warn("broker message has headers that are too large or malformed; they are omitted", id);
     }
     if (message.is_overtaken) {
-      warn(
-          "broker message was redelivered after newer ones; to keep the order when another host "
-          "takes over, let stepd configure and read the queues stepd.readers.*",
-          id);
+      warn("broker message was redelivered after newer ones; " + order_remedy(), id);
     }
     const std::string& body = message.json.empty() ? message.body : message.json;
     if (!message.is_too_large() && is_published_in_some_form(body, options)) return;
@@ -102,6 +99,14 @@ class Publisher {
     std::string json = "{\"" + std::string{member} + "\":";
     stepd::detail::append_string(json, text);
     return json + "}";
+  }
+
+  [[nodiscard]] std::string order_remedy() const {
+    return plugin_ == "nats"
+               ? "to keep the order, give the consumer an ack_wait of at most two minutes, no "
+                 "backoff, no other reader, and a max_ack_pending that fits into 64 MiB"
+               : "to keep the order when another host takes over, let stepd configure and read "
+                 "the queues stepd.readers.*";
   }
 
   void warn(std::string_view event, const std::string& id) {

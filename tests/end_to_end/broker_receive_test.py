@@ -117,7 +117,10 @@ def _(daemon):
 
 
 def nats_backlog(port, ack_wait_s):
-    """Stores 60 messages. Returns a function that fetches some from stepd's consumer, for good."""
+    """Stores 60 messages. Returns a function that fetches some from stepd's consumer, for good.
+
+    That function returns the last message's reply subject.
+    """
     name = "stepd-" + hashlib.sha256(b"4:s.in").hexdigest()[:8]
     ask_jetstream(port, "STREAM.CREATE.s", '{"name": "s", "subjects": ["s.*"]}')
     ask_jetstream(port, f"CONSUMER.DURABLE.CREATE.s.{name}", json.dumps({
@@ -132,7 +135,8 @@ def nats_backlog(port, ack_wait_s):
     def fetch(count):
         for _ in range(count):
             client.write(f"PUB $JS.API.CONSUMER.MSG.NEXT.s.{name} mine 1\r\n1\r\n")
-            client.read_until("MSG")
+            reply_to = client.read_until("MSG").split()[3]
+        return reply_to
 
     return fetch
 
@@ -145,6 +149,25 @@ def _(daemon):
         start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "s.in")
         require_equal([one["headers"]["sequence"] for one in received(daemon, 60)],
                       list(range(2, 121, 2)))
+    require("after newer ones" not in daemon.log.read_text(), "the order was kept")
+
+
+@case("NATS: a message that newer ones have overtaken is reported", ("nats",))
+def _(daemon):
+    port, = free_ports(1)
+    with nats_server(daemon, port):
+        reply_to = nats_backlog(port, ack_wait_s=3600)(1)
+        start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "s.in")
+        received(daemon, 59)
+
+        client = NatsClient(port, "unused", 60)
+        client.write(f"PUB {reply_to} 4\r\n-NAK\r\n")
+
+        late = received(daemon, 60)[-1]
+        warnings = wait_for("it is reported", lambda: [
+            line for line in daemon.log.read_text().splitlines() if "after newer ones" in line])
+    require_equal((late["headers"]["sequence"], len(warnings)), (2, 1))
+    require_in(["ack_wait", late["id"]], warnings[0])
 
 
 @case("NATS: another reader of the consumer keeps its messages and holds up none", ("nats",))
@@ -197,6 +220,29 @@ def _(daemon):
                    "price": "0.050", "nan": "NaN", "raw": {"base64": "YQ=="},
                    "list": [-1, {"k": 0.1}]},
         "omitted": 1})
+
+
+@case("M2: a RabbitMQ id with another routing key after a reconnect is a dead letter",
+      ("rabbitmq", "message"))
+def _(daemon):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}", "in")
+        daemon.stepctl("subscription", "add", "in.come", "--workflow", "-", given=json.dumps(
+            {"name": "use", "steps": [step("it", "message.publish", {"type": "a.b"})]}))
+
+        for key, table in ((b"paid", b""), (b"paid", b"\5againt\1"), (b"cancelled", b"")):
+            peer = AmqpPeer(server)
+            peer.serve_until(60, 20)
+            peer.socket.sendall(amqp_delivery(1, key, table))
+            peer.serve_until(60, 80)
+            peer.socket.shutdown(socket.SHUT_RDWR)
+
+    require_equal([one["headers"]["routing_key"] for one in received(daemon, 2)],
+                  ["paid", "cancelled"])
+    letter, = daemon.get("/v1/dead-letters")["letters"]
+    require_in(["id_taken", "routing key"], json.dumps(letter))
+    daemon.stepctl("message", "replay", str(letter["number"]))
+    wait_for("both are handled", lambda: len(daemon.get("/v1/messages?type=a.b")["messages"]) == 2)
 
 
 @case("N8: without its marker queue stepd receives from RabbitMQ and reports overtaken messages",
