@@ -166,8 +166,6 @@ LastTurns last_turns(storage::Reader& reader, storage::StepOfJob step) {
 /// A body that has failed may have done so because of an event, and an `until` has judged all but
 /// its last iteration. Those events have been seen.
 void UnseenEvents::add_body(engine::JobId body) try {
-  if (bodies_left_ == 0) return;
-  --bodies_left_;
   const auto loaded = reader_.find(body);
   if (!loaded) return;
   const engine::JobState job = engine::fold(*loaded);
@@ -176,13 +174,6 @@ void UnseenEvents::add_body(engine::JobId body) try {
       job.cause->error.code != engine::timed_out_code) {
     return;
   }
-  add_steps(job);
-} catch (const engine::UnreadableRecord&) {
-  return;  // Nothing is decided from a damaged record (D10).
-}
-
-void UnseenEvents::add_steps(const engine::JobState& job) {
-  const engine::JobId body = job.id;
   const std::vector<bool> acted_on = steps_acted_on(job);
   for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
     const engine::StepDefinition& definition = job.definition->steps[step];
@@ -197,6 +188,8 @@ void UnseenEvents::add_steps(const engine::JobState& job) {
       if (last) add_body(last->job);
     }
   }
+} catch (const engine::UnreadableRecord&) {
+  return;  // Nothing is decided from a damaged record (D10).
 }
 
 /// The call in which a function or race ends saves no checkpoint, but has had its results. A race
@@ -242,7 +235,7 @@ void UnseenEvents::add_untaken_operations(const FlowCall& call, storage::StepOfJ
 
 void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded) {
   constexpr std::size_t page = storage::lines_per_read;
-  for (std::size_t count = page; count == page && bodies_left_ != 0;) {
+  for (std::size_t count = page; count == page;) {
     const auto children = reader_.settled_children(step.job, step.step, after, page);
     count = children.size();
     for (const storage::ChildLine& child : children) {

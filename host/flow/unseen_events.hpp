@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <limits>
 #include <optional>
 #include <set>
 #include <string>
@@ -27,17 +26,12 @@ struct LastTurns {
 /// results nobody gets (E12). It throws what the reader throws. One thread.
 class UnseenEvents {
  public:
-  explicit UnseenEvents(storage::Reader& reader,
-                        std::size_t bodies_max = std::numeric_limits<std::size_t>::max())
-      : reader_(reader), bodies_left_(bodies_max) {}
+  explicit UnseenEvents(storage::Reader& reader) : reader_(reader) {}
 
   /// Adds the events in the tree of this settled body after which no step has acted.
   void add_body(engine::JobId body);
-  /// Does the same for a job, even if it has failed by itself.
-  void add_steps(const engine::JobState& job);
   /// Adds those of the results that a function or race, which is being compensated, never took.
   void add_untaken(const FlowCall& call);
-  [[nodiscard]] const std::vector<engine::ReturnedEvent>& events() const { return events_; }
   [[nodiscard]] bool empty() const { return events_.empty(); }
   [[nodiscard]] engine::Outcome returned_with(engine::Outcome outcome) const;
 
@@ -46,7 +40,6 @@ class UnseenEvents {
   void add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded);
 
   storage::Reader& reader_;
-  std::size_t bodies_left_;
   std::vector<engine::ReturnedEvent> events_;
 };
 

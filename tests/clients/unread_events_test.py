@@ -93,11 +93,13 @@ UNREAD = {
         "await gather(create_task(late), flow.run(fail))", "create_task(late)",
         PAUSE + "late.cancel()", f"task = create_task(late); {PAUSE}task.cancel()",
         "await race(early, late)", "await race(create_task(early), create_task(late))",
-        "assert not late.done()"],
+        "assert not late.done()", "await next(as_completed([early, late]))",
+        "await race(early, gather(late))", "await gather(shield(late), flow.run(fail))",
+        "async with TaskGroup() as group: [*map(group.create_task, (late, flow.run(fail)))]"],
     "node": [
         "await Promise.all([late, flow.run(fail)])", "Promise.all([late])",
         "await Promise.race([late, early])", PAUSE + "await Promise.race([early, late])",
-        "await Promise.any(new Set([early, late]))",
+        "await Promise.any(new Set([early, late]))", "await Promise.race([early, late].values())",
         "await Promise.race([early, Promise.all([late])])"],
 }
 READ = {
@@ -109,6 +111,9 @@ READ = {
         "await create_task(late)", f"task = create_task(late); {PAUSE}await task",
         PAUSE + "assert late.done()", PAUSE + "late.result()", "late.add_done_callback(id)",
         "await shield(late)", "await next(as_completed([late]))", "await wait_for(late, None)",
+        "await gather(gather(shield(late)))", f"both = gather(early, late); {PAUSE}await both",
+        "await race(gather(late))", PAUSE + "await shield(late)",
+        PAUSE + "await next(as_completed([late]))",
         "async with TaskGroup() as group: group.create_task(late)"],
     "node": [
         "(await Promise.all([early, late])).pop()", "await Promise.allSettled([late])",
@@ -116,7 +121,8 @@ READ = {
         "await Promise.race([late, early]); await late", "await Promise.all([late].values())",
         "await Promise.any([Promise.race([Promise.all([late, late])])])", "return late",
         "late.then(() => {})", "late.finally(() => {})", "for await (const _ of [late]);",
-        "await new Promise((resolve) => resolve(late))", "return Promise.all([late])"],
+        "await new Promise((resolve) => resolve(late))", "return Promise.all([late])",
+        "await Promise.all(function* () { yield late; }())", "await Promise.resolve(late)"],
 }
 
 
@@ -200,7 +206,7 @@ def _(daemon):
             step("one", "wait.event", {"key": key}, **more),
             step("two", "wait.event", {"key": "never", "timeout": "1ms"}, after=["one"])]})
         wait_for_state(daemon, job, "failed")
-        require_in(f'used the event "{key}"', daemon.stepctl("job", "why", job).stdout)
+        require_in(f'the event "{key}"', daemon.stepctl("job", "why", job).stdout)
 
 
 if __name__ == "__main__":

@@ -193,7 +193,10 @@ def _(daemon):
     for item, state in ("returns", "succeeded"), ("fails", "failed"):
         wait_for_state(daemon, failed := start(daemon, "review", item), state)
         require(is_available(), item)
-    wait_for_state(daemon, start(daemon, "review", "reads"), "failed")
+    wait_for_state(daemon, reader := start(daemon, "review", "reads"), "failed")
+    for job in failed, reader:
+        why = daemon.stepctl("job", "why", job).stdout
+        require(('the event "verdict"' in why) == (job == reader), why)
     require(not is_available(), "an event that was read has returned")
 
     reload(daemon, 2)

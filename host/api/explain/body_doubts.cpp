@@ -117,25 +117,57 @@ void add_unread_events(std::vector<engine::Reason>& reasons, storage::Reader& re
                      .message = std::move(message)});
 }
 
-/// A wait that has succeeded keeps its event, because a rerun from a later step keeps its output.
-void add_unused_events(std::vector<engine::Reason>& reasons, storage::Reader& reader,
-                       const engine::JobState& job) {
-  constexpr std::size_t bodies_max = 300;
-  const engine::JobDefinition& definition = *job.definition;
-  if (definition.enclosure || undone_job(definition) || !contains_wait(definition)) return;
-  flow::UnseenEvents unseen(reader, bodies_max);
-  unseen.add_steps(job);
-  for (const auto& [number, holder] : unseen.events()) {
-    const auto event = flow::stored_event(reader, definition.tenant, number);
-    if (!event || event->given_to != holder) continue;
-    reasons.push_back(
-        {.step = {},
-         .code = "unseen_event",
-         .message = "the job rolled back before a later step used the event " +
-                    text::in_quotes(event->key) + " (id " + event->id +
-                    "), which stays used up; send it again with a new id if another job needs it"});
+/// Finds the events that the waits in a job's tree have taken and not returned.
+class UsedEvents {
+ public:
+  explicit UsedEvents(storage::Reader& reader) : reader_(reader) {}
+
+  void add_reasons(std::vector<engine::Reason>& reasons, const engine::JobState& job) {
+    for (engine::StepIndex step = 0; step < job.steps.size(); ++step) {
+      first_.clear();
+      count_ = 0;
+      search(job, step);
+      if (count_ == 0) continue;
+      std::string message = "the rollback has not returned the event " + first_;
+      if (count_ > 1) message += " and at least " + std::to_string(count_ - 1) + " more";
+      message += "; send a new event if another job needs one";
+      reasons.push_back({.step = job.definition->steps[step].id,
+                         .code = "event_used_up",
+                         .message = std::move(message)});
+    }
   }
-}
+
+ private:
+  void search(const engine::JobState& job, engine::StepIndex step) {
+    if (const auto number = event_of(job, step)) {
+      const auto event = flow::stored_event(reader_, job.definition->tenant, *number);
+      if (event && event->given_to == job.id && count_++ == 0) first_ = text::in_quotes(event->key);
+    }
+    if (!engine::has_bodies(job, step)) return;
+    for (std::uint32_t after = 0; bodies_left_ != 0;) {
+      const auto page = reader_.settled_children(
+          job.id, step, after, std::min<std::size_t>(bodies_left_, storage::lines_per_read));
+      if (page.empty()) return;
+      after = page.back().number;
+      bodies_left_ -= page.size();
+      for (const storage::ChildLine& child : page) {
+        if (!engine::is_name_of_undo(child.key)) search_body(child.job);
+      }
+    }
+  }
+
+  void search_body(engine::JobId id) {
+    const auto loaded = reader_.find(id);
+    if (!loaded || engine::damage_of(*loaded)) return;
+    const engine::JobState body = engine::fold(*loaded);
+    for (engine::StepIndex step = 0; step < body.steps.size(); ++step) search(body, step);
+  }
+
+  storage::Reader& reader_;
+  std::size_t bodies_left_ = 1000;
+  std::string first_;
+  std::size_t count_ = 0;
+};
 
 }  // namespace
 
@@ -161,7 +193,9 @@ std::vector<engine::Reason> unseen_events_of(storage::Reader& reader,
                          .message = std::move(message)});
     }
   }
-  if (job.settled && job.backward) add_unused_events(reasons, reader, job);
+  if (job.settled && job.backward && !job.definition->enclosure && may_wait(*job.definition)) {
+    UsedEvents(reader).add_reasons(reasons, job);
+  }
   return reasons;
 } catch (const engine::UnreadableRecord&) {
   return {};  // An operator may have skipped the step because of this damage (D10).

@@ -12,8 +12,8 @@ namespace stepd::http {
 [[nodiscard]] std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader,
                                                            const engine::JobState& job);
 
-/// Returns reasons for the events that the job holds without having used them (E12): those that a
-/// running, skipped or resolved function has not read, and those of waits before a rollback.
+/// Returns reasons for the events (E12) that a running, skipped or resolved function has not read,
+/// and for those that a rollback has not returned.
 [[nodiscard]] std::vector<engine::Reason> unseen_events_of(storage::Reader& reader,
                                                            const engine::JobState& job);
 

@@ -206,7 +206,15 @@ class RerunPlan {
     const auto taken = state_.unread.contains(number) ? event_of(body, 0) : std::nullopt;
     if (!taken) return false;
     const auto event = stored_event(reader_, job_.definition->tenant, *taken);
-    return !event || (!event->job && event->given_to != body.id);
+    if (event) return !event->job && event->given_to != body.id;
+    // The last turn may have read the event, and has saved no checkpoint.
+    const LastTurns last = last_turns(reader_, {job_.id, step_});
+    if (!last.has_ended || state_.end || last.open.contains(number)) return true;
+    if (job_.steps[step_].output.empty() && job_.backward) return false;
+    throw RerunRefused(
+        "the event of " + named(number) +
+        " has expired, and another job may have used it; rerun from that operation, or from " +
+        step_id());
   }
 
   /// The store then keeps operators from undoing what the new job builds on (J5).

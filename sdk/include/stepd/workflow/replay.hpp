@@ -286,16 +286,16 @@ class Replay final {
   void append_to(std::string& answer) const {
     if (!turn_.patches.empty())
       append_field(answer, "missed_patches", json_text_of(missed_patches_));
-    if (!turn_.patches.empty() && checksum_ != 0) {
+    if (checksum_ != 0 && (!turn_.patches.empty() || has_feature("checksums"))) {
       append_field(answer, "checksums",
                    "{\"before\":" + std::to_string(checksum_before_) +
                        ",\"after\":" + std::to_string(checksum_) + "}");
     }
-    if (has_feature("unread")) {
-      std::vector<std::size_t> unread;
-      for (const std::size_t number : settled_) {
-        if (is_unread(number)) unread.push_back(number);
-      }
+    std::vector<std::size_t> unread;
+    for (const std::size_t number : settled_) {
+      if (is_unread(number)) unread.push_back(number);
+    }
+    if (!unread.empty() || has_feature("unread")) {
       append_field(answer, "unread", json_text_of(unread));
     }
     if (!lost_.empty()) append_field(answer, "lost", json_text_of(lost_));

@@ -183,7 +183,7 @@ class Execution {
     const { names, missed } = this.patches;
     let fields = this.#attachments?.take() ?? "";
     if (names.length > 0) fields += `,"missed_patches":${JSON.stringify(missed)}`;
-    if (names.length > 0 && this.#attachments?.checksums.after) {
+    if (this.#attachments?.checksums.after && (names.length > 0 || this.hasFeature("checksums"))) {
       fields += `,"checksums":${JSON.stringify(this.#attachments.checksums)}`;
     }
     if (this.#turn.origins) fields += ',"origins":true';

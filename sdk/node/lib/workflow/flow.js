@@ -8,6 +8,7 @@ const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
 const { Step, handlesByJobStep } = require("./handles.js");
 const { CALL_OPTIONS, OPERATION, Operation, SUBMIT, typeOf } = require("./operations.js");
+const { markRead } = require("./reading.js");
 const { Secret, durationText, timeText } = require("./values.js");
 
 /** @typedef {import("../../types/workflow.js").Flow} Declared */
@@ -204,11 +205,11 @@ class Flow {
       throw this.#execution.bug(`an earlier flow.first has discarded ${discarded.name}: start a `
         + "new operation");
     }
-    // An iterator makes each wait count as read, and the losers are discarded below.
-    await Promise.any(promises.values()).catch(() => {});
+    await Promise.any(promises).catch(() => {});
     const byOrder = [...operations].sort((left, right) => left.order - right.order);
     const winner = byOrder.find(({ state, over }) => state === "succeeded" && !over);
     if (!winner) throw byOrder[byOrder.length - 1].value;
+    markRead(winner.promise);
     const losers = operations.filter((operation) => operation !== winner);
     await Promise.all(losers.map((loser) => this.#execution.discard(loser)));
     if (!this.#execution.isReplaying) this.#execution.attachments.lose(winner, losers);

@@ -3,17 +3,35 @@
 // Each handler of a wait's promise counts, except those of the combinators such as Promise.race.
 // A combinator passes the question on to its own promise, if that is fulfilled with the event.
 
-const { handlersOf, unwatched } = require("./rejections.js");
+const { isWatched, unwatched } = require("./rejections.js");
 
 /**
  * @typedef {object} Source A wait, or a combinator of sources.
- * @property {number} combinators So many of its promise's handlers belong to combinators.
+ * @property {boolean} isHandled Something other than a combinator has handled its promise.
  * @property {Promise<unknown>[]} carriers These combinators were fulfilled with its value.
  * @property {unknown} [value]
  */
 
+const COLLECTIONS = ["Set", "Set Iterator", "Map Iterator", "Array Iterator"];
 /** @type {WeakMap<Promise<unknown>, Source>} */
 const sources = new WeakMap();
+
+/** @param {any} promise */
+function markRead(promise) {
+  const source = sources.get(promise);
+  if (source) source.isHandled = true;
+}
+
+// ECMAScript reads `constructor` for each `await`, `for await` and `then`. The answer is Promise,
+// so the microtasks keep the order on which recorded histories depend.
+const WATCHED = Object.create(Promise.prototype, {
+  constructor: {
+    get() {
+      if (isWatched()) markRead(this);
+      return Promise;
+    },
+  },
+});
 
 /**
  * @param {Promise<unknown>} promise It has no handler yet, so this one runs before the others.
@@ -21,12 +39,13 @@ const sources = new WeakMap();
  */
 function watchReading(promise, onValue) {
   /** @type {Source} */
-  const source = { combinators: 0, carriers: [] };
+  const source = { isHandled: false, carriers: [] };
   sources.set(promise, source);
   unwatched(() => promise.then((value) => {
     source.value = value;
     onValue?.(value);
   }, () => {}));
+  Object.setPrototypeOf(promise, WATCHED);
 }
 
 /**
@@ -35,7 +54,17 @@ function watchReading(promise, onValue) {
  */
 function isRead(promise) {
   const source = sources.get(promise);
-  return !source || handlersOf(promise) !== source.combinators || source.carriers.some(isRead);
+  return !source || source.isHandled || source.carriers.some(isRead);
+}
+
+/**
+ * Returns nothing for a generator, whose code must run between the combinator's own steps.
+ * @param {any} values
+ * @returns {any[] | undefined}
+ */
+function listOf(values) {
+  if (Array.isArray(values)) return values;
+  return COLLECTIONS.includes(values?.[Symbol.toStringTag]) ? [...values] : undefined;
 }
 
 /** @param {"all" | "allSettled" | "any" | "race"} name */
@@ -43,14 +72,14 @@ function combinator(name) {
   const original = Promise[name];
   /** @type {(this: unknown, values: unknown) => Promise<unknown>} */
   function watching(values) {
-    const combined = Reflect.apply(original, this, [values]);
-    // An iterator cannot be read twice, so its waits count as read.
-    if (this !== Promise || !(Array.isArray(values) || values instanceof Set)) return combined;
-    const parts = [...values].flatMap((value) => sources.get(value) ?? []);
-    if (parts.length === 0) return combined;
-    for (const part of parts) part.combinators += 1;
+    const list = this === Promise ? listOf(values) : undefined;
+    const parts = list?.flatMap((value) => sources.get(value) ?? []) ?? [];
+    const unhandled = parts.filter(({ isHandled }) => !isHandled);
+    const combined = Reflect.apply(original, this, [list ?? values]);
+    if (unhandled.length === 0) return combined;
+    for (const part of unhandled) part.isHandled = false;
     watchReading(combined, (value) => {
-      for (const part of parts) {
+      for (const part of unhandled) {
         const hasWon = value !== undefined && part.value === value;
         if (hasWon || name.startsWith("all")) part.carriers.push(combined);
       }
@@ -73,4 +102,4 @@ function watchCombinators(isOn) {
   }
 }
 
-module.exports = { isRead, watchCombinators, watchReading };
+module.exports = { isRead, markRead, watchCombinators, watchReading };

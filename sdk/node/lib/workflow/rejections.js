@@ -46,14 +46,9 @@ function unwatched(work) {
   settled = before;
 }
 
-/**
- * Returns how many handlers the function has given its promise, if the hooks can tell.
- * @param {any} promise
- * @returns {number | undefined}
- */
-function handlersOf(promise) {
-  // The hooks do not see the handlers of a subclass.
-  return promise.constructor === Promise ? promise[TRACE]?.handlers : undefined;
+/** Returns whether the code that runs is that of a function. */
+function isWatched() {
+  return settled !== undefined;
 }
 
 /** The rejections of one run of a function. */
@@ -80,10 +75,12 @@ class Rejections {
   unhandled() {
     if (!this.#promises) return [];
     for (const [error, promise] of this.#promises) {
-      if (handlersOf(promise) !== 0) this.#promises.delete(error);
+      // The hooks do not see the handlers of a subclass.
+      const isUnhandled = promise[TRACE]?.handlers === 0 && promise.constructor === Promise;
+      if (!isUnhandled) this.#promises.delete(error);
     }
     return [...this.#promises];
   }
 }
 
-module.exports = { Rejections, handlersOf, unwatched, watchPromises };
+module.exports = { Rejections, isWatched, unwatched, watchPromises };

@@ -70,7 +70,7 @@ class EventWait(Watched, Operation[Any]):
     @property
     def _is_unread(self) -> bool:
         return self._ending == "succeeded" and not (
-            self._reading.is_read or self._is_timer or self._is_discarded)
+            self._is_timer or self._is_discarded or self._reading.is_read())
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:

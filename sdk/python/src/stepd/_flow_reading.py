@@ -5,31 +5,48 @@ unknown version of asyncio cannot make stepd return an event that the function h
 """
 
 import asyncio
+import functools
 import sys
-from collections.abc import Generator
-from dataclasses import dataclass
+from collections.abc import Callable, Generator
 from typing import Any
 
-_GATHER = {"gather", "gather.<locals>._done_callback"}
+#: These callbacks copy the result into their variable `outer`, which is another future.
+_COPIERS = {"gather.<locals>._done_callback", "shield.<locals>._inner_done_callback"}
 #: A task calls these methods from `Handle._run`, after `__await__` has decided.
 _IGNORED_CALLERS = {
     "__await__": {"_result_of"},
-    "add_done_callback": {"gather", "_wait", "Handle._run", "FlowLoop.create_task"},
-    "done": {*_GATHER, "Operation.cancel", "Task.cancel"},
-    "exception": {*_GATHER, "_wait.<locals>._on_completion"},
+    "add_done_callback": {"gather", "shield", "as_completed", "_wait", "Handle._run",
+                          "FlowLoop.create_task"},
+    "done": {"gather", "shield", "shield.<locals>._outer_done_callback", "TaskGroup.create_task",
+             "TaskGroup._abort", "Operation.cancel", "Task.cancel"},
+    "exception": {*_COPIERS, "_wait.<locals>._on_completion", "TaskGroup._on_task_done"},
     "result": {"Handle._run"},
+}
+#: These functions add a callback of an object, whose state says later if it has passed a result on.
+_COLLECTORS: dict[str, Callable[[Any, Any], bool]] = {
+    "TaskGroup.create_task": lambda group, _: (
+        group._exiting and not group._tasks and not group._aborting),
+    "_AsCompletedIterator.__init__": lambda iterator, future: future not in iterator._done._queue,
 }
 
 
-@dataclass
 class Reading:
     """A wait shares this with the tasks that `asyncio.create_task` makes of it."""
 
-    is_read: bool = False
+    def __init__(self, is_used: bool = False) -> None:
+        self.is_used = is_used
+        #: Each of these tells whether the event was read through another object.
+        self.tests: list[Callable[[], bool]] = []
+
+    def is_read(self) -> bool:
+        try:
+            return self.is_used or any(test() for test in self.tests)
+        except AttributeError:  # This version of asyncio has other private attributes.
+            return True
 
 
 class Watched(asyncio.Future[Any]):
-    """A future whose result is an event."""
+    """A future whose result is or contains an event."""
 
     _reading: Reading
 
@@ -40,7 +57,7 @@ class Watched(asyncio.Future[Any]):
     __iter__ = __await__
 
     def add_done_callback(self, fn: Any, /, **options: Any) -> None:
-        self._note_use("add_done_callback")
+        self._note_use("add_done_callback", getattr(fn, "__self__", None))
         super().add_done_callback(fn, **options)
 
     def done(self) -> bool:
@@ -58,8 +75,37 @@ class Watched(asyncio.Future[Any]):
         self._note_use("result")
         return value
 
-    def _note_use(self, method: str) -> None:
-        caller = sys._getframe(2)
-        if (caller.f_code.co_qualname not in _IGNORED_CALLERS[method]
-                or caller.f_globals.get("__package__") not in ("asyncio", __package__)):
-            self._reading.is_read = True
+    def _note_use(self, method: str, listener: object = None) -> None:
+        frame = sys._getframe(2)
+        is_library = frame.f_globals.get("__package__") in ("asyncio", __package__)
+        caller = frame.f_code.co_qualname if is_library else ""
+        if self._reading.is_used or caller in _IGNORED_CALLERS[method]:
+            return
+        if caller in _COLLECTORS:
+            self._reading.tests.append(functools.partial(_COLLECTORS[caller], listener, self))
+        elif caller in _COPIERS and asyncio.isfuture(outer := frame.f_locals.get("outer")):
+            self._reading.tests.append(_watch(outer).is_read)
+        else:
+            self._reading.is_used = True
+
+
+@functools.cache
+def _watched_type(base: type) -> type:
+    return type(base.__name__, (Watched, base), {})
+
+
+def _is_bookkeeping(callback: Any) -> bool:
+    function = getattr(callback, "func", callback)
+    return getattr(function, "__module__", None) == "asyncio.tasks" and getattr(
+        function, "__qualname__", "").startswith(("gather.", "shield.", "_discard_awaited_by"))
+
+
+def _watch(future: Any) -> Reading:
+    """Begins to watch a future that asyncio has made, before that gets its result."""
+    if not isinstance(future, Watched):
+        if not all(_is_bookkeeping(callback) for callback, _ in future._callbacks or ()):
+            return Reading(is_used=True)
+        future._reading = Reading()
+        future.__class__ = _watched_type(future.__class__)
+    reading: Reading = future._reading
+    return reading

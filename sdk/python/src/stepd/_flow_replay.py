@@ -117,8 +117,9 @@ class Replay:
                 fields["deferred_before"] = deferred
         if True in self._patches.values():
             fields["missed_patches"] = list(self._missed_patches)
-            if self.additions.checksum:
-                fields["checksums"] = {"before": checksum, "after": self.additions.checksum}
+        if self.additions.checksum and ("missed_patches" in fields
+                                        or "checksums" in self._features):
+            fields["checksums"] = {"before": checksum, "after": self.additions.checksum}
         if self._origins:
             fields["origins"] = True
         return answer
