@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <optional>
 #include <variant>
+#include <vector>
 
 #include "host/engine/active_job.hpp"
 #include "host/engine/queues_and_limits.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/request_doubts.hpp"
 #include "host/rules/request_rules.hpp"
 
 /// These timers fire before the engine starts a job's calls or sets the job aside.
@@ -28,19 +30,34 @@ inline std::optional<TimePassed> missed_deadline(ActiveJob& active, Now now,
   return TimePassed{.steps = {}, .deadline = true};
 }
 
+/// The job's queue has no concurrency, and no schedule keeps another job behind it either.
+inline bool is_only_paced(const JobDefinition& job, const QueuesAndLimits& queues) {
+  if (!job.admission || schedule_held_by(job)) return false;
+  const SemaphoreDefinition* queue = queues.queue(job.tenant, job.admission->queue);
+  return queue != nullptr && queue->policy.overall.concurrency == 0 &&
+         queue->policy.per_key.concurrency == 0;
+}
+
+/// Returns `troubles_in` without the warnings about requests that nobody needs to wait for.
+inline std::vector<StepTrouble> troubles_to_report(const JobState& job, const Entry& entry,
+                                                   const QueuesAndLimits& queues) {
+  const JobDefinition& definition = *job.definition;
+  std::vector<StepTrouble> troubles = troubles_in(job, entry);
+  std::erase_if(troubles, [&](const StepTrouble& trouble) {
+    return trouble.reason == overtaken_request_reason && !finally_of(definition) &&
+           (!definition.parent || definition.from_outbox) && is_only_paced(definition, queues);
+  });
+  return troubles;
+}
+
 /// A queue without a concurrency keeps no job behind another, so nobody needs its jobs to wait out
 /// their requests (C8). A child job still waits, because its parent may rely on that.
 inline std::optional<TimePassed> needless_request_waits(const JobState& job,
                                                         const QueuesAndLimits& queues) {
   const JobDefinition& definition = *job.definition;
   const auto awaited = requests_awaited_at_end(job);
-  if (awaited.empty() || !definition.admission || schedule_held_by(definition)) return {};
+  if (awaited.empty() || !is_only_paced(definition, queues)) return {};
   if ((finally_of(definition) && !job.ending) || (definition.parent && !definition.from_outbox)) {
-    return {};
-  }
-  const SemaphoreDefinition* queue = queues.queue(definition.tenant, definition.admission->queue);
-  if (queue == nullptr || queue->policy.overall.concurrency != 0 ||
-      queue->policy.per_key.concurrency != 0) {
     return {};
   }
   TimePassed passed;

@@ -370,10 +370,10 @@ void Engine::State::add_stop(ActiveJob& active, const Entry& entry) {
   active.draft().effects.push_back(StopCall{{active.state().id, stopping->call}, stopping->cause});
 }
 
-void Engine::State::add_trouble(ActiveJob& active, const Entry& entry) {
-  std::optional<StepTrouble> trouble = trouble_in(active.state(), entry);
-  if (!trouble) return;
-  active.draft().effects.push_back(TellTrouble{std::make_unique<StepTrouble>(*std::move(trouble))});
+void Engine::State::add_trouble(ActiveJob& active, const Entry& entry) const {
+  for (StepTrouble& each : troubles_to_report(active.state(), entry, semaphores)) {
+    active.draft().effects.push_back(TellTrouble{std::make_unique<StepTrouble>(std::move(each))});
+  }
 }
 
 JobHead Engine::State::head_of(const ActiveJob& active) const {

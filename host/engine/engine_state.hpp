@@ -329,7 +329,7 @@ struct Engine::State {
   void record_change(ActiveJob& active, std::optional<JobHead> head, bool release);
   void add_effects(CommitEffect::On on, std::size_t item, std::vector<EffectAction> actions);
   static void add_stop(ActiveJob& active, const Entry& entry);
-  static void add_trouble(ActiveJob& active, const Entry& entry);
+  void add_trouble(ActiveJob& active, const Entry& entry) const;
   /// Reports a job that settles with the record that was added last.
   void report_settled(const JobState& job, CommitEffect::On on);
   /// None: traces are off.

@@ -5,8 +5,10 @@
 #include <string_view>
 
 #include "host/definition/step_snapshot.hpp"
+#include "host/model/names.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/request_doubts.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -89,6 +91,40 @@ bool is_abandoned_in_doubt(const StepState& step) {
   return step.unanswered && step.unanswered->of_execute && step.effect == Effect::none &&
          std::holds_alternative<Abandoned>(step.condition) &&
          step.earlier[static_cast<std::size_t>(Phase::probe)].calls != 0;
+}
+
+/// The entry starts the job's `finally`, or ends a job without one that other work waits for.
+bool releases_follower(const JobState& job, const Entry& entry) {
+  const JobDefinition& definition = *job.definition;
+  if (const auto* started = std::get_if<CallStarted>(&entry)) {
+    return definition.steps[started->step].is_finally && started->calls == 1 &&
+           started->phase == Phase::execute;
+  }
+  if (!std::holds_alternative<Settled>(entry)) return false;
+  if (job.ending && finally_of(definition)) return false;
+  return holds_own_permit(job) || (definition.enclosure && definition.enclosure->precedes_finally);
+}
+
+/// A compensation or a probe has already warned of its step's request.
+bool has_unreported_request(const StepState& step) {
+  return step.unanswered && step.unanswered->due != Due{} && step.effect != Effect::none &&
+         step.phase == Phase::execute &&
+         step.earlier[static_cast<std::size_t>(Phase::probe)].calls == 0;
+}
+
+StepTrouble overtaken_request(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  const std::string sender = state.unanswered ? "this step" : "a body or child job of this step";
+  return {.job = job.id,
+          .step = job.definition->steps[step].id,
+          .call = state.last_call,
+          .reason = overtaken_request_reason,
+          .error = {.message = "in doubt: a request of " + sender +
+                               " was never answered; check that the service does not carry it out "
+                               "after the cleanup or the next job of the queue or schedule",
+                    .details = text::JsonText(
+                        R"({"phase":)" + text::in_quotes(name_of(state.phase)) + R"(,"attempt":)" +
+                        std::to_string(std::max(state.attempts, 1U)) + "}")}};
 }
 
 }  // namespace
@@ -257,6 +293,38 @@ bool is_compensated_in_doubt(const StepState& step) {
 bool begins_phase_in_doubt(const StepState& step) {
   return step.unanswered && step.unanswered->of_execute && step.phase != Phase::execute &&
          (step.calls == 1 || (step.in_doubt && step.attempts == 0));
+}
+
+bool repeats_unanswered_undo(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  if (state.request_timeout == Duration{}) return false;
+  if (state.phase != Phase::compensate && !cleans_up(*job.definition)) return false;
+  // A 502 to an undo causes no wait, so `unanswered` does not record it.
+  return state.last_error.code == "http_502" ||
+         (state.unanswered && (state.in_doubt || tells_of_lost_answer(state.last_error)));
+}
+
+std::vector<StepTrouble> troubles_in(const JobState& job, const Entry& entry) {
+  std::vector<StepTrouble> troubles;
+  if (auto trouble = trouble_in(job, entry)) troubles.push_back(*std::move(trouble));
+  if (const auto* ended = std::get_if<WaitEnded>(&entry)) {
+    // The step forgets the requests of its children with this entry, but not its own.
+    const StepState& state = job.steps[ended->step];
+    if (state.children.spawned_in_row != 0 && !state.unanswered &&
+        ended->as.key == request_wait_key) {
+      troubles.push_back(overtaken_request(job, ended->step));
+    }
+  } else if (releases_follower(job, entry)) {
+    for (StepIndex step = 0; step < job.steps.size(); ++step) {
+      const StepState& state = job.steps[step];
+      const Rare<Due>& of_children = state.children.requests_due;
+      if (state.last_call != 0 &&
+          (has_unreported_request(state) || (of_children && of_children->at <= job.last_at))) {
+        troubles.push_back(overtaken_request(job, step));
+      }
+    }
+  }
+  return troubles;
 }
 
 std::optional<Reason> reason_of_request(const JobState& job, StepIndex step) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/flow/flow_records.hpp"
+#include "host/runtime/logs/doubt_lines.hpp"
 #include "host/runtime/logs/job_logs.hpp"
 #include "host/runtime/metrics/settled_jobs.hpp"
 #include "storage/bundle.hpp"
@@ -22,18 +23,6 @@ constexpr std::size_t mailbox_capacity = 1024;
 
 constexpr std::chrono::milliseconds reconnect_after{100};
 constexpr std::chrono::seconds interrupt_after{2};  // at the end, without progress
-
-/// A job's log includes those of its bodies, so it shows their doubts at any depth and number (C8).
-void log_doubts(JobLogs& logs, const std::vector<engine::BoxedCall>& starts) {
-  for (const engine::BoxedCall& call : starts) {
-    if (!call->may_overtake) continue;
-    logs.add({*call,
-              STEPD_LOG_WARNING,
-              "in doubt: a request of this step was never answered; check that the service does "
-              "not carry it out after this call",
-              {}});
-  }
-}
 
 }  // namespace
 
@@ -218,6 +207,7 @@ void Committer::follow_log() {
 
 void Committer::commit_next() {
   while (!turns_.empty() && (batch_.empty() || batch_.size() < settings_.items_max)) {
+    if (at_.job_logs != nullptr) log_doubts(*at_.job_logs, turns_.front().turn);
     batch_.add(std::move(turns_.front().turn), std::move(turns_.front().lost));
     turns_.pop_front();
   }
@@ -275,7 +265,9 @@ void Committer::carry_out(Consequences consequences) {
   if (!consequences.rows.empty()) at_.feed.publish(std::move(consequences.rows));
   if (!consequences.spans.empty()) listeners_.on_spans(std::move(consequences.spans));
   if (listeners_.on_step_trouble) {
-    for (const auto& trouble : consequences.troubles) listeners_.on_step_trouble(trouble);
+    for (const auto& trouble : consequences.troubles) {
+      if (trouble.reason != engine::overtaken_request_reason) listeners_.on_step_trouble(trouble);
+    }
   }
   if (consequences.unbundling) open_later(*std::move(consequences.unbundling));
   std::move(consequences.requests.begin(), consequences.requests.end(),

@@ -62,6 +62,11 @@ def run(daemon: Daemon, *steps: Json, **more: Any) -> str:
     return str(json.loads(text)["id"])
 
 
+def doubts(daemon: Daemon, job: str) -> list[Json]:
+    lines = daemon.get(f"/v1/jobs/{job}/logs")["lines"]
+    return [line for line in lines if line["text"].startswith("in doubt: a request")]
+
+
 @case("C8: every kind of rollback lets a request finish before its undo", PLUGINS, PATIENT)
 def _(daemon: Daemon) -> None:
     service = start_with_service(daemon)
@@ -91,6 +96,7 @@ def _(daemon: Daemon) -> None:
         ends = {"cancel": "cancelled", "race": "succeeded"}
         wait_for_state(daemon, job, ends.get(name.split("-")[1], "compensated"))
         require("in_doubt" not in json.dumps(daemon.get(f"/v1/jobs/{job}/why")), name)
+        require(not doubts(daemon, job), name)
     require(sorted(service.names("undo")) == sorted(f"undo {name}" for name in jobs), service.calls)
 
 
@@ -117,6 +123,7 @@ def _(daemon: Daemon) -> None:
     service.release()
     for job in others:
         require(wait_for_state(daemon, job, "cancelled")["steps"][0]["effect"] == "done", job)
+        require(not doubts(daemon, job), job)
 
 
 @case("C8: a finally waits for nested and for unanswered requests", PLUGINS, PATIENT)
@@ -151,6 +158,7 @@ def _(daemon: Daemon) -> None:
     for job, wait in waits.items():
         daemon.stepctl("job", "retry", job, wait.get("path") or "it")
         wait_for_state(daemon, job, "failed", "compensated")
+        require([line["step"] for line in doubts(daemon, job)] == ["it"], doubts(daemon, job))
     require(len(service.names("exit")) == len(lossy.requests) == 3, service.calls)
     first = shown(daemon, jobs[0])["steps"][0]
     require(first["error"]["code"] == alone["steps"][0]["error"]["code"], first)
@@ -183,8 +191,9 @@ def _(daemon: Daemon) -> None:
     followers = [run(daemon, call("next"), queue=name) for name in "ab"]
     wait_for_step(daemon, skipped, "it", "retrying")
     daemon.stepctl("job", "skip", skipped, "it", *NOW)
-    wait_for_state(daemon, run(daemon, lost()), "succeeded")
-    wait_for_state(daemon, run(daemon, lost(), queue="paced"), "succeeded")
+    for job in run(daemon, lost()), run(daemon, lost(), queue="paced"):
+        wait_for_state(daemon, job, "succeeded")
+        require(not doubts(daemon, job), "nothing follows this job")
 
     for job in jobs:
         reason(daemon, job, "request_in_doubt")
@@ -196,6 +205,7 @@ def _(daemon: Daemon) -> None:
     for job, state in jobs.items():
         daemon.stepctl("job", "retry", job, "it")
         wait_for_state(daemon, job, state)
+        require([line["step"] for line in doubts(daemon, job)] == ["it"], doubts(daemon, job))
     for job in followers:
         wait_for_state(daemon, job, "succeeded")
 
@@ -213,6 +223,7 @@ def _(daemon: Daemon) -> None:
     wait_for_state(daemon, run(daemon, put, queue="serial"), "succeeded")
 
     require(lossy.requests[-1].time - lossy.requests[0].time > 7.7, lossy.requests)
+    require_in_time(doubts(daemon, first), "the log has not kept the doubt")
     require_in_time(shown(daemon, first)["state"] == "succeeded", shown(daemon, first))
 
 
@@ -290,6 +301,26 @@ def _(daemon: Daemon) -> None:
     daemon.stepctl("job", "resolve", parks, parked["path"], "--undone", *NOW)
     require("compensated_in_doubt" not in wait_for_state(daemon, parks, "compensated")["steps"][0],
             shown(daemon, parks))
+
+
+@case("C8: the log warns when an undo is repeated after a 502 or no answer", PLUGINS)
+def _(daemon: Daemon) -> None:
+    server, fast = Recorder(), {"initial": "1ms"}
+    start_with(daemon, PATIENT + f'[plugin.remote.steps."shop.pay"]\nurl = "{server.url}"\n'
+               'compensate = true\ntimeout = "1h"\n')
+    done = (200, {}, b'{"outcome": "succeeded"}')
+
+    for it in booking(server.url, retry=fast), step("it", "shop.pay", compensate_retry=fast):
+        for answer, warnings in ((502, {}, b""), 1), (None, 1), ((503, {}, b""), 0):
+            server.script = [done, answer, done]
+            job = run(daemon, it, step("no", "demo.refuse"))
+            if answer is None:
+                wait = reason(daemon, job, "request_in_doubt")
+                daemon.stepctl("job", "retry", job, wait.get("path") or "it")
+            wait_for_state(daemon, job, "compensated")
+
+            lines = doubts(daemon, job)
+            require(len(lines) == warnings, (it, answer, lines))
 
 
 BROKERS = {"rabbitmq": ("amqp", "key"), "redis": ("redis", "stream"), "nats": ("nats", "subject"),
