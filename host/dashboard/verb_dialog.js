@@ -181,7 +181,8 @@ export function askAboutDefinition(kind, verb, name, page, key = "") {
     },
     backfill: (answer) => {
       page.look();
-      return say("schedule.backfilled", answer);
+      const mayRepeat = answer.warnings?.some(({ code }) => code === "new_keys");
+      return say("schedule.backfilled", answer) + (mayRepeat ? ` ${say("schedule.new_keys")}` : "");
     },
     try: ({ breakers, under_way: underWay, waiting }) => {
       page.look();

@@ -221,6 +221,8 @@ export default {
   "schedule.unsettled": "Unsettled jobs", "schedule.newest": "Latest jobs",
   "schedule.refused": "The last firing was refused:",
   "schedule.backfilled": "{submitted} submitted, {skipped} skipped.",
+  "schedule.new_keys": "A restore or failover may have lost earlier jobs of these instants. " +
+    "The new jobs have new idempotency keys, so they would repeat the effects.",
   "nav.webhooks": "Webhooks", "webhook.none": "No webhooks. Store one with stepctl apply.",
   "webhook.failing": "failing", "webhook.no_listener": "no listener",
   "webhook.deliveries": "Last deliveries", "webhook.no_deliveries": "No request has arrived.",

@@ -160,6 +160,8 @@ export default {
   "schedule.next": "接下来的触发时间", "schedule.next_if_resumed": "恢复后的触发时间",
   "schedule.unsettled": "未结束的任务", "schedule.newest": "最近的任务",
   "schedule.refused": "上次触发被拒绝：", "schedule.backfilled": "已提交 {submitted} 个，跳过 {skipped} 个。",
+  "schedule.new_keys": "恢复备份或故障转移可能丢失了这些触发时刻的原有任务。" +
+    "新任务使用新的幂等键，因此效果可能重复。",
   "nav.webhooks": "Webhook", "webhook.none": "没有 Webhook。请用 stepctl apply 保存。",
   "webhook.failing": "不可用", "webhook.no_listener": "未监听",
   "webhook.deliveries": "最近的投递", "webhook.no_deliveries": "尚未收到请求。",

@@ -13,12 +13,12 @@ namespace {
 
 constexpr engine::Duration tick{1};
 constexpr engine::Duration late_after = std::chrono::minutes(1);
+constexpr engine::Duration shift_max = std::chrono::hours(3);
 
 /// A stored instant may come from other rules for its zone, on another host or before an update.
 /// Returns the nearest instant by this host's rules, or `stored` if none is near (K3). A tie goes
 /// to the earlier one, or two hosts could put a firing off for ever.
 TimePoint by_own_rules(const Timetable& timetable, TimePoint stored) {
-  constexpr engine::Duration shift_max = std::chrono::hours(3);
   if (!timetable.cron || stored != std::chrono::floor<std::chrono::seconds>(stored)) return stored;
   const TimePoint later = timetable.first_from(stored).value_or(TimePoint::max());
   if (later == stored) return stored;
@@ -82,6 +82,52 @@ void add_firing(engine::FiringAsked& asked, const Schedule& schedule, const Firi
   progress.last_at = firing.scheduled_at;
 }
 
+/// Returns the instant of this timetable that a due time from other zone rules stands for. `last`
+/// is the firing just before it, if that is known. With `0 9,10 * * *` and an hour of difference,
+/// only the distance between the two tells which instant is meant.
+std::optional<TimePoint> meant_instant(const Timetable& timetable, TimePoint due,
+                                       std::optional<TimePoint> last) {
+  constexpr engine::Duration searched = std::chrono::hours(12);
+  const auto after_last = last ? timetable.next(*last) : std::nullopt;
+  if (after_last == due) return due;
+  std::optional<TimePoint> nearest;
+  const auto consider = [&](std::optional<TimePoint> at) {
+    if (!at || at < timetable.start) return;
+    if (!nearest || std::chrono::abs(*at - due) < std::chrono::abs(*nearest - due)) nearest = at;
+  };
+  if (last) {
+    // The rules may have agreed until the last firing.
+    if (after_last && timetable.first_from(*last) == last &&
+        std::chrono::abs(*after_last - due) <= shift_max) {
+      consider(after_last);
+    }
+    for (auto at = timetable.first_from(due - searched); at && *at <= due + searched;
+         at = timetable.next(*at)) {
+      if (timetable.previous(*at) == *at - (due - *last)) consider(at);
+    }
+  }
+  if (nearest) return nearest;
+  consider(timetable.previous(due));
+  consider(timetable.first_from(due));
+  return nearest;
+}
+
+/// Counts the instants that a plan passes over because other zone rules gave the stored due time
+/// (K3). The plan fires, counts or awaits every instant from `planned_from` on.
+std::uint64_t lost_to_zone_rules(const Timetable& timetable, const engine::ScheduleProgress& stored,
+                                 TimePoint planned_from) {
+  if (!timetable.cron || !stored.due || stored.due <= stored.last_at) return 0;
+  if (*stored.due != std::chrono::floor<std::chrono::seconds>(*stored.due)) return 0;
+  const auto meant =
+      meant_instant(timetable, *stored.due, stored.unbroken_since ? stored.last_at : std::nullopt);
+  return meant && *meant < planned_from ? timetable.count(*meant, planned_from) : 0;
+}
+
+/// An edit, or a clock that was behind for a while, may have moved the due time back.
+TimePoint after_last_firing(TimePoint due, std::optional<TimePoint> last, TimePoint now) {
+  return last && *last <= now ? std::max(due, *last + tick) : due;
+}
+
 /// The stored due time fires or is counted, even if it is no instant of this timetable (K8).
 FiringPlan plan_of_row(const engine::StoredDefinition& row, const Schedule& schedule, TimePoint now,
                        std::size_t firings_max) {
@@ -91,6 +137,11 @@ FiringPlan plan_of_row(const engine::StoredDefinition& row, const Schedule& sche
   if (!predates_edit) progress.due = by_own_rules(schedule.timetable, *progress.due);
   FiringPlan plan = plan_firings(schedule, progress, now, firings_max);
   if (predates_edit && plan.firings.empty() && plan.missed == 0) plan.missed = 1;
+  if (predates_edit) return plan;
+  const TimePoint planned_from = *progress.due > now
+                                     ? plan.due.value_or(now + tick)
+                                     : after_last_firing(*progress.due, progress.last_at, now);
+  plan.missed += lost_to_zone_rules(schedule.timetable, row.progress, planned_from);
   return plan;
 }
 
@@ -112,9 +163,7 @@ FiringPlan plan_firings(const Schedule& schedule, const engine::ScheduleProgress
                         TimePoint now, std::size_t firings_max) {
   const Timetable& timetable = schedule.timetable;
   if (!progress.due || *progress.due > now) return {.due = corrected_due(timetable, progress, now)};
-  TimePoint from = *progress.due;
-  // An edit, or a clock that was behind for a while, may have moved the due time back.
-  if (progress.last_at && *progress.last_at <= now) from = std::max(from, *progress.last_at + tick);
+  const TimePoint from = after_last_firing(*progress.due, progress.last_at, now);
 
   TimePoint kept_from = std::max(from, now - schedule.catch_up_window);
   if (schedule.catch_up == CatchUp::none) kept_from = std::max(kept_from, now - late_after + tick);

@@ -231,6 +231,23 @@ def _(daemon):
     require(noted(daemon, "fired", 5)[4]["key"] not in keys, "a rerun has repeated a key")
 
 
+@case("A11 K4: a backfill warns of its new keys after a restore")
+def _(daemon):
+    daemon.start()
+    first = rfc3339(time.time() - HOUR / 2)
+    apply(daemon, hourly={"every": "1h", "start": first})
+    backup = back_up(daemon)
+    require("warnings" not in backfill(daemon, "hourly", first, first), "nothing was restored")
+    daemon.stop()
+    restore(daemon, backup)
+    daemon.start()
+
+    answer = daemon.stepctl("schedule", "backfill", "hourly", "--from", first, "--to", first)
+
+    require_in(["warning", "restore", "new idempotency keys"], answer.stderr)
+    require("warnings" not in backfill(daemon, "hourly", first, first), "nothing was submitted")
+
+
 def refuses_ballast(daemon, size):
     job = {**NOOP, "delay": "1h", "args": {"a": "A" * size}}
     status, text = daemon.ask("POST", "/v1/jobs", json.dumps(job))

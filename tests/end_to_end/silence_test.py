@@ -12,6 +12,7 @@ from function_names_test import NAME, ORDER, USERS, join, status_of
 from schedules_test import (BLOCKED, HOUR, NOOP, apply, backfill, instants, jobs, move_due, refused,
                             rfc3339, schedule, seconds)
 from step_server_support import configure
+from stores import edit_store
 
 CASES.clear()  # Those of the imported files run there.
 
@@ -213,6 +214,36 @@ def _(daemon):
         require(instants(daemon, name, 1) == [instant], name)
         state = schedule(daemon, name)
         require(seconds(state["next_at"]) == instant + 24 * HOUR and state["missed"] == 0, state)
+
+
+@case("K3 K8: a firing that other rules for the zone lose counts as missed", PLUGINS)
+def _(daemon):
+    daemon.start()
+    instant = (int(time.time()) - HOUR // 2) // 60 * 60
+    at = time.gmtime(instant)
+    # Times are hours from `instant`: this host's instants, the stored last firing and the due time.
+    stories = {"first": ((-1, 0), -23, 0, {"fired": 1, "missed": 1}),
+               "second": ((-1, 0), 0, 1, {"fired": 0, "missed": 1}),
+               "later": ((-1, 0), -25, -2, {"fired": 2, "missed": 0}),
+               "far-passed": ((-5,), -24, 0, {"fired": 0, "missed": 1}),
+               "far-coming": ((0,), -19, 5, {"fired": 0, "missed": 1}),
+               "far-later": ((0,), -29, -5, {"fired": 1, "missed": 0})}
+    crons = {name: f"{at.tm_min} {','.join(str((at.tm_hour + n) % 24) for n in hours)} * * *"
+             for name, (hours, *_) in stories.items()}
+    apply(daemon, **{name: {"cron": cron, "catch_up": "all"} for name, cron in crons.items()})
+    daemon.stop()
+    for name, (_, *stored, _) in stories.items():
+        last, due = ((instant + hours * HOUR) * 10**6 for hours in stored)
+        edit_store(daemon, f"UPDATE definition SET due = {due}, last_at = {last}, "
+                           f"unbroken_since = {last} WHERE name = '{name}'")
+
+    daemon.start()
+
+    for name, (hours, _, _, expected) in stories.items():
+        tomorrow = instant + (24 + hours[0]) * HOUR
+        wait_for(f"{name} goes on", lambda: seconds(schedule(daemon, name)["next_at"]) == tomorrow)
+        counts = {"fired": len(jobs(daemon, name)), "missed": schedule(daemon, name)["missed"]}
+        require(counts == expected, (name, counts))
 
 
 @case("H1: the name of a function can be deleted once nobody offers or uses it", PLUGINS)

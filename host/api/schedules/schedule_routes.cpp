@@ -145,6 +145,14 @@ std::string asked_of_schedule(const Request& request, const JsonBody& body) {
          " actor=" + in_quotes(body.name("actor"));
 }
 
+/// The store cannot know which firings a restore has lost, only when it happened (A11).
+text::Problem warning_of_restore(const std::string& restored_at) {
+  return {"new_keys", "",
+          "a restore or failover at " + restored_at +
+              " may have lost the jobs of earlier instants; a backfill has new idempotency keys, "
+              "so it repeats the effects of those that had already run"};
+}
+
 }  // namespace
 
 Answer list_schedules(const Scope& scope, Request& request) {
@@ -226,6 +234,8 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
   const std::vector<engine::TimePoint> instants =
       backfill_instants(scope, body, firings.timetable());
   std::size_t submitted = 0;
+  std::size_t answered = 0;
+  engine::TimePoint first_submitted = engine::TimePoint::max();
   for (std::size_t at = 0; at < instants.size();) {
     std::vector<runtime::JobOffer> offers;
     std::size_t bytes = 0;
@@ -239,7 +249,10 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
     }
     for (const runtime::SubmitAnswer& answer : submit_within_quota(scope, std::move(offers))) {
       firings.job_in(answer);
-      if (std::holds_alternative<runtime::JobAccepted>(answer)) ++submitted;
+      const engine::TimePoint instant = instants.at(answered++);
+      if (!std::holds_alternative<runtime::JobAccepted>(answer)) continue;
+      ++submitted;
+      first_submitted = std::min(first_submitted, instant);
     }
   }
   scope.settings.note("schedule backfilled submitted=" + std::to_string(submitted) + asked_by);
@@ -249,6 +262,11 @@ Answer backfill_schedule(const Scope& scope, Request& request) {
   json.member("instants", instants.size());
   json.member("submitted", submitted);
   json.member("skipped", instants.size() - submitted);
+  if (const engine::TimePoint restored_at = scope.host.restored_at();
+      first_submitted < restored_at) {
+    json.key("warnings");
+    write_problems(json, {warning_of_restore(firings.timetable().zone.to_text(restored_at))});
+  }
   json.end_object();
   return reply;
 }

@@ -197,6 +197,7 @@ ExitCode view_backfill(const Session& session, const Answered& answered) {
                        text_at(counts, "submitted") + " submitted, " + std::to_string(skipped) +
                        " skipped\n");
   if (skipped > 0) session.output.note("skipped instants have a successful or unsettled job\n");
+  session.output.note(warnings_text(counts, "", session.output.err()));
   return ExitCode::done;
 }
 
