@@ -402,10 +402,16 @@ void Judge::unknown_type(std::string_view type, const text::Place& place) {
     for (const auto& [name, known] : catalogue_.types) names.push_back(name);
     near = text::suggestion(type, names);
   }
+  const bool has_settings = std::ranges::any_of(job_.steps, [type](const StepDefinition& step) {
+    return step.type == type &&
+           (step.timeout || step.heartbeat || step.compensate_timeout ||
+            step.retry != RetryOverrides{} || step.compensate_retry != RetryOverrides{});
+  });
   findings_.warnings.push_back(
       {std::string(unknown_step_type_code), place.pointer(),
        "no loaded plugin offers the step type " + text::in_quotes(type) + near +
-           ": the step would wait until a worker, plugin or step server offers it"});
+           ": the step would wait until a worker, plugin or step server offers it" +
+           (has_settings ? ". It is not checked for settings without effect" : "")});
 }
 
 void Judge::args(StepIndex index, ReferenceCheck& references, const text::Place& place) {

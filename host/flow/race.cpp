@@ -8,6 +8,7 @@
 #include "host/flow/child_undo.hpp"
 #include "host/flow/flow_iteration.hpp"
 #include "host/flow/flow_residue.hpp"
+#include "host/flow/overtaken_events.hpp"
 #include "host/flow/result_order.hpp"
 #include "host/rules/wait_rules.hpp"
 #include "host/text/json_cursor.hpp"
@@ -115,6 +116,7 @@ class Race {
     const bool is_open = state_.output.empty();
     if (has_succeeded && is_open && !was_skipped(call_.reader, child.job)) {
       win(index, outcome.output);
+      warn_of_overtaken_events(child);
       return std::nullopt;
     }
     if (has_waits(child)) iterations_.unseen_events().add_body(child.job);
@@ -130,6 +132,23 @@ class Race {
     state_.output = text::JsonText(json.append(output.empty() ? "null" : output.view()) + '}');
     for (const std::uint32_t loser : state_.open) {
       discarded_.push_back(body_key(call_.branch(), loser));
+    }
+  }
+
+  void warn_of_overtaken_events(const storage::ChildLine& winner) const {
+    if (!call_.warn || may_be_event(winner)) return;
+    if (!std::ranges::all_of(racers_.at(racer_of(winner)).job->steps, engine::only_waits)) return;
+    std::optional<engine::TimePoint> due;
+    for (const std::uint32_t loser : state_.open) {
+      if (!engine::may_wait(*racers_.at(loser).job)) continue;
+      if (!due) due = end_by_timer(call_.reader, winner.job);
+      if (!due) return;
+      const auto child = call_.reader.child(
+          call_.parent(),
+          {.step = call_.request.step_index, .key = body_key(call_.branch(), loser)});
+      if (!child) continue;
+      const auto warning = overtaken_event_warning(call_.reader, child->job, name_of(loser), *due);
+      if (warning) return call_.warn(*warning);
     }
   }
 

@@ -239,6 +239,17 @@ bool was_skipped(storage::Reader& reader, engine::JobId body) {
   return has_skip;
 }
 
+bool may_be_event(const storage::ChildLine& child) {
+  return child.outcome && child.outcome->output.view().starts_with(R"({"timed_out":false,"id":)");
+}
+
+std::optional<engine::TimePoint> end_by_timer(storage::Reader& reader, engine::JobId body) {
+  const Occurrence end = EndFinder(reader).of_job(body);
+  const bool is_timer =
+      end == Occurrence{.at = end.at} && end != possibly_past && end != not_occurred;
+  return is_timer ? std::optional(end.at) : std::nullopt;
+}
+
 OrderedResults results_in_order(const FlowCall& call, std::uint32_t seen,
                                 const Contenders& contenders) {
   const std::vector<storage::ChildLine> settled = settled_after(call, seen);

@@ -36,6 +36,13 @@ struct OrderedResults {
 /// The body has succeeded only because an operator has skipped all its steps without an output.
 [[nodiscard]] bool was_skipped(storage::Reader& reader, engine::JobId body);
 
+/// This tests the output of `wait.event`, so that a call need not load the job of each result.
+[[nodiscard]] bool may_be_event(const storage::ChildLine& child);
+
+/// Returns when the last timer of this settled body of waits was due, unless an event ended it.
+[[nodiscard]] std::optional<engine::TimePoint> end_by_timer(storage::Reader& reader,
+                                                            engine::JobId body);
+
 /// Returns the results after the first `seen`, as far as no other body can precede them.
 [[nodiscard]] OrderedResults results_in_order(const FlowCall& call, std::uint32_t seen,
                                               const Contenders& contenders);

@@ -75,6 +75,25 @@ std::string opening_of(const FunctionState& state) {
   return json;
 }
 
+void store_warning_state(const FunctionState& state, std::string& json) {
+  if (!state.checksum.empty()) json.append(R"(,"checksum":)") += state.checksum;
+  if (state.has_warned_of_checksum) json += R"(,"warned_of_checksum":true)";
+  if (state.warned_options.empty()) return;
+  json += R"(,"warned_options":[)";
+  for (const std::string& each : state.warned_options) json.append(text::in_quotes(each)) += ',';
+  json.back() = ']';
+}
+
+void load_warning_state(FunctionState& state, std::string_view json) {
+  const auto [checksum, warned, options] =
+      text::fields_named(json, "checksum", "warned_of_checksum", "warned_options");
+  state.checksum = checksum;
+  state.has_warned_of_checksum = !warned.empty();
+  if (options.empty()) return;
+  text::JsonCursor cursor(options);
+  for (cursor.open(); cursor.more();) state.warned_options.insert(text::unquoted(cursor.take()));
+}
+
 text::JsonText stored_json(const FunctionState& state) {
   std::string json = opening_of(state);
   if (!state.key.empty()) json.append(R"(,"key":)").append(text::in_quotes(state.key));
@@ -84,6 +103,7 @@ text::JsonText stored_json(const FunctionState& state) {
   }
   if (!state.unread.empty()) json.append(R"(,"unread":)") += json_of_numbers(state.unread);
   if (state.has_warned_of_unread) json += R"(,"warned_of_unread":true)";
+  store_warning_state(state, json);
   state.keys.store(json);
   if (!state.patch_record.empty()) json.append(R"(,"patch_record":)") += state.patch_record;
   if (state.kept_results != 0) json.append(R"(,"kept":)") += std::to_string(state.kept_results);
@@ -138,6 +158,7 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
     for (cursor.open(); cursor.more();) state.unread.insert(operation_of(cursor.take()));
   }
   state.has_warned_of_unread = !warned.empty();
+  load_warning_state(state, json);
   if (!moved.empty()) state.moved = moved.substr(1, moved.size() - 2);
   if (end.empty()) return state;
   state.end = {.output = text::JsonText(std::string(text::child(end, "output"))),

@@ -64,6 +64,9 @@ struct FunctionState {
   std::string origins{};       // A rerun from an operation has this JSON list in its turns (H12).
   std::uint32_t kept_results = 0;  // It has had so many results before those that `seen` counts.
   engine::TimePoint checked_restore{};  // The restore of this time needs no further warning (H10).
+  std::string checksum{};               // This is the last answer's `checksums.after`, or empty.
+  bool has_warned_of_checksum = false;
+  std::set<std::string> warned_options{};  // Each is a step type and an option without effect.
 
   /// This is not stored. Whoever needs the history sets it to `kept_operations` of the job.
   const engine::KeptOperations* kept = nullptr;

@@ -218,13 +218,18 @@ void FunctionTurn::take_notes(const Outcome& answer) {
   if (!state_.unread.empty()) keep_unread(answer, unread);
   check_patches(missed_patches);
   state_.patch_record = next_patch_record(call_, recorded_.patch_record, missed_patches, checksums);
-  if (!defers) return;
+  if (!defers) return compare_checksums(checksums, false);
+  const std::size_t warned = warnings_.size();
   const std::vector<std::string_view> wanted = list_in(fields, "defer");
   const auto count = static_cast<std::uint32_t>(wanted.size());
   const auto replayed = operation_number(text::child(fields, "deferred_before"), count);
   deferred_ =
       new_deferred_steps(call_, check_, wanted, replayed.value_or(count), state_.keys, warnings_);
-  for (const engine::DeferredStep& step : deferred_) warn_after_restore(step.operation);
+  compare_checksums(checksums, warnings_.size() != warned);
+  for (const engine::DeferredStep& step : deferred_) {
+    warn_after_restore(step.operation);
+    warn_of_ignored_options(engine::decode_definition(step.definition), step.operation);
+  }
 }
 
 /// An event that one build has read stays read, whatever the replay of another build says.
@@ -280,6 +285,7 @@ Outcome FunctionTurn::go_on(std::string_view answer) {
   // A wait has no effect, so its key need not survive a restore.
   const auto complete = [this](engine::JobDefinition& body, std::string_view operation) {
     if (body.enclosure) body.enclosure->turn = mark();
+    warn_of_ignored_options(body, operation);
     if (std::ranges::all_of(body.steps, engine::only_waits)) return;
     warn_after_restore(operation);
     if (call_.request.flow_job->has_stable_keys) {
@@ -292,6 +298,7 @@ Outcome FunctionTurn::go_on(std::string_view answer) {
     const bool waits = std::ranges::all_of(spawns_.back().definition->steps, engine::is_wait);
     state_.open[state_.operations++] = waits ? OpenOperation::wanted_wait : OpenOperation::wanted;
   }
+  if (!timers_.empty()) warn_of_overtaken_events(operation_numbers(to_discard, state_.operations));
   for (const std::string_view json : elements_of_field(to_discard, "discard")) {
     const auto operation = operation_number(json, state_.operations);
     if (!operation) refuse_as_bug("the answer discards an operation that was never started");

@@ -66,6 +66,14 @@ class FunctionTurn {
   /// This is defined in turn_restores.cpp. The turn starts or defers this `ChildLine::operation`.
   void warn_after_restore(std::string_view operation);
 
+  // These are defined in turn_warnings.cpp.
+  void warn_of_ignored_options(const engine::JobDefinition& body, std::string_view operation,
+                               std::string_view prefix = {});
+  /// A difference `is_explained` if this turn has already warned of a deferred step.
+  void compare_checksums(std::string_view checksums, bool is_explained);
+  /// The answer discards these operations.
+  void warn_of_overtaken_events(std::span<const std::uint32_t> losers);
+
   void take_notes(const engine::Outcome& answer);
   void keep_unread(const engine::Outcome& answer, std::string_view listed);
   [[nodiscard]] bool may_have_ignored_event(const engine::Outcome& answer) const;
@@ -87,6 +95,8 @@ class FunctionTurn {
   bool has_late_failure_ = false;
   std::set<std::uint32_t> compared_;  // A plugin has had the arguments of these operations.
   std::vector<std::string> warnings_;
+  /// These waits have ended without an event, and this turn hands over their results in this order.
+  std::vector<std::pair<std::uint32_t, engine::JobId>> timers_;
 
   // The outcome of this turn records these.
   FunctionState state_;

@@ -19,11 +19,6 @@ storage::ChildLine as_cancelled(storage::ChildLine child) {
   return child;
 }
 
-/// This tests the output of `wait.event`, so that a turn need not load the job of each result.
-bool may_be_event(const storage::ChildLine& child) {
-  return child.outcome && child.outcome->output.view().starts_with(R"({"timed_out":false,"id":)");
-}
-
 void record_move(FunctionState& state, std::uint32_t place, std::uint32_t number) {
   state.moved.append(state.moved.empty() ? "" : ",").append(std::to_string(place));
   state.moved.append(",").append(std::to_string(number));
@@ -165,6 +160,10 @@ void FunctionTurn::take(const storage::ChildLine& child, std::string& results) {
   }
   if (std::string fact = hidden_effect_in(child); !fact.empty()) hidden_effect_ = std::move(fact);
   if (!is_discarded && may_be_event(child)) state_.unread.insert(operation);
+  if (open->second == OpenOperation::wanted_wait && recorded_.open.size() > 1 &&
+      !may_be_event(child)) {
+    timers_.emplace_back(operation, child.job);
+  }
   if (is_discarded && result.has_succeeded) {
     spawns_.push_back(undo_operation(call_, check_, operation));
   } else {

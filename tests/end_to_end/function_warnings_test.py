@@ -1,0 +1,132 @@
+#!/usr/bin/env python3
+"""The job's log reports ignored options, changed arguments and events that lose to a timer."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from case import (Daemon, case, main, require, require_in, require_in_time, step, submit, wait_for,
+                  wait_for_state)
+
+HERE = Path(__file__).resolve().parent
+PLUGINS = ("wait",)
+# stepd rounds its time, and on PostgreSQL estimates it (N11).
+CLOCK_ERROR = timedelta(seconds=0.25)
+
+
+@contextlib.contextmanager
+def deployed(daemon: Daemon, price: int = 100, cache: int = 10) -> Iterator[None]:
+    environment = os.environ | {"STEPD_SERVER": daemon.server,
+                                "PYTHONPATH": str(HERE.parents[1] / "sdk/python/src")}
+    command = [sys.executable, "-B", str(HERE / "function_warnings_app.py"), str(price), str(cache)]
+    with subprocess.Popen(command, env=environment) as worker:
+        try:
+            wait_for("the worker has connected", lambda: daemon.get("/v1/workers")["workers"])
+            yield
+        finally:
+            worker.terminate()
+
+
+def start(daemon: Daemon, function: str, **args: str) -> str:
+    return str(submit(daemon, {"steps": [step("it", f"app.{function}", args)]}))
+
+
+def send(daemon: Daemon, key: str) -> None:
+    daemon.ask("POST", "/v1/events", json.dumps({"key": key}))
+
+
+def awaits(daemon: Daemon, job: str, key: str) -> bool:
+    return f'event "{key}"' in daemon.stepctl("job", "why", job).stdout
+
+
+def logs(daemon: Daemon, job: str, words: str) -> None:
+    wait_for(f"the log says {words}", lambda: words in daemon.stepctl("job", "logs", job).stdout)
+
+
+def all_logged(daemon: Daemon, words: str) -> list[str]:
+    """Stops the daemon, so that its log is complete."""
+    daemon.stop()
+    return [line for line in daemon.log.read_text("utf-8").splitlines() if words in line]
+
+
+@case("J13: an operation's option without effect is logged once", PLUGINS)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    unchecked = json.dumps({"steps": [step("it", "app.absent", timeout="1m")]})
+    require_in("not checked", daemon.stepctl("job", "submit", "-", given=unchecked).stderr)
+    send(daemon, "go")
+
+    with deployed(daemon):
+        job = start(daemon, "options")
+        wait_for_state(daemon, job, "succeeded")
+
+    logs(daemon, job, "use the option within")
+    lines = all_logged(daemon, "setting_ignored")
+    options = sorted(line.split("the option ")[1].split()[0] for line in lines)
+    require(options == ["compensate.retry.initial", "heartbeat", "retry.initial", "timeout",
+                        "timeout"], lines)
+
+
+@case("E13: a timely event that a delay lets lose to a timer is logged", PLUGINS)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with deployed(daemon):
+        limit = datetime.now(UTC) + timedelta(seconds=6)
+        jobs = {key: start(daemon, "limited", key=key, time=limit.isoformat())
+                for key in ("early", "tardy", "seen")}
+        jobs["raced"] = submit(daemon, {"steps": [{"id": "it", "race": [
+            step("approval", "app.approval", {"key": "raced"}),
+            step("late", "wait.until", {"time": limit.isoformat()})]}]})
+
+        def is_in_time() -> bool:
+            require_in_time(datetime.now(UTC) < limit - CLOCK_ERROR, "the early events are late")
+            return True
+
+        send(daemon, "seen")
+        for key, job in jobs.items():
+            awaited = "seen-again" if key == "seen" else key
+            wait_for(f"{awaited} is awaited", lambda: is_in_time() and awaits(daemon, job, awaited))
+            daemon.ask("POST", f"/v1/jobs/{job}:pause", "{}")
+        send(daemon, "early")
+        send(daemon, "raced")
+        is_in_time()
+
+        wait_for("the timers are due", lambda: datetime.now(UTC) > limit + CLOCK_ERROR)
+        send(daemon, "tardy")
+        for job in jobs.values():
+            daemon.ask("POST", f"/v1/jobs/{job}:resume", "{}")
+        for job in jobs.values():
+            wait_for_state(daemon, job, "succeeded")
+
+    for key in ("early", "raced"):
+        logs(daemon, jobs[key], f'its event "{key}" arrived before')
+    lines = all_logged(daemon, "has lost to a timer")
+    require(len(lines) == 2, lines)
+
+
+@case("H3: a deploy that changes the arguments under an id is logged once", PLUGINS)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with deployed(daemon):
+        jobs = {key: start(daemon, "priced", change=key) for key in ("id", "defer", "none")}
+        for key, job in jobs.items():
+            wait_for(f"{key} is awaited", lambda: awaits(daemon, job, key))
+
+    with deployed(daemon, price=120, cache=0):
+        for key, job in jobs.items():
+            send(daemon, key)
+            require(wait_for_state(daemon, job, "succeeded")["output"] == 100, key)
+
+    logs(daemon, jobs["id"], "keeps its original arguments")
+    logs(daemon, jobs["defer"], "differs from a recorded one")
+    lines = all_logged(daemon, "keeps its original arguments")
+    require(len(lines) == 1, lines)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
