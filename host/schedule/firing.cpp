@@ -137,7 +137,7 @@ FiringPlan plan_of_row(const engine::StoredDefinition& row, const Schedule& sche
   if (!predates_edit) progress.due = by_own_rules(schedule.timetable, *progress.due);
   FiringPlan plan = plan_firings(schedule, progress, now, firings_max);
   if (predates_edit && plan.firings.empty() && plan.missed == 0) plan.missed = 1;
-  if (predates_edit) return plan;
+  if (progress.is_retimed) return plan;
   const TimePoint planned_from = *progress.due > now
                                      ? plan.due.value_or(now + tick)
                                      : after_last_firing(*progress.due, progress.last_at, now);

@@ -25,7 +25,7 @@ async def fail(flow: stepd.Flow) -> None:
     raise stepd.CallRefused("declined")
 @worker.workflow("python.use")
 async def use(flow: stepd.Flow, key: str, code: str) -> None:
-    names = vars(asyncio) | {
+    names = vars(asyncio) | {"__package__": None,
         "flow": flow, "fail": fail, "early": flow.event(key + "early"), "late": flow.event(key),
         "race": lambda *each: asyncio.wait(each, return_when=asyncio.FIRST_COMPLETED)}
     exec(f"async def line():\\n {code}", names)
@@ -86,8 +86,11 @@ if (!process.argv[1]) worker.run();
 """],
 }
 PAUSE = "await flow.sleep('1ms'); "
+READS_LOSER = PAUSE + "await flow.first(early, late); await late"
+READS_CANCELLED = PAUSE + "late.cancel(); await gather(late, return_exceptions=True)"
 UNREAD = {
-    "both": ["await early", "await flow.run(fail); await late", "await flow.first(early, late)"],
+    "both": ["await early", "await flow.run(fail); await late", "await flow.first(early, late)",
+             PAUSE + "await flow.first(late, early)", READS_LOSER],
     "python": [
         "await gather(late, flow.run(fail))", PAUSE + "await gather(late, flow.run(fail))",
         "await gather(create_task(late), flow.run(fail))", "create_task(late)",
@@ -100,11 +103,14 @@ UNREAD = {
         "await Promise.all([late, flow.run(fail)])", "Promise.all([late])",
         "await Promise.race([late, early])", PAUSE + "await Promise.race([early, late])",
         "await Promise.any(new Set([early, late]))", "await Promise.race([early, late].values())",
-        "await Promise.race([early, Promise.all([late])])"],
+        "await Promise.race([early, Promise.all([late])])", "late.catch(() => {})",
+        "await Promise.race([early, late].map((each) => Promise.resolve(each)))"],
 }
 READ = {
     "both": ["await late", PAUSE + "await late", "await late; await flow.run(fail)",
-             "await flow.first(late, flow.sleep('1h'))", PAUSE + "await flow.first(late)"],
+             "await flow.first(late, flow.sleep('1h'))", PAUSE + "await flow.first(late)",
+             "await late; await flow.first(early, late)",
+             f"await late; {PAUSE}await flow.first(early, late)"],
     "python": [
         "await gather(early, late)", PAUSE + "await gather(late, return_exceptions=True)",
         "await race(late)", PAUSE + "await race(early, late)", "await wait([create_task(late)])",
@@ -112,8 +118,8 @@ READ = {
         PAUSE + "assert late.done()", PAUSE + "late.result()", "late.add_done_callback(id)",
         "await shield(late)", "await next(as_completed([late]))", "await wait_for(late, None)",
         "await gather(gather(shield(late)))", f"both = gather(early, late); {PAUSE}await both",
-        "await race(gather(late))", PAUSE + "await shield(late)",
-        PAUSE + "await next(as_completed([late]))",
+        "await race(gather(late))", PAUSE + "await shield(late)", READS_CANCELLED,
+        PAUSE + "await next(as_completed([late]))", PAUSE + "assert not late.cancel()",
         "async with TaskGroup() as group: group.create_task(late)"],
     "node": [
         "(await Promise.all([early, late])).pop()", "await Promise.allSettled([late])",
@@ -122,7 +128,8 @@ READ = {
         "await Promise.any([Promise.race([Promise.all([late, late])])])", "return late",
         "late.then(() => {})", "late.finally(() => {})", "for await (const _ of [late]);",
         "await new Promise((resolve) => resolve(late))", "return Promise.all([late])",
-        "await Promise.all(function* () { yield late; }())", "await Promise.resolve(late)"],
+        "await Promise.all(function* () { yield late; }())", "await Promise.resolve(late)",
+        "await late.catch(() => {})"],
 }
 
 
@@ -154,6 +161,11 @@ def _(daemon):
                  for code, output, line in zip(expected, outputs, lines, strict=True)
                  if not expected[code] == output == json.loads(line)]
         require(not wrong, (language, wrong))
+
+    daemon.stop()
+    log = daemon.log.read_text("utf-8")
+    counts = [log.count(f"#2 after {what}") for what in ("it lost flow.first", "cancel()")]
+    require(counts == [2, 1], counts)
 
 
 @case("E12 H12: an unread event returns after a restart, and a rerun waits for it again", ("wait",))

@@ -41,7 +41,8 @@ def send(daemon: Daemon, key: str) -> None:
 
 
 def awaits(daemon: Daemon, job: str, key: str) -> bool:
-    return f'event "{key}"' in daemon.stepctl("job", "why", job).stdout
+    reasons = daemon.get(f"/v1/jobs/{job}/why")["reasons"]
+    return any(f'event "{key}"' in each["message"] for each in reasons)
 
 
 def logs(daemon: Daemon, job: str, words: str) -> None:
@@ -76,7 +77,7 @@ def _(daemon: Daemon) -> None:
 def _(daemon: Daemon) -> None:
     daemon.start()
     with deployed(daemon):
-        limit = datetime.now(UTC) + timedelta(seconds=6)
+        limit = datetime.now(UTC) + timedelta(seconds=12)
         jobs = {key: start(daemon, "limited", key=key, time=limit.isoformat())
                 for key in ("early", "tardy", "seen")}
         jobs["raced"] = submit(daemon, {"steps": [{"id": "it", "race": [

@@ -243,6 +243,16 @@ TEST_CASE_METHOD(Shop, "H6 E12: a function that ends returns the event that it h
   CHECK(done.ending.output == (way == "reads" ? "false" : "true"));
 }
 
+TEST_CASE_METHOD(Shop, "H6 E12: a loser keeps the event that the function has read") {
+  kit.event("old", 1, 0h).event("new", 2, 0h);
+  const auto done = run([](Flow& flow) {
+    const std::vector waits{flow.start_event<int>("old"), flow.start_event<int>("new")};
+    waits[1].get();
+    return json::value{flow.first(waits).index, flow.event("new", 1h).has_value()};
+  });
+  CHECK(done.ending.output == "[0,false]");
+}
+
 TEST_CASE_METHOD(Shop, "H6: events arrive in simulated time") {
   kit.event("approve", Item{"ada"}, 3h);
 

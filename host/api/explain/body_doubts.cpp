@@ -128,7 +128,8 @@ class UsedEvents {
       count_ = 0;
       search(job, step);
       if (count_ == 0) continue;
-      std::string message = "the rollback has not returned the event " + first_;
+      std::string message =
+          "the rollback returns only unseen events, so the job keeps the event " + first_;
       if (count_ > 1) message += " and at least " + std::to_string(count_ - 1) + " more";
       message += "; send a new event if another job needs one";
       reasons.push_back({.step = job.definition->steps[step].id,

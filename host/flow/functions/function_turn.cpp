@@ -92,6 +92,9 @@ bool is_answer(OutcomeKind kind) {
 text::JsonText untaken_in(const FunctionState& state, std::string_view answer = "{}") {
   const auto listed = operation_numbers(text::child(answer, "discard"), state.operations);
   std::set<std::uint32_t> open(listed.begin(), listed.end());
+  for (const auto read : operation_numbers(text::child(answer, "read"), state.operations)) {
+    open.erase(read);
+  }
   for (const auto& each : state.open) open.insert(each.first);
   open.insert(state.unread.begin(), state.unread.end());
   return output_of_failed_turn(open);
@@ -208,6 +211,7 @@ void FunctionTurn::take_notes(const Outcome& answer) {
     const std::string_view value = cursor.take();
     if (key == R"("missed_patches")") missed_patches = value;
     if (key == R"("checksums")") checksums = value;
+    if (key == R"("read")") read_losers_ = operation_numbers(value, state_.operations);
     if (key == R"("unread")") unread = value;
     if (key == R"("defer")") defers = true;
     if (key == R"("memo")") merge_memo(value);
@@ -238,7 +242,7 @@ void FunctionTurn::keep_unread(const Outcome& answer, std::string_view listed) {
     state_.has_warned_of_unread = true;
     warnings_.emplace_back(
         "the function got an event beside other operations, and its SDK does not say whether it "
-        "reads that, so the event counts as seen; upgrade the SDK, so that unread events return");
+        "reads that, so the event counts as seen unless it loses flow.first; upgrade the SDK");
   }
   std::set<std::uint32_t> unread;
   for (const std::uint32_t operation : operation_numbers(listed, state_.operations)) {
@@ -378,7 +382,7 @@ void FunctionTurn::discard(std::uint32_t operation) {
   if (!child || child->discarded) return;
   discarded_.push_back(key);
   if (!child->outcome || child->outcome->word != engine::JobWord::succeeded) return;
-  unseen_events_.add_body(child->job);
+  if (std::ranges::count(read_losers_, operation) == 0) unseen_events_.add_body(child->job);
   spawns_.push_back(undo_operation(call_, check_, operation));
   state_.open[operation] = OpenOperation::discarded;
 }

@@ -95,6 +95,7 @@ class FunctionTurn {
   bool has_late_failure_ = false;
   std::set<std::uint32_t> compared_;  // A plugin has had the arguments of these operations.
   std::vector<std::string> warnings_;
+  std::vector<std::uint32_t> read_losers_;  // The function has read these before discarding them.
   /// These waits have ended without an event, and this turn hands over their results in this order.
   std::vector<std::pair<std::uint32_t, engine::JobId>> timers_;
 

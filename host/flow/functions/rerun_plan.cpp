@@ -213,7 +213,7 @@ class RerunPlan {
     if (job_.steps[step_].output.empty() && job_.backward) return false;
     throw RerunRefused(
         "the event of " + named(number) +
-        " has expired, and another job may have used it; rerun from that operation, or from " +
+        " has expired, and may have returned unread before; rerun from that operation, or from " +
         step_id());
   }
 

@@ -252,6 +252,7 @@ class WorkflowPlay final {
     report(body, taken, answer);
     body.deferred = answer.defer;
     body.unread = answer.unread;
+    for (const std::size_t number : answer.read) body.operations.at(number)->event = nullptr;
     if (taken.ending.outcome == testing::Outcome::suspended) {
       record(body, answer);
       if (answer.more) call(body);

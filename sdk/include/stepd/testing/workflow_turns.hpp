@@ -72,10 +72,11 @@ struct TurnAnswer {
   boost::json::object values{};
   std::vector<AskedOperation> defer{};
   std::vector<std::size_t> unread{};
+  std::vector<std::size_t> read{};
 };
 BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
                       (start, discard, patches, missed_patches, lost_to_timer, more, memo, values,
-                       defer, unread))
+                       defer, unread, read))
 
 /// The feature `arguments` is left out, because a history has all the arguments that are known.
 [[nodiscard]] inline JsonText features_of_kit() {

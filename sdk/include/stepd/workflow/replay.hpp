@@ -298,6 +298,9 @@ class Replay final {
     if (!unread.empty() || has_feature("unread")) {
       append_field(answer, "unread", json_text_of(unread));
     }
+    std::vector<std::size_t> read = discards_;
+    std::erase_if(read, [this](std::size_t number) { return !operations_[number].is_read; });
+    if (!read.empty()) append_field(answer, "read", json_text_of(read));
     if (!lost_.empty()) append_field(answer, "lost", json_text_of(lost_));
     if (!lost_to_timer_.empty())
       append_field(answer, "lost_to_timer", json_text_of(lost_to_timer_));

@@ -120,7 +120,7 @@ class FunctionRun {
     for (const child of this.#children) {
       if (child.report.state === "running") await this.#cancel(child);
     }
-    for (const { number } of this.#execution.unreadWaits()) {
+    for (const number of this.#execution.waits.unread()) {
       const child = this.#children[number];
       if (child.event) this.#world.putBack(child.event);
       child.event = undefined;
@@ -159,8 +159,9 @@ class FunctionRun {
     this.#world.deliver();
   }
 
-  /** @param {{ values?: object, lost_to_timer?: number[] }} answer */
-  #note({ values, lost_to_timer: losers = [] }) {
+  /** @param {{ values?: object, lost_to_timer?: number[], read?: number[] }} answer */
+  #note({ values, lost_to_timer: losers = [], read = [] }) {
+    for (const number of read) this.#children[number].event = undefined;
     const { report, warn } = this.#world;
     if (values && this.path.length === 0) report.values = { ...report.values, ...values };
     for (const child of losers.map((number) => this.#children[number])) {

@@ -12,11 +12,12 @@ const { Flow } = require("./flow.js");
 const { Memo } = require("./memo.js");
 const { OPERATION, SUBMIT } = require("./operations.js");
 const { Patches } = require("./patches.js");
-const { isRead, watchReading } = require("./reading.js");
+const { watchReading } = require("./reading.js");
 const { fitsRecord } = require("./recorded_arguments.js");
 const { Rejections } = require("./rejections.js");
 const { Replay, differs } = require("./replay.js");
 const { jsonOf } = require("./values.js");
+const { Waits } = require("./waits.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
 /** @typedef {import("../../types/steps.js").Logger} Logger */
@@ -78,6 +79,7 @@ class Execution {
   /** @type {import("./recorded_arguments.js").Mismatch[]} `compare` them before answering. */
   mismatches = [];
   patches = new Patches([]);
+  waits = new Waits((subject, message) => this.#isNew(subject) && this.#warn(message));
   /** @type {Attachments | undefined} */
   #attachments;
   #rejections = new Rejections();
@@ -103,8 +105,6 @@ class Execution {
   #open = new Map();
   /** @type {Map<number, Operation>} These were discarded after they had succeeded. */
   #undoing = new Map();
-  /** @type {Operation[]} These waits have events that the function may not have read. */
-  #withEvents = [];
   #results = 0;
   /** @type {Operation[]} */
   #toStart = [];
@@ -172,12 +172,6 @@ class Execution {
     return [...this.#open.keys(), ...this.#undoing.keys()];
   }
 
-  /** Returns the waits whose events the function has been given, but has not read. */
-  unreadWaits() {
-    this.#withEvents = this.#withEvents.filter(({ over, promise }) => !over && !isRead(promise));
-    return this.#withEvents;
-  }
-
   /** Returns the further JSON fields of the last turn's answer, each after a comma. */
   takeFields() {
     const { names, missed } = this.patches;
@@ -187,8 +181,9 @@ class Execution {
       fields += `,"checksums":${JSON.stringify(this.#attachments.checksums)}`;
     }
     if (this.#turn.origins) fields += ',"origins":true';
-    const unread = this.unreadWaits().map(({ number }) => number);
+    const [unread, read] = [this.waits.unread(), this.waits.readLosers];
     if (this.hasFeature("unread")) fields += `,"unread":[${unread}]`;
+    if (read.length > 0) fields += `,"read":[${read.splice(0)}]`;
     if (this.#end) return fields;
     if (this.#toStart.length > 0) fields += ',"more":true';
     return fields + this.#memo.changes(this.#turn.memo);
@@ -288,7 +283,7 @@ class Execution {
   /** @param {Operation} operation */
   enqueue(operation) {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
-    if (operation.eventKey !== undefined) watchReading(operation.promise);
+    if (operation.mayTakeEvents) watchReading(operation.promise);
     this.#queue.push(operation);
   }
 
@@ -298,6 +293,9 @@ class Execution {
    */
   discard(operation) {
     if (operation.over || operation.state === "failed") return operation.over;
+    if (operation.mayTakeEvents && operation.state === "succeeded") {
+      this.waits.noteLoser(operation, this.isReplaying);
+    }
     operation.over = new Promise((resolve) => (operation.markOver = resolve));
     operation.value = new Discarded(`flow.first has discarded ${operation.name}: use only the `
       + "result that flow.first returns");
@@ -378,7 +376,7 @@ class Execution {
     } else if (state === "succeeded") {
       const output = result.output ?? null;
       operation.isTimer = operation.isWait && Object(output).timed_out !== false;
-      if (operation.isWait && !operation.isTimer) this.#withEvents.push(operation);
+      if (operation.isWait && !operation.isTimer) this.waits.noteEvent(operation);
       guardGetters("result", operation.type, output, this.#refuseRead);
       operation.value = operation.convert ? operation.convert(output) : output;
       operation.resolve(operation.value);
@@ -417,24 +415,11 @@ class Execution {
     } else {
       operation.number = this.sent + this.#toStart.length;
       this.#toStart.push(operation);
-      if (operation.eventKey !== undefined && !this.#replay) this.#reportStaleWait(operation);
+      if (operation.eventKey !== undefined && !this.#replay) {
+        this.waits.reportStale(operation, this.#open.values());
+      }
     }
     this.#open.set(operation.number, operation);
-  }
-
-  /** @param {Operation} wait */
-  #reportStaleWait({ name, eventKey, startedAfter }) {
-    const holder = this.unreadWaits().find((older) => older.eventKey === eventKey);
-    if (holder && this.#isNew(eventKey)) {
-      this.#warn(`${name} waits for the event "${eventKey}", but ${holder.name} holds one that is `
-        + "unread: use flow.first, which ends the waits that lose, or await the older wait");
-    }
-    for (const older of this.#open.values()) {
-      if (older.startedAfter === startedAfter) break;
-      if (older.eventKey !== eventKey || older.over || !this.#isNew(eventKey)) continue;
-      this.#warn(`${name} waits for the event "${eventKey}", but ${older.name} is still open and `
-        + "gets it first: use flow.first, which ends the waits that lose, instead of Promise.race");
-    }
   }
 
   /** @returns {Blocked} */

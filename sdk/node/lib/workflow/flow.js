@@ -8,7 +8,7 @@ const { Registry } = require("../registry.js");
 const { messageOf } = require("../transport.js");
 const { Step, handlesByJobStep } = require("./handles.js");
 const { CALL_OPTIONS, OPERATION, Operation, SUBMIT, typeOf } = require("./operations.js");
-const { markRead } = require("./reading.js");
+const { markRead, withoutReading } = require("./reading.js");
 const { Secret, durationText, timeText } = require("./values.js");
 
 /** @typedef {import("../../types/workflow.js").Flow} Declared */
@@ -205,7 +205,7 @@ class Flow {
       throw this.#execution.bug(`an earlier flow.first has discarded ${discarded.name}: start a `
         + "new operation");
     }
-    await Promise.any(promises).catch(() => {});
+    await withoutReading(() => Promise.any(promises)).catch(() => {});
     const byOrder = [...operations].sort((left, right) => left.order - right.order);
     const winner = byOrder.find(({ state, over }) => state === "succeeded" && !over);
     if (!winner) throw byOrder[byOrder.length - 1].value;

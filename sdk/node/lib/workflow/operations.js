@@ -125,6 +125,7 @@ class Operation {
     this.name = name;
     this.type = typeOf(target);
     this.isWait = WAITS.includes(this.type);
+    this.mayTakeEvents = this.type === "wait.event" || request.kind === "workflow";
     this.eventKey = this.type === "wait.event" ? Object(args).key : undefined;
     this.digest = digestOfRequest(request, (pointer) => (this.sets ??= []).push(pointer));
     /** Unlike `digest`, this also covers the arguments of an operation with an id. */

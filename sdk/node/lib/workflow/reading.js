@@ -10,28 +10,55 @@ const { isWatched, unwatched } = require("./rejections.js");
  * @property {boolean} isHandled Something other than a combinator has handled its promise.
  * @property {Promise<unknown>[]} carriers These combinators were fulfilled with its value.
  * @property {unknown} [value]
+ * @property {() => void} [onRead]
  */
 
 const COLLECTIONS = ["Set", "Set Iterator", "Map Iterator", "Array Iterator"];
 /** @type {WeakMap<Promise<unknown>, Source>} */
 const sources = new WeakMap();
 
+/** This is true while handlers only pass a value on. */
+let isPassingOn = false;
+
 /** @param {any} promise */
 function markRead(promise) {
   const source = sources.get(promise);
   if (source) source.isHandled = true;
+  source?.onRead?.();
+}
+
+/**
+ * Calls `onRead` whenever the function handles this promise from now on.
+ * @type {(promise: Promise<unknown>, onRead: () => void) => void}
+ */
+function whenRead(promise, onRead) {
+  const source = sources.get(promise);
+  if (source) source.onRead = onRead;
+}
+
+/** @type {<Value>(work: () => Value) => Value} The handlers that `work` adds do not count. */
+function withoutReading(work) {
+  const before = isPassingOn;
+  isPassingOn = true;
+  try {
+    return work();
+  } finally {
+    isPassingOn = before;
+  }
 }
 
 // ECMAScript reads `constructor` for each `await`, `for await` and `then`. The answer is Promise,
 // so the microtasks keep the order on which recorded histories depend.
-const WATCHED = Object.create(Promise.prototype, {
-  constructor: {
-    get() {
-      if (isWatched()) markRead(this);
-      return Promise;
-    },
+const WATCHED = Object.setPrototypeOf({
+  get constructor() {
+    if (isWatched() && !isPassingOn) markRead(this);
+    return Promise;
   },
-});
+  /** @param {any} onError */
+  catch(onError) {
+    return passOn([this], true, () => Promise.prototype.catch.call(this, onError));
+  },
+}, Promise.prototype);
 
 /**
  * @param {Promise<unknown>} promise It has no handler yet, so this one runs before the others.
@@ -53,8 +80,13 @@ function watchReading(promise, onValue) {
  * @returns {boolean}
  */
 function isRead(promise) {
-  const source = sources.get(promise);
-  return !source || source.isHandled || source.carriers.some(isRead);
+  const reached = new Set([promise]);
+  for (const each of reached) {
+    const source = sources.get(each);
+    if (!source || source.isHandled) return true;
+    for (const carrier of source.carriers) reached.add(carrier);
+  }
+  return false;
 }
 
 /**
@@ -67,29 +99,42 @@ function listOf(values) {
   return COLLECTIONS.includes(values?.[Symbol.toStringTag]) ? [...values] : undefined;
 }
 
-/** @param {"all" | "allSettled" | "any" | "race"} name */
+/**
+ * Returns the promise that `combine` makes, which gets the values of all in the list, or of one.
+ * @param {any[]} list
+ * @param {boolean} takesAll
+ * @param {() => Promise<unknown>} combine
+ */
+function passOn(list, takesAll, combine) {
+  if (isPassingOn || !isWatched()) return combine();
+  const parts = list.flatMap((value) => sources.get(value) ?? []);
+  if (parts.length === 0) return combine();
+  const combined = withoutReading(combine);
+  watchReading(combined, (value) => {
+    for (const part of parts) {
+      if (!takesAll && (value === undefined || part.value !== value)) continue;
+      part.carriers.push(combined);
+      part.onRead?.();
+    }
+  });
+  return combined;
+}
+
+/** @param {"all" | "allSettled" | "any" | "race" | "resolve"} name */
 function combinator(name) {
   const original = Promise[name];
-  /** @type {(this: unknown, values: unknown) => Promise<unknown>} */
+  /** @type {(this: unknown, values: any) => Promise<unknown>} */
   function watching(values) {
-    const list = this === Promise ? listOf(values) : undefined;
-    const parts = list?.flatMap((value) => sources.get(value) ?? []) ?? [];
-    const unhandled = parts.filter(({ isHandled }) => !isHandled);
-    const combined = Reflect.apply(original, this, [list ?? values]);
-    if (unhandled.length === 0) return combined;
-    for (const part of unhandled) part.isHandled = false;
-    watchReading(combined, (value) => {
-      for (const part of unhandled) {
-        const hasWon = value !== undefined && part.value === value;
-        if (hasWon || name.startsWith("all")) part.carriers.push(combined);
-      }
-    });
-    return combined;
+    const list = this === Promise && name !== "resolve" ? listOf(values) : undefined;
+    const combine = () => Reflect.apply(original, this, [list ?? values]);
+    if (list) return passOn(list, name.startsWith("all"), combine);
+    return this === Promise && name === "resolve" && sources.has(values) ? values : combine();
   }
   return { name, original, watching };
 }
 
-const COMBINATORS = /** @type {const} */ (["all", "allSettled", "any", "race"]).map(combinator);
+const COMBINATORS = /** @type {const} */ (["all", "allSettled", "any", "race", "resolve"])
+  .map(combinator);
 
 /**
  * Replaces the combinators while turns run, unless the application has replaced or frozen them.
@@ -102,4 +147,4 @@ function watchCombinators(isOn) {
   }
 }
 
-module.exports = { isRead, markRead, watchCombinators, watchReading };
+module.exports = { isRead, markRead, watchCombinators, watchReading, whenRead, withoutReading };

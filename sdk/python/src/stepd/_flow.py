@@ -367,6 +367,7 @@ class Flow(Operations):
             for each in operations:
                 each.cancel()
             raise
+        value = winner.result()  # This reads its event, even if the job is cancelled below.
         losers = [each for each in operations if each is not winner]
         for each in losers:
             self._replay.discard(each)
@@ -374,7 +375,7 @@ class Flow(Operations):
         for each in losers:
             await self._replay.until_over(each)
         self._replay.report_losers(losers, winner._is_timer)
-        return Winner(operations.index(winner), winner.result())
+        return Winner(operations.index(winner), value)
 
     def now(self) -> datetime:
         """The time of the latest result, or at first of the function's start, in UTC."""

@@ -61,16 +61,31 @@ class Operation(_Awaited[_T]):
 
 
 class EventWait(Watched, Operation[Any]):
-    """An operation of the type wait.event."""
+    """An operation of the type wait.event, or a stored workflow, which may contain such waits."""
+
+    _has_returned = False
 
     def __init__(self, *arguments: Any) -> None:
         self._reading = Reading()
+        self._reading.on_result = self._warn_of_late_read
         Operation.__init__(self, *arguments)
 
     @property
     def _is_unread(self) -> bool:
         return self._ending == "succeeded" and not (
             self._is_timer or self._is_discarded or self._reading.is_read())
+
+    def _warn_of_late_read(self) -> None:
+        if self._has_returned:
+            fact = ("it lost flow.first, so another wait can get the same event: use only the "
+                    "result of flow.first")
+        elif self._reading.is_given_up and self._is_unread:
+            fact = "cancel(), which came too late, so its event is used up: do not await it"
+        else:
+            return
+        self._reading.on_result = None
+        if "step" in self._request and not self._replay.is_replaying:
+            self._replay.warn(f"the function reads {self.name} after {fact}")
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:

@@ -5,20 +5,23 @@ unknown version of asyncio cannot make stepd return an event that the function h
 """
 
 import asyncio
+import dis
 import functools
 import sys
 from collections.abc import Callable, Generator
+from types import FrameType
 from typing import Any
 
 #: These callbacks copy the result into their variable `outer`, which is another future.
 _COPIERS = {"gather.<locals>._done_callback", "shield.<locals>._inner_done_callback"}
+_FIRST = {"Flow._first_success", "Flow._first_success.<locals>.<genexpr>"}
 #: A task calls these methods from `Handle._run`, after `__await__` has decided.
 _IGNORED_CALLERS = {
     "__await__": {"_result_of"},
     "add_done_callback": {"gather", "shield", "as_completed", "_wait", "Handle._run",
-                          "FlowLoop.create_task"},
+                          "FlowLoop.create_task", *_FIRST},
     "done": {"gather", "shield", "shield.<locals>._outer_done_callback", "TaskGroup.create_task",
-             "TaskGroup._abort", "Operation.cancel", "Task.cancel"},
+             "TaskGroup._abort", "Operation.cancel", "Task.cancel", *_FIRST},
     "exception": {*_COPIERS, "_wait.<locals>._on_completion", "TaskGroup._on_task_done"},
     "result": {"Handle._run"},
 }
@@ -37,11 +40,15 @@ class Reading:
         self.is_used = is_used
         #: Each of these tells whether the event was read through another object.
         self.tests: list[Callable[[], bool]] = []
+        #: The function has cancelled the wait too late, and has ignored that.
+        self.is_given_up = False
+        #: This is called whenever the function or asyncio takes the result.
+        self.on_result: Callable[[], None] | None = None
 
     def is_read(self) -> bool:
         try:
             return self.is_used or any(test() for test in self.tests)
-        except AttributeError:  # This version of asyncio has other private attributes.
+        except (AttributeError, RecursionError):  # asyncio has changed, or futures nest deeply.
             return True
 
 
@@ -60,6 +67,14 @@ class Watched(asyncio.Future[Any]):
         self._note_use("add_done_callback", getattr(fn, "__self__", None))
         super().add_done_callback(fn, **options)
 
+    def cancel(self, msg: Any = None) -> bool:
+        """Its result tells whether the event has come, so a caller that uses that has read it."""
+        frame = sys._getframe(1)
+        if super().done() and not _is_library(frame) and not self._reading.is_read():
+            self._reading.is_given_up = _drops_result(frame)
+            self._reading.is_used = not self._reading.is_given_up
+        return super().cancel(msg)
+
     def done(self) -> bool:
         if is_done := super().done():
             self._note_use("done")
@@ -77,9 +92,12 @@ class Watched(asyncio.Future[Any]):
 
     def _note_use(self, method: str, listener: object = None) -> None:
         frame = sys._getframe(2)
-        is_library = frame.f_globals.get("__package__") in ("asyncio", __package__)
-        caller = frame.f_code.co_qualname if is_library else ""
-        if self._reading.is_used or caller in _IGNORED_CALLERS[method]:
+        caller = frame.f_code.co_qualname if _is_library(frame) else ""
+        if caller in _IGNORED_CALLERS[method]:
+            return
+        if self._reading.on_result and method in ("result", "__await__"):
+            self._reading.on_result()
+        if self._reading.is_used:
             return
         if caller in _COLLECTORS:
             self._reading.tests.append(functools.partial(_COLLECTORS[caller], listener, self))
@@ -87,6 +105,16 @@ class Watched(asyncio.Future[Any]):
             self._reading.tests.append(_watch(outer).is_read)
         else:
             self._reading.is_used = True
+
+
+def _is_library(frame: FrameType) -> bool:
+    return frame.f_globals.get("__package__") in ("asyncio", __package__)
+
+
+def _drops_result(frame: FrameType) -> bool:
+    """Returns whether the call that this frame is making is a statement of its own."""
+    names = (dis.opname[code] for code in frame.f_code.co_code[frame.f_lasti + 2::2])
+    return next((name for name in names if name != "CACHE"), None) == "POP_TOP"
 
 
 @functools.cache

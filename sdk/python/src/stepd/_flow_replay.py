@@ -207,7 +207,7 @@ class Replay:
             self.refuse(f"the name {name[:60]}... has over {_NAME_BYTES_MAX} bytes: pass a shorter "
                         "id to flow.options")
         digest = digest_of(target, None if id else text, request.get("secrets"))
-        kind = EventWait if request.get("step") == "wait.event" else Operation
+        kind = EventWait if target == "wait.event" or "workflow" in request else Operation
         operation: Operation[_T] = kind(self, {"name": name, "digest": digest, **request}, load)
         if not self.accepts(name):
             return operation
@@ -242,6 +242,10 @@ class Replay:
     def discard(self, operation: Operation[Any]) -> None:
         if self._is_closed or operation._is_discarded or operation._ending in _FAILURES:
             return
+        if isinstance(operation, EventWait) and operation._ending:
+            operation._has_returned = operation._is_unread
+            if operation._reading.is_read() and not self.is_replaying:
+                self.additions.pending.setdefault("read", []).append(operation._number)
         operation._is_discarded = True
         if operation._number is None:
             del self._queued[operation]

@@ -213,6 +213,9 @@ class Simulation:
             bisect.insort(self._arrived, self._taken.pop(body))
             self.plan(None, 0, self.deliver)
 
+    def keep_event(self, body: Body) -> None:
+        self._taken.pop(body, None)
+
     def leaves_effect(self, body: Body, *, counts_success: bool) -> bool:
         """Whether a step without compensation in an ended body may have taken effect."""
         if body.function:
@@ -409,6 +412,8 @@ class Function:
         self._defers = answer.get("defer", self._defers)
         self._memo |= answer.get("memo", {})
         self._unread = answer["unread"]
+        for number in answer.get("read", ()):
+            self._simulation.keep_event(self.numbered[number])
         for body in (self.numbered[number] for number in answer.get("lost_to_timer", ())):
             if self._simulation.leaves_effect(body, counts_success=True):
                 self.replay.warn(f"{body.path} has lost to a timer, but may have taken effect, so "
