@@ -165,7 +165,7 @@ def _(daemon):
     daemon.stop()
     log = daemon.log.read_text("utf-8")
     counts = [log.count(f"#2 after {what}") for what in ("it lost flow.first", "cancel()")]
-    require(counts == [2, 1], counts)
+    require(counts == [2, 2], counts)
 
 
 @case("E12 H12: an unread event returns after a restart, and a rerun waits for it again", ("wait",))

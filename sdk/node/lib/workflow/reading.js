@@ -54,9 +54,10 @@ const WATCHED = Object.setPrototypeOf({
     if (isWatched() && !isPassingOn) markRead(this);
     return Promise;
   },
-  /** @param {any} onError */
-  catch(onError) {
-    return passOn([this], true, () => Promise.prototype.catch.call(this, onError));
+  /** @type {(onValue: any, onError: any) => Promise<unknown>} */
+  then(onValue, onError) {
+    const chain = () => Promise.prototype.then.call(this, onValue, onError);
+    return typeof onValue === "function" ? chain() : passOn([this], true, chain);
   },
 }, Promise.prototype);
 

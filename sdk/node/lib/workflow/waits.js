@@ -40,10 +40,10 @@ class Waits {
   noteLoser(loser, isReplaying) {
     if (isRead(loser.promise)) {
       if (!isReplaying) this.readLosers.push(loser.number);
-    } else if (loser.isWait && !loser.isTimer) {
+    } else if (!loser.isTimer) {
       whenRead(loser.promise, () => this.#warnOnce(loser, `the function reads ${loser.name} after `
-        + "it lost flow.first, so another wait can get the same event: use only the result of "
-        + "flow.first"));
+        + "it lost flow.first, so another wait can get any event that it took: use only the "
+        + "result of flow.first"));
     }
   }
 

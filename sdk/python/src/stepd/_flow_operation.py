@@ -77,14 +77,15 @@ class EventWait(Watched, Operation[Any]):
 
     def _warn_of_late_read(self) -> None:
         if self._has_returned:
-            fact = ("it lost flow.first, so another wait can get the same event: use only the "
-                    "result of flow.first")
-        elif self._reading.is_given_up and self._is_unread:
-            fact = "cancel(), which came too late, so its event is used up: do not await it"
+            fact = ("it lost flow.first, so another wait can get any event that it took: use "
+                    "only the result of flow.first")
+        elif self._reading.is_given_up and self._is_unread and "step" in self._request:
+            fact = ("cancel(), which came too late, so its event is used up: call cancel() as a "
+                    "statement of its own, and do not await the wait afterwards")
         else:
             return
         self._reading.on_result = None
-        if "step" in self._request and not self._replay.is_replaying:
+        if not self._replay.is_replaying:
             self._replay.warn(f"the function reads {self.name} after {fact}")
 
 

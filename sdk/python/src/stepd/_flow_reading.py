@@ -40,7 +40,7 @@ class Reading:
         self.is_used = is_used
         #: Each of these tells whether the event was read through another object.
         self.tests: list[Callable[[], bool]] = []
-        #: The function has cancelled the wait too late, and has ignored that.
+        #: The function has cancelled the wait too late.
         self.is_given_up = False
         #: This is called whenever the function or asyncio takes the result.
         self.on_result: Callable[[], None] | None = None
@@ -71,8 +71,9 @@ class Watched(asyncio.Future[Any]):
         """Its result tells whether the event has come, so a caller that uses that has read it."""
         frame = sys._getframe(1)
         if super().done() and not _is_library(frame) and not self._reading.is_read():
-            self._reading.is_given_up = _drops_result(frame)
-            self._reading.is_used = not self._reading.is_given_up
+            self._reading.is_given_up = True
+            if not _drops_result(frame):
+                self._note_use("result")
         return super().cancel(msg)
 
     def done(self) -> bool:
