@@ -264,6 +264,7 @@ def _(daemon):
     watch = UnixConnection(daemon.socket, 60)
     watch.request("GET", f"/v1/jobs/{tells['job']}:watch")
     events = watch.getresponse()
+    events.readline()  # Progress is not stored, and the stream has subscribed once its body begins.
 
     worker.send("beat", call=tells["call"], progress=0.25, note=SECRET)
     progress = next(line for line in events if b"permille" in line).removeprefix(b"data:")
