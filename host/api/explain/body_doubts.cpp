@@ -13,6 +13,7 @@
 #include "host/rules/request_rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/rules/wait_rules.hpp"
+#include "host/text/json_cursor.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::http {

@@ -295,7 +295,7 @@ class Replay final {
     for (const std::size_t number : settled_) {
       if (is_unread(number)) unread.push_back(number);
     }
-    if (!unread.empty() || has_feature("unread")) {
+    if (!unread.empty() || (may_have_events() && has_feature("unread"))) {
       append_field(answer, "unread", json_text_of(unread));
     }
     std::vector<std::size_t> read = discards_;
@@ -341,6 +341,16 @@ class Replay final {
 
   [[nodiscard]] bool has_feature(const char* name) const {
     return turn_.features.text().find(json_text_of(std::string(name))) != std::string::npos;
+  }
+
+  /// The host needs an empty list of unread events only then, so other functions save its cost.
+  [[nodiscard]] bool may_have_events() const {
+    const auto is_wait = [](const State& each) { return each.kind == OperationKind::event; };
+    const auto is_event = [](const TurnResult& each) {
+      return each.output.text().starts_with(R"({"timed_out":)");
+    };
+    return std::any_of(operations_.begin(), operations_.end(), is_wait) ||
+           std::any_of(turn_.results.begin(), turn_.results.end(), is_event);
   }
 
   void note_awaited(std::size_t number) {
