@@ -134,8 +134,13 @@ TEST_CASE("a broker has to show a certificate that somebody vouches for") {
     return office.publish("x", "mails");
   };
 
+  // RabbitMQ loads its TLS code in the first handshake, which can time out on a busy machine.
+  const std::string trusting = server.secured_url() + "?ssl_ca=" + certificate().file;
+  Ending trusted = publish_at(trusting);
+  for (int repeat = 0; repeat < 30 && trusted.code == "cannot_connect"; ++repeat) {
+    trusted = publish_at(trusting);
+  }
   const Ending unknown = publish_at(server.secured_url());
-  const Ending trusted = publish_at(server.secured_url() + "?ssl_ca=" + certificate().file);
   const Ending no_file = publish_at(server.secured_url() + "?ssl_ca=/nowhere.pem");
 
   CHECK(unknown.code == "cannot_connect");
