@@ -18,7 +18,7 @@ from typing import Any
 
 sys.dont_write_bytecode = True
 from oracle import faults_of  # noqa: E402
-from programs import Generator, patch, step, together, workflow  # noqa: E402
+from programs import Generator, attempt, patch, step, together, workflow  # noqa: E402
 from rig import LIBRARIES, WORKERS, Rig, Run, parser_of, rig_of  # noqa: E402
 from applications import environment_of, require_node_modules  # noqa: E402
 from case import SETTLED, require, shown, wait_for, wait_for_state  # noqa: E402
@@ -68,7 +68,8 @@ def random_program(seed: int, depth: int, after_hold: Iterable[Node] = ()) -> li
     generator = Generator(seed)
     before = generator.block(depth, fails=False, caught=False, alone=True)
     after = [node for node in generator.program(depth) if node.get("outcome") != "deploy"]
-    return [*before, HOLD, *after_hold, *after]
+    # A sub-workflow that fails after it has caught a doubt is in doubt itself.
+    return [attempt(*before, catch="in_doubt"), HOLD, *after_hold, *after]
 
 
 def with_branches(seed: int, depth: int) -> list[Node]:
