@@ -54,6 +54,8 @@ for code in sys.argv[1:]:
     "node": ["node", "-e", f"const lib = {json.dumps(str(TREE / 'sdk/node/lib'))};" + """
 const { CallRefused, Worker } = require(`${lib}/worker.js`);
 const worker = new Worker();
+const [all, allSettled, any, race] = ["all", "allSettled", "any", "race"]
+  .map((name) => Promise[name].bind(Promise));
 const fail = worker.workflow("node.fail", async (flow) => {
   await flow.sleep("1ms");
   throw new CallRefused("declined");
@@ -75,19 +77,22 @@ worker.workflow("node.review", async (flow, { again }) => {
   return (await verdict).data;
 });
 if (!process.argv[1]) worker.run();
-(async (race) => {
+(async (before) => {
   for (const code of process.argv.slice(1)) {
     const kit = new (require(`${lib}/testing.js`).WorkflowKit)(worker);
     for (const key of ["kearly", "k"]) kit.event(key);
     console.log(JSON.stringify((await kit.run(probe, { key: "k", code })).output));
   }
-  require("node:assert").equal(Promise.race, race);
-})(Promise.race);
+  require("node:assert").deepEqual(Object.getOwnPropertyDescriptors(Promise), before);
+})(Object.getOwnPropertyDescriptors(Promise));
 """],
 }
 PAUSE = "await flow.sleep('1ms'); "
 READS_LOSER = PAUSE + "await flow.first(early, late); await late"
 READS_CANCELLED = PAUSE + "late.cancel(); await gather(late, return_exceptions=True)"
+LATE_LOSERS = [f"await Promise.race([early, {each}])"
+               for each in ("late.then(() => 1)", "late.finally(() => {})", "(async () => late)()",
+                            "(async () => (await late).data)()")]
 UNREAD = {
     "both": ["await early", "await flow.run(fail); await late", "await flow.first(early, late)",
              PAUSE + "await flow.first(late, early)", READS_LOSER],
@@ -104,7 +109,11 @@ UNREAD = {
         "await Promise.race([late, early])", PAUSE + "await Promise.race([early, late])",
         "await Promise.any(new Set([early, late]))", "await Promise.race([early, late].values())",
         "await Promise.race([early, Promise.all([late])])", "late.catch(() => {})",
-        "await Promise.race([early, late].map((each) => Promise.resolve(each)))"],
+        "await Promise.race([early, late].map((each) => Promise.resolve(each)))",
+        "await race([late, early])", PAUSE + "await any([early, late])", "race([late])",
+        "await all([late, flow.run(fail)])", "await race([all([early]), allSettled([late])])",
+        "await race(function* () { yield flow.sleep('1h'); yield late; yield early; }())",
+        "await new Promise((resolve) => [early, late].forEach((each) => each.then(resolve)))"],
 }
 READ = {
     "both": ["await late", PAUSE + "await late", "await late; await flow.run(fail)",
@@ -129,7 +138,13 @@ READ = {
         "late.then(() => {})", "late.finally(() => {})", "for await (const _ of [late]);",
         "await new Promise((resolve) => resolve(late))", "return Promise.all([late])",
         "await Promise.all(function* () { yield late; }())", "await Promise.resolve(late)",
-        "await late.catch(() => {})"],
+        "await late.catch(() => {})", "await race([late])", *LATE_LOSERS,
+        "await allSettled([late, flow.run(fail)])", "late.then(console.assert.bind(console))",
+        "await all(function* () { yield early.then(() => flow.sleep('1ms')); yield late; }())",
+        "await new Promise((done) => { flow.sleep('1ms'); Promise.resolve(late).then(done) })",
+        "await new Promise((resolve) => { resolve(); late.then(resolve).then(() => {}) })",
+        "await (class extends Promise {}).all([late, flow.run(fail).catch(() => {})])",
+        "const it = late.then(() => 1); await Promise.race([early, it]); await Promise.any([it])"],
 }
 
 
@@ -164,8 +179,9 @@ def _(daemon):
 
     daemon.stop()
     log = daemon.log.read_text("utf-8")
-    counts = [log.count(f"#2 after {what}") for what in ("it lost flow.first", "cancel()")]
-    require(counts == [2, 2], counts)
+    counts = [log.count(f"#2 after {what}")
+              for what in ("it lost flow.first", "cancel()", "it lost a race")]
+    require(counts == [2, 2, len(LATE_LOSERS)], counts)
 
 
 @case("E12 H12: an unread event returns after a restart, and a rerun waits for it again", ("wait",))

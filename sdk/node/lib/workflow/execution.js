@@ -389,6 +389,7 @@ class Execution {
   /** The function has run as far as it can, so the operations that it has requested may start. */
   #blocked() {
     if (this.#bug) throw this.#bug;
+    this.waits.reportLateLoser();
     const end = this.#end;
     if (end && "error" in end && !isPermanent(end.error)) throw end.error;
     if (end && this.#replay) throw this.#replay.endedEarly("error" in end ? "fails" : "returns");

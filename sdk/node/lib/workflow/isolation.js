@@ -3,7 +3,7 @@
 // therefore continue a function during its turn, and the promises that settle are its own.
 
 const { AsyncResource } = require("node:async_hooks");
-const { watchCombinators } = require("./reading.js");
+const { watchCombinators } = require("./combinators.js");
 const { unwatched, watchPromises } = require("./rejections.js");
 
 const { nextTick } = process; // A test's fake timers may replace it later.

@@ -1,24 +1,27 @@
 "use strict";
 // Finds out whether a function has read an event, so that stepd can return the others (rule E12).
-// Each handler of a wait's promise counts, except those of the combinators such as Promise.race.
-// A combinator passes the question on to its own promise, if that is fulfilled with the event.
+// Each handler of a wait's promise counts, except the built-in ones that only resolve another
+// promise, as in Promise.race. If that promise gets the event, the question passes on to it.
 
-const { isWatched, unwatched } = require("./rejections.js");
+const { isProxy } = require("node:util").types;
+const { isWatched, settledBy, traceOf, unwatched } = require("./rejections.js");
 
 /**
- * @typedef {object} Source A wait, or a combinator of sources.
- * @property {boolean} isHandled Something other than a combinator has handled its promise.
- * @property {Promise<unknown>[]} carriers These combinators were fulfilled with its value.
+ * @typedef {object} Source A wait, or a promise to which its value may pass.
+ * @property {boolean} isHandled It has a handler that does more than pass the value on.
+ * @property {Promise<unknown>[]} carriers These promises have been fulfilled because of it.
+ * @property {Source[]} parts These were given to the combinator that has made this promise.
  * @property {unknown} [value]
  * @property {() => void} [onRead]
  */
 
-const COLLECTIONS = ["Set", "Set Iterator", "Map Iterator", "Array Iterator"];
 /** @type {WeakMap<Promise<unknown>, Source>} */
 const sources = new WeakMap();
 
 /** This is true while handlers only pass a value on. */
 let isPassingOn = false;
+/** @type {{ part: unknown, combined: Promise<unknown> | undefined } | undefined} */
+let announced;
 
 /** @param {any} promise */
 function markRead(promise) {
@@ -47,6 +50,39 @@ function withoutReading(work) {
   }
 }
 
+/** @param {Function} handler A bound function has a name, and these built-in ones have none. */
+function isResolver(handler) {
+  return !isProxy(handler) && handler.name === "" && handler.length === 1
+    && Function.prototype.toString.call(handler) === "function () { [native code] }";
+}
+
+/** @type {(source: Source, carrier: Promise<unknown>) => void} */
+function carry(source, carrier) {
+  source.carriers.push(carrier);
+  source.onRead?.();
+}
+
+/** @param {Promise<unknown>} promise It can be watched only from before its first handler. */
+function sourceFor(promise) {
+  const isFresh = traceOf(promise)?.handlers === 0 && Object.isExtensible(promise)
+    && Object.getPrototypeOf(promise) === Promise.prototype;
+  if (isFresh) watchReading(promise);
+  return sources.get(promise);
+}
+
+/**
+ * Makes the promise of Promise.all or Promise.allSettled a carrier of its parts.
+ * @type {(combined: Promise<unknown>, source: Source) => void}
+ */
+function carryParts(combined, { parts, value }) {
+  if (parts.length === 0 || !Array.isArray(value)) return;
+  const values = new Set(value.flatMap((each) =>
+    [each, Object.getOwnPropertyDescriptor(Object(each), "value")?.value]));
+  for (const part of parts.splice(0)) {
+    if ("value" in part && values.has(part.value)) carry(part, combined);
+  }
+}
+
 // ECMAScript reads `constructor` for each `await`, `for await` and `then`. The answer is Promise,
 // so the microtasks keep the order on which recorded histories depend.
 const WATCHED = Object.setPrototypeOf({
@@ -54,24 +90,42 @@ const WATCHED = Object.setPrototypeOf({
     if (isWatched() && !isPassingOn) markRead(this);
     return Promise;
   },
-  /** @type {(onValue: any, onError: any) => Promise<unknown>} */
+  /** @type {(this: Promise<unknown>, onValue: any, onError: any) => Promise<unknown>} */
   then(onValue, onError) {
-    const chain = () => Promise.prototype.then.call(this, onValue, onError);
-    return typeof onValue === "function" ? chain() : passOn([this], true, chain);
+    const combined = announced?.part === this ? announced.combined : undefined;
+    announced = undefined;
+    const source = sources.get(this);
+    const hasHandler = typeof onValue === "function";
+    if (!source || isPassingOn || !isWatched() || (hasHandler && !isResolver(onValue))) {
+      return Promise.prototype.then.call(this, onValue, onError);
+    }
+    if (combined) sourceFor(combined)?.parts.push(source);
+    /** @type {Promise<unknown>} */
+    const next = withoutReading(() => Promise.prototype.then.call(this, (value) => {
+      if (!hasHandler) {
+        carry(source, next);
+        return value;
+      }
+      source.carriers.push(next);
+      /** @type {unknown} */
+      let result;
+      const resolved = settledBy(() => (result = onValue(value)));
+      if (resolved) carry(source, resolved);
+      return result;
+    }, onError));
+    watchReading(next);
+    return next;
   },
 }, Promise.prototype);
 
-/**
- * @param {Promise<unknown>} promise It has no handler yet, so this one runs before the others.
- * @param {(value: unknown) => void} [onValue]
- */
-function watchReading(promise, onValue) {
+/** @param {Promise<unknown>} promise It has no handler yet, so this one runs before the others. */
+function watchReading(promise) {
   /** @type {Source} */
-  const source = { isHandled: false, carriers: [] };
+  const source = { isHandled: false, carriers: [], parts: [] };
   sources.set(promise, source);
   unwatched(() => promise.then((value) => {
     source.value = value;
-    onValue?.(value);
+    carryParts(promise, source);
   }, () => {}));
   Object.setPrototypeOf(promise, WATCHED);
 }
@@ -91,61 +145,12 @@ function isRead(promise) {
 }
 
 /**
- * Returns nothing for a generator, whose code must run between the combinator's own steps.
- * @param {any} values
- * @returns {any[] | undefined}
+ * Returns whether `part` is watched. Its next handler may then belong to `combined`.
+ * @type {(part: any, combined: Promise<unknown> | undefined) => boolean}
  */
-function listOf(values) {
-  if (Array.isArray(values)) return values;
-  return COLLECTIONS.includes(values?.[Symbol.toStringTag]) ? [...values] : undefined;
+function announce(part, combined) {
+  announced = sources.has(part) ? { part, combined } : undefined;
+  return announced !== undefined;
 }
 
-/**
- * Returns the promise that `combine` makes, which gets the values of all in the list, or of one.
- * @param {any[]} list
- * @param {boolean} takesAll
- * @param {() => Promise<unknown>} combine
- */
-function passOn(list, takesAll, combine) {
-  if (isPassingOn || !isWatched()) return combine();
-  const parts = list.flatMap((value) => sources.get(value) ?? []);
-  if (parts.length === 0) return combine();
-  const combined = withoutReading(combine);
-  watchReading(combined, (value) => {
-    for (const part of parts) {
-      if (!takesAll && (value === undefined || part.value !== value)) continue;
-      part.carriers.push(combined);
-      part.onRead?.();
-    }
-  });
-  return combined;
-}
-
-/** @param {"all" | "allSettled" | "any" | "race" | "resolve"} name */
-function combinator(name) {
-  const original = Promise[name];
-  /** @type {(this: unknown, values: any) => Promise<unknown>} */
-  function watching(values) {
-    const list = this === Promise && name !== "resolve" ? listOf(values) : undefined;
-    const combine = () => Reflect.apply(original, this, [list ?? values]);
-    if (list) return passOn(list, name.startsWith("all"), combine);
-    return this === Promise && name === "resolve" && sources.has(values) ? values : combine();
-  }
-  return { name, original, watching };
-}
-
-const COMBINATORS = /** @type {const} */ (["all", "allSettled", "any", "race", "resolve"])
-  .map(combinator);
-
-/**
- * Replaces the combinators while turns run, unless the application has replaced or frozen them.
- * @param {boolean} isOn
- */
-function watchCombinators(isOn) {
-  for (const { name, original, watching } of COMBINATORS) {
-    if (Promise[name] !== (isOn ? original : watching)) continue;
-    Reflect.set(Promise, name, isOn ? watching : original);
-  }
-}
-
-module.exports = { isRead, markRead, watchCombinators, watchReading, whenRead, withoutReading };
+module.exports = { announce, isRead, markRead, watchReading, whenRead, withoutReading };

@@ -4,11 +4,20 @@
 
 const { promiseHooks } = require("node:v8");
 
-/** @typedef {{ parent: Trace | undefined, handlers: number, isSettled: boolean }} Trace */
+/**
+ * @typedef {object} Trace
+ * @property {Trace | undefined} parent
+ * @property {number} handlers
+ * @property {boolean} isSettled
+ * @property {Trace[]} [races] The promise has been given to these.
+ * @property {() => void} [onSettled]
+ */
 
 const TRACE = Symbol("trace");
 /** @type {any[] | undefined} The promises that have settled in the running turn. */
 let settled;
+/** @type {Promise<unknown> | undefined} */
+let newest;
 
 /** @type {import("node:v8").HookCallbacks} */
 const HOOKS = {
@@ -19,6 +28,7 @@ const HOOKS = {
     const parent = handled?.[TRACE];
     if (parent) parent.handlers += 1;
     promise[TRACE] = { parent, handlers: 0, isSettled: false };
+    newest = promise;
   },
   settled(/** @type {any} */ promise) {
     if (!settled) return;
@@ -30,6 +40,7 @@ const HOOKS = {
     if (trace.parent?.isSettled === false) trace.parent.handlers -= 1;
     trace.parent = undefined;
     trace.isSettled = true;
+    trace.onSettled?.();
   },
 };
 
@@ -51,6 +62,23 @@ function isWatched() {
   return settled !== undefined;
 }
 
+/** Returns the promise that the function's code has made last. */
+function newestPromise() {
+  return newest;
+}
+
+/** @type {(promise: any) => Trace | undefined} */
+function traceOf(promise) {
+  return promise?.[TRACE];
+}
+
+/** @type {(work: () => unknown) => Promise<unknown> | undefined} */
+function settledBy(work) {
+  const count = settled?.length ?? 0;
+  work();
+  return settled?.[count];
+}
+
 /** The rejections of one run of a function. */
 class Rejections {
   /** @type {Map<unknown, any> | undefined} The last promise that each error has rejected. */
@@ -64,6 +92,7 @@ class Rejections {
   endTurn() {
     const promises = settled ?? [];
     settled = undefined;
+    newest = undefined;
     for (const promise of promises) {
       promise.catch((/** @type {unknown} */ error) => {
         (this.#promises ??= new Map()).set(error, promise);
@@ -83,4 +112,6 @@ class Rejections {
   }
 }
 
-module.exports = { Rejections, isWatched, unwatched, watchPromises };
+module.exports = {
+  Rejections, isWatched, newestPromise, settledBy, traceOf, unwatched, watchPromises,
+};

@@ -1,6 +1,7 @@
 "use strict";
 // Keeps track of the events that one run of a function has been given (rule E12).
 
+const { takeLateLoser } = require("./combinators.js");
 const { isRead, whenRead } = require("./reading.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
@@ -15,6 +16,8 @@ class Waits {
   readLosers = [];
   /** @type {Operation[]} These waits have events that the function may not have read. */
   #withEvents = [];
+  /** @type {Operation | undefined} The function is reacting to the event of this wait. */
+  #latest;
   #warnOnce;
 
   /** @param {(subject: unknown, message: string) => void} warnOnce */
@@ -31,6 +34,17 @@ class Waits {
   /** @param {Operation} wait */
   noteEvent(wait) {
     this.#withEvents.push(wait);
+    this.#latest = wait;
+    takeLateLoser();
+  }
+
+  /** Call this when the function has run as far as it can. */
+  reportLateLoser() {
+    const wait = this.#latest;
+    this.#latest = undefined;
+    if (!wait || !takeLateLoser() || isUnread(wait)) return;
+    this.#warnOnce(wait, `a callback or helper function has used up the event of ${wait.name} `
+      + "after it lost a race of promises: use flow.first, which ends the waits that lose");
   }
 
   /**
