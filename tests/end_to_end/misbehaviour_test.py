@@ -21,9 +21,10 @@ ECHO = {"name": "well", "steps": [step("it", "steady.echo")]}
 # What a call says that was asked to stop for its time-out, and no more than that, is recorded so.
 STOPPED = {"effect_unknown", "cancelled"}
 ENDS = {"succeeded": "succeeded", "bad_answer": "parked"}
-# These change how other calls in their process end, which stepd does not prevent.
+# These change how other calls in their process end, which stepd does not prevent. For example,
+# Linux refuses to start a thread while `other_program` is in `execve`.
 SPOIL_THEIR_PROCESS = {"scribble", "scribble_and_die", "ignore_signals", "block_signals",
-                       "priority", "no_more_files", "memory"}
+                       "priority", "no_more_files", "memory", "other_program"}
 # `save_after_stop` needs a commit within `kill_after`, which is short where calls never return.
 ONE_AT_A_TIME = SPOIL_THEIR_PROCESS | {"save_after_stop"}
 
