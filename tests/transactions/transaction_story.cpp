@@ -123,7 +123,7 @@ class TransactionStory {
 
   void end_transaction(std::size_t number) {
     Application& one = applications_[number];
-    if (chance_.below(4) == 0) return lose(number);
+    if (may_die_ && chance_.below(4) == 0) return lose(number);
     book_.commit(to_text(one.job), one.order);
     if (++placed_[one.cart] > 1) complain("a cart was ordered twice");
     one.stage = Stage::has_committed;
@@ -150,7 +150,7 @@ class TransactionStory {
 
   /// What was asked for has no answer, for the host dies.
   bool is_lost() {
-    if (chance_.below(6) != 0) {
+    if (!may_die_ || chance_.below(6) != 0) {
       host_.settle();
       return false;
     }
@@ -210,11 +210,13 @@ class TransactionStory {
                 JsonText(R"({"committed":true,"output":)" + std::to_string(row->order) + "}")};
   }
 
-  /// Every application gets through, and every job comes to its end.
+  /// Every application gets through, and every job comes to its end. That needs rounds without
+  /// deaths, which outlast the backoff of a check-back.
   void wind_down() {
     is_winding_down_ = true;
     host_.settle();
-    for (int round = 0; round < 40 && complaint_.empty(); ++round) {
+    for (int round = 0; round < 80 && complaint_.empty(); ++round) {
+      may_die_ = round < 40;
       for (std::size_t number = 0; number < applications_.size(); ++number) act(number);
       while (next_ < host_.started.size() && complaint_.empty()) end_a_call();
       host_.pass(20s);
@@ -264,6 +266,7 @@ class TransactionStory {
   int orders_ = 0;
   int requests_ = 0;
   bool is_winding_down_ = false;
+  bool may_die_ = true;
   std::string complaint_;
 };
 

@@ -24,6 +24,7 @@ TEST_CASE("P2 P5 P6 P7 P9 P10 P11: an order has its job and a job its order what
   const std::string complaint = first_complaint(25);
   INFO(complaint);
   CHECK(complaint.empty());
+  CHECK(play_orders(1'319'531'867).empty());  // One application fails through most of the rounds.
 }
 
 TEST_CASE("every bug that is planted in transactions is found by a story of chance",
