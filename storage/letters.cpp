@@ -81,14 +81,25 @@ std::string route_in(const text::JsonText& headers) {
   return route;
 }
 
-/// Returns the route of a repeated RabbitMQ message if the first came by another one, or an empty
-/// string. The plugin's ids include the route only while its connection remembers the first (M2).
+/// Returns the route of a repeated RabbitMQ message, or an empty string if the first is known to
+/// have come by the same one. An expired or damaged message has no headers that could show this.
+/// The plugin's ids include the route only while its connection remembers the first (M2).
 std::string changed_route(const MessageLine& first, const SentMessage& sent) {
-  if (first.damaged || !sent.id.starts_with("rabbitmq-")) return {};
-  const std::string before = route_in(first.headers);
+  if (!sent.id.starts_with("rabbitmq-")) return {};
   std::string route = route_in(sent.headers);
-  if (before.empty() || route == before) return {};
+  if (route == route_in(first.headers)) return {};
   return route;
+}
+
+/// Says how the first message of an id differs from a later one, and what an operator can do.
+std::string explain_conflict(const MessageLine& first, bool has_same_content) {
+  if (!has_same_content) {
+    return "with other content; give each message its own id, and replay this one to deliver it";
+  }
+  return std::string{first.headers.empty() ? "whose headers are gone and that may have had"
+                                           : "with"} +
+         " another exchange, routing key or type; give each message its own message_id, and "
+         "replay this one unless it was delivered before";
 }
 
 }  // namespace
@@ -116,16 +127,12 @@ void Exchange::record_of_call(const SentMessage& sent) {
                                            sent.to, sent.body.view()});
   const auto number = letters_.insert(renamed);
   if (!number) return;  // the same again
-  const char* const explanation =
-      has_same_content
-          ? "another exchange, routing key or type; give each message its own message_id, and "
-            "replay this one unless it was delivered before"
-          : "other content; give each message its own id, and replay this one to deliver it";
+  const std::string explanation = explain_conflict(repeated->first, has_same_content);
   for (const Delivery& to : sent.deliveries) {
     LetterRow letter{.message = *number, .subscriber = to.subscriber, .starts = to.hears.starts};
     bury(letter, DeadReason::id_taken, sent.at);
     letter.error = {"message_id_taken", "it was published with the id \"" + sent.id +
-                                            "\", which names a message with " + explanation};
+                                            "\", which names a message " + explanation};
     letters_.write(letter);
   }
 }

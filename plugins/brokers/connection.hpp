@@ -85,6 +85,13 @@ inline constexpr std::size_t body_bytes_max = 1'048'576;
 inline constexpr std::size_t received_max = 500;
 inline constexpr std::size_t received_bytes_max = 2'097'152;
 
+/// What a receiver knows about a message's place in its source's order.
+enum class Order : std::uint8_t {
+  kept,
+  in_doubt,  // The order from this message on depends on what another connection has received.
+  overtaken  // The message was redelivered behind a newer one.
+};
+
 /// A message that has come.
 struct Incoming {
   /// Tells it from every other of its source, and is the same when it comes again, where the broker
@@ -98,7 +105,7 @@ struct Incoming {
   /// If not empty, published instead of `body`. The message's id is still made of `body`, as in
   /// earlier releases.
   std::string json{};
-  bool is_overtaken = false;  // It was redelivered behind a newer message.
+  Order order = Order::kept;
   [[nodiscard]] bool is_too_large() const { return bytes > body_bytes_max; }
 };
 

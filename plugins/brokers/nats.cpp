@@ -5,6 +5,7 @@
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <charconv>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <thread>
@@ -338,8 +339,10 @@ class NatsReceiver final : public Receiver {
       auto oldest = held_.extract(held_.begin());
       taken_.push_back(std::move(oldest.mapped()));
       messages.push_back(message_in(*taken_.back()));
-      messages.back().is_overtaken = passed_on_.note_is_late(oldest.key());
+      if (passed_on_.note_is_late(oldest.key())) messages.back().order = Order::overtaken;
     }
+    const auto first = std::ranges::find(messages, Order::kept, &Incoming::order);
+    if (first != messages.end() && order_.take_doubt(Clock::now())) first->order = Order::in_doubt;
     return messages;
   }
 
@@ -372,10 +375,12 @@ class NatsReceiver final : public Receiver {
     expect(js_GetConsumerInfo(&info, context_.get(), facts->Stream, facts->Consumer, nullptr,
                               nullptr));
     const Owned<jsConsumerInfo> owner{info};
+    // The last host may have acknowledged some held messages late. They stand for no missing ones.
+    const auto held = std::distance(held_.upper_bound(info->AckFloor.Stream), held_.end());
     order_.review({.last_delivery = info->Delivered.Consumer,
                    .unacknowledged = static_cast<std::size_t>(info->NumAckPending),
                    .ack_wait = std::chrono::nanoseconds{info->Config->AckWait}},
-                  held_.size(), found_only_older, began);
+                  static_cast<std::size_t>(held), found_only_older, began);
     std::size_t bytes = 0;
     for (const auto& [position, message] : held_) {
       expect(natsMsg_InProgress(message.get(), nullptr));  // Waiting must not use up `max_deliver`.

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <utility>
 
 namespace brokers {
 
@@ -15,6 +16,9 @@ namespace brokers {
 /// newer ones meanwhile. A gap in the consumer's delivery numbers shows that another connection
 /// got messages. The receiver then waits until those are acknowledged or redelivered. It takes
 /// nothing away from the other connection and does not change the consumer.
+///
+/// Every gap leaves a doubt, which only JetStream's count of unacknowledged messages removes. The
+/// doubt is reported with the newer messages, because the older ones may go to a later connection.
 class NatsOrder {
  public:
   using Time = std::chrono::steady_clock::time_point;
@@ -38,6 +42,7 @@ class NatsOrder {
       // A second gap comes from a live reader. Waiting for it would slow down every batch.
       is_shared_ = is_shared_ || has_gap_;
       has_gap_ = true;
+      is_in_doubt_ = true;
     }
     last_delivery_ = number;
   }
@@ -48,9 +53,16 @@ class NatsOrder {
     if (!due_) due_ = std::chrono::steady_clock::now() + consumer.ack_wait + timer_slack;
     may_have_more_ = found_only_older || consumer.last_delivery != last_delivery_;
     const bool is_overdue = began >= *due_ && !found_only_older;
-    if (consumer.unacknowledged <= held || is_overdue || consumer.ack_wait > ack_wait_max) {
-      release();
-    }
+    is_in_doubt_ = consumer.unacknowledged > held;
+    if (!is_in_doubt_ || is_overdue || consumer.ack_wait > ack_wait_max) release();
+  }
+
+  /// Returns whether to warn that the messages which are passed on now may overtake older ones.
+  /// Another reader causes a gap in every batch, so warnings are at least a minute apart.
+  [[nodiscard]] bool take_doubt(Time now) {
+    if (!std::exchange(is_in_doubt_, false) || now < next_warning_) return false;
+    next_warning_ = now + std::chrono::minutes{1};
+    return true;
   }
 
   void release() {
@@ -64,7 +76,9 @@ class NatsOrder {
 
   std::uint64_t last_delivery_ = 0;
   std::optional<Time> due_;  // By then, JetStream has queued the missing messages again.
+  Time next_warning_ = Time::min();
   bool has_gap_ = false;
+  bool is_in_doubt_ = false;
   bool is_shared_ = false;
   bool may_have_more_ = false;
 };

@@ -216,7 +216,7 @@ class RabbitmqReceiver final : public Receiver {
     AmqpConnection::expect_ok(
         amqp_send_method(connection_.get(), channel, AMQP_BASIC_CANCEL_METHOD, &cancel));
     consumer_.clear();
-    has_had_new_ = false;
+    next_redelivery_ = Order::in_doubt;
     for (const std::uint64_t tag : deliveries_until_cancelled()) {
       AmqpConnection::expect_ok(amqp_basic_reject(connection_.get(), channel, tag, 1));
     }
@@ -285,8 +285,8 @@ class RabbitmqReceiver final : public Receiver {
     const auto& delivery = *static_cast<const amqp_basic_deliver_t*>(frame.payload.method.decoded);
     const std::uint64_t tag = delivery.delivery_tag;
     Incoming message = message_in(delivery, connection_.next_frame(AMQP_FRAME_HEADER));
-    message.is_overtaken = readers_.is_refused() && has_had_new_ && delivery.redelivered != 0;
-    has_had_new_ = delivery.redelivered == 0;
+    if (readers_.is_refused() && delivery.redelivered != 0) message.order = next_redelivery_;
+    next_redelivery_ = delivery.redelivered == 0 ? Order::overtaken : Order::kept;
     for (std::size_t read = 0; read < message.bytes;) {
       const amqp_bytes_t part = connection_.next_frame(AMQP_FRAME_BODY).payload.body_fragment;
       read += part.len;
@@ -323,8 +323,8 @@ class RabbitmqReceiver final : public Receiver {
   Clock::time_point opened_ = Clock::now();
   bool has_waited_ = false;
   bool has_turn_ = false;
-  bool has_had_new_ = false;  // The last message was no redelivery.
-  std::string consumer_;      // This is the tag of the subscription, and empty during a pause.
+  Order next_redelivery_ = Order::in_doubt;  // Only the first of a series is reported.
+  std::string consumer_;  // This is the tag of the subscription, and empty during a pause.
   RecentRoutes routes_;
   std::uint64_t last_ = 0;  // of what is to be confirmed; 0: nothing
   std::vector<std::uint64_t> too_large_;

@@ -79,8 +79,10 @@ class Publisher {
     if (options.headers.contains("omitted")) {
       warn("broker message has headers that are too large or malformed; they are omitted", id);
     }
-    if (message.is_overtaken) {
+    if (message.order == Order::overtaken) {
       warn("broker message was redelivered after newer ones; " + order_remedy(), id);
+    } else if (message.order == Order::in_doubt) {
+      warn("broker messages from this one on may be out of order; " + order_remedy(), id);
     }
     const std::string& body = message.json.empty() ? message.body : message.json;
     if (!message.is_too_large() && is_published_in_some_form(body, options)) return;

@@ -149,7 +149,13 @@ def _(daemon):
         start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "s.in")
         require_equal([one["headers"]["sequence"] for one in received(daemon, 60)],
                       list(range(2, 121, 2)))
-    require("after newer ones" not in daemon.log.read_text(), "the order was kept")
+    require("to keep the order" not in daemon.log.read_text(), "the order was kept")
+
+
+def wait_for_doubt(daemon, message: dict) -> None:
+    wait_for("the order is reported as in doubt", lambda: any(
+        "may be out of order" in line and message["id"] in line
+        for line in daemon.log.read_text().splitlines()))
 
 
 @case("NATS: a message that newer ones have overtaken is reported", ("nats",))
@@ -158,7 +164,8 @@ def _(daemon):
     with nats_server(daemon, port):
         reply_to = nats_backlog(port, ack_wait_s=3600)(1)
         start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "s.in")
-        received(daemon, 59)
+        # This warning does not depend on which connection gets the older message.
+        wait_for_doubt(daemon, received(daemon, 59)[0])
 
         client = NatsClient(port, "unused", 60)
         client.write(f"PUB {reply_to} 4\r\n-NAK\r\n")
@@ -180,7 +187,7 @@ def _(daemon):
         wait_for("stepd has fetched", lambda: ask_jetstream(
             port, "CONSUMER.LIST.s")["consumers"][0]["num_ack_pending"] > 1)
         fetch(1)
-        received(daemon, 58)
+        wait_for_doubt(daemon, received(daemon, 58)[0])
 
 
 def amqp_delivery(tag, key, table, again=False):
@@ -245,6 +252,32 @@ def _(daemon):
     wait_for("both are handled", lambda: len(daemon.get("/v1/messages?type=a.b")["messages"]) == 2)
 
 
+@case("M2: a RabbitMQ id whose first route has expired is a dead letter, once",
+      ("rabbitmq", "message"))
+def _(daemon):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}", "in",
+                   '[retention]\nmessages = "1s"\n')
+        peer = AmqpPeer(server)
+        peer.serve_until(60, 20)
+        peer.socket.sendall(amqp_delivery(1, b"paid", b""))
+        peer.serve_until(60, 80)
+        peer.socket.shutdown(socket.SHUT_RDWR)
+        peer = AmqpPeer(server)
+        peer.serve_until(60, 20)
+        first = "/v1/messages/" + released_id("rabbitmq", b"in", b"m", b"", b"{}")
+        wait_for("the first has expired", lambda: not daemon.get(first).get("headers"))
+        daemon.stepctl("subscription", "add", "in.come", "--workflow", "-", given=json.dumps(
+            {"name": "use", "steps": [step("it", "message.publish", {"type": "a.b"})]}))
+
+        for tag in (1, 2):
+            peer.socket.sendall(amqp_delivery(tag, b"cancelled", b""))
+            peer.serve_until(60, 80)
+
+    letter, = daemon.get("/v1/dead-letters")["letters"]
+    require_in(["id_taken", "may have had another exchange"], json.dumps(letter))
+
+
 @case("N8: without its marker queue stepd receives from RabbitMQ and reports overtaken messages",
       ("rabbitmq",))
 def _(daemon):
@@ -254,10 +287,12 @@ def _(daemon):
         peer.readers = 0
         peer.serve_until(60, 20)
 
-        peer.socket.sendall(amqp_delivery(1, b"new", b"") + amqp_delivery(2, b"old", b"", True))
+        peer.socket.sendall(amqp_delivery(1, b"first", b"", True) + amqp_delivery(2, b"new", b"")
+                            + amqp_delivery(3, b"old", b"", True))
 
-        received(daemon, 2)
-        wait_for("it is reported", lambda: "stepd.readers." in daemon.log.read_text())
+        wait_for_doubt(daemon, received(daemon, 3)[0])
+        wait_for("it is reported", lambda: "after newer ones" in daemon.log.read_text())
+    require_in("stepd.readers.", daemon.log.read_text())
 
 
 @contextlib.contextmanager

@@ -30,11 +30,11 @@ def running(*command, **options):
             server.kill()
 
 
-def start_with(daemon, driver, url, source=None):
+def start_with(daemon, driver, url, source=None, config: str = ""):
     """Starts the daemon with the broker `b`, whose source gives messages of the type `in.come`."""
     receive = f'[broker.b.receive]\n"{source}" = "in.come"\n' if source else ""
     (daemon.place / "stepd.toml").write_text(
-        f'[broker.b]\ndriver = "{driver}"\nurl = "{url}"\n{receive}')
+        f'[broker.b]\ndriver = "{driver}"\nurl = "{url}"\n{receive}{config}')
     daemon.start()
 
 
