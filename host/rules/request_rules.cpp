@@ -93,16 +93,25 @@ bool is_abandoned_in_doubt(const StepState& step) {
          step.earlier[static_cast<std::size_t>(Phase::probe)].calls != 0;
 }
 
-/// The entry starts the job's `finally`, or ends a job without one that other work waits for.
+/// The start of the job's `finally` has reported the step's requests.
+bool is_reported_by_finally(const JobState& job, StepIndex step) {
+  const auto cleanup = finally_of(*job.definition);
+  return cleanup && *cleanup != step && job.steps[*cleanup].last_call != 0;
+}
+
+bool has_follower_at_end(const JobState& job) {
+  const auto& enclosure = job.definition->enclosure;
+  return holds_own_permit(job) || (enclosure && enclosure->precedes_finally);
+}
+
+/// The entry starts the job's `finally`, or ends a job that other work waits for.
 bool releases_follower(const JobState& job, const Entry& entry) {
   const JobDefinition& definition = *job.definition;
   if (const auto* started = std::get_if<CallStarted>(&entry)) {
     return definition.steps[started->step].is_finally && started->calls == 1 &&
            started->phase == Phase::execute;
   }
-  if (!std::holds_alternative<Settled>(entry)) return false;
-  if (job.ending && finally_of(definition)) return false;
-  return holds_own_permit(job) || (definition.enclosure && definition.enclosure->precedes_finally);
+  return std::holds_alternative<Settled>(entry) && has_follower_at_end(job);
 }
 
 /// A compensation or a probe has already warned of its step's request.
@@ -110,6 +119,14 @@ bool has_unreported_request(const StepState& step) {
   return step.unanswered && step.unanswered->due != Due{} && step.effect != Effect::none &&
          step.phase == Phase::execute &&
          step.earlier[static_cast<std::size_t>(Phase::probe)].calls == 0;
+}
+
+/// The requests of children that still count as running are reported by the job that awaits them.
+bool has_request_to_report(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  const Rare<Due>& of_children = state.children.requests_due;
+  return state.last_call != 0 &&
+         (has_unreported_request(state) || (of_children && of_children->at <= job.last_at));
 }
 
 StepTrouble overtaken_request(const JobState& job, StepIndex step) {
@@ -238,7 +255,13 @@ std::optional<TimePoint> end_of_requests(const JobState& job) {
   for (const RunningRequest& request : running_requests(job)) {
     end = std::max(end, std::optional(request.due.at));
   }
-  return end;
+  if (end || !job.definition->parent || has_follower_at_end(job)) return end;
+  // This time is past on every host's clock, so the parent reports the request without waiting.
+  constexpr TimePoint long_ago{Duration(1)};
+  for (StepIndex step = 0; step < job.steps.size(); ++step) {
+    if (has_request_to_report(job, step) && !is_reported_by_finally(job, step)) return long_ago;
+  }
+  return std::nullopt;
 }
 
 std::optional<WaitEnded> end_of_request_wait(const JobState& job, StepIndex step) {
@@ -252,8 +275,9 @@ void forget_requests(StepState& step) {
 }
 
 Rare<Due> requests_due_after(const ChildrenSettled& entry, TimePoint now) {
-  if (!entry.requests_until || *entry.requests_until <= now) return {};
-  return Rare<Due>(Due{.at = *entry.requests_until, .span = *entry.requests_until - now});
+  if (!entry.requests_until) return {};
+  const Duration left = std::max<Duration>(*entry.requests_until - now, Duration::zero());
+  return Rare<Due>(Due{.at = *entry.requests_until, .span = left});
 }
 
 void add_awaited_requests(std::vector<Reason>& reasons, const JobState& job) {
@@ -314,12 +338,14 @@ std::vector<StepTrouble> troubles_in(const JobState& job, const Entry& entry) {
         ended->as.key == request_wait_key) {
       troubles.push_back(overtaken_request(job, ended->step));
     }
+  } else if (const auto* deferred = std::get_if<DeferredStarted>(&entry)) {
+    if (job.steps[deferred->step].children.requests_due) {
+      troubles.push_back(overtaken_request(job, deferred->step));
+    }
   } else if (releases_follower(job, entry)) {
+    const bool settles = std::holds_alternative<Settled>(entry);
     for (StepIndex step = 0; step < job.steps.size(); ++step) {
-      const StepState& state = job.steps[step];
-      const Rare<Due>& of_children = state.children.requests_due;
-      if (state.last_call != 0 &&
-          (has_unreported_request(state) || (of_children && of_children->at <= job.last_at))) {
+      if (has_request_to_report(job, step) && !(settles && is_reported_by_finally(job, step))) {
         troubles.push_back(overtaken_request(job, step));
       }
     }

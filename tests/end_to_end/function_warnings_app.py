@@ -52,4 +52,10 @@ async def priced(flow: Flow, change: str) -> int:
     return paid
 
 
+@worker.workflow("app.posts")
+async def posts(flow: Flow, url: str) -> None:
+    await flow.options(retry={"initial": "1ms"}).run("http.request", method="POST", url=url)
+    flow.defer(echo)
+
+
 worker.run()

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from case import (Daemon, case, main, require, require_in, require_in_time, step, submit, wait_for,
                   wait_for_state)
+from recorder import Recorder
 
 HERE = Path(__file__).resolve().parent
 PLUGINS = ("wait",)
@@ -108,6 +109,60 @@ def _(daemon: Daemon) -> None:
         logs(daemon, jobs[key], f'its event "{key}" arrived before')
     lines = all_logged(daemon, "has lost to a timer")
     require(len(lines) == 2, lines)
+
+
+@case("E13: a racer that loses to a timer before it starts its wait is logged", PLUGINS)
+def _(daemon: Daemon) -> None:
+    def race(*steps: object) -> str:
+        job = submit(daemon, {"steps": [{"id": "it", "race": [
+            {"id": "approval", "steps": steps}, step("late", "wait.sleep", {"time": "1ms"})]}]})
+        wait_for_state(daemon, job, "succeeded")
+        return str(job)
+
+    daemon.start()
+    without_worker = step("ask", "app.approval", {"key": "go"})
+    race(without_worker)
+    send(daemon, "go")
+
+    race(step("ask", "wait.event", {"key": "other"}))
+    delayed = race(without_worker)
+
+    logs(daemon, delayed, "may have missed a timely event")
+    lines = all_logged(daemon, "has lost to a timer")
+    require(len(lines) == 1, lines)
+
+
+@case("C8: a deferred step reports an earlier operation's unanswered request", ("wait", "http"),
+      '[plugin.http]\ntimeout = "1s"\n')
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    lossy = Recorder()
+    lossy.script = [None]
+
+    with deployed(daemon):
+        job = start(daemon, "posts", url=lossy.url)
+        wait_for_state(daemon, job, "succeeded")
+
+    logs(daemon, job, "in doubt: a request")
+
+
+@case("why says when it has not searched all bodies", ("wait", "demo"))
+def _(daemon: Daemon) -> None:
+    def why(job: str) -> str:
+        return str(daemon.stepctl("job", "why", job).stdout)
+
+    daemon.start()
+    wait = step("ask", "wait.event", {"key": "go"})
+    for count in 2, 1001:
+        send(daemon, "go")
+        loop = step("each", "demo.noop", for_each=[0] * count, parallel=50)
+        job = submit(daemon, {"steps": [loop, wait, step("no", "demo.refuse")]})
+        wait_for_state(daemon, job, "failed")
+        require_in('keeps the event "go"', why(job))
+        require(("not all bodies were searched" in why(job)) == (count > 1000), why(job))
+
+    wide = submit(daemon, {"steps": [wait | {"for_each": [0] * 51, "parallel": 51}]})
+    wait_for("why reports its bound", lambda: "not all child jobs were searched" in why(wide))
 
 
 @case("H3: a deploy that changes the arguments under an id is logged once", PLUGINS)

@@ -210,6 +210,32 @@ def _(daemon: Daemon) -> None:
         wait_for_state(daemon, job, "succeeded")
 
 
+@case("C8: the log keeps a request whose wait is over before its body or child job ends", PLUGINS,
+      '[plugin.http]\ntimeout = "1s"\n' + NOTES)
+def _(daemon: Daemon) -> None:
+    def block() -> Json:
+        lossy = Recorder()
+        lossy.script = [None]
+        put = step("put", "http.request", {"method": "POST", "url": lossy.url},
+                   retry={"initial": "1ms"})
+        return {"id": "it", "steps": [put, step("rest", "wait.sleep", {"time": "1100ms"})]}
+
+    install_notes(daemon)
+    daemon.start()
+    apply(daemon, *({"kind": "queue", "name": name, "concurrency": 1} for name in "ab"))
+    ending = {"finally": {"step": "demo.noop"}}
+    parent = step("it", "notes.parent", {"what": json.dumps({"steps": [block()]})})
+
+    jobs = {run(daemon, {"id": "it", "steps": [block()]}, queue="a"): 1,
+            run(daemon, parent, **ending): 1,
+            run(daemon, block(), queue="b", **ending): 1,
+            run(daemon, block()): 0}
+
+    for job, warnings in jobs.items():
+        wait_for_state(daemon, job, "succeeded")
+        require(len(doubts(daemon, job)) == warnings, (job, doubts(daemon, job)))
+
+
 @case("C8: the wait at the end of a job ends by itself and misses no deadline", PLUGINS,
       '[plugin.http]\ntimeout = "8s"\n')
 def _(daemon: Daemon) -> None:

@@ -122,6 +122,9 @@ class BlockerSearch {
     return best;
   }
 
+  /// Says whether a bound has ended a search since the last call.
+  bool take_incomplete() { return std::exchange(is_incomplete_, false); }
+
  private:
   std::optional<Blocker> in_cleanup(const engine::JobState& job, engine::StepIndex step) {
     const std::string key = engine::name_of_undo(body_key(engine::branch_in(job, step), 0));
@@ -170,9 +173,9 @@ class BlockerSearch {
     };
     const auto page = storage::read_page<storage::ChildLine>(children_listed_max, read_heads);
     for (const storage::ChildLine& child : page.lines) {
-      if (child.step != step || read == iterations_read_max) break;
+      if (child.step != step) return std::nullopt;
       if (child.outcome) continue;
-      ++read;
+      if (++read > iterations_read_max) break;
       std::optional<Blocker> found = inside(child.job, "");
       if (!found) continue;
       const std::string& code = found->reason.code;
@@ -180,6 +183,9 @@ class BlockerSearch {
       found->path.clear();
       found->place.insert(0, text::in_quotes(child.key)).insert(0, "child ");
       return found;
+    }
+    if (read > iterations_read_max || page.lines.size() == children_listed_max) {
+      is_incomplete_ = true;
     }
     return std::nullopt;
   }
@@ -206,6 +212,7 @@ class BlockerSearch {
     for (const std::uint32_t open : progress->open) {
       if (indices.size() < iterations_read_max) indices.push_back(open);
     }
+    if (indices.size() < progress->open.size()) is_incomplete_ = true;
     if (indices.empty()) indices.push_back(progress->index);
     return indices;
   }
@@ -227,6 +234,7 @@ class BlockerSearch {
          index != 0 && indices.size() < iterations_read_max;) {
       indices.push_back(--index);
     }
+    if (indices.size() < rollback->remaining) is_incomplete_ = true;
     return indices;
   }
 
@@ -241,7 +249,10 @@ class BlockerSearch {
   }
 
   std::optional<Blocker> inside(engine::JobId id, const std::string& body_path) {
-    if (reads_ == bodies_read_max) return std::nullopt;
+    if (reads_ == bodies_read_max) {
+      is_incomplete_ = true;
+      return std::nullopt;
+    }
     ++reads_;
     const auto loaded = reader_.find(id);
     if (!loaded) return std::nullopt;
@@ -286,6 +297,7 @@ class BlockerSearch {
   const engine::Catalogue& catalogue_;
   const std::vector<BodyPlace> trouble_;
   std::size_t reads_ = 0;
+  bool is_incomplete_ = false;
 };
 
 /// A step's id may contain dots, and an operator may have started the undo: then a path leads
@@ -315,6 +327,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     reasons.push_back(permit ? with_semaphore(reason, *permit, scope, tenant)
                              : without_flow_call(job, reason));
     std::optional<Blocker> found = search.below(job, reason);
+    if (search.take_incomplete()) reasons.back().message += "; not all child jobs were searched";
     if (!found || (job.paused && found->reason.code == "paused")) continue;
     Reason& cause = found->reason;
     const bool has_path = path_leads_to(scope.host.reader(), job, *found);

@@ -35,6 +35,8 @@ class DoubtSearch {
     return reasons;
   }
 
+  [[nodiscard]] bool is_incomplete() const { return is_incomplete_; }
+
  private:
   /// Reads the step's last bodies that have rolled back or were skipped with it, and its undos.
   std::vector<engine::Reason> below_step(const engine::JobState& job, engine::StepIndex step) {
@@ -48,8 +50,8 @@ class DoubtSearch {
       return (unsuccessful != 0 && failures_left_ != 0) ||
              ((is_undone || is_skipped) && others_left_ != 0);
     };
-    for (std::uint32_t end = state.children.settled;
-         end != 0 && pages_left_ != 0 && may_find_more();) {
+    std::uint32_t end = state.children.settled;
+    while (end != 0 && pages_left_ != 0 && may_find_more()) {
       --pages_left_;
       const std::uint32_t count = std::min<std::uint32_t>(end, storage::lines_per_read);
       end -= count;
@@ -61,17 +63,26 @@ class DoubtSearch {
         const bool has_failed = !has_succeeded && !engine::is_name_of_undo(child.key);
         if (has_failed && unsuccessful != 0) --unsuccessful;
         std::size_t& left = has_failed ? failures_left_ : others_left_;
-        if (left == 0 || (has_succeeded && !is_skipped)) continue;
+        if (has_succeeded && !is_skipped) continue;
+        if (left == 0) {
+          is_incomplete_ = true;
+          continue;
+        }
         --left;
         for (engine::Reason& reason : inside(child.job)) reasons.push_back(std::move(reason));
       }
     }
+    if (end != 0 && (unsuccessful != 0 || is_undone || is_skipped)) is_incomplete_ = true;
     return reasons;
   }
 
   std::vector<engine::Reason> inside(engine::JobId id) {
     const auto loaded = reader_.find(id);
-    if (!loaded || engine::damage_of(*loaded)) return {};
+    if (!loaded) return {};
+    if (engine::damage_of(*loaded)) {
+      is_incomplete_ = true;
+      return {};
+    }
     const engine::JobState body = engine::fold(*loaded);
     std::vector<engine::Reason> reasons = unseen_events_of(reader_, body);
     engine::add_compensations_in_doubt(reasons, body);
@@ -88,6 +99,7 @@ class DoubtSearch {
   std::size_t pages_left_ = 200;
   std::size_t failures_left_ = 100;
   std::size_t others_left_ = 100;  // A long undone loop must not hide a failed body.
+  bool is_incomplete_ = false;
 };
 
 /// A call that succeeds counts as an attempt and clears the last error, but a resolve does not.
@@ -137,6 +149,11 @@ class UsedEvents {
                          .code = "event_used_up",
                          .message = std::move(message)});
     }
+    if (!is_incomplete_) return;
+    reasons.push_back({.step = {},
+                       .code = "search_incomplete",
+                       .message = "not all bodies were searched for used events, so the job may "
+                                  "keep events that are not listed here"});
   }
 
  private:
@@ -146,7 +163,8 @@ class UsedEvents {
       if (event && event->given_to == job.id && count_++ == 0) first_ = text::in_quotes(event->key);
     }
     if (!engine::has_bodies(job, step)) return;
-    for (std::uint32_t after = 0; bodies_left_ != 0;) {
+    std::uint32_t after = 0;
+    while (bodies_left_ != 0) {
       const auto page = reader_.settled_children(
           job.id, step, after, std::min<std::size_t>(bodies_left_, storage::lines_per_read));
       if (page.empty()) return;
@@ -156,11 +174,16 @@ class UsedEvents {
         if (!engine::is_name_of_undo(child.key)) search_body(child.job);
       }
     }
+    if (after < job.steps[step].children.settled) is_incomplete_ = true;
   }
 
   void search_body(engine::JobId id) {
     const auto loaded = reader_.find(id);
-    if (!loaded || engine::damage_of(*loaded)) return;
+    if (!loaded) return;
+    if (engine::damage_of(*loaded)) {
+      is_incomplete_ = true;
+      return;
+    }
     const engine::JobState body = engine::fold(*loaded);
     for (engine::StepIndex step = 0; step < body.steps.size(); ++step) search(body, step);
   }
@@ -169,12 +192,21 @@ class UsedEvents {
   std::size_t bodies_left_ = 1000;
   std::string first_;
   std::size_t count_ = 0;
+  bool is_incomplete_ = false;
 };
 
 }  // namespace
 
 std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader, const engine::JobState& job) {
-  return DoubtSearch(reader).below(job);
+  DoubtSearch search(reader);
+  std::vector<engine::Reason> reasons = search.below(job);
+  if (search.is_incomplete()) {
+    reasons.push_back({.step = {},
+                       .code = "search_incomplete",
+                       .message = "not all bodies were searched for unanswered requests and unread "
+                                  "events; the job's log reports such requests for all bodies"});
+  }
+  return reasons;
 }
 
 std::vector<engine::Reason> unseen_events_of(storage::Reader& reader,

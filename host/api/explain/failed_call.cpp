@@ -58,8 +58,10 @@ class CallToDebugSearch final {
     if (trouble && !step) enter(trouble->job, loaded.tenant);
     if (loaded.mail.children.empty()) return;
     for (const bool unsuccessful_only : {true, false}) {
-      for (const storage::ChildLine& child : scope_.settings.survey->numbered_children(
-               job.id, {.step = step, .unsuccessful_only = unsuccessful_only}, {}, jobs_max)) {
+      const auto children = scope_.settings.survey->numbered_children(
+          job.id, {.step = step, .unsuccessful_only = unsuccessful_only}, {}, jobs_max);
+      if (children.size() == jobs_max) has_full_page_ = true;
+      for (const storage::ChildLine& child : children) {
         if (unsuccessful_only || !child.outcome) enter(child.job, loaded.tenant);
       }
     }
@@ -72,6 +74,9 @@ class CallToDebugSearch final {
     if (loaded && loaded->tenant == tenant) search(*loaded, step_id);
   }
 
+  [[nodiscard]] bool has_reached_limit() const {
+    return has_full_page_ || seen_.size() == jobs_max;
+  }
   [[nodiscard]] std::optional<CallToDebug> result() && { return std::move(best_); }
 
  private:
@@ -117,6 +122,7 @@ class CallToDebugSearch final {
   const std::optional<std::string> phase_;
   std::set<engine::JobId> seen_;
   std::optional<CallToDebug> best_;
+  bool has_full_page_ = false;
 };
 
 CallToDebug failed_call_of(const Scope& scope, const Request& request) {
@@ -133,11 +139,13 @@ CallToDebug failed_call_of(const Scope& scope, const Request& request) {
   } else {
     search.search(loaded);
   }
+  const std::string limit =
+      search.has_reached_limit() ? ", but not all child jobs were searched" : "";
   auto call = std::move(search).result();
   if (call) return *std::move(call);
   refuse(404, "no_failed_call",
          "found no failed " + (phase ? *phase + " " : "") + "call in " +
-             (path ? "step " + *path + " of " : "") + "job " + request.subject +
+             (path ? "step " + *path + " of " : "") + "job " + request.subject + limit +
              "; name a step inside a loop by its path, such as reserve[3]");
 }
 
