@@ -45,6 +45,11 @@ engine::StoredDefinition Exchange::with_progress(engine::StoredDefinition edited
   const bool is_stale = was_active && edited.progress.due && *edited.progress.due <= edited.at;
   if (!is_overdue && !is_stale) progress.due = edited.progress.due;
   if (edited.paused || edited.deleted_at) progress.due.reset();
+  // An edit's due time comes with its origin, which claims no firing if it follows the last (K3).
+  if (progress.due && progress.due == edited.progress.due &&
+      edited.progress.unbroken_since > progress.last_at) {
+    progress.unbroken_since = edited.progress.unbroken_since;
+  }
   edited.progress = std::move(progress);
   return edited;
 }

@@ -22,6 +22,14 @@ void log_missed_firings(const engine::StoredDefinition& schedule, std::uint64_t 
   log::error("firing refused" + fields + log::field("reason", error));
 }
 
+void log_other_zone_rules(const engine::StoredDefinition& schedule) {
+  log::warn(
+      "zone rules differ schedule=" + schedule.key.name + " tenant=" + schedule.key.tenant +
+      log::field("reason",
+                 "the stored due time comes from other tzdata, so a firing may be lost or "
+                 "repeated; check the schedule's latest jobs, and give all hosts the same tzdata"));
+}
+
 }  // namespace
 
 SharedSecrets secrets_of(const Config& config, access::Audit& audit) {
@@ -120,6 +128,7 @@ runtime::SchedulerSettings scheduler_settings(const Config& config) {
           .defaults = config.retry,
           .has_other_hosts = !config.store.url.empty(),
           .on_missed = log_missed_firings,
+          .on_other_zone_rules = log_other_zone_rules,
           .on_failure = [](const std::string& reason) {
             log::error("schedules not read" + log::field("reason", reason));
           }};

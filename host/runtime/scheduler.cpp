@@ -11,6 +11,7 @@
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/why.hpp"
 #include "host/runtime/stored_workflows.hpp"
+#include "host/schedule/due_origin.hpp"
 #include "host/schedule/firing.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -49,8 +50,9 @@ class WorkflowCache {
 engine::FiringAsked refused_firing(const engine::StoredDefinition& row,
                                    engine::ScheduleProgress progress, std::size_t jobs,
                                    const std::string& why) {
+  progress.unbroken_since = schedule::due_origin(progress);
   progress.last_at = row.progress.last_at;
-  progress.unbroken_since.reset();
+  if (progress.unbroken_since <= progress.last_at) progress.unbroken_since.reset();
   progress.missed += jobs;
   progress.error = why;
   return {.schedule = row.key, .progress = std::move(progress)};
@@ -210,6 +212,7 @@ bool Scheduler::store(Commit commit) {
 /// An error that stays the same is reported once.
 void Scheduler::report(const engine::StoredDefinition& before,
                        const engine::ScheduleProgress& after) const {
+  if (schedule::has_other_zone_rules(before)) settings_.on_other_zone_rules(before);
   const std::uint64_t missed = after.missed - before.progress.missed;
   if (after.error.empty() ? missed == 0 : after.error == before.progress.error) return;
   engine::StoredDefinition row = before;

@@ -18,10 +18,13 @@ struct SchedulerSettings {
   engine::Limits limits{};
   engine::PolicyDefaults defaults{};
   bool has_other_hosts = false;  // which may fire a schedule that this one cannot read
-  // Both are called from the scheduler's thread. A schedule has missed so many more instants, or
+  // All are called from the scheduler's thread. A schedule has missed so many more instants, or
   // has a new error; the row is as it was stored.
   std::function<void(const engine::StoredDefinition&, std::uint64_t missed)> on_missed =
       [](const engine::StoredDefinition&, std::uint64_t) {};
+  // The scheduler has changed a row whose times came from other zone rules (K3).
+  std::function<void(const engine::StoredDefinition& before)> on_other_zone_rules =
+      [](const engine::StoredDefinition&) {};
   // The schedules could not be read; it tries again.
   std::function<void(const std::string&)> on_failure = [](const std::string&) {};
 };

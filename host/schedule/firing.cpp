@@ -7,6 +7,7 @@
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
+#include "host/schedule/due_origin.hpp"
 
 namespace stepd::schedule {
 namespace {
@@ -30,13 +31,19 @@ TimePoint by_own_rules(const Timetable& timetable, TimePoint stored) {
   return later - stored <= shift_max ? later : stored;
 }
 
+/// Returns the last firing, unless an edit, a pause or a missed instant has followed it.
+std::optional<TimePoint> last_unbroken(const engine::ScheduleProgress& progress) {
+  const bool is_unbroken = progress.unbroken_since && progress.unbroken_since <= progress.last_at;
+  return is_unbroken ? progress.last_at : std::nullopt;
+}
+
 /// When no instant is due. If the clock has been set back, the schedule goes on from the new time,
 /// unless every instant from there to the last firing has fired. Keys stop other repeats.
 std::optional<TimePoint> corrected_due(const Timetable& timetable,
                                        const engine::ScheduleProgress& progress, TimePoint now) {
   const auto next = timetable.next(now);
-  if (next && progress.last_at && progress.unbroken_since && *next != *progress.last_at &&
-      *next == by_own_rules(timetable, *progress.last_at)) {
+  const auto last = last_unbroken(progress);
+  if (next && last && *next != *last && *next == by_own_rules(timetable, *last)) {
     return timetable.next(*next);
   }
   const bool has_fired = next && progress.unbroken_since && progress.last_at &&
@@ -63,7 +70,7 @@ void add_firing(engine::FiringAsked& asked, const Schedule& schedule, const Firi
   engine::Validated validated = job_of(asked.schedule, schedule, firing, context);
   if (!validated.problems.empty()) {
     progress.error = in_words(validated.problems.front());
-    progress.unbroken_since.reset();
+    restart_after(progress, firing.scheduled_at);
     ++progress.missed;
     return;
   }
@@ -76,7 +83,7 @@ void add_firing(engine::FiringAsked& asked, const Schedule& schedule, const Firi
   }
   asked.jobs.push_back(std::move(job));
   progress.error.clear();
-  if (!progress.unbroken_since || progress.last_at >= firing.scheduled_at) {
+  if (!last_unbroken(progress) || progress.last_at >= firing.scheduled_at) {
     progress.unbroken_since = firing.scheduled_at;
   }
   progress.last_at = firing.scheduled_at;
@@ -118,8 +125,7 @@ std::uint64_t lost_to_zone_rules(const Timetable& timetable, const engine::Sched
                                  TimePoint planned_from) {
   if (!timetable.cron || !stored.due || stored.due <= stored.last_at) return 0;
   if (*stored.due != std::chrono::floor<std::chrono::seconds>(*stored.due)) return 0;
-  const auto meant =
-      meant_instant(timetable, *stored.due, stored.unbroken_since ? stored.last_at : std::nullopt);
+  const auto meant = meant_instant(timetable, *stored.due, last_unbroken(stored));
   return meant && *meant < planned_from ? timetable.count(*meant, planned_from) : 0;
 }
 
@@ -186,6 +192,22 @@ FiringPlan plan_firings(const Schedule& schedule, const engine::ScheduleProgress
   return plan;
 }
 
+bool has_other_zone_rules(const engine::StoredDefinition& row) {
+  const engine::ScheduleProgress& stored = row.progress;
+  if (row.damaged || !stored.due) return false;
+  const TimePoint due = *stored.due;
+  // These due times come from a host without the zone, or from the timetable before an edit.
+  if (due != std::chrono::floor<std::chrono::seconds>(due)) return false;
+  if (stored.is_retimed && due <= row.at) return false;
+  const ParsedSchedule parsed = parse_schedule(row.content.view());
+  const Timetable& timetable = parsed.schedule.timetable;
+  if (!parsed.problems.empty() || !timetable.cron) return false;
+  const auto last = last_unbroken(stored);
+  if (last && timetable.first_from(*last) != last) return true;
+  // A clock that was set back leaves a due time before its origin.
+  return timetable.first_from(std::min(due, due_origin(stored).value_or(due))) != due;
+}
+
 std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, TimePoint now,
                                         const JobContext& context, std::size_t firings_max) {
   if (row.paused || row.deleted_at) return std::nullopt;
@@ -198,7 +220,7 @@ std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, Tim
     const FiringPlan plan = plan_of_row(row, parsed.schedule, now, firings_max);
     progress.due = plan.due;
     progress.missed += plan.missed;
-    if (plan.missed != 0) progress.unbroken_since.reset();
+    if (plan.missed != 0) restart_after(progress, now);
     if (plan.missed != 0 || !plan.firings.empty()) progress.is_retimed = false;
     std::size_t job_bytes = 0;  // the jobs of one schedule have about the same size
     for (const Firing& firing : plan.firings) {

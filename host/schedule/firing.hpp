@@ -32,6 +32,10 @@ struct FiringPlan {
 [[nodiscard]] TimePoint jittered(const engine::DefinitionKey& key, const Schedule& schedule,
                                  TimePoint instant);
 
+/// Says whether this host would have stored another due time or last firing. If so, a firing may be
+/// repeated, or lost without being counted (K3).
+[[nodiscard]] bool has_other_zone_rules(const engine::StoredDefinition& row);
+
 /// The event that carries out the plan for a stored schedule. Absent: the row needs no change. An
 /// instant whose job is invalid counts as missed, and sets `progress.error`. Instants beyond
 /// `firings_max` or `bytes_per_commit` stay due.

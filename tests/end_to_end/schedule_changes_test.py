@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import time
+from typing import Any
 
 from case import CASES, case, main, require, require_in, step, wait_for, wait_for_state
 from schedules_test import (
@@ -127,6 +128,39 @@ def _(daemon):
         apply(daemon, nine={"cron": "0 9 * * *", "zone": zone, "start": f"2045-{day}T00:00:00Z"})
         first = schedule(daemon, "nine")["next"][0]
         require(first == f"2045-{day}T09:00:00{offset}", (zone, first))
+
+
+@case("K3: other zone rules are logged also after an edit or a pause or a missed instant")
+def _(daemon: Any) -> None:
+    zones = daemon.place / "zones"
+    zones.mkdir()
+    shutil.copy("/usr/share/zoneinfo/Etc/GMT", zones / "Changed")
+    start_with_zones(daemon, zones)
+    # After the update, the stored due time is still an instant, but the second of its day.
+    hour = time.gmtime().tm_hour
+    twice = {"cron": f"0 {(hour + 6) % 24},{(hour + 7) % 24} * * *", "catch_up": "none"}
+    stories = ("new", "edited", "retimed", "resumed", "missed")
+    for group, zone in (("same", "UTC"), ("other", "Changed")):
+        fields = twice | {"zone": zone}
+        apply(daemon, **{f"{group}-{story}": fields for story in stories})
+        apply(daemon, **{f"{group}-edited": fields | {"overlap": "allow"},
+                         f"{group}-retimed": fields | {"start": "2020-01-01T00:00:00Z"}})
+        for verb in ("pause", "resume"):
+            daemon.stepctl("schedule", verb, f"{group}-resumed")
+    daemon.stop()
+    move_due(daemon, -24 * HOUR, "same-missed", "other-missed")
+    start_with_zones(daemon, zones)
+    wait_for("two instants are missed", lambda: schedule(daemon, "other-missed")["missed"] == 2)
+    daemon.stop()
+    require("zone rules differ" not in daemon.log.read_text(), "equal rules got a warning")
+
+    shutil.copy("/usr/share/zoneinfo/Etc/GMT-1", zones / "Changed")
+    start_with_zones(daemon, zones)
+
+    wait_for("each schedule of the zone is logged", lambda: all(
+        f"zone rules differ schedule=other-{story} " in daemon.log.read_text()
+        for story in stories))
+    require("differ schedule=same" not in daemon.log.read_text(), "equal rules got a warning")
 
 
 @case("S1: instants are caught up after a start without their zone")

@@ -244,6 +244,8 @@ def _(daemon):
         wait_for(f"{name} goes on", lambda: seconds(schedule(daemon, name)["next_at"]) == tomorrow)
         counts = {"fired": len(jobs(daemon, name)), "missed": schedule(daemon, name)["missed"]}
         require(counts == expected, (name, counts))
+        wait_for(f"{name} is logged",
+                 lambda: f"zone rules differ schedule={name} " in daemon.log.read_text())
 
 
 @case("H1: the name of a function can be deleted once nobody offers or uses it", PLUGINS)

@@ -7,6 +7,7 @@
 #include "host/api/schedules/schedule_documents.hpp"
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/definition/ignored_settings.hpp"
+#include "host/schedule/due_origin.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/spelling.hpp"
 
@@ -181,6 +182,7 @@ void Deployment::plan_replacement(Row row) {
     if (kind == DefinitionKind::queue) changed_queues_.insert(row.key.name);
     row.paused = old->paused;
     row.progress = old->progress;  // an instant that is due and has not fired yet stays due
+    row.progress.unbroken_since = schedule::due_origin(old->progress);
     row.progress.is_retimed = kind == DefinitionKind::schedule && changes_instants(*old, row);
   }
   change.action = old ? Action::updated : Action::created;

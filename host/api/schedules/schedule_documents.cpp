@@ -6,6 +6,7 @@
 #include "host/api/definitions/workflow_calls.hpp"
 #include "host/definition/ignored_settings.hpp"
 #include "host/definition/reference.hpp"
+#include "host/schedule/due_origin.hpp"
 #include "host/schedule/scheduled_job.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
@@ -97,6 +98,7 @@ void set_next_due(engine::StoredDefinition& row, engine::TimePoint now) {
   const schedule::ParsedSchedule parsed = schedule::parse_schedule(row.content.view());
   // One that cannot be read is due at once, so that the scheduler records why.
   row.progress.due = parsed.problems.empty() ? parsed.schedule.timetable.next(now) : now;
+  schedule::restart_after(row.progress, now);
 }
 
 }  // namespace stepd::http
