@@ -88,8 +88,16 @@ std::vector<OffsetTime> offset_times_in(std::string_view sql,
 
 bool has_nonzero_offset(const stepd::JsonText& parameter) {
   const std::string_view json = parameter.text();
-  const auto time = json.starts_with('"') ? offset_time_at(json.substr(1)) : std::nullopt;
-  return time && time->offset_minutes != 0 && time->text.size() + 2 == json.size();
+  for (auto colon = json.find(':', 1); colon != json.npos; colon = json.find(':', colon + 1)) {
+    if (!starts_like(json.substr(colon - 1), "0:00")) continue;
+    const std::size_t sign = json.find_first_not_of("0123456789:. ", colon);
+    if (sign == json.npos) break;
+    colon = sign;
+    if (json[sign] != '+' && json[sign] != '-') continue;
+    const std::size_t digit = json.find_first_not_of("0:", sign + 1);
+    if (digit != json.npos && starts_like(json.substr(digit), "0")) return true;
+  }
+  return false;
 }
 
 std::vector<UtcParameter> utc_parameters(std::string_view sql,

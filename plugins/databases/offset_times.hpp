@@ -20,7 +20,7 @@ struct OffsetTime {
 [[nodiscard]] std::vector<OffsetTime> offset_times_in(
     std::string_view sql, const std::vector<stepd::JsonText>& parameters);
 
-/// Says whether the whole parameter is a time whose offset is not zero.
+/// Says whether a time of day anywhere in the parameter is followed by an offset that is not zero.
 [[nodiscard]] bool has_nonzero_offset(const stepd::JsonText& parameter);
 
 /// A parameter that is a time ending in `Z`.

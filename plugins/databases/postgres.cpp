@@ -6,6 +6,8 @@
 #include <charconv>
 #include <cstdlib>
 #include <optional>
+#include <set>
+#include <utility>
 
 #include "plugins/databases/connection.hpp"
 #include "plugins/databases/offset_times.hpp"
@@ -113,6 +115,20 @@ void note_local_commit(void* is_local, const PGresult* notice) {
   }
 }
 
+/// Finds `timestamp` (1114) in the type $1, through any nesting of arrays,
+/// domains, composites, ranges and multiranges. The job may have changed the search path. Servers
+/// before version 14 lack the column `rngmultitypid`, so it is read through JSON.
+constexpr const char* find_timestamp_sql = R"(
+WITH RECURSIVE part(id) AS (
+  SELECT $1::pg_catalog.oid
+  UNION
+  SELECT pg_catalog.unnest(ARRAY[t.typelem, t.typbasetype]
+    || ARRAY(SELECT atttypid FROM pg_catalog.pg_attribute WHERE attrelid = t.typrelid)
+    || ARRAY(SELECT rngsubtype FROM pg_catalog.pg_range AS r WHERE t.typtype IN ('r', 'm')
+             AND t.oid IN (rngtypid, (pg_catalog.to_json(r) ->> 'rngmultitypid')::pg_catalog.oid)))
+  FROM part JOIN pg_catalog.pg_type AS t ON t.oid = part.id)
+SELECT id FROM part WHERE id = 1114 LIMIT 1)";
+
 class PostgresConnection final : public Connection {
  public:
   PostgresConnection(const Address& address, const Patience& patience) : patience_{patience} {
@@ -205,13 +221,9 @@ class PostgresConnection final : public Connection {
       scalars.push_back(scalar_of(parameter));
       if (scalars.back().is_double()) scalars.back() = value(parameter.text());
     }
-    const bool ignores = ignores_offset(sql, parameters);
+    std::string warning = offset_warning(sql, parameters);
     Answer answer = run(sql, scalars);
-    if (ignores) {
-      answer.warning =
-          "the server ignores the offset of a timestamp parameter; cast it with ::timestamptz for "
-          "the instant, or ::text::timestamp for the local time";
-    }
+    answer.warning = std::move(warning);
     return answer;
   }
   /// Deferred triggers run first, while the job's role and search path still apply.
@@ -254,22 +266,56 @@ class PostgresConnection final : public Connection {
   /// Asks the server for the parameters' types, but only if one has an offset to lose. That is safe
   /// behind a pooler, because the statement is unnamed and the transaction is open. It must happen
   /// before the statement runs, which may change what its names refer to.
-  [[nodiscard]] bool ignores_offset(const std::string& sql,
-                                    const std::vector<stepd::JsonText>& parameters) {
-    if (std::ranges::none_of(parameters, has_nonzero_offset)) return false;
+  [[nodiscard]] std::string offset_warning(const std::string& sql,
+                                           const std::vector<stepd::JsonText>& parameters) {
+    if (std::ranges::none_of(parameters, has_nonzero_offset)) return {};
     sent(PQsendPrepare(connection_.get(), "", sql.c_str(), 0, nullptr));
     each_result([](const PGresult*) {});
     sent(PQsendDescribePrepared(connection_.get(), ""));
-    bool ignores = false;
+    std::set<Oid> types;
     each_result([&](const PGresult* described) {
-      constexpr Oid timestamp = 1114;
       const int count = std::min(PQnparams(described), static_cast<int>(parameters.size()));
-      for (int at = 0; at < count && !ignores; ++at) {
-        ignores = PQparamtype(described, at) == timestamp &&
-                  has_nonzero_offset(parameters[static_cast<std::size_t>(at)]);
+      for (int at = 0; at < count; ++at) {
+        if (has_nonzero_offset(parameters[static_cast<std::size_t>(at)])) {
+          types.insert(PQparamtype(described, at));
+        }
       }
     });
-    return ignores;
+    constexpr Oid timestamp = 1114;
+    if (types.contains(timestamp)) {
+      return "the server ignores the offset of a timestamp parameter; cast it with ::timestamptz "
+             "for "
+             "the instant, or ::text::timestamp for the local time";
+    }
+    if (std::ranges::none_of(types, [this](Oid type) { return may_contain_timestamp(type); }))
+      return {};
+    return "a parameter may have lost an offset, because the server ignores the offset of a "
+           "timestamp "
+           "inside an array, range, domain or composite; use timestamptz for the instant, or cast "
+           "the parameter with ::text first for the local time";
+  }
+
+  /// A role that may not read the catalogue must still be able to run its statement.
+  [[nodiscard]] bool may_contain_timestamp(Oid type) {
+    // Types below this number are those of pg_type.dat, which are the same on every server.
+    constexpr Oid first_generated = 10000;
+    if (type < first_generated) {
+      // These are timestamp[], tsrange, tsrange[], tsmultirange and tsmultirange[].
+      return type == 1115 || type == 3908 || type == 3909 || type == 4533 || type == 6152;
+    }
+    const bool was_denied = was_denied_;
+    run_alone("SAVEPOINT stepd_types");
+    try {
+      const bool contains =
+          !run(find_timestamp_sql, std::vector<value>(1, value(type))).rows.empty();
+      run_alone("RELEASE stepd_types");
+      return contains;
+    } catch (const SqlError& error) {
+      if (error.trouble() != Trouble::read_only && error.trouble() != Trouble::refused) throw;
+      run_alone("ROLLBACK TO stepd_types; RELEASE stepd_types");
+      was_denied_ = was_denied;
+      return true;
+    }
   }
 
   static void read_row(const PGresult* row, Answer& answer) {

@@ -11,7 +11,7 @@ from pathlib import Path
 import database_servers
 from case import SETTLED, Skip, case, main, require, require_in, step, wait_for, wait_for_state
 from sql_value_checks import (check_mariadb_times, check_permanent_errors, check_postgres_formats,
-                              check_postgres_offsets)
+                              check_postgres_nested_offsets, check_postgres_offsets)
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "sdk/example/shop"))
 import servers  # noqa: E402
@@ -301,6 +301,7 @@ def postgres_steps(daemon):
         check_postgres_settings(shop, old)
         check_postgres_formats(shop, old)
         check_postgres_offsets(shop)
+        check_postgres_nested_offsets(shop, old)
 
         shop.fails(["$1", "zero byte"], ("DELETE FROM people WHERE name = $1", r'["ada\u0000m"]'))
         shop.fails("23503", INSERT_BOB, "INSERT INTO pets VALUES (9)")

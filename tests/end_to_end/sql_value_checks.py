@@ -1,5 +1,7 @@
 """Checks of times, floats and error classes that sql_steps_test.py runs on each of its servers."""
 
+import json
+import re
 from typing import Any
 
 from case import require, wait_for, wait_for_state
@@ -39,6 +41,37 @@ def check_postgres_offsets(shop: Any) -> None:
     require(len(warnings) == 1 and "/statements/2" in warnings[0], warnings)
     shop.fails("42P01", ("INSERT INTO missing VALUES ($1)", at))
     shop.fails("08P01", ("SELECT $1::text, $2::timestamp", at))
+
+
+def check_postgres_nested_offsets(shop: Any, server: Any) -> None:
+    """A type that contains a timestamp gets the warning, and its twin with a zone gets none."""
+    span = f"[{AT},)"
+    values = {"timestamp#[]": f"{{2026-01-01T00:00Z,{AT}}}", "ts#range": span,
+              "ts#range[]": f'{{"{span}"}}', "ts#multirange": f"{{{span}}}",
+              "ts#multirange[]": f'{{"{{{span}}}"}}', "moment#": "2026-7-1 2:30 -0:30",
+              "stay#_range": span, "stay#_multirange": f"{{{span}}}",
+              "visit#[]": f'{{"(1,{{{AT}}})"}}'}
+    statements = [("SELECT $1::moment[]", '["{2026-07-01T00:30:00+00:00}"]')]
+    for zone in ("tz", ""):
+        server.execute("CREATE DOMAIN moment# AS timestamp#;"
+                       "CREATE TYPE stay#_range AS RANGE (subtype = moment#);"
+                       "CREATE TYPE visit# AS (id int, times moment#[])".replace("#", zone))
+        statements += [(f"SELECT $1::{name.replace('#', zone)}", json.dumps([value]))
+                       for name, value in values.items()]
+    warned = list(range(1 + len(values), len(statements)))
+    server.execute("CREATE ROLE restricted; REVOKE SELECT ON pg_range FROM PUBLIC")
+    statements += [("SET LOCAL ROLE restricted", "[]"), ("SELECT $1::moment", f'["{AT}"]')]
+    warned.append(len(statements) - 1)
+
+    job = shop.submit(*statements)
+    wait_for_state(shop.daemon, job, "succeeded")
+
+    def logged() -> list[int]:
+        log = shop.daemon.stepctl("job", "logs", job).stdout
+        return [int(at) for at in re.findall(r"ignores the offset.*/statements/(\d+)", log)]
+
+    wait_for("the last warning is logged", lambda: warned[-1] in logged())
+    require(logged() == warned, logged())
 
 
 def check_mariadb_times(shop, reads_offsets):
