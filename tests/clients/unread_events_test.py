@@ -92,7 +92,8 @@ READS_LOSER = PAUSE + "await flow.first(early, late); await late"
 READS_CANCELLED = PAUSE + "late.cancel(); await gather(late, return_exceptions=True)"
 LATE_LOSERS = [f"await Promise.race([early, {each}])"
                for each in ("late.then(() => 1)", "late.finally(() => {})", "(async () => late)()",
-                            "(async () => (await late).data)()")]
+                            "(async () => (await late).data)()", "all([late.then(() => 1), early])")
+               ] + [f"const it = late.then(() => 1); {PAUSE}await Promise.race([early, it])"]
 UNREAD = {
     "both": ["await early", "await flow.run(fail); await late", "await flow.first(early, late)",
              PAUSE + "await flow.first(late, early)", READS_LOSER],
@@ -110,6 +111,8 @@ UNREAD = {
         "await Promise.any(new Set([early, late]))", "await Promise.race([early, late].values())",
         "await Promise.race([early, Promise.all([late])])", "late.catch(() => {})",
         "await Promise.race([early, late].map((each) => Promise.resolve(each)))",
+        "const { resolve } = Promise; Promise.resolve = (each) => resolve.call(Promise, each); "
+        "const it = race([early, late]); Promise.resolve = resolve; await it",
         "await race([late, early])", PAUSE + "await any([early, late])", "race([late])",
         "await all([late, flow.run(fail)])", "await race([all([early]), allSettled([late])])",
         "await race(function* () { yield flow.sleep('1h'); yield late; yield early; }())",
@@ -144,7 +147,12 @@ READ = {
         "await new Promise((done) => { flow.sleep('1ms'); Promise.resolve(late).then(done) })",
         "await new Promise((resolve) => { resolve(); late.then(resolve).then(() => {}) })",
         "await (class extends Promise {}).all([late, flow.run(fail).catch(() => {})])",
-        "const it = late.then(() => 1); await Promise.race([early, it]); await Promise.any([it])"],
+        "await race([new Promise((_, fail) => Promise.resolve(late).then(fail))]).catch(() => {})",
+        "await all([Object.assign(Promise.resolve(), { then: late.then.bind(late) }), "
+        "flow.sleep('1ms')])",
+        "const { resolve } = Promise; Promise.resolve = resolve; await all([late, flow.sleep(1)])",
+        "let stop; await Promise.race([late, new Promise((done) => (stop = done))]); stop()",
+        f"const it = late.then(() => 1); await Promise.race([early, it]); {PAUSE}await it"],
 }
 
 
@@ -179,9 +187,19 @@ def _(daemon):
 
     daemon.stop()
     log = daemon.log.read_text("utf-8")
-    counts = [log.count(f"#2 after {what}")
-              for what in ("it lost flow.first", "cancel()", "it lost a race")]
+    counts = [log.count(what)
+              for what in ("#2 after it lost flow.first", "#2 after cancel()", "although it lost")]
     require(counts == [2, 2, len(LATE_LOSERS)], counts)
+
+
+@case("E12: a Node.js function warns if a frozen Promise hides what it reads")
+def _(_daemon):
+    require_node_modules()
+    *node, script = WORKERS["node"]
+    for code, warns in ("await race([early, late])", True), ("await early; await late", False):
+        errors = subprocess.run([*node, "Object.freeze(Promise);" + script, code], check=True,
+                                env=os.environ | SDKS, capture_output=True, text=True).stderr
+        require(("frozen, so the event of wait.event#2" in errors) == warns, (code, errors))
 
 
 @case("E12 H12: an unread event returns after a restart, and a rerun waits for it again", ("wait",))
@@ -223,6 +241,24 @@ def _(daemon):
             end(job := rerun(job), "refused")
             require(3 in available(daemon), language)
             require(end(rerun(job), "succeeded") == 3 and 3 not in available(daemon), language)
+
+
+@case("E12 H12: a rerun is refused if it cannot tell whether an expired event was read", ("wait",),
+      config='[retention]\nevents = "1s"\n')
+def _(daemon):
+    daemon.start()
+    steps = join(daemon, {"shop.hold": SOON})
+    with running(daemon, WORKERS["python"]):
+        job = submit(daemon, {"delay": "1d", "steps": [step("it", "python.review")]})
+        send(daemon, "verdict", data=1, job=job)
+        daemon.stepctl("job", "retry", job)
+        steps.answer(steps.take("call"), "succeeded")
+        wait_for_state(daemon, job, "succeeded")
+
+    # A rerun is accepted until the event has been removed.
+    wait_for("the rerun is refused", lambda: "has expired, and may have returned unread" in
+             daemon.stepctl("job", "rerun", job, "--from", "it[3]", check=False).stderr,
+             interval=0.5)
 
 
 @case("E12: why names the event of a wait that has succeeded before a rollback", ("wait",))

@@ -2,49 +2,57 @@
 // Observes Promise.race and the other combinators while turns run. ECMAScript has each of them make
 // its promise, read `Promise.resolve`, and call that for each value, however it was called itself.
 
-const { announce } = require("./reading.js");
+const { isReading, resolvePart } = require("./reading.js");
 const { newestPromise, traceOf } = require("./rejections.js");
 
-const RESOLVE = { ...Object.getOwnPropertyDescriptor(Promise, "resolve") };
+const WRAPS = Symbol("wraps");
 
+/** @type {PropertyDescriptor} `Promise.resolve` is this between turns. */
+let usual = {};
 /** This is true from the call of a race until it reads `Promise.resolve`. */
 let isRaceStarting = false;
-let hasLateLoser = false;
 
 /** @type {(racer: Promise<unknown>, race: Promise<unknown>) => void} */
 function noteRacer(racer, race) {
   const [trace, ofRace] = [traceOf(racer), traceOf(race)];
-  if (!trace || !ofRace || trace.isSettled) return;
+  if (!trace || !ofRace) return;
   const races = (trace.races ??= []);
   races.push(ofRace);
-  trace.onSettled ??= () => {
-    hasLateLoser ||= trace.handlers === races.length && races.every((each) => each.isSettled);
+  const finish = (/** @type {typeof races} */ entered) => {
+    for (const each of entered) {
+      if (!each.isSettled) each.winner ??= trace;
+    }
+    trace.cause?.add(trace);
   };
+  if (trace.isSettled) finish([ofRace]);
+  else trace.onSettled ??= () => finish(races);
 }
 
-/** Returns whether, since the last call, a promise has settled that only finished races await. */
-function takeLateLoser() {
-  const result = hasLateLoser;
-  hasLateLoser = false;
-  return result;
+/** Returns false if the application has frozen or redefined `Promise.resolve`. */
+function seesCombinators() {
+  return Object.getOwnPropertyDescriptor(Promise, "resolve")?.get === OBSERVED.get;
 }
 
 /** @type {PropertyDescriptor} */
 const OBSERVED = {
   configurable: true,
   get() {
-    const [combined, isRace] = [newestPromise(), isRaceStarting];
+    const [original, combined, isRace] = [usual.value, newestPromise(), isRaceStarting];
     isRaceStarting = false;
     /** @type {(this: unknown, value: unknown) => unknown} */
-    return function resolve(value) {
-      if (this === Promise && announce(value, combined)) return value;
-      const promise = RESOLVE.value.call(this, value);
+    function resolve(value) {
+      const call = () => original.call(this, value);
+      if (!(value instanceof Promise) || !seesCombinators()) return call();
+      const promise = resolvePart(value, call, combined);
       if (isRace && combined) noteRacer(promise, combined);
       return promise;
-    };
+    }
+    return Object.assign(resolve, { [WRAPS]: original });
   },
   set(value) {
-    Object.defineProperty(this, "resolve", { ...RESOLVE, value });
+    const changed = { ...usual, value: value?.[WRAPS] ?? value };
+    if (this === Promise) usual = changed;
+    else Object.defineProperty(this, "resolve", changed);
   },
 };
 
@@ -52,20 +60,23 @@ const RACES = /** @type {const} */ (["any", "race"]).map((name) => {
   const original = Promise[name];
   /** @type {(this: unknown, values: unknown) => Promise<unknown>} */
   function watching(values) {
-    isRaceStarting = this === Promise;
+    isRaceStarting = this === Promise && isReading();
     return Reflect.apply(original, this, [values]);
   }
   return { name, original, watching };
 });
 
 /**
- * Replaces `resolve`, `race` and `any`, unless the application has replaced or frozen them.
+ * Wraps `resolve`, and also `race` and `any` unless the application has replaced those.
  * @param {boolean} isOn
  */
 function watchCombinators(isOn) {
-  const { get, value } = Object.getOwnPropertyDescriptor(Promise, "resolve") ?? {};
-  if (isOn ? value && value === RESOLVE.value : get === OBSERVED.get) {
-    Reflect.defineProperty(Promise, "resolve", isOn ? OBSERVED : RESOLVE);
+  const current = Object.getOwnPropertyDescriptor(Promise, "resolve");
+  if (isOn && current?.value) {
+    usual = current;
+    Reflect.defineProperty(Promise, "resolve", OBSERVED);
+  } else if (!isOn && seesCombinators()) {
+    Reflect.defineProperty(Promise, "resolve", usual);
   }
   for (const { name, original, watching } of RACES) {
     if (Promise[name] !== (isOn ? original : watching)) continue;
@@ -73,4 +84,4 @@ function watchCombinators(isOn) {
   }
 }
 
-module.exports = { takeLateLoser, watchCombinators };
+module.exports = { seesCombinators, watchCombinators };

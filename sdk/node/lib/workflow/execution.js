@@ -389,8 +389,8 @@ class Execution {
   /** The function has run as far as it can, so the operations that it has requested may start. */
   #blocked() {
     if (this.#bug) throw this.#bug;
-    this.waits.reportLateLoser();
     const end = this.#end;
+    this.waits.noteBlocked(end !== undefined || this.#queueHead < this.#queue.length);
     if (end && "error" in end && !isPermanent(end.error)) throw end.error;
     if (end && this.#replay) throw this.#replay.endedEarly("error" in end ? "fails" : "returns");
     if (end) return;
@@ -444,6 +444,7 @@ class Execution {
   /** @returns {Blocked | Returned} */
   #answer() {
     if (!this.#end) return this.#nextPortion();
+    this.waits.reportLosers();
     if ("error" in this.#end) throw this.#end.error;
     const dropped = [...this.#toStart, ...this.#queue.slice(this.#queueHead)]
       .filter(({ over }) => !over);

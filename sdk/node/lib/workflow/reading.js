@@ -9,7 +9,7 @@ const { isWatched, settledBy, traceOf, unwatched } = require("./rejections.js");
 /**
  * @typedef {object} Source A wait, or a promise to which its value may pass.
  * @property {boolean} isHandled It has a handler that does more than pass the value on.
- * @property {Promise<unknown>[]} carriers These promises have been fulfilled because of it.
+ * @property {Promise<unknown>[]} carriers These promises have settled because of it.
  * @property {Source[]} parts These were given to the combinator that has made this promise.
  * @property {unknown} [value]
  * @property {() => void} [onRead]
@@ -20,7 +20,7 @@ const sources = new WeakMap();
 
 /** This is true while handlers only pass a value on. */
 let isPassingOn = false;
-/** @type {{ part: unknown, combined: Promise<unknown> | undefined } | undefined} */
+/** @type {{ part: Promise<unknown>, combined: Promise<unknown> | undefined } | undefined} */
 let announced;
 
 /** @param {any} promise */
@@ -48,6 +48,11 @@ function withoutReading(work) {
   } finally {
     isPassingOn = before;
   }
+}
+
+/** Returns false inside `withoutReading`. */
+function isReading() {
+  return !isPassingOn;
 }
 
 /** @param {Function} handler A bound function has a name, and these built-in ones have none. */
@@ -93,6 +98,7 @@ const WATCHED = Object.setPrototypeOf({
   /** @type {(this: Promise<unknown>, onValue: any, onError: any) => Promise<unknown>} */
   then(onValue, onError) {
     const combined = announced?.part === this ? announced.combined : undefined;
+    if (announced && !sources.has(announced.part)) markRead(this); // Its `then` calls this one.
     announced = undefined;
     const source = sources.get(this);
     const hasHandler = typeof onValue === "function";
@@ -126,7 +132,9 @@ function watchReading(promise) {
   unwatched(() => promise.then((value) => {
     source.value = value;
     carryParts(promise, source);
-  }, () => {}));
+  }, () => {
+    source.isHandled = true; // An event that has become an error is not followed further.
+  }));
   Object.setPrototypeOf(promise, WATCHED);
 }
 
@@ -145,12 +153,18 @@ function isRead(promise) {
 }
 
 /**
- * Returns whether `part` is watched. Its next handler may then belong to `combined`.
- * @type {(part: any, combined: Promise<unknown> | undefined) => boolean}
+ * Calls `resolve`, which is Promise.resolve. The result's next handler may belong to `combined`.
+ * @param {any} value
+ * @param {() => Promise<unknown>} resolve
+ * @param {Promise<unknown> | undefined} combined
  */
-function announce(part, combined) {
-  announced = sources.has(part) ? { part, combined } : undefined;
-  return announced !== undefined;
+function resolvePart(value, resolve, combined) {
+  const part = sources.has(value) ? withoutReading(resolve) : resolve();
+  if (part !== value) markRead(value);
+  announced = part.then === Promise.prototype.then ? undefined : { part, combined };
+  return part;
 }
 
-module.exports = { announce, isRead, markRead, watchReading, whenRead, withoutReading };
+module.exports = {
+  isRead, isReading, markRead, resolvePart, watchReading, whenRead, withoutReading,
+};

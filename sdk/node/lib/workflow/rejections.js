@@ -10,6 +10,8 @@ const { promiseHooks } = require("node:v8");
  * @property {number} handlers
  * @property {boolean} isSettled
  * @property {Trace[]} [races] The promise has been given to these.
+ * @property {Trace} [winner] The promise is a race, and this racer has settled first.
+ * @property {Set<Trace>} [cause] It has settled because of an event, as these racers have.
  * @property {() => void} [onSettled]
  */
 
@@ -18,6 +20,8 @@ const TRACE = Symbol("trace");
 let settled;
 /** @type {Promise<unknown> | undefined} */
 let newest;
+/** @type {Trace["cause"]} */
+let cause;
 
 /** @type {import("node:v8").HookCallbacks} */
 const HOOKS = {
@@ -40,6 +44,7 @@ const HOOKS = {
     if (trace.parent?.isSettled === false) trace.parent.handlers -= 1;
     trace.parent = undefined;
     trace.isSettled = true;
+    if (cause) trace.cause = cause;
     trace.onSettled?.();
   },
 };
@@ -65,6 +70,11 @@ function isWatched() {
 /** Returns the promise that the function's code has made last. */
 function newestPromise() {
   return newest;
+}
+
+/** @param {Trace["cause"]} racers It is the `cause` of the promises that settle from now on. */
+function setCause(racers) {
+  cause = racers;
 }
 
 /** @type {(promise: any) => Trace | undefined} */
@@ -93,6 +103,7 @@ class Rejections {
     const promises = settled ?? [];
     settled = undefined;
     newest = undefined;
+    cause = undefined;
     for (const promise of promises) {
       promise.catch((/** @type {unknown} */ error) => {
         (this.#promises ??= new Map()).set(error, promise);
@@ -113,5 +124,5 @@ class Rejections {
 }
 
 module.exports = {
-  Rejections, isWatched, newestPromise, settledBy, traceOf, unwatched, watchPromises,
+  Rejections, isWatched, newestPromise, setCause, settledBy, traceOf, unwatched, watchPromises,
 };

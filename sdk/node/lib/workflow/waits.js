@@ -1,14 +1,23 @@
 "use strict";
 // Keeps track of the events that one run of a function has been given (rule E12).
 
-const { takeLateLoser } = require("./combinators.js");
+const { seesCombinators } = require("./combinators.js");
 const { isRead, whenRead } = require("./reading.js");
+const { setCause } = require("./rejections.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
+/** @typedef {import("./rejections.js").Trace} Trace */
+/** @typedef {{ wait: Operation, racers: Set<Trace> }} Arrival */
 
 /** @param {Operation} wait */
 function isUnread({ over, promise }) {
   return !over && !isRead(promise);
+}
+
+/** @param {Trace} racer */
+function hasOnlyLost(racer) {
+  const { handlers, races = [] } = racer;
+  return handlers === races.length && races.every(({ winner }) => winner !== racer);
 }
 
 class Waits {
@@ -16,8 +25,10 @@ class Waits {
   readLosers = [];
   /** @type {Operation[]} These waits have events that the function may not have read. */
   #withEvents = [];
-  /** @type {Operation | undefined} The function is reacting to the event of this wait. */
+  /** @type {Arrival | undefined} The function is being given this event. */
   #latest;
+  /** @type {Arrival[]} The function has started no operation when it was given these events. */
+  #withoutReaction = [];
   #warnOnce;
 
   /** @param {(subject: unknown, message: string) => void} warnOnce */
@@ -34,17 +45,31 @@ class Waits {
   /** @param {Operation} wait */
   noteEvent(wait) {
     this.#withEvents.push(wait);
-    this.#latest = wait;
-    takeLateLoser();
+    this.#latest = { wait, racers: new Set() };
+    setCause(this.#latest.racers);
   }
 
-  /** Call this when the function has run as far as it can. */
-  reportLateLoser() {
-    const wait = this.#latest;
+  /** @param {boolean} hasReacted Since the last result, it has ended or requested an operation. */
+  noteBlocked(hasReacted) {
+    const arrival = this.#latest;
+    if (!arrival) return;
     this.#latest = undefined;
-    if (!wait || !takeLateLoser() || isUnread(wait)) return;
-    this.#warnOnce(wait, `a callback or helper function has used up the event of ${wait.name} `
-      + "after it lost a race of promises: use flow.first, which ends the waits that lose");
+    setCause(undefined);
+    if (hasReacted) return;
+    this.#withoutReaction.push(arrival);
+    if (seesCombinators()) return;
+    this.#warnOnce(arrival.wait, `Promise.resolve is frozen, so the event of ${arrival.wait.name} `
+      + "is used up even if it loses Promise.race: use flow.first");
+  }
+
+  /** Call this at the function's end, because it may await a loser until then. */
+  reportLosers() {
+    for (const { wait, racers } of this.#withoutReaction.splice(0)) {
+      if (wait.over || isUnread(wait) || racers.size === 0) continue;
+      if (![...racers].every(hasOnlyLost)) continue;
+      this.#warnOnce(wait, `a callback or helper function has used up the event of ${wait.name} `
+        + "although it lost a race of promises: use flow.first, which ends the waits that lose");
+    }
   }
 
   /**
