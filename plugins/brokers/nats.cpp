@@ -5,7 +5,6 @@
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <charconv>
-#include <iterator>
 #include <map>
 #include <optional>
 #include <thread>
@@ -376,11 +375,16 @@ class NatsReceiver final : public Receiver {
                               nullptr));
     const Owned<jsConsumerInfo> owner{info};
     // The last host may have acknowledged some held messages late. They stand for no missing ones.
-    const auto held = std::distance(held_.upper_bound(info->AckFloor.Stream), held_.end());
+    NatsOrder::Held held;
+    for (auto each = held_.upper_bound(info->AckFloor.Stream); each != held_.end(); ++each) {
+      ++held.all;
+      if (facts_of(*each->second)->NumDelivered > 1) ++held.redelivered;
+    }
     order_.review({.last_delivery = info->Delivered.Consumer,
+                   .ack_floor = info->AckFloor.Consumer,
                    .unacknowledged = static_cast<std::size_t>(info->NumAckPending),
                    .ack_wait = std::chrono::nanoseconds{info->Config->AckWait}},
-                  static_cast<std::size_t>(held), found_only_older, began);
+                  held, found_only_older, began);
     std::size_t bytes = 0;
     for (const auto& [position, message] : held_) {
       expect(natsMsg_InProgress(message.get(), nullptr));  // Waiting must not use up `max_deliver`.

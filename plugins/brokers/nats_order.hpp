@@ -17,7 +17,7 @@ namespace brokers {
 /// got messages. The receiver then waits until those are acknowledged or redelivered. It takes
 /// nothing away from the other connection and does not change the consumer.
 ///
-/// Every gap leaves a doubt, which only JetStream's count of unacknowledged messages removes. The
+/// Every gap leaves a doubt until each of its deliveries is acknowledged or repeated. The
 /// doubt is reported with the newer messages, because the older ones may go to a later connection.
 class NatsOrder {
  public:
@@ -26,8 +26,15 @@ class NatsOrder {
   /// JetStream reports this about the consumer.
   struct Consumer {
     std::uint64_t last_delivery = 0;
+    std::uint64_t ack_floor = 0;  // All deliveries up to this number are acknowledged.
     std::size_t unacknowledged = 0;
     std::chrono::nanoseconds ack_wait{};
+  };
+
+  /// The receiver holds these messages above the ack floor.
+  struct Held {
+    std::size_t all = 0;
+    std::size_t redelivered = 0;
   };
 
   [[nodiscard]] bool is_holding() const { return has_gap_ && !is_shared_; }
@@ -42,6 +49,7 @@ class NatsOrder {
       // A second gap comes from a live reader. Waiting for it would slow down every batch.
       is_shared_ = is_shared_ || has_gap_;
       has_gap_ = true;
+      gap_end_ = number - 1;
       is_in_doubt_ = true;
     }
     last_delivery_ = number;
@@ -49,12 +57,14 @@ class NatsOrder {
 
   /// Ends the wait if it can. `found_only_older` says that the fetch that began at `began` brought
   /// only missing messages, so that more of them may be ready.
-  void review(const Consumer& consumer, std::size_t held, bool found_only_older, Time began) {
+  void review(const Consumer& consumer, Held held, bool found_only_older, Time began) {
     if (!due_) due_ = std::chrono::steady_clock::now() + consumer.ack_wait + timer_slack;
     may_have_more_ = found_only_older || consumer.last_delivery != last_delivery_;
     const bool is_overdue = began >= *due_ && !found_only_older;
-    is_in_doubt_ = consumer.unacknowledged > held;
-    if (!is_in_doubt_ || is_overdue || consumer.ack_wait > ack_wait_max) release();
+    const bool is_missing = consumer.unacknowledged > held.all;
+    // The count alone proves nothing, because it also falls when the stream removes a held message.
+    is_in_doubt_ = is_missing || consumer.ack_floor + held.redelivered < gap_end_;
+    if (!is_missing || is_overdue || consumer.ack_wait > ack_wait_max) release();
   }
 
   /// Returns whether to warn that the messages which are passed on now may overtake older ones.
@@ -75,6 +85,7 @@ class NatsOrder {
   static constexpr std::chrono::minutes ack_wait_max{2};  // A longer wait would be an outage.
 
   std::uint64_t last_delivery_ = 0;
+  std::uint64_t gap_end_ = 0;
   std::optional<Time> due_;  // By then, JetStream has queued the missing messages again.
   Time next_warning_ = Time::min();
   bool has_gap_ = false;

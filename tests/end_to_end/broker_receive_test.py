@@ -190,6 +190,21 @@ def _(daemon):
         wait_for_doubt(daemon, received(daemon, 58)[0])
 
 
+@case("NATS: a held message that is acknowledged elsewhere hides no missing one", ("nats",))
+def _(daemon):
+    port, = free_ports(1)
+    with nats_server(daemon, port):
+        prefix = nats_backlog(port, ack_wait_s=100)(1).rsplit(".", 5)[0]
+        start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "s.in")
+        wait_for("stepd has fetched", lambda: ask_jetstream(
+            port, "CONSUMER.LIST.s")["consumers"][0]["num_ack_pending"] > 1)
+
+        client = NatsClient(port, "unused", 60)
+        client.write(f"PUB {prefix}.1.4.2.1.0 4\r\n+ACK\r\n")
+
+        wait_for_doubt(daemon, received(daemon, 59)[0])
+
+
 def amqp_delivery(tag, key, table, again=False):
     """A message with the body {}, the message id m, the type t and this header table."""
     head = struct.pack(">HHQH", 60, 0, 2, 0x20A0) + sized(table, ">I") + b"\1m\1t"
