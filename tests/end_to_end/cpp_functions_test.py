@@ -206,6 +206,11 @@ def _(daemon):
     require(wait_for_state(daemon, rerun, "succeeded")["output"] == "bo", shown(daemon, rerun))
     require(not is_available(), "the rerun has not used up its event")
 
+    for key in "verdict", "later":
+        daemon.stepctl("event", "send", key, "--data", '"cy"')
+    wait_for_state(daemon, start(daemon, "review", "loses"), "succeeded")
+    require(not is_available(), "a loser has returned an event that was read")
+
 
 if __name__ == "__main__":
     sys.exit(main())

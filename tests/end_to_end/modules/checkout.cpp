@@ -156,6 +156,12 @@ void careless(stepd::Flow& flow, const Order& wanted) {
 /// Waits for the verdict beside other operations, of which the last fails in build 1.
 std::string review(stepd::Flow& flow, const Order& wanted) {
   const auto verdict = flow.start_event<std::string>("verdict");
+  if (wanted.item == "loses") {
+    const auto later = flow.start_event<std::string>("later");
+    std::string data = later.get().data;
+    flow.first(verdict, later);
+    return data;
+  }
   flow.sleep(1ms);
   flow.run<charge>({wanted.ledger, flow.uuid()});
   if (wanted.item == "returns") return {};
