@@ -115,10 +115,10 @@ void note_local_commit(void* is_local, const PGresult* notice) {
   }
 }
 
-/// Finds `timestamp` (1114) in the type $1, through any nesting of arrays,
+/// Finds `timestamp` (1114) or `time` (1083) in the type $1, through any nesting of arrays,
 /// domains, composites, ranges and multiranges. The job may have changed the search path. Servers
 /// before version 14 lack the column `rngmultitypid`, so it is read through JSON.
-constexpr const char* find_timestamp_sql = R"(
+constexpr const char* find_local_time_sql = R"(
 WITH RECURSIVE part(id) AS (
   SELECT $1::pg_catalog.oid
   UNION
@@ -127,7 +127,7 @@ WITH RECURSIVE part(id) AS (
     || ARRAY(SELECT rngsubtype FROM pg_catalog.pg_range AS r WHERE t.typtype IN ('r', 'm')
              AND t.oid IN (rngtypid, (pg_catalog.to_json(r) ->> 'rngmultitypid')::pg_catalog.oid)))
   FROM part JOIN pg_catalog.pg_type AS t ON t.oid = part.id)
-SELECT id FROM part WHERE id = 1114 LIMIT 1)";
+SELECT id FROM part WHERE id IN (1114, 1083) LIMIT 1)";
 
 class PostgresConnection final : public Connection {
  public:
@@ -282,32 +282,36 @@ class PostgresConnection final : public Connection {
       }
     });
     constexpr Oid timestamp = 1114;
+    constexpr Oid time_of_day = 1083;
     if (types.contains(timestamp)) {
-      return "the server ignores the offset of a timestamp parameter; cast it with ::timestamptz "
-             "for "
-             "the instant, or ::text::timestamp for the local time";
+      return "the server ignores the offset of a timestamp parameter; cast it with "
+             "::timestamptz for the instant, or ::text::timestamp for the local time";
     }
-    if (std::ranges::none_of(types, [this](Oid type) { return may_contain_timestamp(type); }))
+    if (types.contains(time_of_day)) {
+      return "the server ignores the offset of a time parameter; cast it with ::timetz to keep "
+             "the offset, or ::text::time for the local time";
+    }
+    if (std::ranges::none_of(types, [this](Oid type) { return may_contain_local_time(type); }))
       return {};
     return "a parameter may have lost an offset, because the server ignores the offset of a "
-           "timestamp "
-           "inside an array, range, domain or composite; use timestamptz for the instant, or cast "
-           "the parameter with ::text first for the local time";
+           "timestamp or time inside an array, range, domain or composite; use timestamptz for "
+           "the instant, or cast the parameter with ::text first for the local time";
   }
 
   /// A role that may not read the catalogue must still be able to run its statement.
-  [[nodiscard]] bool may_contain_timestamp(Oid type) {
+  [[nodiscard]] bool may_contain_local_time(Oid type) {
     // Types below this number are those of pg_type.dat, which are the same on every server.
     constexpr Oid first_generated = 10000;
     if (type < first_generated) {
-      // These are timestamp[], tsrange, tsrange[], tsmultirange and tsmultirange[].
-      return type == 1115 || type == 3908 || type == 3909 || type == 4533 || type == 6152;
+      // These are timestamp[], time[], tsrange, tsrange[], tsmultirange and tsmultirange[].
+      return type == 1115 || type == 1183 || type == 3908 || type == 3909 || type == 4533 ||
+             type == 6152;
     }
     const bool was_denied = was_denied_;
     run_alone("SAVEPOINT stepd_types");
     try {
       const bool contains =
-          !run(find_timestamp_sql, std::vector<value>(1, value(type))).rows.empty();
+          !run(find_local_time_sql, std::vector<value>(1, value(type))).rows.empty();
       run_alone("RELEASE stepd_types");
       return contains;
     } catch (const SqlError& error) {

@@ -49,6 +49,7 @@ def check_postgres_nested_offsets(shop: Any, server: Any) -> None:
     values = {"timestamp#[]": f"{{2026-01-01T00:00Z,{AT}}}", "ts#range": span,
               "ts#range[]": f'{{"{span}"}}', "ts#multirange": f"{{{span}}}",
               "ts#multirange[]": f'{{"{{{span}}}"}}', "moment#": "2026-7-1 2:30 -0:30",
+              "time#": "02:30+02", "time#[]": "{02:30+02}",
               "stay#_range": span, "stay#_multirange": f"{{{span}}}",
               "visit#[]": f'{{"(1,{{{AT}}})"}}'}
     statements = [("SELECT $1::moment[]", '["{2026-07-01T00:30:00+00:00}"]')]
