@@ -13,6 +13,7 @@
 #include "host/network/certificate_authorities.hpp"
 #include "plugins/brokers/names.hpp"
 #include "plugins/brokers/nats_headers.hpp"
+#include "plugins/brokers/nats_objects.hpp"
 #include "plugins/brokers/nats_order.hpp"
 #include "plugins/brokers/steps.hpp"
 #include "plugins/brokers/url.hpp"
@@ -20,21 +21,9 @@
 namespace brokers {
 namespace {
 
+using nats_objects::Owned;
 using std::chrono::milliseconds;
 using Clock = std::chrono::steady_clock;
-
-struct Free {
-  void operator()(natsOptions* options) const { natsOptions_Destroy(options); }
-  void operator()(natsConnection* connection) const { natsConnection_Destroy(connection); }
-  void operator()(natsSubscription* subscription) const { natsSubscription_Destroy(subscription); }
-  void operator()(natsMsg* message) const { natsMsg_Destroy(message); }
-  void operator()(natsInbox* inbox) const { natsInbox_Destroy(inbox); }
-  void operator()(jsCtx* context) const { jsCtx_Destroy(context); }
-  void operator()(jsConsumerInfo* info) const { jsConsumerInfo_Destroy(info); }
-  void operator()(jsMsgMetaData* facts) const { jsMsgMetaData_Destroy(facts); }
-};
-template <class T>
-using Owned = std::unique_ptr<T, Free>;
 
 /// What the library said last in this thread.
 [[nodiscard]] std::string reason(natsStatus status) {
