@@ -106,11 +106,13 @@ class OvertakenEventSearch {
   void note_doubt(const engine::JobState& job, std::string_view doubt,
                   const std::string& key = {}) {
     if (!doubt_.empty()) return;
-    const std::size_t page = key.empty() ? 1 : storage::lines_per_read;
+    constexpr std::size_t page = 32;
+    // The stores have an index for available events only by key.
     const auto events =
-        reader_.events({.tenant = job.definition->tenant, .key = key}, std::nullopt, page);
+        reader_.events({.tenant = job.definition->tenant, .key = key, .kept_only = !key.empty()},
+                       std::nullopt, page);
     const auto was_available = [&](const storage::EventLine& event) {
-      return event.at <= due_ && event.given_to.value_or(job.id) == job.id;
+      return event.at <= due_ && !event.given_to;
     };
     if (events.size() == page || std::ranges::any_of(events, was_available)) doubt_ = doubt;
   }
@@ -181,8 +183,8 @@ std::optional<std::string> overtaken_event_warning(storage::Reader& reader, engi
   return text::in_quotes(name) + " (job " + engine::to_text(loser) + ") has lost to a timer, " +
          finding +
          ". This racer counts only when it finishes, so a delay "
-         "may have changed the winner; check the job's result, and let the wait itself race "
-         "against the timer";
+         "may have changed the winner; if it awaits an event, check the job's result, and let "
+         "the wait itself race against the timer";
 } catch (const engine::UnreadableRecord&) {
   return std::nullopt;  // The job reports its own damage.
 }

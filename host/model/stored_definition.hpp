@@ -36,8 +36,9 @@ struct DefinitionKey {
   friend auto operator<=>(const DefinitionKey&, const DefinitionKey&) = default;
 };
 
-/// How far a schedule has fired (S1). A `DefinitionEdit` sets only `due` and `is_retimed`: the
-/// store keeps the rest, so an edit that races with a firing loses nothing.
+/// How far a schedule has fired (S1). A `DefinitionEdit` sets only `is_retimed`, `due` and its
+/// origin (host/schedule/due_origin.hpp). The store keeps the rest, so an edit that races with a
+/// firing loses nothing.
 struct ScheduleProgress {
   std::uint64_t writes = 0;            // grows with every edit and firing of the row
   std::optional<TimePoint> due{};      // the next instant; absent: paused, deleted or past its end

@@ -58,4 +58,9 @@ async def posts(flow: Flow, url: str) -> None:
     flow.defer(echo)
 
 
+@worker.workflow("app.polls")
+async def polls(flow: Flow) -> None:
+    await flow.first(flow.sleep("1ms"), *(flow.event("never") for _ in range(105)))
+
+
 worker.run()

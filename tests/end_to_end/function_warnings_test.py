@@ -140,7 +140,8 @@ def _(daemon: Daemon) -> None:
     lossy.script = [None]
 
     with deployed(daemon):
-        job = start(daemon, "posts", url=lossy.url)
+        daemon.stepctl("apply", "-", given='{"kind": "queue", "name": "q", "rate": "100/s"}')
+        job = submit(daemon, {"queue": "q", "steps": [step("it", "app.posts", {"url": lossy.url})]})
         wait_for_state(daemon, job, "succeeded")
 
     logs(daemon, job, "in doubt: a request")
@@ -160,6 +161,10 @@ def _(daemon: Daemon) -> None:
         wait_for_state(daemon, job, "failed")
         require_in('keeps the event "go"', why(job))
         require(("not all bodies were searched" in why(job)) == (count > 1000), why(job))
+
+    with deployed(daemon):
+        wait_for_state(daemon, job := start(daemon, "polls"), "succeeded")
+    require("searched" not in why(job), why(job))
 
     wide = submit(daemon, {"steps": [wait | {"for_each": [0] * 51, "parallel": 51}]})
     wait_for("why reports its bound", lambda: "not all child jobs were searched" in why(wide))

@@ -69,14 +69,15 @@ class DoubtSearch {
           continue;
         }
         --left;
-        for (engine::Reason& reason : inside(child.job)) reasons.push_back(std::move(reason));
+        for (engine::Reason& reason : inside(child.job, left)) reasons.push_back(std::move(reason));
       }
     }
     if (end != 0 && (unsuccessful != 0 || is_undone || is_skipped)) is_incomplete_ = true;
     return reasons;
   }
 
-  std::vector<engine::Reason> inside(engine::JobId id) {
+  /// A body of waits alone, such as the loser of a timeout, gives its share of `left` back.
+  std::vector<engine::Reason> inside(engine::JobId id, std::size_t& left) {
     const auto loaded = reader_.find(id);
     if (!loaded) return {};
     if (engine::damage_of(*loaded)) {
@@ -84,6 +85,10 @@ class DoubtSearch {
       return {};
     }
     const engine::JobState body = engine::fold(*loaded);
+    if (waits_left_ != 0 && std::ranges::all_of(body.definition->steps, engine::only_waits)) {
+      --waits_left_;
+      ++left;
+    }
     std::vector<engine::Reason> reasons = unseen_events_of(reader_, body);
     engine::add_compensations_in_doubt(reasons, body);
     for (engine::Reason& reason : reasons) {
@@ -97,6 +102,7 @@ class DoubtSearch {
 
   storage::Reader& reader_;
   std::size_t pages_left_ = 200;
+  std::size_t waits_left_ = 1000;
   std::size_t failures_left_ = 100;
   std::size_t others_left_ = 100;  // A long undone loop must not hide a failed body.
   bool is_incomplete_ = false;
