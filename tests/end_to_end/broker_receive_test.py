@@ -14,7 +14,7 @@ import threading
 from broker_servers import (AmqpPeer, MqttPeer, NatsClient, Redis, amqp_method, ask_jetstream,
                             free_ports, mosquitto, mqtt_packet, mqtt_send, nats_server, publish,
                             received, require_outcome, sized, start_with)
-from case import case, main, require, require_in, shown, step, submit, wait_for
+from case import case, main, require, require_in, require_in_time, shown, step, submit, wait_for
 
 
 def require_equal(found, expected):
@@ -147,9 +147,10 @@ def _(daemon):
     with nats_server(daemon, port):
         nats_backlog(port, ack_wait_s=5)(20)
         start_with(daemon, "nats", f"nats://127.0.0.1:{port}", "s.in")
-        require_equal([one["headers"]["sequence"] for one in received(daemon, 60)],
-                      list(range(2, 121, 2)))
-    require("to keep the order" not in daemon.log.read_text(), "the order was kept")
+        messages = received(daemon, 60)
+    # stepd stops waiting, and warns, if NATS takes over 500 ms to answer the fetch that is due.
+    require_in_time("to keep the order" not in daemon.log.read_text(), "stepd doubts the order")
+    require_equal([one["headers"]["sequence"] for one in messages], list(range(2, 121, 2)))
 
 
 def wait_for_doubt(daemon, message: dict) -> None:

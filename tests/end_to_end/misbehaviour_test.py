@@ -22,9 +22,11 @@ ECHO = {"name": "well", "steps": [step("it", "steady.echo")]}
 STOPPED = {"effect_unknown", "cancelled"}
 ENDS = {"succeeded": "succeeded", "bad_answer": "parked"}
 # These change how other calls in their process end, which stepd does not prevent. For example,
-# Linux refuses to start a thread while `other_program` is in `execve`.
+# Linux refuses to start a thread while `other_program` is in `execve`. In a batch, `close_all` and
+# `shut_line` succeed through shared memory, and the call that is left is blamed for the line.
 SPOIL_THEIR_PROCESS = {"scribble", "scribble_and_die", "ignore_signals", "block_signals",
-                       "priority", "no_more_files", "memory", "other_program"}
+                       "priority", "no_more_files", "memory", "other_program", "close_all",
+                       "shut_line"}
 # `save_after_stop` needs a commit within `kill_after`, which is short where calls never return.
 ONE_AT_A_TIME = SPOIL_THEIR_PROCESS | {"save_after_stop"}
 
@@ -82,7 +84,7 @@ def is_row(row, call):
     if row.outcome() == "timed_out" and call["outcome"] == "interrupted":
         return True  # its time may have been up when another call ended its process
     error = call["error"] or {"code": row.code(), "message": ""}
-    # A new call's socket can take the number of a closed one; the process then reads nonsense.
+    # A new descriptor can take the number of a closed one; the process then reads nonsense.
     was_reused = row.step == "close_all" and "cannot go on" in error["message"]
     return (call["outcome"] == row.outcome() and error["code"] == row.code()
             and (said_of(row) in error["message"] or was_reused))
@@ -96,10 +98,10 @@ def calls_at_end(daemon, row, job):
 
 def require_row(daemon, row, job):
     """The call ends as its row says; before that others may have taken its process from it."""
-    # These steps do succeed, and a call that is sent with others answers through shared memory.
-    if (row.step in ("close_all", "shut_line")
-            and daemon.get(f"/v1/jobs/{job}")["state"] == "succeeded"):
-        return
+    if row.ends_job_as() == "compensating":  # The job has this state before its undo is called.
+        wait_for("the undo has ended", lambda: any(
+            call["outcome"] not in ("succeeded", "refused", "interrupted")
+            for call in calls_at_end(daemon, row, job)))
     calls = calls_at_end(daemon, row, job)
     # Another call's signal may end the process in the middle of this one's exit.
     if said_of(row) == "exit status" and "crashed: signal" in json.dumps(calls[-1:]):
