@@ -151,6 +151,8 @@ READ = {
         "await all([Object.assign(Promise.resolve(), { then: late.then.bind(late) }), "
         "flow.sleep('1ms')])",
         "const { resolve } = Promise; Promise.resolve = resolve; await all([late, flow.sleep(1)])",
+        "const it = Proxy.revocable({}, {}), both = all([late, it.proxy, flow.sleep('1ms')]); "
+        "it.revoke(); await both",
         "let stop; await Promise.race([late, new Promise((done) => (stop = done))]); stop()",
         f"const it = late.then(() => 1); await Promise.race([early, it]); {PAUSE}await it"],
 }
@@ -202,6 +204,17 @@ def _(_daemon):
         require(("frozen, so the event of wait.event#2" in errors) == warns, (code, errors))
 
 
+@case("E12: two copies of the Node.js package in one process both return a loser's event")
+def _(_daemon):
+    require_node_modules()
+    *node, script = WORKERS["node"]
+    copy = "{" + script.replace('require("node:assert")', "//") + """}
+        for (const file in require.cache) delete require.cache[file];"""
+    lines = subprocess.check_output([*node, 2 * copy, "await race([early, late])"],
+                                    env=os.environ | SDKS, text=True).split()
+    require(lines == ["true", "true"], lines)
+
+
 @case("E12 H12: an unread event returns after a restart, and a rerun waits for it again", ("wait",))
 def _(daemon):
     def start(**args):
@@ -222,6 +235,8 @@ def _(daemon):
             job = start(again=True)
             wait_for("the second wait warns", lambda job=job: "holds one that is unread" in
                      daemon.stepctl("job", "logs", job).stdout)
+            wait_for("it is recorded", lambda job=job: "wait.event#2" in
+                     daemon.stepctl("job", "show", job).stdout)
         daemon.kill()
         daemon.start()
         daemon.stepctl("job", "cancel", job)

@@ -24,6 +24,8 @@ const tasks = [];
 let finished = 0;
 /** @type {Function | undefined} */
 let stopWatching;
+/** @type {{ waiting?: (() => unknown)[] }} Copies of this package take turns to watch Promise. */
+const lock = (/** @type {any} */ (process)[Symbol.for("stepd.turns")] ??= {});
 
 // A tick that a microtask requests runs only when no microtask is left.
 const requestTick = () => nextTick(advance);
@@ -47,6 +49,8 @@ function resume(task) {
 
 function advance() {
   if (!stopWatching) {
+    if (lock.waiting) return lock.waiting.push(advanceAfterMicrotasks);
+    lock.waiting = [];
     stopWatching = watchPromises();
     watchCombinators(true);
   }
@@ -57,6 +61,8 @@ function advance() {
   stopWatching();
   stopWatching = undefined;
   finished = 0;
+  for (const resumeCopy of lock.waiting ?? []) resumeCopy();
+  lock.waiting = undefined;
   for (const task of tasks.splice(0)) (task.hasFailed ? task.reject : task.resolve)(task.result);
 }
 

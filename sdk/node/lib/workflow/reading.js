@@ -81,8 +81,8 @@ function sourceFor(promise) {
  */
 function carryParts(combined, { parts, value }) {
   if (parts.length === 0 || !Array.isArray(value)) return;
-  const values = new Set(value.flatMap((each) =>
-    [each, Object.getOwnPropertyDescriptor(Object(each), "value")?.value]));
+  const values = new Set(value.flatMap((each) => (isProxy(each) ? [each]
+    : [each, Object.getOwnPropertyDescriptor(Object(each), "value")?.value])));
   for (const part of parts.splice(0)) {
     if ("value" in part && values.has(part.value)) carry(part, combined);
   }

@@ -16,6 +16,7 @@ const { promiseHooks } = require("node:v8");
  */
 
 const TRACE = Symbol("trace");
+const ignore = () => {};
 /** @type {any[] | undefined} The promises that have settled in the running turn. */
 let settled;
 /** @type {Promise<unknown> | undefined} */
@@ -105,7 +106,7 @@ class Rejections {
     newest = undefined;
     cause = undefined;
     for (const promise of promises) {
-      promise.catch((/** @type {unknown} */ error) => {
+      promise.then(ignore, (/** @type {unknown} */ error) => {
         (this.#promises ??= new Map()).set(error, promise);
       });
     }
