@@ -56,6 +56,17 @@ TEST_CASE("S1 K4: catch_up decides which instants fire after downtime and the re
   CHECK(on_time.firings == Firings{{new_year, false}});
 }
 
+TEST_CASE("K3: only other zone rules are reported also after missed instants and a clock change") {
+  engine::StoredDefinition row = hourly_row("{}");
+  for (const auto time : {30min, 90min, 400min, 450min, 200min, 210min, 510min}) {
+    fire_row(row, new_year + time);
+    CHECK_FALSE(has_other_zone_rules(row));
+  }
+
+  *row.progress.due += 1h;
+  CHECK(has_other_zone_rules(row));
+}
+
 TEST_CASE("S1: a year of downtime is counted without visiting each instant") {
   CHECK(plan_of(R"("every":"1s")", new_year + a_year).missed == 365ULL * 86'400);
   CHECK(plan_of(R"("every":"1s","catch_up":"all")", new_year + a_year).missed == 364ULL * 86'400);
