@@ -361,6 +361,11 @@ class Flow(Operations):
         if not operations or not all(isinstance(each, Operation) for each in operations):
             self._replay.refuse("flow.first takes one or more operations, such as flow.run(...): "
                                 "make several steps one operation with flow.workflow")
+        for each in operations:
+            if each._is_discarded and each._request.get("step") in ("wait.sleep", "wait.until"):
+                self._replay.warn_unless_replaying(
+                    f"{each.name} cannot win, because an earlier flow.first or cancel() has "
+                    "discarded it: start a new timer, with flow.sleep_until to keep a deadline")
         try:
             winner = await self._first_success(operations)
         except asyncio.CancelledError:
@@ -370,6 +375,7 @@ class Flow(Operations):
         value = winner.result()  # This reads its event, even if the job is cancelled below.
         losers = [each for each in operations if each is not winner]
         for each in losers:
+            each._lost_to = winner._cause
             self._replay.discard(each)
             each.cancel()
         for each in losers:

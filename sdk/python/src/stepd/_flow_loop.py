@@ -11,6 +11,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from ._flow_errors import OperationError, WorkflowBug
+from ._flow_races import Cause, Races, Traced
 from ._flow_reading import Watched
 
 _T = TypeVar("_T")
@@ -21,7 +22,7 @@ AWAIT_ONLY_OPERATIONS = ("a workflow function may await only its flow's operatio
 _log = logging.getLogger("stepd.worker")
 
 
-class Future(asyncio.Future[_T]):
+class Future(Traced[_T]):
     """Its hash is the same in a replay, and so is the order of the sets of `asyncio.wait`."""
 
     def __init__(self, loop: "FlowLoop") -> None:
@@ -32,13 +33,26 @@ class Future(asyncio.Future[_T]):
         return self._hash
 
 
-class Task(asyncio.Task[Any]):
+class _PlainFuture(Future[Any]):
+    """It is not an operation, so its cause is the result that it had to wait for."""
+
+    first_run = 0
+    _loop: "FlowLoop"
+
+    def set_result(self, result: Any, /) -> None:
+        super().set_result(result)
+        if self.first_run != self._loop.runs:
+            self._cause = self._loop.cause
+
+
+class Task(Traced[Any], asyncio.Task[Any]):
     #: It names the task by its ancestors, whatever the order of results. The main task has 0.
     lineage = 0
     children = 0
 
     def __init__(self, coroutine: Any, loop: "FlowLoop", **options: Any) -> None:
         self._hash = next(loop.hashes)
+        self.first_run = loop.runs
         super().__init__(coroutine, loop=loop, **options)
 
     def __hash__(self) -> int:
@@ -95,6 +109,11 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self.bug: BaseException | None = None
         #: The background tasks that an exception has ended. The owner empties the list.
         self.failed_tasks: list[Task] = []
+        #: The owner sets it when the first wait ends. Until then no race needs to be watched.
+        self.races: Races | None = None
+        #: The owner sets it for each result. It is None for the result of a step.
+        self.cause: Cause | None = None
+        self.runs = 0
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Future[Any], None] = {}
         self._is_running = False
@@ -112,12 +131,15 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             asyncio.tasks._leave_task(outer, outer_task)
         asyncio._set_running_loop(self)
         self._is_running = True
+        self.runs += 1
         try:
             action(*arguments)
             for _ in range(_CALLBACKS_MAX):
                 if self.bug:
                     raise self.bug
                 if not self._ready:
+                    if self.races:
+                        self.races.check_returned()
                     return
                 if not (handle := self._ready.popleft()).cancelled():
                     handle._run()
@@ -148,12 +170,18 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         if not self._is_running:
             self.bug = self.bug or WorkflowBug("the function was woken from outside, as by a "
                                                f"shared lock or queue; {AWAIT_ONLY_OPERATIONS}")
+        if self.races:
+            self.races.note_callback(callback, arguments)
         handle = asyncio.Handle(callback, arguments, self, context)
         self._ready.append(handle)
         return handle
 
     def create_future(self) -> asyncio.Future[Any]:
-        return Future(self)
+        future = _PlainFuture(self)
+        future.first_run = self.runs
+        if self.races:
+            self.races.note_future(future, sys._getframe(1))
+        return future
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
         if any("ascompleted" in name.replace("_", "").lower() for name in _asyncio_callers()):
@@ -180,6 +208,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
 
     def _end_task(self, task: Task) -> None:
         del self._tasks[task]
+        if task.first_run != self.runs:  # It was blocked until the current result.
+            task._cause = self.cause
         if task.unretrieved_error():
             self.failed_tasks.append(task)
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from . import errors
 from ._flow_errors import OperationError, StepInDoubt, WorkflowBug
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, Future
+from ._flow_races import Cause
 from ._flow_reading import Reading, Watched
 from ._steps_outcomes import Failed, Refused
 from ._steps_registry import Step, answer_for_error
@@ -39,6 +40,7 @@ class Operation(_Awaited[_T]):
     _ending = ""  # the state of its last result
     _place = 0  # in the order of first results
     _is_discarded = _fits_record = _is_timer = False
+    _lost_to: Cause | None = None  # in flow.first
     _over: asyncio.Future[None] | None = None
 
     def __init__(self, replay: "Replay", request: Json,

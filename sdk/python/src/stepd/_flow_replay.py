@@ -18,6 +18,7 @@ from ._flow_errors import BlockTimedOut, StepFailed, StepInDoubt, WorkflowBug, W
 from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
 from ._flow_operation import EventWait, Operation, answer_for_failure
+from ._flow_races import Cause, Races
 from ._flow_warnings import Waits, report_failure
 from ._steps_call import Call
 from ._steps_registry import Step
@@ -172,6 +173,10 @@ class Replay:
     def warn(self, message: str | None) -> None:
         if message and not self.is_muted:
             self.call.log.warning(message)
+
+    def warn_unless_replaying(self, message: str) -> None:
+        if not self.is_replaying:
+            self.warn(message)
 
     def warner(self, place: str) -> Callable[[str], None]:
         return lambda message: self.warn(f"in {place}, {message}")
@@ -419,6 +424,10 @@ class Replay:
             output = result.get("output")
             operation._is_timer = step != "wait.event" or (
                 isinstance(output, dict) and bool(output.get("timed_out")))
+            if not operation._is_discarded:
+                operation._cause = Cause(operation._place, operation.name)
+                self.loop.races = self.loop.races or Races(self.warn_unless_replaying)
+        self.loop.cause = operation._lost_to if operation._is_discarded else operation._cause
         while self._queued and len(self._open) < _OPEN_MAX:
             self._start(self._queued.popitem(last=False)[0])
         if operation._is_discarded:
@@ -459,7 +468,8 @@ class Replay:
     def _last_answer(self, main: asyncio.Task[Any]) -> Json:
         if main.cancelled():
             raise WorkflowBug("the function awaits an operation or task that it has cancelled, or "
-                              "that has lost in flow.first: do not await that")
+                              "that has lost in flow.first: do not await that; to keep a "
+                              "deadline, start a new timer with flow.sleep_until")
         fields = {"discard": sorted({*self._open, *self._discarded})}
         if error := main.exception():
             answer = answer_for_failure(error)
