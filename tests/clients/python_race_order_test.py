@@ -81,10 +81,12 @@ def _(_daemon):
     require(not wrong, wrong)
 
 
-@case("H6: flow.first warns of a timer that an earlier flow.first has discarded", ())
+@case("H6: flow.first warns of a wait that an earlier flow.first has discarded", ())
 def _(_daemon):
     [log] = kit_logs("await flow.first(early, late); await flow.first(late, pause())")
     require("wait.sleep#1 cannot win" in log and "flow.sleep_until" in log, log)
+    [log] = kit_logs("it = flow.event('none'); [await flow.first(it, pause()) for _ in 'ab']")
+    require(log.count("cannot win") == 1, log)
 
 
 @case("H6: the job's log warns once of a race of asyncio between two ended waits", ("wait",))

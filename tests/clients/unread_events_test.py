@@ -93,7 +93,12 @@ READS_CANCELLED = PAUSE + "late.cancel(); await gather(late, return_exceptions=T
 LATE_LOSERS = [f"await Promise.race([early, {each}])"
                for each in ("late.then(() => 1)", "late.finally(() => {})", "(async () => late)()",
                             "(async () => (await late).data)()", "all([late.then(() => 1), early])")
-               ] + [f"const it = late.then(() => 1); {PAUSE}await Promise.race([early, it])"]
+               ] + [f"const it = late.then(() => 1); {PAUSE}await Promise.race([early, it])",
+                    PAUSE + "await race([early, late].map(async (each) => each))"]
+LATE_WINNERS = [PAUSE + f"await race({each}); await early" for each in (
+    "[late, early]", "[late, early].map(async (each) => (await each).data)")] + [
+    "const first = flow.sleep('1ms'); await first; const next = flow.sleep('1ms'); await next; "
+    "await late; await Promise.any([next, first.then(() => 1)])"]
 UNREAD = {
     "both": ["await early", "await flow.run(fail); await late", "await flow.first(early, late)",
              PAUSE + "await flow.first(late, early)", READS_LOSER],
@@ -135,7 +140,7 @@ READ = {
         "async with TaskGroup() as group: group.create_task(late)"],
     "node": [
         "(await Promise.all([early, late])).pop()", "await Promise.allSettled([late])",
-        "await Promise.race([late])", PAUSE + "await Promise.race([late, early])",
+        "await Promise.race([late])", *LATE_WINNERS, PAUSE + "await all([late, early])",
         "await Promise.race([late, early]); await late", "await Promise.all([late].values())",
         "await Promise.any([Promise.race([Promise.all([late, late])])])", "return late",
         "late.then(() => {})", "late.finally(() => {})", "for await (const _ of [late]);",
@@ -189,9 +194,10 @@ def _(daemon):
 
     daemon.stop()
     log = daemon.log.read_text("utf-8")
-    counts = [log.count(what)
-              for what in ("#2 after it lost flow.first", "#2 after cancel()", "although it lost")]
-    require(counts == [2, 2, len(LATE_LOSERS)], counts)
+    counts = [log.count(what) for what in (
+        "#2 after it lost flow.first", "#2 after cancel()", "wait.event#2 although it lost",
+        "has won a race of promises")]
+    require(counts == [2, 2, len(LATE_LOSERS), len(LATE_WINNERS)], counts)
 
 
 @case("E12: a Node.js function warns if a frozen Promise hides what it reads")

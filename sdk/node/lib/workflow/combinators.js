@@ -3,29 +3,50 @@
 // its promise, read `Promise.resolve`, and call that for each value, however it was called itself.
 
 const { isReading, resolvePart } = require("./reading.js");
-const { newestPromise, traceOf } = require("./rejections.js");
+const { newestPromise, runningHandler, traceOf } = require("./rejections.js");
+
+/** @typedef {import("./rejections.js").Trace} Trace */
+/** @typedef {{ racer: Trace, handler: Trace }} Part */
 
 const WRAPS = Symbol("wraps");
 
 /** @type {PropertyDescriptor} `Promise.resolve` is this between turns. */
 let usual = {};
-/** This is true from the call of a race until it reads `Promise.resolve`. */
-let isRaceStarting = false;
 
-/** @type {(racer: Promise<unknown>, race: Promise<unknown>) => void} */
-function noteRacer(racer, race) {
-  const [trace, ofRace] = [traceOf(racer), traceOf(race)];
-  if (!trace || !ofRace) return;
-  const races = (trace.races ??= []);
-  races.push(ofRace);
-  const finish = (/** @type {typeof races} */ entered) => {
-    for (const each of entered) {
-      if (!each.isSettled) each.winner ??= trace;
+/**
+ * Call this when a combinator's promise settles. The parts whose handlers have not run lose.
+ * @param {Trace} race
+ * @param {Part[]} parts
+ */
+function judgeRace(race, parts) {
+  const winner = parts.find(({ handler }) => handler === runningHandler())?.racer;
+  if (!winner) return;
+  const losers = parts.filter(({ racer, handler }) => racer !== winner && !handler.isSettled);
+  if (losers.length === 0) { // Promise.all ends with its latest part.
+    for (const { racer: { cause } } of parts) {
+      if (cause && race.cause && cause.wait.order > race.cause.wait.order) race.cause = cause;
     }
-    trace.cause?.add(trace);
-  };
-  if (trace.isSettled) finish([ofRace]);
-  else trace.onSettled ??= () => finish(races);
+    return;
+  }
+  const onLoser = winner.cause?.onWin();
+  for (const { racer, handler } of losers) {
+    racer.losses = (racer.losses ?? 0) + 1;
+    const report = () => {
+      if (!racer.cause) return;
+      racer.cause.losers.add(racer);
+      onLoser?.(racer.cause);
+    };
+    if (racer.isSettled) report();
+    else handler.onSettled = report;
+  }
+}
+
+/** @type {(parts: Part[], promise: unknown, combined: unknown) => void} */
+function addPart(parts, promise, combined) {
+  const [racer, race] = [traceOf(promise), traceOf(combined)];
+  if (!racer || !race || !isReading()) return;
+  racer.onHandler = (handler) => parts.push({ racer, handler });
+  race.onSettled ??= () => judgeRace(race, parts.splice(0));
 }
 
 /** Returns false if the application has frozen or redefined `Promise.resolve`. */
@@ -37,14 +58,15 @@ function seesCombinators() {
 const OBSERVED = {
   configurable: true,
   get() {
-    const [original, combined, isRace] = [usual.value, newestPromise(), isRaceStarting];
-    isRaceStarting = false;
+    const [original, combined] = [usual.value, newestPromise()];
+    /** @type {Part[]} */
+    const parts = [];
     /** @type {(this: unknown, value: unknown) => unknown} */
     function resolve(value) {
       const call = () => original.call(this, value);
       if (!(value instanceof Promise) || !seesCombinators()) return call();
       const promise = resolvePart(value, call, combined);
-      if (isRace && combined) noteRacer(promise, combined);
+      addPart(parts, promise, combined);
       return promise;
     }
     return Object.assign(resolve, { [WRAPS]: original });
@@ -56,20 +78,7 @@ const OBSERVED = {
   },
 };
 
-const RACES = /** @type {const} */ (["any", "race"]).map((name) => {
-  const original = Promise[name];
-  /** @type {(this: unknown, values: unknown) => Promise<unknown>} */
-  function watching(values) {
-    isRaceStarting = this === Promise && isReading();
-    return Reflect.apply(original, this, [values]);
-  }
-  return { name, original, watching };
-});
-
-/**
- * Wraps `resolve`, and also `race` and `any` unless the application has replaced those.
- * @param {boolean} isOn
- */
+/** @param {boolean} isOn */
 function watchCombinators(isOn) {
   const current = Object.getOwnPropertyDescriptor(Promise, "resolve");
   if (isOn && current?.value) {
@@ -77,10 +86,6 @@ function watchCombinators(isOn) {
     Reflect.defineProperty(Promise, "resolve", OBSERVED);
   } else if (!isOn && seesCombinators()) {
     Reflect.defineProperty(Promise, "resolve", usual);
-  }
-  for (const { name, original, watching } of RACES) {
-    if (Promise[name] !== (isOn ? original : watching)) continue;
-    Reflect.set(Promise, name, isOn ? watching : original);
   }
 }
 

@@ -376,7 +376,7 @@ class Execution {
     } else if (state === "succeeded") {
       const output = result.output ?? null;
       operation.isTimer = operation.isWait && Object(output).timed_out !== false;
-      if (operation.isWait && !operation.isTimer) this.waits.noteEvent(operation);
+      if (operation.isWait) this.waits.noteEnd(operation);
       guardGetters("result", operation.type, output, this.#refuseRead);
       operation.value = operation.convert ? operation.convert(output) : output;
       operation.resolve(operation.value);

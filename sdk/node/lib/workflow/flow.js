@@ -203,7 +203,7 @@ class Flow {
     const discarded = operations.find((operation) => operation.over);
     if (discarded) {
       throw this.#execution.bug(`an earlier flow.first has discarded ${discarded.name}: start a `
-        + "new operation");
+        + "new operation, with flow.sleepUntil if it must keep its deadline");
     }
     await withoutReading(() => Promise.any(promises)).catch(() => {});
     const byOrder = [...operations].sort((left, right) => left.order - right.order);

@@ -9,9 +9,9 @@ const { promiseHooks } = require("node:v8");
  * @property {Trace | undefined} parent
  * @property {number} handlers
  * @property {boolean} isSettled
- * @property {Trace[]} [races] The promise has been given to these.
- * @property {Trace} [winner] The promise is a race, and this racer has settled first.
- * @property {Set<Trace>} [cause] It has settled because of an event, as these racers have.
+ * @property {import("./waits.js").Arrival} [cause] The end of this wait has settled the promise.
+ * @property {number} [losses] So many of its handlers are those of races that it has lost.
+ * @property {(handler: Trace) => void} [onHandler] This is called for its next handler only.
  * @property {() => void} [onSettled]
  */
 
@@ -23,6 +23,8 @@ let settled;
 let newest;
 /** @type {Trace["cause"]} */
 let cause;
+/** @type {Trace | undefined} */
+let running;
 
 /** @type {import("node:v8").HookCallbacks} */
 const HOOKS = {
@@ -34,6 +36,15 @@ const HOOKS = {
     if (parent) parent.handlers += 1;
     promise[TRACE] = { parent, handlers: 0, isSettled: false };
     newest = promise;
+    if (!parent?.onHandler) return;
+    parent.onHandler(promise[TRACE]);
+    parent.onHandler = undefined;
+  },
+  // This hook runs before the handler that settles `promise`.
+  before(/** @type {any} */ promise) {
+    if (!settled) return;
+    running = promise[TRACE];
+    if (running?.parent) cause = running.parent.cause;
   },
   settled(/** @type {any} */ promise) {
     if (!settled) return;
@@ -73,9 +84,14 @@ function newestPromise() {
   return newest;
 }
 
-/** @param {Trace["cause"]} racers It is the `cause` of the promises that settle from now on. */
-function setCause(racers) {
-  cause = racers;
+/** Returns the trace of the promise whose handler has begun last. */
+function runningHandler() {
+  return running;
+}
+
+/** @param {Trace["cause"]} arrival Promises that settle now pass it on to their handlers. */
+function setCause(arrival) {
+  cause = arrival;
 }
 
 /** @type {(promise: any) => Trace | undefined} */
@@ -105,6 +121,7 @@ class Rejections {
     settled = undefined;
     newest = undefined;
     cause = undefined;
+    running = undefined;
     for (const promise of promises) {
       promise.then(ignore, (/** @type {unknown} */ error) => {
         (this.#promises ??= new Map()).set(error, promise);
@@ -125,5 +142,6 @@ class Rejections {
 }
 
 module.exports = {
-  Rejections, isWatched, newestPromise, setCause, settledBy, traceOf, unwatched, watchPromises,
+  Rejections, isWatched, newestPromise, runningHandler, setCause, settledBy, traceOf, unwatched,
+  watchPromises,
 };

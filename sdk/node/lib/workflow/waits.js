@@ -7,17 +7,17 @@ const { setCause } = require("./rejections.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
 /** @typedef {import("./rejections.js").Trace} Trace */
-/** @typedef {{ wait: Operation, racers: Set<Trace> }} Arrival */
+/**
+ * @typedef {object} Arrival The end of a wait, by an event or by time.
+ * @property {Operation} wait
+ * @property {boolean} hasWon A promise that it has settled has won a race.
+ * @property {Set<Trace>} losers These have lost one.
+ * @property {() => (loser: Arrival) => void} onWin
+ */
 
 /** @param {Operation} wait */
 function isUnread({ over, promise }) {
   return !over && !isRead(promise);
-}
-
-/** @param {Trace} racer */
-function hasOnlyLost(racer) {
-  const { handlers, races = [] } = racer;
-  return handlers === races.length && races.every(({ winner }) => winner !== racer);
 }
 
 class Waits {
@@ -29,6 +29,8 @@ class Waits {
   #latest;
   /** @type {Arrival[]} The function has started no operation when it was given these events. */
   #withoutReaction = [];
+  /** This counts how often the function has run until it was blocked. */
+  #round = 0;
   #warnOnce;
 
   /** @param {(subject: unknown, message: string) => void} warnOnce */
@@ -42,20 +44,38 @@ class Waits {
     return this.#withEvents.map(({ number }) => number);
   }
 
-  /** @param {Operation} wait */
-  noteEvent(wait) {
+  /** @param {Operation} wait It has succeeded, and its promise is about to be resolved. */
+  noteEnd(wait) {
+    /** @type {Arrival} */
+    const arrival = { wait, hasWon: false, losers: new Set(), onWin: () => this.#win(arrival) };
+    setCause(arrival);
+    if (wait.isTimer) return;
     this.#withEvents.push(wait);
-    this.#latest = { wait, racers: new Set() };
-    setCause(this.#latest.racers);
+    this.#latest = arrival;
+  }
+
+  /**
+   * Among settled promises, a race takes the first in its list. Recorded histories depend on that,
+   * so the returned function only warns of a loser that was ready and older.
+   * @param {Arrival} winner
+   */
+  #win(winner) {
+    winner.hasWon = true;
+    const [{ name, order }, round] = [winner.wait, this.#round];
+    return (/** @type {Arrival} */ loser) => {
+      if (round !== this.#round || order <= loser.wait.order) return;
+      this.#warnOnce(loser, `${name} has won a race of promises, although ${loser.wait.name} `
+        + "ended earlier: use flow.first, in which what happened first wins");
+    };
   }
 
   /** @param {boolean} hasReacted Since the last result, it has ended or requested an operation. */
   noteBlocked(hasReacted) {
     const arrival = this.#latest;
-    if (!arrival) return;
     this.#latest = undefined;
+    this.#round += 1;
     setCause(undefined);
-    if (hasReacted) return;
+    if (!arrival || hasReacted) return;
     this.#withoutReaction.push(arrival);
     if (seesCombinators()) return;
     this.#warnOnce(arrival.wait, `Promise.resolve is frozen, so the event of ${arrival.wait.name} `
@@ -64,9 +84,9 @@ class Waits {
 
   /** Call this at the function's end, because it may await a loser until then. */
   reportLosers() {
-    for (const { wait, racers } of this.#withoutReaction.splice(0)) {
-      if (wait.over || isUnread(wait) || racers.size === 0) continue;
-      if (![...racers].every(hasOnlyLost)) continue;
+    for (const { wait, hasWon, losers } of this.#withoutReaction.splice(0)) {
+      if (wait.over || isUnread(wait) || hasWon || losers.size === 0) continue;
+      if ([...losers].some(({ handlers, losses }) => handlers !== losses)) continue;
       this.#warnOnce(wait, `a callback or helper function has used up the event of ${wait.name} `
         + "although it lost a race of promises: use flow.first, which ends the waits that lose");
     }

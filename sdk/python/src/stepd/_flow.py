@@ -362,10 +362,10 @@ class Flow(Operations):
             self._replay.refuse("flow.first takes one or more operations, such as flow.run(...): "
                                 "make several steps one operation with flow.workflow")
         for each in operations:
-            if each._is_discarded and each._request.get("step") in ("wait.sleep", "wait.until"):
+            if each._is_discarded:
                 self._replay.warn_unless_replaying(
                     f"{each.name} cannot win, because an earlier flow.first or cancel() has "
-                    "discarded it: start a new timer, with flow.sleep_until to keep a deadline")
+                    "discarded it: start a new operation, with flow.sleep_until to keep a deadline")
         try:
             winner = await self._first_success(operations)
         except asyncio.CancelledError:
