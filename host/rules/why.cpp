@@ -226,12 +226,13 @@ class StepReason {
     if (!undoes() && !job_.past_pivot) hints.push_back({"abandon_step", job});
     const bool has_changed = awaits_untried_build(parked.reason);
     const bool takes_fix = has_changed && !is_pinned_to_plugin(job_, index_);
+    const char* fix = "a deploy of code that fits (and a retry, if only settings change), or ";
     const std::string why = has_changed ? parked.error.message : in_words(parked.error);
     return reason("parked",
                   "parked (" + std::string(name_of(parked.reason)) + (why.empty() ? "" : ": ") +
                       why + ")" + advice_on_fixed_build(job_, index_, catalogue_, parked.error) +
-                      "; needs " + (takes_fix ? "a deploy of code that fits, or " : "") +
-                      "an operator's decision" + advice_on_doubt(job_, index_, parked.error),
+                      "; needs " + (takes_fix ? fix : "") + "an operator's decision" +
+                      advice_on_doubt(job_, index_, parked.error),
                   std::nullopt, std::move(hints));
   }
   Reason operator()(const Pending&) const { return nothing(); }

@@ -63,4 +63,12 @@ async def polls(flow: Flow) -> None:
     await flow.first(flow.sleep("1ms"), *(flow.event("never") for _ in range(105)))
 
 
+@worker.workflow("app.locks")
+async def locks(flow: Flow) -> None:
+    await flow.run(echo)
+    await flow.run(echo)
+    flow.defer(echo)
+    await flow.run(echo)
+
+
 worker.run()

@@ -147,6 +147,20 @@ def _(daemon: Daemon) -> None:
     logs(daemon, job, "in doubt: a request")
 
 
+@case("H12: a rerun warns that the old job's deferred steps have run", PLUGINS)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with deployed(daemon):
+        wait_for_state(daemon, job := start(daemon, "locks"), "succeeded")
+        for operation in "it[1]", "it[2]":
+            rerun = daemon.stepctl("-q", "job", "rerun", job, "--from", operation).stdout.strip()
+            wait_for_state(daemon, rerun, "succeeded")
+
+    logs(daemon, rerun, "is not taken again")
+    lines = all_logged(daemon, "is not taken again")
+    require(len(lines) == 1, lines)
+
+
 @case("why says when it has not searched all bodies", ("wait", "demo"))
 def _(daemon: Daemon) -> None:
     def why(job: str) -> str:

@@ -230,6 +230,13 @@ void FunctionTurn::take_notes(const Outcome& answer) {
   deferred_ =
       new_deferred_steps(call_, check_, wanted, replayed.value_or(count), state_.keys, warnings_);
   compare_checksums(checksums, warnings_.size() != warned);
+  const bool begins_rerun = recorded_.kept != nullptr && recorded_.open.empty();
+  if (begins_rerun && recorded_.operations != 0 && !deferred_.empty()) {
+    warnings_.push_back("the kept part of this rerun defers " +
+                        std::string(operation_name(deferred_.front().operation)) +
+                        "; a lock or other effect that the old job's deferred steps have released "
+                        "is not taken again, unless you rerun from the operation that takes it");
+  }
   for (const engine::DeferredStep& step : deferred_) {
     warn_after_restore(step.operation);
     warn_of_ignored_options(engine::decode_definition(step.definition), step.operation);
