@@ -43,7 +43,9 @@ inline std::vector<StepTrouble> troubles_to_report(const JobState& job, const En
                                                    const QueuesAndLimits& queues) {
   const JobDefinition& definition = *job.definition;
   std::vector<StepTrouble> troubles = troubles_in(job, entry);
-  if (std::holds_alternative<DeferredStarted>(entry)) return troubles;
+  if (std::holds_alternative<DeferredStarted>(entry) ||
+      std::holds_alternative<OperatorActed>(entry))
+    return troubles;
   std::erase_if(troubles, [&](const StepTrouble& trouble) {
     return trouble.reason == overtaken_request_reason && !finally_of(definition) &&
            (!definition.parent || definition.from_outbox) && is_only_paced(definition, queues);

@@ -2,6 +2,7 @@
 
 #include "host/flow/functions/timeouts.hpp"
 #include "host/flow/states.hpp"
+#include "host/rules/rules.hpp"
 #include "storage/pages.hpp"
 
 namespace stepd::flow {
@@ -23,6 +24,13 @@ bool has_child_in_doubt(storage::Reader& reader, engine::JobId job, engine::Step
   }
 }
 
+/// The step's call has succeeded after an operator had abandoned it (O1).
+bool has_outlasted_abandon(const engine::JobState& job, engine::StepIndex step) {
+  return job.cause && job.cause->kind == engine::Cause::Kind::step_abandoned &&
+         job.cause->step == step && job.steps[step].effect == engine::Effect::done &&
+         !engine::only_reads(job, step);
+}
+
 }  // namespace
 
 Residue residue_of(storage::Reader& reader, engine::JobId job) {
@@ -41,7 +49,8 @@ Residue residue_of(storage::Reader& reader, engine::JobId job) {
                             has_child_in_doubt(reader, job, index);
     } else {
       residue.is_in_doubt =
-          step.effect == engine::Effect::possible && !engine::needs_compensation(state, index);
+          (step.effect == engine::Effect::possible || has_outlasted_abandon(state, index)) &&
+          !engine::needs_compensation(state, index);
     }
   }
   return residue;

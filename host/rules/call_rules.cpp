@@ -3,6 +3,7 @@
 
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
+#include "host/rules/abandoned_call.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/deferred_steps.hpp"
@@ -163,10 +164,10 @@ class CallEnd {
   }
 
   void succeed() {
-    // An abandoned request was left to finish only so that it can be undone (C8).
-    if (cause_ == StopCause::abandon && is_awaited_request(job_, index_) && may_turn_back(job_) &&
-        !job_.definition->steps[index_].pivot) {
+    if (cause_ == StopCause::abandon && abandon_beats_success(job_, index_)) {
       turn_back(entries_, job_, {Cause::Kind::step_abandoned, index_, error()}, index_);
+    } else if (cause_ == StopCause::abandon && !job_.backward) {
+      entries_.push_back(late_abandon_entry(index_));
     }
     StepMoved entry = after(Succeeded{});
     entry.lost_in_row = 0;
@@ -198,6 +199,10 @@ class CallEnd {
     entry.effect = Effect::none;
     const bool pivot_was_given_up = job_.definition->steps[index_].pivot && job_.cancel_wanted;
     if (!job_.backward && !pivot_was_given_up) {
+      if (cause_ == StopCause::abandon) {
+        return give_up(entries_, job_,
+                       {index_, std::move(entry), AbandonReason::operator_verb, error()});
+      }
       entries_.push_back(std::move(entry));
       return;
     }

@@ -6,6 +6,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/abandoned_call.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/request_doubts.hpp"
@@ -129,19 +130,26 @@ bool has_request_to_report(const JobState& job, StepIndex step) {
          (has_unreported_request(state) || (of_children && of_children->at <= job.last_at));
 }
 
-StepTrouble overtaken_request(const JobState& job, StepIndex step) {
+/// A trouble with this reason goes only to the job's log.
+StepTrouble log_warning(const JobState& job, StepIndex step, std::string message) {
   const StepState& state = job.steps[step];
-  const std::string sender = state.unanswered ? "this step" : "a body or child job of this step";
   return {.job = job.id,
           .step = job.definition->steps[step].id,
           .call = state.last_call,
           .reason = overtaken_request_reason,
-          .error = {.message = "in doubt: a request of " + sender +
-                               " was never answered; check that the service does not carry it out "
-                               "after the cleanup or the next job of the queue or schedule",
+          .error = {.message = std::move(message),
                     .details = text::JsonText(
                         R"({"phase":)" + text::in_quotes(name_of(state.phase)) + R"(,"attempt":)" +
                         std::to_string(std::max(state.attempts, 1U)) + "}")}};
+}
+
+StepTrouble overtaken_request(const JobState& job, StepIndex step) {
+  const std::string sender =
+      job.steps[step].unanswered ? "this step" : "a body or child job of this step";
+  return log_warning(job, step,
+                     "in doubt: a request of " + sender +
+                         " was never answered; check that the service does not carry it out "
+                         "after the cleanup or the next job of the queue or schedule");
 }
 
 }  // namespace
@@ -337,6 +345,10 @@ std::vector<StepTrouble> troubles_in(const JobState& job, const Entry& entry) {
     if (state.children.spawned_in_row != 0 && !state.unanswered &&
         ended->as.key == request_wait_key) {
       troubles.push_back(overtaken_request(job, ended->step));
+    }
+  } else if (const auto* acted = std::get_if<OperatorActed>(&entry)) {
+    if (acted->verb == late_abandon_verb && acted->step) {
+      troubles.push_back(log_warning(job, *acted->step, acted->reason));
     }
   } else if (const auto* deferred = std::get_if<DeferredStarted>(&entry)) {
     if (job.steps[deferred->step].children.requests_due) {

@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+"""An abandon that is accepted during a call takes effect, however the call ends."""
+
+import sys
+
+from case import case, main, require, require_in, step, submit, wait_for_state
+from raw_worker_support import SOON, TYPE, called, join
+
+STEPS = {TYPE: {**SOON, "compensate": True}, "shop.plain": SOON,
+         "shop.probed": {**SOON, "probe": True}, "shop.order": {"workflow": True}}
+
+
+def abandon(daemon, worker, job, path="it"):
+    daemon.stepctl("job", "abandon", job, path, "--reason", "a test")
+    worker.take("stop")
+
+
+@case("O1: a job rolls back although its abandoned call succeeds, or says why not", ())
+def _(daemon):
+    daemon.start()
+    worker = join(daemon, STEPS)
+
+    call = called(daemon, worker)
+    abandon(daemon, worker, call["job"])
+    worker.answer(call)
+    worker.answer(undo := worker.take("call"))
+    require(undo["phase"] == "compensate", undo)
+    wait_for_state(daemon, call["job"], "compensated")
+
+    worker.answer(called(daemon, worker, "shop.probed"), "effect_unknown")
+    probe = worker.take("call")
+    abandon(daemon, worker, probe["job"])
+    worker.answer(probe, "no_effect")
+    wait_for_state(daemon, probe["job"], "failed")
+
+    call = called(daemon, worker, pivot=True)
+    abandon(daemon, worker, call["job"])
+    worker.answer(call)
+    wait_for_state(daemon, call["job"], "succeeded")
+    require_in("the abandon came too late", daemon.stepctl("job", "logs", call["job"]).stdout)
+
+
+@case("O1: a function learns whether the effect of an abandoned operation may stand", ())
+def _(daemon):
+    daemon.start()
+    worker = join(daemon, STEPS)
+    for kind, state in (TYPE, "failed"), ("shop.plain", "in_doubt"):
+        job = submit(daemon, {"steps": [step("it", "shop.order")]})
+        operation = {"name": "pay", "digest": "d", "step": kind, "args": {}}
+        worker.answer(worker.take("call"), "suspended", workflow={"start": [operation]})
+        call = worker.take("call")
+
+        abandon(daemon, worker, job, "it[0]")
+        worker.answer(call)
+
+        if kind == TYPE:
+            worker.answer(worker.take("call"))
+        turn = worker.take("call")
+        require([each["state"] for each in turn["workflow"]["results"]] == [state], turn)
+        worker.answer(turn)
+        wait_for_state(daemon, job, "succeeded")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
