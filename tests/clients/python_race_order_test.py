@@ -61,6 +61,7 @@ SILENT = [
     "await race(early, late)", "[await each for each in as_completed([late, early])]",
     *(PAUSE + each for each in (
         "await gather(late, early)", "await wait([late, early])", "await flow.first(late, early)",
+        "it = late; [it := gather(it, sleep(0)) for _ in range(1100)]; await it",
         "await race(late, pause())", "await race(early, task(early))",
         "await next(as_completed([task(early), task(late)]))",
         f"both = work(), work(); {PAUSE}await race(late, *both)",

@@ -41,16 +41,31 @@ def _pass_on(causes: list[Cause], task: object) -> None:
         task._cause = max(*causes, task._cause or causes[0])
 
 
+def _is_done(future: object) -> bool:
+    """This does not count as reading an event."""
+    return isinstance(future, asyncio.Future) and asyncio.Future.done(future)
+
+
 def _causes(futures: Iterable[Any]) -> list[Cause]:
-    """This does not count as reading an event. A `gather` has its last child's cause."""
-    causes = []
-    for each in futures:
-        if asyncio.Future.done(each) and not each.cancelled():
-            if not isinstance(each, Traced):
-                causes += sorted(_causes(getattr(each, "_children", ())))[-1:]
-            elif each._cause:
-                causes.append(each._cause)
-    return causes
+    """A `gather` has its last child's cause."""
+    def ended(among: Iterable[Any]) -> list[Any]:
+        return [each for each in among if _is_done(each) and not each.cancelled()]
+
+    def known(among: list[Any]) -> list[Cause]:
+        return [cause for each in among if (cause := getattr(each, "_cause", None))]
+
+    def new_gathers(among: list[Any]) -> list[Any]:
+        return [each for each in among
+                if not hasattr(each, "_cause") and hasattr(each, "_children")]
+
+    # Gathers can nest deeply and be awaited often, so each keeps its cause.
+    gathers = new_gathers(futures := ended(futures))
+    while gathers:
+        if inner := new_gathers(children := ended(gathers[-1]._children)):
+            gathers += inner
+        else:
+            gathers.pop()._cause = max(known(children), default=None)
+    return known(futures)
 
 
 class Races:
@@ -69,7 +84,7 @@ class Races:
 
             def note_return(_: object) -> None:
                 if not waiter.cancelled():
-                    self._returned.append((futures, list(filter(asyncio.Future.done, futures))))
+                    self._returned.append((futures, list(filter(_is_done, futures))))
                     _pass_on(_causes(futures), task)
 
             waiter.add_done_callback(note_return)
