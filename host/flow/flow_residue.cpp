@@ -44,9 +44,9 @@ Residue residue_of(storage::Reader& reader, engine::JobId job) {
     if (residue.is_in_doubt) continue;
     if (state.definition->steps[index].flow || engine::is_function(state, index)) {
       // A step that has succeeded has handled its doubts with a `catch`.
-      residue.is_in_doubt = step.effect != engine::Effect::done &&
-                            step.children.unsuccessful != 0 &&
-                            has_child_in_doubt(reader, job, index);
+      residue.is_in_doubt =
+          (step.effect != engine::Effect::done || has_outlasted_abandon(state, index)) &&
+          step.children.unsuccessful != 0 && has_child_in_doubt(reader, job, index);
     } else {
       residue.is_in_doubt =
           (step.effect == engine::Effect::possible || has_outlasted_abandon(state, index)) &&

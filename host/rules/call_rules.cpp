@@ -165,7 +165,10 @@ class CallEnd {
 
   void succeed() {
     if (cause_ == StopCause::abandon && abandon_beats_success(job_, index_)) {
-      turn_back(entries_, job_, {Cause::Kind::step_abandoned, index_, error()}, index_);
+      const Error late{"stopped",
+                       "its call succeeded after that, so any effect without a compensation stays",
+                       {}};
+      turn_back(entries_, job_, {Cause::Kind::step_abandoned, index_, late}, index_);
     } else if (cause_ == StopCause::abandon && !job_.backward) {
       entries_.push_back(late_abandon_entry(index_));
     }
@@ -457,7 +460,11 @@ class CallEnd {
 
 bool goes_on_with(const JobState& job, StepIndex step, const Outcome& outcome) {
   const StepState& state = job.steps[step];
-  const bool is_stopping = std::holds_alternative<Stopping>(state.condition);
+  const auto* stopping = std::get_if<Stopping>(&state.condition);
+  const bool is_stopping = stopping != nullptr;
+  if (is_stopping && stopping->cause == StopCause::abandon && abandon_beats_success(job, step)) {
+    return false;
+  }
   const bool goes_on = outcome.kind == OutcomeKind::succeeded ||
                        (outcome.kind == OutcomeKind::suspended && !is_stopping);
   if (!goes_on) return false;

@@ -22,10 +22,12 @@ def _(daemon):
 
     call = called(daemon, worker)
     abandon(daemon, worker, call["job"])
-    worker.answer(call)
+    worker.answer(call, messages=[{"type": "shop.paid", "body": {}}])
     worker.answer(undo := worker.take("call"))
     require(undo["phase"] == "compensate", undo)
     wait_for_state(daemon, call["job"], "compensated")
+    require(not daemon.get("/v1/messages?type=shop.paid")["messages"], "the success is published")
+    require_in("its call succeeded after that", daemon.stepctl("job", "why", call["job"]).stdout)
 
     worker.answer(called(daemon, worker, "shop.probed"), "effect_unknown")
     probe = worker.take("call")
