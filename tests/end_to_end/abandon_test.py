@@ -40,6 +40,8 @@ def _(daemon):
     worker.answer(call)
     wait_for_state(daemon, call["job"], "succeeded")
     require_in("the abandon came too late", daemon.stepctl("job", "logs", call["job"]).stdout)
+    journal = daemon.journal(call["job"])
+    require(any(entry.get("verb") == "abandon_too_late" for entry in journal), journal)
 
 
 @case("O1: a function learns whether the effect of an abandoned operation may stand", ())

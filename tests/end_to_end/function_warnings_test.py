@@ -175,6 +175,8 @@ def _(daemon: Daemon) -> None:
         wait_for_state(daemon, job, "failed")
         require_in('keeps the event "go"', why(job))
         require(("not all bodies were searched" in why(job)) == (count > 1000), why(job))
+        codes = [reason["code"] for reason in daemon.get(f"/v1/jobs/{job}/why")["reasons"]]
+        require(("search_incomplete" in codes) == (count > 1000), codes)
 
     with deployed(daemon):
         wait_for_state(daemon, job := start(daemon, "polls"), "succeeded")
