@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """An abandon that is accepted during a call takes effect, however the call ends."""
 
+import re
 import sys
 
-from case import case, main, require, require_in, step, submit, wait_for_state
+from case import Daemon, case, main, require, require_in, step, submit, wait_for_state
 from raw_worker_support import SOON, TYPE, called, join
 
 STEPS = {TYPE: {**SOON, "compensate": True}, "shop.plain": SOON,
@@ -42,6 +43,8 @@ def _(daemon):
     require_in("the abandon came too late", daemon.stepctl("job", "logs", call["job"]).stdout)
     journal = daemon.journal(call["job"])
     require(any(entry.get("verb") == "abandon_too_late" for entry in journal), journal)
+    timeline = daemon.stepctl("job", "show", call["job"], "--journal").stdout
+    require(re.search(r" it +the abandon came too late: the call has", timeline), timeline)
 
 
 @case("O1: a function learns whether the effect of an abandoned operation may stand", ())
@@ -61,6 +64,37 @@ def _(daemon):
             worker.answer(worker.take("call"))
         turn = worker.take("call")
         require([each["state"] for each in turn["workflow"]["results"]] == [state], turn)
+        worker.answer(turn)
+        wait_for_state(daemon, job, "succeeded")
+
+
+@case("O1: a sub-workflow that is abandoned in its last turn rolls back and keeps its doubt", ())
+def _(daemon: Daemon) -> None:
+    def start(**operation: str) -> None:
+        worker.answer(worker.take("call"), "suspended",
+                      workflow={"start": [{"name": "it", "digest": "d", "args": {}, **operation}]})
+
+    daemon.start()
+    worker = join(daemon, STEPS)
+    for kind, outcome, state in (("shop.plain", "failed", "in_doubt"),
+                                 ("shop.plain", "refused", "failed"),
+                                 (TYPE, "succeeded", "failed")):
+        job = submit(daemon, {"steps": [step("it", "shop.order")]})
+        start(workflow="shop.order")
+        start(step=kind)
+        worker.answer(worker.take("call"), outcome)
+        last_turn = worker.take("call")
+
+        abandon(daemon, worker, job, "it[0]")
+        worker.answer(last_turn)
+
+        if kind == TYPE:
+            worker.answer(undo := worker.take("call"))
+            require(undo["phase"] == "compensate", undo)
+        turn = worker.take("call")
+        [result] = turn["workflow"]["results"]
+        require(turn["job"] == job and result["state"] == state, turn)
+        require_in("its call succeeded after that", result["error"]["message"])
         worker.answer(turn)
         wait_for_state(daemon, job, "succeeded")
 

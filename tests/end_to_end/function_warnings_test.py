@@ -11,11 +11,14 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from case import (Daemon, case, main, require, require_in, require_in_time, step, submit, wait_for,
-                  wait_for_state)
+                  wait_for_state, wait_for_step)
+from raw_worker import Message, RawWorker
+from raw_worker_support import SOON, TYPE, join
 from recorder import Recorder
 
 HERE = Path(__file__).resolve().parent
 PLUGINS = ("wait",)
+SCRIPTED_STEPS = {TYPE: SOON, "shop.order": {"workflow": True}}
 # stepd rounds its time, and on PostgreSQL estimates it (N11).
 CLOCK_ERROR = timedelta(seconds=0.25)
 
@@ -54,6 +57,22 @@ def all_logged(daemon: Daemon, words: str) -> list[str]:
     """Stops the daemon, so that its log is complete."""
     daemon.stop()
     return [line for line in daemon.log.read_text("utf-8").splitlines() if words in line]
+
+
+def race_with_gated_timer(daemon: Daemon, duration: str) -> str:
+    """Races a scripted function against a timer that starts with the event `gate`."""
+    timer = [step("gate", "wait.event", {"key": "gate"}),
+             step("sleep", "wait.sleep", {"time": duration})]
+    return str(submit(daemon, {"steps": [{"id": "it", "race": [
+        step("order", "shop.order"), {"id": "late", "steps": timer}]}]}))
+
+
+def start_operations(worker: RawWorker, kind: str, args: Message, count: int = 1) -> str:
+    """Answers the function's next turn, and returns the id of its job."""
+    operations = [{"name": f"{kind}#{number + 1}", "digest": "d", "step": kind, "args": args}
+                  for number in range(count)]
+    worker.answer(turn := worker.take("call"), "suspended", workflow={"start": operations})
+    return str(turn["job"])
 
 
 @case("J13: an operation's option without effect is logged once", PLUGINS)
@@ -130,6 +149,56 @@ def _(daemon: Daemon) -> None:
     logs(daemon, delayed, "may have missed a timely event")
     lines = all_logged(daemon, "has lost to a timer")
     require(len(lines) == 1, lines)
+
+
+@case("E13: a function that loses to a timer while its turn is overdue is logged", PLUGINS)
+def _(daemon: Daemon) -> None:
+    def lose_during_turn(job: str) -> None:
+        turn = worker.take("call")
+        send(daemon, "gate")
+        logs(daemon, job, "may have missed a timely event: it had not got to start its next wait")
+        worker.take("stop")
+        worker.answer(turn, "not_started")
+        wait_for_state(daemon, job, "succeeded")
+
+    daemon.start()
+    worker = join(daemon, SCRIPTED_STEPS)
+    send(daemon, "available")
+
+    after_work = race_with_gated_timer(daemon, "1250ms")
+    start_operations(worker, TYPE, {})
+    worker.answer(worker.take("call"))
+    lose_during_turn(after_work)
+
+    # The delay after a function's own timer counts from when that timer was due.
+    after_timer = race_with_gated_timer(daemon, "1ms")
+    start_operations(worker, "wait.until", {"time": "2020-01-01T00:00:00Z"})
+    lose_during_turn(after_timer)
+
+    punctual = race_with_gated_timer(daemon, "1250ms")
+    start_operations(worker, TYPE, {})
+    worker.answer(worker.take("call"))
+    start_operations(worker, "wait.event", {"key": "never"})
+    wait_for("the next wait has begun", lambda: awaits(daemon, punctual, "never"))
+    send(daemon, "gate")
+    wait_for_state(daemon, punctual, "succeeded")
+
+    lines = all_logged(daemon, "has lost to a timer")
+    require(len(lines) == 2, lines)
+
+
+@case("E13: a loser that has too many jobs to search is logged", PLUGINS)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    worker = join(daemon, SCRIPTED_STEPS)
+    send(daemon, "available")
+    job = race_with_gated_timer(daemon, "1ms")
+    loser = start_operations(worker, "wait.event", {"key": "never"}, count=1000)
+    wait_for_step(daemon, loser, "order", "suspended")
+
+    send(daemon, "gate")
+
+    logs(daemon, job, "may have missed a timely event: only its first 1,000 jobs were searched")
 
 
 @case("C8: a deferred step reports an earlier operation's unanswered request", ("wait", "http"),
