@@ -63,8 +63,10 @@ SILENT = [
         "await gather(late, early)", "await wait([late, early])", "await flow.first(late, early)",
         "it = late; [it := gather(it, sleep(0)) for _ in range(1100)]; await it",
         "await race(late, pause())", "await race(early, task(early))",
-        "await next(as_completed([task(early), task(late)]))",
-        f"both = work(), work(); {PAUSE}await race(late, *both)",
+        "await task(late); await task(early)", "await gather(task(early), task(late))",
+        "await gather(create_task(late), create_task(early))", "await late; await early",
+        "await race(task(), late)", "await gather(task(late, early), task(late, early))",
+        f"a, b = work(), work(); {PAUSE}await late; await gather(task(b), task(a))",
         f"both = task(early, work()), task(late, work()); {PAUSE}await race(*both)")),
 ]
 

@@ -2,6 +2,7 @@
 // Observes Promise.race and the other combinators while turns run. ECMAScript has each of them make
 // its promise, read `Promise.resolve`, and call that for each value, however it was called itself.
 
+const { extended, latest } = require("./order.js");
 const { isReading, resolvePart } = require("./reading.js");
 const { newestPromise, runningHandler, traceOf } = require("./rejections.js");
 
@@ -23,9 +24,9 @@ function judgeRace(race, parts) {
   if (!winner) return;
   const losers = parts.filter(({ racer, handler }) => racer !== winner && !handler.isSettled);
   if (losers.length === 0) { // Promise.all ends with its latest part.
-    for (const { racer: { cause } } of parts) {
-      if (cause && race.cause && cause.wait.order > race.cause.wait.order) race.cause = cause;
-    }
+    const last = latest([race.cause, ...parts.map(({ racer }) => racer.cause)]);
+    if (last !== race.cause) race.settledOn = extended(race.settledOn, last);
+    race.cause = last;
     return;
   }
   const onLoser = winner.cause?.onWin();
@@ -33,7 +34,7 @@ function judgeRace(race, parts) {
     racer.losses = (racer.losses ?? 0) + 1;
     const report = () => {
       if (!racer.cause) return;
-      racer.cause.losers.add(racer);
+      (racer.cause.losers ??= new Set()).add(racer);
       onLoser?.(racer.cause);
     };
     if (racer.isSettled) report();
@@ -44,9 +45,13 @@ function judgeRace(race, parts) {
 /** @type {(parts: Part[], promise: unknown, combined: unknown) => void} */
 function addPart(parts, promise, combined) {
   const [racer, race] = [traceOf(promise), traceOf(combined)];
-  if (!racer || !race || !isReading()) return;
-  racer.onHandler = (handler) => parts.push({ racer, handler });
-  race.onSettled ??= () => judgeRace(race, parts.splice(0));
+  if (!racer || !race) return;
+  racer.onHandler = (handler) => {
+    parts.push({ racer, handler });
+    // A program's own call of Promise.resolve reads that property anew, and so has one part.
+    if (parts.length > 1) parts[0].handler.isBuiltIn = handler.isBuiltIn = true;
+  };
+  if (isReading()) race.onSettled ??= () => judgeRace(race, parts.splice(0));
 }
 
 /** Returns false if the application has frozen or redefined `Promise.resolve`. */

@@ -370,13 +370,14 @@ class Execution {
     this.#open.delete(number);
     this.#undoing.delete(number);
     if (operation.order < 0) operation.order = this.#results;
+    this.waits.noteEnd(operation, this.#results);
     if (!needsDiscard) operation.state = state === "succeeded" ? state : "failed";
     if (operation.over) {
       operation.markOver();
     } else if (state === "succeeded") {
       const output = result.output ?? null;
       operation.isTimer = operation.isWait && Object(output).timed_out !== false;
-      if (operation.isWait) this.waits.noteEnd(operation);
+      if (operation.isWait && !operation.isTimer) this.waits.noteEvent(operation);
       guardGetters("result", operation.type, output, this.#refuseRead);
       operation.value = operation.convert ? operation.convert(output) : output;
       operation.resolve(operation.value);

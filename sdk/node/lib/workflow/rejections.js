@@ -3,13 +3,19 @@
 // between, so this marks all its promises as handled, and finds the unhandled ones itself.
 
 const { promiseHooks } = require("node:v8");
+const { Round, extended } = require("./order.js");
 
 /**
  * @typedef {object} Trace
  * @property {Trace | undefined} parent
  * @property {number} handlers
  * @property {boolean} isSettled
- * @property {import("./waits.js").Arrival} [cause] The end of this wait has settled the promise.
+ * @property {Round} round The promise was made in this round.
+ * @property {Round["path"]} madeOn
+ * @property {Round["path"]} settledOn
+ * @property {number} time When it last settled or, before that, when it was made.
+ * @property {Round["arrival"]} cause The end of this operation has settled the promise.
+ * @property {boolean} [isBuiltIn] Its handler belongs to a combinator such as Promise.all.
  * @property {number} [losses] So many of its handlers are those of races that it has lost.
  * @property {(handler: Trace) => void} [onHandler] This is called for its next handler only.
  * @property {() => void} [onSettled]
@@ -21,10 +27,20 @@ const ignore = () => {};
 let settled;
 /** @type {Promise<unknown> | undefined} */
 let newest;
-/** @type {Trace["cause"]} */
-let cause;
+let round = new Round();
+let clock = 0;
 /** @type {Trace | undefined} */
 let running;
+
+/** @param {Trace} handler Returns the path on which it runs. */
+function pathOf(handler) {
+  // A promise that was resolved with a thenable runs a second job, which calls `then`.
+  if (handler.isSettled) return handler.settledOn;
+  const { parent, madeOn } = handler;
+  if (handler.round !== round) return parent?.settledOn;
+  if (!parent?.cause) return madeOn;
+  return parent.time < handler.time ? extended(madeOn, parent.cause) : parent.settledOn;
+}
 
 /** @type {import("node:v8").HookCallbacks} */
 const HOOKS = {
@@ -34,7 +50,8 @@ const HOOKS = {
     /** @type {Trace | undefined} */
     const parent = handled?.[TRACE];
     if (parent) parent.handlers += 1;
-    promise[TRACE] = { parent, handlers: 0, isSettled: false };
+    promise[TRACE] = { parent, handlers: 0, isSettled: false, round, madeOn: round.path,
+      settledOn: undefined, time: ++clock, cause: undefined };
     newest = promise;
     if (!parent?.onHandler) return;
     parent.onHandler(promise[TRACE]);
@@ -44,7 +61,8 @@ const HOOKS = {
   before(/** @type {any} */ promise) {
     if (!settled) return;
     running = promise[TRACE];
-    if (running?.parent) cause = running.parent.cause;
+    round.path = running && pathOf(running);
+    if (!running?.isBuiltIn) round.noteHandler();
   },
   settled(/** @type {any} */ promise) {
     if (!settled) return;
@@ -56,7 +74,9 @@ const HOOKS = {
     if (trace.parent?.isSettled === false) trace.parent.handlers -= 1;
     trace.parent = undefined;
     trace.isSettled = true;
-    if (cause) trace.cause = cause;
+    trace.time = ++clock;
+    trace.settledOn = round.path;
+    trace.cause = trace.round === round ? round.latestSince(trace.madeOn) : round.arrival;
     trace.onSettled?.();
   },
 };
@@ -89,9 +109,9 @@ function runningHandler() {
   return running;
 }
 
-/** @param {Trace["cause"]} arrival Promises that settle now pass it on to their handlers. */
-function setCause(arrival) {
-  cause = arrival;
+/** @param {Round["arrival"]} arrival The function is about to be given this result. */
+function beginRound(arrival) {
+  return (round = new Round(arrival));
 }
 
 /** @type {(promise: any) => Trace | undefined} */
@@ -120,7 +140,7 @@ class Rejections {
     const promises = settled ?? [];
     settled = undefined;
     newest = undefined;
-    cause = undefined;
+    round = new Round();
     running = undefined;
     for (const promise of promises) {
       promise.then(ignore, (/** @type {unknown} */ error) => {
@@ -142,6 +162,6 @@ class Rejections {
 }
 
 module.exports = {
-  Rejections, isWatched, newestPromise, runningHandler, setCause, settledBy, traceOf, unwatched,
+  Rejections, beginRound, isWatched, newestPromise, runningHandler, settledBy, traceOf, unwatched,
   watchPromises,
 };

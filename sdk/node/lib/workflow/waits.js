@@ -3,15 +3,17 @@
 
 const { seesCombinators } = require("./combinators.js");
 const { isRead, whenRead } = require("./reading.js");
-const { setCause } = require("./rejections.js");
+const { beginRound } = require("./rejections.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
 /** @typedef {import("./rejections.js").Trace} Trace */
 /**
- * @typedef {object} Arrival The end of a wait, by an event or by time.
- * @property {Operation} wait
+ * @typedef {object} Arrival The end of an operation. It does not keep the result in memory.
+ * @property {string} name
+ * @property {boolean} mayWait
+ * @property {number} order Where it stands among the function's results, from 1.
  * @property {boolean} hasWon A promise that it has settled has won a race.
- * @property {Set<Trace>} losers These have lost one.
+ * @property {Set<Trace>} [losers] These have lost one.
  * @property {() => (loser: Arrival) => void} onWin
  */
 
@@ -25,12 +27,12 @@ class Waits {
   readLosers = [];
   /** @type {Operation[]} These waits have events that the function may not have read. */
   #withEvents = [];
-  /** @type {Arrival | undefined} The function is being given this event. */
+  /** @type {Operation | undefined} The function is being given the event of this wait. */
   #latest;
-  /** @type {Arrival[]} The function has started no operation when it was given these events. */
+  /** @type {[Operation, Arrival][]} The function has started no operation on these events. */
   #withoutReaction = [];
-  /** This counts how often the function has run until it was blocked. */
-  #round = 0;
+  /** @type {import("./order.js").Round | undefined} */
+  #round;
   #warnOnce;
 
   /** @param {(subject: unknown, message: string) => void} warnOnce */
@@ -44,14 +46,17 @@ class Waits {
     return this.#withEvents.map(({ number }) => number);
   }
 
-  /** @param {Operation} wait It has succeeded, and its promise is about to be resolved. */
-  noteEnd(wait) {
+  /** @type {(operation: Operation, order: number) => void} Its promise is about to settle. */
+  noteEnd({ name, mayWait }, order) {
     /** @type {Arrival} */
-    const arrival = { wait, hasWon: false, losers: new Set(), onWin: () => this.#win(arrival) };
-    setCause(arrival);
-    if (wait.isTimer) return;
+    const arrival = { name, mayWait, order, hasWon: false, onWin: () => this.#win(arrival) };
+    this.#round = beginRound(arrival);
+  }
+
+  /** @param {Operation} wait It has just ended with an event. */
+  noteEvent(wait) {
     this.#withEvents.push(wait);
-    this.#latest = arrival;
+    this.#latest = wait;
   }
 
   /**
@@ -61,31 +66,35 @@ class Waits {
    */
   #win(winner) {
     winner.hasWon = true;
-    const [{ name, order }, round] = [winner.wait, this.#round];
+    const { name, mayWait } = winner;
     return (/** @type {Arrival} */ loser) => {
-      if (round !== this.#round || order <= loser.wait.order) return;
-      this.#warnOnce(loser, `${name} has won a race of promises, although ${loser.wait.name} `
+      if (winner.order <= loser.order || !(mayWait || loser.mayWait)) return;
+      this.#warnOnce(loser, `${name} has won a race of promises, although ${loser.name} `
         + "ended earlier: use flow.first, in which what happened first wins");
     };
   }
 
   /** @param {boolean} hasReacted Since the last result, it has ended or requested an operation. */
   noteBlocked(hasReacted) {
-    const arrival = this.#latest;
+    const [wait, arrival] = [this.#latest, this.#round?.arrival];
     this.#latest = undefined;
-    this.#round += 1;
-    setCause(undefined);
-    if (!arrival || hasReacted) return;
-    this.#withoutReaction.push(arrival);
+    const [earlier, later] = this.#round?.inversion ?? [];
+    if (earlier && later) {
+      this.#warnOnce(earlier, `${earlier.name} ended before ${later.name}, but `
+        + "concurrent code does not keep that order, so the later one may win if they race: use "
+        + "flow.first, which returns the earliest");
+    }
+    if (!wait || !arrival || hasReacted) return;
+    this.#withoutReaction.push([wait, arrival]);
     if (seesCombinators()) return;
-    this.#warnOnce(arrival.wait, `Promise.resolve is frozen, so the event of ${arrival.wait.name} `
+    this.#warnOnce(wait, `Promise.resolve is frozen, so the event of ${wait.name} `
       + "is used up even if it loses Promise.race: use flow.first");
   }
 
   /** Call this at the function's end, because it may await a loser until then. */
   reportLosers() {
-    for (const { wait, hasWon, losers } of this.#withoutReaction.splice(0)) {
-      if (wait.over || isUnread(wait) || hasWon || losers.size === 0) continue;
+    for (const [wait, { hasWon, losers }] of this.#withoutReaction.splice(0)) {
+      if (wait.over || isUnread(wait) || hasWon || !losers) continue;
       if ([...losers].some(({ handlers, losses }) => handlers !== losses)) continue;
       this.#warnOnce(wait, `a callback or helper function has used up the event of ${wait.name} `
         + "although it lost a race of promises: use flow.first, which ends the waits that lose");

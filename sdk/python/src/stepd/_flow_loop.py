@@ -11,7 +11,8 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from ._flow_errors import OperationError, WorkflowBug
-from ._flow_races import Cause, Races, Traced
+from ._flow_order import Cause, Path
+from ._flow_races import Races, Traced
 from ._flow_reading import Watched
 
 _T = TypeVar("_T")
@@ -37,12 +38,22 @@ class _PlainFuture(Future[Any]):
     """It is not an operation, so its cause is the result that it had to wait for."""
 
     first_run = 0
+    made_on: Path | None = None
     _loop: "FlowLoop"
 
     def set_result(self, result: Any, /) -> None:
         super().set_result(result)
+        self._note_end()
+
+    def set_exception(self, exception: Any, /) -> None:
+        super().set_exception(exception)
+        self._note_end()
+
+    def _note_end(self) -> None:
         if self.first_run != self._loop.runs:
             self._cause = self._loop.cause
+        elif races := self._loop.races:
+            self._cause = races.round.latest_since(self.made_on)
 
 
 class Task(Traced[Any], asyncio.Task[Any]):
@@ -53,6 +64,7 @@ class Task(Traced[Any], asyncio.Task[Any]):
     def __init__(self, coroutine: Any, loop: "FlowLoop", **options: Any) -> None:
         self._hash = next(loop.hashes)
         self.first_run = loop.runs
+        self.is_relay = getattr(coroutine, "cr_code", None) is _result_of.__code__
         super().__init__(coroutine, loop=loop, **options)
 
     def __hash__(self) -> int:
@@ -109,9 +121,9 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self.bug: BaseException | None = None
         #: The background tasks that an exception has ended. The owner empties the list.
         self.failed_tasks: list[Task] = []
-        #: The owner sets it when the first wait ends. Until then no race needs to be watched.
+        #: The owner sets it when the first wait or sub-workflow ends. No race matters until then.
         self.races: Races | None = None
-        #: The owner sets it for each result. It is None for the result of a step.
+        #: The owner sets it for each result.
         self.cause: Cause | None = None
         self.runs = 0
         self._ready: deque[asyncio.Handle] = deque()
@@ -139,9 +151,11 @@ class FlowLoop(_Loop):  # type: ignore[misc]
                     raise self.bug
                 if not self._ready:
                     if self.races:
-                        self.races.check_returned()
+                        self.races.end_round()
                     return
                 if not (handle := self._ready.popleft()).cancelled():
+                    if self.races:
+                        self.races.round.enter(handle)
                     handle._run()
             raise WorkflowBug(f"the function spins without blocking; {AWAIT_ONLY_OPERATIONS}")
         finally:
@@ -170,9 +184,9 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         if not self._is_running:
             self.bug = self.bug or WorkflowBug("the function was woken from outside, as by a "
                                                f"shared lock or queue; {AWAIT_ONLY_OPERATIONS}")
-        if self.races:
-            self.races.note_callback(callback, arguments)
         handle = asyncio.Handle(callback, arguments, self, context)
+        if self.races:
+            self.races.note_callback(handle, callback, arguments)
         self._ready.append(handle)
         return handle
 
@@ -180,6 +194,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         future = _PlainFuture(self)
         future.first_run = self.runs
         if self.races:
+            future.made_on = self.races.round.path
             self.races.note_future(future, sys._getframe(1))
         return future
 

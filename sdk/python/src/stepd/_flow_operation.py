@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from . import errors
 from ._flow_errors import OperationError, StepInDoubt, WorkflowBug
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, Future
-from ._flow_races import Cause
+from ._flow_order import Cause
 from ._flow_reading import Reading, Watched
 from ._steps_outcomes import Failed, Refused
 from ._steps_registry import Step, answer_for_error

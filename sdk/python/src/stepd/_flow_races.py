@@ -4,36 +4,69 @@ It only observes, because recorded histories depend on the order that asyncio ha
 """
 
 import asyncio
+import functools
 import inspect
+import sys
 from collections.abc import Callable, Generator, Iterable
 from types import FrameType
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
+
+from ._flow_order import Cause, Path, Round
 
 _T = TypeVar("_T")
 _AS_COMPLETED = {"as_completed.<locals>._on_completion", "_AsCompletedIterator._handle_completion"}
-
-
-class Cause(NamedTuple):
-    """The event wait or timer that has ended a future, with its place in the order of results."""
-
-    place: int
-    name: str
+_LIBRARIES = {"asyncio.tasks", "asyncio.taskgroups", __name__, f"{__package__}._flow_loop"}
 
 
 class Traced(asyncio.Future[_T]):
-    """A future that passes its cause to a task that takes its result."""
+    """A future that passes its cause to a task or callback that takes its result."""
 
     _cause: Cause | None = None
+    _loop: Any
 
     def __await__(self) -> Generator[Any, None, _T]:
-        if self._cause:
-            _pass_on([self._cause], asyncio.current_task(self._loop))
+        if (cause := self._cause) and _is_done(self):
+            _pass_on([cause], task := asyncio.current_task(self._loop))
+            if races := self._loop.races:
+                races.round.path = Path(races.round.path, cause)
+                if _runs_program(task):
+                    races.round.note_program()
         return asyncio.Future.__await__(self)
+
+    def add_done_callback(self, fn: Any, /, **options: Any) -> None:
+        if self._cause and (races := self._loop.races) and _is_done(self):
+            races.taken = self._cause  # This future has ended, so `call_soon` follows at once.
+        asyncio.Future.add_done_callback(self, fn, **options)
+
+    def cancelled(self) -> bool:
+        """`gather` asks each child before it ends, also if it needs no callback for that."""
+        frame = sys._getframe(1)
+        if frame.f_code.co_name == "_done_callback" and frame.f_globals is vars(asyncio.tasks):
+            _trace_gather(frame.f_locals.get("outer"), self._cause)
+        return asyncio.Future.cancelled(self)
 
     def result(self) -> _T:
         if self._cause:
             _pass_on([self._cause], asyncio.current_task(self._loop))
         return asyncio.Future.result(self)
+
+
+@functools.cache
+def _traced_type(base: type) -> type:
+    return type(base.__name__, (base, Traced), {})
+
+
+def _trace_gather(gather: Any, cause: Cause | None) -> None:
+    """A `gather` has the latest cause of its children."""
+    if cause and asyncio.isfuture(gather) and not _is_done(gather):
+        if not isinstance(gather, Traced):
+            gather.__class__ = _traced_type(gather.__class__)
+        _pass_on([cause], gather)
+
+
+def _runs_program(task: Any) -> bool:
+    """This is false for a task that `create_task` has made of an operation."""
+    return not getattr(task, "is_relay", False)
 
 
 def _pass_on(causes: list[Cause], task: object) -> None:
@@ -47,25 +80,8 @@ def _is_done(future: object) -> bool:
 
 
 def _causes(futures: Iterable[Any]) -> list[Cause]:
-    """A `gather` has its last child's cause."""
-    def ended(among: Iterable[Any]) -> list[Any]:
-        return [each for each in among if _is_done(each) and not each.cancelled()]
-
-    def known(among: list[Any]) -> list[Cause]:
-        return [cause for each in among if (cause := getattr(each, "_cause", None))]
-
-    def new_gathers(among: list[Any]) -> list[Any]:
-        return [each for each in among
-                if not hasattr(each, "_cause") and hasattr(each, "_children")]
-
-    # Gathers can nest deeply and be awaited often, so each keeps its cause.
-    gathers = new_gathers(futures := ended(futures))
-    while gathers:
-        if inner := new_gathers(children := ended(gathers[-1]._children)):
-            gathers += inner
-        else:
-            gathers.pop()._cause = max(known(children), default=None)
-    return known(futures)
+    return [cause for each in futures if (cause := getattr(each, "_cause", None))
+            and _is_done(each) and not asyncio.Future.cancelled(each)]
 
 
 class Races:
@@ -76,6 +92,9 @@ class Races:
         #: These calls of `asyncio.wait` have returned; each has its futures and the done ones.
         self._returned: list[tuple[Iterable[Any], list[Any]]] = []
         self._reported: set[tuple[Cause, Cause]] = set()
+        self.round = Round()
+        #: The next callback gets a future that this cause had already ended.
+        self.taken: Cause | None = None
 
     def note_future(self, waiter: asyncio.Future[Any], maker: FrameType) -> None:
         if (maker.f_code.co_name == "_wait" and maker.f_globals is vars(asyncio.tasks)
@@ -89,10 +108,19 @@ class Races:
 
             waiter.add_done_callback(note_return)
 
-    def note_callback(self, callback: Any, arguments: tuple[Any, ...]) -> None:
-        if arguments and isinstance(arguments[0], asyncio.Future) and isinstance(
-                task := getattr(callback, "__self__", None), asyncio.Task):
-            return _pass_on(_causes(arguments[:1]), task)  # This future wakes the task.
+    def note_callback(self, handle: asyncio.Handle, callback: Any,
+                      arguments: tuple[Any, ...]) -> None:
+        path, taken, self.taken = self.round.path, self.taken, None
+        future = arguments[0] if arguments and isinstance(arguments[0], Traced) else None
+        if path and future and hasattr(future, "_children"):
+            taken = future._cause  # The child that ends a `gather` need not be its latest.
+        task = getattr(callback, "__self__", None)
+        if path := Path(path, taken) if taken else path:
+            module = getattr(getattr(callback, "func", callback), "__module__", None)
+            self.round.scheduled[handle] = path, (
+                _runs_program(task) if isinstance(task, asyncio.Task) else module not in _LIBRARIES)
+        if future and isinstance(task, asyncio.Task):
+            return _pass_on(_causes([future]), task)  # This future wakes the task.
         if getattr(callback, "__qualname__", None) not in _AS_COMPLETED:
             return
         if inspect.ismethod(callback):
@@ -103,37 +131,47 @@ class Races:
         if type(queue) is asyncio.Queue and "_put" not in vars(queue):
             _watch_order(queue, self._report)
 
-    def check_returned(self) -> None:
+    def end_round(self) -> None:
         """Call it when all tasks are blocked, so that each has passed its wait's result on."""
         for futures, done in self._returned:
-            if causes := _causes(done):
-                self._report("asyncio.wait", min(_causes(futures)), max(causes))
+            causes, ended = _causes(done), _causes(futures)
+            if causes and any(each.may_wait for each in ended):
+                self._report("asyncio.wait", min(ended), max(causes))
         self._returned.clear()
+        if inversion := self.round.inversion:
+            self._report("concurrent code", *inversion)
+        self.round = Round()
 
     def _report(self, race: str, earlier: Cause, later: Cause) -> None:
         if earlier < later and (earlier, later) not in self._reported:
             self._reported.add((earlier, later))
             self._warn(
                 f"{earlier.name} ended before {later.name}, but {race} does not keep that order, "
-                "so the later wait may win: use flow.first, which returns the earliest")
+                "so the later one may win if they race: use flow.first, which returns the earliest")
 
 
 def _watch_order(queue: Any, report: Callable[[str, Cause, Cause], None]) -> None:
     """Reports a future that leaves the queue of `as_completed` before one with an earlier cause."""
     futures = queue._queue
+    has_wait = False
     in_order: list[tuple[Cause, Any]] = []
     too_early: dict[Any, tuple[Cause, Cause]] = {}
     taken: set[Any] = set()
 
     def check(future: Any) -> None:
-        if future in taken and future in too_early:
+        if has_wait and future in taken and future in too_early:
             report("asyncio.as_completed", *too_early[future])
             del queue._get  # One warning for each call is enough.
             taken.clear()
 
     def put(future: Any) -> None:
+        nonlocal has_wait
         futures.append(future)
         for cause in _causes([future]):
+            if cause.may_wait and not has_wait:
+                has_wait = True
+                for each in too_early:
+                    check(each)
             while in_order and in_order[-1][0] > cause:
                 later, ahead = in_order.pop()
                 too_early[ahead] = cause, later

@@ -18,7 +18,8 @@ from ._flow_errors import BlockTimedOut, StepFailed, StepInDoubt, WorkflowBug, W
 from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
 from ._flow_operation import EventWait, Operation, answer_for_failure
-from ._flow_races import Cause, Races
+from ._flow_order import Cause
+from ._flow_races import Races
 from ._flow_warnings import Waits, report_failure
 from ._steps_call import Call
 from ._steps_registry import Step
@@ -424,8 +425,10 @@ class Replay:
             output = result.get("output")
             operation._is_timer = step != "wait.event" or (
                 isinstance(output, dict) and bool(output.get("timed_out")))
-            if not operation._is_discarded:
-                operation._cause = Cause(operation._place, operation.name)
+        if not operation._is_discarded:
+            may_wait = step in WAITS or not step or hasattr(operation._load, "job")
+            operation._cause = Cause(operation._place, operation.name, may_wait)
+            if may_wait:
                 self.loop.races = self.loop.races or Races(self.warn_unless_replaying)
         self.loop.cause = operation._lost_to if operation._is_discarded else operation._cause
         while self._queued and len(self._open) < _OPEN_MAX:

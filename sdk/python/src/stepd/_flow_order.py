@@ -1,0 +1,87 @@
+"""Finds concurrent tasks and callbacks that get ended operations out of order (guarantee 3).
+
+Any race that a program writes by hand consists of those, however it picks its winner.
+"""
+
+import asyncio
+from typing import NamedTuple
+
+#: Once a round has compared this many entries, it counts as out of order.
+_COMPARISONS_MAX = 200_000
+
+
+class Cause(NamedTuple):
+    """The operation that has ended a future, with its place in the order of results."""
+
+    place: int
+    name: str
+    #: This is true for an event wait, a timer and a sub-workflow.
+    may_wait: bool
+
+
+class Path:
+    """The ended operations that code has awaited since the function was blocked."""
+
+    def __init__(self, rest: "Path | None", last: Cause) -> None:
+        self.rest, self.last = rest, last
+        self.length: int = rest.length + 1 if rest else 1
+
+
+def _branches(left: Path | None, right: Path | None) -> tuple[set[Cause], set[Cause]]:
+    """Returns what each path has awaited since the two parted."""
+    of_left, of_right = set(), set()
+    while left is not right:
+        if left and left.length >= (right.length if right else 0):
+            of_left.add(left.last)
+            left = left.rest
+        elif right:
+            of_right.add(right.last)
+            right = right.rest
+    return of_left, of_right
+
+
+class Round:
+    """The function runs for one round after each result, until it is blocked again."""
+
+    #: This path has led to the code that is running.
+    path: Path | None = None
+    _previous: Path | None = None
+    _inversion: tuple[Cause, Cause] | None = None
+    _has_wait = False
+    _comparisons = 0
+
+    def __init__(self) -> None:
+        #: Each scheduled callback has its path, and whether the program has written it.
+        self.scheduled: dict[asyncio.Handle, tuple[Path, bool]] = {}
+
+    @property
+    def inversion(self) -> tuple[Cause, Cause] | None:
+        """Two operations that were handled out of order, unless only steps were involved."""
+        return self._inversion if self._has_wait else None
+
+    def latest_since(self, start: Path | None) -> Cause | None:
+        return max(_branches(start, self.path)[1], default=None)
+
+    def enter(self, handle: asyncio.Handle) -> None:
+        self.path, is_program = self.scheduled.pop(handle, (None, False))
+        if is_program:
+            self.note_program()
+
+    def note_program(self) -> None:
+        """Call it before code runs that the program has written."""
+        if not (path := self.path) or path is self._previous or self.inversion:
+            return
+        if self._comparisons > _COMPARISONS_MAX and self._previous:
+            if len(both := {path.last, self._previous.last}) == 2:
+                self._inversion = self._inversion or (min(both), max(both))
+            self._has_wait |= path.last.may_wait
+            return
+        before, now = _branches(self._previous, path)
+        self._comparisons += len(before) + len(now)
+        first, second = max(before - now, default=None), max(now - before, default=None)
+        if second or not first:
+            self._previous = path
+        second = second or min(now, default=None)  # The other code may have awaited all of these.
+        if first and second:
+            self._inversion = (second, first) if second < first else self._inversion
+            self._has_wait |= first.may_wait or second.may_wait
