@@ -69,8 +69,8 @@ const OBSERVED = {
     /** @type {(this: unknown, value: unknown) => unknown} */
     function resolve(value) {
       const call = () => original.call(this, value);
-      if (!(value instanceof Promise) || !seesCombinators()) return call();
-      const promise = resolvePart(value, call, combined);
+      if (!seesCombinators()) return call();
+      const promise = value instanceof Promise ? resolvePart(value, call, combined) : call();
       addPart(parts, promise, combined);
       return promise;
     }

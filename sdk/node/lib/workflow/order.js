@@ -8,32 +8,49 @@
  * @property {Arrival} last
  * @property {Path | undefined} rest
  * @property {number} length
+ * @property {Path | undefined} jump This skew-binary jump pointer makes searches logarithmic.
+ * @property {Arrival | undefined} peak The latest operation that `jump` skips.
  */
 
-/** Once a round has compared this many entries, it counts as out of order. */
-const COMPARISONS_MAX = 200_000;
+/** A round that compares more entries than these two allow counts as out of order. */
+const COMPARISONS_PER_ROUND = 200_000;
+const COMPARISONS_PER_HANDLER = 32;
+
+/** @param {Path | undefined} path */
+function lengthOf(path) {
+  return path?.length ?? 0;
+}
 
 /** @type {(rest: Path | undefined, last: Arrival | undefined) => Path | undefined} */
 function extended(rest, last) {
-  return last ? { last, rest, length: (rest?.length ?? 0) + 1 } : rest;
+  if (!last) return rest;
+  const [length, far] = [lengthOf(rest) + 1, rest?.jump];
+  return rest && far && rest.length - far.length === far.length - lengthOf(far.jump)
+    ? { last, rest, length, jump: far.jump, peak: latest([last, rest.peak, far.peak]) }
+    : { last, rest, length, jump: rest, peak: last };
 }
 
 /**
- * Returns what each path has awaited since the two parted.
- * @type {(left: Path | undefined, right: Path | undefined) => [Set<Arrival>, Set<Arrival>]}
+ * Returns the longest path with which both begin.
+ * @type {(left: Path | undefined, right: Path | undefined) => Path | undefined}
  */
-function branches(left, right) {
-  const [ofLeft, ofRight] = [new Set(), new Set()];
-  while (left !== right) {
-    if (left && left.length >= (right?.length ?? 0)) {
-      ofLeft.add(left.last);
-      left = left.rest;
-    } else if (right) {
-      ofRight.add(right.last);
-      right = right.rest;
+function forkOf(left, right) {
+  while (left && right && left !== right) {
+    if (left.length < right.length) [left, right] = [right, left];
+    if (left.length > right.length) {
+      left = lengthOf(left.jump) < right.length ? left.rest : left.jump;
+    } else {
+      [left, right] = left.jump === right.jump ? [left.rest, right.rest] : [left.jump, right.jump];
     }
   }
-  return [ofLeft, ofRight];
+  return left && right;
+}
+
+/** @type {(fork: Path | undefined, path: Path | undefined) => Set<Arrival>} */
+function awaitedSince(fork, path) {
+  const arrivals = new Set();
+  for (; path && path !== fork; path = path.rest) arrivals.add(path.last);
+  return arrivals;
 }
 
 /**
@@ -57,7 +74,7 @@ class Round {
   /** @type {[earlier: Arrival, later: Arrival] | undefined} */
   #inversion;
   #hasWait = false;
-  #comparisons = 0;
+  #budget = COMPARISONS_PER_ROUND;
 
   /** @param {Arrival} [arrival] This result has started the round. */
   constructor(arrival) {
@@ -71,24 +88,35 @@ class Round {
 
   /** @param {Path | undefined} start Returns the latest operation that was awaited after it. */
   latestSince(start) {
-    return start === this.path ? undefined : latest(branches(start, this.path)[1]);
+    const fork = forkOf(start, this.path);
+    let found;
+    for (let { path } = this; path && path !== fork;) {
+      const mayJump = lengthOf(path.jump) >= lengthOf(fork);
+      found = latest([found, mayJump ? path.peak : path.last]);
+      path = mayJump ? path.jump : path.rest;
+    }
+    return found;
   }
 
   /** Call this before a handler that the program has written. */
   noteHandler() {
     const { path } = this;
     if (!path || path === this.#previous || this.inversion) return;
-    if (this.#comparisons > COMPARISONS_MAX && this.#previous) {
+    if (this.#budget < 0 && this.#previous) {
       const [one, other] = [path.last, this.#previous.last];
       if (one !== other) this.#inversion ??= one.order < other.order ? [one, other] : [other, one];
       this.#hasWait ||= one.mayWait;
       return;
     }
-    const [before, now] = branches(this.#previous, path);
-    this.#comparisons += before.size + now.size;
+    const fork = forkOf(this.#previous, path);
+    if (fork === this.#previous) this.#previous = path;
+    if (path === this.#previous || path === fork) return; // One continues the other.
+    const [before, now] = [awaitedSince(fork, this.#previous), awaitedSince(fork, path)];
+    const comparisons = lengthOf(this.#previous) + path.length - 2 * lengthOf(fork);
+    this.#budget += COMPARISONS_PER_HANDLER - comparisons;
     const [first, own] = [latest(before, now), latest(now, before)];
     if (own || !first) this.#previous = path;
-    if (!first || now.size === 0) return;
+    if (!first) return;
     // The other handler may have awaited everything that this one has.
     const second = own ?? [...now].reduce((one, other) => (one.order < other.order ? one : other));
     if (second.order < first.order) this.#inversion = [second, first];

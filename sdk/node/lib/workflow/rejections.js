@@ -39,7 +39,9 @@ function pathOf(handler) {
   const { parent, madeOn } = handler;
   if (handler.round !== round) return parent?.settledOn;
   if (!parent?.cause) return madeOn;
-  return parent.time < handler.time ? extended(madeOn, parent.cause) : parent.settledOn;
+  // No path holds the round's own result, which is what settles a promise of an earlier round.
+  const hasEnded = parent.time < handler.time || parent.round !== round;
+  return hasEnded ? extended(madeOn, parent.cause) : parent.settledOn;
 }
 
 /** @type {import("node:v8").HookCallbacks} */
