@@ -56,8 +56,11 @@ WARNS = [
     PAUSE + "await race(task(task(sleep(0), sleep(0), early)), late)",
     PAUSE + "await next(as_completed([task(late), task(early)]))",
     PAUSE + "[await each for each in as_completed([late, task(sleep(0), sleep(0), early)])]",
+    PAUSE + "await gather(task(wait([late, task(sleep(0))])), task(*map(sleep, [0] * 9), early))",
 ]
 SILENT = [
+    "ended = [pause() for _ in range(700)]; await gather(*ended); "
+    "await gather(*[(await each, task())[1] for each in ended])",
     "await race(early, late)", "[await each for each in as_completed([late, early])]",
     *(PAUSE + each for each in (
         "await gather(late, early)", "await wait([late, early])", "await flow.first(late, early)",

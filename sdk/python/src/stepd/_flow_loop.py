@@ -125,6 +125,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self.races: Races | None = None
         #: The owner sets it for each result.
         self.cause: Cause | None = None
+        #: The `gather` in this frame already has the latest cause of its children.
+        self.gathering: FrameType | None = None
         self.runs = 0
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Future[Any], None] = {}
@@ -159,7 +161,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
                     handle._run()
             raise WorkflowBug(f"the function spins without blocking; {AWAIT_ONLY_OPERATIONS}")
         finally:
-            self._is_running = False
+            self._is_running, self.gathering = False, None
             asyncio._set_running_loop(outer)
             if outer_task:
                 asyncio.tasks._enter_task(outer, outer_task)

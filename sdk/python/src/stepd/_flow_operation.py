@@ -42,6 +42,10 @@ class Operation(_Awaited[_T]):
     _is_discarded = _fits_record = _is_timer = False
     _lost_to: Cause | None = None  # in flow.first
     _over: asyncio.Future[None] | None = None
+    _is_operation = True
+    if not TYPE_CHECKING:  # These are faster than the methods of Traced, and a step needs no more.
+        add_done_callback = asyncio.Future.add_done_callback
+        cancelled = asyncio.Future.cancelled
 
     def __init__(self, replay: "Replay", request: Json,
                  load: Callable[[Any], _T] | Step[Any, Any]) -> None:
@@ -56,6 +60,10 @@ class Operation(_Awaited[_T]):
     def __repr__(self) -> str:
         return f"<Operation {self.name}>"
 
+    def set_exception(self, exception: Any, /) -> None:
+        setattr(self, "cancelled", super().cancelled)  # `gather` will not call `result`.
+        super().set_exception(exception)
+
     def cancel(self, msg: Any = None) -> bool:
         if not self.done():
             self._replay.discard(self)
@@ -66,6 +74,7 @@ class EventWait(Watched, Operation[Any]):
     """An operation of the type wait.event, or a stored workflow, which may contain such waits."""
 
     _has_returned = False
+    cancelled = Future.cancelled  # Watched hides the caller of `result`.
 
     def __init__(self, *arguments: Any) -> None:
         self._reading = Reading()

@@ -25,13 +25,36 @@ class Path:
     def __init__(self, rest: "Path | None", last: Cause) -> None:
         self.rest, self.last = rest, last
         self.length: int = rest.length + 1 if rest else 1
+        #: A skew-binary jump pointer, and the latest of the entries that it skips.
+        self.jump: Path | None = rest
+        self.latest: Cause = last
+        if rest and (far := rest.jump) and rest.length + _length(far.jump) == 2 * far.length:
+            self.jump, self.latest = far.jump, max(last, rest.latest, far.latest)
+
+
+def _length(path: Path | None) -> int:
+    return path.length if path else 0
+
+
+def _fork(left: Path | None, right: Path | None) -> Path | None:
+    """Returns the common start of two paths, in logarithmic time."""
+    while left and right and left is not right:
+        if left.length < right.length:
+            left, right = right, left
+        if left.length > right.length:
+            left = left.jump if _length(left.jump) >= right.length else left.rest
+        elif left.jump is right.jump:
+            left, right = left.rest, right.rest
+        else:
+            left, right = left.jump, right.jump
+    return left and right
 
 
 def _branches(left: Path | None, right: Path | None) -> tuple[set[Cause], set[Cause]]:
     """Returns what each path has awaited since the two parted."""
     of_left, of_right = set(), set()
     while left is not right:
-        if left and left.length >= (right.length if right else 0):
+        if left and left.length >= _length(right):
             of_left.add(left.last)
             left = left.rest
         elif right:
@@ -45,6 +68,8 @@ class Round:
 
     #: This path has led to the code that is running.
     path: Path | None = None
+    #: This is false while the result is being handed over.
+    has_begun = False
     _previous: Path | None = None
     _inversion: tuple[Cause, Cause] | None = None
     _has_wait = False
@@ -53,6 +78,7 @@ class Round:
     def __init__(self) -> None:
         #: Each scheduled callback has its path, and whether the program has written it.
         self.scheduled: dict[asyncio.Handle, tuple[Path, bool]] = {}
+        self.of_tasks: dict[object, Path] = {}
 
     @property
     def inversion(self) -> tuple[Cause, Cause] | None:
@@ -60,16 +86,32 @@ class Round:
         return self._inversion if self._has_wait else None
 
     def latest_since(self, start: Path | None) -> Cause | None:
-        return max(_branches(start, self.path)[1], default=None)
+        path, common, causes = self.path, _length(_fork(start, self.path)), []
+        while path and path.length > common:
+            may_jump = _length(path.jump) >= common
+            causes.append(path.latest if may_jump else path.last)
+            path = path.jump if may_jump else path.rest
+        return max(causes, default=None)
+
+    def resumed(self, task: object) -> Path | None:
+        """A task keeps its own path if code from an earlier point of that path wakes it."""
+        own = self.of_tasks.get(task)
+        return own if own and _fork(own, self.path) is self.path else self.path
 
     def enter(self, handle: asyncio.Handle) -> None:
         self.path, is_program = self.scheduled.pop(handle, (None, False))
+        self.has_begun = True
         if is_program:
             self.note_program()
 
     def note_program(self) -> None:
         """Call it before code runs that the program has written."""
         if not (path := self.path) or path is self._previous or self.inversion:
+            return
+        if (fork := _fork(self._previous, path)) is self._previous:
+            self._previous = path
+            return
+        if fork is path:
             return
         if self._comparisons > _COMPARISONS_MAX and self._previous:
             if len(both := {path.last, self._previous.last}) == 2:

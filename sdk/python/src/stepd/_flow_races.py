@@ -15,6 +15,7 @@ from ._flow_order import Cause, Path, Round
 
 _T = TypeVar("_T")
 _AS_COMPLETED = {"as_completed.<locals>._on_completion", "_AsCompletedIterator._handle_completion"}
+_TASKS = vars(asyncio.tasks)
 _LIBRARIES = {"asyncio.tasks", "asyncio.taskgroups", __name__, f"{__package__}._flow_loop"}
 
 
@@ -22,13 +23,15 @@ class Traced(asyncio.Future[_T]):
     """A future that passes its cause to a task or callback that takes its result."""
 
     _cause: Cause | None = None
+    _is_operation = False
+    _exception: Any
     _loop: Any
 
     def __await__(self) -> Generator[Any, None, _T]:
         if (cause := self._cause) and _is_done(self):
             _pass_on([cause], task := asyncio.current_task(self._loop))
             if races := self._loop.races:
-                races.round.path = Path(races.round.path, cause)
+                races.round.path = races.round.of_tasks[task] = Path(races.round.path, cause)
                 if _runs_program(task):
                     races.round.note_program()
         return asyncio.Future.__await__(self)
@@ -39,15 +42,20 @@ class Traced(asyncio.Future[_T]):
         asyncio.Future.add_done_callback(self, fn, **options)
 
     def cancelled(self) -> bool:
-        """`gather` asks each child before it ends, also if it needs no callback for that."""
-        frame = sys._getframe(1)
-        if frame.f_code.co_name == "_done_callback" and frame.f_globals is vars(asyncio.tasks):
-            _trace_gather(frame.f_locals.get("outer"), self._cause)
+        """`gather` asks each child this, whereas it calls `result` only after a success."""
+        if self._loop.races or self._exception is not None:
+            if gather := _traced_gather(sys._getframe(1)):
+                _pass_on([self._cause] if self._cause else [], gather)
         return asyncio.Future.cancelled(self)
 
     def result(self) -> _T:
-        if self._cause:
-            _pass_on([self._cause], asyncio.current_task(self._loop))
+        if self._cause and (frame := sys._getframe(1)) is not (loop := self._loop).gathering:
+            if task := asyncio.current_task(loop):
+                _pass_on([self._cause], task)
+            if frame.f_globals is _TASKS and (gather := _traced_gather(frame)):
+                loop.gathering = frame
+                causes = [getattr(each, "_cause", None) for each in gather._children]
+                gather._cause = max(filter(None, causes))
         return asyncio.Future.result(self)
 
 
@@ -56,12 +64,16 @@ def _traced_type(base: type) -> type:
     return type(base.__name__, (base, Traced), {})
 
 
-def _trace_gather(gather: Any, cause: Cause | None) -> None:
-    """A `gather` has the latest cause of its children."""
-    if cause and asyncio.isfuture(gather) and not _is_done(gather):
-        if not isinstance(gather, Traced):
-            gather.__class__ = _traced_type(gather.__class__)
-        _pass_on([cause], gather)
+def _traced_gather(frame: FrameType) -> Any:
+    """Returns the pending `gather` whose callback runs in this frame, if there is one."""
+    if frame.f_code.co_name != "_done_callback" or frame.f_globals is not _TASKS:
+        return None
+    gather: Any = frame.f_locals.get("outer")
+    if not hasattr(gather, "_children") or asyncio.Future.done(gather):
+        return None
+    if not isinstance(gather, Traced):
+        gather.__class__ = _traced_type(gather.__class__)
+    return gather
 
 
 def _runs_program(task: Any) -> bool:
@@ -97,9 +109,10 @@ class Races:
         self.taken: Cause | None = None
 
     def note_future(self, waiter: asyncio.Future[Any], maker: FrameType) -> None:
-        if (maker.f_code.co_name == "_wait" and maker.f_globals is vars(asyncio.tasks)
-                and maker.f_locals.get("return_when") == asyncio.FIRST_COMPLETED):
+        if maker.f_code.co_name == "_wait" and maker.f_globals is _TASKS:
             futures, task = maker.f_locals.get("fs", ()), asyncio.current_task()
+            if maker.f_locals.get("return_when") != asyncio.FIRST_COMPLETED:
+                return setattr(waiter, "_children", futures)
 
             def note_return(_: object) -> None:
                 if not waiter.cancelled():
@@ -110,11 +123,16 @@ class Races:
 
     def note_callback(self, handle: asyncio.Handle, callback: Any,
                       arguments: tuple[Any, ...]) -> None:
-        path, taken, self.taken = self.round.path, self.taken, None
-        future = arguments[0] if arguments and isinstance(arguments[0], Traced) else None
-        if path and future and hasattr(future, "_children"):
-            taken = future._cause  # The child that ends a `gather` need not be its latest.
         task = getattr(callback, "__self__", None)
+        path = self.round.resumed(task) if isinstance(task, asyncio.Task) else self.round.path
+        taken, self.taken = self.taken, None
+        future = arguments[0] if arguments and isinstance(arguments[0], Traced) else None
+        if future and future._is_operation and self.round.has_begun:
+            taken = future._cause
+        elif future and hasattr(future, "_children"):
+            # The child that ends a `gather` or `wait` need not be its latest.
+            taken = future._cause = future._cause or max(_causes(future._children), default=None)
+            taken = taken if path or taken is not future._loop.cause else None
         if path := Path(path, taken) if taken else path:
             module = getattr(getattr(callback, "func", callback), "__module__", None)
             self.round.scheduled[handle] = path, (

@@ -427,7 +427,8 @@ class Replay:
                 isinstance(output, dict) and bool(output.get("timed_out")))
         if not operation._is_discarded:
             may_wait = step in WAITS or not step or hasattr(operation._load, "job")
-            operation._cause = Cause(operation._place, operation.name, may_wait)
+            # This is faster than the constructor of a named tuple.
+            operation._cause = tuple.__new__(Cause, (operation._place, operation.name, may_wait))
             if may_wait:
                 self.loop.races = self.loop.races or Races(self.warn_unless_replaying)
         self.loop.cause = operation._lost_to if operation._is_discarded else operation._cause
