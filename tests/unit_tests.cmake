@@ -3,9 +3,10 @@ find_package(Catch2 2.13 REQUIRED)
 include(Catch)
 
 # Test code compiles faster without optimisation and the undefined-behaviour sanitizer. The
-# libraries that it links keep both.
+# libraries that it links keep both. In an optimised build, g++ would refuse the PCH at -O0.
 add_library(stepd_test_options_light INTERFACE)
-target_compile_options(stepd_test_options_light INTERFACE -O0 -fno-sanitize=undefined)
+target_compile_options(stepd_test_options_light INTERFACE
+  $<$<CONFIG:Debug>:-O0> -fno-sanitize=undefined)
 
 stepd_add_pch(plain_test <catch2/catch.hpp> LIBRARIES Catch2::Catch2)
 stepd_add_pch(engine_test <catch2/catch.hpp> ${stepd_engine_headers} LIBRARIES Catch2::Catch2)
