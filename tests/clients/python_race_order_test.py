@@ -42,6 +42,9 @@ PAUSE = "await pause(); "
 TWICE = "await gather(early, late); await race(early, late); await work(); await race(early, late)"
 WARNING = "wait.event#1 ended before wait.sleep#1"
 WARNS = [
+    PAUSE + "late.done() or await early",
+    *(f"a, b = {each}(early), {each}(late); {PAUSE}b.done() or a.done()"
+      for each in ("task", "create_task", "shield", "gather")),
     TWICE, PAUSE + "await race(early, late, pause())",
     *(f"both = {each}(early), {each}(late); {PAUSE}await race(*both)"
       for each in ("task", "create_task", "shield", "gather")),
@@ -59,6 +62,11 @@ WARNS = [
     PAUSE + "await gather(task(wait([late, task(sleep(0))])), task(*map(sleep, [0] * 9), early))",
 ]
 SILENT = [
+    "await race(early, late); late.done() or early.done()",
+    *(f"await {each}; {PAUSE}late.done()" for each in (
+        "early", "task(early)", "create_task(early)", "gather(early, work())", "shield(early)",
+        "gather(task(early), task(work()))", "flow.first(early, pause())", "race(early)")),
+    PAUSE + "early.done() and late.done()",
     "ended = [pause() for _ in range(700)]; await gather(*ended); "
     "await gather(*[(await each, task())[1] for each in ended])",
     "await race(early, late)", "[await each for each in as_completed([late, early])]",
@@ -68,7 +76,7 @@ SILENT = [
         "await race(late, pause())", "await race(early, task(early))",
         "await task(late); await task(early)", "await gather(task(early), task(late))",
         "await gather(create_task(late), create_task(early))", "await late; await early",
-        "await race(task(), late)", "await gather(task(late, early), task(late, early))",
+        "await gather(task(late, early), task(late, early))",
         f"a, b = work(), work(); {PAUSE}await late; await gather(task(b), task(a))",
         f"both = task(early, work()), task(late, work()); {PAUSE}await race(*both)")),
 ]
@@ -85,6 +93,17 @@ def _(_daemon):
              for code, log in zip(WARNS + SILENT, kit_logs(*WARNS, *SILENT), strict=True)
              if not log.count(WARNING) == log.count("ended before") == (code in WARNS)]
     require(not wrong, wrong)
+
+
+@case("H6: the kit warns of a race with a Future or an Event that the function has already set", ())
+def _(_daemon):
+    racers = ["it = Future(); early.add_done_callback(it.set_result); " + PAUSE,
+              "flag = Event(); early.add_done_callback(lambda _: flag.set()); "
+              f"{PAUSE}it = task(flag.wait()); "]
+    endings = ["await race(it, late)", "[await each for each in as_completed([late, it])]",
+               "await race(it, pause())"]
+    logs = kit_logs(*(racer + ending for racer in racers for ending in endings))
+    require([log.count("cannot tell which") for log in logs] == 2 * [1, 1, 0], logs)
 
 
 @case("H6: flow.first warns of a wait that an earlier flow.first has discarded", ())

@@ -128,6 +128,11 @@ def races(language):
             yield start + "a = early; b = late; await pause; " + ending(language, race)
         yield (WAITS + "await pause; b = task(pause, late); a = task(pause, early); "
                + ending(language, race))
+    if language == "node":
+        for middle in ("b = task(0, late); await late; a = task(early); ",
+                       "await pause; a = gather(early, 1); b = late; "):
+            yield (WAITS + middle + "return new Promise((end) => "
+                   "[b, a].map((each) => each.then(() => end(each == a))))")
 
 
 def in_kit(language, programs):

@@ -8,6 +8,7 @@
  * @property {Arrival} last
  * @property {Path | undefined} rest
  * @property {number} length
+ * @property {boolean} hasWait
  * @property {Path | undefined} jump This skew-binary jump pointer makes searches logarithmic.
  * @property {Arrival | undefined} peak The latest operation that `jump` skips.
  */
@@ -25,9 +26,10 @@ function lengthOf(path) {
 function extended(rest, last) {
   if (!last) return rest;
   const [length, far] = [lengthOf(rest) + 1, rest?.jump];
+  const hasWait = last.mayWait || Boolean(rest?.hasWait);
   return rest && far && rest.length - far.length === far.length - lengthOf(far.jump)
-    ? { last, rest, length, jump: far.jump, peak: latest([last, rest.peak, far.peak]) }
-    : { last, rest, length, jump: rest, peak: last };
+    ? { last, rest, length, hasWait, jump: far.jump, peak: latest([last, rest.peak, far.peak]) }
+    : { last, rest, length, hasWait, jump: rest, peak: last };
 }
 
 /**
@@ -103,9 +105,7 @@ class Round {
     const { path } = this;
     if (!path || path === this.#previous || this.inversion) return;
     if (this.#budget < 0 && this.#previous) {
-      const [one, other] = [path.last, this.#previous.last];
-      if (one !== other) this.#inversion ??= one.order < other.order ? [one, other] : [other, one];
-      this.#hasWait ||= one.mayWait;
+      this.#hasWait ||= path.hasWait || this.#previous.hasWait;
       return;
     }
     const fork = forkOf(this.#previous, path);
@@ -114,6 +114,10 @@ class Round {
     const [before, now] = [awaitedSince(fork, this.#previous), awaitedSince(fork, path)];
     const comparisons = lengthOf(this.#previous) + path.length - 2 * lengthOf(fork);
     this.#budget += COMPARISONS_PER_HANDLER - comparisons;
+    if (this.#budget < 0) {
+      const all = [...before, ...now].sort((one, other) => one.order - other.order);
+      this.#inversion ??= [all[0], all[all.length - 1]];
+    }
     const [first, own] = [latest(before, now), latest(now, before)];
     if (own || !first) this.#previous = path;
     if (!first) return;

@@ -54,6 +54,8 @@ class _PlainFuture(Future[Any]):
             self._cause = self._loop.cause
         elif races := self._loop.races:
             self._cause = races.round.latest_since(self.made_on)
+        if self._cause:
+            self._loop.untaken.add(self._cause)
 
 
 class Task(Traced[Any], asyncio.Task[Any]):
@@ -127,6 +129,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self.cause: Cause | None = None
         #: The `gather` in this frame already has the latest cause of its children.
         self.gathering: FrameType | None = None
+        #: These have ended a future whose result nothing has taken.
+        self.untaken: set[Cause] = set()
         self.runs = 0
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Future[Any], None] = {}
@@ -227,6 +231,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         del self._tasks[task]
         if task.first_run != self.runs:  # It was blocked until the current result.
             task._cause = self.cause
+        if task._cause and not asyncio.Future.cancelled(task):
+            self.untaken.add(task._cause)
         if task.unretrieved_error():
             self.failed_tasks.append(task)
 

@@ -25,6 +25,7 @@ class Path:
     def __init__(self, rest: "Path | None", last: Cause) -> None:
         self.rest, self.last = rest, last
         self.length: int = rest.length + 1 if rest else 1
+        self.has_wait: bool = last.may_wait or bool(rest and rest.has_wait)
         #: A skew-binary jump pointer, and the latest of the entries that it skips.
         self.jump: Path | None = rest
         self.latest: Cause = last
@@ -114,12 +115,12 @@ class Round:
         if fork is path:
             return
         if self._comparisons > _COMPARISONS_MAX and self._previous:
-            if len(both := {path.last, self._previous.last}) == 2:
-                self._inversion = self._inversion or (min(both), max(both))
-            self._has_wait |= path.last.may_wait
+            self._has_wait |= path.has_wait or self._previous.has_wait
             return
         before, now = _branches(self._previous, path)
         self._comparisons += len(before) + len(now)
+        if self._comparisons > _COMPARISONS_MAX:
+            self._inversion = self._inversion or (min(before | now), max(before | now))
         first, second = max(before - now, default=None), max(now - before, default=None)
         if second or not first:
             self._previous = path

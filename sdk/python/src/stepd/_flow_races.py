@@ -6,15 +6,18 @@ It only observes, because recorded histories depend on the order that asyncio ha
 import asyncio
 import functools
 import inspect
+import operator
 import sys
 from collections.abc import Callable, Generator, Iterable
 from types import FrameType
 from typing import Any, TypeVar
 
 from ._flow_order import Cause, Path, Round
+from ._flow_reading import is_library
 
 _T = TypeVar("_T")
 _AS_COMPLETED = {"as_completed.<locals>._on_completion", "_AsCompletedIterator._handle_completion"}
+_MAY_WAIT = operator.attrgetter("may_wait")
 _TASKS = vars(asyncio.tasks)
 _LIBRARIES = {"asyncio.tasks", "asyncio.taskgroups", __name__, f"{__package__}._flow_loop"}
 
@@ -23,12 +26,15 @@ class Traced(asyncio.Future[_T]):
     """A future that passes its cause to a task or callback that takes its result."""
 
     _cause: Cause | None = None
+    #: The caller of `done` and `result` is so many frames up, because `Watched` adds one.
+    _depth = 1
     _is_operation = False
     _exception: Any
     _loop: Any
 
     def __await__(self) -> Generator[Any, None, _T]:
         if (cause := self._cause) and _is_done(self):
+            self._loop.untaken.discard(cause)
             _pass_on([cause], task := asyncio.current_task(self._loop))
             if races := self._loop.races:
                 races.round.path = races.round.of_tasks[task] = Path(races.round.path, cause)
@@ -48,14 +54,25 @@ class Traced(asyncio.Future[_T]):
                 _pass_on([self._cause] if self._cause else [], gather)
         return asyncio.Future.cancelled(self)
 
+    def done(self) -> bool:
+        if (is_done := asyncio.Future.done(self)) and self._cause and self._loop.races:
+            if not is_library(sys._getframe(self._depth)):
+                self._loop.races.note_poll(self._cause, self._loop.untaken)
+        return is_done
+
     def result(self) -> _T:
-        if self._cause and (frame := sys._getframe(1)) is not (loop := self._loop).gathering:
+        frame = sys._getframe(self._depth)
+        if self._cause and frame is not (loop := self._loop).gathering:
+            loop.untaken.discard(self._cause)
             if task := asyncio.current_task(loop):
                 _pass_on([self._cause], task)
             if frame.f_globals is _TASKS and (gather := _traced_gather(frame)):
                 loop.gathering = frame
                 causes = [getattr(each, "_cause", None) for each in gather._children]
                 gather._cause = max(filter(None, causes))
+                if loop.untaken:
+                    loop.untaken.difference_update(causes)
+                loop.untaken.add(gather._cause)
         return asyncio.Future.result(self)
 
 
@@ -104,6 +121,9 @@ class Races:
         #: These calls of `asyncio.wait` have returned; each has its futures and the done ones.
         self._returned: list[tuple[Iterable[Any], list[Any]]] = []
         self._reported: set[tuple[Cause, Cause]] = set()
+        #: In this round, each queue of `as_completed` has got these futures.
+        self._completed: dict[object, list[Any]] = {}
+        self._has_reported_poll = self._has_reported_state = False
         self.round = Round()
         #: The next callback gets a future that this cause had already ended.
         self.taken: Cause | None = None
@@ -146,8 +166,18 @@ class Races:
         else:
             cells = dict(zip(callback.__code__.co_freevars, callback.__closure__ or ()))
             queue = getattr(cells.get("done"), "cell_contents", None)
+        self._completed.setdefault(queue, []).extend(arguments)
         if type(queue) is asyncio.Queue and "_put" not in vars(queue):
             _watch_order(queue, self._report)
+
+    def note_poll(self, cause: Cause, untaken: set[Cause]) -> None:
+        """The program has found a future done, and has not yet looked at those of `untaken`."""
+        untaken.discard(cause)
+        if self._has_reported_poll:
+            return
+        earliest = min(untaken if cause.may_wait else filter(_MAY_WAIT, untaken), default=cause)
+        self._has_reported_poll = earliest < cause
+        self._report("a check of done()", earliest, cause)
 
     def end_round(self) -> None:
         """Call it when all tasks are blocked, so that each has passed its wait's result on."""
@@ -155,10 +185,24 @@ class Races:
             causes, ended = _causes(done), _causes(futures)
             if causes and any(each.may_wait for each in ended):
                 self._report("asyncio.wait", min(ended), max(causes))
+            self._check_state("asyncio.wait", futures)
+        for futures in self._completed.values():
+            self._check_state("asyncio.as_completed", futures)
         self._returned.clear()
+        self._completed.clear()
         if inversion := self.round.inversion:
             self._report("concurrent code", *inversion)
         self.round = Round()
+
+    def _check_state(self, race: str, futures: Iterable[Any]) -> None:
+        """A future has no cause if the program's own state has ended it, such as an Event."""
+        causes = [getattr(each, "_cause", None) for each in futures
+                  if _is_done(each) and not asyncio.Future.cancelled(each)]
+        racers = sum(not each or each.may_wait for each in causes)
+        if None in causes and racers > 1 and not self._has_reported_state:
+            self._has_reported_state = True
+            self._warn(f"{race} cannot tell which of its futures ended earlier, so a later one may "
+                       "win if they race: use flow.first, which returns the earliest")
 
     def _report(self, race: str, earlier: Cause, later: Cause) -> None:
         if earlier < later and (earlier, later) not in self._reported:

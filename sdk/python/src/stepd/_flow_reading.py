@@ -55,6 +55,7 @@ class Reading:
 class Watched(asyncio.Future[Any]):
     """A future whose result is or contains an event."""
 
+    _depth = 2
     _reading: Reading
 
     def __await__(self) -> Generator[Any, None, Any]:
@@ -70,7 +71,7 @@ class Watched(asyncio.Future[Any]):
     def cancel(self, msg: Any = None) -> bool:
         """Its result tells whether the event has come, so a caller that uses that has read it."""
         frame = sys._getframe(1)
-        if super().done() and not _is_library(frame) and not self._reading.is_read():
+        if super().done() and not is_library(frame) and not self._reading.is_read():
             self._reading.is_given_up = True
             if not _drops_result(frame):
                 self._note_use("result")
@@ -93,7 +94,7 @@ class Watched(asyncio.Future[Any]):
 
     def _note_use(self, method: str, listener: object = None) -> None:
         frame = sys._getframe(2)
-        caller = frame.f_code.co_qualname if _is_library(frame) else ""
+        caller = frame.f_code.co_qualname if is_library(frame) else ""
         if caller in _IGNORED_CALLERS[method]:
             return
         if self._reading.on_result and method in ("result", "__await__"):
@@ -108,7 +109,7 @@ class Watched(asyncio.Future[Any]):
             self._reading.is_used = True
 
 
-def _is_library(frame: FrameType) -> bool:
+def is_library(frame: FrameType) -> bool:
     return frame.f_globals.get("__package__") in ("asyncio", __package__)
 
 

@@ -33,6 +33,7 @@ _NAME_BYTES_MAX = 220
 _PATCHES_MAX = 100
 _PATCH_BYTES_MAX = 200
 _FAILURES = {"failed": StepFailed, "in_doubt": StepInDoubt}
+_is_done = asyncio.Future.done  # This is faster than the method of a traced future.
 
 
 class Replay:
@@ -103,12 +104,12 @@ class Replay:
         if turn["operations"]:
             checksum, deferred = self.additions.checksum, len(self.additions.defers)
         for result in turn["results"]:
-            if not self._main.done():
+            if not _is_done(self._main):
                 self.loop.run(self._hand_over, result)
         if self.loop.failed_tasks:
             self._report_failed_tasks()
         unread = self._waits_for_events.keep_unread()
-        answer = self._last_answer(self._main) if self._main.done() else self._suspension()
+        answer = self._last_answer(self._main) if _is_done(self._main) else self._suspension()
         fields = answer.setdefault("workflow", {})
         if "unread" in self._features:
             fields["unread"] = unread
@@ -246,6 +247,8 @@ class Replay:
         return f"{target}#{self._counts.get(target, 0) + 1}"
 
     def discard(self, operation: Operation[Any]) -> None:
+        if operation._cause:
+            self.loop.untaken.discard(operation._cause)
         if self._is_closed or operation._is_discarded or operation._ending in _FAILURES:
             return
         if isinstance(operation, EventWait) and operation._ending:
@@ -368,7 +371,7 @@ class Replay:
 
     def _require_unfinished(self, name: str) -> None:
         assert self._main
-        if self._main.done():
+        if _is_done(self._main):
             outcome = self._last_answer(self._main)
             self._changed("returns" if outcome["outcome"] == "succeeded"
                           else f"fails with {outcome['code']}", f"gone on with {name}")
@@ -429,6 +432,7 @@ class Replay:
             may_wait = step in WAITS or not step or hasattr(operation._load, "job")
             # This is faster than the constructor of a named tuple.
             operation._cause = tuple.__new__(Cause, (operation._place, operation.name, may_wait))
+            self.loop.untaken.add(operation._cause)
             if may_wait:
                 self.loop.races = self.loop.races or Races(self.warn_unless_replaying)
         self.loop.cause = operation._lost_to if operation._is_discarded else operation._cause
