@@ -22,7 +22,7 @@ async def relay(*futures):
         await each
 @worker.workflow("python.use")
 async def use(flow: stepd.Flow, code: str) -> None:
-    names = vars(asyncio) | {"__package__": None, "flow": flow,
+    names = vars(asyncio) | {"__package__": None, "flow": flow, "relay": relay,
         "late": flow.sleep("2ms"), "early": flow.event("key"), "work": lambda: flow.run(work),
         "pause": lambda: flow.sleep("5ms"), "task": lambda *each: asyncio.create_task(relay(*each)),
         "race": lambda *each: asyncio.wait(each, return_when=asyncio.FIRST_COMPLETED)}
@@ -41,7 +41,9 @@ for code in sys.argv[1:]:
 PAUSE = "await pause(); "
 TWICE = "await gather(early, late); await race(early, late); await work(); await race(early, late)"
 WARNING = "wait.event#1 ended before wait.sleep#1"
+GROUP = "async with TaskGroup() as group: it = group.create_task(relay(early)); await work()"
 WARNS = [
+    f"{GROUP}; {PAUSE}late.done() or it.done()",
     PAUSE + "late.done() or await early",
     *(f"a, b = {each}(early), {each}(late); {PAUSE}b.done() or a.done()"
       for each in ("task", "create_task", "shield", "gather")),
@@ -66,9 +68,11 @@ SILENT = [
     *(f"await {each}; {PAUSE}late.done()" for each in (
         "early", "task(early)", "create_task(early)", "gather(early, work())", "shield(early)",
         "gather(task(early), task(work()))", "flow.first(early, pause())", "race(early)")),
+    "await wait([early, work(), task(work())]); " + PAUSE + "late.done()",
+    f"{GROUP}\n {PAUSE}late.done()",
     PAUSE + "early.done() and late.done()",
-    "ended = [pause() for _ in range(700)]; await gather(*ended); "
-    "await gather(*[(await each, task())[1] for each in ended])",
+    "ended = [pause() for _ in range(80)]; await gather(*ended); "
+    "await gather(*[(await each, task())[1] for each in ended * 35])",
     "await race(early, late)", "[await each for each in as_completed([late, early])]",
     *(PAUSE + each for each in (
         "await gather(late, early)", "await wait([late, early])", "await flow.first(late, early)",

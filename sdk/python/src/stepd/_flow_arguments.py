@@ -2,6 +2,7 @@
 
 import copy
 import datetime
+import functools
 import hashlib
 import json
 import math
@@ -28,10 +29,13 @@ def canonical(data: Any) -> bytes:
     return _CANONICAL.encode(data).encode()
 
 
+_canonical_target = functools.lru_cache(maxsize=1024)(canonical)
+
+
 def digest_of(target: str, args: bytes | None, secrets: Mapping[str, str] | None) -> str:
     """`args` is their canonical JSON, or None for an operation with an id."""
-    content = canonical(target) if args is None else b",".join(
-        (canonical(target), args, canonical(secrets) if secrets else b"{}"))
+    content = _canonical_target(target) if args is None else b",".join(
+        (_canonical_target(target), args, canonical(secrets) if secrets else b"{}"))
     return hashlib.sha256(b"[%b]" % content).hexdigest()[:16]
 
 

@@ -2,17 +2,18 @@
 
 import asyncio
 import contextvars
+import functools
 import itertools
 import logging
 import sys
 from collections import deque
-from collections.abc import Callable
-from types import FrameType
+from collections.abc import Callable, Iterable
+from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from ._flow_errors import OperationError, WorkflowBug
-from ._flow_order import Cause, Path
-from ._flow_races import Races, Traced
+from ._flow_order import Cause, Path, Untaken
+from ._flow_races import Races, Traced, awaited_together
 from ._flow_reading import Watched
 
 _T = TypeVar("_T")
@@ -28,7 +29,7 @@ class Future(Traced[_T]):
 
     def __init__(self, loop: "FlowLoop") -> None:
         self._hash = next(loop.hashes)
-        super().__init__(loop=loop)
+        asyncio.Future.__init__(self, loop=loop)
 
     def __hash__(self) -> int:
         return self._hash
@@ -39,6 +40,8 @@ class _PlainFuture(Future[Any]):
 
     first_run = 0
     made_on: Path | None = None
+    #: Its end counts as taking the results of these futures.
+    takes: Iterable[Any] = ()
     _loop: "FlowLoop"
 
     def set_result(self, result: Any, /) -> None:
@@ -54,6 +57,9 @@ class _PlainFuture(Future[Any]):
             self._cause = self._loop.cause
         elif races := self._loop.races:
             self._cause = races.round.latest_since(self.made_on)
+        for each in self.takes:
+            if cause := getattr(each, "_cause", None):
+                self._loop.untaken.causes.discard(cause)
         if self._cause:
             self._loop.untaken.add(self._cause)
 
@@ -62,6 +68,7 @@ class Task(Traced[Any], asyncio.Task[Any]):
     #: It names the task by its ancestors, whatever the order of results. The main task has 0.
     lineage = 0
     children = 0
+    group: asyncio.TaskGroup | None = None
 
     def __init__(self, coroutine: Any, loop: "FlowLoop", **options: Any) -> None:
         self._hash = next(loop.hashes)
@@ -104,6 +111,11 @@ def _asyncio_callers() -> list[str]:
     return names
 
 
+@functools.cache
+def _is_as_completed(name: str) -> bool:
+    return "ascompleted" in name.replace("_", "").lower()
+
+
 if TYPE_CHECKING:  # The refused methods are added below, where a type checker does not see them.
     _Loop = Any
 else:
@@ -129,8 +141,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self.cause: Cause | None = None
         #: The `gather` in this frame already has the latest cause of its children.
         self.gathering: FrameType | None = None
-        #: These have ended a future whose result nothing has taken.
-        self.untaken: set[Cause] = set()
+        self.untaken = Untaken()
         self.runs = 0
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Future[Any], None] = {}
@@ -152,14 +163,14 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self.runs += 1
         try:
             action(*arguments)
-            for _ in range(_CALLBACKS_MAX):
+            for _ in itertools.repeat(None, _CALLBACKS_MAX):
                 if self.bug:
                     raise self.bug
                 if not self._ready:
                     if self.races:
                         self.races.end_round()
                     return
-                if not (handle := self._ready.popleft()).cancelled():
+                if not (handle := self._ready.popleft())._cancelled:
                     if self.races:
                         self.races.round.enter(handle)
                     handle._run()
@@ -198,22 +209,25 @@ class FlowLoop(_Loop):  # type: ignore[misc]
 
     def create_future(self) -> asyncio.Future[Any]:
         future = _PlainFuture(self)
-        future.first_run = self.runs
+        future.first_run, future.takes = self.runs, awaited_together(sys._getframe(1))
         if self.races:
             future.made_on = self.races.round.path
             self.races.note_future(future, sys._getframe(1))
         return future
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
-        if any("ascompleted" in name.replace("_", "").lower() for name in _asyncio_callers()):
+        if any(map(_is_as_completed, callers := _asyncio_callers())):
             coro.close()
             self.fail(WorkflowBug("asyncio.as_completed starts coroutines in a random order: pass "
                                   "it operations, or tasks from asyncio.create_task"))
+        is_future = not isinstance(coro, CoroutineType) and asyncio.isfuture(coro)
         if isinstance(coro, Watched):
             task: Task = _EventTask(coro, self, **options)
         else:
-            task = Task(_result_of(coro) if asyncio.isfuture(coro) else coro, self, **options)
-        if asyncio.isfuture(coro):  # The task may be cancelled before it awaits the operation.
+            task = Task(_result_of(coro) if is_future else coro, self, **options)
+        if "TaskGroup.create_task" in callers:
+            task.group = sys._getframe(1).f_locals.get("self")
+        if is_future:  # The task may be cancelled before it awaits the operation.
             task.add_done_callback(lambda _: coro.cancel())
         if isinstance(parent := asyncio.current_task(self), Task):
             parent.children += 1
@@ -233,6 +247,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             task._cause = self.cause
         if task._cause and not asyncio.Future.cancelled(task):
             self.untaken.add(task._cause)
+            if task.group or self.untaken.groups:
+                self.untaken.groups[task._cause] = task.group
         if task.unretrieved_error():
             self.failed_tasks.append(task)
 
@@ -244,8 +260,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
                 error, (OperationError, WorkflowBug)):
             _log.error("nothing awaited a failed future of a workflow function", exc_info=error)
 
-    def get_debug(self) -> bool:
-        return False
+    #: It returns False faster than a method, and asyncio calls it for each future and callback.
+    get_debug = bool
 
     def is_running(self) -> bool:
         return self._is_running

@@ -50,7 +50,7 @@ class Operation(_Awaited[_T]):
     def __init__(self, replay: "Replay", request: Json,
                  load: Callable[[Any], _T] | Step[Any, Any]) -> None:
         """`load` converts the output, or is the step that has its type."""
-        super().__init__(replay.loop)
+        Future.__init__(self, replay.loop)
         #: Such as "shop.charge#1", or the `id` option.
         self.name: str = request["name"]
         self._replay = replay

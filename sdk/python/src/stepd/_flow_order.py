@@ -4,7 +4,9 @@ Any race that a program writes by hand consists of those, however it picks its w
 """
 
 import asyncio
-from typing import NamedTuple
+import heapq
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 #: Once a round has compared this many entries, it counts as out of order.
 _COMPARISONS_MAX = 200_000
@@ -17,6 +19,40 @@ class Cause(NamedTuple):
     name: str
     #: This is true for an event wait, a timer and a sub-workflow.
     may_wait: bool
+
+
+class Untaken:
+    """The causes that have ended a future whose result nothing has taken."""
+
+    #: From the first poll on, steps and waits each have a heap, which may hold taken causes too.
+    _heaps: tuple[list[Cause], ...] = ()
+
+    def __init__(self) -> None:
+        self.causes: set[Cause] = set()
+        self.add: Callable[[Cause], None] = self.causes.add
+        #: These have ended a task of a TaskGroup, whose exit counts as taking them.
+        self.groups: dict[Cause, Any] = {}
+
+    def earliest_rival(self, cause: Cause) -> Cause:
+        """Returns `cause` itself if no rival is earlier. Two steps are not rivals."""
+        if not self._heaps:
+            self._heaps, self.add = ([], []), self._push
+            for each in list(self.causes):
+                self._push(each)
+        for heap in self._heaps:
+            while heap and self._is_taken(heap[0]):
+                heapq.heappop(heap)
+        steps, waits = self._heaps
+        return min([cause, *waits[:1], *(steps[:1] if cause.may_wait else ())])
+
+    def _push(self, cause: Cause) -> None:
+        self.causes.add(cause)
+        heapq.heappush(self._heaps[cause.may_wait], cause)
+
+    def _is_taken(self, cause: Cause) -> bool:
+        group = self.groups.get(cause)
+        return cause not in self.causes or (
+            getattr(group, "_exiting", False) and not getattr(group, "_tasks", True))
 
 
 class Path:

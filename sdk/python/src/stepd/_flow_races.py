@@ -6,18 +6,16 @@ It only observes, because recorded histories depend on the order that asyncio ha
 import asyncio
 import functools
 import inspect
-import operator
 import sys
 from collections.abc import Callable, Generator, Iterable
 from types import FrameType
 from typing import Any, TypeVar
 
-from ._flow_order import Cause, Path, Round
+from ._flow_order import Cause, Path, Round, Untaken
 from ._flow_reading import is_library
 
 _T = TypeVar("_T")
 _AS_COMPLETED = {"as_completed.<locals>._on_completion", "_AsCompletedIterator._handle_completion"}
-_MAY_WAIT = operator.attrgetter("may_wait")
 _TASKS = vars(asyncio.tasks)
 _LIBRARIES = {"asyncio.tasks", "asyncio.taskgroups", __name__, f"{__package__}._flow_loop"}
 
@@ -34,7 +32,7 @@ class Traced(asyncio.Future[_T]):
 
     def __await__(self) -> Generator[Any, None, _T]:
         if (cause := self._cause) and _is_done(self):
-            self._loop.untaken.discard(cause)
+            self._loop.untaken.causes.discard(cause)
             _pass_on([cause], task := asyncio.current_task(self._loop))
             if races := self._loop.races:
                 races.round.path = races.round.of_tasks[task] = Path(races.round.path, cause)
@@ -63,15 +61,14 @@ class Traced(asyncio.Future[_T]):
     def result(self) -> _T:
         frame = sys._getframe(self._depth)
         if self._cause and frame is not (loop := self._loop).gathering:
-            loop.untaken.discard(self._cause)
+            loop.untaken.causes.discard(self._cause)
             if task := asyncio.current_task(loop):
                 _pass_on([self._cause], task)
             if frame.f_globals is _TASKS and (gather := _traced_gather(frame)):
                 loop.gathering = frame
                 causes = [getattr(each, "_cause", None) for each in gather._children]
                 gather._cause = max(filter(None, causes))
-                if loop.untaken:
-                    loop.untaken.difference_update(causes)
+                loop.untaken.causes.difference_update(causes)
                 loop.untaken.add(gather._cause)
         return asyncio.Future.result(self)
 
@@ -91,6 +88,12 @@ def _traced_gather(frame: FrameType) -> Any:
     if not isinstance(gather, Traced):
         gather.__class__ = _traced_type(gather.__class__)
     return gather
+
+
+def awaited_together(frame: FrameType) -> Iterable[Any]:
+    """Returns the futures of the `asyncio.wait` in this frame, if that waits for all of them."""
+    names = frame.f_locals if frame.f_code.co_name == "_wait" and frame.f_globals is _TASKS else {}
+    return names.get("fs", ()) if names.get("return_when") == asyncio.ALL_COMPLETED else ()
 
 
 def _runs_program(task: Any) -> bool:
@@ -170,12 +173,12 @@ class Races:
         if type(queue) is asyncio.Queue and "_put" not in vars(queue):
             _watch_order(queue, self._report)
 
-    def note_poll(self, cause: Cause, untaken: set[Cause]) -> None:
+    def note_poll(self, cause: Cause, untaken: Untaken) -> None:
         """The program has found a future done, and has not yet looked at those of `untaken`."""
-        untaken.discard(cause)
+        untaken.causes.discard(cause)
         if self._has_reported_poll:
             return
-        earliest = min(untaken if cause.may_wait else filter(_MAY_WAIT, untaken), default=cause)
+        earliest = untaken.earliest_rival(cause)
         self._has_reported_poll = earliest < cause
         self._report("a check of done()", earliest, cause)
 

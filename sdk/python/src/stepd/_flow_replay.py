@@ -248,7 +248,7 @@ class Replay:
 
     def discard(self, operation: Operation[Any]) -> None:
         if operation._cause:
-            self.loop.untaken.discard(operation._cause)
+            self.loop.untaken.causes.discard(operation._cause)
         if self._is_closed or operation._is_discarded or operation._ending in _FAILURES:
             return
         if isinstance(operation, EventWait) and operation._ending:
