@@ -255,12 +255,14 @@ def _(daemon):
         wait_for_state(daemon, submit(daemon, ("wait.event", {"key": "verdict"})), "succeeded")
         with running(daemon, command):
             end(named, "refused")
-            require(end(rerun(named), "succeeded") == 2, language)
+            require(end(job := rerun(named), "succeeded") == 2, language)
+            require("lose a race" not in daemon.stepctl("job", "logs", job).stdout, language)
 
             send(daemon, "verdict", data=3)
             end(job := start(), "refused")
             end(job := rerun(job), "refused")
             require(3 in available(daemon), language)
+            require_in('can lose a race to "wait.sleep#', daemon.stepctl("job", "logs", job).stdout)
             require(end(rerun(job), "succeeded") == 3 and 3 not in available(daemon), language)
 
 

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -12,6 +13,25 @@
 
 /// A turn marks its operations for a later rerun, and a rerun's turns go on from such a mark (H12).
 namespace stepd::flow {
+namespace {
+
+/// A wait that starts again loses its place among the kept results (guarantee 3).
+std::optional<std::string> lost_place_warning(const KeptHistory& kept) {
+  const auto returned = std::ranges::find_if(kept.results, [](const std::string& result) {
+    return string_field(result, "state") == "returned";
+  });
+  if (kept.results.end() - returned < 2) return std::nullopt;
+  const auto name_of = [&](const std::string& result) {
+    const std::uint32_t number = operation_of(text::child(result, "operation"));
+    return text::in_quotes(operation_name(kept.operations.at(number).operation));
+  };
+  return "this rerun starts " + name_of(*returned) +
+         " again, because its unread event has returned, so it can lose a race to " +
+         name_of(*(returned + 1)) +
+         " or another operation that ended later; if they race, rerun from that wait";
+}
+
+}  // namespace
 
 engine::TurnMark FunctionTurn::mark() const {
   engine::TurnMark turn{.operations = recorded_.operations,
@@ -33,6 +53,7 @@ std::string FunctionTurn::take_kept_history() {
   recorded_.origins = std::move(kept.origins);
   recorded_.kept_results = kept.replayed;
   state_ = recorded_;
+  if (auto warning = lost_place_warning(kept)) warnings_.push_back(*std::move(warning));
   for (std::uint32_t number = 0; number < state_.operations; ++number) {
     const KeptOperation& each = kept.operations[number];
     if (each.restart.empty()) continue;
