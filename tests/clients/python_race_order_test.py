@@ -44,7 +44,10 @@ WARNING = "wait.event#1 ended before wait.sleep#1"
 GROUP = "async with TaskGroup() as group: it = group.create_task(relay(early)); await work()"
 WARNS = [
     f"{GROUP}; {PAUSE}late.done() or it.done()",
-    PAUSE + "late.done() or await early",
+    *(PAUSE + each for each in (
+        "late.done() or await early", "early.done() and late.done()", "late.result(); await early",
+        "late.cancel() or await early", "assert not early.cancel()",
+        "watchdog = task(early); await late; watchdog.cancel()")),
     *(f"a, b = {each}(early), {each}(late); {PAUSE}b.done() or a.done()"
       for each in ("task", "create_task", "shield", "gather")),
     TWICE, PAUSE + "await race(early, late, pause())",
@@ -70,18 +73,18 @@ SILENT = [
         "gather(task(early), task(work()))", "flow.first(early, pause())", "race(early)")),
     "await wait([early, work(), task(work())]); " + PAUSE + "late.done()",
     f"{GROUP}\n {PAUSE}late.done()",
-    PAUSE + "early.done() and late.done()",
+    PAUSE + "early.cancel(); late.cancel()",
     "ended = [pause() for _ in range(80)]; await gather(*ended); "
     "await gather(*[(await each, task())[1] for each in ended * 35])",
     "await race(early, late)", "[await each for each in as_completed([late, early])]",
     *(PAUSE + each for each in (
         "await gather(late, early)", "await wait([late, early])", "await flow.first(late, early)",
-        "it = late; [it := gather(it, sleep(0)) for _ in range(1100)]; await it",
-        "await race(late, pause())", "await race(early, task(early))",
+        "it = late; [it := gather(it, sleep(0)) for _ in range(1100)]; await it; await early",
+        "await race(late, pause()); await early", "await race(early, task(early))",
         "await task(late); await task(early)", "await gather(task(early), task(late))",
         "await gather(create_task(late), create_task(early))", "await late; await early",
         "await gather(task(late, early), task(late, early))",
-        f"a, b = work(), work(); {PAUSE}await late; await gather(task(b), task(a))",
+        f"a, b = work(), work(); {PAUSE}await early; await late; await gather(task(b), task(a))",
         f"both = task(early, work()), task(late, work()); {PAUSE}await race(*both)")),
 ]
 

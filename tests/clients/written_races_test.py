@@ -128,7 +128,9 @@ def races(language):
             yield start + "a = early; b = late; await pause; " + ending(language, race)
         yield (WAITS + "await pause; b = task(pause, late); a = task(pause, early); "
                + ending(language, race))
+    yield WAITS + "await pause; await late; return 0 == 1"
     if language == "node":
+        yield WAITS + "await pause; a = await Promise.race([late, true]); await early; return a"
         for middle in ("b = task(0, late); await late; a = task(early); ",
                        "await pause; a = gather(early, 1); b = late; "):
             yield (WAITS + middle + "return new Promise((end) => "
@@ -157,7 +159,8 @@ def _(_daemon):
 def _(_daemon):
     require_node_modules()
     for language in WORKERS:
-        programs = [f"{WAITS}await pause; {each}; return 1 == 1" for each in WITHOUT_RACE]
+        programs = [f"{WAITS}await pause; {each}; await early; return 1 == 1"
+                    for each in WITHOUT_RACE]
         programs += [WAITS + "a = early; b = late; " + ending(language, each) for each in RACES]
         wrong = [code for code, output, warns in in_kit(language, programs) if warns or not output]
         require(not wrong, (language, wrong))

@@ -33,8 +33,7 @@ function judgeRace(race, parts) {
   for (const { racer, handler } of losers) {
     racer.losses = (racer.losses ?? 0) + 1;
     const report = () => {
-      if (!racer.cause) return;
-      (racer.cause.losers ??= new Set()).add(racer);
+      if (racer.cause) (racer.cause.losers ??= new Set()).add(racer);
       onLoser?.(racer.cause);
     };
     if (racer.isSettled) report();

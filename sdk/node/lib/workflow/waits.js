@@ -3,7 +3,7 @@
 
 const { seesCombinators } = require("./combinators.js");
 const { isRead, whenRead } = require("./reading.js");
-const { beginRound } = require("./rejections.js");
+const { beginRound, traceOf } = require("./rejections.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
 /** @typedef {import("./rejections.js").Trace} Trace */
@@ -14,8 +14,10 @@ const { beginRound } = require("./rejections.js");
  * @property {number} order Where it stands among the function's results, from 1.
  * @property {boolean} hasWon A promise that it has settled has won a race.
  * @property {Set<Trace>} [losers] These have lost one.
- * @property {() => (loser: Arrival) => void} onWin
+ * @property {() => (loser: Arrival | undefined) => void} onWin
  */
+
+const USE_FIRST = "may win if they race: use flow.first, which returns the earliest";
 
 /** @param {Operation} wait */
 function isUnread({ over, promise }) {
@@ -31,6 +33,8 @@ class Waits {
   #latest;
   /** @type {[Operation, Arrival][]} The function has started no operation on these events. */
   #withoutReaction = [];
+  /** @type {[Trace, Arrival][]} These operations had no handler when they ended. */
+  #unattended = [];
   /** @type {import("./order.js").Round | undefined} */
   #round;
   #warnOnce;
@@ -47,10 +51,12 @@ class Waits {
   }
 
   /** @type {(operation: Operation, order: number) => void} Its promise is about to settle. */
-  noteEnd({ name, mayWait }, order) {
+  noteEnd({ name, mayWait, promise }, order) {
     /** @type {Arrival} */
     const arrival = { name, mayWait, order, hasWon: false, onWin: () => this.#win(arrival) };
     this.#round = beginRound(arrival);
+    const trace = traceOf(promise);
+    if (trace?.handlers === 0) this.#unattended.push([trace, arrival]);
   }
 
   /** @param {Operation} wait It has just ended with an event. */
@@ -67,8 +73,12 @@ class Waits {
   #win(winner) {
     winner.hasWon = true;
     const { name, mayWait } = winner;
-    return (/** @type {Arrival} */ loser) => {
-      if (winner.order <= loser.order || !(mayWait || loser.mayWait)) return;
+    return (/** @type {Arrival | undefined} */ loser) => {
+      if (!loser && mayWait) {
+        this.#warnOnce(Promise, `a race of ${name} with a value that is ready cannot tell which `
+          + `operation ended earlier, so a later one ${USE_FIRST}`);
+      }
+      if (!loser || winner.order <= loser.order || !(mayWait || loser.mayWait)) return;
       this.#warnOnce(loser, `${name} has won a race of promises, although ${loser.name} `
         + "ended earlier: use flow.first, in which what happened first wins");
     };
@@ -81,8 +91,7 @@ class Waits {
     const [earlier, later] = this.#round?.inversion ?? [];
     if (earlier && later) {
       this.#warnOnce(earlier, `${earlier.name} ended before ${later.name}, but `
-        + "concurrent code does not keep that order, so the later one may win if they race: use "
-        + "flow.first, which returns the earliest");
+        + `concurrent code does not keep that order, so the later one ${USE_FIRST}`);
     }
     if (!wait || !arrival || hasReacted) return;
     this.#withoutReaction.push([wait, arrival]);
@@ -93,6 +102,13 @@ class Waits {
 
   /** Call this at the function's end, because it may await a loser until then. */
   reportLosers() {
+    let ignored;
+    for (const [{ handlers }, arrival] of this.#unattended.splice(0)) {
+      if (handlers === 0 && arrival.mayWait) ignored ??= arrival;
+      if (handlers === 0 || !ignored) continue;
+      this.#warnOnce(ignored, `${ignored.name} ended before ${arrival.name}, but code that never `
+        + `awaits it does not keep that order, so the later one ${USE_FIRST}`);
+    }
     for (const [wait, { hasWon, losers }] of this.#withoutReaction.splice(0)) {
       if (wait.over || isUnread(wait) || hasWon || !losers) continue;
       if ([...losers].some(({ handlers, losses }) => handlers !== losses)) continue;

@@ -33,23 +33,22 @@ class Untaken:
         #: These have ended a task of a TaskGroup, whose exit counts as taking them.
         self.groups: dict[Cause, Any] = {}
 
-    def earliest_rival(self, cause: Cause) -> Cause:
-        """Returns `cause` itself if no rival is earlier. Two steps are not rivals."""
+    def earliest(self, with_steps: bool) -> Cause | None:
         if not self._heaps:
             self._heaps, self.add = ([], []), self._push
             for each in list(self.causes):
                 self._push(each)
         for heap in self._heaps:
-            while heap and self._is_taken(heap[0]):
+            while heap and self.is_taken(heap[0]):
                 heapq.heappop(heap)
         steps, waits = self._heaps
-        return min([cause, *waits[:1], *(steps[:1] if cause.may_wait else ())])
+        return min(waits[:1] + (steps[:1] if with_steps else []), default=None)
 
     def _push(self, cause: Cause) -> None:
         self.causes.add(cause)
         heapq.heappush(self._heaps[cause.may_wait], cause)
 
-    def _is_taken(self, cause: Cause) -> bool:
+    def is_taken(self, cause: Cause) -> bool:
         group = self.groups.get(cause)
         return cause not in self.causes or (
             getattr(group, "_exiting", False) and not getattr(group, "_tasks", True))

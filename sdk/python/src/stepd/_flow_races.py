@@ -12,7 +12,7 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from ._flow_order import Cause, Path, Round, Untaken
-from ._flow_reading import is_library
+from ._flow_reading import drops_result, is_library
 
 _T = TypeVar("_T")
 _AS_COMPLETED = {"as_completed.<locals>._on_completion", "_AsCompletedIterator._handle_completion"}
@@ -32,7 +32,7 @@ class Traced(asyncio.Future[_T]):
 
     def __await__(self) -> Generator[Any, None, _T]:
         if (cause := self._cause) and _is_done(self):
-            self._loop.untaken.causes.discard(cause)
+            self._take(cause)
             _pass_on([cause], task := asyncio.current_task(self._loop))
             if races := self._loop.races:
                 races.round.path = races.round.of_tasks[task] = Path(races.round.path, cause)
@@ -54,23 +54,41 @@ class Traced(asyncio.Future[_T]):
 
     def done(self) -> bool:
         if (is_done := asyncio.Future.done(self)) and self._cause and self._loop.races:
-            if not is_library(sys._getframe(self._depth)):
+            if _is_poll(sys._getframe(self._depth)):
                 self._loop.races.note_poll(self._cause, self._loop.untaken)
         return is_done
 
     def result(self) -> _T:
         frame = sys._getframe(self._depth)
         if self._cause and frame is not (loop := self._loop).gathering:
-            loop.untaken.causes.discard(self._cause)
             if task := asyncio.current_task(loop):
                 _pass_on([self._cause], task)
+                if loop.races and not is_library(frame) and not loop.untaken.is_taken(self._cause):
+                    loop.races.note_poll(self._cause, loop.untaken)
             if frame.f_globals is _TASKS and (gather := _traced_gather(frame)):
                 loop.gathering = frame
                 causes = [getattr(each, "_cause", None) for each in gather._children]
                 gather._cause = max(filter(None, causes))
                 loop.untaken.causes.difference_update(causes)
                 loop.untaken.add(gather._cause)
+            else:
+                self._take(self._cause)
         return asyncio.Future.result(self)
+
+    def _take(self, cause: Cause) -> None:
+        loop = self._loop
+        if loop.races and cause is not loop.cause and not loop.untaken.is_taken(cause):
+            loop.races.found_ended = max(cause, loop.races.found_ended or cause)
+        loop.untaken.causes.discard(cause)
+
+
+def _is_poll(frame: FrameType) -> bool:
+    """Returns whether the program gets the answer of `done`, also as the result of `cancel`."""
+    while is_library(frame) and frame.f_code.co_name == "cancel" and frame.f_back:
+        frame = frame.f_back
+        if not is_library(frame):
+            return not drops_result(frame)
+    return not is_library(frame)
 
 
 @functools.cache
@@ -128,6 +146,8 @@ class Races:
         self._completed: dict[object, list[Any]] = {}
         self._has_reported_poll = self._has_reported_state = False
         self.round = Round()
+        #: This is the latest operation that had ended before the function asked for it.
+        self.found_ended: Cause | None = None
         #: The next callback gets a future that this cause had already ended.
         self.taken: Cause | None = None
 
@@ -175,12 +195,16 @@ class Races:
 
     def note_poll(self, cause: Cause, untaken: Untaken) -> None:
         """The program has found a future done, and has not yet looked at those of `untaken`."""
+        is_new = not untaken.is_taken(cause)
         untaken.causes.discard(cause)
-        if self._has_reported_poll:
-            return
-        earliest = untaken.earliest_rival(cause)
-        self._has_reported_poll = earliest < cause
-        self._report("a check of done()", earliest, cause)
+        rival = None if self._has_reported_poll else untaken.earliest(with_steps=cause.may_wait)
+        if rival and (is_new or rival < cause):
+            self._has_reported_poll = True
+            self._report("polling", min(rival, cause), max(rival, cause))
+
+    def end_function(self, untaken: Untaken) -> None:
+        if self.found_ended and (ignored := untaken.earliest(with_steps=False)):
+            self._report("code that never awaits it", ignored, self.found_ended)
 
     def end_round(self) -> None:
         """Call it when all tasks are blocked, so that each has passed its wait's result on."""

@@ -71,9 +71,9 @@ class Watched(asyncio.Future[Any]):
     def cancel(self, msg: Any = None) -> bool:
         """Its result tells whether the event has come, so a caller that uses that has read it."""
         frame = sys._getframe(1)
-        if super().done() and not is_library(frame) and not self._reading.is_read():
+        if asyncio.Future.done(self) and not is_library(frame) and not self._reading.is_read():
             self._reading.is_given_up = True
-            if not _drops_result(frame):
+            if not drops_result(frame):
                 self._note_use("result")
         return super().cancel(msg)
 
@@ -113,7 +113,7 @@ def is_library(frame: FrameType) -> bool:
     return frame.f_globals.get("__package__") in ("asyncio", __package__)
 
 
-def _drops_result(frame: FrameType) -> bool:
+def drops_result(frame: FrameType) -> bool:
     """Returns whether the call that this frame is making is a statement of its own."""
     names = (dis.opname[code] for code in frame.f_code.co_code[frame.f_lasti + 2::2])
     return next((name for name in names if name != "CACHE"), None) == "POP_TOP"

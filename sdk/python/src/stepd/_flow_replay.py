@@ -478,6 +478,8 @@ class Replay:
             raise WorkflowBug("the function awaits an operation or task that it has cancelled, or "
                               "that has lost in flow.first: do not await that; to keep a "
                               "deadline, start a new timer with flow.sleep_until")
+        if self.loop.races:
+            self.loop.races.end_function(self.loop.untaken)
         fields = {"discard": sorted({*self._open, *self._discarded})}
         if error := main.exception():
             answer = answer_for_failure(error)
