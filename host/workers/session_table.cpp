@@ -9,6 +9,7 @@
 #include "host/text/json_cursor.hpp"
 #include "host/workers/call_messages.hpp"
 #include "host/workers/pool_slots.hpp"
+#include "host/workers/pool_state.hpp"
 
 namespace stepd::workers {
 namespace {
@@ -58,23 +59,6 @@ void require_room_for_pool(const Pools& pools, const Hello& hello) {
   throw Refusal("unavailable", "this host has " + std::to_string(pools.size()) +
                                    " pools and no room for another; give the workers of one "
                                    "release the same build label and steps");
-}
-
-/// Returns true if the pool's state or age has changed. A pool that was vacant takes the age of its
-/// new workers, so a release that is deployed again is the youngest.
-bool refresh(Pool& pool) {
-  const auto before = std::pair(pool.state, pool.since);
-  engine::TimePoint oldest = engine::TimePoint::max();
-  for (const Session* session : pool.sessions) {
-    if (session->takes_calls())
-      oldest = std::min(oldest, session->connected_at - session->hello.age);
-  }
-  const bool is_serving = oldest != engine::TimePoint::max();
-  if (is_serving && (pool.state != engine::PoolState::serving || oldest < pool.since)) {
-    pool.since = oldest;
-  }
-  pool.state = is_serving ? engine::PoolState::serving : engine::PoolState::vacant;
-  return before != std::pair(pool.state, pool.since);
 }
 
 WorkerState state_of(const Session& session) {
@@ -142,8 +126,12 @@ Session& SessionTable::begin(const Connection& connection, Hello hello) {
   }
   if (!pools_.contains(hello.pool)) require_room_for_pool(pools_, hello);
   const std::string id = id_prefix_ + random_digits() + random_digits();
-  Pool first{.types = std::exchange(hello.types, {}), .description_bytes = hello.description_bytes};
-  Pool& pool = pools_.try_emplace(hello.pool, std::move(first)).first->second;
+  Pool& pool = pools_[hello.pool];
+  std::vector<engine::StepType> types = std::exchange(hello.types, {});
+  if (pool.sessions.empty()) {
+    pool.types = std::move(types);
+    pool.description_bytes = hello.description_bytes;
+  }
   Session& session = sessions_[id];
   session = {
       .id = id, .hello = std::move(hello), .grant = connection.grant, .connected_at = now_.wall};
@@ -356,11 +344,16 @@ void SessionTable::check_times() {
     refuse(*connection, {"unavailable", "the worker has sent no hello within 10 s"});
   }
   for (auto next = sessions_.begin(); next != sessions_.end();) check_times((next++)->second);
+  bool has_dropped_type = false;
+  for (auto& [build, pool] : pools_) {
+    if (pool.sessions.empty() && drop_replaced_types(pool, *at_.host.catalogue()))
+      has_dropped_type = true;
+  }
   const auto has_expired = [this](const auto& entry) {
     return entry.second.sessions.empty() &&
            now_.steady - entry.second.emptied_at >= empty_pool_leases * settings_.lease;
   };
-  if (std::erase_if(pools_, has_expired) == 0) return;
+  if (std::erase_if(pools_, has_expired) == 0 && !has_dropped_type) return;
   has_dropped_pool_ = true;
   note_change();
 }

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """The sessions of workers on several hosts of one PostgreSQL."""
 
+import json
 import shutil
 import sys
 
-from case import case, main, require, submit, wait_for, wait_for_state
+from case import case, main, require, step, submit, wait_for, wait_for_state
 from postgres import Cluster, bury
 from raw_worker import RawWorker
 from raw_worker_support import (SOON, TYPE, called, complete, join, outcomes, require_error,
@@ -42,6 +43,30 @@ def _(daemon):
         two.stepctl("host", "resume", "host1")
         wait_for("host1 admits workers", lambda: newcomer.connect()["type"] == "welcome")
         complete(two, newcomer, called(two, newcomer))
+
+
+@case("U2: a replaced schema does not return when the host of the new workers stops",
+      plugins=(), config='worker_lease = "10m"')
+def _(daemon):
+    def offered():
+        return sorted(pool["step_types"] for pool in one.get("/v1/workers")["pools"])
+
+    old = {TYPE: {"args_schema": {"type": "object", "additionalProperties": False}}, "a.kept": {}}
+    new_job = json.dumps({"steps": [step("it", TYPE, {"coupon": 1})]})
+    with Cluster(daemon, 2) as cluster:
+        one, two = cluster.start()
+        join(one, old, build="1").leave()
+        require(one.ask("POST", "/v1/jobs", new_job)[0] == 422, "the old schema applies")
+        new = join(two, build="2")
+        wait_for("the old pool loses the type", lambda: offered() == [["a.kept"], [TYPE]])
+
+        new.leave()
+        two.stop()
+        wait_for("the new pool is gone", lambda: offered() == [["a.kept"]])
+        submit(one, (TYPE, {"coupon": 1}))
+
+        join(one, old, build="1")
+        require(one.ask("POST", "/v1/jobs", new_job)[0] == 422, "a revert restores the schema")
 
 
 @case("U6 N4: a host without its lease stops a worker's calls and is not killed for them",

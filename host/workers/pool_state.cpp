@@ -1,0 +1,33 @@
+#include "host/workers/pool_state.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace stepd::workers {
+
+bool refresh(Pool& pool) {
+  const auto before = std::pair(pool.state, pool.since);
+  engine::TimePoint oldest = engine::TimePoint::max();
+  for (const Session* session : pool.sessions) {
+    if (session->takes_calls())
+      oldest = std::min(oldest, session->connected_at - session->hello.age);
+  }
+  const bool is_serving = oldest != engine::TimePoint::max();
+  if (is_serving && (pool.state != engine::PoolState::serving || oldest < pool.since)) {
+    pool.since = oldest;
+  }
+  pool.state = is_serving ? engine::PoolState::serving : engine::PoolState::vacant;
+  return before != std::pair(pool.state, pool.since);
+}
+
+bool drop_replaced_types(Pool& pool, const engine::Catalogue& catalogue) {
+  const auto is_replaced = [&catalogue](const engine::StepType& type) {
+    const engine::StepType* leading = catalogue.find(type.name);
+    return leading != nullptr && leading->pool == engine::PoolState::serving &&
+           leading->module != type.module;
+  };
+  return std::erase_if(pool.types, is_replaced) != 0;
+}
+
+}  // namespace stepd::workers

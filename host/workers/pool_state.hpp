@@ -1,0 +1,16 @@
+#pragma once
+
+#include "host/model/catalogue.hpp"
+#include "host/workers/session.hpp"
+
+namespace stepd::workers {
+
+/// Returns true if the pool's state or age has changed. A pool that was vacant takes the age of its
+/// new workers, so a release that is deployed again is the youngest.
+bool refresh(Pool& pool);
+
+/// Removes each type that another pool serves, and returns true if there was one. Its description
+/// would otherwise apply again while that other pool is absent (U2). `pool` has no sessions.
+bool drop_replaced_types(Pool& pool, const engine::Catalogue& catalogue);
+
+}  // namespace stepd::workers
