@@ -69,11 +69,12 @@ http::Outgoing get(const std::string& url) {
 TEST_CASE("a silent address leaves the time to the next one") {
   Server server{say("here"), "127.0.0.2"};
   const auto port = Poco::URI{server.url("/")}.getPort();
-  const SilentAddress silent{"127.0.0.1", port};
+  // On 127.0.0.1, a connection of another test may have this port.
+  const SilentAddress silent{"127.0.0.4", port};
   http::Interruption interruption{-1, 1h};
 
   const auto socket =
-      http::connect({IPAddress{"127.0.0.1"}, IPAddress{"127.0.0.2"}}, port, interruption);
+      http::connect({IPAddress{"127.0.0.4"}, IPAddress{"127.0.0.2"}}, port, interruption);
 
   CHECK(socket.peerAddress().host().toString() == "127.0.0.2");
 }
