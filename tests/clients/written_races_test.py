@@ -181,5 +181,24 @@ def _(daemon):
         require(log.count("wait.event#1 ended before wait.sleep#1, but concurrent code") == 1, log)
 
 
+@case("H6: the job's log warns if a function polls or ignores an ended wait", ("wait",))
+def _(daemon):
+    require_node_modules()
+    daemon.start()
+    pause = 2 * "await flow.sleep('1ms'); "
+    start = f"a = flow.event('key'); {pause}b = flow.sleep('1ms'); {pause}"
+    programs = {"python": {"b.done(); await a": "polling does not keep that order",
+                           "await by_wait([task(), b]); await a": "cannot tell which"},
+                "node": {"await Promise.race([b, 1]); await a": "cannot tell which"}}
+    for language, command in WORKERS.items():
+        with running(daemon, command):
+            for code, warning in (programs[language] | {"await b": "never awaits it"}).items():
+                daemon.ask("POST", "/v1/events", json.dumps({"key": "key"}))
+                job = submit(daemon, (f"{language}.use", {"code": f"{start}{code}; return 1 == 1"}))
+                wait_for_state(daemon, job, "succeeded")
+                log = daemon.stepctl("job", "logs", job).stdout
+                require(log.count(warning) == 1, (code, log))
+
+
 if __name__ == "__main__":
     sys.exit(main())
