@@ -33,6 +33,20 @@ def copy(future):
     made = get_running_loop().create_future()
     future.add_done_callback(made.set_result)
     return made
+def bare(future):
+    future.add_done_callback((made := Future()).set_result)
+    return made
+class Flag(Event):
+    def __init__(self, future, *more):
+        super().__init__()
+        async def watch():
+            await future
+            self.set()
+            for each in more:
+                await each
+        self.task = create_task(watch())
+    def racer(self):
+        return create_task(self.wait())
 async def by_wait(racers):
     done, _ = await wait(racers, return_when=FIRST_COMPLETED)
     return next(each for each in racers if each in done)
@@ -70,6 +84,15 @@ const child = worker.workflow("node.child", (flow, { time }) => flow.sleep(time)
 const gather = (...promises) => Promise.all(promises);
 const task = async (...promises) => { for (const each of promises) await each; };
 const copy = (promise) => new Promise((resolve) => promise.then(resolve));
+function Flag(promise, ...more) {
+  let isSet = false;
+  const watch = async () => {
+    await promise;
+    isSet = true;
+    for (const each of more) await each;
+  };
+  return { task: watch(), is_set: () => isSet, racer: () => new Promise((end) => isSet && end()) };
+}
 const by_wait = (racers) => Promise.race(racers.map((each) => each.then(() => [each])));
 const by_callbacks = (racers) => new Promise((_, reject) => {
   for (const each of racers) each.finally(() => reject([each]));
@@ -83,7 +106,7 @@ async function by_variable(racers, seen = []) {
   return seen;
 }
 const use = worker.workflow("node.use", (flow, { code }) =>
-  eval(`async (early, late, pause, a, b) => { ${code} }`)());
+  eval(`async (early, late, pause, a, b, x, y) => { ${code} }`)());
 if (!process.argv[1]) worker.run();
 else (async () => {
   for (const code of JSON.parse(require("node:fs").readFileSync(0))) {
@@ -107,6 +130,13 @@ WITHOUT_RACE = [
     "await gather(task(late), task(late)); await early", "await gather(task(), task(early))",
     "await gather(gather(late, pause), gather(early, late)); await early",
     "a = flow.run(work); b = flow.run(work); await gather(a, b); await gather(task(b), task(a))",
+]
+# These start before the waits end.
+IN_BACKGROUND = [
+    "await gather(task(early, pause), task(late, pause))", "await gather(task(early), task(late))",
+    "await task(late); await pause; await early", "x = Flag(early); await late; await pause",
+    "await gather(task(late), task(pause)); await early",
+    "x = task(late, flow.sleep('1h')); await pause; await flow.first(flow.sleep('1h'), early)",
 ]
 
 
@@ -137,6 +167,28 @@ def races(language):
                    "[b, a].map((each) => each.then(() => end(each == a))))")
 
 
+def races_of_stored_results(language):
+    """Background code stores a result in a form that does not show when it arrived."""
+    step_first = START.format("flow.run(work)", "flow.sleep('2ms')")
+    for start, race in itertools.product((WAITS, step_first), RACES):
+        choice = ending(language, race).replace("return", "a =")
+        for watcher in ("Flag(late)", "Flag(late, pause)", "Flag(late, flow.sleep('1h'))",
+                        "await flow.sleep('5ms'); y = Flag(late)"):
+            yield (f"{start}y = {watcher}; await pause; a = early; b = y.racer(); {choice}; "
+                   "await y.task; return a")
+        for later in "b = late", "b = y.racer()":
+            yield (f"{start}x = Flag(early); y = Flag({'pause' if 'late' in later else 'late'}); "
+                   f"await pause; {later}; a = x.racer(); {choice}; await x.task; return a")
+        if language == "python":
+            forms = "%s", "bare(%s)", "task(bare(%s))", "Task(wait([%s]))"
+            for early, late in itertools.product(forms, forms):
+                yield (f"{start}a = {early % 'early'}; b = {late % 'late'}; await pause; "
+                       + ending(language, race))
+    for middle in ("x = 0", "x = Flag(early)", "x = Flag(early, flow.sleep('1h'))",
+                   "x = Flag(early); a = gather(x.task, y.task)"):
+        yield f"{WAITS}y = Flag(late); {middle}; await pause; return y.is_set() == 0"
+
+
 def in_kit(language, programs):
     lines = subprocess.check_output([*WORKERS[language], "kit"], input=json.dumps(programs),
                                     env=os.environ | SDKS, text=True).splitlines()
@@ -149,8 +201,8 @@ def in_kit(language, programs):
 def _(_daemon):
     require_node_modules()
     for language in WORKERS:
-        lost = {code: warns for code, has_won, warns in in_kit(language, [*races(language)])
-                if not has_won}
+        programs = [*races(language), *races_of_stored_results(language)]
+        lost = {code: warns for code, has_won, warns in in_kit(language, programs) if not has_won}
         silent = [code for code, warns in lost.items() if not warns]
         require(len(lost) > 100 and not silent, (language, len(lost), len(silent), silent[:9]))
 
@@ -161,6 +213,7 @@ def _(_daemon):
     for language in WORKERS:
         programs = [f"{WAITS}await pause; {each}; await early; return 1 == 1"
                     for each in WITHOUT_RACE]
+        programs += [f"{WAITS}{each}; return 1 == 1" for each in IN_BACKGROUND]
         programs += [WAITS + "a = early; b = late; " + ending(language, each) for each in RACES]
         wrong = [code for code, output, warns in in_kit(language, programs) if warns or not output]
         require(not wrong, (language, wrong))
@@ -198,6 +251,27 @@ def _(daemon):
                 wait_for_state(daemon, job, "succeeded")
                 log = daemon.stepctl("job", "logs", job).stdout
                 require(log.count(warning) == 1, (code, log))
+
+
+@case("H6: the job's log warns of a race with a result that background code has stored", ("wait",))
+def _(daemon):
+    require_node_modules()
+    daemon.start()
+    start = "a = flow.event('key'); " + 2 * "await flow.sleep('1ms'); " + "b = flow.sleep('1ms'); "
+    pause = 2 * "await flow.sleep('2ms'); "
+    for language, command in WORKERS.items():
+        race = ending(language, "by_callbacks")
+        programs = [f"y = Flag(b); {pause}b = y.racer(); {race}",
+                    f"x = Flag(a); y = Flag(b); {pause}return y.is_set()"]
+        if language == "python":
+            programs.append(f"b = bare(b); {pause}{race}")
+        with running(daemon, command):
+            for code in programs:
+                daemon.ask("POST", "/v1/events", json.dumps({"key": "key"}))
+                job = submit(daemon, (f"{language}.use", {"code": start + code}))
+                wait_for_state(daemon, job, "succeeded")
+                log = daemon.stepctl("job", "logs", job).stdout
+                require(log.count("but background code does not keep that order") == 1, (code, log))
 
 
 if __name__ == "__main__":

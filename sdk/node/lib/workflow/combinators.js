@@ -23,6 +23,8 @@ function judgeRace(race, parts) {
   const winner = parts.find(({ handler }) => handler === runningHandler())?.racer;
   if (!winner) return;
   const losers = parts.filter(({ racer, handler }) => racer !== winner && !handler.isSettled);
+  race.parts = parts.filter(({ handler }) => handler.isSettled).map(({ racer }) => racer);
+  race.parts.push(winner);
   if (losers.length === 0) { // Promise.all ends with its latest part.
     const last = latest([race.cause, ...parts.map(({ racer }) => racer.cause)]);
     if (last !== race.cause) race.settledOn = extended(race.settledOn, last);

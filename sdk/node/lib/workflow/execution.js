@@ -284,6 +284,7 @@ class Execution {
   enqueue(operation) {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
     if (operation.mayTakeEvents) watchReading(operation.promise);
+    this.waits.noteStart(operation);
     this.#queue.push(operation);
   }
 
@@ -342,12 +343,14 @@ class Execution {
     }
     this.#replay?.finish();
     this.#replay = undefined;
+    this.waits.allowWarnings();
   }
 
   /** @param {{ output: unknown } | { error: unknown }} end */
   #ended(end) {
     if (!this.#call) this.bug(`the function has ended between two turns; ${ONLY_THE_FLOW}`);
     this.#end = end;
+    this.waits.background?.closeMain();
   }
 
   /** @param {Result} result */

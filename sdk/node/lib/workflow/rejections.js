@@ -3,8 +3,9 @@
 // between, so this marks all its promises as handled, and finds the unhandled ones itself.
 
 const { promiseHooks } = require("node:v8");
-const { Round, extended } = require("./order.js");
+const { Round, extended, latest } = require("./order.js");
 
+/** @typedef {import("./background.js").Background} Background */
 /**
  * @typedef {object} Trace
  * @property {Trace | undefined} parent
@@ -15,6 +16,10 @@ const { Round, extended } = require("./order.js");
  * @property {Round["path"]} settledOn
  * @property {number} time When it last settled or, before that, when it was made.
  * @property {Round["arrival"]} cause The end of this operation has settled the promise.
+ * @property {Background["running"]} maker This handler was running when the promise was made.
+ * @property {Background["running"]} settler
+ * @property {Trace[]} [parts] A combinator has got the results of these promises.
+ * @property {boolean} [isCollected] A combinator has got its result.
  * @property {boolean} [isBuiltIn] Its handler belongs to a combinator such as Promise.all.
  * @property {number} [losses] So many of its handlers are those of races that it has lost.
  * @property {(handler: Trace) => void} [onHandler] This is called for its next handler only.
@@ -31,6 +36,8 @@ let round = new Round();
 let clock = 0;
 /** @type {Trace | undefined} */
 let running;
+/** @type {Background | undefined} */
+let background;
 
 /** @param {Trace} handler Returns the path on which it runs. */
 function pathOf(handler) {
@@ -52,8 +59,10 @@ const HOOKS = {
     /** @type {Trace | undefined} */
     const parent = handled?.[TRACE];
     if (parent) parent.handlers += 1;
+    const maker = background?.running;
+    if (maker && parent) maker.hasEnded = false;
     promise[TRACE] = { parent, handlers: 0, isSettled: false, round, madeOn: round.path,
-      settledOn: undefined, time: ++clock, cause: undefined };
+      settledOn: undefined, time: ++clock, cause: undefined, maker, settler: undefined };
     newest = promise;
     if (!parent?.onHandler) return;
     parent.onHandler(promise[TRACE]);
@@ -65,6 +74,7 @@ const HOOKS = {
     running = promise[TRACE];
     round.path = running && pathOf(running);
     if (!running?.isBuiltIn) round.noteHandler();
+    background?.enter(running, round.arrival);
   },
   settled(/** @type {any} */ promise) {
     if (!settled) return;
@@ -79,6 +89,8 @@ const HOOKS = {
     trace.time = ++clock;
     trace.settledOn = round.path;
     trace.cause = trace.round === round ? round.latestSince(trace.madeOn) : round.arrival;
+    trace.settler = background?.running;
+    if (trace.settler) trace.settler.result = latest([trace.settler.result, trace.cause]);
     trace.onSettled?.();
   },
 };
@@ -111,8 +123,12 @@ function runningHandler() {
   return running;
 }
 
-/** @param {Round["arrival"]} arrival The function is about to be given this result. */
-function beginRound(arrival) {
+/**
+ * @param {Round["arrival"]} arrival The function is about to be given this result.
+ * @param {Background | undefined} ofFunction
+ */
+function beginRound(arrival, ofFunction) {
+  background = ofFunction;
   return (round = new Round(arrival));
 }
 
@@ -144,6 +160,7 @@ class Rejections {
     newest = undefined;
     round = new Round();
     running = undefined;
+    background = undefined;
     for (const promise of promises) {
       promise.then(ignore, (/** @type {unknown} */ error) => {
         (this.#promises ??= new Map()).set(error, promise);

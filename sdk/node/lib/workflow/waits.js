@@ -1,6 +1,7 @@
 "use strict";
 // Keeps track of the events that one run of a function has been given (rule E12).
 
+const { Background } = require("./background.js");
 const { seesCombinators } = require("./combinators.js");
 const { isRead, whenRead } = require("./reading.js");
 const { beginRound, traceOf } = require("./rejections.js");
@@ -11,8 +12,13 @@ const { beginRound, traceOf } = require("./rejections.js");
  * @typedef {object} Arrival The end of an operation. It does not keep the result in memory.
  * @property {string} name
  * @property {boolean} mayWait
+ * @property {string} wait The step type of an event wait or a timer, and otherwise empty.
  * @property {number} order Where it stands among the function's results, from 1.
  * @property {boolean} hasWon A promise that it has settled has won a race.
+ * @property {boolean} isHandled The program's code has got it.
+ * @property {boolean} isAwaited Code that has got it has gone on to await something else.
+ * @property {boolean} [isInFirst] flow.first has got it after it had arrived.
+ * @property {boolean} [isOvertaken] Background code may have let a later result win over it.
  * @property {Set<Trace>} [losers] These have lost one.
  * @property {() => (loser: Arrival | undefined) => void} onWin
  */
@@ -37,6 +43,11 @@ class Waits {
   #unattended = [];
   /** @type {import("./order.js").Round | undefined} */
   #round;
+  /** @type {Background | undefined} It exists from the first wait or sub-workflow on. */
+  background;
+  #hasReportedBackground = false;
+  /** This is the subject of all warnings about a race with a plain value. */
+  #readyValue = Symbol();
   #warnOnce;
 
   /** @param {(subject: unknown, message: string) => void} warnOnce */
@@ -50,11 +61,26 @@ class Waits {
     return this.#withEvents.map(({ number }) => number);
   }
 
+  /** @param {Operation} operation */
+  noteStart({ mayWait }) {
+    if (mayWait) this.background ??= new Background();
+  }
+
+  /** @param {Operation[]} racers flow.first keeps their order. */
+  noteFirst(racers) {
+    for (const { promise } of racers) {
+      const arrival = traceOf(promise)?.cause;
+      if (arrival) arrival.isInFirst = true;
+    }
+  }
+
   /** @type {(operation: Operation, order: number) => void} Its promise is about to settle. */
-  noteEnd({ name, mayWait, promise }, order) {
+  noteEnd({ name, type, isWait, mayWait, over, promise }, order) {
     /** @type {Arrival} */
-    const arrival = { name, mayWait, order, hasWon: false, onWin: () => this.#win(arrival) };
-    this.#round = beginRound(arrival);
+    const arrival = { name, mayWait, wait: isWait && !over ? type : "", order, hasWon: false,
+      isHandled: Boolean(over), isAwaited: false, onWin: () => this.#win(arrival) };
+    this.#round = beginRound(arrival, this.background);
+    this.background?.arrivals.push(arrival);
     const trace = traceOf(promise);
     if (trace?.handlers === 0) this.#unattended.push([trace, arrival]);
   }
@@ -75,8 +101,8 @@ class Waits {
     const { name, mayWait } = winner;
     return (/** @type {Arrival | undefined} */ loser) => {
       if (!loser && mayWait) {
-        this.#warnOnce(Promise, `a race of ${name} with a value that is ready cannot tell which `
-          + `operation ended earlier, so a later one ${USE_FIRST}`);
+        this.#warnOnce(this.#readyValue, `a race of ${name} with a value that is ready cannot tell `
+          + `which operation ended earlier, so a later one ${USE_FIRST}`);
       }
       if (!loser || winner.order <= loser.order || !(mayWait || loser.mayWait)) return;
       this.#warnOnce(loser, `${name} has won a race of promises, although ${loser.name} `
@@ -88,16 +114,36 @@ class Waits {
   noteBlocked(hasReacted) {
     const [wait, arrival] = [this.#latest, this.#round?.arrival];
     this.#latest = undefined;
-    const [earlier, later] = this.#round?.inversion ?? [];
-    if (earlier && later) {
-      this.#warnOnce(earlier, `${earlier.name} ended before ${later.name}, but `
-        + `concurrent code does not keep that order, so the later one ${USE_FIRST}`);
-    }
+    this.#warnOfOrder("concurrent code", this.#round?.inversion);
+    this.background?.endRound();
+    this.#reportBackground();
     if (!wait || !arrival || hasReacted) return;
     this.#withoutReaction.push([wait, arrival]);
     if (seesCombinators()) return;
     this.#warnOnce(wait, `Promise.resolve is frozen, so the event of ${wait.name} `
       + "is used up even if it loses Promise.race: use flow.first");
+  }
+
+  /** Call this after a replay, because another job or an older SDK may have made the history. */
+  allowWarnings() {
+    this.#hasReportedBackground = false;
+    this.#readyValue = Symbol();
+  }
+
+  #reportBackground() {
+    for (const pair of this.background?.rivals.splice(0) ?? []) {
+      if (pair[0].isOvertaken) continue;
+      if (!this.#hasReportedBackground) this.#warnOfOrder("background code", pair);
+      pair[0].isOvertaken = this.#hasReportedBackground = true;
+    }
+  }
+
+  /** @type {(code: string, pair: [earlier: Arrival, later: Arrival] | undefined) => void} */
+  #warnOfOrder(code, pair) {
+    if (!pair) return;
+    const [earlier, later] = pair;
+    this.#warnOnce(earlier, `${earlier.name} ended before ${later.name}, but ${code} does not keep `
+      + `that order, so the later one ${USE_FIRST}`);
   }
 
   /** Call this at the function's end, because it may await a loser until then. */
@@ -106,9 +152,10 @@ class Waits {
     for (const [{ handlers }, arrival] of this.#unattended.splice(0)) {
       if (handlers === 0 && arrival.mayWait) ignored ??= arrival;
       if (handlers === 0 || !ignored) continue;
-      this.#warnOnce(ignored, `${ignored.name} ended before ${arrival.name}, but code that never `
-        + `awaits it does not keep that order, so the later one ${USE_FIRST}`);
+      this.#warnOfOrder("code that never awaits it", [ignored, arrival]);
     }
+    this.background?.endFunction();
+    this.#reportBackground();
     for (const [wait, { hasWon, losers }] of this.#withoutReaction.splice(0)) {
       if (wait.over || isUnread(wait) || hasWon || !losers) continue;
       if ([...losers].some(({ handlers, losses }) => handlers !== losses)) continue;

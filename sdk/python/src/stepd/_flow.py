@@ -408,7 +408,8 @@ class Flow(Operations):
         queue: asyncio.Queue[Any] = asyncio.Queue()
         for each in operations:
             if not each.done():
-                each.add_done_callback(queue.put_nowait)
+                # `Races` would take a bound method for a callback of the program.
+                each.add_done_callback(lambda ended: queue.put_nowait(ended))
         error: BaseException = asyncio.CancelledError()
         for index in range(len(operations)):
             each = settled[index] if index < len(settled) else await queue.get()

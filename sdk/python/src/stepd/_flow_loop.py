@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from ._flow_errors import OperationError, WorkflowBug
 from ._flow_order import Cause, Path, Untaken
-from ._flow_races import Races, Traced, awaited_together
+from ._flow_races import Races, Traced, awaited_together, is_program_callback
 from ._flow_reading import Watched
 
 _T = TypeVar("_T")
@@ -67,7 +67,8 @@ class _PlainFuture(Future[Any]):
 class Task(Traced[Any], asyncio.Task[Any]):
     #: It names the task by its ancestors, whatever the order of results. The main task has 0.
     lineage = 0
-    children = 0
+    children = last_run = 0
+    is_main = False
     group: asyncio.TaskGroup | None = None
 
     def __init__(self, coroutine: Any, loop: "FlowLoop", **options: Any) -> None:
@@ -129,13 +130,16 @@ class FlowLoop(_Loop):  # type: ignore[misc]
     keeps the tasks of all loops in one set.
     """
 
-    def __init__(self, first_hash: int) -> None:
+    def __init__(self, first_hash: int, warn: Callable[[str], None]) -> None:
+        self._warn = warn
         self.hashes = itertools.count(first_hash)
         #: The first mistake. It counts even if the function catches the exception.
         self.bug: BaseException | None = None
         #: The background tasks that an exception has ended. The owner empties the list.
         self.failed_tasks: list[Task] = []
-        #: The owner sets it when the first wait or sub-workflow ends. No race matters until then.
+        #: The owner sets it when the first wait or sub-workflow starts. No race matters before.
+        self.has_waits = False
+        #: It exists once one of those has ended, or background code has got a result beside one.
         self.races: Races | None = None
         #: The owner sets it for each result.
         self.cause: Cause | None = None
@@ -150,6 +154,10 @@ class FlowLoop(_Loop):  # type: ignore[misc]
     def fail(self, error: BaseException) -> NoReturn:
         self.bug = self.bug or error
         raise error
+
+    def watch_races(self) -> Races:
+        self.races = self.races or Races(self._warn)
+        return self.races
 
     def run(self, action: Callable[..., object], *arguments: Any) -> None:
         """Calls `action`, and then runs until all tasks are blocked. Raises the first mistake."""
@@ -168,7 +176,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
                     raise self.bug
                 if not self._ready:
                     if self.races:
-                        self.races.end_round()
+                        self.races.end_round(self.cause)
                     return
                 if not (handle := self._ready.popleft())._cancelled:
                     if self.races:
@@ -204,6 +212,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         handle = asyncio.Handle(callback, arguments, self, context)
         if self.races:
             self.races.note_callback(handle, callback, arguments)
+        elif self.has_waits and is_program_callback(callback):
+            self.watch_races().note_callback(handle, callback, arguments)
         self._ready.append(handle)
         return handle
 
@@ -238,6 +248,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
 
     def start_main(self, coroutine: Any) -> Task:
         task = Task(coroutine, self, context=contextvars.Context())
+        task.is_main = True
         self._tasks[task] = None
         return task
 
@@ -249,8 +260,17 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             self.untaken.add(task._cause)
             if task.group or self.untaken.groups:
                 self.untaken.groups[task._cause] = task.group
+            if self.has_waits and not self.races and not self._is_awaited(task):
+                self.watch_races().background.note_task(task, None)
         if task.unretrieved_error():
             self.failed_tasks.append(task)
+
+    def _is_awaited(self, task: Task) -> bool:
+        """The task has just ended, so its further callbacks are the next to run."""
+        if task.group:
+            return getattr(task.group, "_exiting", False)
+        return task.is_relay or bool(self._ready) and any(
+            each is task for each in self._ready[0]._args or ())
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         error = context.get("exception")

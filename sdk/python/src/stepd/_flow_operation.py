@@ -5,7 +5,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import errors
-from ._flow_errors import OperationError, StepInDoubt, WorkflowBug
+from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowBug
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, Future
 from ._flow_order import Cause
 from ._flow_reading import Reading, Watched
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from ._flow_replay import Replay
 
 _T = TypeVar("_T")
+FAILURES = {"failed": StepFailed, "in_doubt": StepInDoubt}
 PERMANENT = (OperationError, Refused, Failed, errors.Refused)
 
 if TYPE_CHECKING:  # asyncio.create_task takes an operation, although that is not a coroutine.
@@ -39,7 +40,7 @@ class Operation(_Awaited[_T]):
     _started_after = 0  # this many results
     _ending = ""  # the state of its last result
     _place = 0  # in the order of first results
-    _is_discarded = _fits_record = _is_timer = False
+    _is_discarded = _fits_record = _is_timer = _may_wait = False
     _lost_to: Cause | None = None  # in flow.first
     _over: asyncio.Future[None] | None = None
     _is_operation = True
@@ -98,6 +99,14 @@ class EventWait(Watched, Operation[Any]):
         self._reading.on_result = None
         if not self._replay.is_replaying:
             self._replay.warn(f"the function reads {self.name} after {fact}")
+
+
+def error_of(operation: Operation[Any], result: Json) -> OperationError:
+    found = result["error"]
+    error = FAILURES[result["state"]](found["code"], found.get("message", ""),
+                                      found.get("details"), operation.name)
+    error._number = operation._number
+    return error
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:

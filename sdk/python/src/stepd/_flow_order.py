@@ -19,6 +19,12 @@ class Cause(NamedTuple):
     name: str
     #: This is true for an event wait, a timer and a sub-workflow.
     may_wait: bool
+    #: This is the step type of an event wait or a timer, and otherwise empty.
+    wait: str
+
+
+def has_exited(group: asyncio.TaskGroup | None) -> bool:
+    return getattr(group, "_exiting", False) and not getattr(group, "_tasks", True)
 
 
 class Untaken:
@@ -49,9 +55,7 @@ class Untaken:
         heapq.heappush(self._heaps[cause.may_wait], cause)
 
     def is_taken(self, cause: Cause) -> bool:
-        group = self.groups.get(cause)
-        return cause not in self.causes or (
-            getattr(group, "_exiting", False) and not getattr(group, "_tasks", True))
+        return cause not in self.causes or has_exited(self.groups.get(cause))
 
 
 class Path:
@@ -106,6 +110,7 @@ class Round:
     path: Path | None = None
     #: This is false while the result is being handed over.
     has_begun = False
+    has_scheduled = False
     _previous: Path | None = None
     _inversion: tuple[Cause, Cause] | None = None
     _has_wait = False

@@ -11,22 +11,27 @@ from collections.abc import Callable, Generator, Iterable
 from types import FrameType
 from typing import Any, TypeVar
 
+from ._flow_background import Background, Holder
 from ._flow_order import Cause, Path, Round, Untaken
 from ._flow_reading import drops_result, is_library
 
 _T = TypeVar("_T")
 _AS_COMPLETED = {"as_completed.<locals>._on_completion", "_AsCompletedIterator._handle_completion"}
 _TASKS = vars(asyncio.tasks)
-_LIBRARIES = {"asyncio.tasks", "asyncio.taskgroups", __name__, f"{__package__}._flow_loop"}
+_LIBRARIES = {"asyncio.tasks", "asyncio.taskgroups", __name__, f"{__package__}._flow_loop",
+              f"{__package__}._flow"}
 
 
 class Traced(asyncio.Future[_T]):
     """A future that passes its cause to a task or callback that takes its result."""
 
     _cause: Cause | None = None
+    _holder: Holder | None = None
     #: The caller of `done` and `result` is so many frames up, because `Watched` adds one.
     _depth = 1
     _is_operation = False
+    #: A `gather` or `wait` has got its result.
+    _is_collected = False
     _exception: Any
     _loop: Any
 
@@ -38,6 +43,7 @@ class Traced(asyncio.Future[_T]):
                 races.round.path = races.round.of_tasks[task] = Path(races.round.path, cause)
                 if _runs_program(task):
                     races.round.note_program()
+                    races.background.note_use(self, task)
         return asyncio.Future.__await__(self)
 
     def add_done_callback(self, fn: Any, /, **options: Any) -> None:
@@ -56,6 +62,7 @@ class Traced(asyncio.Future[_T]):
         if (is_done := asyncio.Future.done(self)) and self._cause and self._loop.races:
             if _is_poll(sys._getframe(self._depth)):
                 self._loop.races.note_poll(self._cause, self._loop.untaken)
+                self._loop.races.background.note_use(self, asyncio.current_task(self._loop))
         return is_done
 
     def result(self) -> _T:
@@ -63,8 +70,12 @@ class Traced(asyncio.Future[_T]):
         if self._cause and frame is not (loop := self._loop).gathering:
             if task := asyncio.current_task(loop):
                 _pass_on([self._cause], task)
-                if loop.races and not is_library(frame) and not loop.untaken.is_taken(self._cause):
-                    loop.races.note_poll(self._cause, loop.untaken)
+                if loop.races and frame.f_globals.get("__package__") == __package__:
+                    loop.races.background.note_winner(self._cause)  # This is `flow.first`.
+                elif loop.races:
+                    if not is_library(frame) and not loop.untaken.is_taken(self._cause):
+                        loop.races.note_poll(self._cause, loop.untaken)
+                    loop.races.background.note_use(self, task)
             if frame.f_globals is _TASKS and (gather := _traced_gather(frame)):
                 loop.gathering = frame
                 causes = [getattr(each, "_cause", None) for each in gather._children]
@@ -114,6 +125,16 @@ def awaited_together(frame: FrameType) -> Iterable[Any]:
     return names.get("fs", ()) if names.get("return_when") == asyncio.ALL_COMPLETED else ()
 
 
+def _module_of(callback: Any) -> str | None:
+    return getattr(getattr(callback, "func", callback), "__module__", None)
+
+
+def is_program_callback(callback: Any) -> bool:
+    """This is false for the callbacks of asyncio and stepd, and for one that resumes a task."""
+    return not (hasattr(getattr(callback, "__self__", None), "is_relay")
+                or _module_of(callback) in _LIBRARIES)
+
+
 def _runs_program(task: Any) -> bool:
     """This is false for a task that `create_task` has made of an operation."""
     return not getattr(task, "is_relay", False)
@@ -142,14 +163,20 @@ class Races:
         #: These calls of `asyncio.wait` have returned; each has its futures and the done ones.
         self._returned: list[tuple[Iterable[Any], list[Any]]] = []
         self._reported: set[tuple[Cause, Cause]] = set()
+        self._overtaken: set[Cause] = set()
         #: In this round, each queue of `as_completed` has got these futures.
         self._completed: dict[object, list[Any]] = {}
-        self._has_reported_poll = self._has_reported_state = False
+        self.allow_warnings()
         self.round = Round()
+        self.background = Background()
         #: This is the latest operation that had ended before the function asked for it.
         self.found_ended: Cause | None = None
         #: The next callback gets a future that this cause had already ended.
         self.taken: Cause | None = None
+
+    def allow_warnings(self) -> None:
+        """Call it after a replay, because another job or an older SDK may have made the history."""
+        self._has_reported_poll = self._has_reported_state = self._has_reported_background = False
 
     def note_future(self, waiter: asyncio.Future[Any], maker: FrameType) -> None:
         if maker.f_code.co_name == "_wait" and maker.f_globals is _TASKS:
@@ -161,13 +188,17 @@ class Races:
                 if not waiter.cancelled():
                     self._returned.append((futures, list(filter(_is_done, futures))))
                     _pass_on(_causes(futures), task)
+                    for each in self._returned[-1][1]:
+                        if isinstance(each, Traced):
+                            self.background.note_use(each, task)
 
             waiter.add_done_callback(note_return)
 
     def note_callback(self, handle: asyncio.Handle, callback: Any,
                       arguments: tuple[Any, ...]) -> None:
         task = getattr(callback, "__self__", None)
-        path = self.round.resumed(task) if isinstance(task, asyncio.Task) else self.round.path
+        is_task = isinstance(task, asyncio.Task)
+        path = self.round.resumed(task) if is_task and self.round.of_tasks else self.round.path
         taken, self.taken = self.taken, None
         future = arguments[0] if arguments and isinstance(arguments[0], Traced) else None
         if future and future._is_operation and self.round.has_begun:
@@ -176,12 +207,21 @@ class Races:
             # The child that ends a `gather` or `wait` need not be its latest.
             taken = future._cause = future._cause or max(_causes(future._children), default=None)
             taken = taken if path or taken is not future._loop.cause else None
+        module = None if is_task else _module_of(callback)
+        is_program = _runs_program(task) if is_task else module not in _LIBRARIES
+        if is_program and is_task and isinstance(task, Traced):
+            self.background.note_task(task, future)
+        elif future and is_program:
+            self.background.note_callback(future)
+        elif future and module == "asyncio.tasks":
+            future._is_collected = True
         if path := Path(path, taken) if taken else path:
-            module = getattr(getattr(callback, "func", callback), "__module__", None)
-            self.round.scheduled[handle] = path, (
-                _runs_program(task) if isinstance(task, asyncio.Task) else module not in _LIBRARIES)
-        if future and isinstance(task, asyncio.Task):
-            return _pass_on(_causes([future]), task)  # This future wakes the task.
+            self.round.scheduled[handle] = path, is_program
+            self.round.has_scheduled = True
+        if is_task:
+            if future and future._cause and not asyncio.Future.cancelled(future):
+                _pass_on([future._cause], task)  # This future wakes the task.
+            return
         if getattr(callback, "__qualname__", None) not in _AS_COMPLETED:
             return
         if inspect.ismethod(callback):
@@ -205,9 +245,23 @@ class Races:
     def end_function(self, untaken: Untaken) -> None:
         if self.found_ended and (ignored := untaken.earliest(with_steps=False)):
             self._report("code that never awaits it", ignored, self.found_ended)
+        self.background.end_function(untaken.causes)
+        self._report_background()
 
-    def end_round(self) -> None:
+    def end_round(self, cause: Cause | None) -> None:
         """Call it when all tasks are blocked, so that each has passed its wait's result on."""
+        if self._returned or self._completed:
+            self._check_races_of_asyncio()
+        if self.round.has_scheduled or self.round.of_tasks:
+            if inversion := self.round.inversion:
+                self._report("concurrent code", *inversion)
+            self.round = Round()
+        self.round.has_begun = False
+        self.background.end_round(cause)
+        if self.background.rivals:
+            self._report_background()
+
+    def _check_races_of_asyncio(self) -> None:
         for futures, done in self._returned:
             causes, ended = _causes(done), _causes(futures)
             if causes and any(each.may_wait for each in ended):
@@ -217,9 +271,14 @@ class Races:
             self._check_state("asyncio.as_completed", futures)
         self._returned.clear()
         self._completed.clear()
-        if inversion := self.round.inversion:
-            self._report("concurrent code", *inversion)
-        self.round = Round()
+
+    def _report_background(self) -> None:
+        for earlier, later in map(sorted, self.background.rivals):
+            if earlier not in self._overtaken and not self._has_reported_background:
+                self._has_reported_background = True
+                self._report("background code", earlier, later)
+            self._overtaken.add(earlier)
+        self.background.rivals.clear()
 
     def _check_state(self, race: str, futures: Iterable[Any]) -> None:
         """A future has no cause if the program's own state has ended it, such as an Event."""
@@ -234,6 +293,7 @@ class Races:
     def _report(self, race: str, earlier: Cause, later: Cause) -> None:
         if earlier < later and (earlier, later) not in self._reported:
             self._reported.add((earlier, later))
+            self._overtaken.add(earlier)
             self._warn(
                 f"{earlier.name} ended before {later.name}, but {race} does not keep that order, "
                 "so the later one may win if they race: use flow.first, which returns the earliest")

@@ -14,12 +14,11 @@ from typing import Any, NoReturn, TypeVar
 from ._flow_additions import Additions
 from ._flow_arguments import SUBMIT, WAITS, canonical, digest_of
 from ._flow_defaults import Memo
-from ._flow_errors import BlockTimedOut, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged
+from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
-from ._flow_operation import EventWait, Operation, answer_for_failure
+from ._flow_operation import FAILURES, EventWait, Operation, answer_for_failure, error_of
 from ._flow_order import Cause
-from ._flow_races import Races
 from ._flow_warnings import Waits, report_failure
 from ._steps_call import Call
 from ._steps_registry import Step
@@ -32,7 +31,6 @@ _PORTION_BYTES_MAX = 8 << 20
 _NAME_BYTES_MAX = 220
 _PATCHES_MAX = 100
 _PATCH_BYTES_MAX = 200
-_FAILURES = {"failed": StepFailed, "in_doubt": StepInDoubt}
 _is_done = asyncio.Future.done  # This is faster than the method of a traced future.
 
 
@@ -60,7 +58,8 @@ class Replay:
     def _reset(self, turn: Json) -> None:
         self._origins: list[Json] = turn.get("origins") or []
         self._results = self._draws = self._results_at_draw = 0
-        self.loop = FlowLoop(zlib.crc32(self.identity("idempotency_key").encode()))
+        self.loop = FlowLoop(zlib.crc32(self.identity("idempotency_key").encode()),
+                             self.warn_unless_replaying)
         self.memo = Memo(turn.get("memo") or {})
         self.additions = Additions()
         #: The tasks whose exceptions were not retrieved in the turn that raised them.
@@ -148,7 +147,7 @@ class Replay:
         for each in discards:
             if (each._number or 0) >= self.sent:
                 self._new_discards.append(each)
-            elif each._ending not in _FAILURES:
+            elif each._ending not in FAILURES:
                 fields["discard"].append(each._number)
         if self._draws or self.memo.fields:
             self.memo.put("draws", {"count": self._draws, "results": self._results_at_draw}
@@ -249,7 +248,7 @@ class Replay:
     def discard(self, operation: Operation[Any]) -> None:
         if operation._cause:
             self.loop.untaken.causes.discard(operation._cause)
-        if self._is_closed or operation._is_discarded or operation._ending in _FAILURES:
+        if self._is_closed or operation._is_discarded or operation._ending in FAILURES:
             return
         if isinstance(operation, EventWait) and operation._ending:
             operation._has_returned = operation._is_unread
@@ -346,6 +345,8 @@ class Replay:
         self._report_failed_tasks()
         self.is_replaying = self.memo.is_replaying = False
         self._record = None
+        if self.loop.races:
+            self.loop.races.allow_warnings()
 
     def _check_draws(self) -> None:
         """One draw more or less would shift all later ones."""
@@ -363,7 +364,7 @@ class Replay:
         self._new_discards = [each for each in self._new_discards
                               if (each._number or 0) >= len(recorded)]
         # An operation may have failed before stepd could discard it.
-        failed = {each["operation"] for each in results if each["state"] in _FAILURES}
+        failed = {each["operation"] for each in results if each["state"] in FAILURES}
         for number, each in enumerate(recorded):
             if number not in failed and bool(each.get("discarded")) != (number in discards):
                 self._changed(f"{'discards' if number in discards else 'keeps'} {each['name']}",
@@ -392,7 +393,10 @@ class Replay:
             self._started += 1
             self._new_starts.append(operation)
         self._open[operation._number] = operation
-        if operation._request.get("step") == "wait.event":
+        step = operation._request.get("step")
+        if step in WAITS or not step or hasattr(operation._load, "job"):
+            operation._may_wait = self.loop.has_waits = True
+        if step == "wait.event":
             operation._started_after = self._results
             self._waits_for_events.add(operation)
 
@@ -422,19 +426,19 @@ class Replay:
             self._changed(f"keeps {operation.name if operation else f'operation {number}'}",
                           "discarded it")
         operation._ending, operation._place = state, operation._place or self._results
-        if (step := operation._request.get("step")) in WAITS:
+        if is_wait := (step := operation._request.get("step")) in WAITS:
             if isinstance(operation, EventWait):
                 self._waits_for_events.settled.append(operation)
             output = result.get("output")
             operation._is_timer = step != "wait.event" or (
                 isinstance(output, dict) and bool(output.get("timed_out")))
         if not operation._is_discarded:
-            may_wait = step in WAITS or not step or hasattr(operation._load, "job")
             # This is faster than the constructor of a named tuple.
-            operation._cause = tuple.__new__(Cause, (operation._place, operation.name, may_wait))
+            operation._cause = tuple.__new__(Cause, (
+                operation._place, operation.name, operation._may_wait, step if is_wait else ""))
             self.loop.untaken.add(operation._cause)
-            if may_wait:
-                self.loop.races = self.loop.races or Races(self.warn_unless_replaying)
+            if operation._may_wait:
+                self.loop.watch_races()
         self.loop.cause = operation._lost_to if operation._is_discarded else operation._cause
         while self._queued and len(self._open) < _OPEN_MAX:
             self._start(self._queued.popitem(last=False)[0])
@@ -446,11 +450,7 @@ class Replay:
         elif state == "succeeded":
             operation.set_result(self._output(operation, result.get("output")))
         else:
-            found = result["error"]
-            error = _FAILURES[state](found["code"], found.get("message", ""), found.get("details"),
-                                     operation.name)
-            error._number = number
-            operation.set_exception(error)
+            operation.set_exception(error_of(operation, result))
 
     def _output(self, operation: Operation[Any], output: Any) -> Any:
         step = operation._load
