@@ -8,7 +8,7 @@ import sys
 
 sys.dont_write_bytecode = True
 from applications import PYTHON, TREE, require_node_modules  # noqa: E402
-from case import case, main, require, submit, wait_for_state  # noqa: E402
+from case import case, main, require, step, submit, wait_for_state  # noqa: E402
 from function_races_test import SDKS, running  # noqa: E402
 
 # `use` returns the value of some code. With an argument, a worker runs each program of its input
@@ -173,7 +173,8 @@ def races_of_stored_results(language):
     for start, race in itertools.product((WAITS, step_first), RACES):
         choice = ending(language, race).replace("return", "a =")
         for watcher in ("Flag(late)", "Flag(late, pause)", "Flag(late, flow.sleep('1h'))",
-                        "await flow.sleep('5ms'); y = Flag(late)"):
+                        "await flow.sleep('5ms'); y = Flag(late)",
+                        "Flag(late); await pause; await y.task"):
             yield (f"{start}y = {watcher}; await pause; a = early; b = y.racer(); {choice}; "
                    "await y.task; return a")
         for later in "b = late", "b = y.racer()":
@@ -187,6 +188,26 @@ def races_of_stored_results(language):
     for middle in ("x = 0", "x = Flag(early)", "x = Flag(early, flow.sleep('1h'))",
                    "x = Flag(early); a = gather(x.task, y.task)"):
         yield f"{WAITS}y = Flag(late); {middle}; await pause; return y.is_set() == 0"
+    for middle in ("await pause; await y.task", "await gather(y.task, pause)",
+                   "await pause; await flow.first(early, flow.sleep('1h'))"):
+        yield f"{WAITS}y = Flag(late); {middle}; return y.is_set() == 0"
+    for start, then in itertools.product(
+            (WAITS, START.format(CHILD[language] % 1, CHILD[language] % 2)),
+            ("flow.sleep('5ms')", "flow.sleep('1h')")):
+        for cleanup in "", "await y.task; ", "await gather(x.task, y.task); ":
+            yield (f"{start}x = Flag(early, {then}); y = Flag(late, {then}); await pause; "
+                   f"a = y.is_set(); {cleanup}return a == 0")
+    if language == "python":
+        yield (f"{WAITS}x, y = (Flag(each, flow.sleep('5ms')) for each in (early, late)); "
+               "stop = task(pause, then=lambda: [x.task.cancel(), y.task.cancel()]); "
+               "await gather(x.task, y.task, stop); return not y.is_set()")
+        yield (WAITS + "await pause; a = task(wait([gather(early), task()])); b = late; "
+               + ending(language, "by_wait"))
+    yield WAITS + "x = task(pause, early); await late; return 0 == 1"
+    yield WAITS + "a = task(pause, early); b = late; " + ending(language, "by_wait")
+    yield ("a = flow.run(work); await flow.run(work); y = Flag(flow.sleep('2ms')); "
+           "await flow.sleep('1s'); return y.is_set() == 0")
+    yield f"{WAITS}{9 * 'x = Flag(early); '}y = Flag(late); await pause; return y.is_set() == 0"
 
 
 def in_kit(language, programs):
@@ -211,7 +232,7 @@ def _(_daemon):
 def _(_daemon):
     require_node_modules()
     for language in WORKERS:
-        programs = [f"{WAITS}await pause; {each}; await early; return 1 == 1"
+        programs = [f"{WAITS}await pause; {each}; await early; await late; return 1 == 1"
                     for each in WITHOUT_RACE]
         programs += [f"{WAITS}{each}; return 1 == 1" for each in IN_BACKGROUND]
         programs += [WAITS + "a = early; b = late; " + ending(language, each) for each in RACES]
@@ -272,6 +293,23 @@ def _(daemon):
                 wait_for_state(daemon, job, "succeeded")
                 log = daemon.stepctl("job", "logs", job).stdout
                 require(log.count("but background code does not keep that order") == 1, (code, log))
+
+
+@case("H6 H12: a rerun repeats the warning of a race that it has kept", ("wait",))
+def _(daemon):
+    require_node_modules()
+    daemon.start()
+    start = "a = flow.sleep('1ms'); await a; b = flow.sleep('1ms'); await b; "
+    code = f"{start}await by_callbacks([b, a]); {2 * 'await flow.run(work); '}return 1 == 1"
+    for language, command in WORKERS.items():
+        job = submit(daemon, {"steps": [step("it", f"{language}.use", {"code": code})]})
+        with running(daemon, command):
+            wait_for_state(daemon, job, "succeeded")
+            job = daemon.stepctl("-q", "job", "rerun", job, "--from", "it[3]").stdout.strip()
+            wait_for_state(daemon, job, "succeeded")
+
+        log = daemon.stepctl("job", "logs", job).stdout
+        require(log.count("this rerun has kept, wait.sleep#1 ended before wait.sleep#2") == 1, log)
 
 
 if __name__ == "__main__":

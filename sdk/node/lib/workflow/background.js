@@ -2,6 +2,8 @@
 // Finds results that handlers have got while other code was busy (guarantee 3). They may have
 // stored those results anywhere, so this tracks who has got a result, and not where it went.
 
+const { latest } = require("./order.js");
+
 /** @typedef {import("./waits.js").Arrival} Arrival */
 /** @typedef {import("./rejections.js").Trace} Trace */
 /**
@@ -10,21 +12,49 @@
  * @property {Arrival | undefined} result The latest result that it has got or passed on.
  * @property {boolean} isOpen No handler has continued it or has awaited its outcome.
  * @property {boolean} hasEnded It has added no further handler.
+ * @property {Holder | undefined} maker This one has added the handler.
+ * @property {Holder[]} joined It has awaited the outcomes of these.
+ * @property {number} since So many results had arrived when it began to await them.
  * @property {Trace | undefined} source During its round, this is the promise that it has handled,
  *   or the one that it has settled for a combinator.
  * @property {Holder | undefined} origin During its round, it acts for this one of an earlier round.
  */
 
+/** Further holders of one result merge into one that never closes, which keeps searches short. */
+const SKIPS_MAX = 4;
+
 /**
- * Returns the latest holder that is open and that `accepts` takes, and drops closed ones.
- * @type {(stack: Holder[], accepts: (holder: Holder) => boolean) => Holder | undefined}
+ * Returns the latest open holder, except `own` and those of the result `but`. It drops closed ones.
+ * @type {(stack: Holder[], own: Holder | undefined, but?: Arrival) => Holder | undefined}
  */
-function latestOpen(stack, accepts) {
-  for (let index = stack.length - 1; index >= 0; index--) {
-    if (!stack[index].isOpen) stack.splice(index, 1);
-    else if (accepts(stack[index])) return stack[index];
+function latestOpen(stack, own, but) {
+  for (let index = stack.length - 1, skipped = 0; index >= 0; index--) {
+    const holder = stack[index];
+    if (!holder.isOpen) {
+      stack.splice(index, 1);
+    } else if (holder !== own) {
+      if (!but || holder.result !== but) return holder;
+      if (++skipped <= SKIPS_MAX) continue;
+      stack.splice(index, stack[index + 1].result === but ? 2 : 1, { ...holder });
+    }
   }
   return undefined;
+}
+
+/**
+ * Adds the code that has led to `last`, without what other code did before it was awaited.
+ * @type {(found: Set<Holder>, last: Holder) => void}
+ */
+function addHistory(found, last) {
+  const pending = [{ holder: last, since: 0 }];
+  for (let next = pending.pop(); next; next = pending.pop()) {
+    const { holder, since } = next;
+    if (found.has(holder) || (holder.time?.order ?? 0) < since) continue;
+    found.add(holder);
+    const later = Math.max(since, holder.since);
+    for (const each of holder.joined) pending.push({ holder: each, since: later });
+    if (holder.maker) pending.push({ holder: holder.maker, since });
+  }
 }
 
 /** The holders of one run of a function. */
@@ -41,13 +71,20 @@ class Background {
   #holders = [];
   /** @type {Holder[]} */
   #withEvents = [];
+  /** @type {[Holder, Arrival][]} */
+  #withWaits = [];
+  /** @type {Holder | undefined} */
+  #lastOfMain;
   /** @type {Holder[]} */
   #endedWithTimers = [];
   /** @type {Holder[]} These have ended while nothing awaited them. */
   #detached = [];
   /** @type {Holder[]} */
   #detachedWithWaits = [];
-  #latestWait = 0;
+  /** @type {Arrival | undefined} The latest result of those, even if one has been awaited since. */
+  #latestDetached;
+  /** @type {Arrival | undefined} The latest wait or sub-workflow that a handler has got. */
+  latestWait;
 
   /** @type {(handler: Trace | undefined, time: Arrival | undefined) => void} It is about to run. */
   enter(handler, time) {
@@ -61,18 +98,22 @@ class Background {
     }
     // A promise that was resolved with a thenable runs a second job, which calls `then`.
     let origin = handler.isSettled ? handler.settler : handler.maker;
+    const [maker, since] = [origin, handler.round.arrival?.order ?? 0];
     if (origin && origin.time === time) {
       origin.isOpen = false;
       ({ origin } = origin);
     }
-    this.running = { time, result, isOpen: true, hasEnded: true, origin, source };
+    this.running = { time, result, isOpen: true, hasEnded: true, maker, joined: [], since, origin,
+      source };
     this.#ofRound.push(this.running);
     if (source) this.#join(source);
     if (this.#endedWithTimers.length > 0) this.#compare(this.#endedWithTimers, this.#withEvents);
     if (!result) return;
     if (result !== time) this.#checkLate(result);
     result.isHandled = true;
-    if (result.mayWait) this.#latestWait = Math.max(this.#latestWait, result.order);
+    if (!result.mayWait) return;
+    this.latestWait = latest([this.latestWait, result]);
+    this.#withWaits.push([this.running, result]);
   }
 
   endRound() {
@@ -92,6 +133,7 @@ class Background {
 
   /** Call this from the handler that gets the function's own outcome. */
   closeMain() {
+    this.#lastOfMain = this.running;
     if (this.running) this.running.isOpen = false;
   }
 
@@ -99,6 +141,22 @@ class Background {
     for (const each of this.arrivals) {
       if (!each.isHandled) this.#checkLate(each);
     }
+    this.#compareBackgroundWaits();
+  }
+
+  /** Finds two waits that the main code has not awaited, and whose handlers were concurrent. */
+  #compareBackgroundWaits() {
+    /** @type {Set<Holder>} */
+    const ordered = new Set();
+    if (this.#lastOfMain) addHistory(ordered, this.#lastOfMain);
+    const isOrdered = (/** @type {[Holder, Arrival]} */ [holder]) => ordered.has(holder);
+    const ofMain = new Set(this.#withWaits.filter(isOrdered).map(([, wait]) => wait));
+    const others = this.#withWaits.filter(([, wait]) => !ofMain.has(wait));
+    const [holder, wait] = others.at(-1) ?? [];
+    if (!holder || !wait) return;
+    addHistory(ordered, holder);
+    const rival = others.find((each) => !isOrdered(each) && each[1] !== wait);
+    if (rival) this.#report(rival[1], wait);
   }
 
   /** @param {Trace} promise Closes the holders whose results it has. */
@@ -106,7 +164,10 @@ class Background {
     const pending = [promise];
     for (const each of pending) {
       const { settler, cause, parts } = each;
-      if (settler) settler.isOpen = false;
+      if (settler) {
+        settler.isOpen = false;
+        this.running?.joined.push(settler);
+      }
       if (settler?.origin && settler.origin !== this.running?.origin) settler.origin.isOpen = false;
       if (cause && cause !== promise.cause) cause.isHandled = true;
       for (const part of parts?.splice(0) ?? []) pending.push(part);
@@ -122,16 +183,21 @@ class Background {
     else if (result.wait && hasEnded) this.#endedWithTimers.push(holder);
     if (!hasEnded || result.isAwaited || holder.source?.isCollected) return;
     this.#detached.push(holder);
-    if (!result.wait) return;
-    this.#detachedWithWaits.push(holder);
+    this.#latestDetached = latest([this.#latestDetached, result]);
+    if (result.wait) this.#detachedWithWaits.push(holder);
     result.isHandled = false; // The holder may only have passed it on.
   }
 
   /** @param {Arrival} result The program was not waiting for it when it arrived. */
   #checkLate(result) {
-    if (result.isInFirst) return;
-    if (!result.isHandled && (result.mayWait || result.order < this.#latestWait)) {
-      const later = latestOpen(this.#holders, (each) => each !== this.running?.origin)?.time;
+    if (result.isInFirst) {
+      const stored = this.#resultIn(this.#detachedWithWaits);
+      if (stored && result.order < stored.order) this.#report(result, stored);
+      return;
+    }
+    if (!result.isHandled && (result.mayWait || result.order < (this.latestWait?.order ?? 0))) {
+      const open = latestOpen(this.#holders, this.running?.origin);
+      const later = latest([open?.time, this.#latestDetached]);
       if (later && result.order < later.order) this.#report(result, later);
     }
     const other = this.#resultIn(result.wait ? this.#detached : this.#detachedWithWaits, result);
@@ -152,8 +218,7 @@ class Background {
 
   /** @type {(stack: Holder[], but?: Arrival) => Arrival | undefined} */
   #resultIn(stack, but) {
-    const own = this.running?.origin;
-    return latestOpen(stack, (each) => each !== own && each.result !== but)?.result;
+    return latestOpen(stack, this.running?.origin, but)?.result;
   }
 }
 

@@ -79,7 +79,9 @@ class Execution {
   /** @type {import("./recorded_arguments.js").Mismatch[]} `compare` them before answering. */
   mismatches = [];
   patches = new Patches([]);
-  waits = new Waits((subject, message) => this.#isNew(subject) && this.#warn(message));
+  waits = new Waits((subject, message) => this.#isNew(subject) && this.#warnOfWait(message));
+  /** @type {string[]} A rerun has kept the code that has caused these warnings. */
+  #keptWarnings = [];
   /** @type {Attachments | undefined} */
   #attachments;
   #rejections = new Rejections();
@@ -258,6 +260,12 @@ class Execution {
     this.log("warn", message);
     this.#call?.onWarning?.(message);
   };
+
+  /** @param {string} message */
+  #warnOfWait(message) {
+    if (this.#replay && this.origin) this.#keptWarnings.push(message);
+    this.#warn(message);
+  }
 
   /** @param {unknown} subject */
   #isNew(subject) {
@@ -449,6 +457,9 @@ class Execution {
   #answer() {
     if (!this.#end) return this.#nextPortion();
     this.waits.reportLosers();
+    for (const message of this.#keptWarnings) {
+      this.#warn(`in the part that this rerun has kept, ${message}`);
+    }
     if ("error" in this.#end) throw this.#end.error;
     const dropped = [...this.#toStart, ...this.#queue.slice(this.#queueHead)]
       .filter(({ over }) => !over);

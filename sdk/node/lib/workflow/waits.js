@@ -150,12 +150,17 @@ class Waits {
   reportLosers() {
     let ignored;
     for (const [{ handlers }, arrival] of this.#unattended.splice(0)) {
+      if (handlers === 0) this.background?.arrivals.push(arrival); // It may precede all waits.
       if (handlers === 0 && arrival.mayWait) ignored ??= arrival;
       if (handlers === 0 || !ignored) continue;
       this.#warnOfOrder("code that never awaits it", [ignored, arrival]);
     }
     this.background?.endFunction();
     this.#reportBackground();
+    const later = this.background?.latestWait;
+    if (ignored && later && ignored.order < later.order) {
+      this.#warnOfOrder("code that never awaits it", [ignored, later]);
+    }
     for (const [wait, { hasWon, losers }] of this.#withoutReaction.splice(0)) {
       if (wait.over || isUnread(wait) || hasWon || !losers) continue;
       if ([...losers].some(({ handlers, losses }) => handlers !== losses)) continue;

@@ -8,8 +8,11 @@ import asyncio
 from collections.abc import Iterable
 from typing import Any
 
+from ._flow_callbacks import is_program_callback
 from ._flow_order import Cause, has_exited
 
+#: Further holders of one result merge into one that never closes, which keeps searches short.
+_SKIPS_MAX = 4
 _is_done = asyncio.Future.done
 
 
@@ -18,7 +21,11 @@ class Holder:
 
     #: This result had arrived last when the holder last ran.
     time: Cause | None = None
+    #: This is the latest wait or sub-workflow that it has got.
+    wait: Cause | None = None
     is_joined = False
+    #: Nothing awaited it when it got a wait or ended, or the program has polled or cancelled it.
+    is_background = False
     group: Any = None
     #: A callback has only this result, so it closes when a task awaits the same one.
     only: Cause | None = None
@@ -32,6 +39,13 @@ def _holder_of(future: Any) -> Holder:
     return holder
 
 
+def _is_awaited(task: Any) -> bool:
+    """The task is pending. Its first callback is that of the loop."""
+    if task.group:
+        return getattr(task.group, "_exiting", False)
+    return task.is_main or not all(is_program_callback(each) for each, _ in task._callbacks[1:])
+
+
 #: Each entry has a result, its holder, and the holder's time, which shows if the entry is stale.
 _Stack = list[tuple[Cause, Holder, Cause]]
 
@@ -43,7 +57,12 @@ class Background:
         #: The order within each pair may have been lost. The owner empties the list.
         self.rivals: list[tuple[Cause, Cause]] = []
         self._now: Cause | None = None
-        self._latest_wait = 0
+        #: This is the latest wait or sub-workflow that the program's code has got.
+        self._latest_wait: Cause | None = None
+        #: This is the latest of those that a callback has got, or a task beside another.
+        self._latest_concurrent_wait: Cause | None = None
+        #: This is the latest result of a detached holder, even if that has been awaited since.
+        self._latest_detached: Cause | None = None
         #: The program's code has got these results.
         self._handled: set[Cause] = set()
         #: A task has awaited these results.
@@ -51,6 +70,7 @@ class Background:
         #: These have won in `flow.first`.
         self._winners: set[Cause] = set()
         self._holders: _Stack = []
+        self._with_waits: list[Holder] = []
         self._with_events: _Stack = []
         self._ended_with_timers: _Stack = []
         #: These holders have ended while nothing awaited them.
@@ -71,6 +91,8 @@ class Background:
             if task.first_run != loop.runs:
                 self._resumed.append(task)
                 self._awaited.add(loop.cause)
+                if loop.cause and loop.cause.may_wait and len(loop._tasks) > 1:
+                    self._latest_concurrent_wait = loop.cause
         if future:
             self.note_use(future, task)
         if self._ended_with_timers:
@@ -87,27 +109,34 @@ class Background:
         if future._is_operation:
             self._awaited.add(future._cause)
         else:
-            self._join(future)
+            self._join(future, task)
         self._handle(future, task)
 
     def note_winner(self, cause: Cause) -> None:
+        if (stored := self._latest(self._detached_with_waits, None)) and cause < stored:
+            self.rivals.append((cause, stored))
         self._winners.add(cause)
         self._awaited.add(cause)
         self._handled.add(cause)
 
-    def _join(self, future: Any) -> None:
+    def _join(self, future: Any, task: Any) -> None:
         """Closes the holders whose results this future has."""
         pending = [future]
         for each in pending:
-            if (cause := getattr(each, "_cause", None)) and _is_done(each):
+            if (cause := getattr(each, "_cause", None)) and _is_done(each) and (
+                    not asyncio.Future.cancelled(each)):
                 self._awaited.add(cause)
                 if cause is not future._cause:
                     self._handled.add(cause)
                 if not each._is_operation and not (holder := _holder_of(each)).is_joined:
                     holder.is_joined = True
-                    pending += getattr(each, "_children", None) or getattr(each, "takes", ())
+                    if holder.wait:
+                        self._note_wait(_holder_of(task), holder.wait)
+                    pending += getattr(each, "_children", ()) or getattr(each, "takes", ())
 
     def end_round(self, cause: Cause | None) -> None:
+        if not self._tasks and not self._of_callbacks:
+            return
         if cause and not (self._now and cause < self._now):
             self._now = cause
         for task in self._tasks:
@@ -115,7 +144,9 @@ class Background:
                 if task._holder:  # All later tasks come after what the main task has got so far.
                     task._holder.time = None
             elif not _is_done(task):
-                self._add(_holder_of(task), cause, None)
+                self._add(holder := _holder_of(task), cause, None)
+                if holder.wait and not holder.is_background and not _is_awaited(task):
+                    holder.is_background = True
             elif not asyncio.Future.cancelled(task):
                 self._add(_holder_of(task), task._cause, task)
         for each in self._of_callbacks:
@@ -126,10 +157,22 @@ class Background:
             self._compare(self._detached_with_waits, self._detached, None)
         self._tasks, self._of_callbacks, self._resumed = [], [], []
 
-    def end_function(self, untaken: Iterable[Cause]) -> None:
-        for cause in sorted({*untaken, *(each for each, holder, time in self._detached_with_waits
-                                         if self._is_open(holder, time))} - self._handled):
+    def end_function(self, untaken: set[Cause]) -> None:
+        stored = {cause for cause, _, _ in self._detached_with_waits}
+        later, seen = self._latest_concurrent_wait, self._awaited | stored
+        for cause in sorted((untaken | stored) - self._handled):
             self._check_late(cause, None)
+            if cause.may_wait and later and cause < later and cause not in seen:
+                self.rivals.append((cause, later))
+        waits = {each.wait for each in self._with_waits if each.wait and each.time
+                 and (each.is_background or self._is_open(each, each.time))}
+        if len(waits) > 1:
+            self.rivals.append((min(waits), max(waits)))
+
+    def _note_wait(self, holder: Holder, wait: Cause) -> None:
+        if not holder.wait:
+            self._with_waits.append(holder)
+        holder.wait = wait
 
     def _add(self, holder: Holder, cause: Cause | None, ended: Any) -> None:
         """`ended` is the task that has ended, or the future that a callback has got."""
@@ -138,13 +181,18 @@ class Background:
         holder.time = now
         self._holders.append((now, holder, now))
         entry = cause, holder, now
+        if cause.may_wait:
+            self._note_wait(holder, cause)
         if cause.wait == "wait.event":
             self._with_events.append(entry)
         elif cause.wait and ended and cause not in self._winners:
             self._ended_with_timers.append(entry)
-        if ended and not (ended._is_collected or getattr(holder.group, "_exiting", False)):
+        if (ended and not ended._is_collected and self._is_open(holder, now)
+                and not getattr(holder.group, "_exiting", False)):
+            self._latest_detached = max(self._latest_detached or cause, cause)
+            holder.is_background = True
             self._detached.append(entry)
-            if cause.wait and self._is_open(holder, now):
+            if cause.wait:
                 self._detached_with_waits.append(entry)
                 self._handled.discard(cause)  # The holder may only have passed it on.
 
@@ -155,7 +203,11 @@ class Background:
             self._check_late(cause, self._own_holder(task))
         self._handled.add(cause)
         if cause.may_wait:
-            self._latest_wait = max(self._latest_wait, cause.place)
+            self._latest_wait = max(self._latest_wait or cause, cause)
+            if task:
+                self._note_wait(_holder_of(task), cause)
+            else:
+                self._latest_concurrent_wait = self._latest_wait
 
     def _own_holder(self, task: Any) -> Any:
         """A new task or callback acts for the task that has started it."""
@@ -167,9 +219,10 @@ class Background:
 
     def _check_late(self, cause: Cause, own: Holder | None) -> None:
         """The program turns to a result that it was not waiting for when that arrived."""
-        if cause not in self._handled and (cause.may_wait or cause.place < self._latest_wait):
-            if (later := self._latest(self._holders, own)) and cause < later:
-                self.rivals.append((cause, later))
+        if cause not in self._handled and (cause.may_wait or cause < (self._latest_wait or cause)):
+            for later in self._latest_detached, self._latest(self._holders, own):
+                if later and cause < later:
+                    self.rivals.append((cause, later))
         stack = self._detached if cause.wait else self._detached_with_waits
         if other := self._latest(stack, own, but=cause):
             self.rivals.append((cause, other))
@@ -179,12 +232,18 @@ class Background:
             self.rivals.append((one, other))
 
     def _latest(self, stack: _Stack, own: Holder | None, but: Cause | None = None) -> Cause | None:
+        skipped = 0
         for index in reversed(range(len(stack))):
             cause, holder, time = stack[index]
             if not self._is_open(holder, time):
                 del stack[index]
             elif holder is not own and cause is not but:
                 return cause
+            elif holder is not own and (skipped := skipped + 1) > _SKIPS_MAX:
+                lasting = Holder()
+                lasting.time = time
+                end = index + 1 + (stack[index + 1][0] is but)
+                stack[index:end] = [(cause, lasting, time)]
         return None
 
     def _is_open(self, holder: Holder, time: Cause) -> bool:

@@ -11,9 +11,10 @@ from collections.abc import Callable, Iterable
 from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
+from ._flow_callbacks import is_program_callback
 from ._flow_errors import OperationError, WorkflowBug
 from ._flow_order import Cause, Path, Untaken
-from ._flow_races import Races, Traced, awaited_together, is_program_callback
+from ._flow_races import Races, Traced, awaited_together
 from ._flow_reading import Watched
 
 _T = TypeVar("_T")
@@ -45,14 +46,17 @@ class _PlainFuture(Future[Any]):
     _loop: "FlowLoop"
 
     def set_result(self, result: Any, /) -> None:
-        super().set_result(result)
         self._note_end()
+        super().set_result(result)
 
     def set_exception(self, exception: Any, /) -> None:
-        super().set_exception(exception)
         self._note_end()
+        super().set_exception(exception)
 
     def _note_end(self) -> None:
+        """The cause must be known when the callbacks are scheduled."""
+        if asyncio.Future.done(self):
+            return
         if self.first_run != self._loop.runs:
             self._cause = self._loop.cause
         elif races := self._loop.races:
@@ -60,6 +64,7 @@ class _PlainFuture(Future[Any]):
         for each in self.takes:
             if cause := getattr(each, "_cause", None):
                 self._loop.untaken.causes.discard(cause)
+                self._cause = max(cause, self._cause or cause)
         if self._cause:
             self._loop.untaken.add(self._cause)
 
@@ -82,6 +87,8 @@ class Task(Traced[Any], asyncio.Task[Any]):
 
     def cancel(self, msg: Any = None) -> bool:
         """asyncio would count this as retrieving the exception of a task that has ended."""
+        if self._holder:
+            self._holder.is_background = True
         return not self.done() and super().cancel(msg)
 
     def unretrieved_error(self) -> BaseException | None:
@@ -150,6 +157,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Future[Any], None] = {}
         self._is_running = False
+        self._on_task_end = self._end_task
 
     def fail(self, error: BaseException) -> NoReturn:
         self.bug = self.bug or error
@@ -210,10 +218,9 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             self.bug = self.bug or WorkflowBug("the function was woken from outside, as by a "
                                                f"shared lock or queue; {AWAIT_ONLY_OPERATIONS}")
         handle = asyncio.Handle(callback, arguments, self, context)
-        if self.races:
-            self.races.note_callback(handle, callback, arguments)
-        elif self.has_waits and is_program_callback(callback):
-            self.watch_races().note_callback(handle, callback, arguments)
+        if self.has_waits and callback is not self._on_task_end and (
+                self.races or is_program_callback(callback)):
+            (self.races or self.watch_races()).note_callback(handle, callback, arguments)
         self._ready.append(handle)
         return handle
 
@@ -243,7 +250,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             parent.children += 1
             task.lineage = hash((parent.lineage, parent.children))
         self._tasks[task] = None
-        task.add_done_callback(self._end_task)
+        task.add_done_callback(self._on_task_end)
         return task
 
     def start_main(self, coroutine: Any) -> Task:
@@ -269,8 +276,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         """The task has just ended, so its further callbacks are the next to run."""
         if task.group:
             return getattr(task.group, "_exiting", False)
-        return task.is_relay or bool(self._ready) and any(
-            each is task for each in self._ready[0]._args or ())
+        arguments = self._ready[0]._args if self._ready else None
+        return task.is_relay or bool(arguments and arguments[0] is task)
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         error = context.get("exception")

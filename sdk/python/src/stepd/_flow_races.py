@@ -8,18 +8,17 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable, Generator, Iterable
-from types import FrameType
+from types import FrameType, FunctionType
 from typing import Any, TypeVar
 
 from ._flow_background import Background, Holder
+from ._flow_callbacks import LIBRARIES, module_of, owner_of
 from ._flow_order import Cause, Path, Round, Untaken
 from ._flow_reading import drops_result, is_library
 
 _T = TypeVar("_T")
 _AS_COMPLETED = {"as_completed.<locals>._on_completion", "_AsCompletedIterator._handle_completion"}
 _TASKS = vars(asyncio.tasks)
-_LIBRARIES = {"asyncio.tasks", "asyncio.taskgroups", __name__, f"{__package__}._flow_loop",
-              f"{__package__}._flow"}
 
 
 class Traced(asyncio.Future[_T]):
@@ -38,7 +37,7 @@ class Traced(asyncio.Future[_T]):
     def __await__(self) -> Generator[Any, None, _T]:
         if (cause := self._cause) and _is_done(self):
             self._take(cause)
-            _pass_on([cause], task := asyncio.current_task(self._loop))
+            _pass_on(cause, task := asyncio.current_task(self._loop))
             if races := self._loop.races:
                 races.round.path = races.round.of_tasks[task] = Path(races.round.path, cause)
                 if _runs_program(task):
@@ -53,15 +52,18 @@ class Traced(asyncio.Future[_T]):
 
     def cancelled(self) -> bool:
         """`gather` asks each child this, whereas it calls `result` only after a success."""
-        if self._loop.races or self._exception is not None:
+        is_cancelled = asyncio.Future.cancelled(self)
+        if self._exception is not None or self._loop.races and (is_cancelled or self._depth > 1):
             if gather := _traced_gather(sys._getframe(1)):
-                _pass_on([self._cause] if self._cause else [], gather)
-        return asyncio.Future.cancelled(self)
+                _pass_on(self._cause, gather)
+        return is_cancelled
 
     def done(self) -> bool:
         if (is_done := asyncio.Future.done(self)) and self._cause and self._loop.races:
             if _is_poll(sys._getframe(self._depth)):
                 self._loop.races.note_poll(self._cause, self._loop.untaken)
+                if self._holder:
+                    self._holder.is_background = True
                 self._loop.races.background.note_use(self, asyncio.current_task(self._loop))
         return is_done
 
@@ -69,7 +71,7 @@ class Traced(asyncio.Future[_T]):
         frame = sys._getframe(self._depth)
         if self._cause and frame is not (loop := self._loop).gathering:
             if task := asyncio.current_task(loop):
-                _pass_on([self._cause], task)
+                _pass_on(self._cause, task)
                 if loop.races and frame.f_globals.get("__package__") == __package__:
                     loop.races.background.note_winner(self._cause)  # This is `flow.first`.
                 elif loop.races:
@@ -125,24 +127,14 @@ def awaited_together(frame: FrameType) -> Iterable[Any]:
     return names.get("fs", ()) if names.get("return_when") == asyncio.ALL_COMPLETED else ()
 
 
-def _module_of(callback: Any) -> str | None:
-    return getattr(getattr(callback, "func", callback), "__module__", None)
-
-
-def is_program_callback(callback: Any) -> bool:
-    """This is false for the callbacks of asyncio and stepd, and for one that resumes a task."""
-    return not (hasattr(getattr(callback, "__self__", None), "is_relay")
-                or _module_of(callback) in _LIBRARIES)
-
-
 def _runs_program(task: Any) -> bool:
     """This is false for a task that `create_task` has made of an operation."""
     return not getattr(task, "is_relay", False)
 
 
-def _pass_on(causes: list[Cause], task: object) -> None:
-    if causes and isinstance(task, Traced):
-        task._cause = max(*causes, task._cause or causes[0])
+def _pass_on(cause: Cause | None, task: object) -> None:
+    if cause and isinstance(task, Traced) and not (task._cause and cause < task._cause):
+        task._cause = cause
 
 
 def _is_done(future: object) -> bool:
@@ -187,7 +179,7 @@ class Races:
             def note_return(_: object) -> None:
                 if not waiter.cancelled():
                     self._returned.append((futures, list(filter(_is_done, futures))))
-                    _pass_on(_causes(futures), task)
+                    _pass_on(max(_causes(futures), default=None), task)
                     for each in self._returned[-1][1]:
                         if isinstance(each, Traced):
                             self.background.note_use(each, task)
@@ -196,19 +188,19 @@ class Races:
 
     def note_callback(self, handle: asyncio.Handle, callback: Any,
                       arguments: tuple[Any, ...]) -> None:
-        task = getattr(callback, "__self__", None)
-        is_task = isinstance(task, asyncio.Task)
+        task = None if type(callback) is FunctionType else owner_of(callback)
+        is_task = task is not None and isinstance(task, asyncio.Task)
         path = self.round.resumed(task) if is_task and self.round.of_tasks else self.round.path
         taken, self.taken = self.taken, None
         future = arguments[0] if arguments and isinstance(arguments[0], Traced) else None
-        if future and future._is_operation and self.round.has_begun:
-            taken = future._cause
+        if future and future._is_operation:
+            taken = future._cause if self.round.has_begun else taken
         elif future and hasattr(future, "_children"):
             # The child that ends a `gather` or `wait` need not be its latest.
             taken = future._cause = future._cause or max(_causes(future._children), default=None)
             taken = taken if path or taken is not future._loop.cause else None
-        module = None if is_task else _module_of(callback)
-        is_program = _runs_program(task) if is_task else module not in _LIBRARIES
+        module = None if is_task else module_of(callback)
+        is_program = _runs_program(task) if is_task else module not in LIBRARIES
         if is_program and is_task and isinstance(task, Traced):
             self.background.note_task(task, future)
         elif future and is_program:
@@ -220,9 +212,9 @@ class Races:
             self.round.has_scheduled = True
         if is_task:
             if future and future._cause and not asyncio.Future.cancelled(future):
-                _pass_on([future._cause], task)  # This future wakes the task.
+                _pass_on(future._cause, task)  # This future wakes the task.
             return
-        if getattr(callback, "__qualname__", None) not in _AS_COMPLETED:
+        if is_program or getattr(callback, "__qualname__", None) not in _AS_COMPLETED:
             return
         if inspect.ismethod(callback):
             queue = getattr(callback.__self__, "_done", None)
@@ -273,7 +265,8 @@ class Races:
         self._completed.clear()
 
     def _report_background(self) -> None:
-        for earlier, later in map(sorted, self.background.rivals):
+        for pair in self.background.rivals:
+            earlier, later = sorted(pair)
             if earlier not in self._overtaken and not self._has_reported_background:
                 self._has_reported_background = True
                 self._report("background code", earlier, later)

@@ -19,7 +19,7 @@ from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
 from ._flow_operation import FAILURES, EventWait, Operation, answer_for_failure, error_of
 from ._flow_order import Cause
-from ._flow_warnings import Waits, report_failure
+from ._flow_warnings import Waits, WarningLog, report_failure
 from ._steps_call import Call
 from ._steps_registry import Step
 from ._transport import Json
@@ -34,11 +34,9 @@ _PATCH_BYTES_MAX = 200
 _is_done = asyncio.Future.done  # This is faster than the method of a traced future.
 
 
-class Replay:
+class Replay(WarningLog):
     """One run of a function, which may last for many turns. Close it when it is not needed."""
 
-    #: The test kit sets it for a second run of the same turn.
-    is_muted = False
     #: The history fits only if results arrive as in version 1.0.
     has_plain_results = False
     #: A worker sets it, to get the recorded arguments of the operations with these numbers.
@@ -57,9 +55,9 @@ class Replay:
 
     def _reset(self, turn: Json) -> None:
         self._origins: list[Json] = turn.get("origins") or []
+        self._kept_warning: str | None = None
         self._results = self._draws = self._results_at_draw = 0
-        self.loop = FlowLoop(zlib.crc32(self.identity("idempotency_key").encode()),
-                             self.warn_unless_replaying)
+        self.loop = FlowLoop(zlib.crc32(self.identity("idempotency_key").encode()), self._warn_race)
         self.memo = Memo(turn.get("memo") or {})
         self.additions = Additions()
         #: The tasks whose exceptions were not retrieved in the turn that raised them.
@@ -171,16 +169,10 @@ class Replay:
     def refuse(self, message: str) -> NoReturn:
         self.loop.fail(WorkflowBug(message))
 
-    def warn(self, message: str | None) -> None:
-        if message and not self.is_muted:
-            self.call.log.warning(message)
-
-    def warn_unless_replaying(self, message: str) -> None:
-        if not self.is_replaying:
-            self.warn(message)
-
-    def warner(self, place: str) -> Callable[[str], None]:
-        return lambda message: self.warn(f"in {place}, {message}")
+    def _warn_race(self, message: str) -> None:
+        self.warn_unless_replaying(message)
+        if self.is_replaying and any(self._results <= each["results"] for each in self._origins):
+            self._kept_warning = f"in the part that this rerun has kept, {message}"
 
     def require(self, feature: str, what: str) -> None:
         if feature not in self._features:
@@ -480,6 +472,7 @@ class Replay:
                               "deadline, start a new timer with flow.sleep_until")
         if self.loop.races:
             self.loop.races.end_function(self.loop.untaken)
+            self.warn(self._kept_warning)
         fields = {"discard": sorted({*self._open, *self._discarded})}
         if error := main.exception():
             answer = answer_for_failure(error)

@@ -1,11 +1,32 @@
 """Reports a function's likely mistakes to its job's log: stale waits and failed tasks."""
 
+from collections.abc import Callable
 from typing import Any
 
 from ._flow_loop import Task
 from ._flow_operation import PERMANENT, EventWait, Operation
 from ._steps_call import Call
 from ._worker_logging import traceback_of
+
+
+class WarningLog:
+    """Writes the warnings of one run to the log of the current call."""
+
+    call: Call
+    is_replaying: bool
+    #: The test kit sets it for a second run of the same turn.
+    is_muted = False
+
+    def warn(self, message: str | None) -> None:
+        if message and not self.is_muted:
+            self.call.log.warning(message)
+
+    def warn_unless_replaying(self, message: str) -> None:
+        if not self.is_replaying:
+            self.warn(message)
+
+    def warner(self, place: str) -> Callable[[str], None]:
+        return lambda message: self.warn(f"in {place}, {message}")
 
 
 class Waits:
