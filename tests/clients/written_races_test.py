@@ -183,8 +183,9 @@ def races_of_stored_results(language):
         if language == "python":
             forms = "%s", "bare(%s)", "task(bare(%s))", "Task(wait([%s]))"
             for early, late in itertools.product(forms, forms):
-                yield (f"{start}a = {early % 'early'}; b = {late % 'late'}; await pause; "
-                       + ending(language, race))
+                racers = f"a = {early % 'early'}; b = {late % 'late'}; "
+                for middle in racers + "await pause; ", "await pause; " + racers:
+                    yield start + middle + ending(language, race)
     for middle in ("x = 0", "x = Flag(early)", "x = Flag(early, flow.sleep('1h'))",
                    "x = Flag(early); a = gather(x.task, y.task)"):
         yield f"{WAITS}y = Flag(late); {middle}; await pause; return y.is_set() == 0"
@@ -201,12 +202,15 @@ def races_of_stored_results(language):
         yield (f"{WAITS}x, y = (Flag(each, flow.sleep('5ms')) for each in (early, late)); "
                "stop = task(pause, then=lambda: [x.task.cancel(), y.task.cancel()]); "
                "await gather(x.task, y.task, stop); return not y.is_set()")
+        yield (WAITS + "x = Task(flow.first(early, flow.sleep('1h'))); y = Flag(late); "
+               "await pause; return not y.is_set()")
         yield (WAITS + "await pause; a = task(wait([gather(early), task()])); b = late; "
                + ending(language, "by_wait"))
     yield WAITS + "x = task(pause, early); await late; return 0 == 1"
     yield WAITS + "a = task(pause, early); b = late; " + ending(language, "by_wait")
-    yield ("a = flow.run(work); await flow.run(work); y = Flag(flow.sleep('2ms')); "
-           "await flow.sleep('1s'); return y.is_set() == 0")
+    for racer in RACERS[:3]:
+        yield (f"a = {racer % 'flow.run(work)'}; await flow.run(work); await flow.run(work); "
+               "y = Flag(flow.sleep('2ms')); await flow.sleep('1s'); return y.is_set() == 0")
     yield f"{WAITS}{9 * 'x = Flag(early); '}y = Flag(late); await pause; return y.is_set() == 0"
 
 
@@ -235,6 +239,9 @@ def _(_daemon):
         programs = [f"{WAITS}await pause; {each}; await early; await late; return 1 == 1"
                     for each in WITHOUT_RACE]
         programs += [f"{WAITS}{each}; return 1 == 1" for each in IN_BACKGROUND]
+        if language == "node":
+            programs.append("a = async () => { await flow.sleep('1s'); return flow.run(work); }; "
+                            "await a(); await a(); return true")
         programs += [WAITS + "a = early; b = late; " + ending(language, each) for each in RACES]
         wrong = [code for code, output, warns in in_kit(language, programs) if warns or not output]
         require(not wrong, (language, wrong))

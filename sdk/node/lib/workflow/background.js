@@ -12,6 +12,7 @@ const { latest } = require("./order.js");
  * @property {Arrival | undefined} result The latest result that it has got or passed on.
  * @property {boolean} isOpen No handler has continued it or has awaited its outcome.
  * @property {boolean} hasEnded It has added no further handler.
+ * @property {boolean} hasSettled It has settled a promise other than that of its handler.
  * @property {Holder | undefined} maker This one has added the handler.
  * @property {Holder[]} joined It has awaited the outcomes of these.
  * @property {number} since So many results had arrived when it began to await them.
@@ -67,6 +68,10 @@ class Background {
   arrivals = [];
   /** @type {Holder[]} */
   #ofRound = [];
+  /** @type {Holder[]} In this round, these may have returned a promise from an async function. */
+  #returned = [];
+  /** @type {Arrival[]} In this round, the program has turned to these earlier results. */
+  #late = [];
   /** @type {Holder[]} */
   #holders = [];
   /** @type {Holder[]} */
@@ -86,10 +91,18 @@ class Background {
   /** @type {Arrival | undefined} The latest wait or sub-workflow that a handler has got. */
   latestWait;
 
+  /** @param {Arrival | undefined} result A detached handler has already got it. */
+  constructor(result) {
+    if (!result) return;
+    this.#detached.push({ time: result, result, isOpen: true, hasEnded: true, hasSettled: true,
+      maker: undefined, joined: [], since: 0, origin: undefined, source: undefined });
+  }
+
   /** @type {(handler: Trace | undefined, time: Arrival | undefined) => void} It is about to run. */
   enter(handler, time) {
     const source = handler?.parent;
     const result = source?.cause;
+    if (this.running?.hasSettled === false) this.#returned.push(this.running);
     this.running = undefined;
     if (!handler || handler.isBuiltIn) {
       if (source) source.isCollected = true;
@@ -97,14 +110,17 @@ class Background {
       return;
     }
     // A promise that was resolved with a thenable runs a second job, which calls `then`.
-    let origin = handler.isSettled ? handler.settler : handler.maker;
+    // The hooks do not say which handler has resolved it.
+    const resolver = source || handler.round.arrival === time ? undefined : this.#takeReturned();
+    let origin = resolver ?? handler.maker;
     const [maker, since] = [origin, handler.round.arrival?.order ?? 0];
     if (origin && origin.time === time) {
       origin.isOpen = false;
       ({ origin } = origin);
     }
-    this.running = { time, result, isOpen: true, hasEnded: true, maker, joined: [], since, origin,
-      source };
+    this.running = { time, result: result ?? resolver?.result, isOpen: true, hasEnded: true,
+      hasSettled: false, maker, joined: [], since, origin, source };
+    handler.maker = this.running; // If the handler returns a promise, the second job continues it.
     this.#ofRound.push(this.running);
     if (source) this.#join(source);
     if (this.#endedWithTimers.length > 0) this.#compare(this.#endedWithTimers, this.#withEvents);
@@ -114,6 +130,11 @@ class Background {
     if (!result.mayWait) return;
     this.latestWait = latest([this.latestWait, result]);
     this.#withWaits.push([this.running, result]);
+  }
+
+  #takeReturned() {
+    while (this.#returned.at(-1)?.isOpen === false) this.#returned.pop();
+    return this.#returned.pop();
   }
 
   endRound() {
@@ -128,6 +149,8 @@ class Background {
       holder.source = undefined;
     }
     this.#ofRound = [];
+    this.#returned = [];
+    for (const each of this.#late.splice(0)) this.#compareWithDetached(each);
     if (this.#detachedWithWaits.length > 0) this.#compare(this.#detachedWithWaits, this.#detached);
   }
 
@@ -200,6 +223,13 @@ class Background {
       const later = latest([open?.time, this.#latestDetached]);
       if (later && result.order < later.order) this.#report(result, later);
     }
+    result.isAwaited = false;
+    this.#late.push(result);
+    this.#compareWithDetached(result);
+  }
+
+  /** @param {Arrival} result */
+  #compareWithDetached(result) {
     const other = this.#resultIn(result.wait ? this.#detached : this.#detachedWithWaits, result);
     if (other) this.#report(result, other);
   }

@@ -91,6 +91,7 @@ const HOOKS = {
     trace.cause = trace.round === round ? round.latestSince(trace.madeOn) : round.arrival;
     trace.settler = background?.running;
     if (trace.settler) trace.settler.result = latest([trace.settler.result, trace.cause]);
+    if (trace.settler && trace !== running) trace.settler.hasSettled = true;
     trace.onSettled?.();
   },
 };
@@ -129,7 +130,13 @@ function runningHandler() {
  */
 function beginRound(arrival, ofFunction) {
   background = ofFunction;
+  running = undefined;
   return (round = new Round(arrival));
+}
+
+/** Returns whether this round has ended in a handler of the program, and awaits nothing new. */
+function isDeadEnd() {
+  return running !== undefined && !running.isBuiltIn && traceOf(newest)?.round !== round;
 }
 
 /** @type {(promise: any) => Trace | undefined} */
@@ -181,6 +188,6 @@ class Rejections {
 }
 
 module.exports = {
-  Rejections, beginRound, isWatched, newestPromise, runningHandler, settledBy, traceOf, unwatched,
-  watchPromises,
+  Rejections, beginRound, isDeadEnd, isWatched, newestPromise, runningHandler, settledBy, traceOf,
+  unwatched, watchPromises,
 };

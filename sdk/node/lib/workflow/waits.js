@@ -4,7 +4,7 @@
 const { Background } = require("./background.js");
 const { seesCombinators } = require("./combinators.js");
 const { isRead, whenRead } = require("./reading.js");
-const { beginRound, traceOf } = require("./rejections.js");
+const { beginRound, isDeadEnd, traceOf } = require("./rejections.js");
 
 /** @typedef {import("./operations.js").Operation} Operation */
 /** @typedef {import("./rejections.js").Trace} Trace */
@@ -45,6 +45,8 @@ class Waits {
   #round;
   /** @type {Background | undefined} It exists from the first wait or sub-workflow on. */
   background;
+  /** @type {Arrival | undefined} A detached handler has got this result before the first wait. */
+  #storedStep;
   #hasReportedBackground = false;
   /** This is the subject of all warnings about a race with a plain value. */
   #readyValue = Symbol();
@@ -63,7 +65,7 @@ class Waits {
 
   /** @param {Operation} operation */
   noteStart({ mayWait }) {
-    if (mayWait) this.background ??= new Background();
+    if (mayWait) this.background ??= new Background(this.#storedStep);
   }
 
   /** @param {Operation[]} racers flow.first keeps their order. */
@@ -115,8 +117,12 @@ class Waits {
     const [wait, arrival] = [this.#latest, this.#round?.arrival];
     this.#latest = undefined;
     this.#warnOfOrder("concurrent code", this.#round?.inversion);
-    this.background?.endRound();
-    this.#reportBackground();
+    if (this.background) {
+      this.background.endRound();
+      this.#reportBackground();
+    } else if (!hasReacted && isDeadEnd()) {
+      this.#storedStep = arrival;
+    }
     if (!wait || !arrival || hasReacted) return;
     this.#withoutReaction.push([wait, arrival]);
     if (seesCombinators()) return;

@@ -5,7 +5,6 @@ this module tracks who has got a result, and not where the result went.
 """
 
 import asyncio
-from collections.abc import Iterable
 from typing import Any
 
 from ._flow_callbacks import is_program_callback
@@ -13,6 +12,8 @@ from ._flow_order import Cause, has_exited
 
 #: Further holders of one result merge into one that never closes, which keeps searches short.
 _SKIPS_MAX = 4
+#: A task with more callbacks counts as a background task, so they are not searched again.
+_CALLBACKS_MAX = 100
 _is_done = asyncio.Future.done
 
 
@@ -43,7 +44,8 @@ def _is_awaited(task: Any) -> bool:
     """The task is pending. Its first callback is that of the loop."""
     if task.group:
         return getattr(task.group, "_exiting", False)
-    return task.is_main or not all(is_program_callback(each) for each, _ in task._callbacks[1:])
+    return task.is_main or len(callbacks := task._callbacks[1:]) <= _CALLBACKS_MAX and not all(
+        is_program_callback(each) for each, _ in callbacks)
 
 
 #: Each entry has a result, its holder, and the holder's time, which shows if the entry is stale.
@@ -81,10 +83,14 @@ class Background:
         self._of_callbacks: list[Any] = []
         #: These tasks were blocked before this round, and run in it.
         self._resumed: list[Any] = []
+        #: In this round, the program has turned to these results of earlier rounds.
+        self._late: list[Cause] = []
 
     def note_task(self, task: Any, future: Any) -> None:
         """The task is scheduled, because `future` has ended or for another reason."""
         loop = task._loop
+        if not future and task.first_run == loop.runs:
+            return  # A new task holds nothing until it gets a result.
         if task.last_run != loop.runs:
             task.last_run = loop.runs
             self._tasks.append(task)
@@ -100,12 +106,17 @@ class Background:
 
     def note_callback(self, future: Any) -> None:
         self._of_callbacks.append(future)
+        if future._cause is not future._loop.cause:
+            self._awaited.discard(future._cause)  # An earlier await does not close this callback.
+            future._is_collected = False
         self._handle(future, None)
 
     def note_use(self, future: Any, task: Any) -> None:
         """The program awaits or polls a future that has ended."""
         if not hasattr(task, "first_run"):
             return self.note_callback(future)
+        if task.last_run != task._loop.runs == task.first_run:
+            return self.note_task(task, future)
         if future._is_operation:
             self._awaited.add(future._cause)
         else:
@@ -155,6 +166,8 @@ class Background:
             self._add(holder, each._cause, each)
         if self._detached_with_waits:
             self._compare(self._detached_with_waits, self._detached, None)
+        while self._late:
+            self._compare_with_detached(self._late.pop(), None)
         self._tasks, self._of_callbacks, self._resumed = [], [], []
 
     def end_function(self, untaken: set[Cause]) -> None:
@@ -200,6 +213,7 @@ class Background:
         if not (cause := future._cause):
             return
         if cause is not future._loop.cause:
+            self._late.append(cause)
             self._check_late(cause, self._own_holder(task))
         self._handled.add(cause)
         if cause.may_wait:
@@ -223,6 +237,9 @@ class Background:
             for later in self._latest_detached, self._latest(self._holders, own):
                 if later and cause < later:
                     self.rivals.append((cause, later))
+        self._compare_with_detached(cause, own)
+
+    def _compare_with_detached(self, cause: Cause, own: Holder | None) -> None:
         stack = self._detached if cause.wait else self._detached_with_waits
         if other := self._latest(stack, own, but=cause):
             self.rivals.append((cause, other))

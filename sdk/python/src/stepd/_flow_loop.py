@@ -87,7 +87,7 @@ class Task(Traced[Any], asyncio.Task[Any]):
 
     def cancel(self, msg: Any = None) -> bool:
         """asyncio would count this as retrieving the exception of a task that has ended."""
-        if self._holder:
+        if self._holder and not self._holder.is_joined:
             self._holder.is_background = True
         return not self.done() and super().cancel(msg)
 

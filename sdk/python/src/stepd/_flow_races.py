@@ -18,6 +18,7 @@ from ._flow_reading import drops_result, is_library
 
 _T = TypeVar("_T")
 _AS_COMPLETED = {"as_completed.<locals>._on_completion", "_AsCompletedIterator._handle_completion"}
+_COLLECTORS = {"_done_callback", "_inner_done_callback", "_on_completion", "_handle_completion"}
 _TASKS = vars(asyncio.tasks)
 
 
@@ -62,7 +63,7 @@ class Traced(asyncio.Future[_T]):
         if (is_done := asyncio.Future.done(self)) and self._cause and self._loop.races:
             if _is_poll(sys._getframe(self._depth)):
                 self._loop.races.note_poll(self._cause, self._loop.untaken)
-                if self._holder:
+                if self._holder and not self._holder.is_joined:
                     self._holder.is_background = True
                 self._loop.races.background.note_use(self, asyncio.current_task(self._loop))
         return is_done
@@ -72,7 +73,8 @@ class Traced(asyncio.Future[_T]):
         if self._cause and frame is not (loop := self._loop).gathering:
             if task := asyncio.current_task(loop):
                 _pass_on(self._cause, task)
-                if loop.races and frame.f_globals.get("__package__") == __package__:
+                if (loop.races and isinstance(task, Traced)
+                        and frame.f_globals.get("__package__") == __package__):
                     loop.races.background.note_winner(self._cause)  # This is `flow.first`.
                 elif loop.races:
                     if not is_library(frame) and not loop.untaken.is_taken(self._cause):
@@ -188,7 +190,16 @@ class Races:
 
     def note_callback(self, handle: asyncio.Handle, callback: Any,
                       arguments: tuple[Any, ...]) -> None:
-        task = None if type(callback) is FunctionType else owner_of(callback)
+        if type(callback) is not FunctionType:
+            task = owner_of(callback)
+        elif (callback.__globals__ is _TASKS and callback.__name__ == "_done_callback"
+              and not (self.round.path or self.taken) and isinstance(child := arguments[0], Traced)
+              and child._cause is child._loop.cause and not (
+                  child._is_operation and self.round.has_begun)):
+            child._is_collected = True
+            return  # This shortcut is for a `gather` that gets the current result.
+        else:
+            task = None
         is_task = task is not None and isinstance(task, asyncio.Task)
         path = self.round.resumed(task) if is_task and self.round.of_tasks else self.round.path
         taken, self.taken = self.taken, None
@@ -206,7 +217,7 @@ class Races:
         elif future and is_program:
             self.background.note_callback(future)
         elif future and module == "asyncio.tasks":
-            future._is_collected = True
+            future._is_collected |= getattr(callback, "__name__", None) in _COLLECTORS
         if path := Path(path, taken) if taken else path:
             self.round.scheduled[handle] = path, is_program
             self.round.has_scheduled = True
