@@ -27,12 +27,14 @@ def kill_under_way(rig, runs, victim, chance):
     if victim == "workers":
         rig.kill_workers()
         return
-    host = rig.hosts.pop(0)
+    host, *others = rig.hosts
+    # Threads with pending requests read this list, so it is never empty.
+    rig.hosts[:] = others or [host]
     host.kill()
-    if rig.hosts:
+    if others:
         rig.finish()
     host.start()
-    rig.hosts.append(host)
+    rig.hosts[:] = [*others, host]
 
 
 def main():
