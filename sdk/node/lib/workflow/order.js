@@ -71,6 +71,8 @@ function latest(arrivals, except) {
 class Round {
   /** @type {Path | undefined} This path has led to the code that is running. */
   path;
+  /** The program has written the last handler that has run. */
+  endsInProgram = false;
   /** @type {Path | undefined} */
   #previous;
   /** @type {[earlier: Arrival, later: Arrival] | undefined} */

@@ -73,6 +73,7 @@ const HOOKS = {
     if (!settled) return;
     running = promise[TRACE];
     round.path = running && pathOf(running);
+    if (running) round.endsInProgram = !running.isBuiltIn;
     if (!running?.isBuiltIn) round.noteHandler();
     background?.enter(running, round.arrival);
   },
@@ -130,13 +131,12 @@ function runningHandler() {
  */
 function beginRound(arrival, ofFunction) {
   background = ofFunction;
-  running = undefined;
   return (round = new Round(arrival));
 }
 
 /** Returns whether this round has ended in a handler of the program, and awaits nothing new. */
 function isDeadEnd() {
-  return running !== undefined && !running.isBuiltIn && traceOf(newest)?.round !== round;
+  return round.endsInProgram && traceOf(newest)?.round !== round;
 }
 
 /** @type {(promise: any) => Trace | undefined} */
