@@ -6,6 +6,7 @@ import sqlite3
 import subprocess
 import sys
 import unittest
+from unittest import mock
 
 import python_flow_deploys as deploys
 import python_flow_shop as shop
@@ -167,6 +168,27 @@ def check_every_operation_with_and_without_the_cache():
         assert effects == ["reserve 4", "reserve 4", "release 4", "reserve 5", "note undo",
                            "release 5"], effects
         assert len(set(begun)) == 1 and (len(begun) == 1 if size else len(begun) > 5), begun
+
+
+def check_cached_functions_are_bounded_in_bytes():
+    async def large(flow, name, text):
+        begun.append(name)
+        text += await flow.run("test.text")
+        flow.set("blocked", True)
+        await flow.event(name)
+        return len(text)
+
+    begun, jobs = [], {}
+    worker, function = worker_with(large=large)
+    worker.step("test.text")(lambda: "x" * 20_000)
+    with mock.patch("stepd._worker_cache._BYTES_MAX", 100_000), worker:
+        for name in "abc":
+            jobs[name] = client.start(function, name=name, text="y" * 20_000).id
+            client.value(jobs[name], "blocked", wait=PATIENCE)
+        for name in "cba":
+            client.send_event(name)
+            assert output_of(jobs[name]) == 40_000
+    assert begun == ["a", "b", "c", "a"], begun
 
 
 def check_changed_code_parks_until_it_is_patched():

@@ -43,6 +43,8 @@ class Replay(WarningLog):
     ask_arguments: Callable[[list[int]], list[Json]] | None = None
     #: The test kit sets it, and gets the lineage of the task that has made each operation.
     lineages: dict[str, int] | None = None
+    #: The size of what the function has sent and, in a worker, received. It stands for its memory.
+    data_bytes = 0
     _has_converted = False
     _main: asyncio.Task[Any] | None = None
     _record: RecordedArguments | None = None
@@ -212,6 +214,7 @@ class Replay(WarningLog):
         operation._bytes = len(text)
         if "compensate" in request:
             operation._bytes += len(canonical(request["compensate"]))
+        self.data_bytes += operation._bytes
         if self.lineages is not None:
             self.lineages[name] = getattr(asyncio.current_task(), "lineage", 0)
         if self._record and not id and self._expected.get(name, (0, digest))[1] != digest:

@@ -8,6 +8,8 @@ from collections import OrderedDict
 from ._flow_replay import Replay
 from ._transport import Json
 
+_BYTES_MAX = 128 << 20
+
 
 class FunctionCache:
     """Thread-safe. It drops the function that has been blocked longest."""
@@ -18,6 +20,7 @@ class FunctionCache:
         self._lock = threading.Lock()  # guards the members below
         self._serials = itertools.count()
         self._blocked: OrderedDict[str, Replay] = OrderedDict()
+        self._bytes = 0
 
     def take(self, request: Json) -> Replay | None:
         """Removes and returns the function that gave the last recorded answer of this step."""
@@ -28,6 +31,7 @@ class FunctionCache:
             if (replay is None or replay.sent != turn["operations"]
                     or replay.call.idempotency_key != request.get("idempotency_key", "")):
                 return None
+            self._bytes -= replay.data_bytes
             return self._blocked.pop(turn["cache"])
 
     def put(self, replay: Replay) -> str:
@@ -35,14 +39,17 @@ class FunctionCache:
         with self._lock:
             name = f"{self._prefix}{next(self._serials)}"
             self._blocked[name] = replay
-            is_full = len(self._blocked) > self._size
+            self._bytes += replay.data_bytes
+            is_full = len(self._blocked) > self._size or self._bytes > _BYTES_MAX
         if is_full:
             self.shrink(self._size)
         return name
 
     def shrink(self, size: int) -> None:
+        dropped = []
         with self._lock:
-            dropped = [self._blocked.popitem(last=False)[1]
-                       for _ in range(len(self._blocked) - size)]
+            while len(self._blocked) > (min(size, 1) if self._bytes > _BYTES_MAX else size):
+                dropped.append(replay := self._blocked.popitem(last=False)[1])
+                self._bytes -= replay.data_bytes
         for replay in dropped:
             replay.close()

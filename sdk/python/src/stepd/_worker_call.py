@@ -4,6 +4,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import logging
+import marshal
 import os
 import sys
 import threading
@@ -283,9 +284,10 @@ class WorkerCall(Channel):
                 if turn["operations"] and not turn.get("history"):
                     turn["history"] = self._ask_history(b"")
                 replay.ask_arguments = self._ask_arguments
-                call = replay.call
+                call, received = replay.call, self.request
             else:
-                call = call_of(self.request)
+                call, received = call_of(self.request), turn["results"]
+            replay.data_bytes += len(marshal.dumps(received, 2))  # This is faster than JSON.
             vars(call)["_channel"] = self
             answer = self._registry._checked_answer(call, replay.turn(call, turn),
                                                     "typed" in self.request)
