@@ -4,6 +4,8 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { Client } from "../../sdk/node/lib/index.js";
 import { WorkflowKit } from "../../sdk/node/lib/testing.js";
 import { Failed, Refused, Retry, Worker } from "../../sdk/node/lib/worker.js";
@@ -92,6 +94,30 @@ const tests = {
     await client.sendEvent("logged");
     const { output, attention } = await settled(id);
     assert.deepEqual([output, attention], [["StepFailed", "timed_out", id], true]);
+  },
+
+  async "a replay compares large arguments in portions, and does not keep them"() {
+    setFlagsFromString("--expose-gc");
+    const collect = runInNewContext("gc");
+    const heap = () => (collect(), process.memoryUsage().heapUsed);
+    const version = (tags) => deploy("t.large", async (flow) => {
+      const before = heap();
+      for (let index = 0; index < 32; index++) {
+        await flow.run(say, { text: "x".repeat(900_000), tags: new Set(tags) });
+      }
+      const growth = heap() - before;
+      flow.set("blocked", true);
+      await flow.event("large");
+      return growth;
+    }, {});
+    const { id } = await client.start(await version("ab"));
+    await value(id, "blocked");
+    await stopWorkers();
+    await version("ba");
+    await client.sendEvent("large");
+
+    const { output } = await settled(id);
+    assert.ok(typeof output === "number" && output < 25e6, `the replay keeps ${output} bytes`);
   },
 
   async "a job survives a new default and a reordered set, and keeps that default"() {

@@ -1,11 +1,13 @@
 """An application with workflow functions, which asserts. python_flow_test.py runs it."""
 
 import asyncio
+import gc
 import json
 import sqlite3
 import subprocess
 import sys
 import unittest
+import weakref
 from unittest import mock
 
 import python_flow_deploys as deploys
@@ -173,12 +175,14 @@ def check_every_operation_with_and_without_the_cache():
 def check_cached_functions_are_bounded_in_bytes():
     async def large(flow, name, text):
         begun.append(name)
+        runs.append(weakref.ref(asyncio.get_running_loop()))
         text += await flow.run("test.text")
         flow.set("blocked", True)
         await flow.event(name)
         return len(text)
 
-    begun, jobs = [], {}
+    begun, runs, jobs = [], [], {}
+    gc.disable()
     worker, function = worker_with(large=large)
     worker.step("test.text")(lambda: "x" * 20_000)
     with mock.patch("stepd._worker_cache._BYTES_MAX", 100_000), worker:
@@ -189,6 +193,8 @@ def check_cached_functions_are_bounded_in_bytes():
             client.send_event(name)
             assert output_of(jobs[name]) == 40_000
     assert begun == ["a", "b", "c", "a"], begun
+    assert runs[0]() is None, "the dropped function is still in memory"
+    gc.enable()
 
 
 def check_changed_code_parks_until_it_is_patched():

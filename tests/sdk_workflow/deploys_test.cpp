@@ -142,6 +142,16 @@ TEST_CASE_METHOD(Shop, "H5: large operations start in portions") {
   CHECK(rest.at("start").at(0).at("name") == "rest");
 }
 
+TEST_CASE_METHOD(Shop, "H5: a turn asks for another if it has dropped requests beyond a portion") {
+  const Body body = [](Flow& flow) {
+    const auto large = flow.start<ship>({std::string(8U << 20U, 'x')}, {.id = "large"});
+    return json::value(flow.first(large, flow.start<ship>()).index());
+  };
+  const auto portion = first_answer(body, R"({"features": ["more"]})");
+  CHECK(portion.at("start").as_array().size() == 1);
+  CHECK(portion.at("more") == true);
+}
+
 TEST_CASE_METHOD(Shop, "H6: the kit warns of stale waits and hidden failures and unstable keys") {
   kit.takes("shop.quote", 1h);
   const auto done = run([](Flow& flow) {

@@ -60,7 +60,7 @@ class Replay final {
       if (is_in_history_ && !was_kept_back) {
         changed("starts " + name + " where the history " + next_in_history());
       }
-      starts_.push_back(request());
+      keep_start(request());
       numbers_.emplace(name, number);
       operations_.push_back({.name = name});
     }
@@ -266,7 +266,6 @@ class Replay final {
   /// Returns the answer of a suspended turn, without its closing brace. If the new operations are
   /// large it has the first portion, and the host asks for the next.
   [[nodiscard]] std::string suspended_answer() const {
-    constexpr std::size_t portion_bytes_max = 8U << 20U;
     std::string answer = "{\"start\":[";
     std::size_t sent = 0;
     for (const std::string& request : starts_) {
@@ -279,7 +278,7 @@ class Replay final {
     std::erase_if(discards, [&](std::size_t number) { return number >= recorded_count() + sent; });
     append_field(answer, "discard", json_text_of(discards));
     append_field(answer, "patches", json_text_of(turn_.patches));
-    if (sent < starts_.size()) append_field(answer, "more", "true");
+    if (recorded_count() + sent < operations_.size()) append_field(answer, "more", "true");
     return answer;
   }
   /// Adds what belongs into the answer whether the function waits, returns or fails.
@@ -320,6 +319,15 @@ class Replay final {
   }
 
  private:
+  static constexpr std::size_t portion_bytes_max = 8U << 20U;
+
+  /// A request beyond the first portion is dropped, because the next turn makes it again.
+  void keep_start(std::string request) {
+    if (starts_bytes_ > portion_bytes_max && has_feature("more")) return;
+    starts_bytes_ += request.size();
+    starts_.push_back(std::move(request));
+  }
+
   struct State {
     std::string name{};
     bool is_started = false;  // The function has reached it in this turn.
@@ -442,6 +450,7 @@ class Replay final {
   std::uint64_t draws_ = 0;
   Draws drawn_;  // This leaves out the draws after the turn has stopped.
   std::vector<std::string> starts_;
+  std::size_t starts_bytes_ = 0;
   std::vector<std::size_t> discards_;
   std::vector<std::size_t> unchecked_;
   std::vector<std::size_t> lost_;

@@ -19,6 +19,20 @@ const { isolated } = require("../workflow/isolation.js");
 const SIZE_MAX = 128 << 20;
 
 /**
+ * Runs a turn to its end, or returns undefined where the turn pauses for a comparison.
+ * @template End
+ * @param {Generator<string | void, End>} work
+ */
+function* untilComparison(work) {
+  for (;;) {
+    const next = work.next();
+    if (next.done) return next.value;
+    if (next.value === "compare") return undefined;
+    yield;
+  }
+}
+
+/**
  * @param {Execution} execution
  * @param {unknown} error
  */
@@ -77,14 +91,18 @@ class Turns {
       }
     }
     const { execution } = cached;
+    const [work, requested] = [execution.take(turn, call), execution.requestedBytes];
     let end;
-    try {
-      end = await isolated(execution.take(turn, call));
-    } catch (error) {
-      end = { error };
+    while (!end) {
+      try {
+        end = await isolated(turn.history ? untilComparison(work) : work);
+      } catch (error) {
+        end = { error };
+      }
+      const refusal = execution.mismatches.length > 0 && await this.#compare(execution, number);
+      if (refusal) return refusal;
     }
-    const refusal = execution.mismatches.length > 0 && await this.#compare(execution, number);
-    if (refusal) return refusal;
+    cached.size += execution.requestedBytes - requested;
     if ("error" in end) return failureOf(execution, end.error);
     if ("start" in end) {
       return { outcome: "suspended", workflow: this.#suspend(execution, cached.size + size, end) };
@@ -123,8 +141,8 @@ class Turns {
     const text = `"start":[${start.map((operation) => operation.text).join(",")}],`
       + `"discard":[${discard.join(",")}],"patches":${JSON.stringify(patches)},"cache":"${cache}"`
       + execution.takeFields();
-    this.#cache.set(cache, { execution, size: size + text.length });
-    this.#size += size + text.length;
+    this.#cache.set(cache, { execution, size });
+    this.#size += size;
     while (this.#cache.size > this.#countMax || (this.#size > SIZE_MAX && this.#cache.size > 1)) {
       this.#remove(this.#cache.keys().next().value ?? "");
     }

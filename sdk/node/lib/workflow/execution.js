@@ -78,6 +78,9 @@ class Execution {
   sent = 0;
   /** @type {import("./recorded_arguments.js").Mismatch[]} `compare` them before answering. */
   mismatches = [];
+  #mismatchBytes = 0;
+  /** This is the length of the JSON of all operations that the function has requested. */
+  requestedBytes = 0;
   patches = new Patches([]);
   waits = new Waits((subject, message) => this.#isNew(subject) && this.#warnOfWait(message));
   /** @type {string[]} A rerun has kept the code that has caused these warnings. */
@@ -127,10 +130,11 @@ class Execution {
 
   /**
    * Runs one turn, or throws the function's error. Pass it to `isolated`. A new execution needs the
-   * history, unless this is the first turn.
+   * history, unless this is the first turn. When it yields "compare", the caller may pause it to
+   * compare the mismatches so far, which frees their memory.
    * @param {Turn} turn
    * @param {Listener} call
-   * @returns {Generator<void, Blocked | Returned>}
+   * @returns {Generator<string | void, Blocked | Returned>}
    */
   * take(turn, call) {
     if (this.#bug) throw this.#bug;
@@ -292,6 +296,7 @@ class Execution {
   enqueue(operation) {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
     if (operation.mayTakeEvents) watchReading(operation.promise);
+    this.requestedBytes += operation.text.length;
     this.waits.noteStart(operation);
     this.#queue.push(operation);
   }
@@ -324,7 +329,8 @@ class Execution {
     const [schema, { defaults }] = [this.identity.schemaOf?.(operation), this.#memo];
     const hasLeeway = operation.sets || schema || Object.keys(defaults).length > 0;
     if (!hasLeeway || !this.hasFeature("arguments")) return false;
-    this.mismatches.push({ operation, digest, schema, defaults });
+    this.mismatches.push({ operation, digest, schema, defaults, text: operation.text });
+    this.#mismatchBytes += operation.text.length;
     return true;
   }
 
@@ -348,6 +354,11 @@ class Execution {
       this.#handOver(result);
       yield;
       this.#blocked();
+      if (this.#mismatchBytes <= PORTION_BYTES) continue;
+      this.#mismatchBytes = 0;
+      this.#rejections.endTurn();
+      yield "compare";
+      this.#rejections.beginTurn();
     }
     this.#replay?.finish();
     this.#replay = undefined;

@@ -11,7 +11,7 @@ const SETTLED = Promise.resolve();
 
 /**
  * @typedef {object} Task
- * @property {Generator<void, unknown>} work
+ * @property {Generator<unknown, unknown>} work
  * @property {AsyncResource} context It keeps the caller's AsyncLocalStorage.
  * @property {(value: any) => void} resolve
  * @property {(error: unknown) => void} reject
@@ -69,7 +69,7 @@ function advance() {
 /**
  * A turn is a generator, because each promise is costly while hooks watch it.
  * @template Value
- * @param {Generator<void, Value>} work It yields to wait until no microtask is left.
+ * @param {Generator<unknown, Value>} work It yields to wait until no microtask is left.
  * @returns {Promise<Value>}
  */
 function isolated(work) {

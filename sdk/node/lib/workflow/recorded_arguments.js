@@ -10,6 +10,7 @@ const { Secret, canonical, pathOf, pointerOf, putAt } = require("./values.js");
 /**
  * @typedef {object} Mismatch
  * @property {import("./operations.js").Operation} operation
+ * @property {string} text The operation's JSON.
  * @property {string} digest The recorded one.
  * @property {object | undefined} schema That of the step's arguments, if this worker knows it.
  * @property {Record<string, unknown>} defaults Those filled into the function's own arguments.
@@ -53,8 +54,8 @@ function reshaped(args, record, sets) {
  * @param {Mismatch} mismatch
  * @param {unknown} record The arguments that the step got. stepd may have added defaults.
  */
-function fitsRecord({ operation, digest, schema, defaults }, record) {
-  const { args, secrets = {}, step } = parse(operation.text);
+function fitsRecord({ operation, text: request, digest, schema, defaults }, record) {
+  const { args, secrets = {}, step } = parse(request);
   for (const [pointer, name] of Object.entries(secrets)) {
     putAt(args, pathOf(pointer), { $secret: name });
   }

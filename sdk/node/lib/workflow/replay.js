@@ -56,6 +56,7 @@ class Replay {
       throw differs(operation);
     }
     this.#missing.delete(name);
+    operation.text = ""; // A history may have gigabytes of arguments.
     this.#matched.push(operation);
     return number;
   }

@@ -1,5 +1,6 @@
 """The blocked workflow functions that a worker keeps between their turns (H2)."""
 
+import gc
 import itertools
 import secrets
 import threading
@@ -20,7 +21,7 @@ class FunctionCache:
         self._lock = threading.Lock()  # guards the members below
         self._serials = itertools.count()
         self._blocked: OrderedDict[str, Replay] = OrderedDict()
-        self._bytes = 0
+        self._bytes = self._closed_bytes = 0
 
     def take(self, request: Json) -> Replay | None:
         """Removes and returns the function that gave the last recorded answer of this step."""
@@ -52,4 +53,14 @@ class FunctionCache:
                 dropped.append(replay := self._blocked.popitem(last=False)[1])
                 self._bytes -= replay.data_bytes
         for replay in dropped:
-            replay.close()
+            self.close(replay)
+
+    def close(self, replay: Replay) -> None:
+        """A run has reference cycles, and Python collects those by their count, not their size."""
+        replay.close()
+        with self._lock:
+            self._closed_bytes += replay.data_bytes
+            if self._closed_bytes <= _BYTES_MAX // 2:
+                return
+            self._closed_bytes = 0
+        gc.collect()

@@ -303,7 +303,7 @@ class WorkerCall(Channel):
             return self._encode_answer(self._answer_for_bug(error))
         finally:
             if replay:
-                replay.close()
+                self._functions.close(replay)
 
     def _ask_history(self, fields: bytes) -> Json:
         self._history = None
