@@ -37,6 +37,8 @@ _is_done = asyncio.Future.done  # This is faster than the method of a traced fut
 class Replay(WarningLog):
     """One run of a function, which may last for many turns. Close it when it is not needed."""
 
+    # CPython reads attributes more slowly once an object's dictionary has 30 of them.
+    __slots__ = ("loop", "memo", "additions", "_open", "_queued", "_discarded", "_results")
     #: The history fits only if results arrive as in version 1.0.
     has_plain_results = False
     #: A worker sets it, to get the recorded arguments of the operations with these numbers.
