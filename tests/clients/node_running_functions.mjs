@@ -120,6 +120,29 @@ const tests = {
     assert.ok(typeof output === "number" && output < 25e6, `the replay keeps ${output} bytes`);
   },
 
+  async "the cache drops the oldest function beyond 128 MiB, and counts all that it holds"() {
+    const [begun, jobs, text] = [[], {}, "x".repeat(900_000)];
+    const large = await deploy("t.cached", async (flow, { name }) => {
+      begun.push(name);
+      const winner = flow.run(say);
+      await winner;
+      flow.defer(say, { text }); // Without this step, both functions would fit.
+      // These operations lose before they are sent, so the daemon does not store them.
+      await flow.first(winner, ...Array.from({ length: 74 }, () => flow.run(say, { text })));
+      flow.set("blocked", true);
+      await flow.event(name);
+    }, {});
+    for (const name of "ab") {
+      jobs[name] = (await client.start(large, { name })).id;
+      await value(jobs[name], "blocked");
+    }
+    for (const name of "ba") {
+      await client.sendEvent(name);
+      assert.equal((await settled(jobs[name])).state, "succeeded");
+    }
+    assert.deepEqual(begun, ["a", "b", "a"]);
+  },
+
   async "a job survives a new default and a reordered set, and keeps that default"() {
     const version = (tags, fee) => deploy("t.fees", {
       argsSchema: { type: "object", properties: fee ? { fee: { default: fee } } : {} },

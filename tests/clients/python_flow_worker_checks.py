@@ -176,6 +176,7 @@ def check_cached_functions_are_bounded_in_bytes():
     async def large(flow, name, text):
         begun.append(name)
         runs.append(weakref.ref(asyncio.get_running_loop()))
+        flow.defer("test.drop", text=text)
         text += await flow.run("test.text")
         flow.set("blocked", True)
         await flow.event(name)
@@ -185,7 +186,8 @@ def check_cached_functions_are_bounded_in_bytes():
     gc.disable()
     worker, function = worker_with(large=large)
     worker.step("test.text")(lambda: "x" * 20_000)
-    with mock.patch("stepd._worker_cache._BYTES_MAX", 100_000), worker:
+    worker.step("test.drop")(lambda text: None)
+    with mock.patch("stepd._worker_cache._BYTES_MAX", 150_000), worker:
         for name in "abc":
             jobs[name] = client.start(function, name=name, text="y" * 20_000).id
             client.value(jobs[name], "blocked", wait=PATIENCE)

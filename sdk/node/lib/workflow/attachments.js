@@ -23,7 +23,7 @@ class Attachments {
    * stepd tells a reverted patch from a dropped one.
    */
   checksums = { before: 0, after: 0 };
-  #deferredBytes = 1;
+  deferredBytes = 1;
   /** @type {Map<string, string>} The JSON of the values that no answer has carried yet. */
   #values = new Map();
   /** @type {Map<string, number>} */
@@ -76,8 +76,8 @@ class Attachments {
    */
   defer(step) {
     this.addToChecksum(step);
-    this.#deferredBytes += Buffer.byteLength(step.text) + 1;
-    if (this.deferred.push(step) > DEFERRED_MAX || this.#deferredBytes > DEFERRED_BYTES_MAX) {
+    this.deferredBytes += Buffer.byteLength(step.text) + 1;
+    if (this.deferred.push(step) > DEFERRED_MAX || this.deferredBytes > DEFERRED_BYTES_MAX) {
       throw new RangeError(`a function can defer ${DEFERRED_MAX} steps, with 1 MiB together: move `
         + "some of the work into a sub-workflow");
     }

@@ -79,8 +79,7 @@ class Execution {
   /** @type {import("./recorded_arguments.js").Mismatch[]} `compare` them before answering. */
   mismatches = [];
   #mismatchBytes = 0;
-  /** This is the length of the JSON of all operations that the function has requested. */
-  requestedBytes = 0;
+  #operationBytes = 0;
   patches = new Patches([]);
   waits = new Waits((subject, message) => this.#isNew(subject) && this.#warnOfWait(message));
   /** @type {string[]} A rerun has kept the code that has caused these warnings. */
@@ -214,6 +213,11 @@ class Execution {
     return (this.#attachments ??= new Attachments());
   }
 
+  /** Returns the length of the JSON of the function's operations and deferred steps. */
+  get requestedBytes() {
+    return this.#operationBytes + (this.#attachments?.deferredBytes ?? 0);
+  }
+
   get isReplaying() {
     return this.#replay !== undefined;
   }
@@ -296,7 +300,7 @@ class Execution {
   enqueue(operation) {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
     if (operation.mayTakeEvents) watchReading(operation.promise);
-    this.requestedBytes += operation.text.length;
+    this.#operationBytes += operation.text.length;
     this.waits.noteStart(operation);
     this.#queue.push(operation);
   }

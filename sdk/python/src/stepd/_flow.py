@@ -163,6 +163,7 @@ class Operations:
         try:
             if self._replay.accepts("flow.defer"):
                 self._replay.additions.defer(request, text, self._id)
+                self._replay.data_bytes += len(text)
         except ValueError as error:
             self._replay.refuse(f"flow.defer: {error}")
 
