@@ -102,7 +102,7 @@ def _(daemon):
       functions.PLUGINS, flows.CONFIG)
 def _(daemon):
     with Cluster(daemon) as cluster:
-        functions.require_same_end(daemon, "2d9fc613", functions.LANGUAGES, cluster.server,
+        functions.require_same_end(daemon, "55901eba", functions.LANGUAGES, cluster.server,
                                    released_sdks=True)
 
 

@@ -149,7 +149,7 @@ def _(daemon):
 
 @case("H2: functions that release 1.1.0 began end with their keys", functions.PLUGINS, flows.CONFIG)
 def _(daemon):
-    functions.require_same_end(daemon, "2d9fc613", functions.LANGUAGES, released_sdks=True)
+    functions.require_same_end(daemon, "55901eba", functions.LANGUAGES, released_sdks=True)
 
 
 def rebuild_under_a_waiting_job(daemon, file):
