@@ -102,7 +102,7 @@ CONFINED = {
     r"boost/dll": ("host/plugin", "tests"),
     r"boost/asio": ("host/contained", "host/http", "tests"),
     r"re2/": ("host/text", "host/expression"),
-    r"absl/time/": ("host/expression", "host/schedule"),
+    r"absl/time/": ("host/expression", "host/schedule", "host/daemon/bundled_zones.cpp"),
     r"nghttp2/": ("host/dtm_grpc", "plugins/dtm"),
     r"protozero/": ("host/dtm_grpc", "tools/bench"),
     r"elfutils/|dwarf\.h|gelf\.h": ("host/diagnostics",),

@@ -7,12 +7,12 @@
 #include <cstdio>
 #include <cstdlib>
 #include <exception>
-#include <filesystem>
 #include <iostream>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "host/daemon/bundled_zones.hpp"
 #include "host/daemon/command_line.hpp"
 #include "host/daemon/config.hpp"
 #include "host/daemon/config_variables.hpp"
@@ -67,18 +67,6 @@ std::vector<char*> pointers_to(std::vector<std::string>& texts) {
   ::execve("/proc/self/exe", pointers_to(words).data(), pointers_to(environment).data());
   std::perror("stepd: cannot restart");
   runtime::exit_blaming_nobody(exit_failed);
-}
-
-/// A portable installation brings time zones for a machine that has none. The machine's own come
-/// first, because they get updates. This changes the environment, so no other thread may run yet.
-void fall_back_to_bundled_zones() {
-  namespace fs = std::filesystem;
-  std::error_code absent;
-  if (fs::exists("/usr/share/zoneinfo/UTC", absent)) return;
-  const auto prefix = fs::read_symlink("/proc/self/exe", absent).parent_path().parent_path();
-  const auto zones = prefix / "share/stepd/zoneinfo";
-  if (!fs::is_directory(zones, absent)) return;
-  ::setenv("TZDIR", zones.c_str(), 0);  // NOLINT(concurrency-mt-unsafe)
 }
 
 void tell(const std::vector<ConfigProblem>& problems) {

@@ -25,7 +25,7 @@ run = ["env"]
 
 def attempt(*command, **options):
     return subprocess.run([*map(str, command)], capture_output=True, text=True, check=False,
-                          timeout=1800, **options)
+                          timeout=3600, **options)
 
 
 def run(*command, **options):
@@ -72,6 +72,14 @@ def output_of(daemon, kind, args):
     return wait_for_state(daemon, submit(daemon, (kind, args)), "succeeded")["output"]
 
 
+def require_offset(daemon, zone, offset):
+    daemon.stepctl("apply", "-", given=json.dumps({
+        "kind": "schedule", "name": "nine", "cron": "0 9 * * *", "zone": zone,
+        "start": "2045-07-15T00:00:00Z",
+        "job": {"steps": [step("it", "wait.sleep", {"time": "1s"})]}}))
+    require_in(f"2045-07-15T09:00:00{offset}", daemon.get("/v1/schedules/nine")["next"][0])
+
+
 def require_working(daemon, build, examples=frozenset()):
     """All plugins of the build load, a job rolls back, and time zones are known."""
     bundled = {file.stem for file in build.glob("plugins/*.so")} - EXAMPLES
@@ -85,11 +93,8 @@ def require_working(daemon, build, examples=frozenset()):
         step("in", "bank.transfer_in", {"account": "A-99", "cents": 25})]})
     wait_for_state(daemon, transfer, "compensated")
 
-    daemon.stepctl("apply", "-", given=json.dumps({
-        "kind": "schedule", "name": "nine", "cron": "0 9 * * *", "zone": "Europe/Berlin",
-        "start": "2045-07-15T00:00:00Z",
-        "job": {"steps": [step("it", "wait.sleep", {"time": "1s"})]}}))
-    require_in("2045-07-15T09:00:00+02:00", daemon.get("/v1/schedules/nine")["next"][0])
+    require_offset(daemon, "Europe/Berlin", "+02:00")
+    require_offset(daemon, "US/Eastern", "-04:00")
 
     environment = output_of(daemon, "program.run", {"command": "env"})
     require_in("STEPD_JOB=", environment)

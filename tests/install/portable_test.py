@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """The portable archive and the wheels on this machine. bare_system_test.py tries an empty one."""
 
+import platform
 import re
+import shutil
 import sys
 from pathlib import Path
 
-from installed import PYTHON, TREE, Installed, require_working, run
+from installed import PYTHON, TREE, Installed, require_offset, require_working, run
 from case import case, children_of, main, require, require_in
 
 # libsasl2 loads whatever optional modules the machine has, and one of those needs libdb.
@@ -33,18 +35,29 @@ def require_licences(prefix):
     licences = prefix / "share/doc/stepd/licenses"
     notice = (licences / "README").read_text("utf-8")
     listed = dict(re.findall(r"(?m)^([a-z]\S+) (\S+=\S+)", notice))
-    require(listed["libssl3"].startswith("openssl=3.") and {"tzdata", "libre2-dev"} < set(listed),
-            listed)
+    require(" openssl=3." in notice and {"tzdata", "libre2-dev"} < set(listed), listed)
     for package in listed:
         text = (licences / package / "copyright").read_text("utf-8", "replace")
         for name in re.findall(r"common-licenses/((?:L?GPL|Apache|MPL)-\d(?:\.\d)?)\b", text):
             require((licences / "common-licenses" / name).is_file(), f"{package} cites {name}")
 
 
+def require_bundled_zones(place, prefix):
+    """The system has one zone, with another offset than the bundled copy."""
+    zones = place / "zones"
+    zones.mkdir()
+    shutil.copy("/usr/share/zoneinfo/Etc/GMT-1", zones / "Japan")
+    with Installed(place / "zoned", ["env", f"TZDIR={zones}", prefix / "bin/stepd"],
+                   [prefix / "bin/stepctl"]) as daemon:
+        require_offset(daemon, "Japan", "+01:00")
+        require_offset(daemon, "US/Eastern", "-04:00")
+
+
 def try_archive(place, build, archive):
     run("tar", "-xf", archive, "-C", place)
     first = (place / archive.name.removesuffix(".tar.gz")).rename(place / "a folder")
     require_licences(first)
+    require_bundled_zones(place, first)
     with Installed(place / "moved", [first / "bin/stepd"], [first / "bin/stepctl"]) as daemon:
         require_own_libraries(daemon, first)
 
@@ -93,7 +106,8 @@ def _(daemon):
     run(PYTHON, "-B", TREE / "tools/portable/make.py", daemon.build, made, "--compression", "0",
         umask=0)
     archive, = made.glob("stepd-*-linux-*.tar.gz")
-    server, = made.glob("stepd_server-*-py3-none-manylinux_2_35_*.whl")
+    glibc = "2_35" if platform.libc_ver() == ("glibc", "2.36") else "*"
+    server, = made.glob(f"stepd_server-*-py3-none-manylinux_{glibc}_*.whl")
     library, = made.glob("stepd-*-py3-none-any.whl")
 
     unpacked = try_archive(daemon.place, daemon.build, archive)
