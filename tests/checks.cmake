@@ -26,5 +26,6 @@ set_tests_properties(format lint lint_self_test release_without_tests tidy
   PROPERTIES LABELS integration COST 500)
 add_test(NAME test_runner
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/runner/runner_test.py)
+add_test(NAME setup COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/runner/setup_test.py)
 
 add_subdirectory(model_checking)

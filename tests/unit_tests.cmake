@@ -1,6 +1,12 @@
 # The tests in C++, with the plugins and servers that they load.
-find_package(Catch2 2.13 REQUIRED)
+find_package(Catch2 REQUIRED)
 include(Catch)
+if(Catch2_VERSION VERSION_LESS 3)
+  # Without this option, Catch2 2 passes when a name matches no test case. Catch2 3 fails then.
+  set(must_match -w NoTests)
+else()
+  target_include_directories(Catch2::Catch2 INTERFACE ${CMAKE_CURRENT_LIST_DIR}/support/catch2_3)
+endif()
 
 # Test code compiles faster without optimisation and the undefined-behaviour sanitizer. The
 # libraries that it links keep both. In an optimised build, g++ would refuse the PCH at -O0.
@@ -60,7 +66,8 @@ function(stepd_add_test folder)
   endif()
   list(TRANSFORM arg_EXCEPT PREPEND "~")
   if(arg_TOGETHER)
-    add_test(NAME ${folder}_test COMMAND ${folder}_test -w NoTests --min-duration 1 ${arg_EXCEPT})
+    add_test(NAME ${folder}_test
+      COMMAND ${folder}_test ${must_match} --min-duration 1 ${arg_EXCEPT})
     set_tests_properties(${folder}_test PROPERTIES COST 500 TIMEOUT 900 LABELS "${labels}")
     return()
   endif()
@@ -70,9 +77,8 @@ function(stepd_add_test folder)
   elseif(labels)
     set(properties PROPERTIES LABELS ${labels})
   endif()
-  # Without NoTests a name that matches no test case would pass.
   catch_discover_tests(${folder}_test TEST_SPEC ${arg_EXCEPT} TEST_PREFIX "${folder}/"
-    EXTRA_ARGS -w NoTests ${properties})
+    EXTRA_ARGS ${must_match} ${properties})
 endfunction()
 
 stepd_add_test(sdk TOGETHER MORE_THREADS FULL PCH plugin
@@ -84,14 +90,14 @@ stepd_add_test(expression TOGETHER PCH plain LIBRARIES stepd_expression)
 set_source_files_properties(expression/conformance_test.cpp
   PROPERTIES COMPILE_DEFINITIONS STEPD_SOURCE_FOLDER="${PROJECT_SOURCE_DIR}")
 add_test(NAME "expression/F1: the conformance vectors of CEL pass or are refused"
-  COMMAND expression_test -w NoTests "F1: the conformance vectors*")
+  COMMAND expression_test ${must_match} "F1: the conformance vectors*")
 set_tests_properties("expression/F1: the conformance vectors of CEL pass or are refused"
   PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: ")
 stepd_add_test(model TOGETHER PCH plain LIBRARIES stepd_model)
 stepd_add_test(definition TOGETHER PCH plain LIBRARIES stepd_definition)
 set(name "C1 C2 C3 C4: every state a small job can reach is sound")
 stepd_add_test(rules TOGETHER EXCEPT ${name} LIBRARIES stepd_rules)
-add_test(NAME rules/${name} COMMAND rules_test -w NoTests ${name})
+add_test(NAME rules/${name} COMMAND rules_test ${must_match} ${name})
 set_tests_properties(rules/${name} PROPERTIES LABELS integration COST 500)
 stepd_add_test(engine LIBRARIES stepd_engine)
 set_source_files_properties(definition/job_schema_test.cpp rules/step_matrix_test.cpp
@@ -103,8 +109,8 @@ set_source_files_properties(schedule/reference_test.cpp
 stepd_add_test(storage TOGETHER MORE_THREADS EXCEPT *InPostgres [postgres] LIBRARIES stepd_storage)
 set_tests_properties(storage_test PROPERTIES COST 900)
 add_test(NAME "storage/the conformance suite on PostgreSQL"
-  COMMAND storage_test -w NoTests *InPostgres)
-add_test(NAME "storage/hosts on one PostgreSQL" COMMAND storage_test -w NoTests [postgres])
+  COMMAND storage_test ${must_match} *InPostgres)
+add_test(NAME "storage/hosts on one PostgreSQL" COMMAND storage_test ${must_match} [postgres])
 set_tests_properties("storage/the conformance suite on PostgreSQL" "storage/hosts on one PostgreSQL"
   PROPERTIES LABELS integration COST 300 TIMEOUT 600)
 stepd_add_test(call TOGETHER THREADS PCH plain LIBRARIES stepd_call Threads::Threads)

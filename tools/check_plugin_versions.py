@@ -27,7 +27,7 @@ SHARED = ("CMakeLists.txt", "CMakePresets.json", "plugins/CMakeLists.txt", "sdk/
           "sdk/cmake/json.cpp", "sdk/cmake/plugin.map", "sdk/cmake/stepdPlugin.cmake",
           "sdk/cmake/version.cmake", "sdk/include/stepd/*.h*",
           "tools/cmake/rooms.cmake", "tools/cmake/source_groups.py",
-          "tools/cmake/connector_libraries.cmake")
+          "tools/cmake/*libraries.cmake", "tools/cmake/toolchain.cmake")
 DECLARATION = re.compile(r'^STEPD_(?:PLUGIN|NOTE)\(\s*"([^"]+)",\s*"(\d+(?:\.\d+)*)"', re.MULTILINE)
 INCLUDED_FOLDER = re.compile(r'^#include "(plugins/[^/"]+|host/network)/', re.MULTILINE)
 

@@ -21,7 +21,8 @@ from pathlib import Path
 from new_code import BASE, SKIPPED, NewCode
 
 TREE = Path(__file__).resolve().parents[1]
-TIDY = "clang-tidy-22"  # Debian's usual one cannot read the ranges of libstdc++ 12
+# The newest version is used, because Debian 12's default cannot read the ranges of libstdc++ 12.
+TIDY = max(map(str, Path("/usr/bin").glob("clang-tidy-[0-9][0-9]")), default="clang-tidy")
 SDK_FLAGS = ["-std=c++20", f"-I{TREE}", f"-I{TREE}/sdk/include",
              "-isystem/usr/include/postgresql", "-isystem/usr/include/mariadb",
              "-isystem/usr/include/libmongoc-1.0", "-isystem/usr/include/libbson-1.0"]

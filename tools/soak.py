@@ -102,8 +102,10 @@ def tests_by_kind(dev: Path, release: Path) -> list[list[Test]]:
 
     fuzzers = [Test(f"fuzz/{name}", [str(dev / f"bin/fuzz_{name}"), "-timeout=60"],
                     dev / "soak/corpus" / name) for name in os.listdir(TESTS / "fuzz/seeds")]
+    # Only Catch2 2 has this header, and passes by default when a name matches no test case.
+    must_match = ["-w", "NoTests"] if Path("/usr/include/catch2/catch.hpp").exists() else []
     stories = [Test(f"story/{name}", [f"STEPD_SEED={SEED}", f"STEPD_SEEDS={count}",
-                                      str(dev / "bin" / program), "-w", "NoTests", cases])
+                                      str(dev / "bin" / program), *must_match, cases])
                for name, (program, cases, count) in STORIES.items()]
     # From 2,000 seeds on, `simulate` also fails if the stories happen to miss a rare situation.
     simulate = [str(release / "bin/simulate"), "--from", SEED, "--seeds", "1900"]

@@ -117,7 +117,7 @@ TEST_CASE("X71: a bad variable is refused by its name and without a secret value
                                           {{"STEPD_CONFIG_" + name, value}});
 
   REQUIRE(loaded.problems.size() == 1);
-  using Catch::Matchers::Contains;
+  using Catch::Contains;
   CHECK_THAT(to_text(loaded.problems.front()),
              Contains("STEPD_CONFIG_" + name) && Contains(says) && !Contains("sesame"));
 }

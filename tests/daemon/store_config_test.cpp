@@ -8,7 +8,7 @@
 namespace stepd::daemon {
 namespace {
 
-using Catch::Matchers::Contains;
+using Catch::Contains;
 
 TEST_CASE("the store comes from the file or its url_file and the command line wins") {
   Files files;

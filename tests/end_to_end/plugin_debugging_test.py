@@ -13,7 +13,7 @@ from case import Skip, case, main, require, require_in, step, submit, wait_for, 
 
 TREE = Path(__file__).resolve().parents[2]
 SOURCE = TREE / "tests/end_to_end/modules/buggy.c"
-COMPILERS = ["gcc", *[name for name in ("clang-22", "clang") if shutil.which(name)][:1]]
+COMPILERS = ["gcc", *sorted(file.name for file in Path("/usr/bin").glob("clang-[0-9][0-9]"))[-1:]]
 ONCE = {"attempts_max": 1}
 VENDOR = """namespace acme { void fail(int code) { throw code; } }
 extern "C" void vendor_call() { []() noexcept { acme::fail(1); }(); }

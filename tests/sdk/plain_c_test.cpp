@@ -52,7 +52,7 @@ TEST_CASE("plain_c.mark that is not configured refuses and names the cure") {
   const auto ending = mark.execute(no_arguments);
 
   CHECK(ending.outcome == Outcome::refused);
-  CHECK_THAT(ending.message, Catch::Matchers::Contains("configure `folder`"));
+  CHECK_THAT(ending.message, Catch::Contains("configure `folder`"));
 }
 
 TEST_CASE("plain_c.mark survives a crash at every host call and so does its compensation") {

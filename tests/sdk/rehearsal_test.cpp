@@ -158,7 +158,7 @@ TEST_CASE("a step whose answer changes with a crash is told on with both answers
   const auto complaint =
       complaint_of([&] { rehearsal.survives_every_crash(some_transfer, [] {}); });
 
-  using Catch::Matchers::Contains;
+  using Catch::Contains;
   CHECK_THAT(complaint, Contains("rehearsal_test.cpp:"));
   CHECK_THAT(complaint, Contains("killed before host call 3 (heartbeat)"));
   CHECK_THAT(complaint, Contains("rehearsal.run(arguments, {3, stepd::testing::When::before})"));
@@ -182,7 +182,7 @@ TEST_CASE("a compensation that needs an output it may not get is told on") {
   const auto complaint =
       complaint_of([&] { rehearsal.undo_survives_every_crash(some_transfer, [] {}); });
 
-  using Catch::Matchers::Contains;
+  using Catch::Contains;
   CHECK_THAT(complaint, Contains("rehearsal.undo_of_crashed(arguments, {1, "));
   CHECK_THAT(complaint, Contains("failed no_receipt"));
 }
@@ -193,7 +193,7 @@ TEST_CASE("a step that swallows its own death is told on") {
   const auto complaint =
       complaint_of([&] { rehearsal.survives_every_crash(stepd::Nothing{}, [] {}); });
 
-  CHECK_THAT(complaint, Catch::Matchers::Contains("catches every exception"));
+  CHECK_THAT(complaint, Catch::Contains("catches every exception"));
 }
 
 TEST_CASE("A9: a step in doubt is probed before it runs again") {

@@ -20,6 +20,12 @@ set(CPACK_DEBIAN_STEPD_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_STEPD_PACKAGE_SHLIBDEPS ON)
 # No library that speaks TLS needs to know whom to trust; the steps that do would trust nobody.
 set(CPACK_DEBIAN_STEPD_PACKAGE_DEPENDS "adduser, ca-certificates, libpq5 (>= 14), tzdata")
+# Where names such as US/Eastern have a package of their own, tools/setup has installed it.
+execute_process(COMMAND dpkg-query --search /usr/share/zoneinfo/US/Eastern
+  OUTPUT_VARIABLE zone_owner ERROR_QUIET)
+if(zone_owner MATCHES "^tzdata-legacy")
+  string(APPEND CPACK_DEBIAN_STEPD_PACKAGE_DEPENDS ", tzdata-legacy")
+endif()
 set(CPACK_DEBIAN_STEPD_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_STEPD_PACKAGE_CONTROL_EXTRA postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_STEPD_PACKAGE_CONTROL_EXTRA

@@ -17,6 +17,9 @@ target_compile_options(stepd_build_options INTERFACE
   # Optimised, g++ 12 sees copies of 2^63 bytes in the standard library's own strings.
   $<$<AND:$<COMPILE_LANG_AND_ID:CXX,GNU>,$<CONFIG:Release>>:-Wno-stringop-overflow
                                                             -Wno-array-bounds -Wno-restrict>)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 19)
+  target_compile_options(stepd_build_options INTERFACE -Wno-unknown-warning-option)
+endif()
 target_link_options(stepd_build_options INTERFACE
   $<$<CONFIG:Release>:-Wno-stringop-overflow -Wno-stringop-overread>)
 target_compile_definitions(stepd_build_options INTERFACE BOOST_DLL_USE_STD_FS)
@@ -24,6 +27,11 @@ target_include_directories(stepd_build_options INTERFACE ${PROJECT_SOURCE_DIR})
 
 # g++ collects no garbage below 1 GB, which saves compile time and does not change the code.
 add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=1048576>)
+# Ninja runs one compiler for each 2 GB, since a virtual machine may have more cores than that.
+cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+math(EXPR compilers_max "${memory_mib} / 2048 + 1")
+set_property(GLOBAL APPEND PROPERTY JOB_POOLS compilers=${compilers_max})
+set(CMAKE_JOB_POOL_COMPILE compilers)
 if(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=[a-z,]*undefined" AND CMAKE_GENERATOR STREQUAL "Ninja")
   # The path is relative to Ninja's working folder, so that checkouts share the compiler cache.
   file(RELATIVE_PATH ignorelist ${CMAKE_BINARY_DIR}

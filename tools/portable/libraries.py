@@ -12,9 +12,9 @@ LICENCES = "share/doc/stepd/licenses"
 ZONES = Path("/usr/share/zoneinfo")
 # Every system that fits the wheel's manylinux tag has these.
 SYSTEM_PACKAGES = {"libc6", "libgcc-s1", "libstdc++6"}
-# The code of these packages is compiled into the programs, so the loader does not list it.
-COMPILED_IN = {"libboost1.81-dev", "libboost-container1.81-dev", "libboost-json1.81-dev",
-               "libcli11-dev", "libprotozero-dev", "libre2-dev", "libsqlite3-dev"}
+# The packages of these headers are compiled into the programs, so the loader does not list them.
+COMPILED_IN = ("boost/json.hpp", "CLI/CLI.hpp", "protozero/pbf_reader.hpp", "re2/re2.h",
+               "sqlite3.h")
 NOTICE = """\
 This installation of stepd contains files or compiled code of the Debian packages below. Each has
 its licence in PACKAGE/copyright. The texts that those files cite as /usr/share/common-licenses are
@@ -142,4 +142,5 @@ def bundle_licences(root: Path, packages: set[str]) -> None:
 def bundle(root: Path) -> None:
     packages = bundle_libraries(root)
     bundle_zones(root)
-    bundle_licences(root, packages | COMPILED_IN | {"tzdata"})
+    compiled_in = owning_packages({Path("/usr/include", header) for header in COMPILED_IN})
+    bundle_licences(root, {*packages, *compiled_in.values(), "tzdata"})

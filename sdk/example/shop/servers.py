@@ -53,7 +53,7 @@ class Server:
 
 
 class Postgres(Server):
-    package = "postgresql-15"
+    package = "postgresql"
     initdb = first_of("usr/lib/postgresql/*/bin/initdb")
     end = signal.SIGINT
 

@@ -1,0 +1,8 @@
+# The sanitized presets use the newest clang, because Debian 12's default cannot compile ranges.
+include(${CMAKE_CURRENT_LIST_DIR}/toolchain.cmake)
+
+file(GLOB clangs /usr/bin/clang-[0-9][0-9])
+list(REVERSE clangs)
+find_program(CMAKE_C_COMPILER NAMES ${clangs} clang REQUIRED)
+list(TRANSFORM clangs REPLACE clang- clang++-)
+find_program(CMAKE_CXX_COMPILER NAMES ${clangs} clang++ REQUIRED)

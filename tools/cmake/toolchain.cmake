@@ -1,0 +1,12 @@
+# The presets use ccache and mold where they are installed. Both only make the build faster.
+find_program(STEPD_CCACHE ccache)
+if(STEPD_CCACHE)
+  set(CMAKE_C_COMPILER_LAUNCHER ccache CACHE STRING "")
+  set(CMAKE_CXX_COMPILER_LAUNCHER ccache CACHE STRING "")
+endif()
+find_program(STEPD_MOLD mold)
+if(STEPD_MOLD)
+  foreach(kind EXE SHARED MODULE)
+    set(CMAKE_${kind}_LINKER_FLAGS_INIT -fuse-ld=mold)
+  endforeach()
+endif()
