@@ -48,7 +48,7 @@ stepd_add_system_test(install/portable ${CMAKE_CURRENT_SOURCE_DIR}/install/porta
   LABELS release)
 stepd_add_system_test(long/install/bare_system
   ${CMAKE_CURRENT_SOURCE_DIR}/install/bare_system_test.py
-  LABELS long release images PROPERTIES TIMEOUT 3600)
+  LABELS long release images PROPERTIES TIMEOUT 7200)
 # Its first line names the interpreter that has Debian's Python packages.
 add_test(NAME long/install/manifests
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/manifests_test.py ${CMAKE_BINARY_DIR})

@@ -30,6 +30,8 @@ class Images:
     """buildah with a store of its own below `place`."""
 
     def __init__(self, place):
+        if os.geteuid() != 0:
+            raise Skip("only root can make a base system and run containers in a chroot")
         self.place = place
         self.buildah = ["buildah", "--root", place / "images", "--runroot", place / "run",
                         "--storage-driver", "vfs"]
@@ -41,13 +43,16 @@ class Images:
         require(sources, "apt knows no source of Debian's; run: apt-get update")
         run("mmdebstrap", "--variant=apt", release, self.place / "base.tar",
             *sorted(set(sources.splitlines())))
+        return self.imported(self.place / "base.tar")
+
+    def imported(self, archive):
         container = self.container("scratch")
-        run(*self.buildah, "add", container, self.place / "base.tar", "/")
+        run(*self.buildah, "add", container, archive, "/")
         return run(*self.buildah, "commit", "--quiet", "--rm", container).strip()
 
-    def build(self, context, base):
+    def build(self, context, base, *options):
         run(*self.buildah, "build", "--isolation", "chroot", "--pull-never", "--build-arg",
-            f"BASE={base}", "--iidfile", self.place / "image", context)
+            f"BASE={base}", "--iidfile", self.place / "image", *options, context)
         return (self.place / "image").read_text("utf-8").removeprefix("sha256:")
 
     def container(self, image):
@@ -166,17 +171,38 @@ def try_image(images, image, port, build):
 
 @case("the archive and the packages and the image run on a bare Debian", ())
 def _(daemon):
-    if os.geteuid() != 0:
-        raise Skip("only root can make a base system and run containers in a chroot")
+    images = Images(daemon.place)
     packages = daemon.place / "packages"
     run(TREE / "tools/package", "--from", daemon.build, "--output", packages)
-    images = Images(daemon.place)
     base = images.bare_base()
 
     try_archive(images, base, packages, daemon.build)
     try_debian_packages(images, base, packages, daemon.build)
     with reserved_port() as port:
         try_image(images, images.build(packages, base), port, daemon.build)
+
+
+@case("the image builds from the clone and its first stage compiles a plugin", ())
+def _(daemon):
+    images = Images(daemon.place)
+    run("mmdebstrap", "--variant=apt", "trixie", daemon.place / "base.tar")
+    base = images.imported(daemon.place / "base.tar")
+    from_clone = (TREE, base, "--layers", "--file", TREE / "deploy/Containerfile")
+    project = daemon.place / "shop"
+    run(daemon.build / "bin/stepctl", "plugin", "new", "shop", cwd=daemon.place)
+    page = (TREE / "docs/operating/containers.md").read_text("utf-8")
+    (project / "Dockerfile").write_text(page.split("```dockerfile\n")[1].split("```")[0], "utf-8")
+
+    image = images.build(*from_clone, "--tag=stepd")
+    images.build(*from_clone, "--tag=stepd-build", "--target=build")
+    with_plugin = images.build(project, base)
+
+    with reserved_port() as port:
+        try_image(images, image, port, daemon.build)
+        with Container(images, with_plugin, port) as container:
+            listed = container.get("/v1/plugins")["plugins"]
+            require(("shop", "loaded") in {(one.get("id"), one["state"]) for one in listed}, listed)
+            container.stop_like_an_engine()
 
 
 if __name__ == "__main__":

@@ -74,6 +74,7 @@ NOT_RUN = {
     ("guides/workers.md", "python3 -m pip"): "needs a second machine; see guides/python.md",
     ("guides/transactions.md", "cpp"): "fragments",
     ("operating/containers.md", "sh"): "needs a container engine or a cluster; see tests/install",
+    ("operating/containers.md", "dockerfile"): "tests/install builds it in a long run",
     ("operating/installing.md", "sh"): "installs on the machine; see tests/install",
     ("operating/monitoring.md", "yaml"): "configures Prometheus",
     ("operating/proxy.md", "nginx"): "run by tests/end_to_end/nginx.py",
