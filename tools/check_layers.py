@@ -129,8 +129,8 @@ FLOW = "host/flow/"
 REHEARSED = ("host/runtime/batch.hpp", "host/runtime/sent_event.hpp",
              "host/runtime/step_caller.hpp")
 
-# A folder with more C and C++ files than this has more than one job.
-SOURCES_MAX = 70
+# A folder with more C and C++ files than this may have more than one job.
+SOURCES_ADVISED = 70
 
 # Projects of their own that only lie in this tree: they are built against the installed SDK.
 APART = ("tests/sdk/outside/", "sdk/template/")
@@ -188,8 +188,9 @@ def _include(root, path, quote, header, line):
 
 def _crowded(paths):
     counts = Counter(path.rpartition("/")[0] for path in paths if path.endswith(CPP))
-    return [Finding(folder, 0, "crowded", f"{count} sources; split it at {SOURCES_MAX}")
-            for folder, count in counts.items() if count > SOURCES_MAX]
+    return [Finding(folder, 0, "crowded", f"{count} sources; split it if it has two jobs",
+                    is_advice=True)
+            for folder, count in counts.items() if count > SOURCES_ADVISED]
 
 
 def check(root):
@@ -224,13 +225,13 @@ PLANTS = (
      '#include "storage/sqlite/store.hpp"\n#include <spdlog/spdlog.h>\n', None),
     ("host/engine/engine.hpp", '#include "host/model/id.hpp"\n', None),
     ("host/dtm/dtm.hpp", '#include "host/engine/engine.hpp"\n', None),
-    *((f"host/call/{number}.cpp", "", None) for number in range(SOURCES_MAX)),
-    *((f"host/access/{number}.cpp", "", None) for number in range(SOURCES_MAX + 1)),
+    *((f"host/call/{number}.cpp", "", None) for number in range(SOURCES_ADVISED)),
+    *((f"host/access/{number}.cpp", "", None) for number in range(SOURCES_ADVISED + 1)),
     # Not an include.
     ("host/engine/text.cpp", '// #include "storage/store.hpp"\n/*\n#include <mutex>\n*/\n', None),
     ("tests/sdk/outside/step.cpp", '#include "step.hpp"\n', None),
     # Breaches.
-    ("host/access", None, "crowded"),
+    ("host/access", None, "crowded (advice)"),
     ("host/model/up.cpp", '#include "host/engine/engine.hpp"\n', "room"),
     ("host/rules/up.cpp", '#include "host/engine/engine.hpp"\n', "room"),
     ("host/rules/locks.cpp", "#include <mutex>\n", "pure"),

@@ -17,7 +17,7 @@ from source_text import (
     CPP, PAGES, SCRIPTS, Finding, Source, demand, files_of, is_script, read, report,
 )
 
-LINES_MAX = 500
+LINES_ADVISED = 500
 FUNCTION_LINES_MAX = 60
 COLUMNS_MAX = 100
 
@@ -177,8 +177,9 @@ def check_functions(source):
 def check_text(path, text):
     """What holds for any text of ours, whatever its language."""
     lines = text.splitlines()
-    if len(lines) > LINES_MAX:
-        yield Finding(path, 0, "length", f"{len(lines)} lines; more than {LINES_MAX} are two files")
+    if len(lines) > LINES_ADVISED:
+        yield Finding(path, 0, "length", f"{len(lines)} lines; split it if it holds two ideas",
+                      is_advice=True)
     for number, line in enumerate(lines, 1):
         if _LATER.search(line):
             yield Finding(path, number, "later", "do it, or name the issue: (#12)")

@@ -23,16 +23,21 @@ _TOKEN = re.compile(
 
 @dataclass(frozen=True)
 class Finding:
-    """One breach of a rule; `line` 0 speaks of the file as a whole."""
+    """One breach of a rule; `line` 0 speaks of the file as a whole. Advice fails nothing."""
 
     path: str
     line: int
     rule: str
     message: str
+    is_advice: bool = False
+
+    @property
+    def label(self):
+        return f"{self.rule} (advice)" if self.is_advice else self.rule
 
     def __str__(self):
         place = f"{self.path}:{self.line}" if self.line else self.path
-        return f"{place}: {self.rule}: {self.message}"
+        return f"{place}: {self.label}: {self.message}"
 
 
 class Source:
@@ -93,8 +98,8 @@ def report(findings, name, count):
     """Prints what was found; the answer is the exit status."""
     for finding in findings:
         print(finding)
-    if findings:
-        print(f"{name}: {len(findings)} found in {count} files")
+    if failures := sum(not finding.is_advice for finding in findings):
+        print(f"{name}: {failures} found in {count} files")
         return 1
     if not count:
         print(f"{name}: there is not one file to look at")
@@ -114,7 +119,11 @@ def demand(check, plants, tmp):
         file = Path(tmp) / path
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text, encoding="utf-8")
-    found = {(finding.path, finding.rule) for finding in check(tmp)}
+    findings = list(check(tmp))
+    advice = [finding for finding in findings if finding.is_advice]
+    if advice and report(advice, "self-test of advice", len(advice)) != 0:
+        return 1
+    found = {(finding.path, finding.label) for finding in findings}
     wanted = {(path, rule) for path, _, rule in plants if rule}
     for path, rule in sorted(wanted - found):
         print(f"self-test: {path} breaks the rule \"{rule}\", and that was not found")

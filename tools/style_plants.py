@@ -58,7 +58,7 @@ _BREACHES = (
     ("storage/port.hpp", _HEADER + 'inline auto sql = "DELETE FROM jobs";\n', "sql"),
     ("host/engine/n.cpp", _LONG_FUNCTION, "function"),
     ("host/engine/o.cpp", "namespace a {\n" + _LONG_CONSTRUCTOR + "}\n", "function"),
-    ("host/engine/p.cpp", "int n;\n" * 501, "length"),
+    ("host/engine/p.cpp", "int n;\n" * 501, "length (advice)"),
     ("host/engine/q.cpp", f"// {_LATER}: later\n", "later"),
     ("host/engine/r.cpp", "// " + "long " * 20 + "\n", "columns"),
     ("host/engine/s.cpp", "int n;", "newline"),
