@@ -10,6 +10,7 @@
 #include "host/runtime/logs/job_logs.hpp"
 #include "host/runtime/metrics/settled_jobs.hpp"
 #include "storage/bundle.hpp"
+#include "storage/record_size.hpp"
 
 namespace stepd::runtime {
 
@@ -311,6 +312,22 @@ bool Committer::serve(const engine::StoreRequest& request) {
   return true;
 }
 
+/// A bulk action asks for hundreds of jobs at once. The engine repeats a postponed request behind
+/// the records of the jobs that it has got, so those leave memory before more arrive (D14).
+void Committer::load(engine::JobId id) {
+  engine::JobLoaded answer{.id = id, .is_postponed = loaded_bytes_ >= storage::claim_bytes_max};
+  if (!answer.is_postponed && at_.log == nullptr) {
+    answer.job = at_.store.load(settings_.epoch, id);
+  } else if (!answer.is_postponed) {
+    storage::SharedLoad loaded = at_.log->store().load_shared(settings_.epoch, id);
+    answer.job = std::move(loaded.job);
+    answer.held_elsewhere = loaded.held_elsewhere;
+    answer.fencing_token = at_.log->store().fencing_token();
+  }
+  if (answer.job) loaded_bytes_ += storage::bytes_in(*answer.job);
+  put_event(std::move(answer));
+}
+
 /// If the read fails, `database_is_back` asks for it again.
 void Committer::adopt_bundles() {
   looks_for_bundles_ = false;
@@ -368,6 +385,76 @@ void Committer::keep_house() {
   if (!idle || !tidy_at_) return;
   const bool quiet = now.steady >= *tidy_at_;
   if (quiet || !lacks_room_to_tidy_) tidy(quiet ? storage::Lull::quiet : storage::Lull::moment);
+}
+
+std::vector<ReplyDesk::Delivery> Committer::remove_ahead(engine::Turn turn) {
+  Removal removal{.turn = std::move(turn), .replies = {}};
+  auto replies = removal.replies.get_future();
+  const auto add = [&](std::vector<Removal>& all) { all.push_back(std::move(removal)); };
+  if (!removals_.put_when_room(add)) return {};
+  mailbox_.wake();
+  return replies.get();
+}
+
+void Committer::serve_removals() {
+  std::vector<Removal> removals;
+  removals_.take_now(removals);
+  for (Removal& removal : removals) {
+    std::vector<ReplyDesk::Delivery> replies;
+    make_room([&] {
+      Batch batch;
+      batch.add(std::move(removal.turn), {});
+      batch.commit(at_.store, settings_.epoch);
+      replies = batch.conclude(false).replies;
+      return true;
+    });
+    removal.replies.set_value(std::move(replies));
+  }
+}
+
+void Committer::expire_while_held() {
+  if (at_.log != nullptr || !expiry_.is_due(at_.clock.now().steady)) return;
+  make_room([this] { return expire(true) != 0; });
+}
+
+void Committer::make_room(const std::function<bool()>& remove) try {
+  if (lost_ || !remove()) return;
+  tidy_soon();
+  if (blocked_) retry_at_ = at_.clock.now().steady;
+} catch (const storage::StoreError& error) {
+  if (error.kind != storage::StoreError::Kind::full) return on_error(error);
+  expiry_.wait_until(at_.clock.now().steady + settings_.pause_max);
+} catch (const engine::FailedAssertion& failure) {
+  if (listeners_.on_assertion) listeners_.on_assertion(failure);
+  lose(StoreLoss::broken, failure.what());
+} catch (const std::exception& error) {
+  lose(StoreLoss::broken, error.what());
+}
+
+/// Removes one piece of what has outlived its retention, and returns how much that was.
+std::size_t Committer::expire(bool is_alone) {
+  const auto now = at_.clock.now();
+  leaps_.look(now);
+  const auto ago = [&](engine::Duration age) { return leaps_.ago(age, now.wall); };
+  storage::UnusedRecords unused;
+  const storage::Expiry expiry{.succeeded_before = ago(settings_.retention.succeeded),
+                               .unsuccessful_before = ago(settings_.retention.unsuccessful),
+                               .events_before = ago(settings_.retention.events),
+                               .messages_before = ago(settings_.retention.messages),
+                               .letters_before = ago(settings_.retention.dead_letters),
+                               .keys_before = ago(settings_.retention.keys),
+                               .unused = &unused};
+  const auto removed = at_.store.expire(settings_.epoch, expiry, expiry_.limit());
+  if (removed != 0 && unused.events + unused.dead_letters != 0) {
+    events_expired_ += unused.events;
+    dead_letters_expired_ += unused.dead_letters;
+    if (listeners_.on_expired) listeners_.on_expired(unused);
+  }
+  expiry_.removed({.count = removed,
+                   .began = now.steady,
+                   .over = at_.clock.now().steady,
+                   .is_alone = is_alone});
+  return removed;
 }
 
 void Committer::tidy_soon() {

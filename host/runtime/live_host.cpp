@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <utility>
+#include <variant>
 
 #include "host/runtime/metrics/settled_jobs.hpp"
 #include "host/runtime/recorded_settings.hpp"
@@ -20,6 +21,12 @@ std::vector<SubmitAnswer> all_not_stored(std::size_t count, const std::string& m
 
 bool names_a_queue(const JobOffer& offer) {
   return offer.definition->admission && !offer.definition->admission->queue.empty();
+}
+
+bool was_stopped_by_storage(const engine::Verdict& verdict) {
+  const auto* refused = std::get_if<engine::Refused>(&verdict);
+  return refused != nullptr && (refused->why == engine::Refused::Why::not_stored ||
+                                refused->why == engine::Refused::Why::unsure);
 }
 
 }  // namespace
@@ -255,6 +262,36 @@ AskJobs LiveHost::ask_jobs() {
 std::vector<engine::Verdict> LiveHost::act_on_each(std::vector<engine::JobId> jobs,
                                                    const engine::Verb& verb) {
   return act_on_trees(reader(), ask_jobs(), std::move(jobs), verb);
+}
+
+/// A settled job may be removed without the engine, as retention does.
+std::vector<engine::Verdict> LiveHost::act_here(std::vector<engine::VerbRequested> verbs) {
+  std::vector<engine::VerbRequested> removals;  // Each one's `reply` is its place in `verbs`.
+  for (std::size_t at = 0; at < verbs.size(); ++at) {
+    if (verbs[at].verb.kind != engine::Verb::Kind::remove) continue;
+    removals.push_back(verbs[at]);
+    removals.back().reply = at;
+  }
+  std::vector<engine::Verdict> verdicts = ask_engine(std::move(verbs));
+  if (removals.empty() || shared_ != nullptr || write_obstacle() || refusing_.load()) {
+    return verdicts;
+  }
+  engine::Turn turn;
+  for (const engine::VerbRequested& asked : removals) {
+    if (!was_stopped_by_storage(verdicts[asked.reply])) continue;
+    const auto job = at_.reader.find(asked.job);
+    if (!job || !engine::is_settled(job->head.word)) continue;
+    if (!asked.tenant.empty() && asked.tenant != job->tenant) continue;
+    turn.effects.push_back({.on = engine::CommitEffect::On::change,
+                            .item = turn.changes.size(),
+                            .action = engine::AnswerVerb{asked.reply, engine::Accepted{}}});
+    turn.changes.push_back({.job = asked.job, .at = at_.clock.now().wall, .remove = true});
+  }
+  if (turn.changes.empty()) return verdicts;
+  for (auto& [place, reply] : committer_->remove_ahead(std::move(turn))) {
+    verdicts[place] = std::get<engine::Verdict>(std::move(reply));
+  }
+  return verdicts;
 }
 
 std::vector<engine::Verdict> LiveHost::ask_engine(std::vector<engine::VerbRequested> verbs) {
