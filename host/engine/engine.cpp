@@ -31,7 +31,7 @@ void Engine::State::free_slot(const CallTrack& track, bool has_answered) {
 }
 
 void Engine::State::batch_settled(const BatchOutcome& outcome) {
-  if (outcome.woke) note_store_grew();  // also of no batch: a bundle of letters was opened
+  if (outcome.woke) window.note_store_grew();  // also of no batch: a bundle of letters was opened
   if (outcome.woke && is_shared()) {
     workers.doubt_backlogs();
     quota_backlog.is_in_doubt = true;
@@ -42,7 +42,7 @@ void Engine::State::batch_settled(const BatchOutcome& outcome) {
   assert_that(open == batches.begin(), {}, "batches are committed in the order of their turns");
   OpenBatch closed = std::move(*open);
   batches.erase(open);
-  near_bodies_coming -= closed.near_bodies;
+  window.release_bodies(closed.near_bodies);
   const std::set<JobId> failed(outcome.not_committed.begin(), outcome.not_committed.end());
   for (const JobId id : failed) lose(id, closed.id);
   if (outcome.refused) {
@@ -131,10 +131,10 @@ Turn Engine::turn(std::span<Event> events, Now now) {
     if (active == nullptr) continue;
     state.record(*active);
     state.weigh(*active);
-    if (state.lacks_bytes()) state.relieve_window(*active);
+    if (state.window.lacks_bytes()) state.relieve_window(*active);
   }
   for (const JobId id : std::exchange(state.to_forget, {})) state.forget(id);
-  state.accepted_now = 0;
+  state.window.end_turn();
   state.arrivals.clear();
   state.ask_for_admissions();
   state.ask_store();
@@ -160,7 +160,7 @@ std::optional<SteadyPoint> Engine::wake_at() const {
   const auto consider = [&earliest](std::optional<SteadyPoint> at) {
     if (at && (!earliest || at < earliest)) earliest = at;
   };
-  if (state_->store_due_at) consider(state_->store_look_at);
+  consider(state_->window.wake_at());
   if (state_->admit_at) consider(state_->admit_look_at);
   consider(state_->resubscribe_at);
   consider(state_->lines_check_at);

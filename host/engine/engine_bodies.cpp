@@ -17,10 +17,10 @@ void Engine::State::start_in_memory(ActiveJob& parent, StepIndex step, const Spa
   if (spawn.undo || !body.outermost || spawn.definition->shares_values) return;
   if (body.permits || body.head.word != JobWord::queued) return;
   if (ending || is_handed_over(parent) || parent.near_bodies_started == started_max) return;
-  if (!has_room(1) || (settings.shares_work && room_beside_others() <= near_bodies_coming)) return;
+  if (!window.has_room_for_body(now.steady)) return;
   // Parents that stay for their bodies must leave most of the window's bytes to others (D13).
   weigh(parent);
-  if (body.definition.size() > place_bytes || 2 * window_bytes > settings.window * place_bytes ||
+  if (body.definition.size() > place_bytes || 2 * window.bytes() > window.bytes_max() ||
       workers.is_crowded())
     return;
   if (!has_quota_room(body.tenant)) return;
@@ -30,7 +30,7 @@ void Engine::State::start_in_memory(ActiveJob& parent, StepIndex step, const Spa
   body.ancestors.insert(body.ancestors.end(), parent.ancestors.begin(), parent.ancestors.end());
   parent.near_bodies.push_back(body.id);
   ++parent.near_bodies_started;
-  ++near_bodies_coming;
+  window.reserve_body();
   ++near_bodies_now;
 }
 

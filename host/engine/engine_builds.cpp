@@ -65,7 +65,7 @@ void Engine::State::update_foreign_targets() {
   std::vector<std::uint64_t> targets = targets_elsewhere(*catalogue);
   if (targets == foreign_targets) return;
   foreign_targets = std::move(targets);
-  note_store_grew();
+  window.note_store_grew();
 }
 
 void Engine::State::prefer_subscriber(JobDefinition& definition,

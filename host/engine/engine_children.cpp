@@ -64,7 +64,7 @@ void Engine::State::spawn(ActiveJob& active, StepIndex step, const std::vector<S
       active.tallies.ensure().claimed.push_back(
           {.child = active.draft().children.size(), .definition = std::move(definition)});
     } else {
-      note_store_grew();
+      window.note_store_grew();
     }
     active.draft().children.push_back(std::move(child));
   }

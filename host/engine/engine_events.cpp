@@ -81,8 +81,7 @@ void Engine::State::on(CallReported& event) {
   }
   const bool ran_here = !track->is_on_worker();
   free_slot(*track, event.outcome.kind == OutcomeKind::succeeded);
-  if (settings.shares_work && ran_here && !track->quick)
-    turnover.call_ended(event.took, now.steady);
+  if (ran_here && !track->quick) window.note_slow_call_ended(event.took, now.steady);
   if (held.contains(event.call.job) && !has_call_alive(event.call.job)) held.erase(event.call.job);
   ActiveJob* active = find(event.call.job);
   if (!active) {
@@ -165,7 +164,7 @@ void Engine::State::on(JobLoaded& event) {
 /// What had to stay in memory meanwhile can be set aside now.
 void Engine::State::on(WaitsMoved&) {
   moves.pop_front();
-  note_store_grew();  // a claim before the move has told of due times that no longer hold
+  window.note_store_grew();  // a claim before the move has told of due times that no longer hold
   if (!moves.empty()) return;
   for (auto& [id, active] : jobs) {
     if (!active->leaving) touch(*active);
@@ -215,23 +214,24 @@ void Engine::State::accept(Acceptance accepted) {
   // One that a message has made may end as it begins, which is to be told of with a change.
   const JobDefinition& definition = *accepted.submission.definition;
   const bool is_of_message = definition.message.has_value();
-  const bool is_to_wait = accepted.first_check && !is_nearly_empty();
+  const bool is_to_wait = accepted.first_check && !window.is_nearly_empty();
   const bool has_gate = definition.admission && !accepted.first_check;
-  const bool is_for_others = draining || (settings.shares_work && room_beside_others() == 0);
+  const bool is_for_others =
+      draining || (settings.shares_work && window.room_beside_others(now.steady) == 0);
   // The first row of a rerun or an undo sets states that the assertions allow no decision to set,
   // and the store may refuse the job. After a failed assertion, a job that a client submits again
   // must be on disk to be quarantined (D8).
   const bool is_stored_first = accepted.derivation || !settings.suspects.empty();
   const WorkerSlots::Type* first_type = first_worker_type(accepted);
-  const bool has_backlog = first_type != nullptr ? first_type->is_behind : is_behind;
-  if (!has_room(1) || has_backlog || ending || is_for_others || is_of_message || is_to_wait ||
-      has_gate || is_stored_first || waits_for_quota(definition)) {
+  const bool has_backlog = first_type != nullptr ? first_type->is_behind : window.is_behind();
+  if (!window.has_room(1) || has_backlog || ending || is_for_others || is_of_message ||
+      is_to_wait || has_gate || is_stored_first || waits_for_quota(definition)) {
     submit_unclaimed(id, std::move(accepted));
     return;
   }
   ActiveJob& active = add_job(fresh(id, accepted.submission.definition),
                               {definition, accepted.submission.encoded.size()});
-  ++accepted_now;
+  window.note_accepted();
   active.first_batch = batch;
   active.write(std::exchange(accepted.first_row, {}), now.wall);
   active.acceptance = std::move(accepted);
@@ -262,10 +262,10 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   std::string first_row = encode(accepted.first_row);
   const std::shared_ptr<const JobDefinition> definition = accepted.submission.definition;
   submits.push_back(new_job(id, std::move(accepted), std::move(first_row), std::move(head)));
-  if (is_to_wait) return note_due_in_store(due);
+  if (is_to_wait) return window.note_due(due, now);
   if (!due) return note_backlogs(submits.back().head);
   if (hold_at_gate(submits.back(), *definition)) return;
-  if (!waits_for_quota(*definition)) return note_backlog(definition->tenant);
+  if (!waits_for_quota(*definition)) return window.note_backlog(definition->tenant);
   hold_for_quota(submits.back(), *definition);
 }
 

@@ -224,7 +224,7 @@ SentMessage Engine::State::message_of(Publish wish, const Publisher& from) {
     message.deliveries.push_back({.subscriber = message.to});
   }
   // Their jobs are claimed like any other.
-  if (!message.deliveries.empty()) note_store_grew();
+  if (!message.deliveries.empty()) window.note_store_grew();
   return message;
 }
 

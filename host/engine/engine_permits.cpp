@@ -157,7 +157,7 @@ bool Engine::State::hold_at_gate(NewJob& made, const JobDefinition& definition) 
   }
   made.head.due = due ? std::optional(std::max(due->at, now.wall)) : std::nullopt;
   made.head.wait = due ? due->span : Duration::zero();
-  note_due_in_store(made.head.due);
+  window.note_due(made.head.due, now);
   return true;
 }
 

@@ -28,7 +28,7 @@ void Engine::State::on(QuotasChanged& event) {
     if (!active->leaving && is_affected) withdraw_steps(*active);
   }
   quota_backlog.tenants.clear();
-  note_store_grew();
+  window.note_store_grew();
   workers.doubt_backlogs();
 }
 
@@ -58,7 +58,7 @@ bool Engine::State::has_quota_room(const std::string& tenant) const {
   const auto known = tenants.all().find(tenant);
   // Large jobs that only wait for their quota must not close the window to other tenants (D13).
   if (known != tenants.all().end() && known->second.is_at_quota() &&
-      8 * known->second.window_bytes > settings.window * place_bytes) {
+      8 * known->second.window_bytes > window.bytes_max()) {
     return false;
   }
   const auto arrived = arrivals.find(tenant);
@@ -76,7 +76,7 @@ bool Engine::State::waits_for_quota(const JobDefinition& job) const {
 void Engine::State::hold_for_quota(NewJob& made, const JobDefinition& definition) {
   quota_backlog.note(definition.tenant);
   if (definition.deadline || made.derivation || draining || !foreign_targets.empty()) {
-    return note_store_grew();
+    return window.note_store_grew();
   }
   made.head.needs = quota_need;
   made.head.due.reset();
@@ -132,7 +132,7 @@ void Engine::State::review_passed_over(TenantLoad& tenant) {
   const bool waits = active->permits.waits(passed.step);
   tenant.passed_over =
       PassedOverStep{passed.job, passed.step, waits ? std::optional(until) : std::nullopt};
-  if (waits) note_due_in_store(now.wall + (until - now.steady));
+  if (waits) window.note_due(now.wall + (until - now.steady), now);
 }
 
 /// A step that returns its grant asks again at its turn, with the age that it has (Q2).
@@ -183,10 +183,10 @@ void Engine::State::note_quota_backlogs(const ClaimQuotas& asked, const JobsClai
 std::size_t Engine::State::plan_quota_claim() {
   using Stage = QuotaBacklog::Stage;
   const std::size_t half = std::max<std::size_t>(1, settings.window / 2);
-  std::size_t room = half - std::min(half, places());
-  if (settings.shares_work) room = std::min(room, room_beside_others());
-  const std::size_t share = places() < settings.window + half ? share_beyond_window() : 1;
-  const std::size_t most = 2 * settings.window - std::min(2 * settings.window, places());
+  std::size_t room = half - std::min(half, window.places());
+  if (settings.shares_work) room = std::min(room, window.room_beside_others(now.steady));
+  const std::size_t share = window.places() < settings.window + half ? window.tenant_share() : 1;
+  const std::size_t most = 2 * settings.window - std::min(2 * settings.window, window.places());
   bool is_wanted = room != 0 && std::exchange(quota_backlog.is_in_doubt, false);
   std::size_t lacking = 0;
   for (auto& [name, stage] : quota_backlog.tenants) {
@@ -208,7 +208,7 @@ void Engine::State::claim_quota_backlog() {
     own_until.reset();
     quota_backlog.is_in_doubt = true;
   }
-  if (own_until) note_due_in_store(now.wall + (*own_until - now.steady));
+  if (own_until) window.note_due(now.wall + (*own_until - now.steady), now);
   const std::size_t limit = plan_quota_claim();
   if (limit == 0) return;
   auto quotas = quotas_for_claim();

@@ -42,7 +42,7 @@ bool Engine::State::heed_clock() {
   if (leap == Duration::zero()) return false;
   requests.push_back(MoveWaits{leap});
   moves.push_back(leap);
-  if (store_due_at && leap < Duration::zero()) *store_due_at += leap;
+  window.note_clock_leap(leap);
   if (leap < Duration::zero() && (admit_at || !semaphores.empty())) doubts_admission_times = true;
   return true;
 }
@@ -69,10 +69,7 @@ void Engine::State::fire_timers(bool clock_leapt) {
     active->reset_timers(now, leaps, clock_leapt);
     touch(*active);
   }
-  const bool store_due = store_due_at && (now.wall >= *store_due_at || now.steady >= store_look_at);
-  if (!store_due) return;
-  store_due_at.reset();
-  note_store_grew();  // a claim on its way may have looked before what is due now was there
+  window.fire_timer(now);
 }
 
 void Engine::State::postpone_check(ActiveJob& active, Duration wait) {
@@ -236,7 +233,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
 void Engine::State::record(ActiveJob& active) {
   active.touched = false;
   active.worker_use.keeps_place = false;
-  if (!workers.is_unused() || !inherited_calls.empty() || jobs_on_workers != 0)
+  if (!workers.is_unused() || !inherited_calls.empty() || window.has_jobs_outside())
     update_window(active);
   renew_condition_budget(active);
   const bool is_decided = active.state().definition->transaction && !is_prepared(active.state());
@@ -277,7 +274,7 @@ void Engine::State::record(ActiveJob& active) {
   }
   if (release && !head.needs.empty()) note_backlogs(head);
   if (release && active.awaits_quota()) quota_backlog.note(active.state().definition->tenant);
-  if (release && head.target == 0) note_due_in_store(head.due);
+  if (release && head.target == 0) window.note_due(head.due, now);
   active.leaving = active.leaving || release || settled || removed;
   ++active.batches_open;
   jobs_in_batch.push_back(active.state().id);
@@ -477,8 +474,8 @@ bool Engine::State::can_be_set_aside(const ActiveJob& active) const {
   if (is_awaited && !is_handed_over(active) && !ending) return false;
   const auto look_at = active.look_at();
   if (!look_at || is_handed_over(active)) return true;
-  if (is_prepared(job) && job.rows == 1 && is_nearly_empty()) return false;
-  const bool crowded = (places() * 2 > settings.window && store_has_more) || lacks_bytes();
+  if (is_prepared(job) && job.rows == 1 && window.is_nearly_empty()) return false;
+  const bool crowded = window.is_crowded();
   return *look_at - now.steady > (crowded ? set_aside_when_crowded : settings.set_aside_after);
 }
 

@@ -148,7 +148,7 @@ void Engine::State::admit_claimed_bodies(ActiveJob& parent) {
     set_ancestors(body, std::exchange(made.ancestors, {}));
     touch(body);
     made.is_in_memory = true;
-    --near_bodies_coming;
+    window.release_bodies(1);
     --near_bodies_now;
     if (BodyTally* tally = parent.tallies->find(step)) expect_row(*tally, made);
   }

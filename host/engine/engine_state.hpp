@@ -13,9 +13,9 @@
 #include "host/engine/active_job.hpp"
 #include "host/engine/call_lanes.hpp"
 #include "host/engine/call_table.hpp"
-#include "host/engine/call_turnover.hpp"
 #include "host/engine/check_pace.hpp"
 #include "host/engine/engine.hpp"
+#include "host/engine/job_window.hpp"
 #include "host/engine/queues_and_limits.hpp"
 #include "host/engine/quota_backlog.hpp"
 #include "host/engine/subscribers.hpp"
@@ -171,32 +171,14 @@ struct Engine::State {
   /// Tags the job for each breaker that one of its calls has failed for in this change (Q5).
   void tag_for_breakers(Change& change) const;
 
-  // The window of jobs in memory, and claims (engine_claims.cpp)
+  // Jobs that enter and leave memory (engine_claims.cpp)
   ActiveJob& add_job(JobState job, JobSize size);
   void remove_job(ActiveJob& active);
-  /// The store has more to claim than is known, of any tenant.
-  void note_store_grew() {
-    store_has_more = true;
-    store_grew = store_grew || claim_pending;
-    may_lack_share = true;
-  }
-  /// A new job of this tenant is left to the store, due at once.
-  void note_backlog(const std::string& tenant);
-  void note_due_in_store(std::optional<TimePoint> due);
-  /// So many jobs a tenant may have in memory even though the window is full (Q8).
-  [[nodiscard]] std::size_t share_beyond_window() const;
-  void ask_store();
-  void claim_beyond_window();
-  void claim(ClaimJobs ask);
-  /// Zero: the store is not shared, and the token stays the epoch.
-  void raise_fencing_token(Epoch token);
-
-  // The bytes of the jobs in memory (engine_memory.cpp)
-  void count_bytes(ActiveJob& active, CountedBytes bytes);
   void weigh(ActiveJob& active);
   void relieve_window(ActiveJob& active);
-  [[nodiscard]] std::size_t places() const { return places_of(jobs_in_window(), window_bytes); }
-  [[nodiscard]] bool lacks_bytes() const { return window_bytes >= settings.window * place_bytes; }
+  void ask_store();
+  /// Zero: the store is not shared, and the token stays the epoch.
+  void raise_fencing_token(Epoch token);
 
   // Quotas of calls and of priority (engine_quotas.cpp)
   /// Returns the priority that the job is scheduled with (Q13).
@@ -236,9 +218,6 @@ struct Engine::State {
   /// Returns whether a step has had its turn.
   bool start_worker_calls();
   void update_window(ActiveJob& active);
-  /// Returns whether that is a change.
-  bool set_outside_window(ActiveJob& active, bool is_outside);
-  [[nodiscard]] std::size_t jobs_in_window() const { return jobs.size() - jobs_on_workers; }
   [[nodiscard]] const WorkerSlots::Type* first_worker_type(const Acceptance& accepted);
   void note_backlogs(const JobHead& head);
   void claim_backlogs();
@@ -251,11 +230,6 @@ struct Engine::State {
 
   // Several hosts (engine_hosts.cpp)
   [[nodiscard]] bool is_shared() const { return settings.host_number.has_value(); }
-  /// So many more jobs it may take in and leave the others their part; of use with `shares_work`.
-  [[nodiscard]] std::size_t room_beside_others() const;
-  /// So many steps may wait for a worker there.
-  [[nodiscard]] std::size_t steps_ahead() const;
-  void claim_beside_others();
   /// The job's steps that wait for a worker do so no longer, and the job is decided again.
   void withdraw_steps(ActiveJob& active);
 
@@ -384,21 +358,6 @@ struct Engine::State {
     // NOLINTNEXTLINE(bugprone-unchecked-optional-access)
     return leaps.end_of(with_delay(job, {*deadline_of(job), *job.definition->deadline}));
   }
-  /// Beyond the window, so that a few jobs which wait or have become due do not send a stream of
-  /// new ones by way of the store, where each costs a claim. Not where they would only queue here,
-  /// and keep out what is urgent.
-  [[nodiscard]] bool has_room(std::size_t more) const {
-    if (lacks_bytes()) return false;
-    const std::size_t half = settings.window / 2;
-    const std::size_t beyond = half - std::min(half, lanes.waiting_for_slow_calls());
-    return jobs_in_window() + near_bodies_coming + (claim_pending ? claim_limit : 0) + more <=
-           settings.window + beyond;
-  }
-  /// Then prepared jobs stay, for most are submitted within milliseconds.
-  /// Not beside other hosts: the submit may arrive at any of them.
-  [[nodiscard]] bool is_nearly_empty() const {
-    return !settings.shares_work && places() * 4 < settings.window;
-  }
   ActiveJob* find(JobId id) {
     const auto found = jobs.find(id.value);
     return found == jobs.end() ? nullptr : found->second.get();
@@ -429,20 +388,17 @@ struct Engine::State {
   // Jobs in memory
   JobIdSource ids;
   boost::unordered_flat_map<std::int64_t, std::unique_ptr<ActiveJob>> jobs;
-  std::size_t window_bytes = 0;
   TenantTable tenants;
   CallTable calls;
   CallLanes lanes;
-  CallTurnover turnover;  // only beside other hosts
+  JobWindow window{settings, tenants, lanes};
   WorkerSlots workers;
-  std::size_t jobs_on_workers = 0;
   std::optional<SteadyPoint> lines_check_at;  // Stalled steps then return to their backlogs.
   std::multimap<SteadyPoint, CallId> inherited_calls;  // Each is lost then, unless it is adopted.
   CheckPace checks;
   JobTimers timers;
   std::map<JobId, std::vector<Event>> deferred;  // events for jobs that are not here just now
   std::set<JobId> loading;
-  std::size_t near_bodies_coming = 0;  // started in memory, and not committed yet
   std::set<JobId> refused_records;
   std::map<JobId, int> refusals;  // how often in a row the store has refused a job's record
   std::set<JobId> outdated;       // loads on their way that may have looked before the last commit
@@ -450,18 +406,8 @@ struct Engine::State {
   std::deque<Duration> moves;     // leaps of the clock that waits in the store do not heed yet
 
   // The store as far as is known
-  bool store_has_more = true;
-  bool is_behind = true;    // more may be due there than a few: new jobs queue behind that
-  bool store_grew = false;  // since the claim now pending was asked for
-  bool claim_pending = false;
-  std::size_t claim_limit = 0;
-  std::size_t claim_factor = 1;  // beside other hosts: doubles while claims leave workers idle
-  bool may_lack_share = false;   // a tenant below `share_beyond_window` may have due jobs there
-  std::size_t beyond_limit = 0;  // of a pending claim beyond the window; 0: there is none
   QuotaBacklog quota_backlog;
   std::shared_ptr<const ClaimQuotas> backlog_quotas;  // The workers' pending claim has these.
-  std::optional<TimePoint> store_due_at;
-  SteadyPoint store_look_at{};
   std::set<std::string> types_to_offer{std::string(quota_need)};  // The quotas may have changed.
   Subscribers subscribers;
   std::optional<SteadyPoint> resubscribe_at;  // see check_subscriptions
@@ -473,7 +419,6 @@ struct Engine::State {
 
   // This turn
   BatchId batch = 1;
-  std::size_t accepted_now = 0;  // into memory; their steps do not wait for a worker yet
   std::size_t near_bodies_now = 0;
   // By tenant with a quota of calls, these jobs have come into memory, and have no ready step yet.
   std::map<std::string, std::size_t> arrivals;

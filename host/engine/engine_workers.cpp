@@ -124,19 +124,10 @@ void Engine::State::update_window(ActiveJob& active) {
     const ActiveJob* body = find(id);
     uses_host = uses_host || body == nullptr || !body->worker_use.is_outside_window;
   }
-  if (!set_outside_window(active, uses_workers && !uses_host)) return;
+  if (!window.set_outside(active, uses_workers && !uses_host)) return;
   weigh(active);
   const std::optional<ParentLink>& link = active.state().definition->parent;
   if (ActiveJob* parent = link ? find(link->job) : nullptr) update_window(*parent);
-}
-
-bool Engine::State::set_outside_window(ActiveJob& active, bool is_outside) {
-  if (std::exchange(active.worker_use.is_outside_window, is_outside) == is_outside) return false;
-  for (std::size_t* count : {&jobs_on_workers, &active.tenant->jobs_on_workers}) {
-    *count = is_outside ? *count + 1 : *count - 1;
-  }
-  may_lack_share = may_lack_share || is_outside;
-  return true;
 }
 
 /// Returns the type of the job's only first step, if a worker's slot is all that the job will wait
