@@ -4,8 +4,8 @@
 #include <system_error>
 #include <utility>
 
-#include "host/plugin/loader_errors.hpp"
 #include "host/plugin/module_library.hpp"
+#include "host/plugin/plugin_libraries.hpp"
 #include "host/plugin/plugin_start.hpp"
 #include "host/plugin/step_conduct.hpp"
 #include "host/text/json_value.hpp"
@@ -70,8 +70,10 @@ std::variant<ModuleLibrary, BadDescription> load_here(const Module& module,
   return open_module(module.entry(), configuration);
 }
 
-std::string cure_of(const BadDescription& bad) {
-  return bad.cure.empty() ? std::string(report_cure) : bad.cure;
+std::string cure_of(const Candidate& candidate, const BadDescription& bad) {
+  if (!bad.cure.empty()) return bad.cure;
+  const std::string cure = cure_of_loader_error(candidate.module.entry(), bad.fact);
+  return cure.empty() ? std::string(report_cure) : cure;
 }
 
 }  // namespace
@@ -129,8 +131,7 @@ BuildLoader::Opened BuildLoader::open_here(const Candidate& candidate) {
   const std::string configuration = text::text_of(std::get<boost::json::object>(configured));
   try {
     if (auto fact = probe(settings_->probe, candidate.module.entry(), configuration)) {
-      return sentence(candidate.file, *fact,
-                      cure_of({*fact, cure_of_loader_error(candidate.module.entry(), *fact)}));
+      return sentence(candidate.file, *fact, cure_of(candidate, {*fact}));
     }
   } catch (const std::system_error& error) {
     return sentence(candidate.file, std::string("cannot be tried: ") + error.what(),
@@ -138,7 +139,7 @@ BuildLoader::Opened BuildLoader::open_here(const Candidate& candidate) {
   }
   auto opened = load_here(candidate.module, configuration);
   if (const auto* bad = std::get_if<BadDescription>(&opened)) {
-    return sentence(candidate.file, bad->fact, cure_of(*bad));
+    return sentence(candidate.file, bad->fact, cure_of(candidate, *bad));
   }
   auto& library = std::get<ModuleLibrary>(opened);
   auto build = build_from(candidate, std::move(library.description));
@@ -153,7 +154,7 @@ BuildLoader::Opened BuildLoader::open_contained(const Candidate& candidate) cons
         settings_->containment->open(candidate.module.entry(), candidate.note.id,
                                      configuration_of(candidate.note.id), settings_->secrets);
     if (auto* bad = std::get_if<BadDescription>(&opened)) {
-      return sentence(candidate.file, bad->fact, cure_of(*bad));
+      return sentence(candidate.file, bad->fact, cure_of(candidate, *bad));
     }
     auto& contained = std::get<ContainedPlugin>(opened);
     auto build = build_from(candidate, std::move(contained.description));

@@ -14,10 +14,6 @@ namespace stepd::plugin {
 /// Every fact that quotes the dynamic loader begins with this.
 inline constexpr std::string_view loader_failed = "cannot be loaded: ";
 
-/// The remedy for a missing library, symbol or symbol version, and empty for any other fact.
-[[nodiscard]] std::string cure_of_loader_error(const std::filesystem::path& module,
-                                               std::string_view fact);
-
 /// The file that this process has loaded under the name of a library, if any.
 [[nodiscard]] std::optional<std::filesystem::path> loaded_library(const std::string& name);
 

@@ -58,8 +58,7 @@ std::variant<ModuleLibrary, BadDescription> open_module(const std::filesystem::p
   } catch (const boost::dll::fs::system_error& error) {
     if (auto shadowed = shadowed_library(module)) return *std::move(shadowed);
     // Only what() holds the loader's own words; the error code is always the same.
-    const std::string fact = std::string(loader_failed) + loader_words(module, error.what());
-    return BadDescription{fact, cure_of_loader_error(module, fact)};
+    return BadDescription{std::string(loader_failed) + loader_words(module, error.what())};
   }
   if (auto shadowed = shadowed_library(module)) return *std::move(shadowed);
   if (!library->has(entry_symbol)) {

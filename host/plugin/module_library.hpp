@@ -20,6 +20,7 @@ struct ModuleLibrary {
 
 /// Loads a module and has it describe itself, as it is with this configuration, a JSON object. That
 /// runs its code: whatever is wrong with that code happens to this process. Any thread.
+/// An error of the dynamic loader comes without a remedy, which `cure_of_loader_error` finds.
 [[nodiscard]] std::variant<ModuleLibrary, BadDescription> open_module(
     const std::filesystem::path& module, const std::string& configuration);
 

@@ -3,6 +3,7 @@
 #include <stepd/plugin.h>
 
 #include <algorithm>
+#include <boost/core/demangle.hpp>
 #include <optional>
 #include <system_error>
 #include <utility>
@@ -82,6 +83,16 @@ bool is_private_folder(const std::string& folder) {
          !folder.starts_with("/nix/store/");
 }
 
+std::string cure_of_missing(const linkage::SystemLibrary& library) {
+  const std::string or_install = ", or install it on this system";
+  if (!library.expected_at.empty()) {
+    return "put the library beside the plugin as " + library.expected_at.string() + or_install;
+  }
+  const std::string user = library.needed_by.empty() ? "the plugin" : library.needed_by.string();
+  return "put the library beside " + user + " and link " + user + " with -Wl,-rpath,'$ORIGIN'" +
+         or_install;
+}
+
 }  // namespace
 
 std::variant<PluginFile, Refusal> read_plugin_build(const std::filesystem::path& path,
@@ -140,6 +151,37 @@ std::string library_change(const Module& before, const Module& now) {
   for (const LibraryLine& library : before.libraries) {
     if (std::ranges::count(now.libraries, library) != 0) continue;
     return "needs a library: " + library.file + " is missing; put it back";
+  }
+  return {};
+}
+
+std::string cure_of_loader_error(const std::filesystem::path& module, std::string_view fact) {
+  if (!fact.starts_with(loader_failed)) return {};
+  fact.remove_prefix(loader_failed.size());
+  if (const auto end = fact.find(": cannot open shared object file: No such file");
+      end != std::string_view::npos) {
+    const std::string name(fact.substr(0, end));
+    if (name.find('/') != std::string::npos) {
+      return "put the library at that path, or link it by name with -l and -Wl,-rpath,'$ORIGIN'";
+    }
+    const linkage::Libraries libraries = linkage::find_libraries(module);
+    for (const auto& library : libraries.of_system) {
+      if (library.name == name) return cure_of_missing(library);
+    }
+    return "install " + name + " on this system";
+  }
+  const std::string unused = unused_library(linkage::find_libraries(module));
+  const std::string note = unused.empty() ? "" : " (the plugin " + unused + ")";
+  constexpr std::string_view undefined = "undefined symbol: ";
+  if (const auto at = fact.find(undefined); at != std::string_view::npos) {
+    const auto rest = fact.substr(at + undefined.size());
+    const std::string symbol(rest.substr(0, rest.find_first_of(", ")));
+    return "link the plugin with the source file or library that defines " +
+           (symbol.starts_with("_Z") ? boost::core::demangle(symbol.c_str()) : symbol) +
+           ", or deploy the version of that library that it was built with" + note;
+  }
+  if (fact.find("' not found (required by") != std::string_view::npos) {
+    return "provide a newer version of that library, or build the plugin against this one" + note;
   }
   return {};
 }

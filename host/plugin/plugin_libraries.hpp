@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <functional>
 #include <string>
+#include <string_view>
 #include <variant>
 
 #include "host/plugin/judged_file.hpp"
@@ -31,5 +32,9 @@ using NoticePath = std::function<void(const std::filesystem::path&)>;
 /// For two builds with the same plugin file, names a library that differs and gives the remedy.
 /// The text follows the name of the plugin's file. It is empty for other builds.
 [[nodiscard]] std::string library_change(const Module& before, const Module& now);
+
+/// The remedy for a missing library, symbol or symbol version, and empty for any other fact.
+[[nodiscard]] std::string cure_of_loader_error(const std::filesystem::path& module,
+                                               std::string_view fact);
 
 }  // namespace stepd::plugin

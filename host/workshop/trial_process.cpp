@@ -9,6 +9,7 @@
 #include "host/contained/description.hpp"
 #include "host/diagnostics/sanitizers.hpp"
 #include "host/diagnostics/symbolizer.hpp"
+#include "host/plugin/plugin_libraries.hpp"
 
 namespace stepd::workshop {
 
@@ -68,6 +69,7 @@ std::variant<std::unique_ptr<TrialProcess>, TrialProcess::Fault> TrialProcess::s
   std::unique_ptr<TrialProcess> process(new TrialProcess(module, setting));
   auto described = process->live_->open(setting.configuration, setting.secrets);
   if (auto* fault = std::get_if<contained::LiveProcess::Fault>(&described)) {
+    if (fault->cure.empty()) fault->cure = plugin::cure_of_loader_error(module.file(), fault->fact);
     if (!fault->cure.empty()) fault->fact += "; " + fault->cure;
     return Fault{.fact = std::move(fault->fact)};
   }

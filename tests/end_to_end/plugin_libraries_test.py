@@ -257,6 +257,15 @@ def _(daemon):
     daemon.stepctl("step", "run", file, "rates.get")
 
 
+@case("X80: a plugin may bring its own libelf because only the daemon links that", plugins=())
+def _(daemon):
+    vendor = library(daemon.place / "plugins/libelf.so.1", returning(1))
+    plugin(daemon, vendor, "-Wl,-rpath,$ORIGIN")
+    daemon.start()
+
+    require_number(daemon, 1)
+
+
 @case("X80: a plugin without its libraries warns and may gain them as after 1.0", plugins=("wait",))
 def _(daemon):
     vendor = library(daemon.place / "build/libvendor.so.1", returning(1))

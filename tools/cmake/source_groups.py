@@ -7,7 +7,8 @@ Prints a group a line, its files divided by semicolons; at most MOST of them, in
 What a file says in an unnamed namespace or defines for the preprocessor would be seen by the files
 after it. In the folders of `stepd-plugin`, files that need OpenSSL, themselves or by what they
 include, are grouped separately: a program that needs one file of a group gets all of it, and each
-start of a plugin's process would pay for the library.
+start of a plugin's process would pay for the library. In host/plugin, the files that this program
+uses are listed instead, which keeps libelf and zlib out of it.
 Those that include CLI11 stand together, too, so that it is compiled once.
 Those behind --apart are grouped only with each other.
 """
@@ -31,7 +32,9 @@ _NAMELESS = re.compile(r"[A-Z_]+\(|static_assert\(|using namespace ")
 _OPENSSL = re.compile(r"^#include <openssl/", re.MULTILINE)
 _OWN = re.compile(r'^#include "([^"]+)\.hpp"', re.MULTILINE)
 _ROOT = Path(__file__).resolve().parents[2]
-_OF_PLUGIN_PROCESS = re.compile(r"/host/(call|contained|expression|model|plugin|system)/[^/]+$")
+_OF_PLUGIN_PROCESS = re.compile(r"/host/(call|contained|expression|model|system)/[^/]+$")
+_LOADS_MODULES = re.compile(r"/host/plugin/(loader_errors|module_folder|module_library"
+                            r"|plugin_description|plugin_init|secrets)\.cpp$")
 
 
 def names_in(text):
@@ -89,7 +92,8 @@ def groups_of(files, most, apart):
         text = Path(file).read_text(encoding="utf-8")
         names = names_in(text)
         adds_openssl = bool(_OF_PLUGIN_PROCESS.search(file)) and needs_openssl(file)
-        kind = (adds_openssl, "#include <CLI/" in text, file in apart)
+        kind = (adds_openssl, bool(_LOADS_MODULES.search(file)), "#include <CLI/" in text,
+                file in apart)
         for group in groups:
             if (len(group["files"]) < most and group["kind"] == kind
                     and get_on(names, group["names"])):
