@@ -1,11 +1,10 @@
 #include "host/linkage/dynamic_section.hpp"
 
-#include <elf.h>
-
 #include <algorithm>
 #include <cstdint>
-#include <cstring>
 #include <sstream>
+
+#include "host/linkage/elf_image.hpp"
 
 namespace stepd::linkage {
 namespace {
@@ -16,14 +15,6 @@ constexpr std::size_t string_bytes_max = 32768;
 
 std::string_view bytes_from(std::string_view bytes, std::uint64_t offset) {
   return bytes.substr(std::min<std::uint64_t>(offset, bytes.size()));
-}
-
-template <class Record>
-std::vector<Record> records_of(std::string_view bytes, std::size_t count_max) {
-  std::vector<Record> records(std::min(count_max, bytes.size() / sizeof(Record)));
-  // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage): memcpy is given the size.
-  if (!records.empty()) std::memcpy(records.data(), bytes.data(), records.size() * sizeof(Record));
-  return records;
 }
 
 /// The rest of the segment that is mapped at this address.
@@ -41,14 +32,20 @@ std::string_view mapped_at(std::string_view bytes, const std::vector<Elf64_Phdr>
 }  // namespace
 
 DynamicSection read_dynamic_section(std::string_view bytes) {
-  const auto header = records_of<Elf64_Ehdr>(bytes, 1);
-  if (header.empty() || !bytes.starts_with(ELFMAG)) return {};
-  const auto segments =
-      records_of<Elf64_Phdr>(bytes_from(bytes, header.front().e_phoff), header.front().e_phnum);
+  const ElfImage image(bytes);
+  const auto& segments = image.segments;
   const auto dynamic = std::ranges::find(segments, Elf64_Word{PT_DYNAMIC}, &Elf64_Phdr::p_type);
   if (dynamic == segments.end()) return {};
-  auto entries = records_of<Elf64_Dyn>(mapped_at(bytes, segments, dynamic->p_vaddr), entries_max);
-  entries.erase(std::ranges::find(entries, DT_NULL, &Elf64_Dyn::d_tag), entries.end());
+  const auto content =
+      mapped_at(bytes, segments, dynamic->p_vaddr).substr(0, entries_max * sizeof(Elf64_Dyn));
+  if (content.empty()) return {};
+  Elf_Data* const data = elf_getdata_rawchunk(image.elf.get(), content.data() - bytes.data(),
+                                              content.size(), ELF_T_DYN);
+  std::vector<GElf_Dyn> entries;
+  GElf_Dyn next{};
+  for (int at = 0; gelf_getdyn(data, at, &next) != nullptr && next.d_tag != DT_NULL; ++at) {
+    entries.push_back(next);
+  }
   const auto table = std::ranges::find(entries, DT_STRTAB, &Elf64_Dyn::d_tag);
   if (table == entries.end()) return {};
 

@@ -1,12 +1,10 @@
 #include "host/plugin/elf_file.hpp"
 
-#include <elf.h>
-
 #include <algorithm>
-#include <cstring>
 #include <limits>
 #include <optional>
 
+#include "host/linkage/elf_image.hpp"
 #include "host/system/hexadecimal.hpp"
 
 namespace stepd::plugin {
@@ -28,14 +26,6 @@ constexpr Offset note_bytes_max = Offset{1} << 20U;
 Offset sum(Offset left, Offset right) {
   const Offset most = std::numeric_limits<Offset>::max();
   return left > most - right ? most : left + right;
-}
-
-template <typename Header>
-std::optional<Header> header_at(std::string_view bytes, Offset offset) {
-  if (offset > bytes.size() || bytes.size() - offset < sizeof(Header)) return std::nullopt;
-  Header header;
-  std::memcpy(&header, bytes.data() + offset, sizeof(Header));
-  return header;
 }
 
 bool is_text(std::string_view bytes) {
@@ -78,35 +68,19 @@ std::optional<std::string> wrong_kind(const Elf64_Ehdr& header) {
   return std::nullopt;
 }
 
-/// Section headers are counted in the first of them when they are too many for the ELF header.
-Offset section_count(std::string_view bytes, const Elf64_Ehdr& header) {
-  if (header.e_shoff == 0 || header.e_shnum != 0) return header.e_shnum;
-  const auto first = header_at<Elf64_Shdr>(bytes, header.e_shoff);
-  return first ? first->sh_size : 0;
-}
-
 /// How long the file must be at least for its headers to be true.
-Offset end_by_headers(std::string_view bytes, const Elf64_Ehdr& header) {
+Offset end_by_headers(const linkage::ElfImage& image, const Elf64_Ehdr& header) {
   Offset end = sum(header.e_phoff, Offset{header.e_phnum} * sizeof(Elf64_Phdr));
-  for (Offset index = 0; index < header.e_phnum; ++index) {
-    const auto segment =
-        header_at<Elf64_Phdr>(bytes, sum(header.e_phoff, index * sizeof(Elf64_Phdr)));
-    if (!segment) return end;
-    end = std::max(end, sum(segment->p_offset, segment->p_filesz));
+  for (const GElf_Phdr& segment : image.segments) {
+    end = std::max(end, sum(segment.p_offset, segment.p_filesz));
   }
   if (header.e_shoff == 0) return end;
-  const Offset sections = section_count(bytes, header);
-  constexpr Offset sections_max = std::numeric_limits<Offset>::max() / sizeof(Elf64_Shdr);
-  end = std::max(end, sum(header.e_shoff, std::min(std::max<Offset>(sections, 1), sections_max) *
-                                              sizeof(Elf64_Shdr)));
-  for (Offset index = 0; index < sections; ++index) {
-    const auto section =
-        header_at<Elf64_Shdr>(bytes, sum(header.e_shoff, index * sizeof(Elf64_Shdr)));
-    if (!section) return end;
-    if (section->sh_type == SHT_NOBITS || section->sh_type == SHT_NULL) continue;
-    end = std::max(end, sum(section->sh_offset, section->sh_size));
+  for (const GElf_Shdr& section : image.sections) {
+    if (section.sh_type == SHT_NOBITS || section.sh_type == SHT_NULL) continue;
+    end = std::max(end, sum(section.sh_offset, section.sh_size));
   }
-  return end;
+  const Offset table_bytes = std::max<Offset>(header.e_shnum, 1) * sizeof(Elf64_Shdr);
+  return std::max(end, sum(header.e_shoff, table_bytes));
 }
 
 /// Some tools set a file's length before they write it. Linkers put the section headers last, and
@@ -117,20 +91,21 @@ bool has_unwritten_end(std::string_view bytes, const Elf64_Ehdr& header) {
   return bytes.find_first_not_of('\0', last) == std::string_view::npos;
 }
 
-Offset padded(Offset size, Offset alignment) { return (size + alignment - 1) & ~(alignment - 1); }
-
 /// The notes of one segment; a malformed note ends the list.
-std::vector<ElfNote> notes_in(std::string_view segment, Offset alignment) {
+std::vector<ElfNote> notes_in(std::string_view bytes, Elf* elf, const GElf_Phdr& segment) {
+  Elf_Data* const data =
+      elf_getdata_rawchunk(elf, static_cast<std::int64_t>(segment.p_offset), segment.p_filesz,
+                           segment.p_align == 8 ? ELF_T_NHDR8 : ELF_T_NHDR);
+  bytes.remove_prefix(segment.p_offset);
   std::vector<ElfNote> notes;
-  while (const auto header = header_at<Elf64_Nhdr>(segment, 0)) {
-    const Offset name_at = sizeof(Elf64_Nhdr);
-    const Offset description_at = padded(name_at + header->n_namesz, alignment);
-    const Offset end = description_at + header->n_descsz;
-    if (end > segment.size()) break;
-    std::string_view name = segment.substr(name_at, header->n_namesz);
+  GElf_Nhdr header{};
+  std::size_t name_at = 0;
+  std::size_t description_at = 0;
+  for (std::size_t at = 0;
+       (at = gelf_getnote(data, at, &header, &name_at, &description_at)) != 0;) {
+    std::string_view name = bytes.substr(name_at, header.n_namesz);
     if (name.ends_with('\0')) name.remove_suffix(1);
-    notes.push_back({name, header->n_type, segment.substr(description_at, header->n_descsz)});
-    segment.remove_prefix(std::min<Offset>(padded(end, alignment), segment.size()));
+    notes.push_back({name, header.n_type, bytes.substr(description_at, header.n_descsz)});
   }
   return notes;
 }
@@ -145,26 +120,28 @@ std::variant<SharedLibrary, NotLoadable> read_shared_library(std::string_view by
   if (!bytes.starts_with(std::string_view(ELFMAG, SELFMAG))) {
     return NotLoadable{not_elf(bytes), bytes.size() < SELFMAG};
   }
-  const auto header = header_at<Elf64_Ehdr>(bytes, 0);
-  if (!header) return NotLoadable{cut_short(bytes, sizeof(Elf64_Ehdr)), true};
-  if (auto fact = wrong_kind(*header)) return NotLoadable{std::move(*fact)};
-  const Offset end = end_by_headers(bytes, *header);
+  // libelf does not say why it rejects a file, so the first header is checked without it.
+  Elf64_Ehdr header{};
+  if (bytes.size() < sizeof header) return NotLoadable{cut_short(bytes, sizeof header), true};
+  bytes.copy(reinterpret_cast<char*>(&header), sizeof header);
+  if (auto fact = wrong_kind(header)) return NotLoadable{std::move(*fact)};
+  const linkage::ElfImage image(bytes);
+  const Offset end = end_by_headers(image, header);
   if (end > bytes.size()) return NotLoadable{cut_short(bytes, end), true};
-  if (has_unwritten_end(bytes, *header)) {
+  if (has_unwritten_end(bytes, header)) {
     return NotLoadable{"is only partly written: it ends in zeros", true};
   }
+  if (image.segments.size() != header.e_phnum) return NotLoadable{"has damaged ELF headers"};
 
   SharedLibrary library;
   bool loads = false;
   Offset note_bytes = 0;
-  for (Offset index = 0; index < header->e_phnum; ++index) {
-    const auto segment = header_at<Elf64_Phdr>(bytes, header->e_phoff + index * sizeof(Elf64_Phdr));
-    loads = loads || segment->p_type == PT_LOAD;
-    if (segment->p_type != PT_NOTE) continue;
-    note_bytes += segment->p_filesz;
+  for (const GElf_Phdr& segment : image.segments) {
+    loads = loads || segment.p_type == PT_LOAD;
+    if (segment.p_type != PT_NOTE) continue;
+    note_bytes += segment.p_filesz;
     if (note_bytes > note_bytes_max) return NotLoadable{too_many_notes()};
-    const auto found =
-        notes_in(bytes.substr(segment->p_offset, segment->p_filesz), segment->p_align == 8 ? 8 : 4);
+    const auto found = notes_in(bytes, image.elf.get(), segment);
     library.notes.insert(library.notes.end(), found.begin(), found.end());
   }
   if (!loads) return NotLoadable{"has no program segment to load"};
