@@ -19,6 +19,15 @@ std::optional<std::filesystem::path> loaded_in_place_of(const std::filesystem::p
   return loaded;
 }
 
+/// Some systems link libcrypto with compression libraries, which dlsym then searches too.
+bool comes_with_libcrypto(const char* symbol) {
+  void* const handle = ::dlopen("libcrypto.so.3", RTLD_LAZY | RTLD_NOLOAD);
+  if (handle == nullptr) return false;
+  const bool is_found = ::dlsym(handle, symbol) != nullptr;
+  ::dlclose(handle);
+  return is_found;
+}
+
 }  // namespace
 
 std::string unused_library(const linkage::Libraries& libraries) {
@@ -42,6 +51,8 @@ std::optional<std::filesystem::path> loaded_library(const std::string& name) {
 }
 
 bool is_in_plugin_processes(const std::string& library) {
+  if (library.starts_with("libz.")) return comes_with_libcrypto("inflate");
+  if (library.starts_with("libzstd.")) return comes_with_libcrypto("ZSTD_compress");
   return library.starts_with("libcrypto.") || library.starts_with("libseccomp.") ||
          library.starts_with("libabsl_");
 }

@@ -103,6 +103,7 @@ set(core_cases
   "H2: Python functions that 4543852f began end with their keys on today"
   "H2: Node functions that 4543852f began end with their keys on today"
   "V1 V5: apply stores a folder"
+  "X80: a plugin that brings libz"
   "O1: cancel turns a waiting job back"
   "M6: an order is paid and packed"
   "K2 K4: run and backfill"

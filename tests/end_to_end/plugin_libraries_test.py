@@ -266,6 +266,16 @@ def _(daemon):
     require_number(daemon, 1)
 
 
+@case("X80: a plugin that brings libz loads even where libcrypto needs that", plugins=())
+def _(daemon):
+    brought = [library(daemon.place / "plugins" / name, returning(1))
+               for name in ("libvendor.so.1", "libz.so.1")]
+    plugin(daemon, "-Wl,--no-as-needed", *brought, "-Wl,-rpath,$ORIGIN")
+    daemon.start()
+
+    require_number(daemon, 1)
+
+
 @case("X80: a plugin without its libraries warns and may gain them as after 1.0", plugins=("wait",))
 def _(daemon):
     vendor = library(daemon.place / "build/libvendor.so.1", returning(1))
