@@ -25,6 +25,7 @@
 #include "host/api/webhooks/webhooks.hpp"
 #include "host/api/workers/worker_figures.hpp"
 #include "host/model/names.hpp"
+#include "host/model/notice.hpp"
 #include "host/runtime/logs/job_logs.hpp"
 #include "host/runtime/metrics/settled_jobs.hpp"
 
@@ -61,7 +62,12 @@ void write_jobs_without_bodies(Page& page, JobFigures& figures) {
   }
 }
 
-void write_settled_jobs(Page& page, const runtime::SettledJobs::Counts& counts) {
+void write_settled_jobs(Page& page, const runtime::SettledJobs& settled) {
+  page.family("notices_total", "counter", "Notices that this host has recorded, by code.");
+  for (const engine::NoticeKind& kind : engine::notice_kinds()) {
+    page.sample(settled.notices(kind.name), {{"code", kind.name}});
+  }
+  const runtime::SettledJobs::Counts counts = settled.counts();
   page.family("jobs_settled_total", "counter",
               "Jobs and named sub-workflows that have settled on this host, by end state.");
   for (const auto& [workflow, count] : counts) {
@@ -395,7 +401,7 @@ Answer show_metrics(const Scope& scope, Request&) {
   page.family("build_info", "gauge", "1; its label tells the version.");
   page.sample(1, {{"version", scope.settings.version}});
   write_health(page, health);
-  if (const auto* settled = scope.host.settled_jobs()) write_settled_jobs(page, settled->counts());
+  if (const auto* settled = scope.host.settled_jobs()) write_settled_jobs(page, *settled);
   write_plugins(page, scope.host.plugins());
   write_calls(page, busiest(std::move(loads)));
   write_requests(page, scope);

@@ -4,6 +4,7 @@
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
+#include "host/model/notice.hpp"
 
 namespace stepd::http {
 namespace {
@@ -77,11 +78,20 @@ class EntryText {
   void operator()(const engine::Resumed&) { type("resumed"); }
 
   void operator()(const engine::OperatorActed& entry) {
+    const auto notice = engine::notice_in(entry);
+    // Release 1.1 has published a late abandon as a verb.
+    if (notice && notice->code != engine::NoticeCode::abandon_too_late) {
+      type("notice");
+      step(notice->step);
+      json_.member("code", entry.verb);
+      json_.member("reason", engine::message_of(*notice));
+      return;
+    }
     type("operator_acted");
     json_.member("verb", entry.verb);
     json_.member("request_id", entry.request_id);
     json_.member_or_null("actor", entry.actor);
-    json_.member_or_null("reason", entry.reason);
+    json_.member_or_null("reason", notice ? engine::message_of(*notice) : entry.reason);
     if (entry.step) {
       step(*entry.step);
     } else {

@@ -6,6 +6,7 @@
 #include "host/api/routes.hpp"
 #include "host/api/schedules/failed_jobs.hpp"
 #include "host/api/search/tenants.hpp"
+#include "host/api/upkeep.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/names.hpp"
@@ -33,10 +34,15 @@ void write_counts(JsonWriter& json, const std::vector<storage::Count>& counts) {
   json.end_object();
 }
 
-/// Of plugins that are loaded, each with its remedy.
-void write_warnings(JsonWriter& json, const std::vector<plugin::PluginLine>& lines) {
+/// They concern a recent restore and the plugins that are loaded, and each has its remedy.
+void write_warnings(JsonWriter& json, const runtime::Host& host,
+                    const std::vector<plugin::PluginLine>& lines) {
   json.key("warnings");
   json.begin_array();
+  if (is_recent_restore(host.restored_at(), host.now().wall)) {
+    json.text("the store was restored, copied or failed over at " + to_text(host.restored_at()) +
+              "; if that lost records, check the jobs of that time for repeated effects");
+  }
   for (const plugin::PluginLine& line : lines) {
     if (line.standing == plugin::Standing::loaded && !line.warning.empty()) json.text(line.warning);
   }
@@ -151,7 +157,7 @@ Answer show_status(const Scope& scope, Request&) {
   json.member("plugins", count(plugin::Standing::loaded));
   json.member("plugins_refused", count(plugin::Standing::refused));
   json.member("step_types", scope.host.catalogue()->types.size());
-  write_warnings(json, lines);
+  write_warnings(json, scope.host, lines);
   json.end_object();
   return reply;
 }

@@ -13,6 +13,11 @@
 
 namespace stepd::http {
 
+/// The status and the doctor report a restore while this holds (H10).
+[[nodiscard]] inline bool is_recent_restore(engine::TimePoint restored_at, engine::TimePoint now) {
+  return restored_at != engine::TimePoint{} && now < restored_at + std::chrono::days(7);
+}
+
 /// What the doctor says of one thing (X39).
 struct Finding {
   enum class State : std::uint8_t { ok, warning, fault };

@@ -111,7 +111,7 @@ class Daemon {
         caller_(modules_, *secrets_),
         quotas_(config.quotas, storage.survey(), clock_,
                 std::bind_front(&runtime::LiveHost::quotas_changed, &host_)),
-        flows_(caller_, reader_, clock_, host_, config.limits,
+        flows_(caller_, reader_, clock_, config.limits,
                {host_, config_.limits, config_.retry,
                 std::bind_front(reserve_submit, std::ref(quotas_))}),
         runner_({.caller = flows_,

@@ -451,6 +451,9 @@ class Doctor {
   }
 
   void backup() {
+    if (http::is_recent_restore(patient_.restored_at, patient_.now)) {
+      note(found::store_restored, {{"time", to_the_minute(patient_.restored_at)}});
+    }
     if (is_shared()) return note(found::backup_unchecked);
     if (!last_backup_) return note(found::backup_absent);
     if (damaged_in_backup_ != 0) {

@@ -23,6 +23,7 @@ struct Patient {
   std::string traces_trouble{};
   std::vector<http::Finding> connections{};  // to the databases and brokers
   bool is_deep = false;  // Every record is verified, not only those of unsettled jobs (D10).
+  engine::TimePoint restored_at{};
 };
 
 /// Changes nothing, and takes as long as reading the store does (X39). Any thread.

@@ -43,6 +43,10 @@ inline constexpr FindingText commits_missing{
     "the last {count} acknowledged commits are missing from the store, noticed at {time}",
     "check the disk, and submit the jobs of that time again with their keys; this finding ends "
     "after 7 days"};
+inline constexpr FindingText store_restored{
+    "store_restored", warning, "the store was restored, copied or failed over at {time}",
+    "if that lost records, repeated work may have new idempotency keys, so compare the jobs of "
+    "that time with the records of your services; this finding ends after 7 days"};
 inline constexpr FindingText store_not_writable{"store_not_writable", fault, "{error}"};
 inline constexpr FindingText store_damaged{
     "store_damaged", fault, "{error}",

@@ -119,7 +119,8 @@ std::vector<http::Finding> LiveUpkeep::examine(bool is_deep) {
                   .storage_trouble = at_.host.health().storage_trouble,
                   .traces_trouble = at_.spans.trouble(),
                   .connections = std::move(connections),
-                  .is_deep = is_deep};
+                  .is_deep = is_deep,
+                  .restored_at = at_.host.restored_at()};
   if (at_.certificate != nullptr) patient.certificate = at_.certificate->in_force();
   return daemon::examine(patient);
 }

@@ -10,10 +10,11 @@ using Kind = engine::StepTrouble::Kind;
 constexpr std::chrono::seconds window{10};
 
 /// A person has to see to each that is parked, and to failures only where they do not end.
-std::size_t lines_max(Kind kind) { return kind == Kind::attention ? 20 : 5; }
+std::size_t lines_max(Kind kind) { return kind == Kind::failed ? 5 : 20; }
 
 std::string line_of(const engine::StepTrouble& trouble) {
   std::string line = trouble.kind == Kind::attention ? "job needs a person" : "step failed";
+  if (trouble.kind == Kind::notice) line = "job has a notice";
   line += " job=" + engine::to_text(trouble.job);
   if (!trouble.step.empty()) line += " step=" + log::quoted(trouble.step);
   if (!trouble.type.empty()) line += " type=" + log::quoted(trouble.type);
@@ -38,7 +39,7 @@ void TroubleLog::tell(const engine::StepTrouble& trouble, engine::SteadyPoint no
   std::string line = line_of(trouble);
   if (told.passed_over != 0) line += " not_logged=" + std::to_string(told.passed_over);
   told.passed_over = 0;
-  if (trouble.kind == Kind::attention) return log::warn(line);
+  if (trouble.kind != Kind::failed) return log::warn(line);
   log::info(line);
 }
 

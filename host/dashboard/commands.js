@@ -136,6 +136,7 @@ export function manyCommand(verb, filter) {
       "--no-children": own.child === false,
       "--tag": filter.tag, "--workflow": filter.workflow, "--step": filter.step,
       "--error": filter.error, "--since": filter.since, "--until": filter.until,
+      "--notice": filter.notice,
       "--unsettled-at": filter.unsettled_at, "--no-bodies": own.body === false,
       "--no-successful-undos": own.successful_undo === false,
       "--even-if-rerun": values.even_if_rerun, "--reason": values.reason }),

@@ -14,7 +14,8 @@ import { clock, day, instantOf } from "./times.js";
  */
 
 const USUAL = [{ name: "prefix" }, { name: "workflow" }, { name: "error" }];
-const RARE = [{ name: "name" }, { name: "key" }, { name: "step", example: "http.request" }];
+const RARE = [{ name: "name" }, { name: "key" }, { name: "step", example: "http.request" },
+  { name: "notice", example: "in_doubt" }];
 const TIMES = [{ name: "since" }, { name: "until" }, { name: "unsettled_at" }];
 const ALWAYS_SHOWN = ["active", "parked", "succeeded", "failed"];
 const COUNTED = ["prepared", "active", "paused", "parked", "compensating", "succeeded", "failed",

@@ -44,6 +44,7 @@ export default {
   "filter.attention": "needs attention",
   "filter.name": "Name", "filter.key": "Key",
   "filter.workflow": "Workflow", "filter.step": "Step type", "filter.error": "Error code",
+  "filter.notice": "Notice",
   "filter.since": "Since", "filter.tag": "Tag",
   "list.nothing_yet": "No match among the jobs searched so far.",
   "job.tags": "tags", "job.imported": "imported", "no.imported": "The job was imported.",

@@ -34,7 +34,7 @@ export default {
   "filter.none": "清除",
   "list.look_on": "继续向前查找", "list.nothing": "没有符合条件的任务。", "many.title": "对所有符合条件的任务：",
   "filter.name": "名称", "filter.key": "键", "filter.workflow": "工作流", "filter.step": "步骤类型",
-  "filter.error": "错误码", "filter.since": "起始", "filter.tag": "标签",
+  "filter.error": "错误码", "filter.notice": "提示", "filter.since": "起始", "filter.tag": "标签",
   "list.nothing_yet": "目前已查找的任务中没有符合条件的。", "job.tags": "标签", "job.imported": "导入时间",
   "no.imported": "该任务是导入的。",
   "many.outcome": "{accepted} 个已接受，{refused} 个被拒绝，{left} 个未处理。",

@@ -40,7 +40,7 @@ export default {
   "entry.children_settled": "所启动的任务有结果", "entry.priority_changed": "优先级已改变",
   "entry.build_bound": "已绑定构建", "entry.letter_taken": "收到消息", "entry.letter_dropped": "放弃消息",
   "entry.timeouts_set": "已设置超时", "entry.condition_evaluated": "已求值条件", "entry.admitted": "已准入",
-  "entry.rescheduled": "已改期",
+  "entry.rescheduled": "已改期", "entry.notice": "提示",
   "entry.step_deferred": "已登记延后步骤", "entry.deferred_started": "延后步骤开始",
 
   "why.ready": "等待空闲名额以进行{phase}。",

@@ -10,6 +10,8 @@ export default {
   "remedy.record_damaged": "处理方法：{remedy}",
   "finding.more_records_damaged": "另有 {count} 条记录已损坏",
   "remedy.more_records_damaged": "检查磁盘，并恢复备份",
+  "finding.store_restored": "存储于 {time} 被恢复、复制或发生了故障切换",
+  "remedy.store_restored": "若因此丢失了记录，重复执行的工作可能使用新的幂等键，请将那段时间的任务与各服务的记录核对；此提示在 7 天后消失",
   "finding.commits_missing": "存储中缺少最后 {count} 次已确认的提交，发现于 {time}",
   "remedy.commits_missing": "检查磁盘，并用原来的键重新提交那段时间的任务；此提示在 7 天后消失",
   "finding.store_not_writable": "存储不接受写入：{error}",

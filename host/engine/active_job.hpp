@@ -17,6 +17,7 @@
 #include "host/engine/job_timers.hpp"
 #include "host/engine/tenant_table.hpp"
 #include "host/engine/worker_slots.hpp"
+#include "host/model/notice.hpp"
 #include "host/model/origin.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/admission_rules.hpp"
@@ -112,6 +113,13 @@ class ActiveJob {
       if (std::holds_alternative<Rescheduled>(entry)) forget_start();
       draft_.entries.push_back(std::move(entry));
     }
+  }
+
+  /// Adds a new notice to the row that this turn has begun. `Settled` stays the last entry.
+  void add_notice(const Notice& notice) {
+    if (has_notice(state_.notices, notice)) return;
+    const auto place = draft_.entries.end() - (state_.settled ? 1 : 0);
+    engine::apply(state_, *draft_.entries.emplace(place, notice_entry(notice)));
   }
 
   /// What is to be heard from now on, for the steps for which that has changed; with a head for

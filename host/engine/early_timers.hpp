@@ -8,7 +8,6 @@
 #include "host/engine/active_job.hpp"
 #include "host/engine/queues_and_limits.hpp"
 #include "host/rules/admission_rules.hpp"
-#include "host/rules/request_doubts.hpp"
 #include "host/rules/request_rules.hpp"
 
 /// These timers fire before the engine starts a job's calls or sets the job aside.
@@ -38,19 +37,16 @@ inline bool is_only_paced(const JobDefinition& job, const QueuesAndLimits& queue
          queue->policy.per_key.concurrency == 0;
 }
 
-/// Returns `troubles_in` without the warnings about requests that nobody needs to wait for.
-inline std::vector<StepTrouble> troubles_to_report(const JobState& job, const Entry& entry,
-                                                   const QueuesAndLimits& queues) {
+/// Records the doubts of this turn, except about requests that nobody needs to wait for.
+inline void record_doubts(ActiveJob& active, const QueuesAndLimits& queues) {
+  const JobState& job = active.state();
   const JobDefinition& definition = *job.definition;
-  std::vector<StepTrouble> troubles = troubles_in(job, entry);
-  if (std::holds_alternative<DeferredStarted>(entry) ||
-      std::holds_alternative<OperatorActed>(entry))
-    return troubles;
-  std::erase_if(troubles, [&](const StepTrouble& trouble) {
-    return trouble.reason == overtaken_request_reason && !finally_of(definition) &&
-           (!definition.parent || definition.from_outbox) && is_only_paced(definition, queues);
-  });
-  return troubles;
+  for (const Notice& doubt : doubts_after(job, active.draft().entries)) {
+    const bool is_harmless =
+        doubt.code == NoticeCode::continued_in_doubt && !job.deferred && !finally_of(definition) &&
+        (!definition.parent || definition.from_outbox) && is_only_paced(definition, queues);
+    if (!is_harmless) active.add_notice(doubt);
+  }
 }
 
 /// A queue without a concurrency keeps no job behind another, so nobody needs its jobs to wait out

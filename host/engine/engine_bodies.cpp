@@ -74,7 +74,8 @@ Rare<RaisedTags> Engine::State::raised_tags(const ActiveJob& active, const Draft
   RaisedTags raised{.job = active.ancestors.back().job};
   for (const Entry& entry : draft.entries) {
     const auto* moved = std::get_if<StepMoved>(&entry);
-    if (!moved || !std::holds_alternative<Parked>(moved->to)) continue;
+    const bool parks = moved && std::holds_alternative<Parked>(moved->to);
+    if (!parks && !std::holds_alternative<OperatorActed>(entry)) continue;
     for (std::string& tag :
          failure_tags(*active.state().definition, {&entry, 1},
                       draft.failed_types ? *draft.failed_types : FailedTypes{})) {

@@ -261,6 +261,7 @@ void Engine::State::record(ActiveJob& active) {
     head.due = std::min(now.wall, active.head_on_record.due.value_or(now.wall));
   }
   if (release && active.hand_over) head.target = active.hand_over->target;
+  record_doubts(active, semaphores);
   for (const Entry& entry : active.draft().entries) {
     add_stop(active, entry);
     add_trouble(active, entry);
@@ -345,6 +346,9 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
                                draft.failed_types ? *draft.failed_types : FailedTypes{});
     if (change.permits) tag_for_breakers(change);
     change.raised_tags = raised_tags(active, draft);
+    if (change.raised_tags && !active.state().notices.empty()) {
+      change.tags.push_back(tag_text(notice_below_tag, to_text(change.raised_tags->job)));
+    }
     change.dropped_rows = active.trim().take_droppable();
   }
   changes.push_back(std::move(change));
@@ -368,8 +372,9 @@ void Engine::State::add_stop(ActiveJob& active, const Entry& entry) {
 }
 
 void Engine::State::add_trouble(ActiveJob& active, const Entry& entry) const {
-  for (StepTrouble& each : troubles_to_report(active.state(), entry, semaphores)) {
-    active.draft().effects.push_back(TellTrouble{std::make_unique<StepTrouble>(std::move(each))});
+  if (auto trouble = trouble_in(active.state(), entry)) {
+    active.draft().effects.push_back(
+        TellTrouble{std::make_unique<StepTrouble>(*std::move(trouble))});
   }
 }
 

@@ -6,12 +6,16 @@
 #include <source_location>
 #include <stop_token>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "host/model/assertion.hpp"
 #include "host/model/call_request.hpp"
 #include "host/model/flow.hpp"
+#include "host/model/notice.hpp"
 #include "host/model/outcome.hpp"
 #include "host/rules/step_bodies.hpp"
+#include "host/text/utf8.hpp"
 #include "storage/store.hpp"
 
 /// The built-in step type stepd.flow (F4 to F8). A call is a function of the definition, the step's
@@ -29,9 +33,13 @@ struct FlowCall {
   /// Called with the key of a body whose undo the step waits for but has not started (Q1).
   std::function<void(const std::string&)> awaits_undo{};
   bool simulates_waits = false;  // A rehearsal answers waits like other calls (E13).
-  std::function<void(const std::string&)> warn{};  // If set, it writes to the job's log.
-  engine::TimePoint restored_at{};                 // A turn needs `Store::restored_at`.
+  std::vector<engine::Notice>* notices = nullptr;  // If set, it collects those for the outcome.
 
+  void notice(engine::NoticeCode code, std::string_view subject = {}) const {
+    constexpr std::size_t subject_bytes_max = 1000;
+    engine::Notice found{code, request.step_index, text::readable(subject, subject_bytes_max)};
+    if (notices != nullptr && !has_notice(*notices, found)) notices->push_back(std::move(found));
+  }
   [[nodiscard]] const engine::StepDefinition& step() const {
     return request.flow_job->steps[request.step_index];
   }

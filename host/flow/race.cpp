@@ -116,7 +116,7 @@ class Race {
     const bool is_open = state_.output.empty();
     if (has_succeeded && is_open && !was_skipped(call_.reader, child.job)) {
       win(index, outcome.output);
-      warn_of_overtaken_events(child);
+      note_overtaken_events(child);
       return std::nullopt;
     }
     if (has_waits(child)) iterations_.unseen_events().add_body(child.job);
@@ -135,8 +135,8 @@ class Race {
     }
   }
 
-  void warn_of_overtaken_events(const storage::ChildLine& winner) const {
-    if (!call_.warn || may_be_event(winner)) return;
+  void note_overtaken_events(const storage::ChildLine& winner) const {
+    if (call_.notices == nullptr || may_be_event(winner)) return;
     if (!std::ranges::all_of(racers_.at(racer_of(winner)).job->steps, engine::only_waits)) return;
     std::optional<engine::TimePoint> due;
     for (const std::uint32_t loser : state_.open) {
@@ -146,9 +146,7 @@ class Race {
       const auto child = call_.reader.child(
           call_.parent(),
           {.step = call_.request.step_index, .key = body_key(call_.branch(), loser)});
-      if (!child) continue;
-      const auto warning = overtaken_event_warning(call_.reader, child->job, name_of(loser), *due);
-      if (warning) return call_.warn(*warning);
+      if (child && note_overtaken_event(call_, child->job, name_of(loser), *due)) return;
     }
   }
 

@@ -212,25 +212,19 @@ void UnseenEvents::add_untaken_operations(const FlowCall& call, storage::StepOfJ
   const std::vector<std::uint32_t> singles = state->single_results();
   const bool knows_cause =
       last.has_thrown && !last.has_ended && !singles.empty() && !state->has_more;
+  std::string kept;
   for (const storage::ChildLine& child : untaken_operations(reader_, step, *state, last)) {
     const bool was_unread = state->unread.contains(operation_of(child.key));
     const bool may_be_cause = knows_cause && (was_unread || child.number == singles.front());
     if (!may_be_cause || !shows_its_events(child)) {
       add_body(child.job);
-    } else if (call.warn && has_events(reader_, child)) {
-      call.warn("the function threw when it may have read the result of " +
-                std::string(operation_name(child.operation)) + " (job " +
-                engine::to_text(child.job) +
-                "), so that event stays used up, like those that it read earlier; send those again "
-                "that another job needs");
+    } else if (has_events(reader_, child)) {
+      kept.append(kept.empty() ? "" : ", ").append(operation_name(child.operation));
     }
   }
+  if (!kept.empty()) call.notice(engine::NoticeCode::event_kept, kept);
   const bool seeks_cause = !knows_cause && !last.has_ended && (last.has_thrown || !singles.empty());
-  if (seeks_cause && !empty() && call.warn) {
-    call.warn(
-        "the function threw, and is not known to have seen its last results, so their events are "
-        "available again; if one is malformed, the next job that waits for it will throw too");
-  }
+  if (seeks_cause && !empty()) call.notice(engine::NoticeCode::events_returned);
 }
 
 void UnseenEvents::add_children(storage::StepOfJob step, std::uint32_t after, bool only_discarded) {

@@ -19,6 +19,7 @@ namespace stepd::engine {
 
 struct DerivedJob;
 struct JobDefinition;
+enum class NoticeCode : std::uint8_t;
 
 /// What a step did outside.
 enum class Effect : std::uint8_t { none, possible, done };
@@ -68,6 +69,14 @@ struct DeferredStep {
   friend bool operator==(const DeferredStep&, const DeferredStep&) = default;
 };
 
+/// A fact about a step that a person may have to check. notice.hpp has the codes.
+struct Notice {
+  NoticeCode code{};
+  StepIndex step = 0;
+  std::string subject{};  // It names the operation, event or option, if the code needs that.
+  friend bool operator==(const Notice&, const Notice&) = default;
+};
+
 /// What only the host adds to an outcome, for stepd.flow, workflow functions and outboxes.
 struct FlowOutcome {
   text::JsonText shared_values{};              // stored with the spawns, as a memo of the step (B5)
@@ -80,6 +89,7 @@ struct FlowOutcome {
   bool has_last_values = false;  // The function has ended, so its turn is not repeated.
   std::vector<DeferredStep> deferred{};  // These are recorded however the turn ends.
   std::uint32_t operations = 0;  // If there are any, earlier turns have started so many operations.
+  std::vector<Notice> notices{};
   friend bool operator==(const FlowOutcome&, const FlowOutcome&) = default;
 };
 

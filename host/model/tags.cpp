@@ -1,6 +1,7 @@
 #include "host/model/tags.hpp"
 
 #include "host/model/flow.hpp"
+#include "host/model/notice.hpp"
 #include "host/text/json_cursor.hpp"
 
 namespace stepd::engine {
@@ -72,6 +73,10 @@ std::vector<std::string> failure_tags(const JobDefinition& job, std::span<const 
                                       const FailedTypes& inner) {
   std::vector<std::string> tags;
   for (const Entry& entry : entries) {
+    if (const auto* acted = std::get_if<OperatorActed>(&entry); acted && notice_in(*acted)) {
+      tags.push_back(tag_text(notice_tag, acted->verb));
+      if (acted->verb.ends_with(any_doubt)) tags.push_back(tag_text(notice_tag, any_doubt));
+    }
     const auto* moved = std::get_if<StepMoved>(&entry);
     const Error* error = moved != nullptr ? failure_in(moved->to) : nullptr;
     if (error == nullptr) continue;

@@ -42,7 +42,7 @@ inline constexpr std::string_view job_submitter_prefix = "job:";
 using FailedTypes = std::map<StepIndex, std::string>;
 
 /// `error` and `failed_step` for each step that these entries give up or park. A step that ends
-/// only because its job rolls back has not failed.
+/// only because its job rolls back has not failed. The tags of their notices are included.
 [[nodiscard]] std::vector<std::string> failure_tags(const JobDefinition& job,
                                                     std::span<const Entry> entries,
                                                     const FailedTypes& inner = {});

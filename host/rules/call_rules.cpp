@@ -3,6 +3,7 @@
 
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
+#include "host/model/notice.hpp"
 #include "host/rules/abandoned_call.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
@@ -85,6 +86,9 @@ class CallEnd {
     if (outcome_.flow && !outcome_.flow->hidden_effect.empty()) {
       entries_.push_back(hidden_effect_entry(index_, outcome_.flow->hidden_effect));
     }
+    if (outcome_.flow) {
+      for (const Notice& notice : outcome_.flow->notices) add_notice(notice);
+    }
     if (!outcome_.spawns.empty() && goes_on_with(job_, index_, outcome_)) {
       entries_.push_back(
           ChildrenSpawned{index_, static_cast<std::uint32_t>(outcome_.spawns.size())});
@@ -105,6 +109,10 @@ class CallEnd {
  private:
   [[nodiscard]] bool is_flow() const { return has_bodies(job_, index_); }
   [[nodiscard]] bool is_turn() const { return type_.is_function && step_.phase == Phase::execute; }
+
+  void add_notice(const Notice& notice) {
+    if (!has_notice(job_.notices, notice)) entries_.emplace_back(notice_entry(notice));
+  }
 
   [[nodiscard]] OutcomeKind recorded_kind() const {
     const bool overran = cause_ == StopCause::timed_out || cause_ == StopCause::silent;
@@ -170,7 +178,7 @@ class CallEnd {
                        {}};
       turn_back(entries_, job_, {Cause::Kind::step_abandoned, index_, late}, index_);
     } else if (cause_ == StopCause::abandon && !job_.backward) {
-      entries_.push_back(late_abandon_entry(index_));
+      add_notice({.code = NoticeCode::abandon_too_late, .step = index_});
     }
     StepMoved entry = after(Succeeded{});
     entry.lost_in_row = 0;

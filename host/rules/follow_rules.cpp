@@ -10,7 +10,6 @@
 #include "host/rules/function_rules.hpp"
 #include "host/rules/late_compensation.hpp"
 #include "host/rules/pool_rules.hpp"
-#include "host/rules/request_doubts.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
@@ -438,7 +437,6 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
     request.timeout = 2 * state.request_timeout + std::chrono::minutes(1);
   }
   request.executed_in = undone;
-  request.may_overtake = begins_phase_in_doubt(state) || repeats_unanswered_undo(job, step);
   if (definition.enclosure) request.outermost = definition.enclosure->outermost;
   if (const auto& own = definition.enclosure) request.is_typed = own->turn && own->turn->is_typed;
   request.key_root = definition.key_root;

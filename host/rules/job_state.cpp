@@ -9,6 +9,7 @@
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/model/left_out.hpp"
+#include "host/model/notice.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/deferred_steps.hpp"
@@ -179,6 +180,7 @@ class Fold {
 
   void operator()(const OperatorActed& entry) const {
     if (entry.verb == hidden_effect_code) return apply_hidden_effect(job_, entry);
+    if (auto notice = notice_in(entry)) return job_.notices.push_back(*std::move(notice));
     if ((job_.definition->message || job_.definition->enclosure) && entry.verb == "retry")
       job_.chain_restarted = true;
     if (entry.verb == "retry") {

@@ -94,6 +94,7 @@ struct JobState {
   Rare<std::string> quarantine{};  // the failed assertion for which the job is quarantined
   Rare<std::map<StepIndex, Deferrals>> deferred{};
   Rare<HiddenEffect> hidden_effect{};
+  std::vector<Notice> notices{};
   std::optional<Cause> cancel_wanted{};
   std::optional<Cause> cause{};  // why it turned back; the first one
   std::optional<Ending> ending{};

@@ -6,10 +6,9 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/model/names.hpp"
-#include "host/rules/abandoned_call.hpp"
+#include "host/model/notice.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
-#include "host/rules/request_doubts.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -115,11 +114,10 @@ bool releases_follower(const JobState& job, const Entry& entry) {
   return std::holds_alternative<Settled>(entry) && has_follower_at_end(job);
 }
 
-/// A compensation or a probe has already warned of its step's request.
+/// A step that is compensated has a notice of its own.
 bool has_unreported_request(const StepState& step) {
   return step.unanswered && step.unanswered->due != Due{} && step.effect != Effect::none &&
-         step.phase == Phase::execute &&
-         step.earlier[static_cast<std::size_t>(Phase::probe)].calls == 0;
+         step.phase == Phase::execute;
 }
 
 /// The requests of children that still count as running are reported by the job that awaits them.
@@ -130,26 +128,19 @@ bool has_request_to_report(const JobState& job, StepIndex step) {
          (has_unreported_request(state) || (of_children && of_children->at <= job.last_at));
 }
 
-/// A trouble with this reason goes only to the job's log.
-StepTrouble log_warning(const JobState& job, StepIndex step, std::string message) {
-  const StepState& state = job.steps[step];
-  return {.job = job.id,
-          .step = job.definition->steps[step].id,
-          .call = state.last_call,
-          .reason = overtaken_request_reason,
-          .error = {.message = std::move(message),
-                    .details = text::JsonText(
-                        R"({"phase":)" + text::in_quotes(name_of(state.phase)) + R"(,"attempt":)" +
-                        std::to_string(std::max(state.attempts, 1U)) + "}")}};
+Notice overtaken_request(const JobState& job, StepIndex step) {
+  return {NoticeCode::continued_in_doubt, step,
+          job.steps[step].unanswered ? "this step" : "a body or child job of this step"};
 }
 
-StepTrouble overtaken_request(const JobState& job, StepIndex step) {
-  const std::string sender =
-      job.steps[step].unanswered ? "this step" : "a body or child job of this step";
-  return log_warning(job, step,
-                     "in doubt: a request of " + sender +
-                         " was never answered; check that the service does not carry it out "
-                         "after the cleanup or the next job of the queue or schedule");
+/// The step's present call repeats an undo or a cleanup that got a 502 or no answer.
+bool repeats_unanswered_undo(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  if (state.request_timeout == Duration{}) return false;
+  if (state.phase != Phase::compensate && !cleans_up(*job.definition)) return false;
+  // A 502 to an undo causes no wait, so `unanswered` does not record it.
+  return state.last_error.code == "http_502" ||
+         (state.unanswered && (state.in_doubt || tells_of_lost_answer(state.last_error)));
 }
 
 }  // namespace
@@ -322,47 +313,38 @@ bool is_compensated_in_doubt(const StepState& step) {
          step.calls != 0 && !std::holds_alternative<Left>(step.condition);
 }
 
-bool begins_phase_in_doubt(const StepState& step) {
-  return step.unanswered && step.unanswered->of_execute && step.phase != Phase::execute &&
-         (step.calls == 1 || (step.in_doubt && step.attempts == 0));
-}
-
-bool repeats_unanswered_undo(const JobState& job, StepIndex step) {
-  const StepState& state = job.steps[step];
-  if (state.request_timeout == Duration{}) return false;
-  if (state.phase != Phase::compensate && !cleans_up(*job.definition)) return false;
-  // A 502 to an undo causes no wait, so `unanswered` does not record it.
-  return state.last_error.code == "http_502" ||
-         (state.unanswered && (state.in_doubt || tells_of_lost_answer(state.last_error)));
-}
-
-std::vector<StepTrouble> troubles_in(const JobState& job, const Entry& entry) {
-  std::vector<StepTrouble> troubles;
-  if (auto trouble = trouble_in(job, entry)) troubles.push_back(*std::move(trouble));
-  if (const auto* ended = std::get_if<WaitEnded>(&entry)) {
-    // The step forgets the requests of its children with this entry, but not its own.
-    const StepState& state = job.steps[ended->step];
-    if (state.children.spawned_in_row != 0 && !state.unanswered &&
-        ended->as.key == request_wait_key) {
-      troubles.push_back(overtaken_request(job, ended->step));
-    }
-  } else if (const auto* acted = std::get_if<OperatorActed>(&entry)) {
-    if (acted->verb == late_abandon_verb && acted->step) {
-      troubles.push_back(log_warning(job, *acted->step, acted->reason));
-    }
-  } else if (const auto* deferred = std::get_if<DeferredStarted>(&entry)) {
-    if (job.steps[deferred->step].children.requests_due) {
-      troubles.push_back(overtaken_request(job, deferred->step));
-    }
-  } else if (releases_follower(job, entry)) {
-    const bool settles = std::holds_alternative<Settled>(entry);
-    for (StepIndex step = 0; step < job.steps.size(); ++step) {
-      if (has_request_to_report(job, step) && !(settles && is_reported_by_finally(job, step))) {
-        troubles.push_back(overtaken_request(job, step));
+std::vector<Notice> doubts_after(const JobState& job, std::span<const Entry> entries) {
+  std::vector<Notice> doubts;
+  for (const Entry& entry : entries) {
+    if (const auto* started = std::get_if<CallStarted>(&entry)) {
+      if (is_compensated_in_doubt(job.steps[started->step])) {
+        doubts.push_back({NoticeCode::compensated_in_doubt, started->step});
+      }
+      if (started->calls > 1 && repeats_unanswered_undo(job, started->step)) {
+        doubts.push_back({NoticeCode::repeated_in_doubt, started->step});
+      }
+    } else if (const auto* move = std::get_if<StepMoved>(&entry)) {
+      if (is_abandoned_in_doubt(job.steps[move->step])) {
+        doubts.push_back({NoticeCode::abandoned_in_doubt, move->step});
+      }
+    } else if (const auto* ended = std::get_if<WaitEnded>(&entry)) {
+      // The step forgets the requests of its children with this entry, but not its own.
+      const StepState& state = job.steps[ended->step];
+      if (state.children.spawned_in_row != 0 && !state.unanswered &&
+          ended->as.key == request_wait_key) {
+        doubts.push_back(overtaken_request(job, ended->step));
+      }
+    } else if (const auto* deferred = std::get_if<DeferredStarted>(&entry)) {
+      if (job.steps[deferred->step].children.requests_due) {
+        doubts.push_back(overtaken_request(job, deferred->step));
       }
     }
+    if (!releases_follower(job, entry)) continue;
+    for (StepIndex step = 0; step < job.steps.size(); ++step) {
+      if (has_request_to_report(job, step)) doubts.push_back(overtaken_request(job, step));
+    }
   }
-  return troubles;
+  return doubts;
 }
 
 std::optional<Reason> reason_of_request(const JobState& job, StepIndex step) {
@@ -387,22 +369,22 @@ std::optional<Reason> reason_of_request(const JobState& job, StepIndex step) {
                            "now, abandon this step"};
 }
 
-void add_compensations_in_doubt(std::vector<Reason>& reasons, const JobState& job) {
+void add_notices(std::vector<Reason>& reasons, const JobState& job) {
   constexpr std::size_t named_max = 20;
-  const std::size_t end = reasons.size() + named_max;
-  for (StepIndex step = 0; step < job.steps.size() && reasons.size() < end; ++step) {
-    if (is_abandoned_in_doubt(job.steps[step])) {
-      reasons.push_back({.step = job.definition->steps[step].id,
-                         .code = "abandoned_in_doubt",
-                         .message = "abandoned in doubt: a request was never answered; check that "
-                                    "the service has not carried it out after the probe"});
-    }
-    if (!is_compensated_in_doubt(job.steps[step])) continue;
-    reasons.push_back({.step = job.definition->steps[step].id,
-                       .code = "compensated_in_doubt",
-                       .message = "compensated in doubt: a request was never answered; check that "
-                                  "the service has not carried it out after the compensation"});
+  std::vector<Notice> notices;
+  const auto add = [&](const Notice& notice) {
+    if (notices.size() == named_max || has_notice(notices, notice)) return;
+    notices.push_back(notice);
+    reasons.push_back({.step = job.definition->steps[notice.step].id,
+                       .code = std::string(name_of(notice.code)),
+                       .message = message_of(notice)});
+  };
+  // The journals of releases before 1.2 lack these two notices.
+  for (StepIndex step = 0; step < job.steps.size(); ++step) {
+    if (is_abandoned_in_doubt(job.steps[step])) add({NoticeCode::abandoned_in_doubt, step});
+    if (is_compensated_in_doubt(job.steps[step])) add({NoticeCode::compensated_in_doubt, step});
   }
+  for (const Notice& notice : job.notices) add(notice);
 }
 
 std::string advice_on_doubt(const JobState& job, StepIndex step, const Error& error) {

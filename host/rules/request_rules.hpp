@@ -65,15 +65,15 @@ void add_awaited_requests(std::vector<Reason>& reasons, const JobState& job);
 /// The step's compensation has begun although a request of its execute was never answered.
 [[nodiscard]] bool is_compensated_in_doubt(const StepState& step);
 
-/// The step's present call begins its compensation or probe after such a request, or repeats a call
-/// whose log may be lost.
-[[nodiscard]] bool begins_phase_in_doubt(const StepState& step);
+/// Returns a notice for each unanswered request that later work may overtake after these entries,
+/// which the job has already applied.
+[[nodiscard]] std::vector<Notice> doubts_after(const JobState& job, std::span<const Entry> entries);
 
 /// Explains an active step that waits for the answer to a request, or waits one out.
 [[nodiscard]] std::optional<Reason> reason_of_request(const JobState& job, StepIndex step);
 
-/// Adds a reason for each of the first steps that are compensated or abandoned in doubt.
-void add_compensations_in_doubt(std::vector<Reason>& reasons, const JobState& job);
+/// Adds a reason for each of the job's first 20 notices.
+void add_notices(std::vector<Reason>& reasons, const JobState& job);
 
 /// Says what helps if only its doubt keeps a `catch` from taking a parked step's error (F6).
 [[nodiscard]] std::string advice_on_doubt(const JobState& job, StepIndex step, const Error& error);

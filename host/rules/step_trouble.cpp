@@ -1,6 +1,9 @@
 #include "host/rules/step_trouble.hpp"
 
+#include <algorithm>
+
 #include "host/model/names.hpp"
+#include "host/model/notice.hpp"
 #include "host/rules/function_rules.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -41,6 +44,17 @@ StepTrouble trouble_of(const JobState& job, StepIndex step, StepTrouble::Kind ki
           .tenant = job.definition->tenant};
 }
 
+StepTrouble trouble_of(const JobState& job, const Notice& notice) {
+  StepTrouble trouble = trouble_of(job, notice.step, StepTrouble::Kind::notice);
+  trouble.reason = name_of(notice.code);
+  trouble.error.message = message_of(notice);
+  const StepState& step = job.steps[notice.step];
+  trouble.job_name = job.definition->name;
+  trouble.phase = step.phase;
+  trouble.attempt = std::max(step.attempts + (is_in_call(step) ? 1U : 0U), 1U);
+  return trouble;
+}
+
 }  // namespace
 
 std::optional<StepTrouble> trouble_in(const JobState& job, const Entry& entry) {
@@ -65,6 +79,7 @@ std::optional<StepTrouble> trouble_in(const JobState& job, const Entry& entry) {
     trouble->reason = "still_failing";
     trouble->error = job.steps[raised->step].last_error;
   } else if (const auto* acted = std::get_if<OperatorActed>(&entry)) {
+    if (const auto notice = notice_in(*acted)) return trouble_of(job, *notice);
     if (acted->verb != hidden_effect_code || !job.hidden_effect) return std::nullopt;
     trouble = trouble_of(job, job.hidden_effect->step, StepTrouble::Kind::attention);
     trouble->reason = hidden_effect_code;

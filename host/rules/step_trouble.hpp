@@ -16,8 +16,9 @@ struct JobState;
 /// What an operator may want to be told of without asking.
 struct StepTrouble {
   enum class Kind : std::uint8_t {
-    failed,    // a call has, and the step goes on by its policy
-    attention  // the step needs a person, or has been tried for long (C5)
+    failed,     // a call has, and the step goes on by its policy
+    attention,  // the step needs a person, or has been tried for long (C5)
+    notice      // The reason is its code, and the error has its message.
   };
   Kind kind = Kind::failed;
   JobId job{};
@@ -27,6 +28,9 @@ struct StepTrouble {
   std::string_view reason{};  // how the call ended, or why the step is parked
   Error error{};
   std::string tenant{};
+  std::string job_name{};  // A notice has this and the next two for the job's log.
+  Phase phase = Phase::execute;
+  std::uint32_t attempt = 1;
 };
 
 /// What the entry tells of trouble, the job being as it leaves it.

@@ -452,7 +452,7 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
                        "the job has settled: " + std::string(name_of(*job.settled)) + because,
                        {}});
     add_false_conditions(reasons, job);
-    add_compensations_in_doubt(reasons, job);
+    add_notices(reasons, job);
     add_hidden_effect(reasons, job);
     if (failed_after_commit(job)) {
       reasons.push_back(
@@ -493,7 +493,7 @@ std::vector<Reason> why(const JobState& job, const Catalogue& catalogue,
   if (reasons.empty()) reasons.push_back({"", "settling", "the job is about to settle", {}});
   add_hidden_effect(reasons, job);
   add_false_conditions(reasons, job);
-  add_compensations_in_doubt(reasons, job);
+  add_notices(reasons, job);
   return reasons;
 }
 

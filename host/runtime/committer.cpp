@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "host/flow/flow_records.hpp"
-#include "host/runtime/logs/doubt_lines.hpp"
 #include "host/runtime/logs/job_logs.hpp"
 #include "host/runtime/metrics/settled_jobs.hpp"
 #include "storage/bundle.hpp"
@@ -208,7 +207,7 @@ void Committer::follow_log() {
 
 void Committer::commit_next() {
   while (!turns_.empty() && (batch_.empty() || batch_.size() < settings_.items_max)) {
-    if (at_.job_logs != nullptr) log_doubts(*at_.job_logs, turns_.front().turn);
+    if (at_.job_logs != nullptr) at_.job_logs->add_notices(turns_.front().turn);
     batch_.add(std::move(turns_.front().turn), std::move(turns_.front().lost));
     turns_.pop_front();
   }
@@ -256,7 +255,6 @@ void Committer::carry_out(Consequences consequences) {
                 std::back_inserter(mail.events));
     });
   }
-  if (at_.job_logs != nullptr) log_doubts(*at_.job_logs, consequences.starts);
   flow::add_step_records(at_.store, consequences.starts);
   if (!consequences.starts.empty()) at_.runner.start(std::move(consequences.starts));
   for (const auto& stop : consequences.stops) at_.runner.stop(stop.call, stop.cause);
@@ -265,10 +263,10 @@ void Committer::carry_out(Consequences consequences) {
   if (!consequences.replies.empty()) at_.desk.deliver(std::move(consequences.replies));
   if (!consequences.rows.empty()) at_.feed.publish(std::move(consequences.rows));
   if (!consequences.spans.empty()) listeners_.on_spans(std::move(consequences.spans));
-  if (listeners_.on_step_trouble) {
-    for (const auto& trouble : consequences.troubles) {
-      if (trouble.reason != engine::overtaken_request_reason) listeners_.on_step_trouble(trouble);
-    }
+  for (const auto& trouble : consequences.troubles) {
+    const bool is_notice = trouble.kind == engine::StepTrouble::Kind::notice;
+    if (is_notice && at_.settled != nullptr) at_.settled->add_notice(trouble.reason);
+    if (listeners_.on_step_trouble) listeners_.on_step_trouble(trouble);
   }
   if (consequences.unbundling) open_later(*std::move(consequences.unbundling));
   std::move(consequences.requests.begin(), consequences.requests.end(),

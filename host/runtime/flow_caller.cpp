@@ -27,12 +27,9 @@ bool wait_for_database(const std::stop_token& stop) {
 
 engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
                                          plugin::CallPorts& ports, const std::stop_token& stop) {
-  flow::FunctionTurn turn({.request = request,
-                           .reader = reader_,
-                           .limits = limits_,
-                           .now = clock_.now().wall,
-                           .restored_at = host_.restored_at()},
-                          [&ports](plugin::CheckJob wish) { return ports.ask(std::move(wish)); });
+  flow::FunctionTurn turn(
+      {.request = request, .reader = reader_, .limits = limits_, .now = clock_.now().wall},
+      [&ports](plugin::CheckJob wish) { return ports.ask(std::move(wish)); });
   if (auto outcome = turn.begin()) return *std::move(outcome);
   engine::CallRequest whole = request;
   whole.turn = turn.json();
@@ -43,7 +40,6 @@ engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
     answer = caller_.run(whole, ports, stop);
   }
   engine::Outcome outcome = turn.end(answer);
-  for (const std::string& warning : turn.warnings()) ports.log(STEPD_LOG_WARNING, warning, {});
   // Unlike an old worker, a replaced build takes turns without anyone having kept it running (H3).
   if (engine::is_workflow_changed(outcome.kind, outcome.error)) {
     ports.log(STEPD_LOG_WARNING,
@@ -72,16 +68,18 @@ engine::Outcome FlowCaller::run(const engine::CallRequest& request, plugin::Call
   const auto awaits_undo = [&ports](const std::string& key) {
     static_cast<void>(ports.ask(plugin::TellUndo{key}));
   };
-  const auto warn = [&ports](const std::string& line) { ports.log(STEPD_LOG_WARNING, line, {}); };
   while (true) {
     try {
-      return flow::run_phase({.request = request,
-                              .reader = reader_,
-                              .limits = limits_,
-                              .now = clock_.now().wall,
-                              .stop = stop,
-                              .awaits_undo = awaits_undo,
-                              .warn = warn});
+      std::vector<engine::Notice> notices;
+      engine::Outcome outcome = flow::run_phase({.request = request,
+                                                 .reader = reader_,
+                                                 .limits = limits_,
+                                                 .now = clock_.now().wall,
+                                                 .stop = stop,
+                                                 .awaits_undo = awaits_undo,
+                                                 .notices = &notices});
+      if (!notices.empty()) outcome.flow.ensure().notices = std::move(notices);
+      return outcome;
     } catch (const storage::StoreError& error) {
       const bool is_away = error.kind == storage::StoreError::Kind::away;
       if (!is_away || !wait_for_database(stop)) return flow::unreadable_records(error);

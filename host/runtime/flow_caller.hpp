@@ -15,13 +15,12 @@ namespace stepd::runtime {
 /// gives a plugin's workflow function its turn.
 class FlowCaller final : public StepCaller {
  public:
-  /// The first four are borrowed and outlive it.
-  FlowCaller(StepCaller& caller, storage::Reader& reader, const Clock& clock, const Host& host,
+  /// The first three are borrowed and outlive it.
+  FlowCaller(StepCaller& caller, storage::Reader& reader, const Clock& clock,
              const engine::Limits& limits, FunctionSubmits submits)
       : caller_(caller),
         reader_(reader),
         clock_(clock),
-        host_(host),
         limits_(limits),
         submits_(std::move(submits)) {}
 
@@ -46,7 +45,6 @@ class FlowCaller final : public StepCaller {
   StepCaller& caller_;
   storage::Reader& reader_;
   const Clock& clock_;
-  const Host& host_;
   const engine::Limits limits_;
   const FunctionSubmits submits_;
 };

@@ -32,13 +32,11 @@ std::optional<engine::Outcome> prepare(PreparedCall& call, const Surroundings& a
     const auto check = [&at, &request](plugin::CheckJob wish) {
       return std::get<plugin::CheckedJob>(at.sink.answer(request, std::move(wish)));
     };
-    call.turn =
-        std::make_shared<flow::FunctionTurn>(flow::FlowCall{.request = request,
-                                                            .reader = at.host.reader(),
-                                                            .limits = limits,
-                                                            .now = at.clock.now().wall,
-                                                            .restored_at = at.host.restored_at()},
-                                             check);
+    call.turn = std::make_shared<flow::FunctionTurn>(flow::FlowCall{.request = request,
+                                                                    .reader = at.host.reader(),
+                                                                    .limits = limits,
+                                                                    .now = at.clock.now().wall},
+                                                     check);
     if (auto outcome = call.turn->begin()) return outcome;
     request.turn = call.turn->json();
   } else if (request.has_blobs && !request.is_adopted) {

@@ -419,11 +419,6 @@ void CallTable::report(const Call& call, engine::CallReported reported) {
   tasks_.put([this, request = call.request, turn = call.turn, worker = worker_of(call.session),
               reported = std::move(reported)]() mutable -> TaskThreads::Completion {
     reported.outcome = turn->end(reported.outcome, worker);
-    for (const std::string& warning : turn->warnings()) {
-      const runtime::CallLogLine line{*request, log_level_of("warning"), warning, {}};
-      at_.job_logs.add(line);
-      at_.log_call(line);
-    }
     return [this, reported = std::move(reported)]() mutable {
       pending_.reports.push_back(std::move(reported));
     };

@@ -112,6 +112,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="StepdWorkflowFails",workflow="order"}', value: 1}
           - {labels: '{alertname="StepdWorkflowFails",workflow="rare"}', value: 1}
+  # A doubt is reported for an hour, also if a host's first sample has it. Other notices are not.
+  - interval: 1m
+    input_series:
+      - {series: 'stepd_notices_total{code="compensated_in_doubt"}', values: 0x70 1x90}
+      - {series: 'stepd_notices_total{code="abandoned_in_doubt"}', values: _x70 1x90}
+      - {series: 'stepd_notices_total{code="setting_ignored"}', values: 0+1x160}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="StepdJobsInDoubt"}', value: 2}
+      - {expr: ALERTS, eval_time: 150m, exp_samples: []}
   # A long wait in a queue, and a schedule that recovers with its next job, are not reported.
   - interval: 1m
     input_series:

@@ -13,7 +13,6 @@ from case import (CASES, case, main, require, require_in, require_in_time, shown
                   wait_for, wait_for_state, wait_for_step)
 from failover_support import (SLACK, accepted, add_hosts, calls_of, log_of, outcomes, post,
                               require_sound, run_on, start)
-from function_endings_test import require_key_warnings, running
 from postgres import (LEASE, LONG_LEASE, Cluster, Proxy, Standby, failover_url, heard_states,
                       host_states)
 from witness_plugin import Witness, judge_calls
@@ -242,34 +241,30 @@ def _(daemon):
         require(tokens[2] > tokens[1] + 10**8, tokens)
 
 
-@case("N13 H10: a function warns about its keys after a failover but not after a restart",
-      ("wait",))
+@case("N13 H10: the status reports a failover but not a restart", ("wait",))
 def _(daemon):
-    def approve(job):
-        event = {"key": "plain", "job": job, "id": job}
-        wait_for("the event is stored", lambda: post(host, "/v1/events", event)[0] < 300)
-        wait_for("the job has succeeded", lambda: json.loads(
-            host.ask("GET", f"/v1/jobs/{job}")[1]).get("state") == "succeeded")
+    def warnings_after_commit():
+        wait_for("an event is stored", lambda: post(host, "/v1/events", {"key": "a"})[0] < 300)
+        wait_for("the status is served", lambda: host.ask("GET", "/v1/status")[0] == 200)
+        return host.get("/v1/status")["warnings"]
 
     with Cluster(daemon) as cluster:
         standby = cluster.enter(Standby(cluster.server, synchronous=True))
         host, = add_hosts(cluster, LONG_LEASE, url=failover_url(cluster.server, standby))
-        with running(host):
-            older = submit(host, ("app.approved", {"then": "plain"}))
-            cluster.server.stop(crash=True)
-            standby.promote()
-            approve(older)
+        host.start()
+        require(not warnings_after_commit(), "nothing has happened yet")
+        cluster.server.stop(crash=True)
+        standby.promote()
+        failover = warnings_after_commit()
+        require_in("failed over", str(failover))
 
-            newer = submit(host, ("app.approved", {"then": "plain"}))
-            standby.stop()
-            standby.start()
-            approve(newer)
+        standby.stop()
+        standby.start()
+        require(warnings_after_commit() == failover, "a restart counts as a failover")
 
-            # After a physical restore, hosts may have started before the operator declares it.
-            declared = submit(host, ("app.approved", {"then": "plain"}))
-            subprocess.run([*host.command, "--moved"], check=True, capture_output=True, timeout=60)
-            approve(declared)
-        require_key_warnings(host, [older, declared], [newer])
+        # After a physical restore, hosts may have started before the operator declares it.
+        subprocess.run([*host.command, "--moved"], check=True, capture_output=True, timeout=60)
+        wait_for("the restore is reported", lambda: warnings_after_commit() != failover)
         require_in("the server has been promoted", log_of(host))
 
 

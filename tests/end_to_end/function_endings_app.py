@@ -103,21 +103,4 @@ async def payroll(flow: Flow) -> None:
     await asyncio.gather(pay("ann"), pay("bob"))
 
 
-@worker.workflow("app.approved")
-async def approved(flow: Flow, then: str) -> str:
-    await flow.event(then)
-    if then == "named":
-        await flow.options(id="pay").run(act, what=then)
-    elif then == "nested":
-        await flow.options(id="inner").workflow(think)
-    elif then == "submit":
-        return await flow.options(id="next").submit(think.job())
-    elif then == "defer":
-        flow.defer(act, what=then)
-    else:
-        for _ in range(2):
-            await flow.run(act, what=then)
-    return ""
-
-
 worker.run()

@@ -17,7 +17,6 @@ from trees import why_has
 
 HERE = Path(__file__).resolve().parent
 PLUGINS = ("wait",)
-KEY_WARNING = "idempotency keys may have changed"
 WHY = ("--reason", "a test")
 LOCKED, ROLLED_BACK = "book unlock notice", "book unbook unlock notice"
 
@@ -70,14 +69,6 @@ def between_steps(daemon: Daemon, end: str, pivot: bool = False) -> str:
 
 def made_by(daemon: Daemon, *command: str) -> str:
     return str(daemon.stepctl("-q", "job", *command).stdout.strip())
-
-
-def require_key_warnings(daemon: Daemon, warned: list[str], spared: list[str]) -> None:
-    """Stops the daemon, so that its log is complete. That must warn once of each job at risk."""
-    daemon.stop()
-    lines = [line for line in daemon.log.read_text("utf-8").splitlines() if KEY_WARNING in line]
-    counts = [sum(job in line for line in lines) for job in warned + spared]
-    require(counts == [1] * len(warned) + [0] * len(spared), f"{counts}: {lines}")
 
 
 def refusal(daemon: Daemon, *command: str) -> str:
@@ -221,72 +212,14 @@ def _(daemon: Daemon) -> None:
         why_has(daemon, job, "waiting for event")
         backup = back_up(daemon)
         before = pay("ann", "bob")
-    daemon.stop()
-    restore(daemon, backup)
-    with running(daemon):
-        require(pay("bob", "ann") == before, "the keys have changed")
-        wait_for("the job says so", lambda: KEY_WARNING
-                 in daemon.stepctl("job", "logs", job).stdout)
-
-
-@case("H10: after a restore a function warns once if its keys may have changed", PLUGINS)
-def _(daemon: Daemon) -> None:
-    def approve(then: str, job: str) -> str:
-        """Returns the job of the function that calls a step."""
-        daemon.stepctl("event", "send", then, "--job", job)
-        wait_for_state(daemon, job, "succeeded")
-        if then == "nested":
-            return str(daemon.get(f"/v1/jobs/{job}/children")["children"][1]["id"])
-        if then == "submit":
-            job = shown(daemon, job)["output"]
-            wait_for_state(daemon, job, "succeeded")
-        return job
-
-    with running(daemon):
-        spared = [approve("plain", start(daemon, "approved", then="plain"))]
-        jobs = {then: start(daemon, "approved", then=then)
-                for then in ("plain", "named", "nested", "submit", "defer")}
-        for job in jobs.values():
-            why_has(daemon, job, "waiting for event")
-        backup = back_up(daemon)
+        require(not daemon.get("/v1/status")["warnings"], "nothing was restored yet")
     daemon.stop()
     require_in("gets new idempotency keys when you submit it again", restore(daemon, backup))
     with running(daemon):
-        spared += [approve(then, start(daemon, "approved", then=then)) for then in jobs]
-        spared.append(approve("named", jobs.pop("named")))
-        warned = [approve(then, job) for then, job in jobs.items()]
-    require_key_warnings(daemon, warned, spared)
-
-
-@case("H10: a function warns if a schedule or message may start it again after a restore", PLUGINS)
-def _(daemon: Daemon) -> None:
-    def jobs_named(name: str) -> list[str]:
-        return sorted(daemon.stepctl("-q", "job", "list", "--name", name).stdout.split())
-
-    def succeeded(name: str, skipped: int = 0) -> str:
-        job = str(wait_for(f"a job named {name}", lambda: jobs_named(name)[skipped:])[0])
-        wait_for_state(daemon, job, "succeeded")
-        return job
-
-    def add_schedule(name: str) -> None:
-        daemon.stepctl("apply", "-", given=json.dumps({
-            "kind": "schedule", "name": name, "every": "1s", "catch_up": "all", "overlap": "allow",
-            "job": {"name": name, "steps": [step("it", "app.think")]}}))
-
-    with running(daemon):
-        daemon.stepctl("subscription", "add", "shop.ordered", "--workflow", "-", given=json.dumps(
-            {"name": "consumer", "steps": [step("it", "app.think")]}))
-        add_schedule("old")
-        backup = back_up(daemon)
-        fired = len(jobs_named("old"))
-        succeeded("old", fired)  # The backup lacks this job.
-    daemon.stop()
-    restore(daemon, backup)
-    with running(daemon):
-        add_schedule("new")
-        daemon.stepctl("message", "publish", "shop.ordered", "--id", "1")
-        warned, spared = [succeeded("old", fired), succeeded("consumer")], [succeeded("new")]
-    require_key_warnings(daemon, warned, spared)
+        require(pay("bob", "ann") == before, "the keys have changed")
+        for command in "status", "doctor":
+            require_in("the store was restored", daemon.stepctl(command, check=False).stdout)
+        require(not daemon.get(f"/v1/jobs/{job}/logs")["lines"], "the job has a warning")
 
 
 @case("H3 H11: a reverted patch parks its job and a removed defer replaces no other", PLUGINS)

@@ -63,7 +63,7 @@ def _(daemon):
     take_turns(6, missed, missed)
     take_turns(7, reached | {"outcome": "succeeded"})
     shop.ends("succeeded")
-    require(log_of(shop).count("has not reached") == 1, log_of(shop))
+    require(log_of(shop).count("(patch_missed)") == 1, log_of(shop))
 
 
 @case("H3: after a restart a patched job waits for its pool if the old one is first", PLUGINS)
@@ -265,7 +265,7 @@ def _(daemon):
     daemon.stepctl("event", "send", "c", "--data", '"old"')
     shop.flow.answer(shop.turn((2, "succeeded")), workflow={"unread": [0, 1, 2, 9]})
     shop.ends("succeeded")
-    require_end("c", "upgrade the SDK")
+    require_end("c")
 
     shop.flow.answer(turn_with_unread_event(shop), "retry", code="workflow_changed")
     wait_for_state(daemon, shop.job, "parked")
@@ -282,7 +282,6 @@ def _(daemon):
         shop.flow.answer(turn_with_three_events(shop), outcome, workflow=fields)
         shop.ends("failed")
         require(take_returned_events(daemon) == returned, (outcome, untaken))
-        require(("stay used up" in log_of(shop)) == (untaken is None), log_of(shop))
 
     # This event arrives during the failing turn.
     call = turn_with_one_event(shop, event("b"))

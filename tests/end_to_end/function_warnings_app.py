@@ -20,15 +20,20 @@ async def inner(flow: Flow) -> None:
 
 
 @worker.workflow("app.options")
-async def options(flow: Flow) -> None:
-    flow.options(timeout=60, heartbeat=90).defer(echo)
+async def options(flow: Flow, kind: str) -> None:
     slow = flow.options(retry={"initial": "24h"})
     await flow.options(timeout=60, retry={"initial": "1s"}).run(echo)
-    await flow.options(compensate=slow.compensation(echo)).run(echo)
     for _ in range(2):
-        await flow.options(timeout=60).workflow(inner)
-        await slow.run(echo)
-    await flow.options(timeout=60).event("go")
+        if kind == "defer":
+            flow.options(timeout=60, heartbeat=90).defer(echo)
+        elif kind == "compensate":
+            await flow.options(compensate=slow.compensation(echo)).run(echo)
+        elif kind == "retry":
+            await slow.run(echo)
+        elif kind == "workflow":
+            await flow.options(timeout=60).workflow(inner)
+    if kind == "event":
+        await flow.options(timeout=60).event("go")
 
 
 @worker.workflow("app.approval")

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""The job's log reports ignored options, changed arguments and events that lose to a timer."""
+"""Notices report doubts, ignored options, deferred steps and events that lose to a timer."""
 
 import contextlib
 import json
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -11,14 +12,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from case import (Daemon, case, main, require, require_in, require_in_time, step, submit, wait_for,
-                  wait_for_state, wait_for_step)
-from raw_worker import Message, RawWorker
-from raw_worker_support import SOON, TYPE, join
+                  wait_for_state)
 from recorder import Recorder
 
 HERE = Path(__file__).resolve().parent
 PLUGINS = ("wait",)
-SCRIPTED_STEPS = {TYPE: SOON, "shop.order": {"workflow": True}}
 # stepd rounds its time, and on PostgreSQL estimates it (N11).
 CLOCK_ERROR = timedelta(seconds=0.25)
 
@@ -59,20 +57,52 @@ def all_logged(daemon: Daemon, words: str) -> list[str]:
     return [line for line in daemon.log.read_text("utf-8").splitlines() if words in line]
 
 
-def race_with_gated_timer(daemon: Daemon, duration: str) -> str:
-    """Races a scripted function against a timer that starts with the event `gate`."""
-    timer = [step("gate", "wait.event", {"key": "gate"}),
-             step("sleep", "wait.sleep", {"time": duration})]
-    return str(submit(daemon, {"steps": [{"id": "it", "race": [
-        step("order", "shop.order"), {"id": "late", "steps": timer}]}]}))
+@case("O4: an operator lists and counts the jobs that ended in doubt", ("wait", "http", "demo"),
+      '[plugin.http]\ntimeout = "1s"\n')
+def _(daemon: Daemon) -> None:
+    def booking() -> dict[str, object]:
+        lossy = Recorder()
+        lossy.script = [None]
+        return dict(step("hotel", "http.request", {"method": "POST", "url": lossy.url},
+                         retry={"attempts_max": 1}, compensate={"step": "demo.noop"}))
 
+    def listed(code: str) -> set[str]:
+        command = "-q", "job", "list", "--no-bodies", "--notice", code
+        return set(daemon.stepctl(*command).stdout.split())
 
-def start_operations(worker: RawWorker, kind: str, args: Message, count: int = 1) -> str:
-    """Answers the function's next turn, and returns the id of its job."""
-    operations = [{"name": f"{kind}#{number + 1}", "digest": "d", "step": kind, "args": args}
-                  for number in range(count)]
-    worker.answer(turn := worker.take("call"), "suspended", workflow={"start": operations})
-    return str(turn["job"])
+    def steps_in_doubt(job: str) -> list[str]:
+        reasons = daemon.get(f"/v1/jobs/{job}/why")["reasons"]
+        return [each["step"] for each in reasons if each["code"] == "compensated_in_doubt"]
+
+    daemon.start()
+    plain = submit(daemon, {"steps": [booking()]})
+    trip = {"id": "trip", "steps": [{"id": "inner", "steps": [booking()]}],
+            "catch": {"in_doubt": True, "step": "demo.noop"}}
+    nested = submit(daemon, {"steps": [trip, step("rest", "wait.event", {"key": "go"})]})
+    wait_for_state(daemon, submit(daemon, {"steps": [step("no", "demo.refuse")]}), "failed")
+    require(not wait_for_state(daemon, plain, "compensated")["attention"], "it is flagged")
+    wait_for("the failure is caught", lambda: awaits(daemon, nested, "go"))
+
+    counts = dict(re.findall(r'stepd_notices_total{code="(\w+)"} (\d+)',
+                             daemon.ask("GET", "/metrics")[1]))
+    page = (HERE.parents[1] / "docs/reference/notices.md").read_text("utf-8")
+    documented = dict.fromkeys(re.findall(r"\n\| `(\w+)`", page), "0")
+    require(counts == documented | {"compensated_in_doubt": "2"}, counts)
+    require(steps_in_doubt(nested) == ["trip"], steps_in_doubt(nested))
+    require(len(all_logged(daemon, "job has a notice")) == 2, "each notice is logged once")
+
+    daemon.start()
+    send(daemon, "go")
+    wait_for_state(daemon, nested, "succeeded")
+    require(listed("compensated_in_doubt") == listed("in_doubt") == {plain, nested}, "the list")
+    require(not listed("abandoned_in_doubt"), "another code is listed")
+    require_in("not one of", daemon.stepctl("job", "list", "--notice", "x", check=False).stderr)
+    for job, name in (plain, "hotel"), (nested, "trip"):
+        require(steps_in_doubt(job) == [name], steps_in_doubt(job))
+        logs(daemon, job, "(compensated_in_doubt)")
+    notices = [each["code"] for each in daemon.journal(plain) if each["type"] == "notice"]
+    require(notices == ["compensated_in_doubt"], notices)
+    require_in("never answered", daemon.stepctl("job", "show", plain, "--journal").stdout)
 
 
 @case("J13: an operation's option without effect is logged once", PLUGINS)
@@ -83,8 +113,8 @@ def _(daemon: Daemon) -> None:
     send(daemon, "go")
 
     with deployed(daemon):
-        job = start(daemon, "options")
-        wait_for_state(daemon, job, "succeeded")
+        for kind in "defer", "compensate", "retry", "workflow", "event":
+            wait_for_state(daemon, job := start(daemon, "options", kind=kind), "succeeded")
 
     logs(daemon, job, "use the option within")
     lines = all_logged(daemon, "setting_ignored")
@@ -128,77 +158,6 @@ def _(daemon: Daemon) -> None:
         logs(daemon, jobs[key], f'its event "{key}" arrived before')
     lines = all_logged(daemon, "has lost to a timer")
     require(len(lines) == 2, lines)
-
-
-@case("E13: a racer that loses to a timer before it starts its wait is logged", PLUGINS)
-def _(daemon: Daemon) -> None:
-    def race(*steps: object) -> str:
-        job = submit(daemon, {"steps": [{"id": "it", "race": [
-            {"id": "approval", "steps": steps}, step("late", "wait.sleep", {"time": "1ms"})]}]})
-        wait_for_state(daemon, job, "succeeded")
-        return str(job)
-
-    daemon.start()
-    without_worker = step("ask", "app.approval", {"key": "go"})
-    race(without_worker)
-    send(daemon, "go")
-
-    race(step("ask", "wait.event", {"key": "other"}))
-    delayed = race(without_worker)
-
-    logs(daemon, delayed, "may have missed a timely event")
-    lines = all_logged(daemon, "has lost to a timer")
-    require(len(lines) == 1, lines)
-
-
-@case("E13: a function that loses to a timer while its turn is overdue is logged", PLUGINS)
-def _(daemon: Daemon) -> None:
-    def lose_during_turn(job: str) -> None:
-        turn = worker.take("call")
-        send(daemon, "gate")
-        logs(daemon, job, "may have missed a timely event: it had not got to start its next wait")
-        worker.take("stop")
-        worker.answer(turn, "not_started")
-        wait_for_state(daemon, job, "succeeded")
-
-    daemon.start()
-    worker = join(daemon, SCRIPTED_STEPS)
-    send(daemon, "available")
-
-    after_work = race_with_gated_timer(daemon, "1250ms")
-    start_operations(worker, TYPE, {})
-    worker.answer(worker.take("call"))
-    lose_during_turn(after_work)
-
-    # The delay after a function's own timer counts from when that timer was due.
-    after_timer = race_with_gated_timer(daemon, "1ms")
-    start_operations(worker, "wait.until", {"time": "2020-01-01T00:00:00Z"})
-    lose_during_turn(after_timer)
-
-    punctual = race_with_gated_timer(daemon, "1250ms")
-    start_operations(worker, TYPE, {})
-    worker.answer(worker.take("call"))
-    start_operations(worker, "wait.event", {"key": "never"})
-    wait_for("the next wait has begun", lambda: awaits(daemon, punctual, "never"))
-    send(daemon, "gate")
-    wait_for_state(daemon, punctual, "succeeded")
-
-    lines = all_logged(daemon, "has lost to a timer")
-    require(len(lines) == 2, lines)
-
-
-@case("E13: a loser that has too many jobs to search is logged", PLUGINS)
-def _(daemon: Daemon) -> None:
-    daemon.start()
-    worker = join(daemon, SCRIPTED_STEPS)
-    send(daemon, "available")
-    job = race_with_gated_timer(daemon, "1ms")
-    loser = start_operations(worker, "wait.event", {"key": "never"}, count=1000)
-    wait_for_step(daemon, loser, "order", "suspended")
-
-    send(daemon, "gate")
-
-    logs(daemon, job, "may have missed a timely event: only its first 1,000 jobs were searched")
 
 
 @case("C8: a deferred step reports an earlier operation's unanswered request", ("wait", "http"),
@@ -255,7 +214,7 @@ def _(daemon: Daemon) -> None:
     wait_for("why reports its bound", lambda: "not all child jobs were searched" in why(wide))
 
 
-@case("H3: a deploy that changes the arguments under an id is logged once", PLUGINS)
+@case("H3: a changed deferred step is a notice and changed arguments under an id are not", PLUGINS)
 def _(daemon: Daemon) -> None:
     daemon.start()
     with deployed(daemon):
@@ -268,9 +227,8 @@ def _(daemon: Daemon) -> None:
             send(daemon, key)
             require(wait_for_state(daemon, job, "succeeded")["output"] == 100, key)
 
-    logs(daemon, jobs["id"], "keeps its original arguments")
     logs(daemon, jobs["defer"], "differs from a recorded one")
-    lines = all_logged(daemon, "keeps its original arguments")
+    lines = all_logged(daemon, "job has a notice")
     require(len(lines) == 1, lines)
 
 

@@ -64,7 +64,7 @@ def run(daemon: Daemon, *steps: Json, **more: Any) -> str:
 
 def doubts(daemon: Daemon, job: str) -> list[Json]:
     lines = daemon.get(f"/v1/jobs/{job}/logs")["lines"]
-    return [line for line in lines if line["text"].startswith("in doubt: a request")]
+    return [line for line in lines if "in doubt: a request" in line["text"]]
 
 
 @case("C8: every kind of rollback lets a request finish before its undo", PLUGINS, PATIENT)

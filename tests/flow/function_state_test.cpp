@@ -5,7 +5,7 @@
 TEST_CASE("H12: a rerun remembers its origins even if it has kept no result") {
   stepd::flow::FunctionState state;
   state.key = "new";
-  state.origins = R"([{"results":0,"idempotency_key":"old","job":"1"}])";
+  state.origins = {{.results = 0, .idempotency_key = "old", .job = "1"}};
   state.kept_results = GENERATE(0U, 2U);
   const bool is_parallel = GENERATE(false, true);
   if (is_parallel) state.keys.lose_order();

@@ -16,6 +16,7 @@
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/states.hpp"
 #include "host/model/damage.hpp"
+#include "host/model/notice.hpp"
 #include "host/rules/deferred_steps.hpp"
 #include "host/runtime/verbs/step_path.hpp"
 #include "host/text/json_cursor.hpp"
@@ -265,10 +266,7 @@ class BlockerSearch {
     std::optional<Reason> timeout;
     for (Reason& reason : why_on_any_host(job, catalogue_, mail)) {
       if (reason.code == "timeout") timeout = reason;
-      if (reason.code == "condition_false" || reason.code == "compensated_in_doubt" ||
-          reason.code == "abandoned_in_doubt") {
-        continue;
-      }
+      if (reason.code == "condition_false" || engine::parse_notice_code(reason.code)) continue;
       if (reason.step.empty() && reason.code != "paused" && reason.code != "quarantined") continue;
       if (best && !waits_for_jobs(job, reason) && urgency_of(reason) == Urgency::normal) continue;
       std::string place = reason.step.empty() ? "" : ", step " + reason.step;
@@ -341,10 +339,8 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
     found->timeout->step = reason.step;
     reasons.push_back(*std::move(found->timeout));
   }
-  if (job.settled) {
-    for (Reason& doubt : doubts_of_bodies(scope.host.reader(), job)) {
-      reasons.push_back(std::move(doubt));
-    }
+  for (Reason& doubt : doubts_of_bodies(scope.host.reader(), job)) {
+    reasons.push_back(std::move(doubt));
   }
   for (Reason& unseen : unseen_events_of(scope.host.reader(), job)) {
     reasons.push_back(std::move(unseen));

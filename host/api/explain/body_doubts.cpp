@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -10,6 +11,8 @@
 #include "host/flow/unseen_events.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
+#include "host/model/notice.hpp"
+#include "host/model/tags.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/rules/wait_rules.hpp"
@@ -33,6 +36,25 @@ class DoubtSearch {
       }
     }
     return reasons;
+  }
+
+  void add_tagged(std::vector<engine::Reason>& reasons, const engine::JobState& job) {
+    constexpr std::size_t bodies_max = 100;
+    const auto found = reader_.search(
+        {.filter = {.tenant = job.definition->tenant},
+         .tags = {engine::tag_text(engine::notice_below_tag, engine::to_text(job.id))},
+         .limit = bodies_max,
+         .examined_max = bodies_max});
+    if (found.lines.size() == bodies_max) is_incomplete_ = true;
+    for (const storage::JobLine& line : found.lines) {
+      const auto loaded = reader_.find(line.id);
+      if (!loaded || engine::damage_of(*loaded)) continue;
+      const engine::JobState body = engine::fold(*loaded);
+      for (engine::Reason& reason : reasons_of(body)) {
+        reason.step = step_above(body, job);
+        reasons.push_back(std::move(reason));
+      }
+    }
   }
 
   [[nodiscard]] bool is_incomplete() const { return is_incomplete_; }
@@ -89,18 +111,36 @@ class DoubtSearch {
       --waits_left_;
       ++left;
     }
-    std::vector<engine::Reason> reasons = unseen_events_of(reader_, body);
-    engine::add_compensations_in_doubt(reasons, body);
+    std::vector<engine::Reason> reasons = reasons_of(body, unseen_events_of(reader_, body));
+    for (engine::Reason& reason : below(body)) reasons.push_back(std::move(reason));
+    return reasons;
+  }
+
+  /// Adds the body's notices to its other reasons, and names the body in each.
+  std::vector<engine::Reason> reasons_of(const engine::JobState& body,
+                                         std::vector<engine::Reason> reasons = {}) {
+    if (reported_.insert(body.id).second) engine::add_notices(reasons, body);
     for (engine::Reason& reason : reasons) {
       reason.child = body.id;
       if (reason.code == "compensated_in_doubt") reason.phase = engine::Phase::compensate;
       reason.message.insert(0, "step " + reason.step + " (job " + engine::to_text(body.id) + "): ");
     }
-    for (engine::Reason& reason : below(body)) reasons.push_back(std::move(reason));
     return reasons;
   }
 
+  /// Returns the id of the job's step that the body is under, or nothing if that cannot be read.
+  std::string step_above(const engine::JobState& body, const engine::JobState& job) {
+    std::optional<engine::ParentLink> link = body.definition->parent;
+    while (link && link->job != job.id) {
+      const auto parent = reader_.find(link->job);
+      if (!parent || engine::damage_of(*parent)) return {};
+      link = engine::decode_definition(parent->definition).parent;
+    }
+    return link ? job.definition->steps.at(link->step).id : std::string();
+  }
+
   storage::Reader& reader_;
+  std::set<engine::JobId> reported_;
   std::size_t pages_left_ = 200;
   std::size_t waits_left_ = 1000;
   std::size_t failures_left_ = 100;
@@ -205,7 +245,12 @@ class UsedEvents {
 
 std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader, const engine::JobState& job) {
   DoubtSearch search(reader);
-  std::vector<engine::Reason> reasons = search.below(job);
+  std::vector<engine::Reason> reasons;
+  if (job.settled) reasons = search.below(job);
+  const auto has_children = [](const engine::StepState& step) {
+    return step.children.spawned_in_row != 0;
+  };
+  if (std::ranges::any_of(job.steps, has_children)) search.add_tagged(reasons, job);
   if (search.is_incomplete()) {
     reasons.push_back({.step = {},
                        .code = "search_incomplete",

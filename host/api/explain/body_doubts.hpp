@@ -7,7 +7,8 @@
 
 namespace stepd::http {
 
-/// Returns the doubts (C8) and unseen events (E12) in the job's bodies. It reads the last 100
+/// Returns the notices of the newest 100 bodies that have any (O4). A settled job is also searched
+/// for unseen events (E12) and for the doubts of older releases (C8): in the last 100
 /// bodies that have rolled back, and 100 undos or skipped bodies, among at most 6,400 jobs.
 [[nodiscard]] std::vector<engine::Reason> doubts_of_bodies(storage::Reader& reader,
                                                            const engine::JobState& job);

@@ -9,6 +9,7 @@
 #include "host/model/flow.hpp"
 #include "host/model/name_check.hpp"
 #include "host/model/names.hpp"
+#include "host/model/notice.hpp"
 #include "host/model/tags.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/span.hpp"
@@ -63,6 +64,14 @@ void add_workflow(JobQuery& query, const SearchTerms& terms, std::string_view wo
                                ", not a name or a name with a version, such as order@3");
 }
 
+void add_notice(JobQuery& query, const SearchTerms& terms, const std::string& code) {
+  query.tags.push_back(engine::tag_text(engine::notice_tag, code));
+  if (code == engine::any_doubt || engine::parse_notice_code(code)) return;
+  std::string codes(engine::any_doubt);
+  for (const engine::NoticeKind& kind : engine::notice_kinds()) codes.append(", ") += kind.name;
+  terms.reject("notice", "is " + text::in_quotes(code) + ", not one of " + codes);
+}
+
 void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now) {
   query.tags = terms.values("tag");
   if (query.tags.size() > filter_tags_max) {
@@ -77,6 +86,7 @@ void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now)
   if (const auto code = terms.one("error")) {
     query.tags.push_back(engine::tag_text(engine::error_tag, *code));
   }
+  if (const auto code = terms.one("notice")) add_notice(query, terms, *code);
   if (const auto workflow = terms.one("workflow")) add_workflow(query, terms, *workflow);
   query.step_type = terms.one("step").value_or("");
   query.prefix = terms.one("prefix").value_or("");

@@ -122,6 +122,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "no worker, plugin or step server runs the jobs that wait for {{ $labels.type }}: stepctl worker list"
+      - alert: StepdJobsInDoubt
+        # The second part sees a notice that a new host records before its first scrape.
+        expr: >-
+          increase(stepd_notices_total{code=~".*_in_doubt"}[1h]) > 0
+          or (stepd_notices_total{code=~".*_in_doubt"} > 0 unless stepd_notices_total offset 1h)
+        labels: {severity: warning}
+        annotations:
+          summary: "a job may have left an effect: stepctl job list --all-tenants --notice {{ $labels.code }}"
       - alert: StepdBreakerOpen
         expr: stepd_breakers_open > 0
         for: 5m

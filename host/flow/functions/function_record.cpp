@@ -29,6 +29,16 @@ std::string json_list(const std::vector<std::string>& elements) {
 
 std::int64_t stored_number(std::string_view json) { return std::stoll(std::string(json)); }
 
+std::vector<std::uint32_t> stored_numbers(std::string_view list) {
+  std::vector<std::uint32_t> numbers;
+  if (list.empty()) return numbers;
+  text::JsonCursor cursor(list);
+  for (cursor.open(); cursor.more();) {
+    numbers.push_back(static_cast<std::uint32_t>(stored_number(cursor.take())));
+  }
+  return numbers;
+}
+
 std::string result_head(const storage::ChildLine& child, const engine::ChildOutcome& outcome,
                         std::string_view state) {
   const engine::TimePoint at = outcome.settled_at.value_or(engine::TimePoint{});
@@ -54,12 +64,7 @@ std::string operation_json(std::string_view operation, bool is_discarded) {
 /// Returns the places of the moved results by their numbers.
 std::map<std::int64_t, std::size_t> places_in(const FunctionState& state) {
   std::map<std::int64_t, std::size_t> places;
-  const std::string list = '[' + state.moved + ']';
-  text::JsonCursor cursor(list);
-  for (cursor.open(); cursor.more();) {
-    const auto place = static_cast<std::size_t>(stored_number(cursor.take()));
-    if (cursor.more()) places[stored_number(cursor.take())] = place;
-  }
+  for (const MovedResult& each : state.moved) places[each.number] = each.place;
   return places;
 }
 
@@ -69,47 +74,28 @@ std::string opening_of(const FunctionState& state) {
   std::string json;
   json.reserve(usual_bytes);
   json.append(R"({"started_at_ms":)").append(std::to_string(state.started_at_ms));
-  json.append(R"(,"patches":)").append(state.patches);
-  if (!state.cache.empty()) json.append(R"(,"cache":)").append(state.cache);
-  if (!state.origins.empty()) json.append(R"(,"origins":)").append(state.origins);
+  json.append(R"(,"patches":)").append(json_of_patches(state.patches));
+  if (!state.cache.empty()) text::append_quoted(json.append(R"(,"cache":)"), state.cache);
+  if (!state.origins.empty()) json.append(R"(,"origins":)") += json_of_origins(state.origins);
   return json;
-}
-
-void store_warning_state(const FunctionState& state, std::string& json) {
-  if (!state.checksum.empty()) json.append(R"(,"checksum":)") += state.checksum;
-  if (state.has_warned_of_checksum) json += R"(,"warned_of_checksum":true)";
-  if (state.warned_options.empty()) return;
-  json += R"(,"warned_options":[)";
-  for (const std::string& each : state.warned_options) json.append(text::in_quotes(each)) += ',';
-  json.back() = ']';
-}
-
-void load_warning_state(FunctionState& state, std::string_view json) {
-  const auto [checksum, warned, options] =
-      text::fields_named(json, "checksum", "warned_of_checksum", "warned_options");
-  state.checksum = checksum;
-  state.has_warned_of_checksum = !warned.empty();
-  if (options.empty()) return;
-  text::JsonCursor cursor(options);
-  for (cursor.open(); cursor.more();) state.warned_options.insert(text::unquoted(cursor.take()));
 }
 
 text::JsonText stored_json(const FunctionState& state) {
   std::string json = opening_of(state);
   if (!state.key.empty()) json.append(R"(,"key":)").append(text::in_quotes(state.key));
-  if (!state.moved.empty()) json.append(R"(,"moved":[)").append(state.moved) += ']';
+  std::vector<std::uint32_t> moved;
+  for (const MovedResult& each : state.moved) moved.insert(moved.end(), {each.place, each.number});
+  if (!moved.empty()) json.append(R"(,"moved":)") += json_of_numbers(moved);
   if (state.singly_until > state.seen) {
     json.append(R"(,"singly_until":)") += std::to_string(state.singly_until);
   }
   if (!state.unread.empty()) json.append(R"(,"unread":)") += json_of_numbers(state.unread);
-  if (state.has_warned_of_unread) json += R"(,"warned_of_unread":true)";
-  store_warning_state(state, json);
   state.keys.store(json);
-  if (!state.patch_record.empty()) json.append(R"(,"patch_record":)") += state.patch_record;
-  if (state.kept_results != 0) json.append(R"(,"kept":)") += std::to_string(state.kept_results);
-  if (const auto restore = state.checked_restore.time_since_epoch().count(); restore != 0) {
-    json.append(R"(,"restore":)") += std::to_string(restore);
+  if (const auto& report = state.patch_report) {
+    json.append(R"(,"patch_record":{"missed":)").append(json_of_patches(report->missed));
+    json.append(R"(,"after":)").append(report->after) += '}';
   }
+  if (state.kept_results != 0) json.append(R"(,"kept":)") += std::to_string(state.kept_results);
   if (const auto& end = state.end) {
     json.append(R"(,"end":{"seen":)").append(std::to_string(end->seen));
     json.append(R"(,"discarded":)").append(json_of_numbers(end->discarded));
@@ -121,6 +107,45 @@ text::JsonText stored_json(const FunctionState& state) {
 
 }  // namespace
 
+std::vector<std::string> parse_patches(std::string_view list) {
+  std::vector<std::string> patches;
+  if (list.size() <= 2) return patches;
+  text::JsonCursor cursor(list);
+  for (cursor.open(); cursor.more();) {
+    const std::string_view name = cursor.take();
+    if (name.starts_with('"')) patches.push_back(text::unquoted(name));
+  }
+  return patches;
+}
+
+std::string json_of_patches(const std::vector<std::string>& patches) {
+  std::vector<std::string> names(patches.size());
+  std::ranges::transform(patches, names.begin(), text::in_quotes);
+  return json_list(names);
+}
+
+std::vector<RerunOrigin> parse_origins(std::string_view list) {
+  std::vector<RerunOrigin> origins;
+  if (list.empty()) return origins;
+  text::JsonCursor cursor(list);
+  for (cursor.open(); cursor.more();) {
+    const auto [results, key, job] =
+        text::fields_named(cursor.take(), "results", "idempotency_key", "job");
+    origins.push_back({static_cast<std::uint32_t>(stored_number(results)), text::unquoted(key),
+                       text::unquoted(job)});
+  }
+  return origins;
+}
+
+std::string json_of_origins(const std::vector<RerunOrigin>& origins) {
+  std::vector<std::string> objects(origins.size());
+  std::ranges::transform(origins, objects.begin(), [](const RerunOrigin& each) {
+    return R"({"results":)" + std::to_string(each.results) + R"(,"idempotency_key":)" +
+           text::in_quotes(each.idempotency_key) + R"(,"job":)" + text::in_quotes(each.job) + '}';
+  });
+  return json_list(objects);
+}
+
 FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   FunctionState state{.operations = checkpoint.index,
                       .seen = checkpoint.seen,
@@ -128,7 +153,7 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
                       .worker = checkpoint.saved_by,
                       .patch_check = static_cast<PatchCheck>(checkpoint.flags & patch_check_mask),
                       .has_more = (checkpoint.flags & has_more_flag) != 0,
-                      .memo = checkpoint.memo,
+                      .memo = text::JsonText(checkpoint.memo),
                       .held = HeldOperations::from(checkpoint.held)};
   for (const auto& [operation, kind] : checkpoint.open) {
     state.open.emplace_hint(state.open.end(), operation, static_cast<OpenOperation>(kind));
@@ -138,35 +163,29 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   const auto [started, patches, cache, key, origins, moved, end] = text::fields_named(
       json, "started_at_ms", "patches", "cache", "key", "origins", "moved", "end");
   state.started_at_ms = stored_number(started);
-  state.patches = patches;
-  state.cache = cache;
-  state.origins = origins;
+  state.patches = parse_patches(patches);
+  state.cache = text::unquoted(cache);
+  state.origins = parse_origins(origins);
   state.key = text::unquoted(key);
   // Most functions have none of the other fields, which are stored after the key.
   if (!key.empty() && key.data() + key.size() == &json.back()) return state;
   state.keys = OperationKeys::from(json);
-  const auto [patch_record, kept, restore, singly, unread, warned] = text::fields_named(
-      json, "patch_record", "kept", "restore", "singly_until", "unread", "warned_of_unread");
-  state.patch_record = patch_record;
+  const auto [patch_record, kept, singly, unread] =
+      text::fields_named(json, "patch_record", "kept", "singly_until", "unread");
+  if (!patch_record.empty()) {
+    state.patch_report = {.missed = parse_patches(text::child(patch_record, "missed")),
+                          .after = std::string(text::child(patch_record, "after"))};
+  }
   if (!kept.empty()) state.kept_results = static_cast<std::uint32_t>(stored_number(kept));
-  if (!restore.empty()) {
-    state.checked_restore = engine::TimePoint(engine::Duration(stored_number(restore)));
-  }
   if (!singly.empty()) state.singly_until = static_cast<std::uint32_t>(stored_number(singly));
-  if (!unread.empty()) {
-    text::JsonCursor cursor(unread);
-    for (cursor.open(); cursor.more();) state.unread.insert(operation_of(cursor.take()));
-  }
-  state.has_warned_of_unread = !warned.empty();
-  load_warning_state(state, json);
-  if (!moved.empty()) state.moved = moved.substr(1, moved.size() - 2);
+  for (const std::uint32_t operation : stored_numbers(unread)) state.unread.insert(operation);
+  const auto pairs = stored_numbers(moved);
+  for (std::size_t at = 1; at < pairs.size(); at += 2)
+    state.moved.push_back({pairs[at - 1], pairs[at]});
   if (end.empty()) return state;
   state.end = {.output = text::JsonText(std::string(text::child(end, "output"))),
-               .seen = static_cast<std::uint32_t>(stored_number(text::child(end, "seen")))};
-  text::JsonCursor cursor(text::child(end, "discarded"));
-  for (cursor.open(); cursor.more();) {
-    state.end->discarded.push_back(static_cast<std::uint32_t>(stored_number(cursor.take())));
-  }
+               .seen = static_cast<std::uint32_t>(stored_number(text::child(end, "seen"))),
+               .discarded = stored_numbers(text::child(end, "discarded"))};
   return state;
 }
 
@@ -178,7 +197,7 @@ Checkpoint FunctionState::stored() const {
       .json = stored_json(*this),
       .saved_by = worker,
       .flags = static_cast<std::uint32_t>(patch_check) | (has_more ? has_more_flag : 0),
-      .memo = memo,
+      .memo = std::string(memo.view()),
       .held = held.stored()};
   for (const auto& [operation, kind] : open) {
     checkpoint.open.emplace_hint(checkpoint.open.end(), operation,
@@ -300,7 +319,7 @@ text::JsonText turn_json(const FunctionState& state, std::string_view results,
   json.append(R"(,"operations":)").append(std::to_string(state.operations));
   json.append(R"(,"results":[)").append(results) += ']';
   json.append(R"(,"features":)").append(turn_features);
-  if (!state.memo.empty()) json.append(R"(,"memo":)").append(state.memo);
+  if (!state.memo.empty()) json.append(R"(,"memo":)").append(state.memo.view());
   if (state.has_more) json += R"(,"more":true)";
   if (!history.empty()) json.append(R"(,"history":)").append(history);
   return text::JsonText(std::move(json) + '}');

@@ -12,6 +12,7 @@
 #include "host/flow/functions/held_operations.hpp"
 #include "host/flow/functions/kept_history.hpp"
 #include "host/flow/functions/operation_keys.hpp"
+#include "host/flow/functions/turn_answer.hpp"
 
 /// What is on record of a workflow function, and the JSON in which the function gets it (H2). Any
 /// thread. Functions that take a reader throw what it throws, and UnreadableRecord.
@@ -27,6 +28,21 @@ enum class OpenOperation : std::uint8_t {
 /// What the last turn that could tell has said about the recorded patches. The numbers are stored.
 enum class PatchCheck : std::uint8_t { unknown = 0, reached = 1, missed = 2 };
 
+/// A rerun from an operation has its results up to this count from an earlier job (H12).
+struct RerunOrigin {
+  std::uint32_t results = 0;
+  std::string idempotency_key{};
+  std::string job{};
+  friend bool operator==(const RerunOrigin&, const RerunOrigin&) = default;
+};
+
+/// The result of the child with this number was handed over at another place (E13). It has the
+/// time of the result whose place it takes, so the function's clock does not go back.
+struct MovedResult {
+  std::uint32_t place = 0;
+  std::uint32_t number = 0;
+};
+
 /// What the host remembers of a function between its turns.
 struct FunctionState {
   std::uint32_t operations = 0;
@@ -36,14 +52,14 @@ struct FunctionState {
   std::uint64_t worker = 0;  // It has answered the last turn.
   PatchCheck patch_check = PatchCheck::unknown;
   bool has_more = false;  // The last turn has sent only a portion of its operations (H5).
-  std::string memo{};     // The SDK keeps this JSON object for its replays. It may be empty.
+  text::JsonText memo{};  // This is the SDK's own data for its replays. It may be empty.
   HeldOperations held{};
 
   // The other fields are stored as one JSON object.
   std::int64_t started_at_ms = 0;
-  std::string patches = "[]";
-  std::string cache{};  // This is a JSON string, or empty.
-  std::string key{};    // An exported history needs the step's idempotency key.
+  std::vector<std::string> patches{};
+  std::string cache{};
+  std::string key{};  // An exported history needs the step's idempotency key.
   /// The function has returned, and the step waits for the operations that were open.
   struct End {
     text::JsonText output{};
@@ -51,22 +67,15 @@ struct FunctionState {
     std::vector<std::uint32_t> discarded{};  // The host has discarded these, not the function.
   };
   std::optional<End> end{};
-  /// The results that were not handed over by their numbers (E13), as "place,number,place,…". Each
-  /// has the time of the result whose place it takes, so the function's clock does not go back.
-  std::string moved{};
+  std::vector<MovedResult> moved{};
   /// Up to this place, each turn gets one result (E12), and `moved` already has their order.
   std::uint32_t singly_until = 0;
   /// The function has been given the events of these waits, but its code has not read them (E12).
   std::set<std::uint32_t> unread{};
-  bool has_warned_of_unread = false;  // The job's log says that the SDK does not report them.
   OperationKeys keys{};
-  std::string patch_record{};  // This is from `next_patch_record`.
-  std::string origins{};       // A rerun from an operation has this JSON list in its turns (H12).
+  std::optional<PatchReport> patch_report{};  // Its `before` is not stored.
+  std::vector<RerunOrigin> origins{};
   std::uint32_t kept_results = 0;  // It has had so many results before those that `seen` counts.
-  engine::TimePoint checked_restore{};  // The restore of this time needs no further warning (H10).
-  std::string checksum{};               // This is the last answer's `checksums.after`, or empty.
-  bool has_warned_of_checksum = false;
-  std::set<std::string> warned_options{};  // Each is a step type and an option without effect.
 
   /// This is not stored. Whoever needs the history sets it to `kept_operations` of the job.
   const engine::KeptOperations* kept = nullptr;
@@ -77,6 +86,12 @@ struct FunctionState {
   /// Returns the numbers of the children at the places after `seen`, up to `singly_until`.
   [[nodiscard]] std::vector<std::uint32_t> single_results() const;
 };
+
+/// These convert the lists that turns and stored records share. An empty text is an empty list.
+[[nodiscard]] std::vector<std::string> parse_patches(std::string_view list);
+[[nodiscard]] std::string json_of_patches(const std::vector<std::string>& patches);
+[[nodiscard]] std::vector<RerunOrigin> parse_origins(std::string_view list);
+[[nodiscard]] std::string json_of_origins(const std::vector<RerunOrigin>& origins);
 
 /// Returns the numbers of operations as a JSON list.
 template <class Numbers>

@@ -1,7 +1,6 @@
 #include "host/flow/functions/function_turn.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <utility>
 
@@ -21,10 +20,7 @@ namespace {
 using engine::Outcome;
 using engine::OutcomeKind;
 
-constexpr std::uint32_t operations_max = 10'000;
 constexpr std::uint32_t replayed_operations_max = 1000;  // A plugin replays in every turn.
-constexpr std::size_t patches_bytes_max = std::size_t{32} << 10U;
-constexpr std::size_t cache_bytes_max = 102;
 
 /// Returns the outcome of a turn that `work` cannot complete.
 template <class Work>
@@ -48,53 +44,11 @@ std::optional<Outcome> failure_of(const Work& work) try {
                  .retry_after = std::chrono::seconds(1)};
 }
 
-/// An absent field is an empty list.
-std::vector<std::string_view> elements_of_field(std::string_view list, const std::string& name) {
-  std::vector<std::string_view> elements;
-  if (list.empty() || list == "null") return elements;
-  if (!list.starts_with('[')) refuse_as_bug("the answer's " + name + " must be a list");
-  text::JsonCursor cursor(list);
-  for (cursor.open(); cursor.more();) elements.push_back(cursor.take());
-  return elements;
-}
-
-std::vector<std::string_view> list_in(std::string_view answer, const std::string& name) {
-  return elements_of_field(text::child(answer, name), name);
-}
-
-std::optional<std::uint32_t> operation_number(std::string_view json, std::uint32_t count) {
-  std::uint32_t number = 0;
-  const auto [end, error] = std::from_chars(json.data(), json.data() + json.size(), number);
-  const bool is_valid = error == std::errc{} && end == json.data() + json.size() && number < count;
-  return is_valid ? std::optional(number) : std::nullopt;
-}
-
-/// Whatever is not the number of an operation is left out. A worker's list may be invalid JSON.
-std::vector<std::uint32_t> operation_numbers(std::string_view list, std::uint32_t count) {
-  std::vector<std::uint32_t> numbers;
-  if (!list.starts_with('[')) return numbers;
-  text::JsonCursor cursor(list);
-  cursor.open();
-  for (std::uint32_t read = 0; read < operations_max && cursor.more(); ++read) {
-    if (const auto number = operation_number(cursor.take(), count)) numbers.push_back(*number);
-  }
-  return numbers;
-}
-
-/// The function has run until it blocked or ended, and has no bug.
-bool is_answer(OutcomeKind kind) {
-  return kind == OutcomeKind::succeeded || kind == OutcomeKind::suspended ||
-         kind == OutcomeKind::failed || kind == OutcomeKind::refused;
-}
-
 /// Returns the output of a failed turn. The rollback returns the events of the operations that are
 /// open or unread in this state, and of those that the function's answer lists as not taken (E12).
-text::JsonText untaken_in(const FunctionState& state, std::string_view answer = "{}") {
-  const auto listed = operation_numbers(text::child(answer, "discard"), state.operations);
-  std::set<std::uint32_t> open(listed.begin(), listed.end());
-  for (const auto read : operation_numbers(text::child(answer, "read"), state.operations)) {
-    open.erase(read);
-  }
+text::JsonText untaken_in(const FunctionState& state, const TurnAnswer& answer = {}) {
+  std::set<std::uint32_t> open(answer.discard.begin(), answer.discard.end());
+  for (const std::uint32_t read : answer.read) open.erase(read);
   for (const auto& each : state.open) open.insert(each.first);
   open.insert(state.unread.begin(), state.unread.end());
   return output_of_failed_turn(open);
@@ -167,13 +121,14 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
   state_.worker = worker;
   Outcome outcome;
   const auto failure = failure_of([&] {
-    if (is_answer(answer.kind) && recorded_.kept != nullptr) check_answer_of_rerun(answer);
-    if (is_answer(answer.kind)) take_notes(answer);
-    text::JsonText values = values_after(call_, answer);
+    answer_ = parse_answer(answer, state_.operations);
+    if (is_answer(answer.kind) && recorded_.kept != nullptr) check_answer_of_rerun(answer.kind);
+    if (is_answer(answer.kind)) take_notes();
+    text::JsonText values = values_after(call_, answer_.values);
     if (answer.kind == OutcomeKind::succeeded) {
       outcome = unseen_events_.returned_with(finish(answer));
     } else if (answer.kind == OutcomeKind::suspended) {
-      outcome = unseen_events_.returned_with(go_on(answer.turn.view()));
+      outcome = unseen_events_.returned_with(go_on());
     } else {
       outcome = fail(answer);
     }
@@ -181,14 +136,14 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
   });
   if (failure) outcome = *failure;
   if (outcome.kind == OutcomeKind::failed || outcome.kind == OutcomeKind::refused) {
-    outcome.output = untaken_in(state_, answer.turn.view());
+    outcome.output = untaken_in(state_, answer_);
   }
   // A function that has not discarded a late result may have acted on it.
   const bool has_answered = is_answer(outcome.kind);
   const bool keeps_late_failure =
       has_late_failure_ && engine::is_workflow_changed(outcome.kind, outcome.error);
   if (keeps_late_failure || (has_answered && !late_.empty())) outcome = missed_timeout();
-  if (!has_answered) warnings_.clear();
+  if (has_answered && !notices_.empty()) outcome.flow.ensure().notices = std::move(notices_);
   if (has_answered && !hidden_effect_.empty()) outcome.flow.ensure().hidden_effect = hidden_effect_;
   if (has_answered && !deferred_.empty()) {
     outcome.flow.ensure().deferred = std::move(deferred_);
@@ -198,93 +153,46 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
   return outcome;
 }
 
-/// Reads the rare fields of an answer in one pass.
-void FunctionTurn::take_notes(const Outcome& answer) {
-  const std::string_view fields = answer.turn.view();
-  std::string_view unread;
-  std::string_view missed_patches;
-  std::string_view checksums;
-  bool defers = false;
-  text::JsonCursor cursor(fields);
-  for (cursor.open(); cursor.more();) {
-    const std::string_view key = cursor.key();
-    const std::string_view value = cursor.take();
-    if (key == R"("missed_patches")") missed_patches = value;
-    if (key == R"("checksums")") checksums = value;
-    if (key == R"("read")") read_losers_ = operation_numbers(value, state_.operations);
-    if (key == R"("unread")") unread = value;
-    if (key == R"("defer")") defers = true;
-    if (key == R"("memo")") merge_memo(value);
-    if (key == R"("more")") state_.has_more = value == "true";
-    if (key == R"("lost_to_timer")") judge_losers(value, Winner::timer);
-    if (key == R"("lost")") judge_losers(value, Winner::other);
-  }
-  if (!state_.unread.empty()) keep_unread(answer, unread);
-  check_patches(missed_patches);
-  state_.patch_record = next_patch_record(call_, recorded_.patch_record, missed_patches, checksums);
-  if (!defers) return compare_checksums(checksums, false);
-  const std::size_t warned = warnings_.size();
-  const std::vector<std::string_view> wanted = list_in(fields, "defer");
-  const auto count = static_cast<std::uint32_t>(wanted.size());
-  const auto replayed = operation_number(text::child(fields, "deferred_before"), count);
-  deferred_ =
-      new_deferred_steps(call_, check_, wanted, replayed.value_or(count), state_.keys, warnings_);
-  compare_checksums(checksums, warnings_.size() != warned);
-  const bool begins_rerun = recorded_.kept != nullptr && recorded_.open.empty();
-  if (begins_rerun && recorded_.operations != 0 && !deferred_.empty()) {
-    warnings_.push_back("the kept part of this rerun defers " +
-                        std::string(operation_name(deferred_.front().operation)) +
-                        "; a lock or other effect that the old job's deferred steps have released "
-                        "is not taken again, unless you rerun from the operation that takes it");
-  }
-  for (const engine::DeferredStep& step : deferred_) {
-    warn_after_restore(step.operation);
-    warn_of_ignored_options(engine::decode_definition(step.definition), step.operation);
-  }
-}
-
-/// An event that one build has read stays read, whatever the replay of another build says.
-void FunctionTurn::keep_unread(const Outcome& answer, std::string_view listed) {
-  if (listed.empty() && !state_.has_warned_of_unread && may_have_ignored_event(answer)) {
-    state_.has_warned_of_unread = true;
-    warnings_.emplace_back(
-        "the function got an event beside other operations, and its SDK does not say whether it "
-        "reads that, so the event counts as seen unless it loses flow.first; upgrade the SDK");
-  }
+/// Handles the fields that every kind of answer may have.
+void FunctionTurn::take_notes() {
+  state_.has_more = answer_.has_more;
+  if (!answer_.memo.empty()) merge_memo();
+  judge_losers(answer_.lost_to_timer, Winner::timer);
+  judge_losers(answer_.lost, Winner::other);
+  // An event that one build has read stays read, whatever the replay of another build says.
   std::set<std::uint32_t> unread;
-  for (const std::uint32_t operation : operation_numbers(listed, state_.operations)) {
+  for (const std::uint32_t operation : answer_.unread) {
     if (state_.unread.contains(operation)) unread.insert(operation);
   }
   state_.unread = std::move(unread);
-}
-
-/// A function has read an event if that was its only new result, and it has reacted.
-bool FunctionTurn::may_have_ignored_event(const Outcome& answer) const {
-  if (!recorded_.unread.empty()) return true;
-  const bool has_several = state_.seen > recorded_.seen + 1;
-  // A failure after several results has a warning of its own.
-  if (answer.kind != OutcomeKind::suspended) {
-    return has_several && answer.kind == OutcomeKind::succeeded;
+  check_patches();
+  if (recorded_.patch_report && answer_.patch_report) {
+    require_same_branch(call_, *recorded_.patch_report, *answer_.patch_report);
   }
-  const std::string_view fields = answer.turn.view();
-  return has_several || (list_in(fields, "start").empty() && list_in(fields, "discard").empty());
+  state_.patch_report = answer_.patch_report;
+  if (answer_.defer.empty()) return;
+  deferred_ =
+      new_deferred_steps(call_, check_, answer_.defer, answer_.deferred_before, state_.keys);
+  const bool begins_rerun = recorded_.kept != nullptr && recorded_.open.empty();
+  if (begins_rerun && recorded_.operations != 0 && !deferred_.empty()) {
+    call_.notice(engine::NoticeCode::deferred_again, operation_name(deferred_.front().operation));
+  }
+  for (const engine::DeferredStep& step : deferred_) {
+    note_ignored_options(engine::decode_definition(step.definition), step.operation);
+  }
 }
 
-void FunctionTurn::judge_losers(std::string_view operations, Winner winner) {
-  for (const std::uint32_t operation : operation_numbers(operations, recorded_.operations)) {
+void FunctionTurn::judge_losers(std::span<const std::uint32_t> operations, Winner winner) {
+  for (const std::uint32_t operation : operations) {
     const auto fact = effect_of_loser(call_, operation, winner);
     if (!fact) continue;
-    warnings_.push_back(*fact + "; give the step a compensation, or declare it read-only");
-    if (winner != Winner::timer) continue;
-    warnings_.back() += ", or bound it with the option within";
-    hidden_effect_ = *fact;
+    call_.notice(engine::NoticeCode::loser_in_doubt, *fact);
+    if (winner == Winner::timer) hidden_effect_ = *fact;
   }
 }
 
-Outcome FunctionTurn::go_on(std::string_view answer) {
-  const auto [to_start, to_discard, patches, cache] =
-      text::fields_named(answer, "start", "discard", "patches", "cache");
-  const std::vector<std::string_view> operations = elements_of_field(to_start, "start");
+Outcome FunctionTurn::go_on() {
+  const std::vector<std::string_view>& operations = answer_.start;
   const std::uint32_t limit = call_.request.on_worker ? operations_max : replayed_operations_max;
   if (state_.operations + operations.size() > limit) {
     refuse_as_too_long("the function would have more than " + std::to_string(limit) +
@@ -296,36 +204,31 @@ Outcome FunctionTurn::go_on(std::string_view answer) {
   // A wait has no effect, so its key need not survive a restore.
   const auto complete = [this](engine::JobDefinition& body, std::string_view operation) {
     if (body.enclosure) body.enclosure->turn = mark();
-    warn_of_ignored_options(body, operation);
+    note_ignored_options(body, operation);
     if (std::ranges::all_of(body.steps, engine::only_waits)) return;
-    warn_after_restore(operation);
     if (call_.request.flow_job->has_stable_keys) {
       body.key_root = state_.keys.add_operation(operation);
     }
   };
   for (const std::string_view operation : operations) {
     spawns_.push_back(start_operation(call_, check_, state_.operations, operation, complete));
-    if (auto warning = unknown_type_in(spawns_.back())) warnings_.push_back(*std::move(warning));
-    const bool waits = std::ranges::all_of(spawns_.back().definition->steps, engine::is_wait);
+    const engine::JobDefinition& body = *spawns_.back().definition;
+    if (!body.workflow && !body.steps.front().snapshot) {
+      call_.notice(engine::NoticeCode::step_type_missing, text::in_quotes(body.steps.front().type));
+    }
+    const bool waits = std::ranges::all_of(body.steps, engine::is_wait);
     state_.open[state_.operations++] = waits ? OpenOperation::wanted_wait : OpenOperation::wanted;
   }
-  if (!timers_.empty()) warn_of_overtaken_events(operation_numbers(to_discard, state_.operations));
-  for (const std::string_view json : elements_of_field(to_discard, "discard")) {
-    const auto operation = operation_number(json, state_.operations);
-    if (!operation) refuse_as_bug("the answer discards an operation that was never started");
-    discard(*operation);
-  }
+  if (!timers_.empty()) note_overtaken_events(answer_.discard);
+  for (const std::uint32_t operation : answer_.discard) discard(operation);
   if (operations.size() > plugin::call_limits::spawns_max) {
     refuse_as_bug("the answer starts more than 1000 operations; start the rest as results arrive");
   }
   if (state_.open.empty()) {
     refuse_as_bug("the function is suspended without an open operation; await only its flow");
   }
-  if (patches.size() > patches_bytes_max || cache.size() > cache_bytes_max) {
-    refuse_as_bug("the answer has more than 100 patches, or a cache of more than 100 bytes");
-  }
-  if (patches.starts_with('[')) state_.patches = patches;
-  state_.cache = cache.starts_with('"') ? cache : "";
+  if (answer_.patches) state_.patches = *std::move(answer_.patches);
+  state_.cache = std::move(answer_.cache);
   return suspend();
 }
 
@@ -333,9 +236,7 @@ Outcome FunctionTurn::go_on(std::string_view answer) {
 /// answer names those whose results came in this turn, but after the function had returned.
 Outcome FunctionTurn::finish(const Outcome& answer) {
   state_.has_more = false;
-  for (const std::string_view json : list_in(answer.turn.view(), "discard")) {
-    if (const auto operation = operation_number(json, state_.operations)) discard(*operation);
-  }
+  for (const std::uint32_t operation : answer_.discard) discard(operation);
   for (const std::uint32_t operation : state_.unread) {
     const auto child = call_.reader.child(
         call_.parent(), {.step = call_.request.step_index, .key = std::to_string(operation)});
@@ -356,11 +257,7 @@ Outcome FunctionTurn::finish(const Outcome& answer) {
 Outcome FunctionTurn::fail(Outcome answer) {
   // The function has lacked its history or the recorded arguments, and the host knows why.
   if (!is_answer(answer.kind) && history_failure_) return *history_failure_;
-  const auto operation =
-      operation_number(text::child(answer.turn.view(), "failed"), state_.operations);
-  if (is_answer(answer.kind) && text::child(answer.turn.view(), "discard").empty()) {
-    warn_of_unreported_results();
-  }
+  const std::optional<std::uint32_t> operation = answer_.failed;
   answer.turn = {};
   if (recorded_.kept != nullptr && engine::is_workflow_changed(answer.kind, answer.error)) {
     answer.error.message += ". If the SDK is of release 1.0, upgrade it and retry this rerun";
@@ -389,7 +286,7 @@ void FunctionTurn::discard(std::uint32_t operation) {
   if (!child || child->discarded) return;
   discarded_.push_back(key);
   if (!child->outcome || child->outcome->word != engine::JobWord::succeeded) return;
-  if (std::ranges::count(read_losers_, operation) == 0) unseen_events_.add_body(child->job);
+  if (std::ranges::count(answer_.read, operation) == 0) unseen_events_.add_body(child->job);
   spawns_.push_back(undo_operation(call_, check_, operation));
   state_.open[operation] = OpenOperation::discarded;
 }

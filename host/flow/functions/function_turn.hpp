@@ -10,6 +10,7 @@
 #include "host/flow/functions/operation.hpp"
 #include "host/flow/functions/recorded_arguments.hpp"
 #include "host/flow/functions/timeouts.hpp"
+#include "host/flow/functions/turn_answer.hpp"
 #include "host/flow/result_order.hpp"
 #include "host/flow/unseen_events.hpp"
 
@@ -20,7 +21,11 @@ namespace stepd::flow {
 /// One thread at a time may call it. All that it borrows must outlive it, and nothing throws.
 class FunctionTurn {
  public:
-  FunctionTurn(FlowCall call, CheckJob check) : call_(std::move(call)), check_(std::move(check)) {}
+  FunctionTurn(FlowCall call, CheckJob check) : call_(std::move(call)), check_(std::move(check)) {
+    call_.notices = &notices_;
+  }
+  FunctionTurn(const FunctionTurn&) = delete;
+  FunctionTurn& operator=(const FunctionTurn&) = delete;
 
   /// Reads the results that have arrived. Returns an outcome if the function is not to be called.
   [[nodiscard]] std::optional<engine::Outcome> begin();
@@ -35,8 +40,6 @@ class FunctionTurn {
   [[nodiscard]] std::uint64_t last_worker() const { return recorded_.worker; }
   /// Turns what the function has answered into the outcome to record.
   [[nodiscard]] engine::Outcome end(const engine::Outcome& answer, std::uint64_t worker = 0);
-  /// Returns what `end` has found for the job's log.
-  [[nodiscard]] const std::vector<std::string>& warnings() const { return warnings_; }
 
  private:
   // These are defined in turn_results.cpp.
@@ -45,15 +48,12 @@ class FunctionTurn {
   [[nodiscard]] std::optional<OrderedResults> order_of_results() const;
   /// Does the same, but gives at most one result if the function has thrown with an unseen event.
   [[nodiscard]] std::optional<OrderedResults> results_of_turn();
-  /// The function has failed, and its SDK of release 1.0 does not list the results that it has
-  /// left.
-  void warn_of_unreported_results();
   [[nodiscard]] std::string read_results(const OrderedResults& order);
   void take(const storage::ChildLine& child, std::string& results);
 
   // These are defined in turn_deploys.cpp.
-  void check_patches(std::string_view missed);
-  void merge_memo(std::string_view changes);
+  void check_patches();
+  void merge_memo();
   [[nodiscard]] RecordedArguments read_arguments(std::span<const std::uint32_t> operations) const;
   [[nodiscard]] std::optional<text::JsonText> json_with(std::vector<std::uint32_t> operations);
 
@@ -61,24 +61,17 @@ class FunctionTurn {
   [[nodiscard]] engine::TurnMark mark() const;
   /// Begins the first turn of a rerun from an operation, and returns its results.
   [[nodiscard]] std::string take_kept_history();
-  void check_answer_of_rerun(const engine::Outcome& answer) const;
+  void check_answer_of_rerun(engine::OutcomeKind kind) const;
 
-  /// This is defined in turn_restores.cpp. The turn starts or defers this `ChildLine::operation`.
-  void warn_after_restore(std::string_view operation);
-
-  // These are defined in turn_warnings.cpp.
-  void warn_of_ignored_options(const engine::JobDefinition& body, std::string_view operation,
-                               std::string_view prefix = {});
-  /// A difference `is_explained` if this turn has already warned of a deferred step.
-  void compare_checksums(std::string_view checksums, bool is_explained);
+  // These are defined in turn_notices.cpp.
+  void note_ignored_options(const engine::JobDefinition& body, std::string_view operation,
+                            std::string_view prefix = {});
   /// The answer discards these operations.
-  void warn_of_overtaken_events(std::span<const std::uint32_t> losers);
+  void note_overtaken_events(std::span<const std::uint32_t> losers);
 
-  void take_notes(const engine::Outcome& answer);
-  void keep_unread(const engine::Outcome& answer, std::string_view listed);
-  [[nodiscard]] bool may_have_ignored_event(const engine::Outcome& answer) const;
-  void judge_losers(std::string_view operations, Winner winner);
-  [[nodiscard]] engine::Outcome go_on(std::string_view answer);
+  void take_notes();
+  void judge_losers(std::span<const std::uint32_t> operations, Winner winner);
+  [[nodiscard]] engine::Outcome go_on();
   [[nodiscard]] engine::Outcome finish(const engine::Outcome& answer);
   [[nodiscard]] engine::Outcome fail(engine::Outcome answer);
   void discard(std::uint32_t operation);
@@ -86,7 +79,7 @@ class FunctionTurn {
 
   static constexpr std::uint64_t results_bytes_max = std::uint64_t{16} << 20U;
 
-  const FlowCall call_;
+  FlowCall call_;
   const CheckJob check_;
   FunctionState recorded_;
   text::JsonText json_;
@@ -94,8 +87,7 @@ class FunctionTurn {
   std::vector<std::string> late_;  // These successes came after the job's timeout (E14).
   bool has_late_failure_ = false;
   std::set<std::uint32_t> compared_;  // A plugin has had the arguments of these operations.
-  std::vector<std::string> warnings_;
-  std::vector<std::uint32_t> read_losers_;  // The function has read these before discarding them.
+  TurnAnswer answer_;                 // It is valid only during `end`.
   /// These waits have ended without an event, and this turn hands over their results in this order.
   std::vector<std::pair<std::uint32_t, engine::JobId>> timers_;
 
@@ -104,6 +96,7 @@ class FunctionTurn {
   std::vector<engine::Spawn> spawns_;
   std::vector<std::string> discarded_;
   std::string hidden_effect_;
+  std::vector<engine::Notice> notices_;
   std::vector<engine::DeferredStep> deferred_;
   UnseenEvents unseen_events_{call_.reader};
 };

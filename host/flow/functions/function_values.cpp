@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "host/flow/functions/operation.hpp"
+#include "host/flow/functions/turn_answer.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/name_check.hpp"
 #include "host/text/json_check.hpp"
@@ -15,11 +16,6 @@ namespace {
 constexpr std::size_t value_name_bytes_max = 200;
 constexpr std::size_t one_value_bytes_max = std::size_t{64} << 10U;
 constexpr std::size_t all_values_bytes_max = std::size_t{256} << 10U;
-
-bool commits_values(engine::OutcomeKind kind) {
-  return kind == engine::OutcomeKind::suspended || kind == engine::OutcomeKind::succeeded ||
-         kind == engine::OutcomeKind::refused || kind == engine::OutcomeKind::failed;
-}
 
 [[noreturn]] void refuse_value(std::string_view name, const std::string& fact_and_remedy) {
   refuse_as_bug("flow.set(" + text::in_quotes(text::readable(name, value_name_bytes_max)) +
@@ -73,13 +69,8 @@ std::string stored_values(storage::Reader& reader, storage::StepOfJob function) 
   return {};
 }
 
-text::JsonText values_after(const FlowCall& call, const engine::Outcome& answer) {
-  // A search is much cheaper than a walk over the operations, and most answers have no values.
-  const std::string_view turn = answer.turn.view();
-  if (turn.find(R"(values")") == std::string_view::npos || !commits_values(answer.kind)) return {};
-  const std::string_view object = text::child(turn, "values");
-  if (object.empty() || object == "null") return {};
-  if (!object.starts_with('{')) refuse_as_bug("the answer's values must be an object");
+text::JsonText values_after(const FlowCall& call, std::string_view object) {
+  if (object.empty()) return {};
   NamedValues given;
   merge_values(given, text::without_blanks(object));
   for (const auto& value : given) check_value(value, call.limits);
@@ -108,7 +99,7 @@ text::JsonText values_after(const FlowCall& call, const engine::Outcome& answer)
 }
 
 void attach_values(engine::Outcome& outcome, text::JsonText values) {
-  if (values.empty() || !commits_values(outcome.kind)) return;
+  if (values.empty() || !is_answer(outcome.kind)) return;
   engine::FlowOutcome& added = outcome.flow.ensure();
   added.values = std::move(values);
   added.has_last_values = outcome.kind != engine::OutcomeKind::suspended;

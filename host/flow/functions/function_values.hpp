@@ -22,9 +22,9 @@ void merge_values(NamedValues& values, std::string_view object);
 /// DamagedRecord.
 [[nodiscard]] std::string stored_values(storage::Reader& reader, storage::StepOfJob function);
 
-/// Returns what to store for a function's answer, or an empty text if that changes no value. Throws
+/// Returns what to store for an answer's values, or an empty text if that changes no value. Throws
 /// like `stored_values`, and TurnRefused.
-[[nodiscard]] text::JsonText values_after(const FlowCall& call, const engine::Outcome& answer);
+[[nodiscard]] text::JsonText values_after(const FlowCall& call, std::string_view object);
 
 /// Has the result of `values_after` committed with the turn's outcome, unless the turn is repeated.
 void attach_values(engine::Outcome& outcome, text::JsonText values);

@@ -276,13 +276,6 @@ engine::Spawn start_operation(const FlowCall& call, const CheckJob& check, std::
   return {.key = std::to_string(number), .definition = body, .operation = std::move(operation)};
 }
 
-std::optional<std::string> unknown_type_in(const engine::Spawn& operation) {
-  const JobDefinition& body = *operation.definition;
-  if (body.workflow || body.steps.front().snapshot) return std::nullopt;
-  return lack_of_type(body.steps.front(),
-                      "operation " + text::in_quotes(operation_name(operation.operation)));
-}
-
 /// The function awaits one more result. If there is nothing to undo, an empty body gives it.
 engine::Spawn undo_operation(const FlowCall& call, const CheckJob& check, std::uint32_t number) {
   const std::string key = std::to_string(number);

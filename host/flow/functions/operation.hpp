@@ -38,9 +38,6 @@ using CompleteBody = std::function<void(engine::JobDefinition&, std::string_view
                                             std::uint32_t number, std::string_view json,
                                             const CompleteBody& complete);
 
-/// Returns a warning if the operation starts although nobody offers its step type.
-[[nodiscard]] std::optional<std::string> unknown_type_in(const engine::Spawn& operation);
-
 /// Returns the undo of a discarded operation that has succeeded (G3). Throws likewise.
 [[nodiscard]] engine::Spawn undo_operation(const FlowCall& call, const CheckJob& check,
                                            std::uint32_t number);

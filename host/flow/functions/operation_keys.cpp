@@ -35,9 +35,6 @@ OperationKeys OperationKeys::from(std::string_view json) {
   if (const std::string_view deferred = text::child(json, "deferred"); !deferred.empty()) {
     text::JsonCursor cursor(deferred);
     for (cursor.open(); cursor.more();) keys.deferred_.push_back(text::unquoted(cursor.take()));
-    if (const std::string_view changed = text::child(json, "changed"); !changed.empty()) {
-      keys.changed_ = text::unquoted(changed);
-    }
   }
   return keys;
 }
@@ -48,7 +45,6 @@ void OperationKeys::store(std::string& json) const {
   json += R"(,"deferred":[)";
   for (const std::string& each : deferred_) json.append(text::in_quotes(each)) += ',';
   json.back() = ']';
-  if (!changed_.empty()) json.append(R"(,"changed":")").append(changed_) += '"';
 }
 
 std::string OperationKeys::add_operation(std::string_view operation) {
@@ -71,13 +67,6 @@ std::string OperationKeys::add_deferred(std::string_view operation) {
   const std::string_view digest = operation_digest(operation);
   const auto count = std::ranges::count(deferred_, digest, operation_digest);
   return "defer:digest:" + std::string(digest) + ':' + std::to_string(count);
-}
-
-bool OperationKeys::note_changed_deferred(std::string_view name) {
-  const std::string hash = short_hash(name);
-  if (changed_.find(hash) != std::string::npos) return false;
-  changed_ += hash;
-  return true;
 }
 
 }  // namespace stepd::flow

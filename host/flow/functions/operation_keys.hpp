@@ -26,8 +26,6 @@ class OperationKeys {
   [[nodiscard]] std::string add_deferred(std::string_view operation);
   /// Returns the deferred steps that have been added.
   [[nodiscard]] const std::vector<std::string>& deferred() const { return deferred_; }
-  /// The deferred step of this name differs from its record. Returns whether that is news.
-  [[nodiscard]] bool note_changed_deferred(std::string_view name);
 
  private:
   bool is_ordered_ = true;
@@ -35,7 +33,6 @@ class OperationKeys {
   /// hash share a count, and still get different names.
   std::string hashes_;
   std::vector<std::string> deferred_;
-  std::string changed_;  // This has a short hash for each name that was noted as changed.
 };
 
 }  // namespace stepd::flow

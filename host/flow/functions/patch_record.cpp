@@ -4,6 +4,7 @@
 #include <set>
 #include <variant>
 
+#include "host/flow/functions/function_record.hpp"
 #include "host/flow/functions/operation.hpp"
 #include "host/model/codec.hpp"
 #include "host/rules/function_rules.hpp"
@@ -14,17 +15,8 @@
 namespace stepd::flow {
 namespace {
 
-constexpr std::size_t patch_report_bytes_max = std::size_t{33} << 10U;
 constexpr std::size_t shown_patches_bytes_max = 1000;
 constexpr std::size_t unequal_replays_max = 3;  // The repeats may go to several builds.
-
-std::string checksum_in(std::string_view checksums, std::string_view field) {
-  const std::string_view json = text::child(checksums, field);
-  if (json.find_first_not_of("0123456789") != std::string_view::npos) {
-    refuse_as_bug("the answer's checksums must be whole numbers from 0");
-  }
-  return json.empty() ? "0" : std::string(json);
-}
 
 /// These are the checksums with which the current turn has been refused.
 struct EarlierRefusals {
@@ -84,20 +76,10 @@ void refuse_other_branch(const FlowCall& call, std::string_view patches,
 
 }  // namespace
 
-std::string next_patch_record(const FlowCall& call, std::string_view recorded,
-                              std::string_view missed, std::string_view checksums) {
-  if (!missed.starts_with('[')) return {};
-  if (missed.size() + checksums.size() > patch_report_bytes_max) {
-    refuse_as_bug("the answer's missed_patches and checksums are too long; name each patch once");
-  }
-  const std::string names = text::without_blanks(missed);
-  const std::string_view earlier_names = text::child(recorded, "missed");
-  const std::string replayed = checksum_in(checksums, "before");
-  if (!recorded.empty() && names != earlier_names && replayed != checksum_in(recorded, "after")) {
-    refuse_other_branch(call, names.size() < earlier_names.size() ? earlier_names : names,
-                        replayed);
-  }
-  return R"({"missed":)" + names + R"(,"after":)" + checksum_in(checksums, "after") + '}';
+void require_same_branch(const FlowCall& call, const PatchReport& last, const PatchReport& report) {
+  if (report.missed == last.missed || report.before == last.after) return;
+  const auto& patches = report.missed.size() < last.missed.size() ? last.missed : report.missed;
+  refuse_other_branch(call, json_of_patches(patches), report.before);
 }
 
 }  // namespace stepd::flow

@@ -1,9 +1,7 @@
 #pragma once
 
-#include <string>
-#include <string_view>
-
 #include "host/flow/checkpoint.hpp"
+#include "host/flow/functions/turn_answer.hpp"
 
 /// Keeps a job from mixing the two branches of a patch (H3).
 ///
@@ -12,9 +10,7 @@
 /// The SDK therefore reports a checksum of those.
 namespace stepd::flow {
 
-/// Returns the JSON to keep for the next turn. `recorded` is what the last turn has kept, and the
-/// other two are the answer's fields `missed_patches` and `checksums`. Throws TurnRefused.
-[[nodiscard]] std::string next_patch_record(const FlowCall& call, std::string_view recorded,
-                                            std::string_view missed, std::string_view checksums);
+/// Compares an answer's report with that of the last recorded turn. Throws TurnRefused.
+void require_same_branch(const FlowCall& call, const PatchReport& last, const PatchReport& report);
 
 }  // namespace stepd::flow

@@ -163,7 +163,7 @@ class RerunPlan {
     return {.operations = target,
             .results_before = target == 0 ? 0 : target - 1,
             .results_after = target,
-            .patches = state_.patches};
+            .patches = json_of_patches(state_.patches)};
   }
 
   void keep(std::uint32_t number) {
@@ -276,7 +276,7 @@ class RerunPlan {
   [[nodiscard]] std::string memo() const {
     if (state_.memo.empty()) return {};
     std::string json;
-    text::JsonCursor cursor(state_.memo);
+    text::JsonCursor cursor(state_.memo.view());
     for (cursor.open(); cursor.more();) {
       const std::string name = text::unquoted(cursor.key());
       const std::string_view value = cursor.take();
@@ -291,22 +291,12 @@ class RerunPlan {
   }
 
   [[nodiscard]] std::string origins() const {
-    std::string json = "[";
-    std::string key = state_.key;
-    std::string job = engine::to_text(job_.id);
-    text::JsonCursor cursor(state_.origins.empty() ? std::string_view("[]") : state_.origins);
-    for (cursor.open(); cursor.more();) {
-      const std::string_view earlier = cursor.take();
-      if (whole_number_in(text::child(earlier, "results")) >= cut_.results_before) {
-        key = string_field(earlier, "idempotency_key");
-        job = string_field(earlier, "job");
-        break;
-      }
-      json.append(earlier) += ',';
-    }
-    return json + R"({"results":)" + std::to_string(cut_.results_before) +
-           R"(,"idempotency_key":)" + text::in_quotes(key) + R"(,"job":)" + text::in_quotes(job) +
-           "}]";
+    std::vector<RerunOrigin> all = state_.origins;
+    all.push_back({cut_.results_before, state_.key, engine::to_text(job_.id)});
+    const auto last = std::ranges::find_if(
+        all, [this](const RerunOrigin& each) { return each.results >= cut_.results_before; });
+    last->results = cut_.results_before;
+    return json_of_origins({all.begin(), last + 1});
   }
 
   [[nodiscard]] const std::string& step_id() const { return job_.definition->steps[step_].id; }

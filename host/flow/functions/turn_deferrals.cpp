@@ -75,12 +75,6 @@ void add_deferred_from_journal(const FlowCall& call, OperationKeys& keys) {
   }
 }
 
-std::string changed_deferral_warning(std::string_view json) {
-  return "the deferred step " + text::in_quotes(string_field(json, "name")) +
-         " differs from a recorded one, which will run in its place; if it is other work, give it "
-         "an id of its own";
-}
-
 [[noreturn]] void refuse_deferred(std::string_view json, const std::string& fact) {
   refuse_as_bug("the deferred step " + text::in_quotes(string_field(json, "name")) + ' ' + fact);
 }
@@ -100,8 +94,7 @@ void require_deferrable(std::string_view json) {
 
 std::vector<engine::DeferredStep> new_deferred_steps(const FlowCall& call, const CheckJob& check,
                                                      std::span<const std::string_view> wanted,
-                                                     std::size_t replayed, OperationKeys& keys,
-                                                     std::vector<std::string>& warnings) {
+                                                     std::size_t replayed, OperationKeys& keys) {
   std::size_t bytes = 0;
   for (const std::string_view json : wanted) {
     bytes += json.size();
@@ -117,15 +110,10 @@ std::vector<engine::DeferredStep> new_deferred_steps(const FlowCall& call, const
     changes = compare_deferrals(wanted, replayed, keys.deferred(), earlier);
   }
   for (const std::string_view json : changes.changed) {
-    if (keys.note_changed_deferred(string_field(json, "name"))) {
-      warnings.push_back(changed_deferral_warning(json));
-    }
+    call.notice(engine::NoticeCode::deferred_changed, text::in_quotes(string_field(json, "name")));
   }
   if (!changes.added.empty() && !changes.unpaired.empty()) {
-    warnings.push_back("the code no longer defers the recorded step " +
-                       text::in_quotes(changes.unpaired) +
-                       ", but defers a new one; both will run. To move or rename a deferred step, "
-                       "give it an id from the start");
+    call.notice(engine::NoticeCode::deferred_replaced, text::in_quotes(changes.unpaired));
   }
   std::vector<engine::DeferredStep> steps;
   for (const std::string_view json : changes.added) {

@@ -18,28 +18,21 @@ constexpr std::size_t memo_bytes_max = std::size_t{1} << 20U;
 constexpr std::size_t arguments_bytes_max = std::size_t{8} << 20U;
 constexpr std::size_t patch_names_bytes_max = 1000;  // A message shows so much.
 
-bool has_elements(std::string_view list) {
-  if (!list.starts_with('[')) return false;
-  text::JsonCursor cursor(list);
-  cursor.open();
-  return cursor.more();
-}
-
 }  // namespace
 
 /// A package of release 1.0 repeats the patches and does not say which it has reached. That counts
 /// as missing them all, but only once another package has served the job.
-void FunctionTurn::check_patches(std::string_view missed) {
-  const bool is_reported = missed.starts_with('[');
-  if (!is_reported && recorded_.patch_check == PatchCheck::unknown) return;
-  if (!is_reported) missed = recorded_.patches;
-  if (!has_elements(missed)) {
+void FunctionTurn::check_patches() {
+  const std::optional<PatchReport>& report = answer_.patch_report;
+  if (!report && recorded_.patch_check == PatchCheck::unknown) return;
+  const std::vector<std::string>& missed = report ? report->missed : recorded_.patches;
+  if (missed.empty()) {
     state_.patch_check = PatchCheck::reached;
     return;
   }
-  std::string fact = is_reported ? "the code has not reached the job's patches "
-                                 : "the package cannot tell whether it has the job's patches ";
-  fact += text::readable(missed, patch_names_bytes_max);
+  std::string fact = report ? "the code has not reached the job's patches "
+                            : "the package cannot tell whether it has the job's patches ";
+  fact += text::readable(json_of_patches(missed), patch_names_bytes_max);
   if (call_.request.may_yield) {
     throw TurnRefused({.kind = engine::OutcomeKind::not_started,
                        .error = {.code = std::string(engine::patch_missed_code),
@@ -52,21 +45,16 @@ void FunctionTurn::check_patches(std::string_view missed) {
                                  .message = fact + ", and a worker that has them may soon connect"},
                        .retry_after = std::chrono::seconds(2)});
   }
-  warnings_.push_back(fact +
-                      ", and no other build has, so the job continues with this code. That is "
-                      "right if you have dropped flow.patched and kept its new branch; after a "
-                      "revert, check the job's result");
+  call_.notice(engine::NoticeCode::patch_missed, json_of_patches(missed));
 }
 
-void FunctionTurn::merge_memo(std::string_view changes) {
-  if (changes.empty() || changes == "null") return;
-  if (!changes.starts_with('{')) refuse_as_bug("the answer's memo must be an object");
+void FunctionTurn::merge_memo() {
   NamedValues fields;
-  merge_values(fields, state_.memo);
-  merge_values(fields, text::without_blanks(changes));
+  merge_values(fields, state_.memo.view());
+  merge_values(fields, text::without_blanks(answer_.memo));
   std::erase_if(fields, [](const auto& field) { return field.second == "null"; });
-  state_.memo = fields.empty() ? std::string() : json_of_values(fields).text();
-  if (state_.memo.size() > memo_bytes_max) {
+  state_.memo = fields.empty() ? text::JsonText() : json_of_values(fields);
+  if (state_.memo.view().size() > memo_bytes_max) {
     refuse_as_bug(
         "the default values that the function has recorded have more than 1 MiB; pass these "
         "fields explicitly, or remove their defaults");

@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <memory>
-#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -16,19 +15,17 @@ namespace stepd::flow {
 namespace {
 
 /// A wait that starts again loses its place among the kept results (guarantee 3).
-std::optional<std::string> lost_place_warning(const KeptHistory& kept) {
+void note_lost_place(const FlowCall& call, const KeptHistory& kept) {
   const auto returned = std::ranges::find_if(kept.results, [](const std::string& result) {
     return string_field(result, "state") == "returned";
   });
-  if (kept.results.end() - returned < 2) return std::nullopt;
+  if (kept.results.end() - returned < 2) return;
   const auto name_of = [&](const std::string& result) {
     const std::uint32_t number = operation_of(text::child(result, "operation"));
     return text::in_quotes(operation_name(kept.operations.at(number).operation));
   };
-  return "this rerun starts " + name_of(*returned) +
-         " again, because its unread event has returned, so it can lose a race to " +
-         name_of(*(returned + 1)) +
-         " or another operation that ended later; if they race, rerun from that wait";
+  call.notice(engine::NoticeCode::wait_restarted,
+              name_of(*returned) + " again, so it can lose a race to " + name_of(*(returned + 1)));
 }
 
 }  // namespace
@@ -37,7 +34,7 @@ engine::TurnMark FunctionTurn::mark() const {
   engine::TurnMark turn{.operations = recorded_.operations,
                         .results_before = recorded_.kept_results + recorded_.seen,
                         .results_after = state_.kept_results + state_.seen,
-                        .patches = recorded_.patches};
+                        .patches = json_of_patches(recorded_.patches)};
   for (const auto& [operation, kind] : recorded_.open) {
     if (kind == OpenOperation::discarded) turn.discarded.push_back(operation);
   }
@@ -48,12 +45,12 @@ std::string FunctionTurn::take_kept_history() {
   KeptHistory kept = KeptHistory::from(*recorded_.kept);
   recorded_.operations = static_cast<std::uint32_t>(kept.operations.size());
   recorded_.started_at_ms = static_cast<std::int64_t>(kept.started_at_ms);
-  recorded_.patches = std::move(kept.patches);
-  recorded_.memo = std::move(kept.memo);
-  recorded_.origins = std::move(kept.origins);
+  recorded_.patches = parse_patches(kept.patches);
+  recorded_.memo = text::JsonText(std::move(kept.memo));
+  recorded_.origins = parse_origins(kept.origins);
   recorded_.kept_results = kept.replayed;
   state_ = recorded_;
-  if (auto warning = lost_place_warning(kept)) warnings_.push_back(*std::move(warning));
+  note_lost_place(call_, kept);
   for (std::uint32_t number = 0; number < state_.operations; ++number) {
     const KeptOperation& each = kept.operations[number];
     if (each.restart.empty()) continue;
@@ -75,32 +72,27 @@ std::string FunctionTurn::take_kept_history() {
   return results;
 }
 
-void FunctionTurn::check_answer_of_rerun(const engine::Outcome& answer) const {
+void FunctionTurn::check_answer_of_rerun(engine::OutcomeKind kind) const {
   const auto changed = [](std::string message) {
     return TurnRefused({.kind = engine::OutcomeKind::retry,
                         .error = {.code = std::string(engine::workflow_changed_code),
                                   .message = std::move(message)}});
   };
-  if (text::child(answer.turn.view(), "origins") != "true") {
+  if (!answer_.knows_origins) {
     throw changed(
         "the function's SDK is too old to keep the random draws of a rerun from an operation; "
         "upgrade the package or rebuild the plugin, and retry the job");
   }
-  const std::string_view discards = text::child(answer.turn.view(), "discard");
-  if (answer.kind != engine::OutcomeKind::suspended || discards.size() <= 2 ||
-      !discards.starts_with('['))
-    return;
+  if (kind != engine::OutcomeKind::suspended || answer_.discard.empty()) return;
   const KeptHistory kept = KeptHistory::from(*recorded_.kept);
-  std::set<std::string_view> successes;
+  std::set<std::uint32_t> successes;
   for (const std::string& result : kept.results) {
     if (string_field(result, "state") == "succeeded")
-      successes.insert(text::child(result, "operation"));
+      successes.insert(operation_of(text::child(result, "operation")));
   }
-  text::JsonCursor cursor(discards);
-  for (cursor.open(); cursor.more();) {
-    const std::string_view number = cursor.take();
+  for (const std::uint32_t number : answer_.discard) {
     if (!successes.contains(number)) continue;
-    const std::string& operation = kept.operations.at(operation_of(number)).operation;
+    const std::string& operation = kept.operations.at(number).operation;
     throw changed("the function discards " + text::in_quotes(operation_name(operation)) +
                   ", which this rerun has kept and cannot undo; cancel the job, and rerun from "
                   "that operation");

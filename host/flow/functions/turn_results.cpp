@@ -19,11 +19,6 @@ storage::ChildLine as_cancelled(storage::ChildLine child) {
   return child;
 }
 
-void record_move(FunctionState& state, std::uint32_t place, std::uint32_t number) {
-  state.moved.append(state.moved.empty() ? "" : ",").append(std::to_string(place));
-  state.moved.append(",").append(std::to_string(number));
-}
-
 /// An error that the function cannot catch fails its step, also behind a result on which it throws.
 void refuse_fatal_results(const FlowCall& call, const FunctionState& state) {
   for (const storage::ChildLine& child : untaken_results(call, state)) {
@@ -65,21 +60,9 @@ std::optional<OrderedResults> FunctionTurn::results_of_turn() {
   state_.singly_until = state_.seen + count;
   for (std::uint32_t at = 0; order && at < count; ++at) {
     const std::uint32_t place = state_.seen + at + 1;
-    if (order->numbers[at] != place) record_move(state_, place, order->numbers[at]);
+    if (order->numbers[at] != place) state_.moved.push_back({place, order->numbers[at]});
   }
   return OrderedResults{};
-}
-
-void FunctionTurn::warn_of_unreported_results() {
-  if (state_.seen < recorded_.seen + 2) return;
-  const auto may_be_unseen = [this](const storage::ChildLine& child) {
-    return child.number <= state_.seen && !child.discarded && has_events(call_.reader, child);
-  };
-  if (std::ranges::none_of(untaken_results(call_, recorded_), may_be_unseen)) return;
-  warnings_.emplace_back(
-      "the function failed after several new results, and its SDK does not say which of them it "
-      "saw, so their events stay used up; send an event again if it was not seen, and upgrade the "
-      "SDK");
 }
 
 /// An open operation has at most one child that has not been seen. If some are left unread, the
@@ -122,7 +105,7 @@ std::string FunctionTurn::read_results(const OrderedResults& order) {
        ++at) {
     storage::ChildLine child = StepChildren(call_).settled(order.numbers[at] - 1, 1).at(0);
     if (const std::uint32_t place = state_.seen + 1; place != child.number && child.outcome) {
-      if (place > state_.singly_until) record_move(state_, place, child.number);
+      if (place > state_.singly_until) state_.moved.push_back({place, child.number});
       child.number = place;
       child.outcome->settled_at = order.times[at];
     }

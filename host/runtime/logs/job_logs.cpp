@@ -50,6 +50,21 @@ void JobLogs::add(const CallLogLine& line, std::uint64_t dropped) {
   schedule(now.steady);
 }
 
+void JobLogs::add_notices(const engine::Turn& turn) {
+  for (const engine::CommitEffect& effect : turn.effects) {
+    const auto* told = std::get_if<engine::TellTrouble>(&effect.action);
+    if (told == nullptr || told->trouble->kind != engine::StepTrouble::Kind::notice) continue;
+    const engine::StepTrouble& notice = *told->trouble;
+    const engine::CallRequest call{.id = {notice.job, notice.call},
+                                   .job_name = notice.job_name,
+                                   .step = notice.step,
+                                   .phase = notice.phase,
+                                   .attempt = notice.attempt};
+    const std::string line = notice.error.message + " (" + std::string(notice.reason) + ')';
+    add({call, STEPD_LOG_WARNING, line, {}});
+  }
+}
+
 void JobLogs::trim(Buffered& call) {
   const auto is_over = [&] {
     return call.bytes >

@@ -11,6 +11,7 @@
 #include <span>
 #include <vector>
 
+#include "host/engine/engine.hpp"
 #include "host/model/job_log.hpp"
 #include "host/runtime/call_secrets.hpp"
 #include "host/runtime/clock.hpp"
@@ -57,6 +58,8 @@ class JobLogs {
   /// The rest is for the committer's thread. `wake` is called when `due` gets a value, and must
   /// not block. It may be empty.
   void on_due(std::function<void()> wake);
+  /// Adds a line for each notice. Call it before the turn's commit, which then stores the lines.
+  void add_notices(const engine::Turn& turn);
   /// When `write` should be called.
   [[nodiscard]] std::optional<engine::SteadyPoint> due() const;
   /// Writes lines in a transaction of their own, and stays due if some are left. It throws as

@@ -36,6 +36,17 @@ SettledJobs::Counts SettledJobs::counts() const {
   return counts_;
 }
 
+void SettledJobs::add_notice(std::string_view code) {
+  const std::scoped_lock lock(mutex_);
+  ++notices_[std::string(code)];
+}
+
+std::uint64_t SettledJobs::notices(std::string_view code) const {
+  const std::scoped_lock lock(mutex_);
+  const auto found = notices_.find(code);
+  return found != notices_.end() ? found->second : 0;
+}
+
 SettledJobs::Count& SettledJobs::count_of(std::string_view workflow) {
   if (const auto found = counts_.find(workflow); found != counts_.end()) return found->second;
   return is_full() ? counts_.find(others)->second : counts_[std::string(workflow)];

@@ -16,7 +16,8 @@
 
 namespace stepd::runtime {
 
-/// Counts the jobs that have settled on this host, by workflow. Any thread may call it.
+/// Counts the jobs that have settled on this host, by workflow, and the notices that it has
+/// recorded. Any thread may call it.
 ///
 /// A workflow keeps its entry for as long as the host runs, because a counter must not move to
 /// another label. Once `workflows_max` have an entry, further ones are counted under `others`.
@@ -53,12 +54,16 @@ class SettledJobs {
 
   [[nodiscard]] Counts counts() const;
 
+  void add_notice(std::string_view code);
+  [[nodiscard]] std::uint64_t notices(std::string_view code) const;
+
  private:
   [[nodiscard]] Count& count_of(std::string_view workflow);
   [[nodiscard]] bool is_full() const { return counts_.size() >= workflows_max + 2; }
 
   mutable std::mutex mutex_;  // It guards all below.
   Counts counts_{{std::string(others), {}}, {std::string(without_workflow), {}}};
+  std::map<std::string, std::uint64_t, std::less<>> notices_;
   std::optional<std::uint64_t> revision_;  // The workflows of this revision have their entries.
 };
 

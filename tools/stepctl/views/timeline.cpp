@@ -190,6 +190,7 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
   if (type == "call_ended") return call_ended(row, entry);
   if (type == "step_moved") return step_moved(row, entry);
   if (type == "operator_acted") return operator_acted(row, entry);
+  if (type == "notice") return row.say(step, text_at(entry, "reason"), Tone::warn);
   if (type == "condition_evaluated") return row.say(step, choice_text(entry), Tone::plain);
   if (type == "step_deferred") return row.say(step, text_at(entry, "operation"), Tone::plain);
   if (type == "deferred_started") return;
