@@ -104,7 +104,6 @@ try {
     assert.equal((await client.wait(held.id, { timeout: 25_000 })).steps[0].state, "compensated");
   }
   assert.match(log(), /aborted during an HTTP request/);
-  assert.match(log(), /if that has cut a write short/);
   await assert.rejects(client.follow(id, { timeout: "1m" }).next(), /number of milliseconds/);
   await assert.rejects(client.rerun(id, "it"), /options of rerun/);
 

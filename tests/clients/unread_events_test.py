@@ -106,6 +106,7 @@ UNREAD = {
         "await gather(late, flow.run(fail))", PAUSE + "await gather(late, flow.run(fail))",
         "await gather(create_task(late), flow.run(fail))", "create_task(late)",
         PAUSE + "late.cancel()", f"task = create_task(late); {PAUSE}task.cancel()",
+        PAUSE + "_ = late.cancel()", PAUSE + "[each.cancel() for each in (early, late)]",
         "await race(early, late)", "await race(create_task(early), create_task(late))",
         "assert not late.done()", "await next(as_completed([early, late]))",
         "await race(early, gather(late))", "await gather(shield(late), flow.run(fail))",
@@ -136,7 +137,7 @@ READ = {
         "await shield(late)", "await next(as_completed([late]))", "await wait_for(late, None)",
         "await gather(gather(shield(late)))", f"both = gather(early, late); {PAUSE}await both",
         "await race(gather(late))", PAUSE + "await shield(late)", READS_CANCELLED,
-        PAUSE + "await next(as_completed([late]))", PAUSE + "assert not late.cancel()",
+        PAUSE + "await next(as_completed([late]))",
         "async with TaskGroup() as group: group.create_task(late)"],
     "node": [
         "(await Promise.all([early, late])).pop()", "await Promise.allSettled([late])",
@@ -194,20 +195,17 @@ def _(daemon):
 
     daemon.stop()
     log = daemon.log.read_text("utf-8")
-    counts = [log.count(what) for what in (
-        "#2 after it lost flow.first", "#2 after cancel()", "wait.event#2 although it lost",
-        "has won a race of promises")]
-    require(counts == [2, 2, len(LATE_LOSERS), len(LATE_WINNERS)], counts)
+    require(log.count("#2 after it lost flow.first") == len(WORKERS), "only READS_LOSER warns")
 
 
-@case("E12: a Node.js function warns if a frozen Promise hides what it reads")
+@case("E12: a Node.js function runs with a frozen Promise and then uses up a loser's event")
 def _(_daemon):
     require_node_modules()
     *node, script = WORKERS["node"]
-    for code, warns in ("await race([early, late])", True), ("await early; await late", False):
-        errors = subprocess.run([*node, "Object.freeze(Promise);" + script, code], check=True,
-                                env=os.environ | SDKS, capture_output=True, text=True).stderr
-        require(("frozen, so the event of wait.event#2" in errors) == warns, (code, errors))
+    lines = subprocess.check_output(
+        [*node, "Object.freeze(Promise);" + script, "await race([early, late])", "await early"],
+        env=os.environ | SDKS, text=True).split()
+    require(lines == ["false", "true"], lines)
 
 
 @case("E12: two copies of the Node.js package in one process both return a loser's event")

@@ -69,11 +69,8 @@ class Call {
   /** @type {Declared["sleep"]} */
   sleep(milliseconds) {
     const { signal } = this;
-    const counted = this.#running ?? { sleeps: 0 };
-    counted.sleeps += 1;
     return sleep(milliseconds, undefined, { signal })
-      .catch((error) => Promise.reject(signal.reason ?? error))
-      .finally(() => (counted.sleeps -= 1));
+      .catch((error) => Promise.reject(signal.reason ?? error));
   }
 
   /** @type {Declared["save"]} */

@@ -70,8 +70,6 @@ class RunningCall {
   #messages;
   /** @type {OpenRequests | undefined} */
   #requests;
-  /** How many of its `call.sleep` have not ended. */
-  sleeps = 0;
 
   /**
    * @param {import("./runner.js").Runner} runner
@@ -110,10 +108,6 @@ class RunningCall {
       this.#hasWarned = true;
       this.log("warn", "call.signal was aborted during an HTTP request, which may still take "
         + "effect: if the step is compensated, check the service");
-    } else if (this.#requests && this.sleeps === 0 && !this.#hasEnded) {
-      this.#hasWarned = true;
-      this.log("warn", "call.signal was aborted: if that has cut a write short and the step is "
-        + "compensated, check that the write has not taken effect afterwards");
     }
     this.#controller.abort(new Cancelled(this.#reason));
   }

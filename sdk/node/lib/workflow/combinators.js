@@ -1,59 +1,14 @@
 "use strict";
-// Observes Promise.race and the other combinators while turns run. ECMAScript has each of them make
-// its promise, read `Promise.resolve`, and call that for each value, however it was called itself.
+// Keeps Promise.race and the other combinators from counting as readers of an event. ECMAScript has
+// each of them make its promise, read `Promise.resolve`, and call that for each value.
 
-const { extended, latest } = require("./order.js");
-const { isReading, resolvePart } = require("./reading.js");
-const { newestPromise, runningHandler, traceOf } = require("./rejections.js");
-
-/** @typedef {import("./rejections.js").Trace} Trace */
-/** @typedef {{ racer: Trace, handler: Trace }} Part */
+const { resolvePart } = require("./reading.js");
+const { newestPromise } = require("./rejections.js");
 
 const WRAPS = Symbol("wraps");
 
 /** @type {PropertyDescriptor} `Promise.resolve` is this between turns. */
 let usual = {};
-
-/**
- * Call this when a combinator's promise settles. The parts whose handlers have not run lose.
- * @param {Trace} race
- * @param {Part[]} parts
- */
-function judgeRace(race, parts) {
-  const winner = parts.find(({ handler }) => handler === runningHandler())?.racer;
-  if (!winner) return;
-  const losers = parts.filter(({ racer, handler }) => racer !== winner && !handler.isSettled);
-  race.parts = parts.filter(({ handler }) => handler.isSettled).map(({ racer }) => racer);
-  race.parts.push(winner);
-  if (losers.length === 0) { // Promise.all ends with its latest part.
-    const last = latest([race.cause, ...parts.map(({ racer }) => racer.cause)]);
-    if (last !== race.cause) race.settledOn = extended(race.settledOn, last);
-    race.cause = last;
-    return;
-  }
-  const onLoser = winner.cause?.onWin();
-  for (const { racer, handler } of losers) {
-    racer.losses = (racer.losses ?? 0) + 1;
-    const report = () => {
-      if (racer.cause) (racer.cause.losers ??= new Set()).add(racer);
-      onLoser?.(racer.cause);
-    };
-    if (racer.isSettled) report();
-    else handler.onSettled = report;
-  }
-}
-
-/** @type {(parts: Part[], promise: unknown, combined: unknown) => void} */
-function addPart(parts, promise, combined) {
-  const [racer, race] = [traceOf(promise), traceOf(combined)];
-  if (!racer || !race) return;
-  racer.onHandler = (handler) => {
-    parts.push({ racer, handler });
-    // A program's own call of Promise.resolve reads that property anew, and so has one part.
-    if (parts.length > 1) parts[0].handler.isBuiltIn = handler.isBuiltIn = true;
-  };
-  if (isReading()) race.onSettled ??= () => judgeRace(race, parts.splice(0));
-}
 
 /** Returns false if the application has frozen or redefined `Promise.resolve`. */
 function seesCombinators() {
@@ -65,15 +20,11 @@ const OBSERVED = {
   configurable: true,
   get() {
     const [original, combined] = [usual.value, newestPromise()];
-    /** @type {Part[]} */
-    const parts = [];
     /** @type {(this: unknown, value: unknown) => unknown} */
     function resolve(value) {
       const call = () => original.call(this, value);
       if (!seesCombinators()) return call();
-      const promise = value instanceof Promise ? resolvePart(value, call, combined) : call();
-      addPart(parts, promise, combined);
-      return promise;
+      return value instanceof Promise ? resolvePart(value, call, combined) : call();
     }
     return Object.assign(resolve, { [WRAPS]: original });
   },
@@ -95,4 +46,4 @@ function watchCombinators(isOn) {
   }
 }
 
-module.exports = { seesCombinators, watchCombinators };
+module.exports = { watchCombinators };

@@ -81,9 +81,7 @@ class Execution {
   #mismatchBytes = 0;
   #operationBytes = 0;
   patches = new Patches([]);
-  waits = new Waits((subject, message) => this.#isNew(subject) && this.#warnOfWait(message));
-  /** @type {string[]} A rerun has kept the code that has caused these warnings. */
-  #keptWarnings = [];
+  waits = new Waits((subject, message) => this.#isNew(subject) && this.#warn(message));
   /** @type {Attachments | undefined} */
   #attachments;
   #rejections = new Rejections();
@@ -269,12 +267,6 @@ class Execution {
     this.#call?.onWarning?.(message);
   };
 
-  /** @param {string} message */
-  #warnOfWait(message) {
-    if (this.#replay && this.origin) this.#keptWarnings.push(message);
-    this.#warn(message);
-  }
-
   /** @param {unknown} subject */
   #isNew(subject) {
     return !this.#reported?.has(subject) && Boolean((this.#reported ??= new Set()).add(subject));
@@ -301,7 +293,6 @@ class Execution {
     if (!operation.name.includes("#")) this.attachments.addToChecksum(operation);
     if (operation.mayTakeEvents) watchReading(operation.promise);
     this.#operationBytes += operation.text.length;
-    this.waits.noteStart(operation);
     this.#queue.push(operation);
   }
 
@@ -366,14 +357,12 @@ class Execution {
     }
     this.#replay?.finish();
     this.#replay = undefined;
-    this.waits.allowWarnings();
   }
 
   /** @param {{ output: unknown } | { error: unknown }} end */
   #ended(end) {
     if (!this.#call) this.bug(`the function has ended between two turns; ${ONLY_THE_FLOW}`);
     this.#end = end;
-    this.waits.background?.closeMain();
   }
 
   /** @param {Result} result */
@@ -396,7 +385,6 @@ class Execution {
     this.#open.delete(number);
     this.#undoing.delete(number);
     if (operation.order < 0) operation.order = this.#results;
-    this.waits.noteEnd(operation, this.#results);
     if (!needsDiscard) operation.state = state === "succeeded" ? state : "failed";
     if (operation.over) {
       operation.markOver();
@@ -417,7 +405,6 @@ class Execution {
   #blocked() {
     if (this.#bug) throw this.#bug;
     const end = this.#end;
-    this.waits.noteBlocked(end !== undefined || this.#queueHead < this.#queue.length);
     if (end && "error" in end && !isPermanent(end.error)) throw end.error;
     if (end && this.#replay) throw this.#replay.endedEarly("error" in end ? "fails" : "returns");
     if (end) return;
@@ -471,10 +458,6 @@ class Execution {
   /** @returns {Blocked | Returned} */
   #answer() {
     if (!this.#end) return this.#nextPortion();
-    this.waits.reportLosers();
-    for (const message of this.#keptWarnings) {
-      this.#warn(`in the part that this rerun has kept, ${message}`);
-    }
     if ("error" in this.#end) throw this.#end.error;
     const dropped = [...this.#toStart, ...this.#queue.slice(this.#queueHead)]
       .filter(({ over }) => !over);

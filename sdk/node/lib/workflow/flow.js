@@ -205,7 +205,6 @@ class Flow {
       throw this.#execution.bug(`an earlier flow.first has discarded ${discarded.name}: start a `
         + "new operation, with flow.sleepUntil if it must keep its deadline");
     }
-    this.#execution.waits.noteFirst(operations);
     await withoutReading(() => Promise.any(promises)).catch(() => {});
     const byOrder = [...operations].sort((left, right) => left.order - right.order);
     const winner = byOrder.find(({ state, over }) => state === "succeeded" && !over);

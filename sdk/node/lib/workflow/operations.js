@@ -126,8 +126,6 @@ class Operation {
     this.type = typeOf(target);
     this.isWait = WAITS.includes(this.type);
     this.mayTakeEvents = this.type === "wait.event" || request.kind === "workflow";
-    /** This is true for a wait and a sub-workflow, whose handle has the method `job`. */
-    this.mayWait = this.isWait || this.mayTakeEvents || typeof target.job === "function";
     this.eventKey = this.type === "wait.event" ? Object(args).key : undefined;
     this.digest = digestOfRequest(request, (pointer) => (this.sets ??= []).push(pointer));
     /** Unlike `digest`, this also covers the arguments of an operation with an id. */

@@ -50,11 +50,6 @@ function withoutReading(work) {
   }
 }
 
-/** Returns false inside `withoutReading`. */
-function isReading() {
-  return !isPassingOn;
-}
-
 /** @param {Function} handler A bound function has a name, and these built-in ones have none. */
 function isResolver(handler) {
   return !isProxy(handler) && handler.name === "" && handler.length === 1
@@ -165,6 +160,4 @@ function resolvePart(value, resolve, combined) {
   return part;
 }
 
-module.exports = {
-  isRead, isReading, markRead, resolvePart, watchReading, whenRead, withoutReading,
-};
+module.exports = { isRead, markRead, resolvePart, watchReading, whenRead, withoutReading };

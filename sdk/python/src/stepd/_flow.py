@@ -11,7 +11,7 @@ from ._flow_arguments import (
     SUBMIT, Duration, canonical, digest_of, duration_text, instant_text, retry_policy, with_secrets,
 )
 from ._flow_fit import sort_sets
-from ._flow_operation import Operation
+from ._flow_operation import EventWait, Operation
 from ._flow_replay import Replay
 from ._round_trip import check_untyped
 from ._steps_call import Call, CallLog
@@ -373,16 +373,16 @@ class Flow(Operations):
             for each in operations:
                 each.cancel()
             raise
-        value = winner.result()  # This reads its event, even if the job is cancelled below.
+        if isinstance(winner, EventWait):
+            winner._reading.take()  # It counts even if the job is cancelled below.
         losers = [each for each in operations if each is not winner]
         for each in losers:
-            each._lost_to = winner._cause
             self._replay.discard(each)
             each.cancel()
         for each in losers:
             await self._replay.until_over(each)
         self._replay.report_losers(losers, winner._is_timer)
-        return Winner(operations.index(winner), value)
+        return Winner(operations.index(winner), winner.result())
 
     def now(self) -> datetime:
         """The time of the latest result, or at first of the function's start, in UTC."""
@@ -409,8 +409,7 @@ class Flow(Operations):
         queue: asyncio.Queue[Any] = asyncio.Queue()
         for each in operations:
             if not each.done():
-                # `Races` would take a bound method for a callback of the program.
-                each.add_done_callback(lambda ended: queue.put_nowait(ended))
+                each.add_done_callback(queue.put_nowait)
         error: BaseException = asyncio.CancelledError()
         for index in range(len(operations)):
             each = settled[index] if index < len(settled) else await queue.get()

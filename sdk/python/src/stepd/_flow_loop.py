@@ -7,14 +7,11 @@ import itertools
 import logging
 import sys
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
-from ._flow_callbacks import is_program_callback
 from ._flow_errors import OperationError, WorkflowBug
-from ._flow_order import Cause, Path, Untaken
-from ._flow_races import Races, Traced, awaited_together
 from ._flow_reading import Watched
 
 _T = TypeVar("_T")
@@ -25,7 +22,7 @@ AWAIT_ONLY_OPERATIONS = ("a workflow function may await only its flow's operatio
 _log = logging.getLogger("stepd.worker")
 
 
-class Future(Traced[_T]):
+class Future(asyncio.Future[_T]):
     """Its hash is the same in a replay, and so is the order of the sets of `asyncio.wait`."""
 
     def __init__(self, loop: "FlowLoop") -> None:
@@ -36,50 +33,13 @@ class Future(Traced[_T]):
         return self._hash
 
 
-class _PlainFuture(Future[Any]):
-    """It is not an operation, so its cause is the result that it had to wait for."""
-
-    first_run = 0
-    made_on: Path | None = None
-    #: Its end counts as taking the results of these futures.
-    takes: Iterable[Any] = ()
-    _loop: "FlowLoop"
-
-    def set_result(self, result: Any, /) -> None:
-        self._note_end()
-        super().set_result(result)
-
-    def set_exception(self, exception: Any, /) -> None:
-        self._note_end()
-        super().set_exception(exception)
-
-    def _note_end(self) -> None:
-        """The cause must be known when the callbacks are scheduled."""
-        if asyncio.Future.done(self):
-            return
-        if self.first_run != self._loop.runs:
-            self._cause = self._loop.cause
-        elif races := self._loop.races:
-            self._cause = races.round.latest_since(self.made_on)
-        for each in self.takes:
-            if cause := getattr(each, "_cause", None):
-                self._loop.untaken.causes.discard(cause)
-                self._cause = max(cause, self._cause or cause)
-        if self._cause:
-            self._loop.untaken.add(self._cause)
-
-
-class Task(Traced[Any], asyncio.Task[Any]):
+class Task(asyncio.Task[Any]):
     #: It names the task by its ancestors, whatever the order of results. The main task has 0.
     lineage = 0
-    children = last_run = 0
-    is_main = False
-    group: asyncio.TaskGroup | None = None
+    children = 0
 
     def __init__(self, coroutine: Any, loop: "FlowLoop", **options: Any) -> None:
         self._hash = next(loop.hashes)
-        self.first_run = loop.runs
-        self.is_relay = getattr(coroutine, "cr_code", None) is _result_of.__code__
         super().__init__(coroutine, loop=loop, **options)
 
     def __hash__(self) -> int:
@@ -87,8 +47,6 @@ class Task(Traced[Any], asyncio.Task[Any]):
 
     def cancel(self, msg: Any = None) -> bool:
         """asyncio would count this as retrieving the exception of a task that has ended."""
-        if self._holder and not self._holder.is_joined:
-            self._holder.is_background = True
         return not self.done() and super().cancel(msg)
 
     def unretrieved_error(self) -> BaseException | None:
@@ -137,35 +95,19 @@ class FlowLoop(_Loop):  # type: ignore[misc]
     keeps the tasks of all loops in one set.
     """
 
-    def __init__(self, first_hash: int, warn: Callable[[str], None]) -> None:
-        self._warn = warn
+    def __init__(self, first_hash: int) -> None:
         self.hashes = itertools.count(first_hash)
         #: The first mistake. It counts even if the function catches the exception.
         self.bug: BaseException | None = None
         #: The background tasks that an exception has ended. The owner empties the list.
         self.failed_tasks: list[Task] = []
-        #: The owner sets it when the first wait or sub-workflow starts. No race matters before.
-        self.has_waits = False
-        #: It exists once one of those has ended, or background code has got a result beside one.
-        self.races: Races | None = None
-        #: The owner sets it for each result.
-        self.cause: Cause | None = None
-        #: The `gather` in this frame already has the latest cause of its children.
-        self.gathering: FrameType | None = None
-        self.untaken = Untaken()
-        self.runs = 0
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Future[Any], None] = {}
         self._is_running = False
-        self._on_task_end = self._end_task
 
     def fail(self, error: BaseException) -> NoReturn:
         self.bug = self.bug or error
         raise error
-
-    def watch_races(self) -> Races:
-        self.races = self.races or Races(self._warn)
-        return self.races
 
     def run(self, action: Callable[..., object], *arguments: Any) -> None:
         """Calls `action`, and then runs until all tasks are blocked. Raises the first mistake."""
@@ -176,23 +118,18 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             asyncio.tasks._leave_task(outer, outer_task)
         asyncio._set_running_loop(self)
         self._is_running = True
-        self.runs += 1
         try:
             action(*arguments)
             for _ in itertools.repeat(None, _CALLBACKS_MAX):
                 if self.bug:
                     raise self.bug
                 if not self._ready:
-                    if self.races:
-                        self.races.end_round(self.cause)
                     return
                 if not (handle := self._ready.popleft())._cancelled:
-                    if self.races:
-                        self.races.round.enter(handle)
                     handle._run()
             raise WorkflowBug(f"the function spins without blocking; {AWAIT_ONLY_OPERATIONS}")
         finally:
-            self._is_running, self.gathering = False, None
+            self._is_running = False
             asyncio._set_running_loop(outer)
             if outer_task:
                 asyncio.tasks._enter_task(outer, outer_task)
@@ -218,22 +155,14 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             self.bug = self.bug or WorkflowBug("the function was woken from outside, as by a "
                                                f"shared lock or queue; {AWAIT_ONLY_OPERATIONS}")
         handle = asyncio.Handle(callback, arguments, self, context)
-        if self.has_waits and callback is not self._on_task_end and (
-                self.races or is_program_callback(callback)):
-            (self.races or self.watch_races()).note_callback(handle, callback, arguments)
         self._ready.append(handle)
         return handle
 
     def create_future(self) -> asyncio.Future[Any]:
-        future = _PlainFuture(self)
-        future.first_run, future.takes = self.runs, awaited_together(sys._getframe(1))
-        if self.races:
-            future.made_on = self.races.round.path
-            self.races.note_future(future, sys._getframe(1))
-        return future
+        return Future(self)
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
-        if any(map(_is_as_completed, callers := _asyncio_callers())):
+        if any(map(_is_as_completed, _asyncio_callers())):
             coro.close()
             self.fail(WorkflowBug("asyncio.as_completed starts coroutines in a random order: pass "
                                   "it operations, or tasks from asyncio.create_task"))
@@ -242,49 +171,31 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             task: Task = _EventTask(coro, self, **options)
         else:
             task = Task(_result_of(coro) if is_future else coro, self, **options)
-        if "TaskGroup.create_task" in callers:
-            task.group = sys._getframe(1).f_locals.get("self")
         if is_future:  # The task may be cancelled before it awaits the operation.
             task.add_done_callback(lambda _: coro.cancel())
         if isinstance(parent := asyncio.current_task(self), Task):
             parent.children += 1
             task.lineage = hash((parent.lineage, parent.children))
         self._tasks[task] = None
-        task.add_done_callback(self._on_task_end)
+        task.add_done_callback(self._end_task)
         return task
 
     def start_main(self, coroutine: Any) -> Task:
         task = Task(coroutine, self, context=contextvars.Context())
-        task.is_main = True
         self._tasks[task] = None
         return task
 
     def _end_task(self, task: Task) -> None:
         del self._tasks[task]
-        if task.first_run != self.runs:  # It was blocked until the current result.
-            task._cause = self.cause
-        if task._cause and not asyncio.Future.cancelled(task):
-            self.untaken.add(task._cause)
-            if task.group or self.untaken.groups:
-                self.untaken.groups[task._cause] = task.group
-            if self.has_waits and not self.races and not self._is_awaited(task):
-                self.watch_races().background.note_task(task, None)
         if task.unretrieved_error():
             self.failed_tasks.append(task)
-
-    def _is_awaited(self, task: Task) -> bool:
-        """The task has just ended, so its further callbacks are the next to run."""
-        if task.group:
-            return getattr(task.group, "_exiting", False)
-        arguments = self._ready[0]._args if self._ready else None
-        return task.is_relay or bool(arguments and arguments[0] is task)
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         error = context.get("exception")
         if "handle" in context:
             self.bug = self.bug or error
         elif error and not isinstance(context.get("future"), Task) and not isinstance(
-                error, (OperationError, WorkflowBug)):
+                error, (OperationError, WorkflowBug, asyncio.CancelledError)):
             _log.error("nothing awaited a failed future of a workflow function", exc_info=error)
 
     #: It returns False faster than a method, and asyncio calls it for each future and callback.

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from . import errors
 from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowBug
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, Future
-from ._flow_order import Cause
 from ._flow_reading import Reading, Watched
 from ._steps_outcomes import Failed, Refused
 from ._steps_registry import Step, answer_for_error
@@ -40,13 +39,8 @@ class Operation(_Awaited[_T]):
     _started_after = 0  # this many results
     _ending = ""  # the state of its last result
     _place = 0  # in the order of first results
-    _is_discarded = _fits_record = _is_timer = _may_wait = False
-    _lost_to: Cause | None = None  # in flow.first
+    _is_discarded = _fits_record = _is_timer = False
     _over: asyncio.Future[None] | None = None
-    _is_operation = True
-    if not TYPE_CHECKING:  # These are faster than the methods of Traced, and a step needs no more.
-        add_done_callback = asyncio.Future.add_done_callback
-        cancelled = asyncio.Future.cancelled
 
     def __init__(self, replay: "Replay", request: Json,
                  load: Callable[[Any], _T] | Step[Any, Any]) -> None:
@@ -61,10 +55,6 @@ class Operation(_Awaited[_T]):
     def __repr__(self) -> str:
         return f"<Operation {self.name}>"
 
-    def set_exception(self, exception: Any, /) -> None:
-        setattr(self, "cancelled", super().cancelled)  # `gather` will not call `result`.
-        super().set_exception(exception)
-
     def cancel(self, msg: Any = None) -> bool:
         if not self.done():
             self._replay.discard(self)
@@ -74,12 +64,8 @@ class Operation(_Awaited[_T]):
 class EventWait(Watched, Operation[Any]):
     """An operation of the type wait.event, or a stored workflow, which may contain such waits."""
 
-    _has_returned = False
-    cancelled = Future.cancelled  # Watched hides the caller of `result`.
-
     def __init__(self, *arguments: Any) -> None:
         self._reading = Reading()
-        self._reading.on_result = self._warn_of_late_read
         Operation.__init__(self, *arguments)
 
     @property
@@ -88,17 +74,10 @@ class EventWait(Watched, Operation[Any]):
             self._is_timer or self._is_discarded or self._reading.is_read())
 
     def _warn_of_late_read(self) -> None:
-        if self._has_returned:
-            fact = ("it lost flow.first, so another wait can get any event that it took: use "
-                    "only the result of flow.first")
-        elif self._reading.is_given_up and self._is_unread and "step" in self._request:
-            fact = ("cancel(), which came too late, so its event is used up: call cancel() as a "
-                    "statement of its own, and do not await the wait afterwards")
-        else:
-            return
-        self._reading.on_result = None
-        if not self._replay.is_replaying:
-            self._replay.warn(f"the function reads {self.name} after {fact}")
+        self._reading.on_result = lambda: None
+        self._replay.warn_unless_replaying(
+            f"the function reads {self.name} after it lost flow.first, so another wait can get "
+            "any event that it took: use only the result of flow.first")
 
 
 def error_of(operation: Operation[Any], result: Json) -> OperationError:

@@ -1,36 +1,16 @@
 """Finds out whether a function has read an event, so that stepd can return the others (E12).
 
-Each use of a wait counts, except the known ones with which asyncio only keeps track of it. So an
-unknown version of asyncio cannot make stepd return an event that the function has seen.
+An event is read once the function's code gets or tests its wait's result. asyncio calls the same
+methods of a future just to keep track of it, so each method has to ask who its caller is.
 """
 
 import asyncio
-import dis
 import functools
+import inspect
 import sys
 from collections.abc import Callable, Generator
 from types import FrameType
 from typing import Any
-
-#: These callbacks copy the result into their variable `outer`, which is another future.
-_COPIERS = {"gather.<locals>._done_callback", "shield.<locals>._inner_done_callback"}
-_FIRST = {"Flow._first_success", "Flow._first_success.<locals>.<genexpr>"}
-#: A task calls these methods from `Handle._run`, after `__await__` has decided.
-_IGNORED_CALLERS = {
-    "__await__": {"_result_of"},
-    "add_done_callback": {"gather", "shield", "as_completed", "_wait", "Handle._run",
-                          "FlowLoop.create_task", *_FIRST},
-    "done": {"gather", "shield", "shield.<locals>._outer_done_callback", "TaskGroup.create_task",
-             "TaskGroup._abort", "Operation.cancel", "Task.cancel", *_FIRST},
-    "exception": {*_COPIERS, "_wait.<locals>._on_completion", "TaskGroup._on_task_done"},
-    "result": {"Handle._run"},
-}
-#: These functions add a callback of an object, whose state says later if it has passed a result on.
-_COLLECTORS: dict[str, Callable[[Any, Any], bool]] = {
-    "TaskGroup.create_task": lambda group, _: (
-        group._exiting and not group._tasks and not group._aborting),
-    "_AsCompletedIterator.__init__": lambda iterator, future: future not in iterator._done._queue,
-}
 
 
 class Reading:
@@ -40,10 +20,12 @@ class Reading:
         self.is_used = is_used
         #: Each of these tells whether the event was read through another object.
         self.tests: list[Callable[[], bool]] = []
-        #: The function has cancelled the wait too late.
-        self.is_given_up = False
-        #: This is called whenever the function or asyncio takes the result.
-        self.on_result: Callable[[], None] | None = None
+        #: This is called whenever the result is taken or copied.
+        self.on_result: Callable[[], None] = lambda: None
+
+    def take(self) -> None:
+        self.is_used = True
+        self.on_result()
 
     def is_read(self) -> bool:
         try:
@@ -55,68 +37,67 @@ class Reading:
 class Watched(asyncio.Future[Any]):
     """A future whose result is or contains an event."""
 
-    _depth = 2
     _reading: Reading
 
     def __await__(self) -> Generator[Any, None, Any]:
-        self._note_use("__await__")
+        if _acts_for_function(sys._getframe(1)):
+            self._reading.take()
         return super().__await__()
 
     __iter__ = __await__
 
     def add_done_callback(self, fn: Any, /, **options: Any) -> None:
-        self._note_use("add_done_callback", getattr(fn, "__self__", None))
+        if (package := _package_of(sys._getframe(1))) not in ("asyncio", __package__):
+            self._reading.is_used = True
+        elif package == "asyncio" and inspect.ismethod(fn):
+            self._reading.tests.append(functools.partial(_has_delivered, fn.__self__, self))
         super().add_done_callback(fn, **options)
 
-    def cancel(self, msg: Any = None) -> bool:
-        """Its result tells whether the event has come, so a caller that uses that has read it."""
-        frame = sys._getframe(1)
-        if asyncio.Future.done(self) and not is_library(frame) and not self._reading.is_read():
-            self._reading.is_given_up = True
-            if not drops_result(frame):
-                self._note_use("result")
-        return super().cancel(msg)
-
     def done(self) -> bool:
-        if is_done := super().done():
-            self._note_use("done")
+        is_done = super().done()
+        self._reading.is_used |= is_done and _acts_for_function(sys._getframe(1))
         return is_done
 
     def exception(self) -> BaseException | None:
         error = super().exception()
-        self._note_use("exception")
+        self._reading.is_used |= _acts_for_function(sys._getframe(1))
         return error
 
     def result(self) -> Any:
-        value = super().result()
-        self._note_use("result")
+        value, caller = super().result(), sys._getframe(1)
+        if _acts_for_function(caller):
+            self._reading.take()
+        elif caller.f_globals is vars(asyncio.tasks):
+            # `gather` or `shield` copies the result, so reading its future reads the event.
+            self._reading.tests.append(_watch(caller.f_locals.get("outer")).is_read)
+            self._reading.on_result()
         return value
 
-    def _note_use(self, method: str, listener: object = None) -> None:
-        frame = sys._getframe(2)
-        caller = frame.f_code.co_qualname if is_library(frame) else ""
-        if caller in _IGNORED_CALLERS[method]:
-            return
-        if self._reading.on_result and method in ("result", "__await__"):
-            self._reading.on_result()
-        if self._reading.is_used:
-            return
-        if caller in _COLLECTORS:
-            self._reading.tests.append(functools.partial(_COLLECTORS[caller], listener, self))
-        elif caller in _COPIERS and asyncio.isfuture(outer := frame.f_locals.get("outer")):
-            self._reading.tests.append(_watch(outer).is_read)
-        else:
-            self._reading.is_used = True
+
+def _package_of(caller: FrameType) -> str | None:
+    return caller.f_globals.get("__package__")
 
 
-def is_library(frame: FrameType) -> bool:
-    return frame.f_globals.get("__package__") in ("asyncio", __package__)
+def _acts_for_function(caller: FrameType) -> bool:
+    """A coroutine of asyncio, such as `wait`, returns what it finds to the function."""
+    if (package := _package_of(caller)) == "asyncio":
+        return bool(caller.f_code.co_flags & inspect.CO_COROUTINE)
+    return package != __package__
 
 
-def drops_result(frame: FrameType) -> bool:
-    """Returns whether the call that this frame is making is a statement of its own."""
-    names = (dis.opname[code] for code in frame.f_code.co_code[frame.f_lasti + 2::2])
-    return next((name for name in names if name != "CACHE"), None) == "POP_TOP"
+def _has_delivered(collector: Any, future: Watched) -> bool:
+    """A TaskGroup does so by ending without an error, and `as_completed` by yielding the future."""
+    if isinstance(collector, asyncio.TaskGroup):
+        group: Any = collector
+        return group._exiting and not group._tasks and not group._aborting
+    return future not in collector._done._queue
+
+
+def _is_awaited(future: Any) -> bool:
+    """The callbacks with which `gather`, `shield` and `wait` keep track of it do not count."""
+    callbacks = (getattr(each, "func", each) for each, _ in future._callbacks or ())
+    return not all(inspect.isfunction(each) and each.__module__ == "asyncio.tasks"
+                   for each in callbacks)
 
 
 @functools.cache
@@ -124,16 +105,10 @@ def _watched_type(base: type) -> type:
     return type(base.__name__, (Watched, base), {})
 
 
-def _is_bookkeeping(callback: Any) -> bool:
-    function = getattr(callback, "func", callback)
-    return getattr(function, "__module__", None) == "asyncio.tasks" and getattr(
-        function, "__qualname__", "").startswith(("gather.", "shield.", "_discard_awaited_by"))
-
-
 def _watch(future: Any) -> Reading:
     """Begins to watch a future that asyncio has made, before that gets its result."""
     if not isinstance(future, Watched):
-        if not all(_is_bookkeeping(callback) for callback, _ in future._callbacks or ()):
+        if future is None or _is_awaited(future):
             return Reading(is_used=True)
         future._reading = Reading()
         future.__class__ = _watched_type(future.__class__)

@@ -18,8 +18,7 @@ from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable, RecordedArguments
 from ._flow_loop import AWAIT_ONLY_OPERATIONS, FlowLoop, Task
 from ._flow_operation import FAILURES, EventWait, Operation, answer_for_failure, error_of
-from ._flow_order import Cause
-from ._flow_warnings import Waits, WarningLog, report_failure
+from ._flow_warnings import Waits, WarningLog
 from ._steps_call import Call
 from ._steps_registry import Step
 from ._transport import Json
@@ -31,7 +30,6 @@ _PORTION_BYTES_MAX = 8 << 20
 _NAME_BYTES_MAX = 220
 _PATCHES_MAX = 100
 _PATCH_BYTES_MAX = 200
-_is_done = asyncio.Future.done  # This is faster than the method of a traced future.
 
 
 class Replay(WarningLog):
@@ -59,9 +57,8 @@ class Replay(WarningLog):
 
     def _reset(self, turn: Json) -> None:
         self._origins: list[Json] = turn.get("origins") or []
-        self._kept_warning: str | None = None
         self._results = self._draws = self._results_at_draw = 0
-        self.loop = FlowLoop(zlib.crc32(self.identity("idempotency_key").encode()), self._warn_race)
+        self.loop = FlowLoop(zlib.crc32(self.identity("idempotency_key").encode()))
         self.memo = Memo(turn.get("memo") or {})
         self.additions = Additions()
         #: The tasks whose exceptions were not retrieved in the turn that raised them.
@@ -105,12 +102,12 @@ class Replay(WarningLog):
         if turn["operations"]:
             checksum, deferred = self.additions.checksum, len(self.additions.defers)
         for result in turn["results"]:
-            if not _is_done(self._main):
+            if not self._main.done():
                 self.loop.run(self._hand_over, result)
         if self.loop.failed_tasks:
             self._report_failed_tasks()
         unread = self._waits_for_events.keep_unread()
-        answer = self._last_answer(self._main) if _is_done(self._main) else self._suspension()
+        answer = self._last_answer(self._main) if self._main.done() else self._suspension()
         fields = answer.setdefault("workflow", {})
         if "unread" in self._features:
             fields["unread"] = unread
@@ -161,8 +158,7 @@ class Replay(WarningLog):
     def _report_failed_tasks(self) -> None:
         tasks, self.loop.failed_tasks = self.loop.failed_tasks, []
         self.failed_tasks += filter(Task.unretrieved_error, tasks)
-        for task in () if self.is_replaying or self.is_muted else tasks:
-            report_failure(task, self.call)
+        self.report_failures(tasks, permanent=False)
 
     def close(self) -> None:
         """The function's `finally` blocks run, but their operations and logs are ignored."""
@@ -172,11 +168,6 @@ class Replay(WarningLog):
 
     def refuse(self, message: str) -> NoReturn:
         self.loop.fail(WorkflowBug(message))
-
-    def _warn_race(self, message: str) -> None:
-        self.warn_unless_replaying(message)
-        if self.is_replaying and any(self._results <= each["results"] for each in self._origins):
-            self._kept_warning = f"in the part that this rerun has kept, {message}"
 
     def require(self, feature: str, what: str) -> None:
         if feature not in self._features:
@@ -243,13 +234,12 @@ class Replay(WarningLog):
         return f"{target}#{self._counts.get(target, 0) + 1}"
 
     def discard(self, operation: Operation[Any]) -> None:
-        if operation._cause:
-            self.loop.untaken.causes.discard(operation._cause)
         if self._is_closed or operation._is_discarded or operation._ending in FAILURES:
             return
         if isinstance(operation, EventWait) and operation._ending:
-            operation._has_returned = operation._is_unread
-            if operation._reading.is_read() and not self.is_replaying:
+            if operation._is_unread:
+                operation._reading.on_result = operation._warn_of_late_read
+            elif operation._reading.is_read() and not self.is_replaying:
                 self.additions.pending.setdefault("read", []).append(operation._number)
         operation._is_discarded = True
         if operation._number is None:
@@ -342,8 +332,6 @@ class Replay(WarningLog):
         self._report_failed_tasks()
         self.is_replaying = self.memo.is_replaying = False
         self._record = None
-        if self.loop.races:
-            self.loop.races.allow_warnings()
 
     def _check_draws(self) -> None:
         """One draw more or less would shift all later ones."""
@@ -369,7 +357,7 @@ class Replay(WarningLog):
 
     def _require_unfinished(self, name: str) -> None:
         assert self._main
-        if _is_done(self._main):
+        if self._main.done():
             outcome = self._last_answer(self._main)
             self._changed("returns" if outcome["outcome"] == "succeeded"
                           else f"fails with {outcome['code']}", f"gone on with {name}")
@@ -390,10 +378,7 @@ class Replay(WarningLog):
             self._started += 1
             self._new_starts.append(operation)
         self._open[operation._number] = operation
-        step = operation._request.get("step")
-        if step in WAITS or not step or hasattr(operation._load, "job"):
-            operation._may_wait = self.loop.has_waits = True
-        if step == "wait.event":
+        if operation._request.get("step") == "wait.event":
             operation._started_after = self._results
             self._waits_for_events.add(operation)
 
@@ -423,20 +408,12 @@ class Replay(WarningLog):
             self._changed(f"keeps {operation.name if operation else f'operation {number}'}",
                           "discarded it")
         operation._ending, operation._place = state, operation._place or self._results
-        if is_wait := (step := operation._request.get("step")) in WAITS:
+        if (step := operation._request.get("step")) in WAITS:
             if isinstance(operation, EventWait):
                 self._waits_for_events.settled.append(operation)
             output = result.get("output")
             operation._is_timer = step != "wait.event" or (
                 isinstance(output, dict) and bool(output.get("timed_out")))
-        if not operation._is_discarded:
-            # This is faster than the constructor of a named tuple.
-            operation._cause = tuple.__new__(Cause, (
-                operation._place, operation.name, operation._may_wait, step if is_wait else ""))
-            self.loop.untaken.add(operation._cause)
-            if operation._may_wait:
-                self.loop.watch_races()
-        self.loop.cause = operation._lost_to if operation._is_discarded else operation._cause
         while self._queued and len(self._open) < _OPEN_MAX:
             self._start(self._queued.popitem(last=False)[0])
         if operation._is_discarded:
@@ -475,9 +452,6 @@ class Replay(WarningLog):
             raise WorkflowBug("the function awaits an operation or task that it has cancelled, or "
                               "that has lost in flow.first: do not await that; to keep a "
                               "deadline, start a new timer with flow.sleep_until")
-        if self.loop.races:
-            self.loop.races.end_function(self.loop.untaken)
-            self.warn(self._kept_warning)
         fields = {"discard": sorted({*self._open, *self._discarded})}
         if error := main.exception():
             answer = answer_for_failure(error)
@@ -494,4 +468,5 @@ class Replay(WarningLog):
         if dropped and not self.is_replaying and not self.is_muted:
             self.call.log.warning("%s has returned before %s started, so that is dropped: await it",
                                   self.call.step_type, ", ".join(dropped[:10]))
+        self.report_failures(self.failed_tasks, permanent=True)
         return {"outcome": "succeeded", "output": main.result(), "workflow": fields}

@@ -1,4 +1,4 @@
-"""Reports a function's likely mistakes to its job's log: stale waits and failed tasks."""
+"""Reports a function's stale waits and failed tasks to its job's log."""
 
 from collections.abc import Callable
 from typing import Any
@@ -27,6 +27,13 @@ class WarningLog:
 
     def warner(self, place: str) -> Callable[[str], None]:
         return lambda message: self.warn(f"in {place}, {message}")
+
+    def report_failures(self, tasks: list[Task], *, permanent: bool) -> None:
+        """A bug is reported at once, whereas a permanent error may be awaited until the return."""
+        for task in () if self.is_replaying or self.is_muted else tasks:
+            if (error := task.unretrieved_error()) and isinstance(error, PERMANENT) == permanent:
+                write = self.call.log.warning if permanent else self.call.log.error
+                write(failure_text(task, error), traceback=traceback_of(error))
 
 
 class Waits:
@@ -78,10 +85,3 @@ def failure_text(task: Task, error: BaseException) -> str:
     name = getattr(task.get_coro(), "__name__", "").replace("_result_of", "of an operation")
     return (f"the task {name} has ended with {error!r}, and nothing has awaited it: await the "
             "task, or catch the exception inside it")
-
-
-def report_failure(task: Task, call: Call) -> None:
-    """A failed operation is only a warning, because functions often await its task later."""
-    if error := task.unretrieved_error():
-        write = call.log.warning if isinstance(error, PERMANENT) else call.log.error
-        write(failure_text(task, error), traceback=traceback_of(error))
