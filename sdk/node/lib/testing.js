@@ -5,6 +5,7 @@ const { spawn } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const http = require("node:http");
+const os = require("node:os");
 const { setTimeout: sleep } = require("node:timers/promises");
 
 const { Client } = require("./client.js");
@@ -80,7 +81,7 @@ async function startDaemon(options = {}) {
   checkOptions("startDaemon", options, ["config", "worker", "steps", "token", "plugins"]);
   const { worker, steps, token, plugins } = options;
   // The path of a Unix socket has at most 107 bytes, which $TMPDIR may use up.
-  const folder = fs.mkdtempSync("/tmp/stepd-test-");
+  const folder = fs.mkdtempSync(`${fs.existsSync("/tmp") ? "/tmp" : os.tmpdir()}/stepd-test-`);
   const server = `unix:${folder}/state/stepd.sock`;
   const client = /** @type {any} */ (new Client({ server }));
   const log = () => fs.readFileSync(`${folder}/stepd.log`, "utf8");

@@ -166,6 +166,7 @@ class AsyncTransport:
                     return reader, writer
                 writer.transport.abort()
         settings = self.settings
+        settings.require_usable_address()
         try:
             async with asyncio.timeout(timeout):
                 if settings.socket_path:

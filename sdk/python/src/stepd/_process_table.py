@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import resource
 import signal
 import sys
 from pathlib import Path
@@ -19,9 +18,11 @@ class Entry(NamedTuple):
 
 def living_processes() -> list[Entry]:
     """It leaves out zombies, which a container without an init process never reaps."""
+    if not os.path.exists("/proc/self/stat"):
+        return []
     entries = []
     ticks = os.sysconf("SC_CLK_TCK")
-    for name in filter(str.isdigit, os.listdir("/proc") if os.path.isdir("/proc") else ()):
+    for name in filter(str.isdigit, os.listdir("/proc")):
         with contextlib.suppress(OSError, IndexError):  # The process has just ended.
             fields = Path(f"/proc/{name}/stat").read_bytes().rpartition(b")")[2].split()
             state, parent, group, threads, started = (fields[each] for each in (0, 1, 2, 17, 19))
@@ -41,6 +42,8 @@ def handles_signal(number: int) -> bool:
 
 def resident_bytes() -> int:
     """This process's memory; its peak, where the system does not tell the present size."""
+    import resource  # Windows lacks this module, but has no supervisor that would ask.
+
     try:
         return int(Path("/proc/self/statm").read_bytes().split()[1]) * resource.getpagesize()
     except OSError:

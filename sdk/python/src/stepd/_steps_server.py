@@ -106,7 +106,7 @@ def body_length(head: Head) -> int | None:
 
 
 class _Listener(socketserver.ThreadingTCPServer):
-    allow_reuse_address = True
+    allow_reuse_address = sys.platform != "win32"  # Windows would let two servers share a port.
     daemon_threads = True
     request_queue_size = socket.SOMAXCONN
 

@@ -102,14 +102,15 @@ def default_server() -> str:
     if not folder.startswith("/"):
         folder = os.path.expanduser("~/.local/state")
     own = folder + "/stepd/stepd.sock"
-    if os.geteuid() == 0 or not os.path.exists(own) and os.path.exists(SYSTEM_SOCKET):
+    is_root = hasattr(os, "geteuid") and os.geteuid() == 0
+    if is_root or not os.path.exists(own) and os.path.exists(SYSTEM_SOCKET):
         return "unix:" + SYSTEM_SOCKET
     return "unix:" + own
 
 
 def read_token(file: str | os.PathLike[str]) -> str:
     try:
-        with open(file, encoding="utf-8") as lines:
+        with open(file, encoding="utf-8-sig") as lines:  # Windows editors may write a BOM.
             token = lines.readline().strip()
     except (OSError, ValueError) as error:
         raise errors.NotAllowed(f"cannot read the token file: {error}", "no_token") from error
@@ -266,7 +267,7 @@ class Transport:
         reusable = False
         try:
             # stepd may refuse a request, and close the connection, before it has read all of it.
-            with suppress(BrokenPipeError, ConnectionResetError):
+            with suppress(BrokenPipeError, ConnectionAbortedError, ConnectionResetError):
                 connection.request(method, self.prefix + path, content, headers)
             with connection.getresponse() as response:
                 if response.status >= 300:
@@ -301,6 +302,7 @@ class Transport:
         from http.client import HTTPConnection, HTTPSConnection
         from ._transport_unix import UnixConnection
 
+        self.require_usable_address()
         if self.socket_path:
             connection = UnixConnection(self.socket_path)
         elif self.tls:
@@ -314,6 +316,12 @@ class Transport:
             connection.close()
             raise self.not_connected(error) from error
         return connection
+
+    def require_usable_address(self) -> None:
+        """The constructor does not check this, so a module with a client can always be imported."""
+        if self.socket_path and not hasattr(socket, "AF_UNIX"):
+            raise errors.Refused(f"this system cannot connect to {self.server}: set STEPD_SERVER "
+                                 "to tcp:HOST:PORT, tls:HOST:PORT or a URL", "bad_address")
 
     def lost(self, cause: Exception) -> errors.Unreachable:
         return errors.Unreachable(

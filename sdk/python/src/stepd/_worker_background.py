@@ -54,7 +54,7 @@ class BackgroundWork:
         for process in doomed:
             doomed += [each.id for each in table if each.parent == process]
             with contextlib.suppress(OSError):
-                os.kill(process, signal.SIGKILL)
+                os.kill(process, getattr(signal, "SIGKILL", signal.SIGTERM))
 
 
 class _Owner(Protocol):

@@ -49,6 +49,7 @@ def run(options: Mapping[str, Any], *, has_application: bool = False,
 
     `has_application` says that the user's code is loaded already. `is_embedded` says that a program
     has called the command, which then stays in one process unless an option needs the supervisor.
+    It also stays in one process on Windows, which has no process groups to kill.
     """
     target = re.fullmatch(r"(\w+(?:\.\w+)*)(?<!\.py)(?::(\w+))?", options["target"])
     if not target:
@@ -59,14 +60,18 @@ def run(options: Mapping[str, Any], *, has_application: bool = False,
         settings = supervision.parse(module, options)
     except ValueError as error:
         sys.exit(f"stepd: {error}")
+    can_supervise = hasattr(os, "killpg")
     if inherited := child.find_supervisor():
         worker = _configured(_load(module, name), options)
         try:
             child.StepRunner(worker, inherited, settings).run()
         except errors.Error as error:
             sys.exit(f"stepd: {error}")
-    elif is_embedded and settings == supervision.Options(module):
+    elif (is_embedded or not can_supervise) and settings == supervision.Options(module):
         _configured(_load(module, name), options).run()
+    elif not can_supervise:
+        sys.exit("stepd: --processes, --calls-max, --memory-max, --health and --reload need a "
+                 "supervisor, which this system cannot have: omit them, or use WSL or a container")
     else:
         from ._supervisor import main  # A step process starts sooner without it.
         (main.exec_supervisor if has_application else main.supervise)(settings, main.command_line())

@@ -14,7 +14,7 @@ from ._worker_cache import FunctionCache
 from ._worker_connection import Connection
 from ._worker_link import now
 from ._worker_slots import Slots
-from ._worker_threads import start_step_loop
+from ._worker_threads import new_background_loop, start_step_loop
 
 _log = logging.getLogger("stepd.worker")
 
@@ -27,7 +27,7 @@ class EmbeddedConnection(Connection):
     def __init__(self, registry: Registry, settings: Transport, hello: Json,
                  step_loop: asyncio.AbstractEventLoop | None, *, grace: float, exits: bool,
                  workflow_cache: int) -> None:
-        super().__init__(settings, hello, asyncio.new_event_loop())
+        super().__init__(settings, hello, new_background_loop())
         self._grace = grace
         self._exits = exits
         self._stop_limit: float = hello["stop_limit_ms"] / 1000

@@ -14,7 +14,9 @@ from ._values import Encoder
 from ._worker_socket import FRAME_BYTES_MAX
 
 #: The lease must also run while the machine is suspended.
-now = functools.partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+now: Callable[[], float] = (
+    functools.partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+    if hasattr(time, "clock_gettime") else time.monotonic)
 
 #: The fields of `welcome` that a Link keeps.
 LIMITS = "frame_bytes_max", "output_bytes_max", "checkpoint_bytes_max"
@@ -90,4 +92,5 @@ def _detach_links() -> None:
 
 
 _links: weakref.WeakSet[Link] = weakref.WeakSet()
-os.register_at_fork(after_in_child=_detach_links)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_detach_links)

@@ -8,12 +8,23 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from ._worker_link import post
 
+#: On Windows, another process cannot send SIGTERM, and sends Ctrl-Break instead.
+_LEAVE_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGBREAK")
+                  if hasattr(signal, name)]
 _log = logging.getLogger("stepd.worker")
+
+
+def new_background_loop() -> asyncio.AbstractEventLoop:
+    """On Windows, a loop made on the main thread would take Ctrl-C from the application's loop."""
+    if sys.platform != "win32":
+        return asyncio.new_event_loop()
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(asyncio.new_event_loop).result()
 
 
 def start_step_loop(own_loop: asyncio.AbstractEventLoop,
@@ -26,7 +37,7 @@ def start_step_loop(own_loop: asyncio.AbstractEventLoop,
     if (gevent and gevent.is_module_patched("threading")
             or eventlet and eventlet.is_monkey_patched("thread")):
         return own_loop
-    loop = asyncio.new_event_loop()
+    loop = new_background_loop()
     threading.Thread(target=_run_loop, args=(loop,), name="stepd-steps-loop", daemon=True).start()
     ended.add_done_callback(lambda _: post(loop, loop.stop))
     return loop
@@ -63,9 +74,10 @@ def handling_signals(handle: Callable[[], None]) -> Iterator[None]:
         signal.pthread_sigmask(signal.SIG_SETMASK, forking.mask)
 
     process, forking = os.getpid(), threading.local()
-    before = {each: signal.signal(each, handler) for each in (signal.SIGINT, signal.SIGTERM)}
-    os.register_at_fork(after_in_child=reset)  # A child that is stuck in C code runs no handler.
-    os.register_at_fork(before=block, after_in_parent=unblock, after_in_child=unblock)
+    before = {each: signal.signal(each, handler) for each in _LEAVE_SIGNALS}
+    if hasattr(os, "register_at_fork"):
+        os.register_at_fork(after_in_child=reset)  # A child in C code would run no handler.
+        os.register_at_fork(before=block, after_in_parent=unblock, after_in_child=unblock)
     try:
         yield
     finally:

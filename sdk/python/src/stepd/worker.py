@@ -225,6 +225,7 @@ class Worker(Registry):
 
     def _start(self, callers_loop: asyncio.AbstractEventLoop | None) -> _Running:
         settings, hello = self._prepare(os.getpid())
+        settings.require_usable_address()
         new_framing(settings)  # The caller learns here that `websockets` is missing.
         self._connection = EmbeddedConnection(
             self, settings, hello, callers_loop, grace=self.grace, exits=self.exits,

@@ -32,7 +32,6 @@ from .pipe import DESCRIPTORS, Pipe, Scoreboard
 
 _PULSE_SECONDS = 0.2
 _LOOP_START_SECONDS = 30
-_RELAYED_SIGNALS = signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2
 _log = logging.getLogger("stepd.worker")
 
 
@@ -70,7 +69,8 @@ class StepRunner:
             "type": "ready", "hello": hello, "headers": settings.headers,
             "server": settings.server, "ca_file": os.path.abspath(ca_file) if ca_file else None,
             "folder": os.getcwd(), "grace": min(worker.grace, sys.maxsize), "exits": worker.exits,
-            "signals": [int(each) for each in _RELAYED_SIGNALS if handles_signal(each)],
+            "signals": [int(each) for each in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
+                        if handles_signal(each)],
         }, "the description"))
         self._memory_bytes_max = options.memory_bytes_max
         self._was_signalled = False
