@@ -79,6 +79,9 @@ def failing() -> int:
     raise Failed("gave_up")
 
 
+failing.compensate(lambda: None)
+
+
 @worker.step("forks.thread", timeout=600)
 async def thread() -> int:
     def work():

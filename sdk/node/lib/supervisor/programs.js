@@ -1,6 +1,6 @@
 "use strict";
-// The programs that the calls of a step process have started. A stopped or failed call has not
-// ended while one of its programs runs, because that program could act after the compensation.
+// The programs that the calls of a step process have started. A call that was stopped, or has
+// failed and may be compensated, lasts until they end, because they could act after the rollback.
 
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { ChildProcess } = require("node:child_process");

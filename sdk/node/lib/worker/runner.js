@@ -58,7 +58,8 @@ const SETTLED = Promise.resolve(); // Awaiting another value would make one more
 const QUICK_MS = 1;
 const BATCH_LENGTH = 16_384;
 const ANSWER_WAIT_MS_MAX = 30_000;
-const HAS_NOT_FAILED = /^\{"type":"result","call":\d+,"outcome":"(succeeded|suspended|no_effect)"/;
+// A refusal has had no effect, so nothing has to wait for its programs.
+const HAS_NOT_FAILED = /^\{"type":"result","call":\d+,"outcome":"(succeeded|suspended|refused)"/;
 /** @type {Programs} */
 const UNTRACKED = { track: (_, step) => step(), ended: async () => {} };
 
@@ -203,12 +204,12 @@ class Runner {
     if (began >= this.cells.startsUntil) return this.#end(waiting, notStarted(request.call));
     this.#running.set(running.number, running);
     this.#laneOf(request).free -= 1;
+    const mayBeUndone = request.phase === "execute"
+      && (entry.step.compensate || request.has_compensation);
     let answer;
     try {
       const call = new Call(request, running);
       const step = () => invoke(entry, request.args, call, request.typed);
-      const mayBeUndone = request.phase === "execute"
-        && (entry.step.compensate || request.has_compensation);
       answer = request.workflow ? await this.#turns.take(waiting, call, defaults)
         : returned(request.phase, await this.#programs.track(running,
           mayBeUndone ? () => running.trackRequests(step) : step));
@@ -218,7 +219,7 @@ class Runner {
     const milliseconds = now() - began;
     const wasStopped = running.stopReason() !== undefined;
     const result = running.end(answer, milliseconds);
-    if (!request.workflow && (wasStopped || !HAS_NOT_FAILED.test(result))) {
+    if (!request.workflow && (wasStopped || (mayBeUndone && !HAS_NOT_FAILED.test(result)))) {
       await this.#programs.ended(running, began, wasStopped ? undefined : result);
     }
     this.#wasQuick.set(request.step_type, milliseconds < QUICK_MS);

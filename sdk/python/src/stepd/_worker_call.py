@@ -369,17 +369,17 @@ class WorkerCall(Channel):
         if not (task := self._task) or task.done():
             return
         awaited = getattr(self._coroutine, "cr_await", None)
-        if self._may_be_undone() and may_await_answer(awaited):
+        if self.may_be_undone() and may_await_answer(awaited):
             if now() < self._cancel_by:
                 self._spare(awaited)
                 return
             self._warn_of_request("was cancelled at an await")
-        elif self._may_be_undone() and holds_running_task(self._coroutine):
+        elif self.may_be_undone() and holds_running_task(self._coroutine):
             self._warn_of_request("was cancelled while it had other tasks")
         self._task = None
         task.cancel(self.stop_reason)
 
-    def _may_be_undone(self) -> bool:
+    def may_be_undone(self) -> bool:
         return self.request["phase"] == "execute" and not self.is_turn and bool(
             self.request.get("has_compensation")
             or self._step and "compensate" in self._step._phases)
@@ -405,7 +405,7 @@ class WorkerCall(Channel):
             _log.warning("a call of %s is left to other workers: %s", self, error)
             return {"outcome": "not_started", "code": "step_unavailable", "message": error,
                     **({"bad_input": True} if error.is_bad_input else {})}
-        if self.stop_reason and self._may_be_undone() and _may_be_hang_up(error):
+        if self.stop_reason and self.may_be_undone() and _may_be_hang_up(error):
             self._warn_of_request(f"raised {type(error).__name__} after its stop")
         if self.stop_reason is None or isinstance(error, (Outcome, errors.Refused)):
             return answer_for_error(error)

@@ -20,8 +20,9 @@ from ._worker_rollback import ANSWER_WAIT_SECONDS_MAX
 
 WAIT_SECONDS_MAX = 0.1
 _POLL_SECONDS = 0.1
+#: A refusal has had no effect, so nothing has to wait for its programs.
 _FAILURES = tuple(b'"outcome":"%b"' % each
-                  for each in (b"retry", b"refused", b"failed", b"effect_unknown", b"bad_answer"))
+                  for each in (b"retry", b"failed", b"effect_unknown", b"bad_answer"))
 _MANY_CALLS = 64
 _log = logging.getLogger("stepd.worker")
 
@@ -43,7 +44,8 @@ class Slots:
 
     Steps and turns of workflow functions have separate slots, as `hello` says. `may_begin` has the
     last word on each call. With `awaits_background`, a stopped call lasts until the programs and
-    threads that it has started have ended, and a failed call until its programs have.
+    threads that it has started have ended. A failed call that may be compensated lasts until its
+    programs have.
     """
 
     def __init__(self, registry: Registry, hello: Json, link: Link,
@@ -194,7 +196,7 @@ class Slots:
         if call.stop_reason and not fields.startswith(b'"outcome":"succeeded"'):
             while work.is_running():
                 yield _POLL_SECONDS
-        elif fields.startswith(_FAILURES) and work.has_processes():
+        elif fields.startswith(_FAILURES) and call.may_be_undone() and work.has_processes():
             with self._link.lock:  # The supervisor reports this failure if it kills the process.
                 self._link.lines.append(b'{"type":"held","call":%d,%b}' % (call.number, fields))
             self._link.wake()
