@@ -48,15 +48,7 @@ export type Inferred = All<[
   Same<Received<{ name: string; message: string }>, { name: string; message: string }>,
 ]>;
 
-export function refusedArguments(other: Worker) {
-  // @ts-expect-error: a Date arrives as a string
-  other.step("a.date", ({ at }: { at: Date }) => at.getTime());
-  // @ts-expect-error: a small bigint arrives as a number
-  other.define("a.bigint", { execute: ({ cents }: { cents: bigint }) => cents + 1n });
-  // @ts-expect-error: methods do not arrive
-  other.workflow("a.class", (_, { all }: { all?: Money[] }) => all?.[0].format());
-  // @ts-expect-error: a Set arrives as an array
-  new steps.Steps().step<{ tags: Set<string> }>("a.set", ({ tags }) => tags.size);
+export function declaredArguments(other: Worker) {
   other.step("a.fine", (args: { at: Date | string; id: number | bigint; plain: Plain }) => args);
   other.step("a.optional", (args?: { json: Json; any: unknown; all: object }) => args);
   other.step("a.void", (args: void) => args);

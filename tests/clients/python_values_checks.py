@@ -1,6 +1,7 @@
 """A table of types, and random nestings of them, in every position. values_test.py runs this."""
 
 import collections
+import contextlib
 import copy
 import dataclasses
 import datetime as dt
@@ -159,6 +160,13 @@ def passed(value, *, argument=Any, result=Any, read=lambda value: value):
     return WorkflowKit(worker).run(function).output
 
 
+@contextlib.contextmanager
+def warns(text: str) -> abc.Iterator[None]:
+    with unittest.TestCase().assertLogs("stepd") as logs:
+        yield
+    assert text in str(logs.output), logs.output
+
+
 def check_refusals():
     for kind in set[int], bytes, tuple[T, T], abc.Iterator[int]:
         with raises(TypeError, "step: parameter given: .* has no JSON form"):
@@ -226,20 +234,24 @@ def check_round_trips(client):
             passed(Vote(answer=yes(by="Ann")), **{position: Vote})
     vote = Vote()
     vote.answer = no(by="Ann")
-    for kind, value, reason in (
-            (Approved | Rejected, Rejected("Ann"), "Rejected would arrive as Approved"),
-            (list[dt.datetime] | list[dt.date], [DAY], "date would arrive as datetime"),
-            (dict[int, tuple[Vote]], {1: (vote,)}, "Vote.answer: No would arrive as Yes")):
-        assert passed(value, result=kind) == repr(value)
-        with raises(stepd.WorkflowBug, f"values.step#1 .*{reason}"):
-            passed(value, argument=kind)
+    seen, days = [], list[dt.datetime] | list[dt.date]
+    for kind, value in ((Approved | Rejected, Rejected("Ann")),
+                        (dict[int, tuple[Vote]], {1: (vote,)})):
+        with unittest.TestCase().assertNoLogs("stepd"):
+            assert passed(value, result=kind) == repr(value)
+            passed(value, argument=kind, read=seen.append)
+        assert repr(seen[-1]) == repr(value)
+    assert passed([DAY], result=days) == repr([DAY])
+    with warns("date would arrive as datetime"):
+        passed([DAY], argument=days)
     vote, seen = Vote(note="private", count=5), []
     for position in {"argument": list[Vote]}, {"result": list[Vote]}:
-        passed([vote, Vote()], **position, read=seen.append)
+        with unittest.TestCase().assertNoLogs("stepd"):
+            passed([vote, Vote()], **position, read=seen.append)
         first, second = seen[-1]
         assert (first.count, second.note) == (5, "") and "private" not in repr(first)
         for sent in vote, copy.deepcopy(first):
-            with raises(AttributeError, "note"):
+            with warns("Vote.note is read as its default"):
                 passed([sent], **position, read=lambda votes: votes[0].note)
     if client:
         with unittest.TestCase().assertLogs("stepd") as logs:

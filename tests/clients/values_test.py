@@ -95,9 +95,13 @@ Yes, No = (dataclasses.make_dataclass(name, [("by", str)]) for name in ("Yes", "
 def ask(agrees: bool) -> Yes | No:
     return Yes("Ann") if agrees else No("Ann")
 
+@worker.step("shop.name")
+def name(answer: Yes | No) -> str:
+    return type(answer).__name__
+
 @worker.workflow("shop.order")
 async def order(flow):
-    return [type(await flow.run(ask, agrees)).__name__ for agrees in (True, False)]
+    return [await flow.run(name, await flow.run(ask, agrees)) for agrees in (True, False)]
 
 worker.run()
 """
@@ -221,7 +225,7 @@ def _(daemon):
         require([output.count(f"paid {amount}") for amount in ("1.10", "2.20")] == [1, 1], output)
 
 
-@case("a Python function gets the class of a union that its step has returned", ())
+@case("the class of a union passes between a Python function and its steps", ())
 def _(daemon):
     daemon.start()
     with Project(daemon) as project:
@@ -242,15 +246,9 @@ def _(daemon):
         (daemon.place / "node_modules").symlink_to(NODE_MODULES)
         shutil.copytree(TREE / "sdk/node", project.folder / "node_modules/stepd")
         shutil.copy(HERE / "node_values.mts", project.folder)
-        project.write("wrong.mts", """import { Worker } from "stepd/worker";
-            new Worker().step("a.b", (args: { id: number; due: Date }) => args);""")
-
-        errors = project.shell(
+        project.shell(
             "node --no-opt ../node_modules/.bin/tsc --strict --skipLibCheck --target es2022 "
-            "--lib es2022 --module node16 --types node node_values.mts wrong.mts", status=2)
-
-        require("node_values" not in errors, errors)
-        require_in("the argument due arrives as JSON", errors)
+            "--lib es2022 --module node16 --types node node_values.mts")
         project.shell("node node_values.mjs")
 
 

@@ -1,6 +1,6 @@
 // Functions as steps of stepd, and the server that offers them by the `remote` protocol.
 
-import type { Received, StepName } from "./values.js";
+import type { Received } from "./values.js";
 import type { StepHandle } from "./workflow.js";
 
 export type { Received };
@@ -141,13 +141,13 @@ export interface StepServer {
 declare class Registry {
   /** Adds the step `stepType`, such as "shop.charge". */
   step<Args = Record<string, unknown>, Output = unknown>(
-    stepType: StepName<Args>,
+    stepType: string,
     definition: StepDefinition<Args, Output, ActiveCall>
       | StepDefinition<Args, Output, ActiveCall>["execute"],
   ): this;
   /** Like `step`, but returns the step with its types, for `flow.run`. */
   define<Args = Record<string, unknown>, Output = unknown>(
-    stepType: StepName<Args>,
+    stepType: string,
     definition: StepDefinition<Args, Output, ActiveCall>
       | StepDefinition<Args, Output, ActiveCall>["execute"],
   ): StepHandle<Args, Output>;

@@ -43,12 +43,14 @@ type IfUnchanged<Value, Same, Changed> = { same: Same; [other: number]: Changed 
 export type Received<Value> = unknown extends Value ? Value
   : IfUnchanged<Value, Value, AfterJson<Value>>;
 
-type ChangedNames<Args> = Args extends unknown ? {
-  [Name in keyof Args]-?: [Field<Args[Name]>] extends [Args[Name]] ? never : Name;
-}[keyof Args] & string : never;
+/** A `Value` of which any part may have been received before, since that gives the same JSON. */
+export type Sendable<Value> = Value extends Json | Dropped ? Value
+  : Value extends bigint | { toJSON(...args: never): unknown } | ReadonlyMap<unknown, unknown>
+    | ReadonlySet<unknown> ? Value | AfterJson<Value>
+  : Value extends unknown[]
+    ? Value[number][] extends Value ? Sendable<Value[number]>[] : SendableFields<Value>
+  : Value extends object ? SendableFields<Value> | AfterJson<Value> : Value;
 
-/** Any string, unless an argument cannot arrive as its type. The compiler then prints why. */
-export type StepName<Args> = IfUnchanged<Exclude<Args, void>, string,
-  `the argument ${ChangedNames<Args>} arrives as JSON: declare a JSON type, or Received<Type>`>;
+type SendableFields<Value> = { [Name in keyof Value]: Sendable<Value[Name]> };
 
 export {};

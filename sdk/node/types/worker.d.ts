@@ -2,7 +2,6 @@
 
 import type { ClientOptions } from "./index.js";
 import type { Registry } from "./steps.js";
-import type { StepName } from "./values.js";
 import type { Workflow, WorkflowDefinition, WorkflowFunction } from "./workflow.js";
 
 export type { ActiveCall, Call, Heartbeat, Hook, StepDefinition, StopReason } from "./steps.js";
@@ -43,7 +42,7 @@ export class Worker extends Registry {
   constructor(options?: WorkerOptions);
   /** Adds the workflow function `name`, such as "shop.order". */
   workflow<Args = Record<string, unknown>, Output = unknown>(
-    name: StepName<Args>,
+    name: string,
     definition: WorkflowFunction<Args, Output> | WorkflowDefinition<Args, Output>,
   ): Workflow<Args, Output>;
   /**

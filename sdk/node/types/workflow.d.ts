@@ -2,7 +2,7 @@
 
 import type { JobToSubmit } from "./jobs.js";
 import type { Logger, StepDefinition } from "./steps.js";
-import type { Received } from "./values.js";
+import type { Received, Sendable } from "./values.js";
 
 /** Milliseconds, or a string such as "200ms", "1h 30m" or "7d". */
 export type Duration = number | string;
@@ -26,7 +26,8 @@ export interface TypedJob<Output> extends JobToSubmit {
 /** The parameters `args` and `options`. `args` is optional if all its fields are. */
 export type ArgsAnd<Args, Options> = [Args] extends [infer Same]
   ? Record<never, never> extends Same
-    ? [args?: Same, options?: Options] : [args: Same, options?: Options]
+    ? [args?: Same | Sendable<Same>, options?: Options]
+    : [args: Same | Sendable<Same>, options?: Options]
   : never;
 
 /** A workflow function with its types, as `worker.workflow` returns it. */
@@ -92,7 +93,7 @@ export interface RunOptions<UndoArgs = object> extends BoundedOptions, CallOptio
 }
 
 /** `WithSecrets`, from which the compiler infers nothing. */
-type Fixed<Args> = [Args] extends [infer Same] ? WithSecrets<Same> : never;
+type Fixed<Args> = [Args] extends [infer Same] ? WithSecrets<Same | Sendable<Same>> : never;
 
 export interface Event<Data = unknown> {
   id: string;
@@ -119,7 +120,8 @@ export interface Flow {
 
   /** Runs a step. stepd compensates it if the function fails or is cancelled later. */
   run<Args, Output, UndoArgs = object>(step: StepHandle<Args, Output>,
-    ...rest: ArgsAnd<WithSecrets<Args>, RunOptions<UndoArgs>>): Operation<Received<Output>>;
+    ...rest: ArgsAnd<WithSecrets<Args> | WithSecrets<Sendable<Args>>, RunOptions<UndoArgs>>):
+    Operation<Received<Output>>;
   run<Output = unknown, UndoArgs = object>(stepType: string, args?: object,
     options?: RunOptions<UndoArgs>): Operation<Received<Output>>;
   /** Runs another function, or by name also a stored workflow. */
@@ -154,7 +156,8 @@ export interface Flow {
   set(name: string, value: unknown): void;
   /** Runs the step once when the function has ended in any way, after its compensations. */
   defer<Args, Output>(step: StepHandle<Args, Output>,
-    ...rest: ArgsAnd<WithSecrets<Args>, OperationOptions & CallOptions>): void;
+    ...rest: ArgsAnd<WithSecrets<Args> | WithSecrets<Sendable<Args>>,
+      OperationOptions & CallOptions>): void;
   defer(stepType: string, args?: object, options?: OperationOptions & CallOptions): void;
 
   /** The time of the last result; before any, that of the function's start. */

@@ -90,7 +90,7 @@ class RoundTrip:
         self._load = load
 
     @functools.cached_property
-    def _rivals(self) -> set[type]:
+    def rivals(self) -> set[type]:
         """The classes in those unions that have classes in several alternatives."""
         return set(_classes_in(*(
             each for each in _types_in(self._annotation) if typing.get_origin(each) in _UNIONS
@@ -99,7 +99,7 @@ class RoundTrip:
     @functools.cached_property
     def is_needed(self) -> bool:
         try:
-            return bool(self._rivals) or any(
+            return bool(self.rivals) or any(
                 map(may_lose_fields, filter(is_model, _types_in(self._annotation))))
         except Exception:  # A type that cannot be examined must not fail a step.
             return False
@@ -121,17 +121,20 @@ class RoundTrip:
             return self._load(without_notes(data))
         return load_noted(data, self._load, self._load_as)
 
-    def noted(self, sent: Any, data: Any, *, with_classes: bool) -> Any:
-        """`data`, the JSON of `sent`, with the notes that `load` needs to restore that value."""
+    def noted(self, sent: Any, data: Any, *, wraps: bool = False) -> Any:
+        """`data`, the JSON of `sent`, with the notes that `load` needs to restore that value.
+
+        Only objects get a note unless it `wraps` other JSON, which an argument's schema forbids.
+        """
         if self.is_needed:
             with contextlib.suppress(Exception):  # The receiver reports what it cannot load.
-                return self._noted(sent, self._load(literal(data)), data, with_classes)
+                return self._noted(sent, self._load(literal(data)), data, wraps)
         return data
 
-    def _noted(self, sent: Any, arrived: Any, data: Any, with_classes: bool) -> Any:
+    def _noted(self, sent: Any, arrived: Any, data: Any, wraps: bool) -> Any:
         note: dict[str, Any] = {}
         if meant := self._other_class(sent, arrived):
-            if not with_classes:
+            if not wraps and not isinstance(data, dict):
                 return data
             note["class"] = meant.__name__
             arrived = self._load_as(meant.__name__, literal(data))
@@ -143,21 +146,21 @@ class RoundTrip:
         if after := {key: part for _, part, key in parts(arrived, data)}:
             data = data.copy()
             for _, before, key in parts(sent, data):
-                data[key] = self._noted(before, after.get(key), data[key], with_classes)
+                data[key] = self._noted(before, after.get(key), data[key], wraps)
         return with_note(data, note)
 
     def _load_as(self, name: str, data: Any) -> Any:
         for each in _types_in(self._annotation):
             kind = typing.get_origin(each) or each
-            if isinstance(kind, type) and kind in self._rivals and kind.__name__ == name:
+            if isinstance(kind, type) and kind in self.rivals and kind.__name__ == name:
                 return Forms(kind.__module__, for_result=True).of(each).load(data)
         raise ValueError(f"it was sent as {name}, which is not in its union")
 
     def _other_class(self, sent: Any, arrived: Any) -> type | None:
         """The class as which the value should have arrived, if it has not."""
         kind = type(arrived)
-        meant = next((base for base in type(sent).__mro__ if base in self._rivals), kind)
-        return meant if kind in self._rivals and meant is not kind else None
+        meant = next((base for base in type(sent).__mro__ if base in self.rivals), kind)
+        return meant if kind in self.rivals and meant is not kind else None
 
     def check(self, sent: Any, data: Any, warn: Callable[[str], object],
               refuses: Callable[[], bool] = lambda: False) -> None:
@@ -188,7 +191,9 @@ class RoundTrip:
                 yield from self._changes(before, after, place)
         elif is_model(kind) or dataclasses.is_dataclass(kind):
             names = fields_of(kind) if is_model(kind) else to_json(arrived)
-            for name in (each for each in names if hasattr(sent, each) and hasattr(arrived, each)):
+            for name in names:
+                if any(is_lost(each, name) or not hasattr(each, name) for each in (sent, arrived)):
+                    continue
                 before, after = getattr(sent, name), getattr(arrived, name)
                 field = f"{kind.__name__}.{name}"
                 if not is_model(kind) or name in fields_given(arrived):

@@ -19,7 +19,7 @@ from ._steps_schema import (
     ANY, Form, WrongShape, load_field, mark_own_defaults, object_form, without_own_defaults,
 )
 from ._steps_types import Forms, is_basic
-from ._value_notes import has_notes, without_notes
+from ._value_notes import allowing_notes, has_notes, without_notes
 from ._values import classes_in, literal
 
 if TYPE_CHECKING:
@@ -173,6 +173,9 @@ class Step(Generic[_P, _R]):
             description["args_schema"] = without_own_defaults(description["args_schema"])
         else:
             description.pop("heartbeat_ms", None)
+        if not self._has_own_schema and any(trip.is_needed and trip.rivals
+                                            for trip in self._trips.values()):
+            description["args_schema"] = allowing_notes(description["args_schema"])
         return description
 
     def _by_name(self, values: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
@@ -200,25 +203,25 @@ class Step(Generic[_P, _R]):
         return any(trip.is_needed for trip in self._trips.values())
 
     def _noted(self, given: dict[str, Any], data: dict[str, Any]) -> dict[str, Any]:
-        """Adds notes to the JSON of the arguments. Only the schemas of models have room for any."""
+        """Adds notes to the JSON of the arguments. A user's own schema could refuse them."""
         if self._has_own_schema or not self._may_change_arguments:
             return data
-        return data | {name: trip.noted(value, data[name], with_classes=False)
+        return data | {name: trip.noted(value, data[name])
                        for name, value in given.items() if (trip := self._trip_of(name))}
 
     def _check_sent(self, given: dict[str, Any], data: dict[str, Any],
                     warn: Callable[[str], object]) -> None:
-        """`data` is the JSON of the arguments. Raises ValueError if one would change its class."""
+        """`data` is the JSON of the arguments. It warns of those that will arrive changed."""
         for name, value in given.items():
             if trip := self._trip_of(name):
-                trip.check(value, data[name], warn, lambda: True)
+                trip.check(value, data[name], warn)
 
     def _load_argument(self, name: str, data: Any) -> Any:
         trip = self._trip_of(name)
         return load_field(Form({}, trip.load) if trip else ANY, name, data)
 
     def _load_arguments(self, data: dict[str, Any]) -> Any:
-        if not self._takes_fields or not has_notes(data):
+        if not (self._takes_fields or self._may_change_arguments) or not has_notes(data):
             return self._arguments.load(data)
         return self._arguments.load(without_notes(data)) | {
             name: self._load_argument(name, item) for name, item in data.items() if has_notes(item)}
@@ -399,7 +402,7 @@ class Registry:
         except ValueError:  # The encoder reports it.
             return answer
         if is_typed:
-            data = step._output_trip.noted(answer["output"], data, with_classes=True)
+            data = step._output_trip.noted(answer["output"], data, wraps=True)
         step._output_trip.check(
             answer["output"], data,
             functools.partial(call.log.warning, "in the result of %s, %s", call.step_type),

@@ -8,8 +8,10 @@ object is replaced with one, whose note has it as `value`.
 Notes pass only between a function and its own operations, and are in no digest.
 """
 
+import copy
+import logging
 from collections.abc import Callable
-from typing import Any, NoReturn
+from typing import Any
 
 from ._steps_models import fields_of, is_model
 from ._value_parts import parts, unwrapped
@@ -25,6 +27,19 @@ def with_note(data: Any, note: dict[str, Any]) -> Any:
     if not note:
         return data
     return data | {NOTE: note} if isinstance(data, dict) else {NOTE: note | {"value": data}}
+
+
+def allowing_notes(schema: Any, is_in_union: bool = False) -> Any:
+    """A copy of a schema, in which the objects inside unions may have a note."""
+    if isinstance(schema, list):
+        return [allowing_notes(each, is_in_union) for each in schema]
+    if not isinstance(schema, dict):
+        return schema
+    result = {key: allowing_notes(item, is_in_union or key == "anyOf")
+              for key, item in schema.items()}
+    if is_in_union and schema.get("additionalProperties", {}) != {}:
+        result["properties"] = result.get("properties", {}) | {NOTE: {}}
+    return result
 
 
 def _split(data: Any) -> tuple[Any, dict[str, Any]]:
@@ -47,7 +62,7 @@ def without_notes(data: Any) -> Any:
 
 
 def without_losses(data: Any) -> Any:
-    """The withheld fields then arrive as their defaults."""
+    """The withheld fields then arrive as their defaults without a warning."""
     if isinstance(data, dict):
         return {key: item | {"lost": []} if key == NOTE and "lost" in _split(data)[1]
                 else without_losses(item) for key, item in data.items()}
@@ -60,17 +75,20 @@ class _LostField:
     def __init__(self, name: str) -> None:
         self._name = name
 
-    def __get__(self, model: object, kind: type) -> NoReturn:
-        raise LostField(f"{kind.__name__}.{self._name} has no value, because the sender's model "
-                        "left it out of its JSON: do not exclude it, or pass it separately")
-
-
-class LostField(AttributeError):
-    """Code has read a field whose value was not sent."""
+    def __get__(self, model: object, kind: type) -> Any:
+        if model is None:
+            raise AttributeError(self._name)
+        logging.getLogger("stepd").warning(
+            "%s.%s is read as its default, because the sender's value was excluded: send the "
+            "field, or make a cache a private attribute", kind.__name__, self._name)
+        default = copy.deepcopy(fields_of(kind)[self._name].default)
+        return vars(model).setdefault(self._name, default)
 
 
 def _lose(model: Any, name: str) -> None:
-    if is_model(type(model)) and name in fields_of(type(model)):
+    """A value that the model's own validator has filled in stays."""
+    field = fields_of(type(model)).get(name) if is_model(type(model)) else None
+    if field and vars(model).get(name) == field.default:
         vars(model).pop(name, None)
         type.__setattr__(type(model), name, _LostField(name))
 

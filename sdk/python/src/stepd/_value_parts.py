@@ -44,8 +44,8 @@ def class_fields(kind: Any) -> tuple[Field, ...]:
 
 
 def fields_in(value: Any) -> tuple[Field, ...]:
-    """Only a dataclass or model has any."""
-    return class_fields(value.__class__)
+    """Only a dataclass or model has any. A lost one is omitted, because reading it would warn."""
+    return tuple(each for each in class_fields(value.__class__) if not is_lost(value, each.name))
 
 
 def unwrapped(value: Any) -> Any:
@@ -66,7 +66,7 @@ def parts(value: Any, data: Any) -> Iterator[tuple[Any, Any, Any]]:
     elif isinstance(data, dict):
         for field in fields_in(value):
             for key in field.written_as, field.read_as, field.name:
-                if key in data and not is_lost(value, field.name):
+                if key in data:
                     yield field.name, getattr(value, field.name, None), key
                     break
 
