@@ -9,6 +9,7 @@
 #include "host/model/notice.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/job_machine.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -53,6 +54,21 @@ bool is_unanswered(const Outcome& outcome) {
                              OutcomeKind::cancelled,      OutcomeKind::interrupted};
   if (outcome.kind != OutcomeKind::retry) return std::ranges::count(kinds, outcome.kind) != 0;
   return !outcome.no_effect && tells_of_lost_answer(outcome.error);
+}
+
+/// The step's own code has reported an unknown effect, and not a proxy, a connector or the host.
+bool is_reported_by_step(const Outcome& outcome) {
+  const std::string& code = outcome.error.code;
+  return outcome.kind == OutcomeKind::effect_unknown && !tells_of_lost_answer(outcome.error) &&
+         !code.starts_with("grpc_") && !code.starts_with("http_") && code != "bad_answer" &&
+         code != "killed" && code != "over_budget";
+}
+
+bool is_probed_and_retried(const JobState& job, const StepMoved& entry) {
+  const StepTypeSnapshot& type = known_snapshot(job, entry.step);
+  return type.offers_probe && entry.phase == Phase::execute && !job.backward &&
+         !job.cancel_wanted && std::holds_alternative<Running>(job.steps[entry.step].condition) &&
+         policy_of(type, entry.phase).allows_another(entry.attempts);
 }
 
 void expect_request_until(StepMoved& entry, Due due) {
@@ -192,6 +208,13 @@ void note_unanswered(StepMoved& entry, const JobState& job, const Outcome& outco
   // A 502 mostly comes from a service that restarts, and must not slow down every rollback.
   const bool undoes = entry.phase == Phase::compensate || cleans_up(*job.definition);
   if (undoes && outcome.error.code == "http_502") return;
+  if (is_reported_by_step(outcome) && is_probed_and_retried(job, entry)) {
+    // As for a worker's step, nothing waits, but a later undo is reported as in doubt.
+    if (!entry.unanswered && takes_part_in_undo(job, entry.step)) {
+      entry.unanswered = Unanswered{.of_execute = true, .is_waited_out = true};
+    }
+    return;
+  }
   // A service that itself reports an unknown effect has ended the request, so it may be probed.
   // Over gRPC, a lost answer comes as a status.
   const bool delays_next =
