@@ -33,6 +33,8 @@ void allow_yielding(CallRequest& turn, const JobState& job, const Catalogue& cat
 void complete_for_worker(CallRequest& call, const JobState& job, std::uint32_t session_token) {
   call.session_token = session_token;
   call.has_compensation = static_cast<bool>(job.definition->steps[call.step_index].compensation);
+  const auto& enclosure = job.definition->enclosure;
+  call.precedes_cleanup = finally_of(*job.definition) || (enclosure && enclosure->precedes_finally);
 }
 
 }  // namespace

@@ -154,6 +154,7 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
     if (request.is_typed) call.flag("typed", true);
   }
   if (request.has_compensation) call.flag("has_compensation", true);
+  if (request.precedes_cleanup) call.flag("precedes_cleanup", true);
   if (placement.is_ahead) call.flag("ahead", true);
   if (placement.is_isolated) call.flag("isolated", true);
   if (!placement.ticket.empty()) call.string("ticket", placement.ticket);

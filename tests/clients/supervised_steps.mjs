@@ -48,6 +48,11 @@ worker.step("test.act", { compensate, async execute({ name, then }, call) {
   return process.pid;
 } });
 
+worker.step("test.plain", ({ name }) => {
+  note(name, "child", spawn("sleep", ["600"]).pid);
+  throw new Error("the program stays behind");
+});
+
 // It obeys its stop, which ends the shell, but the shell's program goes on.
 worker.step("test.spawn", { compensate, async execute({ name }, { signal }) {
   const command = `sleep 600 & echo ${name} child $! >>notes; wait`;

@@ -44,6 +44,9 @@ def act(call: stepd.Call, name: str, then: str) -> int:
     if then == "crash":
         print("last words", file=sys.stderr)
         ctypes.string_at(0)
+    elif then == "throw":
+        note(name, "child", subprocess.Popen(["sleep", "600"]).pid)
+        raise RuntimeError("the program stays behind")
     elif then == "run_program":
         subprocess.run(f"echo {name} child $$ >>notes; exec sleep 600", shell=True, check=True)
     elif then == "throw_odd":
@@ -95,6 +98,7 @@ def undo(name: str, then: str) -> None:
     note(name, "undone")
 
 
+worker.step("test.plain")(act.__wrapped__)
 act.compensate(undo)
 spawn.compensate(undo)
 request.compensate(undo)

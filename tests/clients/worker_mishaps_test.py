@@ -5,8 +5,10 @@ import signal
 import sys
 
 sys.dont_write_bytecode = True
-from supervised import in_each_language  # noqa: E402
-from case import case, main, require, require_in, wait_for  # noqa: E402
+from supervised import Supervised, in_each_language  # noqa: E402
+from case import (  # noqa: E402
+    case, lives, main, require, require_in, step, submit, wait_for, wait_for_state,
+)
 
 
 def ask_to_leave(test, number):
@@ -51,6 +53,18 @@ def _(test):
     test.ends("odd", "compensated", "retry", "succeeded")
     require_in("Declined", str(test.daemon.journal(test.jobs["odd"])))
     test.finish("neighbour")
+
+
+@case("U5: the program of a failed step without a compensation ends before a finally")
+@in_each_language
+def _(test: Supervised) -> None:
+    test.start("--stop-limit 0.5")
+    failing = step("it", "test.plain", {"name": "bad", "then": "throw"}, retry={"attempts_max": 1})
+
+    job = submit(test.daemon, {"steps": [failing], "finally": {"step": "demo.noop"}})
+
+    wait_for_state(test.daemon, job, "failed", "compensated")
+    require(not lives(test.noted("bad", "child")), "the program has outlived the cleanup")
 
 
 if __name__ == "__main__":

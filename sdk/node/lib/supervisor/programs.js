@@ -1,6 +1,6 @@
 "use strict";
 // The programs that the calls of a step process have started. A call that was stopped, or has
-// failed and may be compensated, lasts until they end, because they could act after the rollback.
+// failed before a compensation or cleanup, lasts until they end, because they could act after it.
 
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { ChildProcess } = require("node:child_process");

@@ -219,7 +219,8 @@ class Runner {
     const milliseconds = now() - began;
     const wasStopped = running.stopReason() !== undefined;
     const result = running.end(answer, milliseconds);
-    if (!request.workflow && (wasStopped || (mayBeUndone && !HAS_NOT_FAILED.test(result)))) {
+    const hasFollower = mayBeUndone || request.precedes_cleanup;
+    if (!request.workflow && (wasStopped || (hasFollower && !HAS_NOT_FAILED.test(result)))) {
       await this.#programs.ended(running, began, wasStopped ? undefined : result);
     }
     this.#wasQuick.set(request.step_type, milliseconds < QUICK_MS);

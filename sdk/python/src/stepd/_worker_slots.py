@@ -44,8 +44,8 @@ class Slots:
 
     Steps and turns of workflow functions have separate slots, as `hello` says. `may_begin` has the
     last word on each call. With `awaits_background`, a stopped call lasts until the programs and
-    threads that it has started have ended. A failed call that may be compensated lasts until its
-    programs have.
+    threads that it has started have ended. A failed call lasts until its programs have, if a
+    compensation or cleanup may follow.
     """
 
     def __init__(self, registry: Registry, hello: Json, link: Link,
@@ -196,7 +196,9 @@ class Slots:
         if call.stop_reason and not fields.startswith(b'"outcome":"succeeded"'):
             while work.is_running():
                 yield _POLL_SECONDS
-        elif fields.startswith(_FAILURES) and call.may_be_undone() and work.has_processes():
+        elif (fields.startswith(_FAILURES)
+              and (call.may_be_undone() or call.request.get("precedes_cleanup"))
+              and work.has_processes()):
             with self._link.lock:  # The supervisor reports this failure if it kills the process.
                 self._link.lines.append(b'{"type":"held","call":%d,%b}' % (call.number, fields))
             self._link.wake()
