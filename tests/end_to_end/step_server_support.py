@@ -40,7 +40,8 @@ def configure(daemon, text):
 
 
 @contextlib.contextmanager
-def running(daemon, name, source, port, python=sys.executable):
+def running(daemon, name, source, port,
+            python=os.environ.get("STEPD_TEST_PYTHON", sys.executable)):
     """A Python or Node.js program, as a file of an application that has the package."""
     place = daemon.place / "application"
     if not place.exists():
