@@ -36,9 +36,6 @@ constexpr auto notice_catalogue = std::to_array<NoticeKind>({
     {NoticeCode::step_type_missing, "step_type_missing",
      "an operation needs the step type {}, which no plugin, worker or step server offered when it "
      "started; correct the name, or start what offers it"},
-    {NoticeCode::patch_missed, "patch_missed",
-     "no deployed code reports the job's patches {}, so the job continues without them; if you "
-     "have reverted a deploy, check the job's result"},
     {NoticeCode::deferred_changed, "deferred_changed",
      "the deferred step {} differs from a recorded one, which will run in its place; if it is "
      "other work, give it an id of its own"},

@@ -25,7 +25,6 @@ enum class NoticeCode : std::uint8_t {
   events_returned,
   setting_ignored,
   step_type_missing,
-  patch_missed,
   deferred_changed,
   deferred_replaced,
   deferred_again,

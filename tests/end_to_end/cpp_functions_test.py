@@ -141,8 +141,7 @@ def _(daemon):
 
     outputs = [wait_for_state(daemon, job, "succeeded")["output"] for job in waiting.values()]
     require(outputs == [[waiting["parcel"], 5, 2], 50], outputs)
-    wait_for("the missed patch is logged", lambda: "(patch_missed)"
-             in daemon.stepctl("job", "logs", waiting["deposit"]).stdout)
+    require("patch" not in daemon.stepctl("job", "logs", waiting["deposit"]).stdout, "it warns")
     resumed = wait_for_state(daemon, json.loads(rerun.stdout)["job"], "succeeded")
     require(resumed["values"] == failed["values"], resumed)
     wait_for_state(daemon, resumed["output"], "succeeded")

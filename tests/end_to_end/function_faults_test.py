@@ -63,7 +63,7 @@ def _(daemon):
     take_turns(6, missed, missed)
     take_turns(7, reached | {"outcome": "succeeded"})
     shop.ends("succeeded")
-    require(log_of(shop).count("(patch_missed)") == 1, log_of(shop))
+    require("fee" not in log_of(shop), log_of(shop))
 
 
 @case("H3: after a restart a patched job waits for its pool if the old one is first", PLUGINS)

@@ -45,7 +45,6 @@ void FunctionTurn::check_patches() {
                                  .message = fact + ", and a worker that has them may soon connect"},
                        .retry_after = std::chrono::seconds(2)});
   }
-  call_.notice(engine::NoticeCode::patch_missed, json_of_patches(missed));
 }
 
 void FunctionTurn::merge_memo() {
