@@ -74,9 +74,14 @@ std::string message_of(const Notice& notice) {
 }
 
 bool has_notice(std::span<const Notice> notices, const Notice& notice) {
-  return std::ranges::any_of(notices, [&notice](const Notice& each) {
-    return each.code == notice.code && each.step == notice.step;
-  });
+  // Each loser of a function's races may have left an effect of its own.
+  int room = notice.code == NoticeCode::loser_in_doubt ? 20 : 1;
+  for (const Notice& each : notices) {
+    if (each.code != notice.code || each.step != notice.step) continue;
+    --room;
+    if (room == 0 || each.subject == notice.subject) return true;
+  }
+  return false;
 }
 
 OperatorActed notice_entry(const Notice& notice) {

@@ -49,7 +49,7 @@ inline constexpr std::string_view notice_below_tag = "stepd:notice_below";
 [[nodiscard]] std::optional<NoticeCode> parse_notice_code(std::string_view name);
 [[nodiscard]] std::string message_of(const Notice& notice);
 
-/// Returns whether one of the notices has the same code and step.
+/// Returns whether the notice would be a repeat. A step has each code once, but up to 20 losers.
 [[nodiscard]] bool has_notice(std::span<const Notice> notices, const Notice& notice);
 
 /// A notice is stored as a verb of stepd, so hosts of release 1.1 can share the store.
