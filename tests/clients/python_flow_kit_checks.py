@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import datetime
 import gc
+import inspect
 import itertools
 import json
 import logging
@@ -391,7 +392,7 @@ def run_checks(names):
     for name, check in list(names.items()):
         if name.startswith("check_"):
             effects.clear()
-            asyncio.run(check()) if asyncio.iscoroutinefunction(check) else check()
+            asyncio.run(check()) if inspect.iscoroutinefunction(check) else check()
 
 
 if __name__ == "__main__":

@@ -61,9 +61,10 @@ def imitate(project: Project, system: str) -> None:
 @case("Python clients and workers need nothing that Windows lacks", ())
 def _(daemon: Daemon) -> None:
     port = listen_on_port(daemon)
-    with Project(daemon, STEPD_SERVER=f"tcp:127.0.0.1:{port}", STEPD_TOKEN_FILE="admin") as project:
+    with Project(daemon, STEPD_SERVER=f"tcp:127.0.0.1:{port}",
+                 STEPD_TOKEN_FILE="operate") as project:
         imitate(project, "win32")
-        for role, *flags in ["admin"], ["work", "--steps", "shop."]:
+        for role, *flags in ["operate"], ["work", "--steps", "shop."]:
             token = daemon.stepctl("-q", "token", "add", role, "--role", role, *flags).stdout
             project.write(role, f"\ufeff{token.strip()}\r\n")
         project.write("shop.py", SHOP)

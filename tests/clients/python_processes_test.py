@@ -49,7 +49,7 @@ def _(daemon):
         done = wait_for_state(daemon, submit(daemon, ("forks.failing", {})), "compensated",
                               "failed")
         require(not lives(test.noted("it", "child")), "a program has outlived its failed call")
-        require(done["steps"][0]["error"]["code"] == "gave_up", done)
+        require(done["error"]["code"] == "gave_up", done)
 
 
 @case("U5: a Python worker without a supervisor forks, and kills its programs when it exits", ())

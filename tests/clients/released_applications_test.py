@@ -1,13 +1,17 @@
-"""The applications of tests/released/programs give the same result with 1.0 and today."""
+"""Applications of 1.0, such as those in tests/released/programs, keep their results."""
 
+import json
 import shutil
 import sys
 
 sys.dont_write_bytecode = True
 from applications import NODE_MODULES, TREE, require_node_modules  # noqa: E402
-from case import case, main, require, submit, wait_for_state  # noqa: E402
+from case import case, main, require, step, submit, wait_for_state  # noqa: E402
+from connector import start_with  # noqa: E402
 from daemon import Daemon  # noqa: E402
+from held_calls import reason  # noqa: E402
 from python_projects import Project  # noqa: E402
+from recorder import Recorder  # noqa: E402
 from released_flows import unpack_sources  # noqa: E402
 
 PROGRAMS = TREE / "tests/released/programs"
@@ -48,6 +52,27 @@ def _(daemon: Daemon) -> None:
         for name in trees:
             command = f"node {name}/node_modules/stepd/bin/stepd-node.js worker {name}/shop.mjs"
             require_output(project, command, ["ada@example.org", str(2**60 + 1), 1])
+
+
+@case("C8: a saga step that reports an unknown effect is probed and retried at once",
+      ("demo", "remote"))
+def _(daemon: Daemon) -> None:
+    server = Recorder()
+    unknown, none, done = ((200, {}, json.dumps({"outcome": outcome, "code": "reset"}).encode())
+                           for outcome in ("effect_unknown", "no_effect", "succeeded"))
+    server.script = [unknown, none, done, done, unknown]
+    start_with(daemon, f'[plugin.remote.steps."shop.pay"]\nurl = "{server.url}"\n'
+               'compensate = true\nprobe = true\ntimeout = "1h"\nretry = {initial = "1ms"}\n')
+
+    job = submit(daemon, {"steps": [step("it", "shop.pay"), step("no", "demo.refuse")]})
+
+    require(wait_for_state(daemon, job, "compensated")["steps"][0]["compensated_in_doubt"], job)
+    phases = [json.loads(each.body)["phase"] for each in server.requests]
+    require(phases == ["execute", "probe", "execute", "compensate"], phases)
+
+    # After the last attempt, the rollback gives the server's own request time to end.
+    job = submit(daemon, {"steps": [step("it", "shop.pay", retry={"attempts_max": 1})]})
+    reason(daemon, job, "request_in_doubt")
 
 
 if __name__ == "__main__":

@@ -459,25 +459,6 @@ def _(daemon: Daemon) -> None:
     require(phases == ["execute", "probe", "probe", "compensate"], phases)
 
 
-@case("C8: a saga step that reports an unknown effect is probed and retried at once", PLUGINS)
-def _(daemon: Daemon) -> None:
-    server = Recorder()
-    unknown, none, done = ((200, {}, json.dumps({"outcome": outcome, "code": "reset"}).encode())
-                           for outcome in ("effect_unknown", "no_effect", "succeeded"))
-    server.script = [unknown, none, done, done, unknown]
-    start_with(daemon, f'[plugin.remote.steps."shop.pay"]\nurl = "{server.url}"\n'
-               'compensate = true\nprobe = true\ntimeout = "1h"\nretry = {initial = "1ms"}\n')
-
-    job = run(daemon, step("it", "shop.pay"), step("no", "demo.refuse"))
-
-    require(wait_for_state(daemon, job, "compensated")["steps"][0]["compensated_in_doubt"], job)
-    phases = [json.loads(each.body)["phase"] for each in server.requests]
-    require(phases == ["execute", "probe", "execute", "compensate"], phases)
-
-    # After the last attempt, the rollback gives the server's own request time to end.
-    reason(daemon, run(daemon, step("it", "shop.pay", retry=ONCE)), "request_in_doubt")
-
-
 @case("C9: a job gets a compensation that was deployed after it was accepted", PLUGINS)
 def _(daemon: Daemon) -> None:
     old, new, undone = Steps(), Steps(), list[str]()

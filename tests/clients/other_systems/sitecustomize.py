@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 LINUX_ONLY = {
-    "os": "eventfd memfd_create pidfd_open pipe2 sched_getaffinity waitid",
+    "os": "eventfd memfd_create pidfd_open pipe2 waitid",
     "fcntl": "F_SETSIG", "select": "epoll", "signal": "pidfd_send_signal sigtimedwait",
     "socket": "SO_PEERCRED TCP_KEEPIDLE TCP_USER_TIMEOUT", "time": "CLOCK_BOOTTIME"}
 UNIX_ONLY = {

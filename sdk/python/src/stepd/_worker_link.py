@@ -13,10 +13,10 @@ from typing import Any
 from ._values import Encoder
 from ._worker_socket import FRAME_BYTES_MAX
 
-#: The lease must also run while the machine is suspended.
-now: Callable[[], float] = (
-    functools.partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
-    if hasattr(time, "clock_gettime") else time.monotonic)
+now: Callable[[], float] = time.monotonic
+if hasattr(time, "clock_gettime"):  # The lease must also run while the machine is suspended.
+    now = functools.partial(time.clock_gettime,
+                            getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 #: The fields of `welcome` that a Link keeps.
 LIMITS = "frame_bytes_max", "output_bytes_max", "checkpoint_bytes_max"
