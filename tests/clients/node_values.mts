@@ -174,13 +174,12 @@ assert.deepEqual((await kit.run(trip, { values })).output, [expected, expected, 
 const lossy = await kit.run(getters, new Order());
 assert.deepEqual(lossy.output, gotten);
 function checkWarnings(text: string) {
-  for (const place of ["arguments of values.open", "result of values.open",
-    "result of values.getters"]) {
+  for (const place of ["arguments of values.closed", "result of values.getters"]) {
     assert.ok(text.includes(`${place}, getters are not sent (Order.total, Order.payer)`), text);
     assert.equal(text.includes(`${place}, nanos is a number beyond 2^53`),
       place === "result of values.getters", text);
   }
-  assert.ok(!text.includes("of values.untyped"), text);
+  assert.doesNotMatch(text, /of values\.(untyped|open)/);
 }
 checkWarnings(JSON.stringify(lossy.logs));
 const nested = worker.workflow("values.nested", async () => ({ toJSON: () => [new Cart()] }));
@@ -200,15 +199,12 @@ assert.deepEqual(output, [expected, expected, expected]);
 assert.deepEqual((await client.run(getters.job(new Order()), wait)).output, gotten);
 checkWarnings(warnings.join());
 const unsent = /Cart.total is read from the (arguments|result) of values\.\w+, but getters/;
-await assert.rejects(kit.run(reads, { where: "function" }), unsent);
-await assert.rejects(kit.run(reads, { where: "compensation" }), unsent);
-assert.match(`${(await client.run(reads.job({ where: "step" }), wait)).reason}`, unsent);
+for (const where of ["function", "step", "compensation", "nowhere"]) {
+  const { logs } = await kit.run(reads, { where });
+  assert.equal(unsent.test(JSON.stringify(logs)), where !== "nowhere", where);
+}
+assert.equal((await client.run(reads.job({ where: "step" }), wait)).output, 3);
 assert.deepEqual((await client.run(reads.job({ where: "nowhere" }), wait)).output, [1, 2, 3]);
-const { id } = await client.start(reads, { where: "function" });
-const updates = client.follow(id, wait);
-while ((await client.job(id)).state !== "parked") assert.ok(!(await updates.next()).done);
-await updates.return();
-assert.match(`${(await client.job(id)).steps[0].error?.message}`, unsent);
 await worker.stop();
 
 assert.deepEqual([RequestRefused, CallRefused, steps.CallRefused],

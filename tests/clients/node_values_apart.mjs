@@ -21,7 +21,7 @@ const [GUARDED, EXACT, PLAIN] = ["exact true", "exact false", "bigint false"]
 
 function requireGuarded(cart) {
   assert.equal(shapeOf(cart), GUARDED);
-  assert.throws(() => cart.total, /Cart.total is read from/);
+  assert.equal(cart.total, undefined);
 }
 
 const [steps, functions] = [new Worker(), new Worker()];
@@ -69,7 +69,7 @@ async function checkKit() {
   assert.deepEqual(run.operations[0].output, [{ numbers: NUMBERS }]);
   await kit.replay(run.history);
   assert.equal((await kit.run(undo)).compensated.length, 2);
-  await assert.rejects(kit.run(late), /Cart.total is read from the result of shop.make/);
+  assert.match(JSON.stringify((await kit.run(late)).logs), /Cart.total is read from the result/);
 }
 
 async function checkClient() {

@@ -103,11 +103,19 @@ def name(answer: Yes | No) -> str:
 async def order(flow):
     return [await flow.run(name, await flow.run(ask, agrees)) for agrees in (True, False)]
 
-worker.run()
+@worker.workflow("shop.tell")
+async def tell(flow, answer: Yes | No, passes_on: bool):
+    return await flow.submit(tell.job(answer, False)) if passes_on else type(answer).__name__
+
+if __name__ == "__main__":
+    worker.run()
 """
 
 LOOP = """
-import stepd
+import shop, stepd
+
+submitted = stepd.Client().run(shop.tell.job(shop.No("Ann"), True), timeout=60).output
+assert stepd.Client().wait(submitted, timeout=60).output == "No"
 
 ask = {"id": "ask", "step": "shop.ask", "args": {"agrees": False}}
 job = stepd.Client().run({"steps": [{"id": "each", "for_each": "[1]", "steps": [ask]}]}, timeout=60)
@@ -252,7 +260,7 @@ def _(daemon):
         project.shell("node node_values.mjs")
 
 
-@case("Node keeps large numbers and refuses lost getters in any process", ("wait",))
+@case("Node keeps large numbers and warns of lost getters in any process", ("wait",))
 def _(daemon):
     require_node_modules()
     daemon.start()
@@ -268,8 +276,9 @@ def _(daemon):
         first.wait()
         project.launch("node shop.mjs functions")
         project.shell("node shop.mjs wake")
+        wait_for_state(daemon, job, "succeeded")
         require_in("Cart.total is read from the result of shop.make",
-                   wait_for_state(daemon, job, "parked")["steps"][0]["error"]["message"])
+                   daemon.stepctl("job", "logs", job).stdout)
 
 
 if __name__ == "__main__":

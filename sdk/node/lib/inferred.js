@@ -1,7 +1,7 @@
 "use strict";
 // To TypeScript, a getter is a field and 2 ** 60 is a number, but neither arrives so as plain JSON.
 // A sender that knows its reader to be this package writes such a number with an exponent, and
-// names the getters in a note, so that reading one is refused. Neither changes a digest.
+// names the getters in a note, so that reading one warns. Neither changes a digest.
 
 const {
   LargeNumber, NOTE, isPlain, mayHaveNotes, noteOf, setNote, stringify,
@@ -90,9 +90,9 @@ function converted(value, form, losses, field = "", depth = 0) {
   if (data instanceof Map) return hasChanged ? new Map(fields) : value;
   const note = lostGettersOf(data);
   if (!note) return hasChanged ? Object.fromEntries(fields) : value;
+  if (innerForm === "notes") return Object.fromEntries([...fields, [NOTE, note]]);
   const names = note.getters.map((name) => `${note.owner}.${name}`);
   losses?.add(`getters are not sent (${names.join(", ")}): ${REMEDY}`);
-  if (innerForm === "notes") return Object.fromEntries([...fields, [NOTE, note]]);
   if (!hasChanged) return value;
   const copy = Object.fromEntries(fields);
   setNote(copy, note);
@@ -129,7 +129,7 @@ function toSend(role, type, value, { form, log, isSilent }) {
     if (isPlain(value)) return value;
     sent = converted(value, form(), (losses = new Set()));
     if (sent !== value && Buffer.byteLength(stringify(sent)) > NOTED_BYTES_MAX) {
-      sent = converted(value, "numbers");
+      sent = converted(value, "numbers", losses);
     }
   } catch {
     return value; // Writing the value reports this error.
@@ -142,12 +142,12 @@ function toSend(role, type, value, { form, log, isSilent }) {
 }
 
 /**
- * Makes a received value call `refuse` when a getter is read that it has lost.
- * @type {(role: Role, type: string, value: any, refuse: (message: string) => void) => void}
+ * Makes a received value warn when a getter that it has lost is first read.
+ * @type {(role: Role, type: string, value: any, log: (message: string) => void) => void}
  */
-function guardGetters(role, type, value, refuse) {
+function guardGetters(role, type, value, log) {
   if (!mayHaveNotes(value)) return;
-  for (const item of Object.values(value)) guardGetters(role, type, item, refuse);
+  for (const item of Object.values(value)) guardGetters(role, type, item, log);
   const { owner, getters = [] } = noteOf(value) ?? {};
   for (const name of getters) {
     if (name in value || name === "then" || name === "toJSON") continue;
@@ -157,8 +157,11 @@ function guardGetters(role, type, value, refuse) {
       get() {
         const prototype = Object.getPrototypeOf(value) ?? {};
         if (name in prototype) return Reflect.get(prototype, name, this);
-        return refuse(`${owner}.${name} is read from the ${role} of ${type}, but getters are not `
-          + `sent: ${REMEDY}`);
+        const message = `${owner}.${name} is read from the ${role} of ${type}, but getters are not `
+          + `sent: ${REMEDY}`;
+        Reflect.deleteProperty(value, name);
+        log(message);
+        return warnProcess(message);
       },
       set(given) {
         delete value[name];

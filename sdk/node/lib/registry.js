@@ -3,7 +3,6 @@
 
 const { guardGetters, toSend } = require("./inferred.js");
 const { checkOptions } = require("./options.js");
-const { Failed } = require("./outcomes.js");
 const { Step } = require("./workflow/handles.js");
 
 /** @typedef {import("../types/steps.js").ActiveCall} ActiveCall */
@@ -62,11 +61,6 @@ async function hooked([hook, ...inner], call, run) {
   return result;
 }
 
-/** @param {string} message */
-function refuseRead(message) {
-  throw new Failed("value_not_sent", message);
-}
-
 /**
  * Calls the step's function for the phase of `call`, inside its hooks.
  * @param {Entry} entry
@@ -75,9 +69,9 @@ function refuseRead(message) {
  * @param {boolean} [isTyped] A function has run the step by its handle.
  */
 async function invoke({ step, hooks, hasHandle }, args, call, isTyped) {
-  // A compensation gets the arguments as they are, so that the rollback of a refused call goes on.
-  if (call.phase === "execute") guardGetters("arguments", call.stepType, args, refuseRead);
-  else guardGetters("result", call.stepType, call.output, refuseRead);
+  const log = (/** @type {string} */ message) => call.log.warn(message);
+  guardGetters("arguments", call.stepType, args, log);
+  guardGetters("result", call.stepType, call.output, log);
   const run = () => step[call.phase]?.(args, call);
   /** @type {any} */
   const result = await (hooks.length > 0 ? hooked(hooks, call, run) : run());
@@ -86,7 +80,7 @@ async function invoke({ step, hooks, hasHandle }, args, call, isTyped) {
   const isProbe = call.phase === "probe";
   if (isProbe && result?.tookEffect !== true) return result;
   const output = toSend("result", call.stepType, isProbe ? result.output : result,
-    { form: () => (isTyped ? "notes" : "json"), log: (message) => call.log.warn(message) });
+    { form: () => (isTyped ? "notes" : "json"), log });
   return isProbe ? { tookEffect: true, output } : output;
 }
 

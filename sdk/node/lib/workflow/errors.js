@@ -34,9 +34,6 @@ class WorkflowBug extends Error {
   name = "WorkflowBug";
 }
 
-/** A retry could run in a process that does not know of the loss, so this parks the step. */
-class ValueNotSent extends WorkflowBug {}
-
 /** The promise of a discarded operation rejects with this. */
 class Discarded extends WorkflowBug {}
 
@@ -77,9 +74,6 @@ function answerTo(error, type) {
     return { outcome: "retry", code: "workflow_changed", message: error.message };
   }
   console.error(`stepd: the workflow function ${type} has a bug:`, error);
-  if (error instanceof ValueNotSent) {
-    return { outcome: "bad_answer", code: "value_not_sent", message: error.message };
-  }
   if (error instanceof WorkflowBug) {
     return { outcome: "retry", code: "workflow_bug", message: error.message };
   }
@@ -87,6 +81,5 @@ function answerTo(error, type) {
 }
 
 module.exports = {
-  Discarded, StepFailed, StepInDoubt, ValueNotSent, WorkflowBug, WorkflowChanged, answerTo, errorOf,
-  isPermanent,
+  Discarded, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged, answerTo, errorOf, isPermanent,
 };

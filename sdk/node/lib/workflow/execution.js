@@ -6,7 +6,7 @@ const { guardGetters, toSend } = require("../inferred.js");
 const { textOfThrown } = require("../outcomes.js");
 const { Attachments } = require("./attachments.js");
 const {
-  Discarded, ValueNotSent, WorkflowBug, WorkflowChanged, errorOf, isPermanent,
+  Discarded, WorkflowBug, WorkflowChanged, errorOf, isPermanent,
 } = require("./errors.js");
 const { Flow } = require("./flow.js");
 const { Memo } = require("./memo.js");
@@ -121,7 +121,7 @@ class Execution {
   constructor(run, args, identity) {
     this.identity = identity;
     this.#memo = new Memo(identity.defaults ?? {});
-    guardGetters("arguments", identity.stepType, args, this.#refuseRead);
+    guardGetters("arguments", identity.stepType, args, this.#warn);
     this.#main = () => run(new Flow(this), args);
   }
 
@@ -272,12 +272,6 @@ class Execution {
     return !this.#reported?.has(subject) && Boolean((this.#reported ??= new Set()).add(subject));
   }
 
-  /** @param {string} message What a recorded turn has read cannot be refused any more. */
-  #refuseRead = (message) => {
-    if (!this.#call || this.#replay) return;
-    throw (this.#bug ??= new ValueNotSent(`${message}. This job lacks the value, so cancel it`));
-  };
-
   /**
    * @param {import("../inferred.js").Role} role
    * @param {string} type
@@ -392,7 +386,7 @@ class Execution {
       const output = result.output ?? null;
       operation.isTimer = operation.isWait && Object(output).timed_out !== false;
       if (operation.isWait && !operation.isTimer) this.waits.noteEvent(operation);
-      guardGetters("result", operation.type, output, this.#refuseRead);
+      guardGetters("result", operation.type, output, this.#warn);
       operation.value = operation.convert ? operation.convert(output) : output;
       operation.resolve(operation.value);
     } else {

@@ -136,7 +136,7 @@ class Operations:
             self._replay.refuse("flow.submit takes a job: pass function.job(...), or a dict")
         request, _, given = self._request(SUBMIT, (), dict(job))
         request["args"] = with_secrets(request["args"], request.pop("secrets", {}))
-        return self._replay.add(request, canonical(request["args"]), given, self._id,
+        return self._replay.add(request, canonical(without_notes(request["args"])), given, self._id,
                                 lambda output: str(output["id"]))
 
     @overload

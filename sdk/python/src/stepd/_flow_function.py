@@ -104,8 +104,8 @@ class Workflow(Step[Any, Any], Generic[_P, _R]):
                  secrets: dict[str, str] | None = None) -> Json:
         try:
             given = self._by_name(values, args)
-            # Notes would change the job's content, which a repeated `key` must match.
-            data: Json = literal(given, secrets)
+            # Notes on fields would change content that a repeated `key` must match.
+            data = self._noted(given, literal(given, secrets), on_fields=False)
             if not secrets:
                 self._load_arguments(data)
             self._check_sent(given, data, warn_once)

@@ -13,7 +13,6 @@ from . import errors
 from ._flow_arguments import SUBMIT, seconds_of, with_secrets
 from ._flow_errors import WorkflowBug
 from ._flow_function import Workflow
-from ._round_trip import OtherClass
 from ._steps_call import Call, Channel, call_of
 from ._steps_outcomes import Outcome, Refused
 from ._steps_registry import Registry, answer_for_error
@@ -62,10 +61,7 @@ def _step_loop() -> asyncio.AbstractEventLoop:
 
 
 def checked(registry: Registry, call: Call, answer: Json) -> Json:
-    try:
-        return registry._checked_answer(call, answer, is_typed=True)
-    except OtherClass as error:
-        raise WorkflowBug(f"the result of {call.step} does not fit its type: {error}") from None
+    return registry._checked_answer(call, answer, is_typed=True)
 
 
 def milliseconds(text: str) -> int:

@@ -19,10 +19,6 @@ _UNIONS: tuple[Any, ...] = (typing.Union, types.UnionType)
 _PLAIN_MODULES = ("builtins", "typing", "collections", "collections.abc")
 
 
-class OtherClass(ValueError):
-    """A value would arrive as another alternative of its union."""
-
-
 def _parts_of(annotation: Any) -> list[Any]:
     origin, inner = typing.get_origin(annotation) or annotation, list(typing.get_args(annotation))
     if origin in (typing.ClassVar, typing.Literal):
@@ -121,24 +117,25 @@ class RoundTrip:
             return self._load(without_notes(data))
         return load_noted(data, self._load, self._load_as)
 
-    def noted(self, sent: Any, data: Any, *, wraps: bool = False) -> Any:
+    def noted(self, sent: Any, data: Any, *, wraps: bool = False, on_fields: bool = True) -> Any:
         """`data`, the JSON of `sent`, with the notes that `load` needs to restore that value.
 
         Only objects get a note unless it `wraps` other JSON, which an argument's schema forbids.
         """
         if self.is_needed:
             with contextlib.suppress(Exception):  # The receiver reports what it cannot load.
-                return self._noted(sent, self._load(literal(data)), data, wraps)
+                return self._noted(sent, self._load(literal(data)), data, wraps, on_fields)
         return data
 
-    def _noted(self, sent: Any, arrived: Any, data: Any, wraps: bool) -> Any:
+    def _noted(self, sent: Any, arrived: Any, data: Any, wraps: bool, on_fields: bool) -> Any:
         note: dict[str, Any] = {}
         if meant := self._other_class(sent, arrived):
             if not wraps and not isinstance(data, dict):
                 return data
             note["class"] = meant.__name__
             arrived = self._load_as(meant.__name__, literal(data))
-        if is_model(type(arrived)) and isinstance(sent, type(arrived)) and isinstance(data, dict):
+        if (on_fields and is_model(type(arrived)) and isinstance(sent, type(arrived))
+                and isinstance(data, dict)):
             note |= _note_on_fields(sent, arrived, data)
             if "renamed" in note:
                 arrived = _model_trip(arrived.__class__).load(
@@ -146,7 +143,7 @@ class RoundTrip:
         if after := {key: part for _, part, key in parts(arrived, data)}:
             data = data.copy()
             for _, before, key in parts(sent, data):
-                data[key] = self._noted(before, after.get(key), data[key], wraps)
+                data[key] = self._noted(before, after.get(key), data[key], wraps, on_fields)
         return with_note(data, note)
 
     def _load_as(self, name: str, data: Any) -> Any:
@@ -162,27 +159,21 @@ class RoundTrip:
         meant = next((base for base in type(sent).__mro__ if base in self.rivals), kind)
         return meant if kind in self.rivals and meant is not kind else None
 
-    def check(self, sent: Any, data: Any, warn: Callable[[str], object],
-              refuses: Callable[[], bool] = lambda: False) -> None:
-        """`data` is the JSON of `sent`. Raises OtherClass if it `refuses`, and otherwise warns.
-
-        A lost field is not refused here, because the receiver may not need it.
-        """
-        changes: dict[str, bool] = {}
+    def check(self, sent: Any, data: Any, warn: Callable[[str], object]) -> None:
+        """Warns of each part of `sent` that `data`, its JSON, does not restore."""
+        changes: list[str] = []
         if self.is_needed:
             with contextlib.suppress(Exception):  # The receiver reports what it cannot load.
-                changes.update(self._changes(sent, self.load(literal(data)), ""))
-        for message, is_other_class in changes.items():
-            if is_other_class and refuses():
-                raise OtherClass(message)
+                changes += self._changes(sent, self.load(literal(data)), "")
+        for message in dict.fromkeys(changes):
             warn(message)
 
-    def _changes(self, sent: Any, arrived: Any, place: str) -> Iterator[tuple[str, bool]]:
+    def _changes(self, sent: Any, arrived: Any, place: str) -> Iterator[str]:
         kind = type(arrived)
         if meant := self._other_class(sent, arrived):
             yield (f"{place}{meant.__name__} would arrive as {kind.__name__}, which takes the same "
                    "JSON; put the stricter type first in the union, or give each class a Literal "
-                   "field"), True
+                   "field")
         elif isinstance(sent, Mapping) and isinstance(arrived, Mapping):
             for key, item in zip(sent, arrived):
                 yield from self._changes(sent[key], arrived.get(key, arrived[item]), place)
@@ -200,7 +191,7 @@ class RoundTrip:
                     yield from self._changes(before, after, f"{field}: ")
                 elif before != after:
                     yield (f"{field} would arrive as its default; if the receiver needs it, do not "
-                           "exclude it, and give it one alias for reading and writing"), False
+                           "exclude it, and give it one alias for reading and writing")
 
 
 @functools.lru_cache(1000)

@@ -202,11 +202,12 @@ class Step(Generic[_P, _R]):
     def _may_change_arguments(self) -> bool:
         return any(trip.is_needed for trip in self._trips.values())
 
-    def _noted(self, given: dict[str, Any], data: dict[str, Any]) -> dict[str, Any]:
+    def _noted(self, given: dict[str, Any], data: dict[str, Any], *,
+               on_fields: bool = True) -> dict[str, Any]:
         """Adds notes to the JSON of the arguments. A user's own schema could refuse them."""
         if self._has_own_schema or not self._may_change_arguments:
             return data
-        return data | {name: trip.noted(value, data[name])
+        return data | {name: trip.noted(value, data[name], on_fields=on_fields)
                        for name, value in given.items() if (trip := self._trip_of(name))}
 
     def _check_sent(self, given: dict[str, Any], data: dict[str, Any],
@@ -390,10 +391,7 @@ class Registry:
 
     def _checked_answer(self, call: Call, answer: dict[str, Any],
                         is_typed: bool = False) -> dict[str, Any]:
-        """Adds notes to the output of a `typed` operation. Other readers get only the JSON.
-
-        Raises OtherClass if the function would get it as another class despite the notes.
-        """
+        """Adds notes to the output of a `typed` operation. Other readers get only the JSON."""
         step = self._steps.get(call.step_type)
         if step is None or answer.get("output") is None or not step._output_trip.is_needed:
             return answer
@@ -405,8 +403,7 @@ class Registry:
             data = step._output_trip.noted(answer["output"], data, wraps=True)
         step._output_trip.check(
             answer["output"], data,
-            functools.partial(call.log.warning, "in the result of %s, %s", call.step_type),
-            lambda: is_typed)
+            functools.partial(call.log.warning, "in the result of %s, %s", call.step_type))
         return answer | {"output": data}
 
     def _add(self, step_type: str, step: Step[Any, Any], hooks: Hooks) -> None:

@@ -5,7 +5,8 @@ would otherwise change. It may have `class`, the alternative of a union; `rename
 keys to those that a model reads; and `lost`, the fields that a model has withheld. JSON that is no
 object is replaced with one, whose note has it as `value`.
 
-Notes pass only between a function and its own operations, and are in no digest.
+Notes pass between a function and its own operations, and are in no digest. A job's arguments may
+have only `class`.
 """
 
 import copy

@@ -18,7 +18,6 @@ from . import errors
 from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable
 from ._flow_function import Workflow
-from ._round_trip import OtherClass
 from ._steps_call import Call, Cancelled, Channel, call_of, logging_channel
 from ._steps_outcomes import Outcome, Retry
 from ._steps_registry import (
@@ -325,7 +324,7 @@ class WorkerCall(Channel):
         _log.error("the workflow function %s has a bug", self, exc_info=error)
         if self._registry._forwards_logging:
             self.log("error", "the workflow function has a bug", {"traceback": traceback_of(error)})
-        if isinstance(error, (WorkflowBug, OtherClass)):
+        if isinstance(error, WorkflowBug):
             return Retry("workflow_bug", str(error))._answer
         return answer_for_exception(error)
 
@@ -399,8 +398,6 @@ class WorkerCall(Channel):
     def _answer_for(self, error: BaseException) -> Json:
         if self._link.is_forked:
             _exit_forked_child(error)
-        if isinstance(error, OtherClass):
-            return {"outcome": "bad_answer", "message": f"in the step's output, {error}"}
         if isinstance(error, _Unavailable):
             _log.warning("a call of %s is left to other workers: %s", self, error)
             return {"outcome": "not_started", "code": "step_unavailable", "message": error,
