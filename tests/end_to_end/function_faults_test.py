@@ -390,9 +390,12 @@ def _(daemon):
     shop.go_on(doubt(), operation("clean"), lost=[0])
     shop.serve("clean", "failed", code="half")
     shop.serve("clean", phase="compensate")
-    shop.flow.answer(shop.turn((1, "failed")), workflow={"lost_to_timer": [1]})
+    shop.go_on(shop.turn((1, "failed")), operation("notify", "shop.mail"), lost_to_timer=[1])
+    shop.serve("notify", "failed", code="response_lost")
+    shop.flow.answer(shop.turn((2, "in_doubt")), workflow={"lost": [2]})
     require_fields(shop.ends("succeeded"), attention=False)
-    require_in("charge", log_of(shop))
+    require_in(["charge", "notify"], log_of(shop))
+    require(log_of(shop).count("(loser_in_doubt)") == 2, log_of(shop))
 
     loop = {"steps": [step("each", FUNCTION, for_each=[1])]}
     for job, path in (None, "order"), (loop, "each[0]"):
