@@ -1,8 +1,9 @@
-# The sanitized presets use the newest clang, because Debian 12's default cannot compile ranges.
+# The unoptimised presets use clang, which compiles them in half the time of g++. They take the
+# newest one, because Debian 12's default cannot compile ranges.
 include(${CMAKE_CURRENT_LIST_DIR}/toolchain.cmake)
 
 file(GLOB clangs /usr/bin/clang-[0-9][0-9])
 list(REVERSE clangs)
-find_program(CMAKE_C_COMPILER NAMES ${clangs} clang REQUIRED)
+find_program(CMAKE_C_COMPILER NAMES ${clangs} clang cc REQUIRED)
 list(TRANSFORM clangs REPLACE clang- clang++-)
-find_program(CMAKE_CXX_COMPILER NAMES ${clangs} clang++ REQUIRED)
+find_program(CMAKE_CXX_COMPILER NAMES ${clangs} clang++ c++ REQUIRED)
