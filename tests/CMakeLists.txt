@@ -4,13 +4,13 @@
 #   core          a system test that tools/test runs; it needs no connector and no server
 #   integration   runs only with --integration
 #   dev, release  runs only on that build
-#   simulation    runs on the release build with --integration; the enumeration, with --full
-#   threads       also runs under the thread sanitizer with --integration
+#   simulation    runs on the release build with --full
+#   threads       also runs under the thread sanitizer with --full
 #   more_threads  likewise, in a long run
 #   long          runs only in a long run: on dev, or on the release build if labelled so too
 #   images        tests deploy/ on the release build in a long run; needs `tools/setup images`
 #   long_in_dev   runs on the release build, and on dev only in a long run
-#   full_in_release  runs on dev, and on the release build only with --full
+#   full_in_release  runs on the release build only with --full
 
 # These targets build what the tests of those labels need.
 add_custom_target(release_tests)

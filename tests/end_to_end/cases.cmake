@@ -111,8 +111,8 @@ set(core_cases
   "X6 X7 X12: tokens and what they did")
 
 # An eighth of the other cases, chosen by a hash of their names, run under the address sanitizer,
-# and the rest on the release build. Both builds get all cases of these files, whose input is bad,
-# old or foreign.
+# and the rest on the release build. The sanitizer also gets all cases of these files, whose input
+# is bad, old or foreign.
 set(whole_in_dev "(assertions|bad_input|connections|dtm_grpc|frozen_abi|tls|upgrade)_test\\.py$")
 set(hashes_in_dev "^[01]")
 # These run under the thread sanitizer too. They may load only the plugins of `threaded_tests`.
@@ -183,14 +183,14 @@ foreach(script IN LISTS scripts)
       set(labels dev)  # Only that build has the daemon with planted bugs.
     elseif(is_alone OR NOT (hash MATCHES "${hashes_in_dev}" OR script MATCHES "${whole_in_dev}"))
       set(labels long_in_dev)
-    elseif(NOT script MATCHES "${whole_in_dev}|process_limits|plugin_debugging")
+    elseif(NOT script MATCHES "process_limits|plugin_debugging")
       # Those two files skip some cases under a sanitizer.
       set(labels full_in_release)
     endif()
     set(builds ${labels})
     stepd_find_case(is_core core_cases name)
     if(is_core OR subject IN_LIST core_files)
-      set(labels core)
+      set(labels core full_in_release)
     endif()
     stepd_find_case(is_threaded with_thread_sanitizer name)
     if(is_threaded)
