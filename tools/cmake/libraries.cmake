@@ -28,6 +28,10 @@ list(FILTER poco_definitions INCLUDE REGEX "^POCO_")
 set_target_properties(Poco::Foundation PROPERTIES
   INTERFACE_COMPILE_DEFINITIONS "${poco_definitions}")
 find_package(spdlog REQUIRED)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND fmt_VERSION MATCHES "^10\\.")
+  # A recent clang rejects the compile-time check of format strings in fmt 10.
+  target_compile_definitions(spdlog::spdlog INTERFACE FMT_CONSTEVAL=)
+endif()
 find_package(CLI11 REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(tomlplusplus REQUIRED IMPORTED_TARGET tomlplusplus)
