@@ -15,6 +15,7 @@ import re
 import sys
 import types
 import typing
+from asyncio import Future
 from inspect import Parameter
 from pathlib import Path
 
@@ -95,6 +96,9 @@ def describe(path, value, exported):
             if base in exported or not is_ours(base):
                 yield f"{path} as a subclass of {base.__name__}", []
         for name, member in members_of(value).items():
+            # The base class keeps such a method when our override goes.
+            if issubclass(value, Future) and name in vars(Future) and name != "__init__":
+                continue
             yield from describe(f"{path}.{name}", member, exported)
 
 
