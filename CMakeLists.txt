@@ -7,6 +7,7 @@ project(stepd
   LANGUAGES C CXX)
 
 option(STEPD_BUILD_TESTS "Build the tests" OFF)
+option(STEPD_BUILD_BENCHMARKS "Build the benchmarks" ${STEPD_BUILD_TESTS})
 option(STEPD_CONNECTORS
   "Build the plugins for databases, brokers, mail, SMS, gRPC and step servers" ON)
 # Each shared library slows the start of a plugin's process, and Debian's shared SQLite calls its
