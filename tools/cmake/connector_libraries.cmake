@@ -2,6 +2,10 @@
 pkg_check_modules(mariadb REQUIRED IMPORTED_TARGET libmariadb)
 pkg_check_modules(mongoc REQUIRED IMPORTED_TARGET libmongoc-1.0)
 pkg_check_modules(librabbitmq REQUIRED IMPORTED_TARGET librabbitmq)
+if(librabbitmq_VERSION VERSION_GREATER_EQUAL 0.12)
+  # These versions warn of the header names that Debian 12's version needs.
+  target_compile_options(PkgConfig::librabbitmq INTERFACE -Wno-cpp)
+endif()
 pkg_check_modules(libnats REQUIRED IMPORTED_TARGET libnats)
 pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
 # The package's own build flags would not fit the precompiled headers.

@@ -136,7 +136,8 @@ endfunction()
 # Of code that no job passes through: it is compiled sooner. Not with link-time optimisation, which
 # may keep this target's copy of a shared inline function and then cannot inline it anywhere.
 function(stepd_optimise_lightly target)
-  if(NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
+  # A later g++ refuses a precompiled header of another optimisation level.
+  if(NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
     target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
   endif()
 endfunction()
