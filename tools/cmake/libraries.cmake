@@ -9,6 +9,7 @@ if(STEPD_STATIC_LIBRARIES AND boost_json_archive)
   set(Boost_USE_STATIC_LIBS ON)
   find_package(Boost 1.81 CONFIG REQUIRED COMPONENTS json)
 else()
+  find_package(Boost 1.81 CONFIG REQUIRED)
   # Boost.JSON is compiled from its headers, as for plugins. The symbols of its shared library
   # would override those of a plugin that was built with another version of Boost.
   add_library(Boost::json INTERFACE IMPORTED)
