@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Hosts that die, freeze or lose their database, and databases that restart or fail over."""
 
-import json
 import signal
 import subprocess
 import sys
