@@ -10,6 +10,8 @@ function(stepd_add_bundled_plugin name)
     target_compile_options(${name} PRIVATE -Wall -Wextra -Wpedantic -Wconversion -Wshadow)
   else()
     stepd_use_pch(${name} plugin)
+    # GNU ld does not return to an archive for the plugin's libraries that follow it.
+    target_sources(${name} PRIVATE $<TARGET_OBJECTS:stepd_plugin_json>)
   endif()
   install(TARGETS ${name} LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/stepd/plugins)
 endfunction()
