@@ -159,7 +159,7 @@ foreach(list IN LISTS case_lists)
 endforeach()
 
 file(GLOB scripts CONFIGURE_DEPENDS
-  end_to_end/*_test.py dashboard/*_test.py manual/*_test.py clients/*_test.py)
+  end_to_end/*_test.py dashboard/*_test.py manual/*_test.py clients/*_test.py routine/*_test.py)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${scripts})
 foreach(script IN LISTS scripts)
   file(STRINGS ${script} cases REGEX "^@case")

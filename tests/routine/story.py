@@ -1,8 +1,6 @@
-"""Runs a story against the ordinary partner: once undisturbed, and once for each of its requests
-with a cancel while that request is under way."""
+"""A story is one use of a recipe. A run plays it, and meets an event at one of its requests."""
 
 import json
-from concurrent.futures import ThreadPoolExecutor
 
 from case import SETTLED, require, shown, wait_for
 from ordinary_partner import Customer
@@ -11,20 +9,22 @@ from ordinary_partner import Customer
 class Run(Customer):
     """One run of a story. A subclass defines these methods:
 
-    start()       starts the story, and returns the id of the job to cancel
+    start()       starts the story, and returns the id of the job that meets the event
     act(request)  does what the service does, and returns a status and a JSON value
     check(state)  checks the records, once the job has settled and the requests have ended
     """
 
     ends = "succeeded"  # This is the state without a cancel.
     has_pivot = False
+    fails_at = None  # This request is refused, and the job is then resumed.
+    skips = ()  # These are the classes of the events that do not apply.
 
-    def __init__(self, recipe, partner, cancel_at=None):
+    def __init__(self, recipe, partner, event, at=None):
         super().__init__(partner)
-        self.recipe, self.daemon = recipe, recipe.daemon
-        self.cancel_at = cancel_at
-        self.requests = 0
-        self.cancel_status = self.job = None
+        self.recipe, self.daemon, self.partner = recipe, recipe.daemon, partner
+        self.event, self.at = event, at
+        self.requests = self.writes = 0
+        self.cancel_at = self.cancel_status = self.job = self.failed_job = None
 
     def post(self, path, document):
         status, text = self.daemon.ask("POST", path, json.dumps(document))
@@ -34,22 +34,28 @@ class Run(Customer):
     def submit(self, workflow, **args):
         return self.post("/v1/jobs", {"workflow": workflow, "args": args})["id"]
 
+    def send_events(self, job):
+        """Sends the events that a submitted or resumed job waits for, and returns the job."""
+        return job
+
     def arrive(self, what, connection=None):
-        """Counts a request. The chosen one is held until after the answer to the cancel."""
+        """Counts a request. Returns the HTTP status with which the event fails it, or None."""
         with self._lock:
             self.requests += 1
             self.history.append(str(what))
-            if self.requests != self.cancel_at:
-                return
-        job = wait_for("the job is known", lambda: self.job)
-        self.cancel_status, _ = self.daemon.ask("POST", f"/v1/jobs/{job}:cancel", "{}")
-        self.history.append(f"CANCEL ({self.cancel_status})")
-        if connection:
-            self.take_time(connection)
+            number = self.requests
+        status = None
+        if self.at is not None and number >= self.at:
+            wait_for("the job is known", lambda: self.job)
+            status = (self.event.meet(self, connection) if number == self.at
+                      else self.event.later_status())
+        with self._lock:
+            self.writes += not status and not str(what).startswith(("GET", "RCPT"))
+        return status
 
     def answer(self, request):
-        self.arrive(request, request.connection)
-        return self.act(request)
+        status = self.arrive(request, request.connection)
+        return (status, {}) if status else self.act(request)
 
     def end_of(self, job):
         def ended():
@@ -66,7 +72,8 @@ class Run(Customer):
     def play(self):
         """Returns what went wrong, or an empty text."""
         try:
-            self.job = self.start()
+            self.job = self.send_events(self.start())
+            self.event.follow(self)
             state = self.end_of(self.job)
             self.history.append(f"the job is {state}")
             wait_for("the requests have ended", lambda: not self.open_requests)
@@ -80,20 +87,5 @@ class Run(Customer):
             self.faults.append(str(error))
         if not self.faults:
             return ""
-        return (f"{type(self).__name__}, cancelled at request {self.cancel_at}, job {self.job}: "
-                f"{'; '.join(self.faults)}\n  {', '.join(self.history)}\n")
-
-
-def cancel_at_each_request(recipe, partner, *stories):
-    """Each story is a subclass of Run."""
-    def play(runs):
-        with ThreadPoolExecutor(len(runs)) as threads:
-            faults = "".join(threads.map(Run.play, runs))
-        require(not faults, faults)
-
-    plain = [story(recipe, partner) for story in stories]
-    play(plain)
-    require(all(run.requests for run in plain), "a story has made no request")
-    play([type(run)(recipe, partner, number + 1) for run in plain
-          for number in range(run.requests)])
-    print(f"cancelled at {sum(run.requests for run in plain)} requests")
+        return (f"{type(self).__name__}, {type(self.event).__name__} at request {self.at}, "
+                f"job {self.job}: {'; '.join(self.faults)}\n  {', '.join(self.history)}\n")

@@ -1,7 +1,7 @@
-"""The stories of the recipes that exist only as functions, for cancelled_recipes_test.py."""
+"""The stories of the recipes that exist only as functions, for recipes_test.py."""
 
-from cancelled_run import Run
 from case import require, shown, step, wait_for
+from story import Run
 
 
 class FunctionRun(Run):
@@ -10,7 +10,7 @@ class FunctionRun(Run):
 
 
 class Subscription(FunctionRun):
-    """The second month is the last, and its job is the one to cancel."""
+    """The second month is the last, and its job meets the event."""
 
     def start(self):
         first = self.start_function("billing.subscription", api=self.url, customer=self.name,
@@ -23,7 +23,8 @@ class Subscription(FunctionRun):
             return self.undo(request.path[-1]), {}
         if request.body["month"] == 2:
             self.post("/v1/events", {"key": f"unsubscribe/{self.name}"})
-            self.arrive(request, request.connection)
+            if status := self.arrive(request, request.connection):
+                return status, {}
         self.book(request.key, request.body["month"])
         return 201, request.body
 
@@ -33,10 +34,14 @@ class Subscription(FunctionRun):
 
 
 class ApprovedAgent(FunctionRun):
-    approved = True
+    approved, fails_at = True, 2
 
     def start(self):
-        job = self.start_function("support.agent", api=self.url, task="Write to Ann")
+        return self.start_function("support.agent", api=self.url, task="Write to Ann")
+
+    def send_events(self, job):
+        if self.job:
+            return job  # A resumed job keeps the decision.
         self.post("/v1/events", {"key": f"{job}/approval-1", "data": {"approved": self.approved}})
         return job
 

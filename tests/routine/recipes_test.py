@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Runs each recipe's own files against the ordinary partner, with a cancel at each request.
+"""Runs each recipe's own files against the ordinary partner, with each routine event.
 
 The partner replaces the recipe's example server. Where a recipe runs a command, that is its
-request. Where it calls nothing, the cancel follows each request of the application to stepd.
+request. Where it calls nothing, the event follows each request of the application to stepd.
 """
 
 import contextlib
@@ -16,27 +16,29 @@ from urllib.parse import quote
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "manual"))
 from case import CASES, SETTLED, case, main, require, wait_for  # noqa: E402
-from cancelled_run import Run, cancel_at_each_request  # noqa: E402
-from examples import TREE, wait_for_plugin, worker  # noqa: E402
+from deployment import Deployment  # noqa: E402
+from events import Hang, Outage, go_through_routine  # noqa: E402
+from examples import TREE, wait_for_plugin  # noqa: E402
 from function_stories import ApprovedAgent, RejectedAgent, Subscription  # noqa: E402
 from ordinary_partner import OrdinaryPartner  # noqa: E402
-from recipe import Recipe  # noqa: E402
+from story import Run  # noqa: E402
 
 
-@case("every recipe has a case that cancels it at each request", ())
+@case("every recipe goes through the routine", ())
 def _(_daemon):
     for folder in (TREE / "docs/recipes").iterdir():
-        name = f"C3: the {folder.name} recipe is cancelled at each request"
+        name = f"C3: the {folder.name} recipe goes through the routine"
         require(name in CASES or not folder.is_dir(), f'add the case "{name}" to {__file__}')
 
 
-def run_rest_recipe(daemon, name, *stories):
-    recipe = Recipe(daemon, name)
+def run_rest_recipe(daemon, name, *stories, changes=()):
+    recipe = Deployment(daemon, name, changes)
     recipe.start_stepd(1)
     recipe.run("Start", 2)
     with OrdinaryPartner() as partner:
-        cancel_at_each_request(recipe, partner, *stories)
+        go_through_routine(recipe, partner, *stories)
 
 
 def count_rows(file, rows, *values):
@@ -45,10 +47,12 @@ def count_rows(file, rows, *values):
 
 
 class Trip(Run):
-    starts, sold_out = "2099-07-01T09:00:00Z", None
+    starts, sold_out, fails_at = "2099-07-01T09:00:00Z", None, 3
 
     def start(self):
-        job = self.submit("trip", api=self.url, traveller="Ann", starts=self.starts)
+        return self.submit("trip", api=self.url, traveller="Ann", starts=self.starts)
+
+    def send_events(self, job):
         if self.ends == "succeeded":
             self.post("/v1/events", {"key": f"confirm/{job}"})
         return job
@@ -63,7 +67,8 @@ class Trip(Run):
         return 201, {"booking": request.key}
 
     def check(self, state):
-        self.require_standing(state, *["flights", "hotels", "cars"] * (state == "succeeded"))
+        notices = [state, *["compensated"] * bool(self.failed_job)]
+        self.require_standing(*notices, *["flights", "hotels", "cars"] * (state == "succeeded"))
 
 
 class TripWithoutCar(Trip):
@@ -74,13 +79,14 @@ class UnconfirmedTrip(Trip):
     starts, ends = "2020-07-01T09:00:00Z", "compensated"
 
 
-@case("C3: the trip-booking recipe is cancelled at each request", ("http", "wait"))
+@case("C3: the trip-booking recipe goes through the routine", ("http", "wait"))
 def _(daemon):
-    run_rest_recipe(daemon, "trip-booking", Trip, TripWithoutCar, UnconfirmedTrip)
+    run_rest_recipe(daemon, "trip-booking", Trip, TripWithoutCar, UnconfirmedTrip,
+                    changes=[("trip.yaml", "48h", "24h")])
 
 
 class Approval(Run):
-    patience, messages = "2d", ["Please"]
+    patience, messages, fails_at = "2d", ["Please"], 1
 
     def start(self):
         if self.ends == "succeeded":
@@ -99,12 +105,15 @@ class UnansweredApproval(Approval):
     patience, messages, ends = "10ms", ["Please", "Reminder:", "Escalation:"], "failed"
 
 
-@case("C3: the approval recipe is cancelled at each request", ("http", "wait"))
+@case("C3: the approval recipe goes through the routine", ("http", "wait"))
 def _(daemon):
-    run_rest_recipe(daemon, "approval", Approval, UnansweredApproval)
+    run_rest_recipe(daemon, "approval", Approval, UnansweredApproval,
+                    changes=[("approval.yaml", "is waiting", "still waits")])
 
 
 class Export(Run):
+    fails_at = 4
+
     def start(self):
         return self.submit("export", api=self.url)
 
@@ -120,12 +129,14 @@ class Export(Run):
         self.require_standing(*(f"page-{page} [{page}]" for page in pages))
 
 
-@case("C3: the paginated-export recipe is cancelled at each request", ("http",))
+@case("C3: the paginated-export recipe goes through the routine", ("http",))
 def _(daemon):
     run_rest_recipe(daemon, "paginated-export", Export)
 
 
 class FanOut(Run):
+    skips = (Outage,)  # The recipe gives up within a second, as it does for "down".
+
     def start(self):
         return self.submit("notify", event={},
                            urls=[f"{self.url}/{name}" for name in ("ann", "gone", "down", "bob")])
@@ -142,12 +153,14 @@ class FanOut(Run):
             self.require_standing("ann", "bob")
 
 
-@case("C3: the webhook-fan-out recipe is cancelled at each request", ("http",))
+@case("C3: the webhook-fan-out recipe goes through the routine", ("http",))
 def _(daemon):
     run_rest_recipe(daemon, "webhook-fan-out", FanOut)
 
 
 class Sync(FanOut):
+    skips, fails_at = (), 2
+
     def start(self):
         return self.submit("sync", api=self.url, ids=["ann", "bob"])
 
@@ -158,13 +171,13 @@ class Sync(FanOut):
             require(self.end_of(self.start()) == "succeeded", "the next job has failed")
 
 
-@case("C3: the rate-limited-api recipe is cancelled at each request", ("http",))
+@case("C3: the rate-limited-api recipe goes through the routine", ("http",))
 def _(daemon):
     run_rest_recipe(daemon, "rate-limited-api", Sync)
 
 
 class Deposits(Run):
-    """The first of two deposits to one account is cancelled."""
+    """The first of two deposits to one account meets the event."""
 
     has_pivot, balance = True, 0
 
@@ -189,13 +202,13 @@ class Deposits(Run):
         require(self.balance == expected, f"the balance is {self.balance}, and not {expected}")
 
 
-@case("C3: the serial-per-account recipe is cancelled at each request", ("http",))
+@case("C3: the serial-per-account recipe goes through the routine", ("http",))
 def _(daemon):
     run_rest_recipe(daemon, "serial-per-account", Deposits)
 
 
 class Authorisation(Run):
-    poll_statuses = (202, 200)
+    poll_statuses, fails_at = (202, 200), 1
 
     def start(self):
         self.polls = iter(self.poll_statuses)
@@ -207,7 +220,8 @@ class Authorisation(Run):
         if request.method == "DELETE":
             return self.undo(request.path[-1]), {}
         if request.method == "GET":
-            return next(self.polls), {"action": "A1", "reference": "AUTH-991", "units": 2}
+            status = next(self.polls, self.poll_statuses[-1])
+            return status, {"action": "A1", "reference": "AUTH-991", "units": 2}
         self.book(request.body["correlation_id"], "request")
         return 202, {"correlation_id": request.body["correlation_id"], "request_id": self.name}
 
@@ -222,23 +236,30 @@ class RefusedAuthorisation(Authorisation):
     poll_statuses, ends = (403,), "compensated"
 
 
-@case("C3: the long-request recipe is cancelled at each request", ("long_request",))
+@case("C3: the long-request recipe goes through the routine", ("long_request",))
 def _(daemon):
-    recipe = Recipe(daemon, "long-request")
+    recipe = Deployment(daemon, "long-request")
     recipe.edit("job.json", '"2s"', '"100ms"')
     recipe.start_stepd(1)
     with OrdinaryPartner() as partner:
-        cancel_at_each_request(recipe, partner, Authorisation, RefusedAuthorisation)
+        go_through_routine(recipe, partner, Authorisation, RefusedAuthorisation)
 
 
 class InvoicedOrder(Run):
-    refused = "payment.charge"
+    refused, fails_at = "payment.charge", 2
 
     def start(self):
-        job = self.submit("order", account=self.name, card=self.name, total=25000,
-                          lines=[{"sku": f"{sku} for {self.name}"} for sku in ("desk", "lamp")])
+        return self.submit("order", account=self.name, card=self.name, total=25000,
+                           lines=[{"sku": f"{sku} for {self.name}"} for sku in ("desk", "lamp")])
+
+    def send_events(self, job):
         self.post("/v1/events", {"key": f"approval/{job}", "data": {"ok": True}})
         return job
+
+    def answer(self, request):
+        status, document = super().answer(request)
+        return (200, {"outcome": "refused", "code": "locked"}) if status == 403 else (
+            status, document)
 
     def act(self, request):
         call = request.body
@@ -260,40 +281,42 @@ class UndeliverableOrder(InvoicedOrder):
     refused, ends = "carrier.status", "compensated"
 
 
-@case("C3: the order-fulfilment recipe is cancelled at each request", ("remote", "wait"))
+@case("C3: the order-fulfilment recipe goes through the routine", ("remote", "wait"))
 def _(daemon):
-    recipe = Recipe(daemon, "order-fulfilment")
+    recipe = Deployment(daemon, "order-fulfilment", [("fulfil.py", '"3d"', '"4d"')])
     (recipe.place / "build").symlink_to(daemon.build / "tests/manual")
     stories = InvoicedOrder, UndeliverableOrder
     with OrdinaryPartner() as partner:
         recipe.edit("stepd.toml", "http://127.0.0.1:8091", partner.url)
         recipe.start_stepd(1)
         recipe.run("Start", 2)
-        cancel_at_each_request(recipe, partner, *stories)
+        go_through_routine(recipe, partner, *stories)
         recipe.run("As a function")
         # A function is not called after a cancel (H4), so one worker stands for both languages.
-        with worker(daemon, recipe.block("As a function", 1)[0]):
-            cancel_at_each_request(recipe, partner, *stories)
+        with recipe.worker(recipe.block("As a function", 1)[0]):
+            go_through_routine(recipe, partner, *stories)
         recipe.run("As a function", 4)
         wait_for_plugin(daemon, "fulfil")
-        cancel_at_each_request(recipe, partner, *stories)
+        go_through_routine(recipe, partner, *stories)
 
 
-def run_function_recipe(daemon, name, *stories):
-    recipe = Recipe(daemon, name)
+def run_function_recipe(daemon, name, *stories, changes=()):
+    recipe = Deployment(daemon, name, changes)
     recipe.start_stepd(1)
-    with OrdinaryPartner() as partner, worker(daemon, recipe.block("Start", 2)[0]):
-        cancel_at_each_request(recipe, partner, *stories)
+    with OrdinaryPartner() as partner, recipe.worker(recipe.block("Start", 2)[0]):
+        go_through_routine(recipe, partner, *stories)
 
 
-@case("C3: the subscription recipe is cancelled at each request", ("wait",))
+@case("C3: the subscription recipe goes through the routine", ("wait",))
 def _(daemon):
-    run_function_recipe(daemon, "subscription", Subscription)
+    run_function_recipe(daemon, "subscription", Subscription,
+                        changes=[("billing.py", "timeout=30", "timeout=40")])
 
 
-@case("C3: the agent-loop recipe is cancelled at each request", ("http", "wait"))
+@case("C3: the agent-loop recipe goes through the routine", ("http", "wait"))
 def _(daemon):
-    run_function_recipe(daemon, "agent-loop", ApprovedAgent, RejectedAgent)
+    run_function_recipe(daemon, "agent-loop", ApprovedAgent, RejectedAgent, changes=[
+        ("agent.py", '"3d"', '"4d"'), ("agent.py", "not allowed", "forbidden")])
 
 
 class MailSession(socketserver.StreamRequestHandler):
@@ -303,22 +326,25 @@ class MailSession(socketserver.StreamRequestHandler):
         with contextlib.suppress(OSError):
             self.wfile.write(b"220 localhost\r\n")
             for line in self.rfile:
+                status = None
                 if line.startswith(b"RCPT"):
                     run = self.server.customer_in(line.decode())
                     with run.serving():
-                        run.arrive("RCPT", self.connection)
+                        status = run.arrive("RCPT", self.connection)
                 elif line.startswith(b"DATA"):
                     self.wfile.write(b"354 Send the mail\r\n")
                     if b".\r\n" not in self.rfile:
                         return
                     with run.serving():
-                        run.arrive("DATA", self.connection)
-                        run.book("mail", "mail")
-                self.wfile.write(b"221 Bye\r\n" if line.startswith(b"QUIT") else b"250 OK\r\n")
+                        status = run.arrive("DATA", self.connection)
+                        if not status:
+                            run.book("mail", "mail")
+                self.wfile.write(b"451 Try later\r\n" if status else
+                                 b"221 Bye\r\n" if line.startswith(b"QUIT") else b"250 OK\r\n")
 
 
 class SignUp(Run):
-    """The job that sends the mail is cancelled."""
+    """The job that sends the mail meets the event."""
 
     def publish(self, kind, **body):
         self.post("/v1/messages", {"type": f"sign_up.{kind}", "correlation": self.name,
@@ -342,22 +368,25 @@ class SignUp(Run):
         require(self.standing()["mail"] <= 1, "the mail was sent twice")
 
 
-@case("C3: the sign-up recipe is cancelled at each request", ("mail",))
+@case("C3: the sign-up recipe goes through the routine", ("mail",))
 def _(daemon):
-    recipe = Recipe(daemon, "sign-up")
+    recipe = Deployment(daemon, "sign-up")
     (recipe.place / "build").symlink_to(daemon.build / "tests/manual")
     recipe.run("Build the plugin", 1)
     with OrdinaryPartner(MailSession) as partner:
         recipe.edit("stepd.toml", "2525", str(partner.server_port))
+        recipe.edit("send_mail.json", '"30s"', '"1s"')
         recipe.start_stepd(1)
         recipe.run("Start", 2)
-        cancel_at_each_request(recipe, partner, SignUp)
+        go_through_routine(recipe, partner, SignUp)
 
 
 class Command(Run):
     """A command calls the partner first. That is the only request, so no two runs overlap."""
 
-    WRAPPER = """run = ["sh", "-c", 'curl -s --noproxy "*" "$(cat url)" && exec "$@"', "sh", """
+    WRAPPER = """run = ["sh", "-c", '''
+        curl -sf -X POST --noproxy "*" "$(cat url)" || exit 75; exec "$@"''', "sh", """
+    skips = (Hang,)  # The recipes run one command at a time.
 
     def start(self):
         (self.recipe.place / "url").write_text(self.url, "utf-8")
@@ -390,16 +419,16 @@ class Build(Command):
         return self.daemon.get("/v1/jobs?tag=workflow%3Dbuild")["jobs"][0]["id"]
 
 
-@case("C3: the github-webhook recipe is cancelled at each request", ("program",))
+@case("C3: the github-webhook recipe goes through the routine", ("program",))
 def _(daemon):
-    recipe = Recipe(daemon, "github-webhook")
+    recipe = Deployment(daemon, "github-webhook")
     recipe.edit("stepd.toml", ":8094", ":0")
     recipe.edit("stepd.toml", "run = [", Command.WRAPPER)
     recipe.run("Start", 0)
     recipe.start_stepd(1)
     recipe.run("Start", 2)
     with OrdinaryPartner() as partner:
-        cancel_at_each_request(recipe, partner, Build)
+        go_through_routine(recipe, partner, Build)
 
 
 class Report(Command):
@@ -409,19 +438,21 @@ class Report(Command):
         return self.daemon.stepctl("-q", "schedule", "run", "nightly").stdout.strip()
 
 
-@case("C3: the nightly-report recipe is cancelled at each request", ("program",))
+@case("C3: the nightly-report recipe goes through the routine", ("program",))
 def _(daemon):
-    recipe = Recipe(daemon, "nightly-report")
+    recipe = Deployment(daemon, "nightly-report")
     recipe.edit("stepd.toml", "run = [", Command.WRAPPER)
     recipe.start_stepd(0)
     recipe.run("Start", 1)
     daemon.stepctl("schedule", "pause", "nightly")  # It must not fire if the test runs at 02:30.
     with OrdinaryPartner() as partner:
-        cancel_at_each_request(recipe, partner, Report)
+        go_through_routine(recipe, partner, Report)
 
 
 class Checkout(Run):
-    """The cancel comes after the prepare, after the commit, or after the submit."""
+    """The event comes after the prepare, after the commit, or after the submit."""
+
+    skips = (Outage,)  # The recipe has no partner.
 
     def request(self, path, body):
         if path.endswith(":submit"):
@@ -448,17 +479,19 @@ class Checkout(Run):
         require(self.end_of(self.placed) in ("succeeded", "cancelled"), "the order has no job")
 
 
-@case("C3: the order-transaction recipe is cancelled at each request", ("sqlite", "message"))
+@case("C3: the order-transaction recipe goes through the routine", ("sqlite", "message"))
 def _(daemon):
-    recipe = Recipe(daemon, "order-transaction")
+    recipe = Deployment(daemon, "order-transaction")
     recipe.edit("job.json", '"10s"', '"1h"')
     recipe.start_stepd(0)
     recipe.run("Start", 1)
     with OrdinaryPartner() as partner:
-        cancel_at_each_request(recipe, partner, Checkout)
+        go_through_routine(recipe, partner, Checkout)
 
 
 class Task(Run):
+    skips = (Outage, Hang)  # The recipe has no partner.
+
     def start(self):
         job = json.loads((self.recipe.place / "job.json").read_text("utf-8"))
         self.job = self.post("/v1/jobs", job)["id"]
@@ -470,12 +503,12 @@ class Task(Run):
         require(states <= SETTLED, f"subtasks outlive their task: {states}")
 
 
-@case("C3: the distributed-task recipe is cancelled at each request", ("factor",))
+@case("C3: the distributed-task recipe goes through the routine", ("factor",))
 def _(daemon):
-    recipe = Recipe(daemon, "distributed-task")
+    recipe = Deployment(daemon, "distributed-task")
     recipe.start_stepd(0)
     with OrdinaryPartner() as partner:
-        cancel_at_each_request(recipe, partner, Task)
+        go_through_routine(recipe, partner, Task)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,171 @@
+"""The routine events. Each is judged by the partner's records, through its story's `check`."""
+
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from case import require, wait_for
+
+
+class Event:
+    """The runs of one story meet an event side by side, each at another of its requests."""
+
+    is_for_every_story = True  # Otherwise only a recipe's first story meets it.
+    keeps_writes = True  # The partner gets as many writes as without it.
+
+    def __init__(self, recipe):
+        self.recipe, self.daemon = recipe, recipe.daemon
+        self.met = []
+        self.begun, self.over = threading.Event(), threading.Event()
+
+    def places(self, plain):
+        """Returns the numbers of the requests at which it happens, given an undisturbed run."""
+        return range(1, plain.requests + 1)
+
+    def meet(self, run, connection):
+        """Holds the run's chosen request. Returns a status with which it fails, or None."""
+        self.met.append(run)
+        if connection:
+            self.begun.wait()
+            run.take_time(connection)
+        else:
+            self.over.wait()
+
+    def later_status(self):
+        """Returns a status with which the requests after the chosen one fail, or None."""
+
+    def happen(self, runs):
+        """This is called once all runs have met the event."""
+
+    def follow(self, _run):
+        """This is called on the run's own thread, before it waits for its job's end."""
+        self.over.wait()
+
+    def jobs(self, *filters):
+        return set(self.daemon.stepctl("-q", "job", "list", "--all", *filters).stdout.split())
+
+    def play(self, runs):
+        with ThreadPoolExecutor(max(len(runs), 1)) as threads:
+            results = [threads.submit(run.play) for run in runs]
+            try:
+                wait_for(f"all runs meet {type(self).__name__}", lambda: all(
+                    not run.at or run in self.met or result.done()
+                    for run, result in zip(runs, results)))
+                self.happen(runs)
+            finally:
+                self.begun.set()
+                self.over.set()
+        faults = "".join(result.result() for result in results)
+        require(not faults, faults)
+        log = self.daemon.log.read_text("utf-8").splitlines()
+        notices = [line for line in log if "job has a notice" in line]
+        require(not notices, f"{type(self).__name__} gave notices: {notices}")
+
+
+class Nothing(Event):
+    pass
+
+
+class Restart(Event):
+    """stepd gets SIGTERM, and the requests end within its grace."""
+
+    def happen(self, _runs):
+        self.daemon.signal(signal.SIGTERM)
+        self.begun.set()
+        require(self.daemon.exit_code() == 0, "stepd did not stop in good order")
+        self.daemon.start()
+
+
+class Deploy(Event):
+    """The plugins and the worker are replaced, with reworded texts and other timeouts."""
+
+    def happen(self, _runs):
+        self.recipe.deploy(self.begun.set)
+
+
+class Outage(Event):
+    """The partner answers 503 until one command has listed the jobs concerned."""
+
+    is_for_every_story = False
+    keeps_writes = False  # A step that is refused after a 503 gets an undo.
+
+    def meet(self, run, _connection):
+        self.met.append(run)
+        return 503
+
+    def later_status(self):
+        return None if self.over.is_set() else 503
+
+    def happen(self, runs):
+        wait_for("the jobs are listed as retrying",
+                 lambda: {run.job for run in runs} <= self.jobs("--retrying"), interval=0.1)
+
+    def play(self, runs):
+        super().play(runs)
+        require(not {run.job for run in runs} & self.jobs("--retrying"), "a settled job retries")
+
+
+class Resume(Event):
+    """The partner refuses a request, and the failed job is resumed."""
+
+    keeps_writes = False
+
+    def places(self, plain):
+        return [plain.fails_at] if plain.fails_at else []
+
+    def meet(self, run, _connection):
+        self.met.append(run)
+        return 403
+
+    def follow(self, run):
+        require(run.end_of(run.job) in ("failed", "compensated"), "the job did not fail")
+        run.history.append("RESUME")
+        resumed = self.daemon.stepctl("-q", "job", "rerun", run.job, "--failed", "--yes")
+        run.failed_job, run.job = run.job, run.send_events(resumed.stdout.strip())
+
+
+class Hang(Event):
+    """One job's first request hangs until two other jobs have ended."""
+
+    is_for_every_story = False
+
+    def places(self, _plain):
+        return [1]
+
+    def happen(self, runs):
+        nothing = Nothing(self.recipe)
+        nothing.play([type(runs[0])(self.recipe, runs[0].partner, nothing) for _ in range(2)])
+
+
+class Cancel(Event):
+    """The request is held until after the answer to the cancel."""
+
+    keeps_writes = False
+
+    def meet(self, run, connection):
+        self.met.append(run)
+        run.cancel_at = run.at
+        run.cancel_status, _ = self.daemon.ask("POST", f"/v1/jobs/{run.job}:cancel", "{}")
+        run.history.append(f"CANCEL ({run.cancel_status})")
+        if connection:
+            run.take_time(connection)
+
+
+def go_through_routine(recipe, partner, *stories):
+    """Each story is a subclass of Run."""
+    nothing = Nothing(recipe)
+    undisturbed = [story(recipe, partner, nothing) for story in stories]
+    nothing.play(undisturbed)
+    require(all(plain.requests for plain in undisturbed), "a story has made no request")
+    for kind in (Restart, Deploy, Outage, Resume, Hang, Cancel):
+        for plain in undisturbed if kind.is_for_every_story else undisturbed[:1]:
+            if kind in plain.skips:
+                continue
+            event = kind(recipe)
+            runs = [type(plain)(recipe, partner, event, at) for at in event.places(plain)]
+            event.play(runs)
+            for run in runs if kind.keeps_writes else ():
+                require(run.writes == plain.writes,
+                        f"{kind.__name__} at request {run.at} of job {run.job} gave {run.writes} "
+                        f"writes, and not {plain.writes}: {run.history}")
+            print(f"{type(plain).__name__}: {kind.__name__} at {len(runs)} requests")
