@@ -1,7 +1,5 @@
 #include "host/api/kin.hpp"
 
-#include <algorithm>
-
 #include "host/api/explain/job_values.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
@@ -49,10 +47,14 @@ void add_control_flow(JobKin& kin, storage::Reader& reader, const engine::JobSta
 
 void add_functions(JobKin& kin, storage::Reader& reader, const engine::JobState& job) {
   kin.values = values_of(reader, job);
-  const auto has_operations = [&job](const auto& loop) {
-    return loop.second.started != 0 && engine::is_function(job, loop.first);
-  };
-  if (std::ranges::none_of(kin.loops, has_operations)) return;
+  bool may_have_submitted = false;
+  for (engine::StepIndex step = 0; step < job.steps.size() && !may_have_submitted; ++step) {
+    const auto loop = kin.loops.find(step);
+    may_have_submitted = loop != kin.loops.end()
+                             ? loop->second.started != 0 && engine::is_function(job, step)
+                             : job.steps[step].children.spawned_in_row != 0;
+  }
+  if (!may_have_submitted) return;
   const storage::JobSearch search{
       .filter = {.tenant = job.definition->tenant},
       .tags = {engine::tag_text(engine::submitter_tag, engine::submitter_name(job.id))},

@@ -22,6 +22,14 @@ bool is_made_from_function(const JobDefinition& job, const Catalogue& catalogue)
   return type != nullptr ? type->is_function : job.name == name && job.dtm == DtmType::none;
 }
 
+/// The clients give this id to the step of `step.job`. A queue's key reads the job's arguments.
+bool is_queued_task(const JobDefinition& job) {
+  if (!job.admission || job.admission->queue.empty() || job.workflow || !job.args.empty()) {
+    return false;
+  }
+  return job.steps.size() == (job.transaction ? 2U : 1U) && job.steps.front().id == "task";
+}
+
 /// Returns an empty text unless the arguments are data. A secret keeps its name.
 text::JsonText literal_arguments(const JobDefinition& job, const Limits& limits) {
   const text::JsonText& args = job.steps.front().args;
@@ -40,6 +48,7 @@ text::JsonText literal_arguments(const JobDefinition& job, const Limits& limits)
 Validated validate_submitted(JobDefinition&& job, const Catalogue& catalogue,
                              const PolicyDefaults& defaults, const Limits& limits) {
   if (!is_made_from_function(job, catalogue)) {
+    if (is_queued_task(job)) job.args = literal_arguments(job, limits);
     return validate(std::move(job), catalogue, defaults, limits);
   }
   job.args = literal_arguments(job, limits);

@@ -5,6 +5,7 @@
 #include "host/engine/engine_state.hpp"
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/deferred_steps.hpp"
@@ -134,7 +135,7 @@ JobDefinition Engine::State::define_child(const JobState& job, StepIndex step, c
   }
   // Otherwise a timeout is not inherited: it reaches the children as a rollback (G4).
   if (job.definition->deadline && !job.past_pivot && !is_cleanup(definition) &&
-      !has_timeout(*job.definition)) {
+      !has_timeout(*job.definition) && !submits_for_call(definition)) {
     const Duration left = end_of_deadline(job) - now.wall;
     if (definition.enclosure && left <= definition.deadline)
       definition.enclosure->times_out = false;

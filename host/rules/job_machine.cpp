@@ -4,6 +4,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/model/damage.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/rules/lost_process.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
@@ -259,7 +260,7 @@ bool may_turn_back(const JobState& job) {
 
 bool may_follow_parent_back(const JobState& job) {
   return !job.backward && !has_passed_own_pivot(job) && !job.cancel_wanted &&
-         !is_cleanup(*job.definition);
+         !is_cleanup(*job.definition) && !submits_for_call(*job.definition);
 }
 
 bool pivot_is_undecided(const JobState& job) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/expression/secret_text.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_pointer.hpp"
 
@@ -134,7 +135,12 @@ engine::Outcome without_secrets(engine::Outcome outcome, const text::Blotter& gi
   if (!outcome.turn.empty()) outcome.turn = with_blotted_values(outcome.turn, given);
   if (given.blotted(outcome.turn) != outcome.turn) found_in = "an operation";
   if (outcome.wait) look_into("the key that it waits for", {outcome.wait->key});
-  for (const engine::Spawn& spawn : outcome.spawns) look_into("the key of a child", {spawn.key});
+  for (const engine::Spawn& spawn : outcome.spawns) {
+    look_into("the key of a child", {spawn.key});
+    if (!spawn.definition || !engine::submits_for_call(*spawn.definition)) continue;
+    const text::JsonText& job = spawn.definition->steps.front().args;
+    if (given.blotted(job) != job) found_in = "a job that it submits";
+  }
   for (engine::Publish& each : outcome.messages) {
     look_into("the head of a message", {each.name, each.id, each.type, each.correlation, each.to});
     each.body = given.blotted(each.body);

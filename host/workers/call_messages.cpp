@@ -4,12 +4,14 @@
 #include <array>
 #include <chrono>
 #include <utility>
+#include <vector>
 
 #include "host/call/borrowed.hpp"
 #include "host/call/call_answer.hpp"
 #include "host/call/call_limits.hpp"
 #include "host/call/message_functions.hpp"
 #include "host/model/names.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/text/json_check.hpp"
 #include "host/text/json_cursor.hpp"
@@ -46,6 +48,32 @@ engine::Publish read_publish(const Message& message, const engine::Limits& limit
     throw BadMessage("a message cannot be published: " + *fault);
   }
   return wish;
+}
+
+/// Each child checks its own job, so that a refusal does not repeat the call (H8).
+std::vector<engine::Spawn> read_submits(std::string_view jobs, const engine::CallRequest& request,
+                                        const engine::Limits& limits) {
+  if (!jobs.starts_with('[')) reject_field("jobs", "a list");
+  std::vector<engine::Spawn> children;
+  text::JsonCursor cursor(jobs);
+  for (cursor.open(); cursor.more();) {
+    if (request.phase == Phase::probe || request.is_function) {
+      throw BadMessage("only a step or its compensation can submit jobs");
+    }
+    const std::string_view job = cursor.take();
+    if (!job.starts_with('{') || children.size() == submitted_jobs_max ||
+        jobs.size() > plugin::call_limits::published_bytes_max) {
+      reject_field("jobs",
+                   "at most " + std::to_string(submitted_jobs_max) + " objects of 16 MiB together");
+    }
+    if (const auto fault = text::find_fault(job, limits.json_depth_max)) {
+      throw BadMessage("a job cannot be submitted: " + fault->message);
+    }
+    std::string key(engine::name_of(request.phase));
+    key.append("/submit/").append(std::to_string(children.size() + 1));
+    children.push_back({.key = std::move(key), .definition = engine::submit_child(request, job)});
+  }
+  return children;
 }
 
 /// Returns an outcome if a function's answer is unusable. Like any bug of one, that is retried
@@ -86,7 +114,12 @@ engine::Outcome read_success(const Message& result, const engine::CallRequest& r
                                    " messages of 16 MiB together");
     }
   }
-  return std::move(answer).outcome(STEPD_SUCCEEDED, request.type);
+  engine::Outcome outcome = std::move(answer).outcome(STEPD_SUCCEEDED, request.type);
+  const std::string_view jobs = result.json_unless_null("jobs");
+  if (!jobs.empty() && outcome.kind == OutcomeKind::succeeded) {
+    outcome.spawns = read_submits(jobs, request, limits);
+  }
+  return outcome;
 }
 
 /// Reads the outcomes that only workers have. `message` is used if the result has none.

@@ -14,6 +14,9 @@
 /// Converts between the engine's calls and the messages `call` and `result`.
 namespace stepd::workers {
 
+/// One result can submit so many jobs (H8).
+inline constexpr std::size_t submitted_jobs_max = 10'000;
+
 /// What a session adds to a request.
 struct Placement {
   std::uint64_t number = 0;

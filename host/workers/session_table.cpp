@@ -199,6 +199,7 @@ std::string SessionTable::welcome(const Session& session, bool is_resumed) const
       .integer("frame_bytes_max", frame_bytes_max)
       .integer("output_bytes_max", settings_.limits.output_bytes_max)
       .integer("checkpoint_bytes_max", checkpoint_bytes_max(settings_.limits))
+      .integer("jobs_max", submitted_jobs_max)
       .take();
 }
 

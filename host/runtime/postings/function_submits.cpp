@@ -8,7 +8,7 @@
 #include "host/definition/function_job.hpp"
 #include "host/model/cause_digest.hpp"
 #include "host/model/codec.hpp"
-#include "host/model/flow.hpp"
+#include "host/model/submit_child.hpp"
 #include "host/model/tags.hpp"
 #include "host/runtime/stored_workflows.hpp"
 #include "host/system/sha256.hpp"
@@ -21,11 +21,11 @@ engine::Outcome submitted_as(engine::JobId job) {
   return {.output = text::JsonText(R"({"id":")" + engine::to_text(job) + "\"}")};
 }
 
-/// The turn has accepted the job, so a definition has changed since. That rolls nothing back.
+/// The turn or call that has asked for the job is over, so a refusal rolls nothing back.
 engine::Outcome parked_submit(const std::string& problem) {
   return {.kind = engine::OutcomeKind::bad_answer,
           .error = {.code = "job_refused",
-                    .message = "the job of flow.submit is refused: " + problem +
+                    .message = "the submitted job is refused: " + problem +
                                "; then retry the step, or abandon it"}};
 }
 
@@ -39,8 +39,8 @@ engine::Outcome submit_beyond_quota(const engine::CallRequest& call) {
   return {.kind = call.attempt < attempts_max ? engine::OutcomeKind::retry
                                               : engine::OutcomeKind::bad_answer,
           .error = {.code = "unsettled_jobs_quota",
-                    .message = "flow.submit is refused, because tenant " + call.tenant + " has " +
-                               std::to_string(submit_quota_factor) +
+                    .message = "the submitted job is refused, because tenant " + call.tenant +
+                               " has " + std::to_string(submit_quota_factor) +
                                " times its quota of unsettled jobs; cancel some, or have "
                                "unsettled_jobs_max raised in [quotas], and then retry the step"},
           .no_effect = true};
@@ -87,9 +87,10 @@ FunctionSubmits::Checked FunctionSubmits::check(const std::string& tenant,
                           .problems = std::move(parsed.problems)};
   // With `on_settled`, a repeated call could start a second job that has the first one's keys.
   if (valid.definition.transaction || parsed.rerun_unsuccessful) {
-    valid.problems.push_back({.code = "not_allowed",
-                              .pointer = parsed.rerun_unsuccessful ? "/on_settled" : "/transaction",
-                              .message = "is not supported by flow.submit; remove it"});
+    valid.problems.push_back(
+        {.code = "not_allowed",
+         .pointer = parsed.rerun_unsuccessful ? "/on_settled" : "/transaction",
+         .message = "is not supported by flow.submit or call.submit; remove it"});
   }
   if (valid.problems.empty()) {
     valid = engine::validate_submitted(std::move(valid.definition), *host_.catalogue(), defaults_,
@@ -115,14 +116,7 @@ plugin::CheckedJob FunctionSubmits::body_for(const engine::CallRequest& turn,
   }
   Checked checked = check(turn.tenant, job);
   if (!checked.problems.empty()) return std::move(checked.problems);
-  // The body is not validated, because the references and secrets belong to the submitted job.
-  engine::JobDefinition body{.name = turn.step, .tenant = turn.tenant};
-  body.steps.push_back(
-      {.id = "submit",
-       .type = std::string(engine::submit_step_type),
-       .args = text::JsonText(std::string(job)),
-       .snapshot = engine::StepTypeSnapshot{.retry = {.max = std::chrono::seconds(10)}}});
-  return std::make_shared<const engine::JobDefinition>(std::move(body));
+  return engine::submit_child(turn, job);
 }
 
 engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
@@ -142,13 +136,21 @@ engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
   if (!reservation && !host_.reader().job_of_key(call.tenant, key, host_.now().wall)) {
     return submit_beyond_quota(call);
   }
-  const auto body = host_.reader().find(call.id.job);
-  const auto function = body ? engine::decode_definition(body->definition).parent : std::nullopt;
-  if (!function) throw engine::UnreadableRecord("the operation's record names no function");
-  job.submitter = engine::submitter_name(function->job);
+  const auto stored = host_.reader().find(call.id.job);
+  const auto child =
+      stored ? engine::decode_definition(stored->definition) : engine::JobDefinition{};
+  if (!child.parent) throw engine::UnreadableRecord("the record names no job that submits it");
+  job.submitter = engine::submitter_name(child.parent->job);
+  const bool is_for_call = engine::submits_for_call(child);
+  if (is_for_call) job.trace = child.trace;
   JobOffer offer{.encoded = engine::encode(job), .key = std::move(key)};
   offer.definition = std::make_shared<const engine::JobDefinition>(std::move(job));
-  return std::visit(OutcomeOfSubmit{}, host_.submit({std::move(offer)}).at(0));
+  engine::Outcome outcome = std::visit(OutcomeOfSubmit{}, host_.submit({std::move(offer)}).at(0));
+  // A function can catch a refusal, but nobody would notice one after a call has ended.
+  if (is_for_call && outcome.kind == engine::OutcomeKind::refused) {
+    outcome.kind = engine::OutcomeKind::bad_answer;
+  }
+  return outcome;
 }
 
 engine::Outcome FunctionSubmits::run(const engine::CallRequest& call) const try {
