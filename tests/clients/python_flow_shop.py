@@ -111,3 +111,20 @@ async def types(flow: Flow) -> None:
     flow.compensation(charge, ordre=1)  # type: ignore
     flow.defer(reserve, ordre=1)  # type: ignore
     order.job(ordre=1)  # type: ignore
+
+
+async def task_types(call: Call, client: stepd.Client, outbox: stepd.AsyncOutbox) -> None:
+    assert_type(client.start(reserve, order=1), stepd.Submitted)
+    assert_type(await outbox.start(charge, 1), str)
+    assert_type(client.submit_many(ship.job(order=n) for n in (1, 2)), list[stepd.Submitted])
+    client.start(ship, order=1, key="a")
+    client.start(order, order=1, key="a")
+    client.start("shop.order", order=1)
+    call.submit(reserve.job(1) | {"delay": "1h"})
+    note.job(id="a")
+
+    client.start(reserve, ordre=1)  # type: ignore
+    client.start(ship, order="1")  # type: ignore
+    await outbox.start(charge)  # type: ignore
+    reserve.job(order="1")  # type: ignore
+    ship.job(ordre=1)  # type: ignore

@@ -86,6 +86,16 @@ export async function start(client: stepd.Client, postgres: pg.Pool, single: pg.
   await client.start(order, { order: 42 }, { key: "order/42" });
   await client.start("shop.order", { order: 42 });
   await client.start(parent);
+  await client.start(reserve, { order: 42 }, { delay: "1h" });
+  // @ts-expect-error: a step's arguments are typed too
+  await client.start(reserve, { order: "42" });
+  (await client.run(reserve.job({ order: 42 }))).output?.order satisfies number | undefined;
+  (await client.submitMany([reserve.job({ order: 42 })]))[0].id satisfies string;
+  await client.schedule("nightly", "@daily", reserve.job({ order: 42 }), { overlap: "allow" });
+  await new stepd.Outbox(single).start(reserve, { order: 42 });
+  shop.lifespan(async () => () => postgres.end())
+    .step("shop.next", (_, active) => active.submit(reserve.job({ order: 42 })))
+    .step("shop.stop", (_, { signal }: import("stepd/worker").Call) => signal?.throwIfAborted());
   // @ts-expect-error: the argument is `order`
   await client.start(order, { order: 42, ordre: 42 });
   (await client.run(order.job({ order: 42 }))).output satisfies string | null;

@@ -84,6 +84,14 @@ class Call {
     this.#onWorker("publish").publish({ type, body, ...options });
   }
 
+  /** @type {Declared["submit"]} */
+  submit(job) {
+    if (!job?.steps && !job?.workflow) {
+      throw new TypeError("call.submit takes a job: pass step.job(args), or an object with steps");
+    }
+    this.#onWorker("submit").submit(job);
+  }
+
   /** @param {string} method */
   #onWorker(method) {
     if (this.#running) return this.#running;

@@ -3,7 +3,8 @@
 
 const { randomUUID } = require("node:crypto");
 
-const { Refused } = require("./errors.js");
+const { submitMany } = require("./batch.js");
+const { NotFound, Refused } = require("./errors.js");
 const { checkOptions } = require("./options.js");
 const { prepare, transact, warnOfUnknownTypes, withKey } = require("./transactions.js");
 const { Transport, jobPath } = require("./transport.js");
@@ -57,6 +58,26 @@ class Client {
    */
   async start(workflow, args, options) {
     return this.submit(jobToStart(workflow, args, options));
+  }
+
+  /** @type {Declared["submitMany"]} */
+  submitMany(jobs) {
+    return submitMany(this.#transport, jobs);
+  }
+
+  /** @type {Declared["schedule"]} */
+  schedule(name, when, job, options) {
+    const timing = typeof when === "number" ? { every: `${when}ms` } : { cron: when };
+    const documents = [{ ...options, kind: "schedule", name, ...timing, job }];
+    return this.#transport.call("POST", "/v1/definitions:apply", { documents }, { key: name });
+  }
+
+  /** @type {Declared["unschedule"]} */
+  async unschedule(name) {
+    const path = `/v1/schedules/${encodeURIComponent(name)}`;
+    await this.#transport.call("DELETE", path, undefined, { key: name }).catch((error) => {
+      if (!(error instanceof NotFound)) throw error;
+    });
   }
 
   /** @type {Declared["job"]} */

@@ -38,6 +38,24 @@ function described(step) {
 }
 
 /**
+ * Returns the definition with a worker's defaults. `Registry.step` then refuses an invalid one.
+ * @param {any} definition
+ * @param {import("../types/worker.js").StepDefaults} defaults
+ * @returns {StepDefinition}
+ */
+function withDefaults(definition, { timeoutMs, retry }) {
+  if (!definition || (timeoutMs === undefined && !retry)) return definition;
+  const own = typeof definition === "function" ? { execute: definition } : definition;
+  const step = { ...own };
+  // The definition may be an instance of a class.
+  for (const name of [...FUNCTIONS, ...SETTINGS]) step[name] = own[name]?.bind?.(own) ?? own[name];
+  if (!step.heartbeatMs) step.timeoutMs ??= timeoutMs;
+  step.retry = { ...own.retry };
+  for (const [name, value] of Object.entries(retry ?? {})) step.retry[name] ??= value;
+  return step;
+}
+
+/**
  * The function decides the outcome. A hook can replace its exception, but cannot suppress it.
  * @param {Hook[]} hooks
  * @param {ActiveCall} call
@@ -156,7 +174,8 @@ class Registry {
     for (const [type, entry] of Registry.entries(other)) {
       if (entry.step.workflow) this.workflow(type, entry.step.workflow);
       else this.step(type, entry.step);
-      this.#steps.set(type, entry);
+      const added = entry.step.workflow ? entry : /** @type {Entry} */ (this.#steps.get(type));
+      this.#steps.set(type, { ...entry, step: added.step });
     }
     return this;
   }
@@ -202,4 +221,4 @@ function schemaOf({ type, handles }, find) {
   return (registry ? Registry.entry(registry, type) : find(type))?.step.argsSchema;
 }
 
-module.exports = { FUNCTIONS, RETRY_SETTINGS, Registry, described, invoke, schemaOf };
+module.exports = { FUNCTIONS, RETRY_SETTINGS, Registry, described, invoke, schemaOf, withDefaults };

@@ -170,6 +170,24 @@ function endpointOf({ server, tenant, token, tokenFile, caFile }) {
   return { server, address, headers, ca };
 }
 
+/** The response to such a body also has an object on each line, and `call` returns their list. */
+class JsonLines {
+  /** @param {string[]} lines */
+  constructor(lines) {
+    this.text = lines.join("\n");
+  }
+}
+
+/** All copies of OpenTelemetry's API share the active span through these two symbols. */
+function traceHeaders() {
+  const span = Reflect.get(globalThis, Symbol.for("opentelemetry.js.api.1"))?.context?.active()
+    .getValue(Symbol.for("OpenTelemetry Context Key SPAN"))?.spanContext();
+  if (!span) return {};
+  const tracestate = span.traceState?.serialize();
+  return { traceparent: `00-${span.traceId}-${span.spanId}-0${span.traceFlags & 1}`,
+    ...tracestate && { tracestate } };
+}
+
 /** The pauses between attempts, which double up to a second, and their deadline. */
 class Backoff {
   #pause = 20;
@@ -233,13 +251,16 @@ class Transport {
    * @returns {Promise<any>}
    */
   async call(method, path, body, { key, timeout = this.timeout, hold = 0, retryPath = path } = {}) {
-    const content = body === undefined ? undefined : encode(body);
+    const content = body === undefined || body instanceof JsonLines ? body : encode(body);
     const backoff = new Backoff(timeout);
     const lastDeadline = backoff.deadline + hold;
     for (let unsure = false; ; path = retryPath) {
       const began = performance.now();
       try {
-        return await this.#json(await this.open(method, path, content, backoff.remaining() + hold));
+        const response = await this.open(method, path, content, backoff.remaining() + hold);
+        const text = await this.#text(response);
+        return body instanceof JsonLines
+          ? text.trim().split("\n").map((line) => this.#json(line)) : this.#json(text);
       } catch (error) {
         // An earlier attempt has deleted it.
         if (error instanceof errors.NotFound && unsure && method === "DELETE") return {};
@@ -264,13 +285,15 @@ class Transport {
    * One attempt. Resolves to a successful response; throws Unreachable if a retry may help.
    * @param {string} method
    * @param {string} path
-   * @param {string | undefined} content
+   * @param {string | JsonLines | undefined} content
    * @param {number} silenceMax milliseconds without a byte from stepd
    * @returns {Promise<import("node:http").IncomingMessage>}
    */
   async open(method, path, content, silenceMax) {
     const { secure, prefix, ...address } = this.#address;
-    const headers = { ...this.#headers, ...(content && { "Content-Type": "application/json" }) };
+    const [kind, text] = content instanceof JsonLines
+      ? ["application/x-ndjson", content.text] : ["application/json", content];
+    const headers = { ...this.#headers, ...text && { "Content-Type": kind, ...traceHeaders() } };
     const request = protocolOf(secure).request({
       ...address, method, path: prefix + path, headers, agent: this.#agent,
       timeout: Math.min(Math.ceil(silenceMax), TIMER_MAX),
@@ -286,7 +309,7 @@ class Transport {
       request.on("error", (cause) => {
         reject(connected ? this.lost(cause) : this.#notConnected(cause));
       });
-      request.on("response", resolve).end(content);
+      request.on("response", resolve).end(text);
     });
     const status = response.statusCode ?? 0;
     if (status < 300) return response;
@@ -314,9 +337,9 @@ class Transport {
     return textOf(response).catch((cause) => Promise.reject(this.lost(cause)));
   }
 
-  /** @param {import("node:http").IncomingMessage} response */
-  async #json(response) {
-    const answer = objectIn(await this.#text(response));
+  /** @param {string} text */
+  #json(text) {
+    const answer = objectIn(text);
     if (answer) return answer;
     throw new errors.StepdError(`the response from ${this.server} is not a JSON object: check that `
       + "this is the address of stepd", "bad_response");
@@ -331,4 +354,4 @@ function protocolOf(secure) {
   return secure ? require("node:https") : require("node:http");
 }
 
-module.exports = { Backoff, Transport, encode, endpointOf, errorIn, jobPath, messageOf };
+module.exports = { Backoff, JsonLines, Transport, encode, endpointOf, errorIn, jobPath, messageOf };

@@ -3,14 +3,16 @@
 // from a thread of its own or from the supervisor. types/worker.d.ts documents the API.
 
 const os = require("node:os");
+const { isGeneratorFunction } = require("node:util/types");
 const { StepdError } = require("./errors.js");
 const { checkOptions } = require("./options.js");
 const {
   Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled,
 } = require("./outcomes.js");
-const { Registry, described } = require("./registry.js");
+const { RETRY_SETTINGS, Registry, described, withDefaults } = require("./registry.js");
 const { encode, endpointOf } = require("./transport.js");
 const { CHANNEL, openThread } = require("./worker/channel.js");
+const { launchWithin } = require("./worker/lifespan.js");
 const { Runner } = require("./worker/runner.js");
 const { onSignals } = require("./worker/signals.js");
 const { StepFailed, StepInDoubt } = require("./workflow/errors.js");
@@ -18,6 +20,8 @@ const { Workflow } = require("./workflow/handles.js");
 const { digestOf } = require("./workflow/operations.js");
 
 /** @typedef {import("../types/worker.js").WorkerOptions} WorkerOptions */
+/** @typedef {import("../types/worker.js").StepDefaults} StepDefaults */
+/** @typedef {import("../types/worker.js").Lifespan} Lifespan */
 /** @typedef {import("./worker/link.js").Settings} Settings */
 /** @typedef {import("./worker/runner.js").OpenChannel} OpenChannel */
 /** @typedef {[string, import("./registry.js").Entry][]} Entries */
@@ -33,11 +37,11 @@ const RANGES = { concurrency: [1, 10_000], graceMs: [0, DAY_MS], stopLimitMs: [1
 /**
  * Returns the options that have a value.
  * @param {Record<string, any>} options
- * @returns {WorkerOptions}
+ * @returns {WorkerOptions & StepDefaults}
  */
-function checked(options) {
+function checked(options, known = OPTIONS) {
   if (typeof options !== "object") throw new TypeError("Worker takes options, as in { server }");
-  checkOptions("Worker", options, OPTIONS);
+  checkOptions("Worker", options, known);
   for (const [name, [least, most]] of Object.entries(RANGES)) {
     const value = options[name] ?? least;
     if (Number.isInteger(value) && value >= least && value <= most) continue;
@@ -104,25 +108,46 @@ function launch(settings, entries, open) {
     ended.then(() => reject(new StepdError("the worker was stopped", "stopped")), reject);
   });
   connected.catch(() => {}); // The failure is logged, so nobody has to await it.
-  return { post: runner.post, connected, ended, exits: settings.exits };
+  return { post: runner.post, connected, ended };
 }
 
 class Worker extends Registry {
   #options;
-  /** @type {ReturnType<typeof launch> | undefined} */
+  /** @type {ReturnType<typeof launch> & { exits: boolean } | undefined} */
   #launched;
   #isRunning = false;
+  /** @type {Lifespan[]} */
+  #lifespans = [];
 
-  /** @param {WorkerOptions} [options] */
+  /** @param {WorkerOptions & StepDefaults} [options] */
   constructor(options = {}) {
     super();
-    this.#options = checked(options);
+    this.#options = checked(options, [...OPTIONS, "timeoutMs", "retry"]);
+    checkOptions("the retry policy of Worker", options.retry, RETRY_SETTINGS);
   }
 
-  /** @param {Parameters<Registry["step"]>} definition */
-  step(...definition) {
+  /** @param {Parameters<Registry["step"]>} given */
+  step(...[type, definition]) {
     this.#requireStopped("define its steps before it starts");
-    return super.step(...definition);
+    return super.step(type, withDefaults(definition, this.#options));
+  }
+
+  /** @param {Lifespan} lifespan */
+  lifespan(lifespan) {
+    this.#requireStopped("add its lifespan before it starts");
+    if (typeof lifespan !== "function" || isGeneratorFunction(lifespan)) {
+      throw new TypeError("a lifespan is a function that opens resources, and returns a function "
+        + "that closes them");
+    }
+    this.#lifespans.push(lifespan);
+    return this;
+  }
+
+  /** @param {object} other */
+  include(other) {
+    super.include(other);
+    if (other instanceof Worker) this.#lifespans.push(...other.#lifespans);
+    return this;
   }
 
   /**
@@ -133,7 +158,8 @@ class Worker extends Registry {
     if (typeof definition === "object") {
       checkOptions(`the workflow function ${name}`, definition, WORKFLOW_FIELDS);
     }
-    Registry.markWorkflow(this.step(name, definition), name);
+    this.#requireStopped("define its steps before it starts");
+    Registry.markWorkflow(super.step(name, definition), name);
     return new Workflow(name, this);
   }
 
@@ -152,7 +178,8 @@ class Worker extends Registry {
     /** @type {OpenChannel | undefined} */
     const supervised = Reflect.get(overrides, CHANNEL);
     const settings = settingsOf(options, entries, supervised ? process.ppid : process.pid);
-    this.#launched = launch(settings, entries, supervised ?? openThread);
+    this.#launched = { exits: settings.exits,
+      ...launchWithin(this.#lifespans, () => launch(settings, entries, supervised ?? openThread)) };
     this.#isRunning = true;
     const stopped = () => (this.#isRunning = false);
     this.#launched.ended.then(stopped, stopped);

@@ -3,10 +3,10 @@
 
 import type {
   ActionResult, ClientJob, EventSent, JobFilter, JobSummary, JobToSubmit, MessagePublished, Remark,
-  Submitted, Update, ValuesUpdate,
+  ScheduleOptions, Submitted, Update, ValuesUpdate,
 } from "./jobs.js";
 import type { Received } from "./values.js";
-import type { ArgsAnd, StartOptions, TypedJob, Workflow } from "./workflow.js";
+import type { ArgsAnd, StartOptions, Startable, TypedJob } from "./workflow.js";
 
 export * from "./jobs.js";
 export type { Received };
@@ -114,10 +114,23 @@ export class Client {
     Promise<ClientJob<Received<Output>>>;
   /** Resolves once the job is on disk. A job without a key gets a random one. */
   submit(job: JobToSubmit): Promise<Submitted>;
-  /** Submits a job that runs the workflow function, also while no worker is connected. */
-  start<Args>(workflow: Workflow<Args>, ...rest: ArgsAnd<Args, StartOptions>): Promise<Submitted>;
+  /**
+   * Submits the jobs in portions, and resolves to an answer for each, in order. A job that stepd
+   * refuses does not stop the others, and the first refusal is thrown at the end, with `results`.
+   */
+  submitMany(jobs: Iterable<JobToSubmit> | AsyncIterable<JobToSubmit>): Promise<Submitted[]>;
+  /** Submits a job that runs the step or workflow function, also while no worker is connected. */
+  start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, StartOptions>): Promise<Submitted>;
   /** Submits a job that runs the stored workflow or the known function of this name. */
   start(name: string, args?: object, options?: StartOptions): Promise<Submitted>;
+  /**
+   * Creates or updates a schedule, and resolves to stepd's response. `when` is a cron expression,
+   * or a period in milliseconds. It needs the role `operate`.
+   */
+  schedule(name: string, when: string | number, job: JobToSubmit, options?: ScheduleOptions):
+    Promise<Record<string, unknown>>;
+  /** Deletes the schedule, if it exists. */
+  unschedule(name: string): Promise<void>;
   /** The job as it is now. */
   job<Output = unknown>(id: string): Promise<ClientJob<Received<Output>>>;
   /** Resolves once the job has settled. A parked job waits for an operator. */
@@ -210,7 +223,7 @@ export class Outbox {
   /** Resolves to the id of the message that carries the job. */
   submit(job: Omit<JobToSubmit, "key" | "on_settled" | "transaction">): Promise<string>;
   /** Like `Client.start`, but resolves like `submit`. */
-  start<Args>(workflow: Workflow<Args>, ...rest: ArgsAnd<Args, OutboxOptions>): Promise<string>;
+  start<Args>(target: Startable<Args>, ...rest: ArgsAnd<Args, OutboxOptions>): Promise<string>;
   start(name: string, args?: object, options?: OutboxOptions): Promise<string>;
   /** Resolves to the message's id. */
   publish(type: string, body?: object, options?: { correlation?: string }): Promise<string>;
@@ -227,6 +240,8 @@ export class StepdError extends Error {
   job: string | null;
   /** The problems in the request. */
   errors: Remark[];
+  /** After `submitMany`, the answer for each job that was sent, in order. */
+  readonly results?: (Submitted | StepdError)[];
 }
 /** The request is invalid and will never be accepted. See `errors`. */
 export class Refused extends StepdError {}

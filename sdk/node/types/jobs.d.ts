@@ -73,6 +73,20 @@ export interface JobToSubmit {
   transaction?: { database?: string; check_after?: string };
 }
 
+/** The fields of a schedule other than its name, its instants and its job. */
+export interface ScheduleOptions {
+  /** An IANA time zone. Default: "UTC". */
+  zone?: string;
+  description?: string;
+  start?: string | Date;
+  end?: string | Date;
+  /** What happens while the previous job is unsettled. Default: "skip". */
+  overlap?: "skip" | "allow" | "queue_all" | "queue_one" | "cancel";
+  catch_up?: "latest" | "all" | "none";
+  catch_up_window?: string;
+  jitter?: string;
+}
+
 export type JobState =
   | "prepared" | "queued" | "running" | "waiting" | "paused" | "parked" | "compensating"
   | "succeeded" | "compensated" | "failed" | "cancelled" | "discarded";

@@ -1,7 +1,8 @@
 // Functions as steps of stepd, and the server that offers them by the `remote` protocol.
 
+import type { JobToSubmit } from "./jobs.js";
 import type { Received } from "./values.js";
-import type { StepHandle } from "./workflow.js";
+import type { Task } from "./workflow.js";
 
 export type { Received };
 
@@ -51,6 +52,8 @@ export interface Call<Output = unknown> {
   readonly output?: Output;
   /** The last checkpoint of the earlier calls, from `heartbeat`, `save` or `Suspend`. */
   readonly checkpoint?: unknown;
+  /** See `ActiveCall`. Only a call that a test has written may lack it. */
+  readonly signal?: Signal;
 }
 
 /** The call that a step or a hook receives. */
@@ -82,6 +85,8 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
   save(checkpoint: unknown): Promise<void>;
   /** Publishes a message if and when the call's success is recorded. Needs a worker. */
   publish(type: string, body?: object, options?: PublishOptions): void;
+  /** Submits an independent job once, if the call's success is recorded. Needs a worker. */
+  submit(job: Omit<JobToSubmit, "on_settled" | "transaction">): void;
 }
 
 export type ProbeResult<Output> = { tookEffect: true; output?: Output } | { tookEffect: false };
@@ -145,12 +150,12 @@ declare class Registry {
     definition: StepDefinition<Args, Output, ActiveCall>
       | StepDefinition<Args, Output, ActiveCall>["execute"],
   ): this;
-  /** Like `step`, but returns the step with its types, for `flow.run`. */
+  /** Like `step`, but returns the step with its types, for `client.start` and `flow.run`. */
   define<Args = Record<string, unknown>, Output = unknown>(
     stepType: string,
     definition: StepDefinition<Args, Output, ActiveCall>
       | StepDefinition<Args, Output, ActiveCall>["execute"],
-  ): StepHandle<Args, Output>;
+  ): Task<Args, Output>;
   /** Adds a hook. The first one is the outermost. */
   around(hook: Hook): this;
   /** The step types, in the order of their definition. */

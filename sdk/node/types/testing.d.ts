@@ -73,7 +73,7 @@ export interface WorkflowRun<Output = unknown> {
   logs: { level: string; message: string; fields?: Record<string, unknown> }[];
   /** What the function has given to `flow.set`. */
   values: Record<string, unknown>;
-  /** The jobs of `flow.submit`, which the kit does not run. */
+  /** The jobs of `flow.submit` and `call.submit`, which the kit does not run. */
   submitted: JobToSubmit[];
   /** The names of the deferred steps, in the order in which they ran. */
   deferred: string[];

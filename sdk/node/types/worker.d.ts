@@ -1,7 +1,7 @@
 // A worker connects to stepd and runs functions as steps. It needs the package `ws`.
 
 import type { ClientOptions } from "./index.js";
-import type { Registry } from "./steps.js";
+import type { Registry, StepDefinition } from "./steps.js";
 import type { Workflow, WorkflowDefinition, WorkflowFunction } from "./workflow.js";
 
 export type { ActiveCall, Call, Heartbeat, Hook, StepDefinition, StopReason } from "./steps.js";
@@ -10,8 +10,8 @@ export {
 } from "./steps.js";
 export type { Received } from "./values.js";
 export type {
-  Duration, Event, Flow, Operation, RunOptions, Secret, StartOptions, StepHandle, Winner, Workflow,
-  WorkflowDefinition, WorkflowFunction,
+  Duration, Event, Flow, Operation, RunOptions, Secret, StartOptions, StepHandle, Task, Winner,
+  Workflow, WorkflowDefinition, WorkflowFunction,
 } from "./workflow.js";
 export { StepFailed, StepInDoubt } from "./workflow.js";
 
@@ -37,9 +37,20 @@ export interface WorkerOptions extends Omit<ClientOptions, "tenant" | "timeout">
   workflowCache?: number;
 }
 
+/** A step's own settings go first. A step with `heartbeatMs` gets no default timeout. */
+export type StepDefaults = Pick<StepDefinition<unknown, unknown>, "timeoutMs" | "retry">;
+
+/** It opens what the steps share, and may return the function that closes it. */
+export type Lifespan = () => void | (() => unknown) | Promise<void | (() => unknown)>;
+
 /** Define all steps and hooks before it starts. */
 export class Worker extends Registry {
-  constructor(options?: WorkerOptions);
+  constructor(options?: WorkerOptions & StepDefaults);
+  /**
+   * Runs `lifespan` in each process before its first call, and the function that it returns after
+   * the last call. The first lifespan is the outermost.
+   */
+  lifespan(lifespan: Lifespan): this;
   /** Adds the workflow function `name`, such as "shop.order". */
   workflow<Args = Record<string, unknown>, Output = unknown>(
     name: string,

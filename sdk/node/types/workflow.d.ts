@@ -7,7 +7,7 @@ import type { Received, Sendable } from "./values.js";
 /** Milliseconds, or a string such as "200ms", "1h 30m" or "7d". */
 export type Duration = number | string;
 
-/** A step with its types, as `define` returns it. */
+/** A step with its types, as `flow.run` takes it. */
 export interface StepHandle<Args = Record<string, unknown>, Output = unknown> {
   readonly stepType: string;
   /** Only the compiler uses this. */
@@ -30,11 +30,24 @@ export type ArgsAnd<Args, Options> = [Args] extends [infer Same]
     : [args: Same | Sendable<Same>, options?: Options]
   : never;
 
+/** A step or a workflow function, as `client.start` takes it. */
+export interface Startable<Args, Output = unknown> extends StepHandle<Args, Output> {
+  /** The job that runs it, for `submit`, `run` and the like. `args` are data, never references. */
+  job(...rest: ArgsAnd<Args, StartOptions>): TypedJob<Output>;
+}
+
+/** A step with its types, as `define` returns it. */
+export interface Task<Args = Record<string, unknown>, Output = unknown>
+  extends Startable<Args, Output> {
+  /** Only the compiler uses this. */
+  readonly "~kind"?: "step";
+}
+
 /** A workflow function with its types, as `worker.workflow` returns it. */
 export interface Workflow<Args = Record<string, unknown>, Output = unknown>
-  extends StepHandle<Args, Output> {
-  /** The job that runs the function, for `run`, `transaction`, `prepare` and `Outbox.submit`. */
-  job(...rest: ArgsAnd<Args, StartOptions>): TypedJob<Output>;
+  extends Startable<Args, Output> {
+  /** Only the compiler uses this. */
+  readonly "~kind"?: "workflow";
 }
 
 /** It must be deterministic, and await nothing but its flow. */

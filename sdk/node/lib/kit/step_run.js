@@ -114,6 +114,8 @@ class StepRun {
     const args = world.argsOf(this.#entry, this.#body, request.step);
     /** @type {any[]} */
     const messages = [];
+    /** @type {any[]} */
+    const jobs = [];
     /** @param {unknown} checkpoint */
     const save = (checkpoint) => {
       if (checkpoint !== undefined) request.checkpoint = copyOf(checkpoint);
@@ -121,11 +123,16 @@ class StepRun {
     /** @type {any} */
     const running = { stopReason() {}, signal() {}, log: world.log, save,
       beat: (/** @type {any} */ { checkpoint }) => save(checkpoint),
+      submit: (/** @type {object} */ job) => jobs.push(copyOf(job)),
       publish: (/** @type {object} */ message) => messages.push(copyOf(message)) };
     const call = new Call(exactCopyOf(request), running);
     const result = await invoke(this.#entry, args, call, this.#body.typed);
     const { output } = returned(request.phase, result);
     world.report.messages.push(...messages);
+    for (const job of jobs) {
+      const { error } = world.submit(job);
+      if (error) throw new Error(`${request.step}: call.submit would park: ${error.message}`);
+    }
     return copyOf(output);
   }
 }

@@ -135,7 +135,7 @@ class World {
       return [Math.max(Date.parse(timeText(args.time)) - this.time, 0), () => success({})];
     }
     if (step === "message.publish") return [0, () => success(this.#publish(args))];
-    if (step === SUBMIT) return [0, () => this.#submit(args)];
+    if (step === SUBMIT) return [0, () => this.submit(args)];
     if (step !== "wait.event") return undefined;
     const timeout = args.timeout === undefined ? Infinity : millisecondsOf(args.timeout);
     return [timeout, () => (args.on_timeout === "go_on"
@@ -194,7 +194,7 @@ class World {
   }
 
   /** @param {Report["submitted"][number]} job */
-  #submit(job) {
+  submit(job) {
     const { submitted } = this.report;
     let index = job.key ? submitted.findIndex(({ key }) => key === job.key) : -1;
     if (index < 0) index = submitted.push(job) - 1;

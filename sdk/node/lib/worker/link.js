@@ -21,7 +21,7 @@ const { Session } = require("./session.js");
  * @property {string} wsPath
  */
 /** @typedef {{ code: string, message: string }} Failure */
-/** @typedef {{ frame: number, output: number, checkpoint: number }} Limits In bytes. */
+/** @typedef {{ frame: number, output: number, checkpoint: number, jobs: number }} Limits */
 /** @typedef {import("./session.js").OpenCall} OpenCall */
 /** @typedef {Record<import("./session.js").Kind, number>} Slots */
 /**
@@ -208,6 +208,7 @@ class Link {
       frame: welcome.frame_bytes_max ?? Number.MAX_SAFE_INTEGER,
       output: welcome.output_bytes_max ?? Number.MAX_SAFE_INTEGER,
       checkpoint: welcome.checkpoint_bytes_max ?? Number.MAX_SAFE_INTEGER,
+      jobs: welcome.jobs_max ?? 0,
     });
   }
 

@@ -85,7 +85,7 @@ function nextOf({ free, waiting, ahead }) {
 }
 
 class Runner {
-  limits = { frame: Infinity, output: Infinity, checkpoint: Infinity };
+  limits = { frame: Infinity, output: Infinity, checkpoint: Infinity, jobs: 0 };
   #entries;
   #programs;
   #turns;

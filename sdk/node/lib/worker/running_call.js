@@ -68,6 +68,8 @@ class RunningCall {
   #checkpoint;
   /** @type {string[] | undefined} */
   #messages;
+  /** @type {string[] | undefined} */
+  #jobs;
   /** @type {OpenRequests | undefined} */
   #requests;
 
@@ -161,6 +163,12 @@ class RunningCall {
     (this.#messages ??= []).push(encode(message));
   }
 
+  /** @param {object} job */
+  submit(job) {
+    if (this.#hasEnded) throw new Error("the call has ended: submit before the step returns");
+    (this.#jobs ??= []).push(encode(job));
+  }
+
   /**
    * Libraries wrap an abort in errors of their own, so after a stop any exception counts as it.
    * @param {unknown} error
@@ -217,7 +225,11 @@ class RunningCall {
     const output = answer.output === undefined ? "null"
       : limited("the output", encode(answer.output), this.#runner.limits.output);
     const messages = this.#messages ? `,"messages":[${this.#messages.join(",")}]` : "";
-    return `"outcome":"succeeded","output":${output}${messages}${turn}`;
+    if (this.#jobs && !this.#runner.limits.jobs) {
+      throw new Error("call.submit needs stepd 1.2: upgrade it, and retry the step");
+    }
+    const jobs = this.#jobs ? `,"jobs":[${this.#jobs.join(",")}]` : "";
+    return `"outcome":"succeeded","output":${output}${messages}${jobs}${turn}`;
   }
 
   /**

@@ -39,17 +39,15 @@ class Step {
   static registryOf(handle) {
     return handle instanceof Step ? handle.#registry : undefined;
   }
-}
 
-class Workflow extends Step {
   /**
-   * The job names the function as a step type, which stepd accepts while no worker offers it.
+   * The job names a function as a step type too, which stepd accepts while no worker offers it.
    * @param {any} [args]
    * @param {StartOptions} [options]
    */
   job(args = {}, options = {}) {
     const { stepType } = this;
-    const id = stepType.slice(stepType.lastIndexOf(".") + 1);
+    const id = this instanceof Workflow ? stepType.slice(stepType.lastIndexOf(".") + 1) : "task";
     const step = { id, step: stepType, args: literal(args) };
     if (!isPlain(args)) {
       // A repeated key must match the job's content. A note would change it; an exponent does not.
@@ -60,6 +58,8 @@ class Workflow extends Step {
   }
 }
 
+class Workflow extends Step {}
+
 /**
  * @param {any} workflow A handle, which may come from another copy of this package, or a name.
  * @param {object} [args]
@@ -69,8 +69,8 @@ class Workflow extends Step {
 function jobToStart(workflow, args = {}, options = {}) {
   if (typeof workflow === "string") return { ...options, workflow, args };
   if (typeof workflow?.job === "function") return workflow.job(args, options);
-  throw new Refused("start takes the name of a workflow, or what worker.workflow() has returned",
-    "not_a_job");
+  throw new Refused("start takes the name of a workflow, or what worker.define() or "
+    + "worker.workflow() has returned", "not_a_job");
 }
 
 module.exports = { Step, Workflow, handlesByJobStep, jobToStart };

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 from . import errors
-from ._transport import Attempts, Json, Transport, encode, error_in
+from ._transport import Attempts, Json, Transport, encode, error_in, headers_of
 from ._watch import Watch
 from .results import Job, Update
 
@@ -89,7 +89,7 @@ class AsyncTransport:
         while True:
             try:
                 async with self._exchange(method, path, content, attempts.begin()) as response:
-                    return self.settings.parse(await response.read())
+                    return self.settings.parse(await response.read(), content)
             except errors.Error as error:
                 if attempts.is_deleted(error):
                     return {}
@@ -150,8 +150,7 @@ class AsyncTransport:
             host = f"[{settings.host}]" if ":" in settings.host else settings.host
             host += f":{settings.port}"
         headers = {"Host": host, "Content-Length": str(len(content or b"")), **settings.headers}
-        if content:
-            headers["Content-Type"] = "application/json"
+        headers |= headers_of(content)
         lines = [f"{method} {settings.prefix}{path} HTTP/1.1", *map(": ".join, headers.items()),
                  "", ""]
         return "\r\n".join(lines).encode()

@@ -14,6 +14,7 @@ from ._flow_errors import OperationError, StepFailed, StepInDoubt, WorkflowChang
 from ._flow_function import Workflow
 from ._flow_kit_calls import Caller, Stub
 from ._flow_simulation import START_MS, Simulation, WaitsForEver, take_turn
+from ._step_job import checked_arguments
 from ._steps_outcomes import Outcome
 from ._steps_registry import Registry, Step
 from ._transport import Json
@@ -45,7 +46,7 @@ class WorkflowRun(Generic[_R]):
     _output: Any = field(repr=False)
     #: The last JSON that the function has given to `flow.set`, by name.
     values: dict[str, Any] = field(default_factory=dict)
-    #: The jobs of `flow.submit`, which the kit does not run.
+    #: The jobs of `flow.submit` and `call.submit`, which the kit does not run.
     submitted: list[dict[str, Any]] = field(default_factory=list)
     #: The deferred steps, in the order in which they have run.
     deferred: list[str] = field(default_factory=list)
@@ -97,7 +98,8 @@ class WorkflowKit:
     def run(self, function: Workflow[_P, _R], /, *values: _P.args,
             **args: _P.kwargs) -> WorkflowRun[_R]:
         """Runs the function to its end, and rolls it back if it fails."""
-        return self._run(function, function._checked(values, args), self._simulation(None))
+        data = checked_arguments(function, values, args)
+        return self._run(function, data, self._simulation(None))
 
     def fail_each(self, function: Workflow[_P, _R], /, *values: _P.args,
                   **args: _P.kwargs) -> list[WorkflowRun[_R]]:
@@ -105,7 +107,7 @@ class WorkflowKit:
 
         It leaves out submits, and waits without which the function would never end.
         """
-        data, runs = function._checked(values, args), []
+        data, runs = checked_arguments(function, values, args), []
         self._run(function, data, plain := self._simulation(None))
         paths = [body.path for body in plain.bodies]
         for body in plain.bodies:

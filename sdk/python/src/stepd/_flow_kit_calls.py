@@ -34,6 +34,7 @@ class Stub:
 class _Channel(Channel):
     def __init__(self, question: Json) -> None:
         self.messages: list[Json] = []
+        self.jobs: list[Json] = []
         self._question = question
 
     def heartbeat(self, progress: float | None, note: str | None, checkpoint: Any) -> None:
@@ -51,6 +52,9 @@ class _Channel(Channel):
 
     def publish(self, message: Mapping[str, Any]) -> None:
         self.messages.append(literal(message))
+
+    def submit(self, job: Mapping[str, Any]) -> None:
+        self.jobs.append(literal(job))
 
 
 @functools.cache
@@ -106,6 +110,11 @@ class Caller:
             vars(call)["_channel"] = channel = _Channel(question)
             result = self.registry._hooks_of[target].run(call, function, _step_loop)
             self.messages += channel.messages
+            try:
+                for job in channel.jobs:
+                    self._submit(job)
+            except Refused as error:
+                raise WorkflowBug(f"{question['step']}: call.submit would park: {error}") from None
         elif target == SUBMIT:
             result = {"id": f"job-{self._submit(args)}"}
         elif target == "message.publish":

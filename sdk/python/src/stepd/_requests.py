@@ -40,6 +40,10 @@ def search_path(query: Mapping[str, Any]) -> str:
     return "/v1/jobs?" + urlencode(query, doseq=True, quote_via=quote)
 
 
+def schedule_path(name: str) -> str:
+    return "/v1/schedules/" + quote(name, safe="")
+
+
 def transport_for(server: str | None, *, token: str | None, ca_file: str | None,
                   token_file: str | os.PathLike[str] | None, tenant: str | None = None,
                   timeout: float = 30) -> Transport:
@@ -106,6 +110,17 @@ class Requests(ABC, Generic[Answer, Summaries]):
         """Publishes a message. Returns `id`, `repeated` and `letters`, the number of deliveries."""
         return self._post("/v1/messages", "id", {"id": id, "type": type, "body": body, "to": to,
                                                  "correlation": correlation, "headers": headers})
+
+    def schedule(self, name: str, when: str | timedelta, job: Mapping[str, Any], *,
+                 zone: str | None = None, **fields: Any) -> Answer:
+        """Creates or updates a schedule. It needs the role `operate`.
+
+        `when` is a cron expression or a period. `fields` are the schedule's others, such as
+        `overlap`.
+        """
+        document = _present({"kind": "schedule", "name": name, "job": job, "zone": zone, **fields,
+                             "every" if isinstance(when, timedelta) else "cron": when})
+        return self._call("POST", "/v1/definitions:apply", {"documents": [document]}, name)
 
     def cancel(self, job_id: str, **request: str) -> Answer:
         """Stops the job and compensates what it did."""

@@ -50,6 +50,10 @@ class Channel:
         raise Failed("needs_worker", "call.publish works only in a worker: run the step in a "
                      "stepd.Worker, or publish with a Client")
 
+    def submit(self, job: Mapping[str, Any]) -> None:
+        raise Failed("needs_worker", "call.submit works only in a worker: run the step in a "
+                     "stepd.Worker, or submit with a Client")
+
 
 #: The call that gets the records of `logging` which are made in this context.
 logging_channel: ContextVar[Channel | None] = ContextVar("stepd_logging_channel", default=None)
@@ -170,6 +174,15 @@ class Call:
         optional = {"correlation": correlation, "headers": headers and dict(headers), "id": id}
         self._channel.publish({"type": type, "body": body, **{
             name: value for name, value in optional.items() if value is not None}})
+
+    def submit(self, job: Mapping[str, Any]) -> None:
+        """Submits an independent job, such as `step.job(...)`, once and only if this call succeeds.
+
+        The job is stored in the commit that records the call's result.
+        """
+        if not isinstance(job, Mapping):
+            raise TypeError("call.submit takes a job: pass step.job(...), or a dict")
+        self._channel.submit(job)
 
 
 _DEFAULTS = {field.name: field.default for field in fields(Call)}

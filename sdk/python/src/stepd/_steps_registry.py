@@ -1,6 +1,7 @@
 """What a worker and a step server share: steps, their arguments and their answers."""
 
 import contextlib
+import copy
 import functools
 import inspect
 import logging
@@ -8,10 +9,11 @@ import re
 import traceback
 import typing
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from . import errors
 from ._round_trip import RoundTrip
+from ._step_job import job_for
 from ._steps_call import Call, call_of
 from ._steps_hooks import Hooks
 from ._steps_outcomes import Failed, Outcome, Refused, Retry, TookEffect, TookNoEffect
@@ -97,6 +99,21 @@ class _Signature:
         return loaded if type(own) is type(loaded) and not classes_in(own) else own
 
 
+class _JobMethod(Protocol):
+    """To a type checker, `step.job` takes the step's parameters without a leading Call."""
+
+    @overload
+    def __get__(self, step: Callable[Concatenate[Call, _P], Any],
+                owner: Any, /) -> Callable[_P, dict[str, Any]]: ...
+
+    @overload
+    def __get__(self, step: "Step[_P, Any]", owner: Any, /) -> Callable[_P, dict[str, Any]]: ...
+
+
+def _typed_job(method: Any) -> _JobMethod:
+    return typing.cast(_JobMethod, method)
+
+
 class Step(Generic[_P, _R]):
     """A function that is served as a step. Calling it calls the function."""
 
@@ -143,6 +160,14 @@ class Step(Generic[_P, _R]):
     def __call__(self, *args: _P.args, **kwargs: _P.kwargs) -> _R:
         return self._function(*args, **kwargs)
 
+    @_typed_job
+    def job(self, /, *values: Any, **args: Any) -> dict[str, Any]:
+        """The job that runs this step. Add fields as in `step.job(...) | {"delay": "1h"}`.
+
+        The arguments are data, never references. Raises stepd.Refused if they do not fit.
+        """
+        return job_for(self, "task", values, args)
+
     def compensate(self, function: _F) -> _F:
         """Decorates the function that undoes the step. It takes any of the step's parameters.
 
@@ -165,6 +190,16 @@ class Step(Generic[_P, _R]):
                     signature.own_forms[name] = signature.form(name)
         self._phases[phase] = signature
         return function
+
+    def _with_defaults(self, timeout: float | None, retry: Mapping[str, float]) -> "Step[_P, _R]":
+        """The copy shares the phases, so it also gets a compensation that is added later."""
+        step = copy.copy(self)
+        step._description = own = dict(self._description)
+        if timeout is not None and "heartbeat_ms" not in own:
+            own.setdefault("timeout_ms", round(timeout * 1000))
+        if retry:
+            own["retry"] = {**retry, **own.get("retry", {})}
+        return step
 
     def _describe(self, *, for_worker: bool = False) -> dict[str, Any]:
         description = self._description | {phase: phase in self._phases
@@ -313,6 +348,12 @@ def require_step_type(name: object, example: str) -> None:
                          + example)
 
 
+def require_retry_fields(owner: str, retry: Mapping[str, float] | None) -> None:
+    if unknown := set(retry or ()) - set(_RETRY_FIELDS):
+        raise ValueError(f"{owner}: retry has no field {min(unknown)}; use "
+                         + ", ".join(_RETRY_FIELDS))
+
+
 class Registry:
     """Steps and their hooks: the base of `Worker` and `Steps`."""
 
@@ -342,9 +383,7 @@ class Registry:
         such a step has no default timeout. A step server ignores the option.
         """
         require_step_type(step_type, '@steps.step("shop.charge")')
-        if unknown := set(retry or ()) - set(_RETRY_FIELDS):
-            raise ValueError(f"{step_type}: retry has no field {min(unknown)}; use "
-                             + ", ".join(_RETRY_FIELDS))
+        require_retry_fields(step_type, retry)
         settings = {"title": title, "retry": retry, "not_repeatable": not_repeatable,
                     "read_only": None if read_only is False else read_only,
                     "timeout_ms": None if timeout is None else round(timeout * 1000),

@@ -6,6 +6,7 @@ import dataclasses
 import datetime
 import enum
 import functools
+import pathlib
 import sys
 import types
 import typing
@@ -161,6 +162,8 @@ class Forms:
         if isinstance(annotation, typing.NewType):
             return self.of(getattr(annotation, "__supertype__"))
         if isinstance(annotation, enum.EnumMeta):
+            if enum.Flag in annotation.__mro__:
+                return SCALARS[int].then(annotation)
             return choice_form(list(annotation))
         if is_model(annotation):
             return Form(model_schema(annotation, self.open_schema),
@@ -207,6 +210,8 @@ class Forms:
             return self._typed_dict(annotation)
         if dataclasses.is_dataclass(origin):
             return self._dataclass(annotation)
+        if pathlib.PurePath in getattr(origin, "__mro__", ()):
+            return SCALARS[str].then(origin)
         if origin in _LISTS:
             return list_form(self.of(first))
         if origin in (dict, abc.Mapping, abc.MutableMapping):
@@ -253,10 +258,14 @@ class Forms:
                            required, ANY if self.for_result else None)
 
     def _dataclass(self, annotation: Any) -> Form:
-        """A result brings the fields that have `init=False`, which an argument may not set."""
+        """A field with `init=False` is optional, and replaces what `__post_init__` has computed."""
         kind, hints = _origin(annotation), field_types(annotation)
-        fields = [field for field in dataclasses.fields(kind) if field.init or self.for_result]
-        late = [field.name for field in fields if not field.init]
+        fields = [field for field in dataclasses.fields(kind) if field.init]
+        late = [field.name for field in dataclasses.fields(kind) if not field.init]
+        forms = {field.name: self._inside(kind).of(hints[field.name]) for field in fields}
+        for name in late:
+            with contextlib.suppress(TypeError, NameError):  # It may be a lock or a connection.
+                forms[name] = self._inside(kind).of(hints[name])
 
         def construct(values: dict[str, Any]) -> Any:
             assigned = {name: values.pop(name) for name in late if name in values}
@@ -265,10 +274,9 @@ class Forms:
                 object.__setattr__(instance, name, value)
             return instance
 
-        form = object_form(
-            {field.name: self._inside(kind).of(hints[field.name]) for field in fields},
-            [field.name for field in fields if field.init and field.default is dataclasses.MISSING
-             and field.default_factory is dataclasses.MISSING])
+        form = object_form(forms, [field.name for field in fields
+                                   if field.default is dataclasses.MISSING
+                                   and field.default_factory is dataclasses.MISSING])
         defaults = {field.name: field.default for field in fields}
         return Form(mark_own_defaults(form.schema, defaults), form.load).then(construct)
 

@@ -8,6 +8,7 @@ import re
 import selectors
 import socket
 import ssl
+import sys
 import time
 import weakref
 from collections.abc import Iterator
@@ -36,6 +37,25 @@ QUOTA_ERROR_TYPES: dict[str, type[errors.Error]] = {
     "priority_quota": errors.Refused, "unsettled_jobs_quota": errors.Unreachable,
     "connections_quota": errors.Unreachable,
 }
+
+
+class JsonLines(bytes):
+    """The response to such a body also has an object on each line, which `call` puts in `lines`."""
+
+
+def headers_of(content: bytes | None) -> dict[str, str]:
+    """A request with a body carries the active span, if the application uses OpenTelemetry."""
+    if not content:
+        return {}
+    kind = "x-ndjson" if isinstance(content, JsonLines) else "json"
+    headers = {"Content-Type": f"application/{kind}"}
+    current_span = getattr(sys.modules.get("opentelemetry.trace"), "get_current_span", None)
+    if current_span and (span := current_span().get_span_context()).is_valid:
+        headers["traceparent"] = (
+            f"00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}")
+        if span.trace_state:
+            headers["tracestate"] = span.trace_state.to_header()
+    return headers
 
 
 def encode(value: Any) -> bytes:
@@ -248,7 +268,7 @@ class Transport:
         while True:
             try:
                 with self.exchange(method, path, content, attempts.begin()) as (response, _):
-                    return self.parse(response.read())
+                    return self.parse(response.read(), content)
             except errors.Error as error:
                 if attempts.is_deleted(error):
                     return {}
@@ -263,7 +283,7 @@ class Transport:
 
         connection = self._connection(timeout)
         sock = connection.sock
-        headers = self.headers | ({"Content-Type": "application/json"} if content else {})
+        headers = self.headers | headers_of(content)
         reusable = False
         try:
             # stepd may refuse a request, and close the connection, before it has read all of it.
@@ -283,8 +303,10 @@ class Transport:
             else:
                 connection.close()
 
-    def parse(self, body: bytes) -> Json:
+    def parse(self, body: bytes, sent: bytes | None = None) -> Json:
         try:
+            if isinstance(sent, JsonLines):
+                return {"lines": [dict(json.loads(line)) for line in body.strip().split(b"\n")]}
             return dict(json.loads(body))
         except (TypeError, ValueError):
             raise errors.Error(f"the response from {self.server} is not a JSON object: check that "

@@ -6,6 +6,7 @@ import decimal
 import enum
 import json
 import math
+import pathlib
 import uuid
 from collections.abc import Mapping
 from typing import Any, NoReturn
@@ -31,7 +32,7 @@ def to_json(value: Any) -> Any:
         return value.value
     if isinstance(value, decimal.Decimal):
         return format(value, "f")
-    if isinstance(value, uuid.UUID):
+    if isinstance(value, (uuid.UUID, pathlib.PurePath)):
         return str(value)
     if isinstance(value, (datetime.date, datetime.time)):
         return value.isoformat()

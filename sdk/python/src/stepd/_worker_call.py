@@ -84,6 +84,7 @@ class WorkerCall(Channel):
     _stopped: threading.Event | None = None
     _beat: dict[bytes, bytes] | None = None  # the fields of the heartbeat that is not sent yet
     _coroutine: object = None
+    _jobs: list[bytes] | None = None
     _spared: list[object] | None = None  # It holds what the step awaited when a rollback came.
     _next_beat = _cancel_by = 0.0
     _last_ask = 0
@@ -234,11 +235,20 @@ class WorkerCall(Channel):
         return saved
 
     def publish(self, message: Mapping[str, Any]) -> None:
+        self._messages.append(self._for_result("publish", "message", message))
+
+    def submit(self, job: Mapping[str, Any]) -> None:
+        text = self._for_result("submit", "job", job)
+        with self._link.lock:
+            self._jobs = self._jobs or []
+            self._jobs.append(text)
+
+    def _for_result(self, verb: str, noun: str, value: Mapping[str, Any]) -> bytes:
         if self._link.is_forked:
-            raise RuntimeError("a forked child cannot publish a message: return it to the step")
+            raise RuntimeError(f"a forked child cannot {verb} a {noun}: return it to the step")
         if self.has_ended:
-            raise RuntimeError(f"the call of {self} has ended: publish before the step returns")
-        self._messages.append(encode(message, "the message"))
+            raise RuntimeError(f"the call of {self} has ended: {verb} before the step returns")
+        return encode(value, f"the {noun}")
 
     def log(self, level: str, message: str, values: Mapping[str, Any]) -> None:
         entry = {"type": "log", "call": self.number, "level": level, "message": _text(message)}
@@ -431,8 +441,12 @@ class WorkerCall(Channel):
                 fields += b',"workflow":' + encode(answer["workflow"], "the function's answer")
             if self._messages:
                 fields += b',"messages":[%b]' % b",".join(self._messages)
+            if self._jobs:
+                if not link.jobs_max:
+                    raise ValueError("call.submit needs stepd 1.2: upgrade it, and retry the step")
+                fields += b',"jobs":[%b]' % b",".join(self._jobs)
             if len(fields) > bytes_max:
-                raise ValueError(f"the step's output and messages have over {bytes_max} bytes")
+                raise ValueError(f"the step's output, jobs and messages exceed {bytes_max} bytes")
             return fields
         if self.is_turn and answer["outcome"] == "suspended":
             return b'"outcome":"suspended","workflow":' + encode(

@@ -6,12 +6,14 @@ import os
 import sys
 import threading
 from concurrent.futures import Future
+from contextlib import ExitStack
 
 from . import errors
 from ._steps_registry import Registry
 from ._transport import Json, Transport
 from ._worker_cache import FunctionCache
 from ._worker_connection import Connection
+from ._worker_lifespan import Lifespan, enter_lifespans
 from ._worker_link import now
 from ._worker_slots import Slots
 from ._worker_threads import new_background_loop, start_step_loop
@@ -26,7 +28,7 @@ class EmbeddedConnection(Connection):
 
     def __init__(self, registry: Registry, settings: Transport, hello: Json,
                  step_loop: asyncio.AbstractEventLoop | None, *, grace: float, exits: bool,
-                 workflow_cache: int) -> None:
+                 workflow_cache: int, lifespans: list[Lifespan]) -> None:
         super().__init__(settings, hello, new_background_loop())
         self._grace = grace
         self._exits = exits
@@ -35,15 +37,22 @@ class EmbeddedConnection(Connection):
         self.ended: Future[errors.Error | None] = Future()
         self.ended.set_running_or_notify_cancel()
         self._functions = FunctionCache(workflow_cache)
+        step_loop = step_loop or start_step_loop(self._loop, self.ended)
         self._slots = Slots(
-            registry, hello, self._link, step_loop or start_step_loop(self._loop, self.ended),
+            registry, hello, self._link, step_loop,
             self._functions, may_begin=lambda _: now() < self._link.leased_until,
             awaits_background=False)
-        threading.Thread(target=self._run, name="stepd-connection", daemon=True).start()
+        threading.Thread(target=self._run, args=(lifespans, step_loop), name="stepd-connection",
+                         daemon=True).start()
 
-    def _run(self) -> None:
+    def _run(self, lifespans: list[Lifespan], step_loop: asyncio.AbstractEventLoop) -> None:
+        entered = ExitStack()
         try:
+            entered = enter_lifespans(lifespans, step_loop)
             failure = self._loop.run_until_complete(self.work())
+        except errors.Error as error:
+            _log.error("%s", error)
+            failure = error
         except Exception as error:
             _log.exception("the worker's connection has failed")
             failure = errors.Error(f"the worker's connection has failed: {error!r}")
@@ -55,6 +64,7 @@ class EmbeddedConnection(Connection):
             if self._exits:
                 self._exit_process(str(failure))
             _log.error("%s; the worker has left", failure)
+        entered.close()
         self._slots.close()
         self._loop.close()
         self._functions.shrink(0)

@@ -2,18 +2,18 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from functools import cached_property
 from typing import Any, Self
 
-from . import errors
+from . import _batch, errors
 from ._async_databases import AsyncpgPool, async_database_of
 from ._async_transport import AsyncTransport
 from ._bridge import bridged, wait_for
 from ._flow_arguments import Duration
-from ._flow_function import Workflow, job_of
-from ._requests import Requests, hold_of_run, search_path
+from ._requests import Requests, hold_of_run, schedule_path, search_path
+from ._start import job_of, keyed_job_of, typed_start
 from ._transport import Json, duration, job_path
 from ._value_wait import ValueWait
 from ._watch import AFTER_LAST_ROW
@@ -22,14 +22,16 @@ from .transactions import Decision, Outbox, PreparedJob, transact, warn_of_unkno
 
 
 class _BridgedTransport:
-    def __init__(self, transport: AsyncTransport) -> None:
+    def __init__(self, transport: AsyncTransport, *, may_skip: bool = False) -> None:
         self._transport = transport
+        self._may_skip = may_skip
         self.timeout = transport.settings.timeout
 
     def call(self, method: str, path: str, body: Any = None, *, key: str | None = None,
              timeout: float | None = None, hold: float = 0) -> Json:
         return wait_for(
-            lambda: self._transport.call(method, path, body, key=key, timeout=timeout, hold=hold))
+            lambda: self._transport.call(method, path, body, key=key, timeout=timeout, hold=hold),
+            may_skip=self._may_skip)
 
 
 class AsyncPreparedJob:
@@ -67,8 +69,9 @@ class AsyncOutbox:
     async def submit(self, job: Mapping[str, Any]) -> str:
         return await bridged(lambda: self._outbox.submit(job))
 
-    async def start(self, workflow: Workflow[Any, Any] | str, /, **args: Any) -> str:
-        return await self.submit(job_of(workflow, args))
+    @typed_start
+    async def start(self, target: object, /, *values: Any, **args: Any) -> str:
+        return await self.submit(job_of(target, values, args))
 
     async def publish(self, type: str, body: Any = None, *, correlation: str | None = None) -> str:
         return await bridged(lambda: self._outbox.publish(type, body, correlation=correlation))
@@ -112,9 +115,18 @@ class AsyncClient(Requests[Coroutine[Any, Any, Json], AsyncIterator[Json]]):
         answer = await self._streams.call("POST", "/v1/jobs", body, key=body["key"])
         return Submitted(answer["id"], body["key"], answer["existing"], answer["warnings"])
 
-    async def start(self, workflow: Workflow[Any, Any] | str, /, *, key: str | None = None,
-                    **args: Any) -> Submitted:
-        return await self.submit(job_of(workflow, args, "key") | {"key": key})
+    async def submit_many(self, jobs: Iterable[Mapping[str, Any]]) -> list[Submitted]:
+        listed = list(jobs)  # A generator must run in the caller's thread.
+        transport = _BridgedTransport(self._streams, may_skip=True)
+        return await bridged(lambda: _batch.submit_many(transport, listed))
+
+    @typed_start
+    async def start(self, target: object, /, *values: Any, **args: Any) -> Submitted:
+        return await self.submit(keyed_job_of(target, values, args))
+
+    async def unschedule(self, name: str) -> None:
+        with suppress(errors.NotFound):
+            await self._call("DELETE", schedule_path(name), None, name)
 
     async def job(self, job_id: str) -> Job:
         return Job(await self._streams.call("GET", job_path(job_id)))

@@ -1,14 +1,15 @@
 """The client."""
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Self, TypeVar, overload
 
-from . import _watch, errors
+from . import _batch, _watch, errors
 from ._flow_arguments import Duration
-from ._flow_function import Workflow, job_of
 from ._requests import HOLD_SECONDS as HOLD_SECONDS  # noqa: F401  It was released in this module.
-from ._requests import Requests, hold_of_run, search_path
+from ._requests import Requests, hold_of_run, schedule_path, search_path
+from ._start import keyed_job_of, typed_start
 from ._transport import Json, duration, job_path
 from ._value_wait import ValueWait
 from .results import Job, Submitted, Transacted, Update
@@ -66,14 +67,27 @@ class Client(Requests[Json, Iterator[Json]]):
         answer = self._transport.call("POST", "/v1/jobs", body, key=body["key"])
         return Submitted(answer["id"], body["key"], answer["existing"], answer["warnings"])
 
-    def start(self, workflow: Workflow[Any, Any] | str, /, *, key: str | None = None,
-              **args: Any) -> Submitted:
-        """Submits a workflow function, or the function or stored workflow of this name.
+    def submit_many(self, jobs: Iterable[Mapping[str, Any]]) -> list[Submitted]:
+        """Submits the jobs in portions, and returns an answer for each, in order.
 
-        A function that is given as an object needs no connected worker yet. For other fields of
-        the job, and for arguments that a type checker sees, submit the function's `job(...)`.
+        A job that stepd refuses does not stop the others, and the first refusal is raised at the
+        end. Any error has the answers so far in `results`.
         """
-        return self.submit(job_of(workflow, args, "key") | {"key": key})
+        return _batch.submit_many(self._transport, jobs)
+
+    @typed_start
+    def start(self, target: object, /, *values: Any, **args: Any) -> Submitted:
+        """Submits a step, a workflow function, or the function or stored workflow of this name.
+
+        One that is given as an object needs no connected worker yet. `key` is the job's key, unless
+        the step has such a parameter. For other fields of the job, submit `target.job(...)`.
+        """
+        return self.submit(keyed_job_of(target, values, args))
+
+    def unschedule(self, name: str) -> None:
+        """Deletes the schedule, if it exists."""
+        with suppress(errors.NotFound):
+            self._call("DELETE", schedule_path(name), None, name)
 
     def job(self, job_id: str) -> Job:
         """The job as it is now."""

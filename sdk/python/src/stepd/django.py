@@ -11,7 +11,7 @@ from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.db import DEFAULT_DB_ALIAS, connections  # type: ignore[import]
 from django.db.migrations.operations.base import Operation  # type: ignore[import]
 
-from ._flow_function import Workflow, job_of
+from ._start import job_of, typed_start
 from ._tables import Driver, table_statements
 from .transactions import Outbox
 
@@ -30,9 +30,10 @@ def enqueue(job: Mapping[str, Any], *, using: str = DEFAULT_DB_ALIAS,
     return Outbox(connections[using], tenant=tenant).submit(job)
 
 
-def start(workflow: Workflow[Any, Any] | str, /, **args: Any) -> str:
-    """Enqueues a workflow. For `using` and `tenant`, pass the function's `job` to `enqueue`."""
-    return enqueue(job_of(workflow, args))
+@typed_start
+def start(target: object, /, *values: Any, **args: Any) -> str:
+    """Enqueues a step or a workflow. For `using` and `tenant`, pass its `job(...)` to `enqueue`."""
+    return enqueue(job_of(target, values, args))
 
 
 def publish(type: str, body: Any = None, *, correlation: str | None = None,

@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from .results import Submitted
+
 
 class Error(Exception):
     """Base class. Raised directly when stepd fails internally; its log says why.
@@ -11,6 +13,9 @@ class Error(Exception):
     the error itself. `job` is the id of the job concerned, if any. `errors` lists the problems in
     the request, each with `code`, `pointer` (RFC 6901) and `message`.
     """
+
+    #: After `submit_many`, it has the answer for each job that was sent, in order.
+    results: "Sequence[Submitted | Error]" = ()
 
     def __init__(self, message: str, code: str = "", *, status: int = 0, job: str | None = None,
                  errors: Sequence[Mapping[str, Any]] = ()) -> None:

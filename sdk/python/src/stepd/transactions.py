@@ -10,8 +10,8 @@ from typing import Any, Literal
 
 from . import errors
 from ._databases import PENDING, Database, SqlFunction
-from ._flow_function import Workflow, job_of
 from ._frameworks import database_of
+from ._start import job_of, typed_start
 from ._transport import Caller, duration, encode, job_path
 from .results import Transacted
 
@@ -344,9 +344,10 @@ class Outbox:
                                      "not_in_outbox")
         return self._write(job, kind="job", type=None, correlation=None)
 
-    def start(self, workflow: Workflow[Any, Any] | str, /, **args: Any) -> str:
-        """Submits a workflow as `Client.start` does, but without a key."""
-        return self.submit(job_of(workflow, args))
+    @typed_start
+    def start(self, target: object, /, *values: Any, **args: Any) -> str:
+        """Submits a step or a workflow as `Client.start` does, but without a key."""
+        return self.submit(job_of(target, values, args))
 
     def publish(self, type: str, body: Any = None, *,
                 correlation: str | None = None) -> str:

@@ -14,6 +14,7 @@ It needs no port and no entry in stepd's configuration.
 import asyncio
 import concurrent.futures
 import contextvars
+import inspect
 import logging
 import math
 import os
@@ -21,15 +22,17 @@ import socket
 import sys
 import threading
 import time
-from typing import Any, Protocol, Self
+from collections.abc import Mapping
+from typing import Any, Protocol, Self, TypeVar
 
 from . import errors
 from ._requests import transport_for
 from ._steps_hooks import Hooks
-from ._steps_registry import Registry, Step
+from ._steps_registry import Registry, Step, require_retry_fields
 from ._transport import Json, Transport
 from ._worker_background import install_tracking
 from ._worker_embedded import EmbeddedConnection
+from ._worker_lifespan import Lifespan
 from ._worker_link import encode
 from ._worker_logging import enable_info_unless_configured, install_forwarding
 from ._worker_socket import new_framing
@@ -37,6 +40,7 @@ from ._worker_threads import handling_signals
 
 __all__ = ["Worker"]
 
+_L = TypeVar("_L", bound=Lifespan)
 _SLOTS_MAX = 10_000
 _TURN_SLOTS_MAX = 32
 #: This environment variable tells the children of a worker that they have one above them.
@@ -71,6 +75,8 @@ class Worker(Registry):
     overlap instead. The command `python -m stepd worker` runs the steps in child processes, and
     replaces only the child.
 
+    `timeout` and the fields of `retry` are defaults for its steps; see `step`.
+
     It keeps up to `workflow_cache` blocked workflow functions in memory, and replays the others.
 
     With `forward_logging`, what a step writes to Python's `logging` also goes to its job's log.
@@ -82,8 +88,12 @@ class Worker(Registry):
                  *, name: str | None = None, build: str | None = None, grace: float = 20,
                  stop_limit: float = 60, token_file: str | os.PathLike[str] | None = None,
                  ca_file: str | None = None, exits: bool = True,
-                 workflow_cache: int = 1000, forward_logging: bool = True) -> None:
+                 workflow_cache: int = 1000, forward_logging: bool = True,
+                 timeout: float | None = None, retry: Mapping[str, float] | None = None) -> None:
         super().__init__()
+        require_retry_fields("Worker", retry)
+        self._timeout, self._retry = timeout, dict(retry or {})
+        self._lifespans: list[Lifespan] = []
         self.address, self.ca_file = address, ca_file
         self.token, self.token_file = token, token_file
         self.concurrency = concurrency
@@ -98,6 +108,26 @@ class Worker(Registry):
     def connected(self) -> bool:
         """Whether the worker has a connection to stepd now; for a health check."""
         return self._connection is not None and self._connection.connected.is_set()
+
+    def lifespan(self, function: _L) -> _L:
+        """Decorates a generator function that yields once, while this process runs calls.
+
+        It opens and closes what the steps share. An `async` one runs in the event loop of the
+        `async` steps. The first lifespan is the outermost.
+        """
+        if self._is_running():
+            raise RuntimeError("the worker is running: add its lifespan before it starts")
+        if not inspect.isgeneratorfunction(function) and not inspect.isasyncgenfunction(function):
+            raise TypeError(f"{getattr(function, '__name__', function)} is not a generator "
+                            "function: a lifespan has one `yield`, and no other decorator")
+        self._lifespans.append(function)
+        return function
+
+    def include(self, other: Registry) -> None:
+        """Adds the steps, hooks and lifespans that a `Steps` or `Worker` has now."""
+        super().include(other)
+        if isinstance(other, Worker):
+            self._lifespans += other._lifespans
 
     def run(self) -> None:
         """Works until SIGINT or SIGTERM, and returns once it has left. Main thread only.
@@ -178,6 +208,8 @@ class Worker(Registry):
     def _add(self, step_type: str, step: Step[Any, Any], hooks: Hooks) -> None:
         if self._is_running():
             raise RuntimeError(f"the worker is running: define {step_type} before it starts")
+        if (self._retry or self._timeout is not None) and not step._description.get("workflow"):
+            step = step._with_defaults(self._timeout, self._retry)
         super()._add(step_type, step, hooks)
 
     def _check_options(self) -> None:
@@ -229,7 +261,7 @@ class Worker(Registry):
         new_framing(settings)  # The caller learns here that `websockets` is missing.
         self._connection = EmbeddedConnection(
             self, settings, hello, callers_loop, grace=self.grace, exits=self.exits,
-            workflow_cache=self.workflow_cache)
+            workflow_cache=self.workflow_cache, lifespans=self._lifespans)
         return self._connection
 
 

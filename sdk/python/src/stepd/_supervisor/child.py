@@ -23,6 +23,7 @@ from .._process_table import handles_signal, resident_bytes
 from .._transport import Json
 from .._worker_cache import FunctionCache
 from .._worker_call import RESULT, WorkerCall
+from .._worker_lifespan import enter_lifespans
 from .._worker_link import LIMITS, LOG_BYTES_PER_PING, Link, encode, now, post
 from .._worker_slots import Slots
 from .._worker_threads import handling_signals, start_step_loop
@@ -93,11 +94,12 @@ class StepRunner:
         self._pipe = Pipe(socket.socket(fileno=inherited.socket), self._loop, self._receive,
                           lambda: os.killpg(0, signal.SIGKILL))
         worker._connection = self
+        self._lifespans = enter_lifespans(worker._lifespans, self._step_loop)
 
     def run(self) -> None:
         """Returns when the supervisor says so, which it does only to a process without calls."""
         # systemd signals all processes of a service, and their calls have a grace period.
-        with handling_signals(self._note_signal):
+        with handling_signals(self._note_signal), self._lifespans:
             with contextlib.closing(self._pipe):
                 self._loop.run_until_complete(self._serve())
         self.connected.clear()
