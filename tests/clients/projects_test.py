@@ -66,7 +66,7 @@ class Project:
         self.daemon.start()
         with contextlib.ExitStack() as running:
             for number, (language, block) in enumerate(blocks):
-                if language == "sh" and "shop_steps" in block:
+                if language == "sh" and re.search("stepd(-node)? worker", block):
                     self.serve(block, running)
                 elif language == "sh":
                     output = self.shell(block)
@@ -89,8 +89,9 @@ class Project:
                                       env=self.environment, stdout=log)
         running.callback(server.wait)
         running.callback(server.kill)
+        step_type = "shop.charge" if "shop_steps" in command else "docs.index"
         wait_for("stepd knows the steps",
-                 lambda: self.daemon.ask("GET", "/v1/step-types/shop.charge")[0] == 200,
+                 lambda: self.daemon.ask("GET", f"/v1/step-types/{step_type}")[0] == 200,
                  interval=0.2)
 
     def served(self):

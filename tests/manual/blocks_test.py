@@ -72,6 +72,7 @@ NOT_RUN = {
     ("guides/schedules.md", "yaml"): "the file that the page's shell block applies",
     ("guides/webhooks.md", "yaml"): "applied by tests/end_to_end/webhooks_test.py",
     ("guides/workers.md", "python3 -m pip"): "needs a second machine; see guides/python.md",
+    ("guides/workers.md", "import "): "hooks that need the packages of OpenTelemetry and Sentry",
     ("guides/transactions.md", "cpp"): "fragments",
     ("operating/containers.md", "sh"): "needs a container engine or a cluster; see tests/install",
     ("operating/containers.md", "dockerfile"): "tests/install builds it in a long run",

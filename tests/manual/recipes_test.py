@@ -420,5 +420,30 @@ def _(daemon):
     require(rerun["values"]["progress"] == {"round": 3, "doing": "done"}, rerun)
 
 
+@case("H8: the django-tasks recipe sends its mails and closes its file", ("sqlite",))
+def _(daemon):
+    recipe = Recipe(daemon, "django-tasks")
+    shell(daemon, recipe.block("Create the database", 0)[0])
+    with recipe.server("manage.py"):
+        recipe.start_stepd(1)
+        with worker(daemon, recipe.block("Start", 2)[0]):
+            shell(daemon, recipe.block("Send mail", 0)[0])
+            recipe.run_until_it_matches("Send mail", 1)
+    require_in("\nclosed\n", (recipe.place / "sent.log").read_text("utf-8"))
+
+
+@case("H8: the nestjs-tasks recipe makes its thumbnails and closes its application", ())
+def _(daemon):
+    recipe = Recipe(daemon, "nestjs-tasks")
+    install_node_package(recipe.place)
+    with recipe.server("tasks.mts"):
+        shell(daemon, recipe.block("Compile", 0)[0])
+        recipe.start_stepd(1)
+        with worker(daemon, recipe.block("Start", 2)[0]) as log:
+            recipe.run("Upload photos")
+            recipe.run_until_it_matches("Upload photos", 1)
+    require_in("the application is closed", log.read_text("utf-8"))
+
+
 if __name__ == "__main__":
     sys.exit(main())

@@ -20,10 +20,11 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "manual"))
 from case import CASES, SETTLED, case, main, require, wait_for  # noqa: E402
 from deployment import Deployment  # noqa: E402
 from events import Hang, Outage, go_through_routine  # noqa: E402
-from examples import TREE, wait_for_plugin  # noqa: E402
+from examples import TREE, install_node_package, shell, wait_for_plugin  # noqa: E402
 from function_stories import ApprovedAgent, RejectedAgent, Subscription  # noqa: E402
 from ordinary_partner import OrdinaryPartner  # noqa: E402
 from story import Run  # noqa: E402
+from task_stories import NewPhoto, NewReader  # noqa: E402
 
 
 @case("every recipe goes through the routine", ())
@@ -317,6 +318,30 @@ def _(daemon):
 def _(daemon):
     run_function_recipe(daemon, "agent-loop", ApprovedAgent, RejectedAgent, changes=[
         ("agent.py", '"3d"', '"4d"'), ("agent.py", "not allowed", "forbidden")])
+
+
+@case("C3: the django-tasks recipe goes through the routine", ("sqlite",))
+def _(daemon):
+    recipe = Deployment(daemon, "django-tasks", [("news/tasks.py", "timeout=60", "timeout=90"),
+                                                 ("news/tasks.py", "This week", "The news")])
+    shell(daemon, recipe.block("Create the database", 0)[0])
+    recipe.start_stepd(1)
+    with OrdinaryPartner() as partner:
+        recipe.edit("manage.py", "http://127.0.0.1:8101", partner.url)
+        with recipe.worker(recipe.block("Start", 2)[0]):
+            go_through_routine(recipe, partner, NewReader)
+
+
+@case("C3: the nestjs-tasks recipe goes through the routine", ())
+def _(daemon):
+    recipe = Deployment(daemon, "nestjs-tasks", [("tasks.mjs", "Ms: 60000", "Ms: 90000")])
+    install_node_package(recipe.place)
+    shell(daemon, recipe.block("Compile", 0)[0] + " --noCheck")
+    recipe.start_stepd(1)
+    with OrdinaryPartner() as partner:
+        recipe.edit("tasks.mjs", "http://127.0.0.1:8102", partner.url)
+        with recipe.worker(recipe.block("Start", 2)[0]):
+            go_through_routine(recipe, partner, NewPhoto)
 
 
 class MailSession(socketserver.StreamRequestHandler):
