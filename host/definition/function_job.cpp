@@ -22,11 +22,9 @@ bool is_made_from_function(const JobDefinition& job, const Catalogue& catalogue)
   return type != nullptr ? type->is_function : job.name == name && job.dtm == DtmType::none;
 }
 
-/// The clients give this id to the step of `step.job`. A queue's key reads the job's arguments.
-bool is_queued_task(const JobDefinition& job) {
-  if (!job.admission || job.admission->queue.empty() || job.workflow || !job.args.empty()) {
-    return false;
-  }
+/// The clients give this id to the step of `step.job`.
+bool is_task(const JobDefinition& job) {
+  if (job.workflow || !job.args.empty()) return false;
   return job.steps.size() == (job.transaction ? 2U : 1U) && job.steps.front().id == "task";
 }
 
@@ -36,8 +34,9 @@ text::JsonText literal_arguments(const JobDefinition& job, const Limits& limits)
   if (args.empty()) return text::JsonText("{}");
   if (args.view().size() > limits.args_bytes_max) return {};
   if (args.view().find('$') == std::string_view::npos) return args;
-  const References references = references_in(text::value_of(args.view()));
-  if (!references.found.empty() || !references.problems.empty() || job.expressions) return {};
+  const References references = references_in(text::value_of(args.view()), job.expressions);
+  if (!references.found.empty() || !references.problems.empty()) return {};
+  if (job.expressions && !references.expressions.empty()) return {};
   Resolution resolved = resolve_template(args.view(), {.job = job}, limits.args_bytes_max);
   auto* data = std::get_if<text::JsonText>(&resolved);
   return data != nullptr && data->view().starts_with('{') ? std::move(*data) : text::JsonText();
@@ -45,10 +44,17 @@ text::JsonText literal_arguments(const JobDefinition& job, const Limits& limits)
 
 }  // namespace
 
+void add_queue_arguments(JobDefinition& job, const Catalogue& catalogue, const Limits& limits) {
+  if (!job.admission || job.admission->queue.empty()) return;
+  if (is_task(job) || is_made_from_function(job, catalogue)) {
+    job.args = literal_arguments(job, limits);
+  }
+}
+
 Validated validate_submitted(JobDefinition&& job, const Catalogue& catalogue,
                              const PolicyDefaults& defaults, const Limits& limits) {
   if (!is_made_from_function(job, catalogue)) {
-    if (is_queued_task(job)) job.args = literal_arguments(job, limits);
+    add_queue_arguments(job, catalogue, limits);
     return validate(std::move(job), catalogue, defaults, limits);
   }
   job.args = literal_arguments(job, limits);

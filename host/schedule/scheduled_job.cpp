@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "host/definition/document.hpp"
+#include "host/definition/function_job.hpp"
 #include "host/definition/reference.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_pointer.hpp"
@@ -164,6 +165,7 @@ engine::Validated job_of(const engine::DefinitionKey& key, const Schedule& sched
   parsed.definition.tenant = key.tenant;
   parsed.definition.admission.ensure().schedule =
       engine::ScheduleLink{key.name, firing.scheduled_at, schedule.overlap, firing.patient};
+  engine::add_queue_arguments(parsed.definition, context.catalogue, context.limits);
   return placed_under_job(engine::validate(std::move(parsed.definition), context.catalogue,
                                            context.defaults, context.limits));
 }

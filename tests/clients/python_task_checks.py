@@ -146,10 +146,12 @@ def check_submit_many():
 
 def check_schedule():
     client.schedule("nightly", timedelta(days=300), echo.job())
-    client.schedule("nightly", "0 3 1 1 *", echo.job(**DATA), zone="Europe/Berlin", overlap="allow")
+    args = DATA | {"library": 9}
+    job = echo.job(**args) | {"queue": "syncs"}
+    client.schedule("nightly", "0 3 1 1 *", job, zone="Europe/Berlin", overlap="allow")
     assert "Europe/Berlin" in str(client.request("GET", "/v1/schedules/nightly"))
     client.request("POST", "/v1/schedules/nightly:run", {})
-    assert client.wait(next(client.search(tags={"schedule": "nightly"}))["id"]).output == DATA
+    assert client.wait(next(client.search(tags={"schedule": "nightly"}))["id"]).output == args
     for _ in "12":
         client.unschedule("nightly")
     assert not client.request("GET", "/v1/schedules")["schedules"]
