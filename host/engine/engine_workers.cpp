@@ -77,6 +77,7 @@ WorkerSlots::Demand Engine::State::demand_of(ActiveJob& active, StepIndex step) 
       .compensates = job.steps[step].phase == Phase::compensate,
       .may_go_ahead = !snapshot(job, step)->not_repeatable && !active.size.is_large(),
       .is_suspect = is_suspect(job.steps[step]),
+      .is_often_lost = is_often_lost(job.steps[step]) && !snapshot(job, step)->is_function,
       .is_turn = snapshot(job, step)->is_function,
       .must_stay = active.worker_use.must_stay};
   if (!active.defers_permit(step) && !may_call(active, step)) return demand;

@@ -108,9 +108,15 @@ std::optional<WorkerSlots::Slot> WorkerSlots::free_slot(const Demand& demand) co
     const std::size_t free = each.free_slots(is_quick);
     if (free <= most) continue;
     if (demand.is_suspect && pool(build, false).suspects >= each.offered.suspects_max) continue;
+    if (demand.is_often_lost && each.often_lost >= each.offered.workers) continue;
     most = free;
-    best = Slot{demand.type, demand.tenant,     build,
-                is_quick,    demand.is_suspect, each.offered.is_for_turns};
+    best = Slot{demand.type,
+                demand.tenant,
+                build,
+                is_quick,
+                demand.is_suspect,
+                each.offered.is_for_turns,
+                demand.is_often_lost};
   }
   return best;
 }
@@ -151,9 +157,11 @@ void WorkerSlots::take(const Slot& slot, CallRequest& request) {
   request.quick = slot.is_quick;
   request.uses_turn_slot = slot.is_for_turns;
   request.is_suspect = slot.is_suspect;
+  request.is_often_lost = slot.is_often_lost;
   Pool& taken = pools_[{slot.pool, slot.is_for_turns}];
   ++(slot.is_quick ? taken.quick_calls : taken.calls);
   if (slot.is_suspect) ++pools_[{slot.pool, false}].suspects;
+  if (slot.is_often_lost) ++taken.often_lost;
   ++running_;
   ++slot.type->users;
   ++slot.tenant->running;
@@ -182,6 +190,7 @@ void WorkerSlots::give_back(const Slot& slot) {
   Pool& taken = pools_.at({slot.pool, slot.is_for_turns});
   --(slot.is_quick ? taken.quick_calls : taken.calls);
   if (slot.is_suspect) --pools_.at({slot.pool, false}).suspects;
+  if (slot.is_often_lost) --taken.often_lost;
   if (taken.quick_calls == 0) taken.is_stalled = false;
   --running_;
   --slot.type->users;

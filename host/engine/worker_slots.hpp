@@ -57,6 +57,7 @@ class WorkerSlots {
     bool compensates = false;
     bool may_go_ahead = false;
     bool is_suspect = false;  // Its calls may harm others (U10).
+    bool is_often_lost = false;
     bool is_turn = false;
     bool must_stay = false;  // Its job cannot join the backlog.
     bool takes_room = true;  // It keeps one job of the backlog on disk.
@@ -83,6 +84,7 @@ class WorkerSlots {
     bool is_quick = false;  // The call may be sent ahead.
     bool is_suspect = false;
     bool is_for_turns = false;
+    bool is_often_lost = false;
   };
   struct Offer {
     JobId job{};
@@ -139,7 +141,8 @@ class WorkerSlots {
     std::size_t calls = 0;  // The quick ones are not among them.
     std::size_t quick_calls = 0;
     std::size_t suspects = 0;  // Those of turns are counted with the steps.
-    bool is_stalled = false;   // Its quick calls have turned out to occupy slots.
+    std::size_t often_lost = 0;
+    bool is_stalled = false;  // Its quick calls have turned out to occupy slots.
     CallTurnover turnover{};
 
     [[nodiscard]] std::size_t free_slots(bool is_quick) const;

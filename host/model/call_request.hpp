@@ -70,6 +70,7 @@ struct CallRequest {
   bool on_worker = false;
   bool uses_turn_slot = false;  // It takes none of the slots for steps (U11).
   bool is_suspect = false;      // It is to run in a process of its own (U10).
+  bool is_often_lost = false;   // A worker runs one such call at a time (U10).
   bool is_adopted = false;      // A worker has had it since before this host took the job (U12).
   std::uint32_t session_token = 0;  // See WorkerCall.
   bool has_compensation = false;    // The job gives the worker's step a `compensate` (G1).

@@ -49,7 +49,8 @@ std::string suspicion_in_words(const StepState& step) {
       !step.last_error.message.empty() && step.last_error.code != worker_busy_code;
   return ". The step may have crashed or blocked a process" +
          (has_cause ? " (" + step.last_error.message + ")" : "") +
-         ", so it is isolated, and a worker runs only a few such steps at a time";
+         ", so it is isolated, and a worker runs only " +
+         (is_often_lost(step) ? "one such step" : "a few such steps") + " at a time";
 }
 
 PoolChoice choose_pools(const JobState& job, StepIndex step, const Catalogue& catalogue) {

@@ -14,10 +14,17 @@ namespace stepd::engine {
 /// A step asks for attention when no pool has been able to run its calls for so long (U4).
 inline constexpr Duration unfit_attention_after = std::chrono::minutes(10);
 
+inline constexpr std::uint32_t suspect_after_losses = 3;
+
 /// The step's calls may harm others, so a worker runs only a few such calls at a time (U10).
 [[nodiscard]] inline bool is_suspect(const StepState& step) {
-  constexpr std::uint32_t suspect_after_losses = 3;
   return step.worker.is_suspect || step.lost_in_row >= suspect_after_losses;
+}
+
+/// The step was lost even in a process of its own, so it or another such step may end whole
+/// workers, as by exceeding a container's memory. A worker runs one of them at a time (U10).
+[[nodiscard]] inline bool is_often_lost(const StepState& step) {
+  return step.lost_in_row > suspect_after_losses;
 }
 
 /// Returns what `why` appends for a suspect, and nothing for other steps.

@@ -35,6 +35,8 @@ bool has_room(Session& session, const engine::CallRequest& request) {
   if (request.is_suspect) {
     const std::size_t reserve = request.uses_turn_slot ? session.suspects_reserve() : 0;
     if (session.suspect_calls >= session.suspects_max() + reserve) return false;
+    const auto is_often_lost = [](const auto& each) { return each.second->request->is_often_lost; };
+    if (request.is_often_lost && std::ranges::any_of(session.calls, is_often_lost)) return false;
   }
   const Slots& slots = slots_for(request, session);
   if (slots.is_closed()) return false;

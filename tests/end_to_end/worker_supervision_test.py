@@ -89,6 +89,26 @@ def _(daemon):
     complete(daemon, fixed, fixed.take("call"))
 
 
+@case("U10: each worker runs one of the steps that were lost even in isolation", ())
+def _(daemon):
+    daemon.start()
+    worker = join(daemon, slots=8, isolated_slots=8)
+    calls = [called(daemon, worker) for _ in range(3)]
+
+    for returning in 3, 3, 3, 1:
+        for call in calls:
+            worker.answer(call, "lost")
+        calls = [worker.take("call") for _ in range(returning)]
+    other = join(daemon, slots=1, isolated_slots=1)
+    second = other.take("call")
+
+    require_in("only one such step", printed(daemon, "why", second))
+    require_fields(called(daemon, worker), isolated=None)
+    complete(daemon, other, second)
+    complete(daemon, other, other.take("call"))
+    complete(daemon, worker, calls[0])
+
+
 @case("U10: a step that crashes on every pool moves to the youngest and parks there", ())
 def _(daemon):
     daemon.start()
