@@ -8,8 +8,9 @@ const MARK = `bigint-${randomUUID()}:`;
 const MARKED = new RegExp(`"${MARK}(-?\\d[\\d.e+]*)"`, "g");
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const LONG_INTEGER = /^-?[1-9]\d{15,}$/;
-// V8 skips ahead for a pattern that is written out, but not for a count.
-const SIXTEEN_DIGITS = new RegExp("\\d".repeat(16));
+// V8 skips ahead for a pattern that is written out, but not for a count. Ids and keys have long
+// runs of digits too, but within strings, where the look-behind rarely fits.
+const LONG_NUMBER = new RegExp(`${"\\d".repeat(16)}(?<=(?:^|[:,[\\s])-?\\d{16})`);
 const PLAIN_DEPTH_MAX = 32;
 /** This field of an object names the getters that were not sent with it. */
 const NOTE = "__stepd__";
@@ -56,7 +57,7 @@ function revived(_, value) {
  * @returns {any}
  */
 function parse(text) {
-  if (!SIXTEEN_DIGITS.test(text) && !text.includes(NOTE)) return JSON.parse(text);
+  if (!LONG_NUMBER.test(text) && !text.includes(NOTE)) return JSON.parse(text);
   const marked = text.replace(STRING_OR_NUMBER, (token) =>
     LONG_INTEGER.test(token) && !Number.isSafeInteger(Number(token)) ? `"${MARK}${token}"` : token);
   return JSON.parse(marked, revived);

@@ -29,6 +29,12 @@ def _noting(errors: list[BaseException]) -> Iterator[None]:
         raise
 
 
+def _awaited(result: Any, loop: Callable[[], asyncio.AbstractEventLoop]) -> Any:
+    if result is not None and asyncio.iscoroutine(result):
+        return asyncio.run_coroutine_threadsafe(result, loop()).result()
+    return result
+
+
 class Hooks:
     """Thread-safe. A hook can replace an exception with another, but cannot suppress it."""
 
@@ -45,28 +51,33 @@ class Hooks:
         self._hooks = [*self._hooks, (manager, is_async)]
 
     def _all(self) -> list[tuple[Hook, bool]]:
-        return [hook for outer in self._outer for hook in outer._all()] + self._hooks
+        hooks: list[tuple[Hook, bool]] = []
+        for outer in self._outer:
+            hooks += outer._all()
+        return hooks + self._hooks
 
     def run(self, call: object, function: Callable[[], Any],
             loop: Callable[[], asyncio.AbstractEventLoop]) -> Any:
         """Blocks. A coroutine, such as a decorated `async` function returns, runs in `loop()`."""
+        if not (hooks := _framework_hooks(is_async=False) + self._all()):
+            return _awaited(function(), loop)
         errors: list[BaseException] = []
         with ExitStack() as stack:
-            for hook, is_async in _framework_hooks(is_async=False) + self._all():
+            for hook, is_async in hooks:
                 if not is_async:
                     stack.enter_context(hook(call))
                     stack.enter_context(_noting(errors))
-            result = function()
-            if asyncio.iscoroutine(result):
-                result = asyncio.run_coroutine_threadsafe(result, loop()).result()
+            result = _awaited(function(), loop)
         if errors:
             raise errors[-1]
         return result
 
     async def run_async(self, call: object, function: Callable[[], Any]) -> Any:
+        if not (hooks := _framework_hooks(is_async=True) + self._all()):
+            return await function()
         errors: list[BaseException] = []
         async with AsyncExitStack() as stack:
-            for hook, is_async in _framework_hooks(is_async=True) + self._all():
+            for hook, is_async in hooks:
                 if is_async:
                     await stack.enter_async_context(hook(call))
                 else:
