@@ -8,6 +8,7 @@ import os
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Collection, Iterator
 from pathlib import Path
@@ -29,27 +30,34 @@ WAITING = 100_000
 OPERATIONS = 10_000
 SLOTS = 8
 HELD = {"name": "held", "steps": [{"id": "a", "step": "bench.hold"}]}
-WORKERS = {
-    "node": ["node", "-e", f"""
+COMMANDS = {"node": ["node", str(TREE / "sdk/node/bin/stepd-node.js"), "worker", "steps.cjs"],
+            "python": [PYTHON, "-B", "-m", "stepd", "worker", "steps"]}
+EMBEDDED = {"node": ["node", "steps.cjs"], "python": [PYTHON, "-B", "steps.py"]}
+MODULES = {
+    "steps.cjs": f"""
 const {{ Worker }} = require({json.dumps(str(TREE / "sdk/node/lib/worker.js"))});
-const worker = new Worker({{ concurrency: Number(process.argv[1]) }});
+const worker = module.exports = new Worker();
 worker.workflow("bench.function", async (flow, {{ operations }}) => {{
   for (let done = 0; done < operations; done += 1) await flow.run("bench.call");
 }});
 worker
   .step("bench.call", async () => {{}})
-  .step("bench.hold", {{ timeoutMs: 3_600_000, execute: () => new Promise(() => {{}}) }})
-  .run();
-"""],
-    "python": [PYTHON, "-B", "-c", """
-import sys
+  .step("bench.hold", {{ timeoutMs: 3_600_000, execute: () => new Promise(() => {{}}) }});
+if (require.main === module) worker.run();
+""",
+    "steps.py": """
 import stepd
-worker = stepd.Worker(concurrency=int(sys.argv[1]))
+worker = stepd.Worker()
 @worker.step("bench.call")
 def call() -> None:
     pass
-worker.run()
-"""],
+@worker.workflow("bench.function")
+async def function(flow: stepd.Flow, operations: int) -> None:
+    for _ in range(operations):
+        await flow.run(call)
+if __name__ == "__main__":
+    worker.run()
+""",
 }
 
 
@@ -60,12 +68,16 @@ def sizes_of(bench: Bench) -> dict[str, int]:
 
 
 @contextlib.contextmanager
-def with_worker(bench: Bench, language: str, slots: int) -> Iterator[Daemon]:
-    with new_daemon(bench, "demo", "") as daemon, daemon.log.open("ab") as log:
+def with_worker(bench: Bench, language: str, slots: int | None) -> Iterator[Daemon]:
+    """Runs the worker command. Without `slots`, it runs an embedded worker with the default."""
+    command = [*COMMANDS[language], f"--concurrency={slots}"] if slots else EMBEDDED[language]
+    with (new_daemon(bench, "demo", "") as daemon, daemon.log.open("ab") as log,
+          tempfile.TemporaryDirectory(prefix="stepd-bench-") as folder):
+        for name, text in MODULES.items():
+            Path(folder, name).write_text(text, encoding="utf-8")
         environment = os.environ | {"STEPD_SERVER": daemon.server, "NODE_PATH": str(NODE_MODULES),
                                     "PYTHONPATH": str(TREE / "sdk/python/src")}
-        with subprocess.Popen([*WORKERS[language], str(slots)], env=environment,
-                              stderr=log) as worker:
+        with subprocess.Popen(command, cwd=folder, env=environment, stderr=log) as worker:
             try:
                 wait_for(f"the {language} worker connects", lambda: worker.poll() is not None
                          or daemon.ask("GET", "/v1/step-types/bench.call")[0] == 200)
@@ -111,12 +123,23 @@ def speed(bench: Bench, language: str, plain: float) -> Iterator[Figure]:
                  for _ in range(bench.scaled(ALONE))]
     worker, plugin = (statistics.median(times) for times in zip(*pairs))
     yield Figure(f"worker, {language}", jobs, "jobs/s", plain)
+    with with_worker(bench, language, None) as daemon:
+        embedded = rate(daemon, job, bench.scaled(JOBS[language]))
+    yield Figure(f"supervised, {language}", jobs, "jobs/s", embedded)
     yield Figure(f"alone on a worker, {language}", worker, "us", plugin)
 
 
 def function_of(operations: int) -> dict[str, object]:
     return {"name": "function", "steps": [
         {"id": "function", "step": "bench.function", "args": {"operations": operations}}]}
+
+
+def function_speed(bench: Bench, language: str) -> Figure:
+    with with_worker(bench, language, SLOTS) as daemon:
+        steps = rate(daemon, three_of({"step": "bench.call"}), bench.scaled(JOBS[language]))
+    with with_worker(bench, language, SLOTS) as daemon:
+        functions = rate(daemon, function_of(3), bench.scaled(JOBS["function"]), 3)
+    return Figure(f"function, {language}", functions, "jobs/s", steps)
 
 
 def seconds_of_function(daemon: Daemon, operations: int) -> float:
@@ -156,13 +179,11 @@ def measure(bench: Bench, only: Collection[str]) -> Iterator[Figure]:
     for _ in range(bench.rounds):
         with new_daemon(bench, "demo", "") as daemon:
             plain = rate(daemon, NOOP, jobs)
-        for language in WORKERS:
+        for language in COMMANDS:
             if language in only:
                 yield from speed(bench, language, plain)
-        if "function" in only:
-            with with_worker(bench, "node", SLOTS) as daemon:
-                functions = rate(daemon, function_of(3), bench.scaled(JOBS["function"]), 3)
-            yield Figure("function, node", functions, "jobs/s", plain)
+            if "function" in only:
+                yield function_speed(bench, language)
         if "long_function" in only:
             yield long_function(bench)
         if "backlog" in only:
