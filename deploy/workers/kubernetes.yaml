@@ -12,6 +12,7 @@ spec:
       labels: {app.kubernetes.io/name: shop-worker}
     spec:
       automountServiceAccountToken: false
+      shareProcessNamespace: true  # The pod then has an init process, which reaps orphans.
       terminationGracePeriodSeconds: 30  # This must exceed --grace by more than five seconds.
       containers:
         - name: worker

@@ -16,6 +16,13 @@ note("module", "imported");
 if (existsSync("broken")) throw new Error("the module is broken");
 if (existsSync("port")) createServer().listen(Number(readFileSync("port")), "127.0.0.1");
 if (existsSync("custom")) process.on("SIGHUP", () => note("module", "signalled"));
+if (existsSync("closes")) {
+  note("module", "numbered", process.env.STEPD_PROCESS_NUMBER);
+  process.once("SIGTERM", () => {
+    note("module", "closing");
+    worker.stop().then(() => sleep(20)).then(() => note("module", "closed"));
+  });
+}
 process.on("message", (message) => process.send(`${message} pong`));
 export const worker = new Worker({ build: existsSync("custom") ? `${process.pid}` : undefined });
 if (existsSync("extra")) worker.step("test.extra", () => {});

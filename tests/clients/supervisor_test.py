@@ -51,6 +51,8 @@ def _(test):
         test.noted(name, "undone")
         require(not lives(child), f"the program of {name} has outlived its call")
         test.ends(name, "cancelled")
+        alone = test.noted(neighbour, "began", 2)
+        require(test.run("other") != alone, "a neighbour could interrupt the call again")
         test.release(neighbour)
         test.ends(neighbour, "succeeded")
 

@@ -200,7 +200,9 @@ def _(daemon):
     lines = lines_of(daemon, python)
     require([(line["level"], line["text"]) for line in lines] == [
         ("warning", "in the daemon"), ("error", "in a thread"), ("info", "got [secret]"),
-        ("warning", "direct"), ("error", "a step raised an exception")], lines)
+        ("warning", "direct"),
+        ("error", f"a step raised an exception type=py.work job={python} step=it attempt=1"),
+    ], lines)
     require([line["fields"] for line in lines[2:4]] == [{"logger": "shop"}, {"n": 1}], lines)
     require_in(["in work", "KeyError: 'missing'"], lines[-1]["fields"]["traceback"])
     direct, thrown = lines_of(daemon, node)

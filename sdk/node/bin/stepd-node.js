@@ -12,6 +12,7 @@ const { ROLE } = require("../lib/supervisor/pipes.js");
 const USAGE = `usage: stepd-node worker FILE[:EXPORT] [OPTIONS]
 
 Runs the Worker or Steps that FILE exports as default, worker or steps, until SIGTERM or Ctrl-C.
+The export may also be a promise of one, or a function that returns one.
 The options replace those in the module.
 
   --server ADDRESS      unix:PATH, tcp:HOST:PORT, tls:HOST:PORT or a URL (default: $STEPD_SERVER)
@@ -115,13 +116,17 @@ async function load(file, name) {
   const { Worker } = require("../lib/worker.js");
   const loaded = await import(pathToFileURL(file).href);
   // The exports of a CommonJS module are the fields of its default export.
-  for (const each of name ? [name] : ["default", "worker", "steps"]) {
-    for (const found of [loaded[each], loaded.default?.[each]]) {
-      // This worker may come from another copy of the package than the command does.
-      if (typeof found?.run === "function" && Array.isArray(found.types)) return found;
-      if (found instanceof Registry) return new Worker().include(found);
-    }
-  }
+  const exported = (name ? [name] : ["default", "worker", "steps"])
+    .flatMap((each) => [loaded[each], loaded.default?.[each]]);
+  // A worker may come from another copy of the package than the command does.
+  const isWorker = (/** @type {any} */ each) => typeof each?.run === "function"
+    && Array.isArray(each.types);
+  // The default export is the last choice for a function, because it may be a web application.
+  const chosen = exported.find((each) => isWorker(each) || each instanceof Registry)
+    ?? exported.reverse().find((each) => typeof (each?.then ?? each) === "function");
+  const found = await (typeof chosen === "function" ? chosen() : chosen);
+  if (isWorker(found)) return found;
+  if (found instanceof Registry) return new Worker().include(found);
   return fail(`${file} exports no Worker or Steps as ${name ?? "default, worker or steps"}: add `
     + `\`export const ${name ?? "worker"} = new Worker()\``);
 }

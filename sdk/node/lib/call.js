@@ -67,10 +67,14 @@ class Call {
   }
 
   /** @type {Declared["sleep"]} */
-  sleep(milliseconds) {
+  async sleep(milliseconds) {
     const { signal } = this;
-    return sleep(milliseconds, undefined, { signal })
-      .catch((error) => Promise.reject(signal.reason ?? error));
+    try {
+      await sleep(milliseconds, undefined, { signal });
+    } catch (error) {
+      if (signal.reason) Error.captureStackTrace(signal.reason); // It shows where the step waited.
+      throw signal.reason ?? error;
+    }
   }
 
   /** @type {Declared["save"]} */

@@ -81,18 +81,28 @@ function textOfThrown(error) {
 }
 
 /**
+ * Returns the fields by which a line of the process's own log names a call.
+ * @param {any} request
+ */
+function namesOf({ step_type: type, job, step, attempt }) {
+  return `type=${type} job=${job} step=${step} attempt=${attempt}`;
+}
+
+/**
  * @param {unknown} error what a step has thrown
+ * @param {object} [request]
  * @returns {Answer}
  */
-function thrown(error) {
+function thrown(error, request) {
+  const names = request ? ` ${namesOf(request)}` : "";
   if (error instanceof errors.Refused) {
     // A retry cannot help, and the step may have had an effect before this request.
-    console.error("stepd: a step threw the client's Refused:", error);
+    console.error(`stepd: a step threw the client's Refused${names}:`, error);
     const code = [error.code, error.message].find((word) => ERROR_CODE.test(word)) ?? "refused";
     return thrown(new Failed(code, error.message));
   }
   if (!(error instanceof Outcome)) {
-    console.error("stepd: a step threw an exception:", error);
+    console.error(`stepd: a step threw an exception${names}:`, error);
     return { outcome: "retry", code: "exception", message: textOfThrown(error) };
   }
   const answer = { code: error.code, message: error.message, details: error.details };
@@ -125,6 +135,6 @@ function returned(phase, result) {
 }
 
 module.exports = {
-  Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, returned, textOfThrown,
-  thrown,
+  Outcome, Retry, Refused, Failed, EffectUnknown, Suspend, Cancelled, namesOf, returned,
+  textOfThrown, thrown,
 };

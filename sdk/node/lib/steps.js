@@ -248,7 +248,7 @@ class Steps extends Registry {
     }
     const startedAt = performance.now();
     const run = async () => returned(phase, await invoke(entry, question.args, new Call(question)));
-    const answer = await run().catch(thrown);
+    const answer = await run().catch((error) => thrown(error, question));
     return { ...answer, took_ms: Math.round(performance.now() - startedAt) };
   }
 }

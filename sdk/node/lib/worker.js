@@ -11,10 +11,10 @@ const {
 } = require("./outcomes.js");
 const { RETRY_SETTINGS, Registry, described, withDefaults } = require("./registry.js");
 const { encode, endpointOf } = require("./transport.js");
-const { CHANNEL, openThread } = require("./worker/channel.js");
+const { AFTER_CALLS, CHANNEL, openThread } = require("./worker/channel.js");
 const { launchWithin } = require("./worker/lifespan.js");
 const { Runner } = require("./worker/runner.js");
-const { onSignals } = require("./worker/signals.js");
+const { emitForApplication, onSignals, runHandlers } = require("./worker/signals.js");
 const { StepFailed, StepInDoubt } = require("./workflow/errors.js");
 const { Workflow } = require("./workflow/handles.js");
 const { digestOf } = require("./workflow/operations.js");
@@ -204,15 +204,25 @@ class Worker extends Registry {
 
   /** @param {WorkerOptions} [overrides] */
   async run(overrides = {}) {
+    /** @type {NodeJS.Signals | undefined} */
+    let received;
     const stopListening = CHANNEL in Object(overrides) ? undefined
-      : onSignals((graceMs) => this.#launched?.post({ type: "leave", graceMs }));
+      : onSignals((graceMs, signal) => {
+        received ??= signal;
+        this.#launched?.post({ type: "leave", graceMs });
+      });
     try {
       const ended = this.start(overrides).ended();
-      // The application's pools and timers would keep the process alive.
-      if (this.#launched?.exits) process.exit(await ended.then(() => 0, () => 1));
+      const status = await ended.then(() => 0, () => 1);
+      await Reflect.get(overrides, AFTER_CALLS)?.();
+      if (this.#launched?.exits) {
+        if (received) await runHandlers(received);
+        process.exit(status); // The application's pools and timers would keep the process alive.
+      }
       await ended;
     } finally {
       stopListening?.();
+      if (received) emitForApplication(received);
     }
   }
 

@@ -10,24 +10,23 @@ const { parse, stringify } = require("../json.js");
 
 const FROM_OUTSIDE = ["SIGKILL", "SIGTERM", "SIGINT", "SIGHUP"];
 const CHARGED = ["cancelled", "retry", "effect_unknown"];
-/** @type {Record<string, string | undefined>} stepd 1.0 would park a step for other outcomes. */
-const WITHOUT_SUPERVISION = { killed: "cancelled", interrupted: "interrupted" };
 
 /**
  * @param {OpenCall} call
  * @param {StepProcess} child
  * @param {Exit} exit
  */
-function outcomeOf(call, { killed, feeder, wasSignalled }, exit) {
+function outcomeOf(call, { killed, feeder }, exit) {
   const isAlone = feeder.calls.size === 1;
   if (!killed) {
-    // Many applications call process.exit in their own handler of SIGTERM.
-    if (exit.signal ? FROM_OUTSIDE.includes(exit.signal) : wasSignalled) return "lost";
+    if (exit.signal === "SIGKILL" && !isAlone) return "suspect"; // One may have used up the memory.
+    if (exit.signal && FROM_OUTSIDE.includes(exit.signal)) return "lost";
     return isAlone ? "crashed" : "suspect";
   }
   if (call.isSuspect || (killed.wasBlocked && killed.stuck.length > 0 && !isAlone)) {
     return "suspect";
   }
+  if (killed.stuck.length > 0 && !call.stopReason && !call.failure) return "suspect";
   return killed.stuck.includes(call) && call.stopReason !== "interrupted" ? "killed"
     : "interrupted";
 }
@@ -40,7 +39,9 @@ function outcomeOf(call, { killed, feeder, wasSignalled }, exit) {
 function resultOfDeath(call, { child, exit, hasSupervision }) {
   if (call.failure) return call.failure.result;
   const found = outcomeOf(call, child, exit);
-  const outcome = hasSupervision ? found : WITHOUT_SUPERVISION[found];
+  // stepd 1.0 would park a step for the newer outcomes.
+  const outcome = hasSupervision ? found
+    : child.killed && (child.killed.stuck.includes(call) ? "cancelled" : "interrupted");
   const cause = child.killed
     ? { message: `the step process was killed because ${child.killed.because}` }
     : { message: `the step process ${exit.text}`, signal: exit.signal, exit_status: exit.status };

@@ -6,8 +6,8 @@ const net = require("node:net");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { StepdError } = require("../errors.js");
 const { Cells } = require("../worker/cells.js");
-const { CHANNEL, startThread } = require("../worker/channel.js");
-const { onSignals } = require("../worker/signals.js");
+const { AFTER_CALLS, CHANNEL, startThread } = require("../worker/channel.js");
+const { onSignals, runHandlers } = require("../worker/signals.js");
 const { killGroup } = require("../worker/groups.js");
 const { PIPES, RELAYED_SIGNALS, ROLE, lineOf, readPipe } = require("./pipes.js");
 const { Programs } = require("./programs.js");
@@ -35,8 +35,10 @@ class Child {
   #cells = new Cells(this.#memory);
   #watcher = startThread(require.resolve("./watcher.js"), this.#memory);
   #watching = new Promise((resolve) => this.#watcher.once("message", resolve));
-  #wasSignalled = false;
-  #isEmitting = false;
+  /** @type {NodeJS.Signals} The application gets this signal after its last call. */
+  #signal = "SIGTERM";
+  /** @type {net.Socket | undefined} */
+  #pipe;
   #hasRunCall = false;
   #memoryMax;
 
@@ -52,9 +54,9 @@ class Child {
   /** @type {import("../worker/runner.js").OpenChannel} */
   open = (settings, receive) => {
     // systemd signals all processes of a service. The supervisor decides when this one ends.
-    onSignals(() => {
-      this.#wasSignalled = true;
-      write(lineOf({ type: "signalled", isDirect: !this.#isEmitting }));
+    onSignals((_, signal) => {
+      this.#signal = signal;
+      write(lineOf({ type: "signalled" }));
     });
     Promise.all([this.#watching, sleep(SETTLE_MS)]).then(() => {
       this.#watcher.on("message", receive);
@@ -66,6 +68,11 @@ class Child {
       excuse: (call, milliseconds) => write(lineOf({ type: "excuse", call, milliseconds })) };
   };
 
+  afterCalls = () => {
+    for (const handle of [this.#pipe, this.#watcher]) handle?.unref();
+    return runHandlers(this.#signal);
+  };
+
   /**
    * @param {(message: import("./pipes.js").ToRunner) => void} receive
    * @returns {Promise<void>}
@@ -73,18 +80,15 @@ class Child {
   #listen(receive) {
     /** @type {string[]} */
     const lines = [];
-    return new Promise((resolve, reject) => readPipe(new net.Socket({ fd: PIPES.toMain }), {
+    const pipe = this.#pipe = new net.Socket({ fd: PIPES.toMain });
+    return new Promise((resolve, reject) => readPipe(pipe, {
       line: (line) => lines.push(line),
       message: (/** @type {import("./pipes.js").ToMain} */ message) => {
         if (message.type === "calls") receive({ ...message, lines: lines.splice(0) });
         else if (message.type === "lease") {
           this.#cells.startsUntil = Math.max(this.#cells.startsUntil, message.startsUntil);
-        } else if (message.type === "signal") {
-          // The application's own handlers run once, as they would without a supervisor.
-          this.#isEmitting = true;
-          if (!this.#wasSignalled) process.emit(message.signal, message.signal);
-          this.#isEmitting = false;
-        } else if (message.type !== "exit") receive(message);
+        } else if (message.type === "signal") this.#signal = message.signal;
+        else if (message.type !== "exit") receive(message);
         else if (!message.failure) resolve();
         else reject(new StepdError(message.failure.message, message.failure.code));
       },
@@ -114,7 +118,8 @@ class Child {
  */
 function attach(memoryMax) {
   delete process.env[ROLE];
-  return { [CHANNEL]: new Child(memoryMax).open };
+  const child = new Child(memoryMax);
+  return { [CHANNEL]: child.open, [AFTER_CALLS]: child.afterCalls };
 }
 
 module.exports = { attach };

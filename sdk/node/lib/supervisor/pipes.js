@@ -22,7 +22,7 @@
  *   | { type: "ready", settings: import("../worker/link.js").Settings, signals: NodeJS.Signals[] }
  *   | { type: "hold", call: number, result: string }
  *   | { type: "excuse", call: number, milliseconds: number }
- *   | { type: "retire", why: string } | { type: "signalled", isDirect: boolean }} FromMain
+ *   | { type: "retire", why: string } | { type: "signalled" }} FromMain
  */
 
 /** This environment variable marks a step process. */

@@ -252,7 +252,8 @@ class Pool {
     } else if (time >= this.link.graceEnd + KILL_AFTER_GRACE_MS) {
       child.kill("the worker is leaving, and a call has outlasted the grace period");
     } else if (this.settings.exits && stopped.some((call) => time >= call.disownedUntil)) {
-      child.kill("stepd has restarted without one of its calls, which has not stopped");
+      child.kill("stepd has restarted without one of its calls, which has not stopped",
+        stopped.filter((call) => time >= call.disownedUntil));
     }
   }
 
@@ -265,10 +266,11 @@ class Pool {
     const calls = [...child.feeder.calls.values()];
     const limit = Math.min(this.settings.hello.stop_limit_ms,
       calls.every(({ failure }) => failure) ? LEFT_PROGRAM_MS : Infinity);
-    for (const { failure, stepType } of calls) {
+    for (const call of calls) {
+      const { failure, stepType } = call;
       if (!failure) continue;
       const why = `a failed call of ${stepType} has left a program running`;
-      if (time - failure.at >= limit) child.kill(why);
+      if (time - failure.at >= limit) child.kill(why, [call]);
       else if (time - failure.at >= STOP_IGNORED_MS) child.retire(why);
     }
   }

@@ -23,7 +23,7 @@ const { tether } = require("./tether.js");
 /**
  * @typedef {object} Kill Why the supervisor has killed a process.
  * @property {string} because
- * @property {OpenCall[]} stuck The calls that had reached the stop limit.
+ * @property {OpenCall[]} stuck The calls that have caused it, unless the whole worker ends.
  * @property {boolean} wasBlocked
  */
 /**
@@ -59,10 +59,8 @@ class StepProcess {
   callsTaken = 0;
   /** Whether the supervisor has asked or forced it to end. */
   wasEnded = false;
-  /** Whether it has handled SIGTERM or SIGINT. */
+  /** Whether it has received SIGTERM or SIGINT. */
   wasSignalled = false;
-  /** Whether such a signal came from another sender than the supervisor. */
-  wasSignalledDirectly = false;
   /** Another process has ended since its start, and may have held a port that it needed. */
   hasOverlapped = false;
   /** @type {Kill | undefined} */
@@ -77,8 +75,12 @@ class StepProcess {
   #deadline = null;
   #listener;
 
-  /** @param {Listener} listener */
-  constructor(listener) {
+  /**
+   * @param {number} number No other process of this worker has it at the same time.
+   * @param {Listener} listener
+   */
+  constructor(number, listener) {
+    this.number = number;
     this.#listener = listener;
     const exited = this.#spawn(listener).catch((error) => ({ text: `failed: ${error.message}` }));
     this.pid = this.#child?.pid;
@@ -186,7 +188,8 @@ class StepProcess {
     const stderr = pipe && this.stderr.follow(new net.Socket({ fd: pipe.reader, writable: false }));
     try {
       this.#child = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
-        detached: process.platform !== "win32", env: { ...process.env, [ROLE]: "1" },
+        detached: process.platform !== "win32",
+        env: { ...process.env, [ROLE]: "1", STEPD_PROCESS_NUMBER: `${this.number}` },
         stdio: ["inherit", "inherit", pipe?.writer ?? "pipe", "pipe", "pipe", "pipe",
           process.send ? "ipc" : "ignore"],
       }).on("message", (message, handle) => process.send?.(message, handle, {}, () => {}));

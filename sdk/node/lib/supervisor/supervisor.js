@@ -92,7 +92,6 @@ class Supervisor {
   reload() {
     if (this.#status !== undefined) return;
     log("a source file has changed; reloading");
-    for (const child of this.#children) child.tellMain({ type: "signal", signal: "SIGTERM" });
     this.#drain();
     this.#failures = this.#startAt = this.#crowdedUntil = 0;
   }
@@ -140,12 +139,14 @@ class Supervisor {
   }
 
   #start() {
+    const taken = new Set([...this.#children].map(({ number }) => number));
+    let number = 0;
+    while (taken.has(number)) number += 1;
     /** @type {StepProcess} */
-    const child = new StepProcess({
+    const child = new StepProcess(number, {
       message: (message) => this.#receive(child, message),
       line: (result) => child.pool?.end(child,
-        child.wasSignalledDirectly && this.#status !== undefined
-          ? sparedAtShutdown(result) : result),
+        child.wasSignalled && this.#status !== undefined ? sparedAtShutdown(result) : result),
       deadlineChanged: () => this.#instructReaper(),
       gone: (exit) => this.#gone(child, exit),
     });
@@ -167,8 +168,8 @@ class Supervisor {
     if (message.type === "ready") this.#ready(child, message);
     else if (message.type === "pulse") child.feeder.pulse();
     else if (message.type === "leave") {
-      // A handler of SIGTERM that calls `worker.stop()` must not turn a reload into an exit.
-      if (!child.wasSignalled || this.#status !== undefined) this.#leave(0, message.graceMs);
+      // A handler of SIGTERM that calls `worker.stop()` must not turn a replacement into an exit.
+      if (!child.wasEnded) this.#leave(0, message.graceMs);
     } else if (message.type === "excuse") {
       const call = child.feeder.calls.get(message.call);
       if (call) call.excusedMs = message.milliseconds;
@@ -177,7 +178,6 @@ class Supervisor {
       if (call) call.failure = { result: message.result, at: now() };
     } else if (message.type === "signalled") {
       child.wasSignalled = true;
-      child.wasSignalledDirectly ||= message.isDirect;
       child.retire();
     } else if (message.type === "retire") {
       child.retire(message.why);
@@ -249,7 +249,8 @@ class Supervisor {
         return log(`the step process ${child.pid} ${exit.text}`);
       }
       if (this.#crowdedUntil === 0) {
-        log(`another step process could not start: it ${exit.text}; trying again when one exits`);
+        log(`another step process could not start: it ${exit.text}; trying again when one exits. `
+          + "If the module listens on a port, add $STEPD_PROCESS_NUMBER to that port");
       }
       this.#crowdedUntil = now() + RETRY_BESIDE_MS;
     } else if (++this.#failures >= FAILURES_MAX) {

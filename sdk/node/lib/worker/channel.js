@@ -11,6 +11,8 @@ const { killDescendants } = require("./groups.js");
  * another copy of the package, so the number changes whenever the runner's messages do.
  */
 const CHANNEL = Symbol.for("stepd.channel.1");
+/** Under this key, it passes a function that `Worker.run` awaits once the lifespans have ended. */
+const AFTER_CALLS = Symbol.for("stepd.afterCalls");
 
 /**
  * Starts a thread without the application's loaders and preloaded modules.
@@ -50,4 +52,4 @@ function openThread(settings, receive) {
   return { cells: new Cells(memory), post: (message) => thread.postMessage(message), ended };
 }
 
-module.exports = { CHANNEL, openThread, startThread };
+module.exports = { AFTER_CALLS, CHANNEL, openThread, startThread };

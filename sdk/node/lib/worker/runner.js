@@ -192,7 +192,7 @@ class Runner {
   /** @param {Waiting} waiting */
   async #run(waiting) {
     const { request } = waiting;
-    const running = new RunningCall(this, waiting, request.call);
+    const running = new RunningCall(this, waiting);
     const entry = this.#entries.get(request.step_type);
     const defaults = request.workflow && { ...request.workflow.memo?.defaults };
     const message = whyUnavailable(entry, request, defaults);

@@ -2,13 +2,14 @@
 // One call on the main thread, from its start to the text of its result.
 
 const { inspect } = require("node:util");
-const { Cancelled, Failed, Outcome, Retry, thrown } = require("../outcomes.js");
+const { Cancelled, Failed, Outcome, Retry, namesOf, thrown } = require("../outcomes.js");
 const { encode, messageOf } = require("../transport.js");
 const { OpenRequests } = require("./open_requests.js");
 
 const TEXT_LENGTH_MAX = 8192;
 const LOG_FIELDS_MAX = 64;
 const ROLLBACKS = ["abandon", "cancel", "turned_back"];
+const TIMEOUTS = ["timed_out", "silent"];
 
 /**
  * Text for people is shortened and repaired, because it must never fail a call.
@@ -75,13 +76,12 @@ class RunningCall {
 
   /**
    * @param {import("./runner.js").Runner} runner
-   * @param {import("./cells.js").Place} place
-   * @param {number} number
+   * @param {import("./runner.js").Waiting} place
    */
-  constructor(runner, place, number) {
+  constructor(runner, place) {
     this.#runner = runner;
     this.#place = place;
-    this.number = number;
+    this.number = place.request.call;
   }
 
   /** @param {() => unknown} step It has a compensation, which must not overtake its requests. */
@@ -179,7 +179,11 @@ class RunningCall {
       this.log("error", "a step threw an exception", { stack: error });
     }
     if (this.#requests?.count === 0 && mayBeHangUp(error)) this.#warnOfRequest("threw an error");
-    if (!reason || error instanceof Outcome) return thrown(error);
+    if (!reason || error instanceof Outcome) return thrown(error, this.#place.request);
+    if (TIMEOUTS.includes(reason)) {
+      this.log("warn", "a step has timed out", { stack: error });
+      console.warn(`stepd: a step has timed out ${namesOf(this.#place.request)}:`, error);
+    }
     return { outcome: reason === "interrupted" ? "interrupted" : "cancelled" };
   }
 
@@ -200,7 +204,8 @@ class RunningCall {
       return this.#result(this.#fields(answer), milliseconds);
     } catch (error) {
       const message = textOf(messageOf(error));
-      console.error(`stepd: a step's result cannot be recorded: ${message}`);
+      const names = namesOf(this.#place.request);
+      console.error(`stepd: a step's result cannot be recorded ${names}: ${message}`);
       return this.#result(this.#fields({ outcome: "bad_answer", message }), milliseconds);
     }
   }

@@ -1,14 +1,54 @@
 "use strict";
-// The signals that ask a worker to leave.
+// The signals that ask a worker to leave. The application's own handlers usually close its
+// database, so they run only after the calls have ended.
+
+const { constants } = require("node:os");
 
 const SIGNALS = /** @type {const} */ (["SIGTERM", "SIGINT"]);
 // npm forwards a signal that the whole process group has received, which is no second request.
 const SAME_SIGNAL_MS = 300;
+// A supervisor kills a process five seconds after it has dismissed it.
+const HANDLERS_MS = 4000;
+
+/** @typedef {(graceMs: 0 | undefined, signal: NodeJS.Signals) => void} Leave */
+
+/** @type {Set<Function>} The listeners of this process's workers. */
+const own = new Set();
+let isIntercepting = false;
+
+/**
+ * The launcher `tsx` hides its handler from `listeners`, and kills a process in which that does not
+ * run at once. So it does not count as the application's.
+ * @param {NodeJS.Signals} signal
+ */
+function handlersOfApplication(signal) {
+  const shown = process.listeners(signal);
+  return process.rawListeners(signal).filter((each) =>
+    !own.has(each) && shown.includes(Reflect.get(each, "listener") ?? each));
+}
+
+/** While a worker listens, the application's handlers do not get the signals. */
+function intercept() {
+  if (isIntercepting) return;
+  isIntercepting = true;
+  const { emit } = process;
+  Reflect.set(process, "emit", (/** @type {any[]} */ ...event) => {
+    if (own.size === 0 || !SIGNALS.includes(event[0])) return Reflect.apply(emit, process, event);
+    const delayed = handlersOfApplication(event[0]);
+    for (const each of process.rawListeners(event[0])) if (!delayed.includes(each)) each(event[0]);
+    return true;
+  });
+  // Node.js looks up `emit` when a signal gets its first listener.
+  for (const signal of SIGNALS) {
+    const handlers = /** @type {NodeJS.SignalsListener[]} */ (process.rawListeners(signal));
+    process.removeAllListeners(signal);
+    for (const handler of handlers) process.on(signal, handler);
+  }
+}
 
 /**
  * Returns a function that stops listening.
- * @param {(graceMs: 0 | undefined, signal: NodeJS.Signals) => void} leave A second signal skips the
- *   grace period.
+ * @param {Leave} leave A second signal skips the grace period.
  */
 function onSignals(leave) {
   /** @type {number | undefined} */
@@ -17,9 +57,42 @@ function onSignals(leave) {
     signalledAt ??= performance.now();
     leave(performance.now() - signalledAt > SAME_SIGNAL_MS ? 0 : undefined, signal);
   };
-  // The application's own handler may end the process, so this one comes first.
-  for (const signal of SIGNALS) process.prependListener(signal, listener);
-  return () => SIGNALS.forEach((signal) => process.off(signal, listener));
+  intercept();
+  own.add(listener);
+  for (const signal of SIGNALS) process.on(signal, listener);
+  return () => {
+    own.delete(listener);
+    for (const signal of SIGNALS) process.off(signal, listener);
+  };
 }
 
-module.exports = { onSignals };
+/**
+ * Runs the application's handlers, and waits for them. One that returns no promise may have begun
+ * work all the same, so it lasts until the event loop is empty.
+ * @param {NodeJS.Signals} signal
+ */
+async function runHandlers(signal) {
+  const over = new Promise((resolve) => {
+    process.once("beforeExit", resolve);
+    setTimeout(resolve, HANDLERS_MS).unref();
+  });
+  const handlers = handlersOfApplication(signal);
+  await Promise.race([over, Promise.all(handlers.map(async (handler) => {
+    try {
+      const result = handler.call(process, signal, constants.signals[signal]);
+      await (typeof result?.then === "function" ? result : over);
+    } catch (error) {
+      console.error(`stepd: a handler of ${signal} threw an exception:`, error);
+    }
+  }))]);
+}
+
+/**
+ * Passes a signal on in a process that outlives its workers, once the last of them has left.
+ * @param {NodeJS.Signals} signal
+ */
+function emitForApplication(signal) {
+  if (own.size === 0 && handlersOfApplication(signal).length > 0) process.emit(signal, signal);
+}
+
+module.exports = { emitForApplication, onSignals, runHandlers };

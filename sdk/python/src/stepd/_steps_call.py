@@ -185,6 +185,11 @@ class Call:
         self._channel.submit(job)
 
 
+def names_of(call: Call) -> str:
+    """The fields by which a line of the process's own log names a call."""
+    return f"type={call.step_type} job={call.job} step={call.step} attempt={call.attempt}"
+
+
 _DEFAULTS = {field.name: field.default for field in fields(Call)}
 
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol
 from . import errors
 from ._round_trip import RoundTrip
 from ._step_job import job_for
-from ._steps_call import Call, call_of
+from ._steps_call import Call, call_of, names_of
 from ._steps_hooks import Hooks
 from ._steps_outcomes import Failed, Outcome, Refused, Retry, TookEffect, TookNoEffect
 from ._steps_schema import (
@@ -314,23 +314,24 @@ def answer_for_result(phase: str, result: Any) -> dict[str, Any]:
     return {"outcome": "succeeded", "output": None if phase == "compensate" else result}
 
 
-def _outcome_of(error: errors.Refused) -> Outcome:
+def _outcome_of(error: errors.Refused, names: str) -> Outcome:
     """The step raised the client's Refused, or made a request that will never be accepted."""
     *_, (origin, _) = traceback.walk_tb(error.__traceback__)
     code = next((word for word in (error.code, str(error))
                  if re.fullmatch(r"[a-z][a-z0-9_]{0,63}", str(word))), "refused")
     if origin.f_globals.get("__package__") != __package__:
         return Refused(code, str(error.code or error) if code == str(error) else str(error))
-    _log.error("a step made an invalid request", exc_info=error)
+    _log.error("a step made an invalid request%s", names, exc_info=error)
     return Failed(code, str(error))  # the step may have had an effect before that request
 
 
-def answer_for_error(error: BaseException) -> dict[str, Any]:
+def answer_for_error(error: BaseException, call: Call | None = None) -> dict[str, Any]:
+    names = f" {names_of(call)}" if call else ""
     if isinstance(error, errors.Refused):
-        error = _outcome_of(error)
+        error = _outcome_of(error, names)
     if isinstance(error, Outcome):
         return error._answer
-    _log.error("a step raised an exception", exc_info=error)
+    _log.error("a step raised an exception%s", names, exc_info=error)
     return answer_for_exception(error)
 
 

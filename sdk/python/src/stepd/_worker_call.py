@@ -18,7 +18,7 @@ from . import errors
 from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable
 from ._flow_function import Workflow
-from ._steps_call import Call, Cancelled, Channel, call_of, logging_channel
+from ._steps_call import Call, Cancelled, Channel, call_of, logging_channel, names_of
 from ._steps_outcomes import Outcome, Retry
 from ._steps_registry import (
     BadInput, Registry, answer_for_error, answer_for_exception, answer_for_result,
@@ -31,6 +31,7 @@ from ._worker_logging import traceback_of
 from ._worker_rollback import (
     BODY_SECONDS, POLL_SECONDS, ROLLBACKS, holds_running_task, may_await_answer,
 )
+from ._worker_timeouts import TimeoutRaiser, stack_of
 
 INTERRUPTED = "interrupted"
 NOT_STARTED = b'"outcome":"not_started"'
@@ -87,7 +88,7 @@ class WorkerCall(Channel):
     _jobs: list[bytes] | None = None
     _spared: list[object] | None = None  # It holds what the step awaited when a rollback came.
     _next_beat = _cancel_by = 0.0
-    _last_ask = 0
+    _last_ask = _thread = 0
     _held_log: deque[bytes] | None = None  # the last lines for which the link has had no room
     _held_log_bytes = _dropped_lines = 0
 
@@ -111,15 +112,18 @@ class WorkerCall(Channel):
         self._history: Json | None = None
 
     def __str__(self) -> str:
-        return f"{self.request['step_type']} (job {self.request.get('job')})"
+        call = call_of(self.request)
+        return f"{call.step_type} (job {call.job}, step {call.step}, attempt {call.attempt})"
 
-    def run(self) -> bytes:
+    def run(self, raiser: TimeoutRaiser | None = None) -> bytes:
         """Runs a plain function, and returns the fields of the result."""
         def stoppable() -> Any:
-            result = function()  # A decorator may hide an `async` function.
-            return self._await(result) if asyncio.iscoroutine(result) else result
+            result = raiser.run(self, function) if raiser else function()
+            if result is not None and asyncio.iscoroutine(result):
+                return self._await(result)  # A decorator has hidden an `async` function.
+            return result
 
-        began = now()
+        began, self._thread = now(), threading.get_ident()
         if isinstance(self._step, Workflow):
             return self._run_turn(self._step) + b',"duration_us":%d' % ((now() - began) * 1e6)
         running_call.set(self)
@@ -136,7 +140,7 @@ class WorkerCall(Channel):
         return self._fields(answer, began)
 
     async def run_async(self) -> bytes:
-        began = now()
+        began, self._thread = now(), threading.get_ident()
         self._task = asyncio.current_task()
         running_call.set(self)
         logging_channel.set(self if self._registry._forwards_logging else None)  # for this task
@@ -177,6 +181,14 @@ class WorkerCall(Channel):
         if reason == INTERRUPTED:
             self._cancel_by = 0
             self._refuse_asks()
+
+    def log_timeout(self) -> None:
+        """It runs the application's log handlers, so the caller must not hold the lock."""
+        stack = stack_of(self._thread, self._coroutine)
+        if self._registry._forwards_logging:
+            self.log("warning", "a step has timed out", {"traceback": stack})
+        with contextlib.suppress(Exception):  # A faulty filter must not lose the stop.
+            _log.warning("a step has timed out %s\n%s", names_of(call_of(self.request)), stack)
 
     def answer(self, ask: int, answer: Json) -> None:
         """Ends a `save`, or a turn's request for its history. It needs the lock."""
@@ -415,7 +427,7 @@ class WorkerCall(Channel):
         if self.stop_reason and self.may_be_undone() and _may_be_hang_up(error):
             self._warn_of_request(f"raised {type(error).__name__} after its stop")
         if self.stop_reason is None or isinstance(error, (Outcome, errors.Refused)):
-            return answer_for_error(error)
+            return answer_for_error(error, call_of(self.request))
         if not isinstance(error, _CANCELLATIONS):
             _log.warning("a call of %s raised an exception as it stopped", self, exc_info=error)
         return {"outcome": INTERRUPTED if self.stop_reason == INTERRUPTED else "cancelled"}

@@ -11,6 +11,7 @@ from typing import Any
 from . import errors
 from ._steps_registry import Registry
 from ._supervisor import child, options as supervision
+from ._worker_threads import run_sigterm_handler
 from .worker import Worker, _is_importing
 
 HELP = "Run the steps of a module until SIGINT or SIGTERM."
@@ -67,11 +68,13 @@ def run(options: Mapping[str, Any], *, has_application: bool = False,
             child.StepRunner(worker, inherited, settings).run()
         except errors.Error as error:
             sys.exit(f"stepd: {error}")
+        run_sigterm_handler()
     elif (is_embedded or not can_supervise) and settings == supervision.Options(module):
         _configured(_load(module, name), options).run()
     elif not can_supervise:
-        sys.exit("stepd: --processes, --calls-max, --memory-max, --health and --reload need a "
-                 "supervisor, which this system cannot have: omit them, or use WSL or a container")
+        sys.exit("stepd: --processes, --calls-max, --memory-max, --health, --raise-at-timeout and "
+                 "--reload need a supervisor, which this system cannot have: omit them, or use WSL "
+                 "or a container")
     else:
         from ._supervisor import main  # A step process starts sooner without it.
         (main.exec_supervisor if has_application else main.supervise)(settings, main.command_line())

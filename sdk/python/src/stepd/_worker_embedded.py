@@ -40,8 +40,7 @@ class EmbeddedConnection(Connection):
         step_loop = step_loop or start_step_loop(self._loop, self.ended)
         self._slots = Slots(
             registry, hello, self._link, step_loop,
-            self._functions, may_begin=lambda _: now() < self._link.leased_until,
-            awaits_background=False)
+            self._functions, may_begin=lambda _: now() < self._link.leased_until)
         threading.Thread(target=self._run, args=(lifespans, step_loop), name="stepd-connection",
                          daemon=True).start()
 

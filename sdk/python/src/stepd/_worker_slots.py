@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import contextvars
+import decimal
 import logging
 import queue
 import threading
@@ -17,6 +18,7 @@ from ._worker_cache import FunctionCache
 from ._worker_call import INTERRUPTED, NOT_STARTED, WorkerCall
 from ._worker_link import Link, now, post
 from ._worker_rollback import ANSWER_WAIT_SECONDS_MAX
+from ._worker_timeouts import TIMEOUTS, TimeoutRaiser
 
 WAIT_SECONDS_MAX = 0.1
 _POLL_SECONDS = 0.1
@@ -43,14 +45,18 @@ class Slots:
     at its start and its end. `async` functions run in `loop`.
 
     Steps and turns of workflow functions have separate slots, as `hello` says. `may_begin` has the
-    last word on each call. With `awaits_background`, a stopped call lasts until the programs and
+    last word on each call. Under a supervisor, a stopped call lasts until the programs and
     threads that it has started have ended. A failed call lasts until its programs have, if a
     compensation or cleanup may follow.
+
+    Each step gets a copy of the constructor's context variables. With `uses_main_thread`, plain
+    steps run in `serve_main_thread`.
     """
 
     def __init__(self, registry: Registry, hello: Json, link: Link,
                  loop: asyncio.AbstractEventLoop, functions: FunctionCache, *,
-                 may_begin: Callable[[WorkerCall], bool], awaits_background: bool) -> None:
+                 may_begin: Callable[[WorkerCall], bool], uses_main_thread: bool = False,
+                 raiser: TimeoutRaiser | None = None) -> None:
         self._functions = functions
         self._registry = registry
         self._count: int = hello["slots"] + hello["turn_slots"]
@@ -60,7 +66,10 @@ class Slots:
         self._lines = [line for lane in self._lanes for line in (lane.waiting, lane.ahead)]
         self._answer_wait: float = min(hello["stop_limit_ms"] / 2000, ANSWER_WAIT_SECONDS_MAX)
         self._may_begin = may_begin
-        self._awaits_background = awaits_background
+        self._raiser = raiser
+        self._context = contextvars.copy_context()
+        self._decimal_context = next(
+            (each for each in self._context.items() if type(each[1]) is decimal.Context), None)
         self._link = link
         self._loop = loop
         #: While it is set, no call begins.
@@ -72,6 +81,7 @@ class Slots:
         self._for_loop: list[WorkerCall] = []
         self._tasks: set[asyncio.Task[None]] = set()  # A loop holds its tasks only weakly.
         self._for_threads: queue.SimpleQueue[WorkerCall | None] = queue.SimpleQueue()
+        self._for_steps = queue.SimpleQueue() if uses_main_thread else self._for_threads
         self._threads, self._busy_threads = 1, 0
         self._start_thread()
 
@@ -116,11 +126,15 @@ class Slots:
                                                           self._expire)
 
     def _stop(self, number: int, reason: str) -> None:
+        if reason in TIMEOUTS and (late := self._calls.get(number)) and late.has_begun:
+            late.log_timeout()
         with self._link.lock:
             call = self._calls.get(number)
             if call and call.has_begun:
                 self._stopped_at.setdefault(call, now())
                 call.stop(reason, self._answer_wait)
+                if self._raiser and reason in TIMEOUTS:
+                    self._raiser.signal()
             elif call:
                 self._end(call, NOT_STARTED)
 
@@ -142,6 +156,15 @@ class Slots:
 
     def close(self) -> None:
         self._for_threads.put(None)
+        self._for_steps.put(None)
+
+    def serve_main_thread(self) -> None:
+        """Returns after `close`."""
+        while call := self._for_steps.get():
+            with self._link.lock:
+                if not self._begin(call):
+                    continue
+            self._finish(call, self._run(call))
 
     def _return_unbegun(self) -> None:
         for call in [call for call in self._calls.values() if not call.has_begun]:
@@ -169,7 +192,7 @@ class Slots:
                 if len(self._for_loop) == 1:
                     post(self._loop, self._start_tasks)
             else:
-                self._for_threads.put(call)
+                (self._for_threads if call.is_turn else self._for_steps).put(call)
 
     def _end(self, call: WorkerCall, fields: bytes) -> None:
         call.end(fields)
@@ -191,7 +214,7 @@ class Slots:
 
     def _pauses(self, call: WorkerCall, fields: bytes) -> Iterator[float]:
         """Yields seconds to sleep for as long as the result must wait for background work."""
-        if not self._awaits_background or not (work := call.background):
+        if not self._link.is_supervised or not (work := call.background):
             return
         if call.stop_reason and not fields.startswith(b'"outcome":"succeeded"'):
             while work.is_running():
@@ -205,9 +228,9 @@ class Slots:
             while work.has_processes():
                 yield _POLL_SECONDS
 
-    def _finish(self, call: WorkerCall, fields: bytes) -> None:
+    def _finish(self, call: WorkerCall, fields: bytes, *, frees_thread: bool = False) -> None:
         with self._link.lock:
-            self._busy_threads -= not call.is_async
+            self._busy_threads -= frees_thread
             self._end(call, fields)
             self._fill(self._lanes[call.is_turn])
             more_follow = len(self._calls) > min(self._running, _MANY_CALLS)
@@ -216,12 +239,27 @@ class Slots:
         else:
             self._link.wake()
 
+    def _new_context(self) -> contextvars.Context:
+        context = self._context.copy()
+        if self._decimal_context:  # Steps change it in place, as in `getcontext().prec = 6`.
+            variable, value = self._decimal_context
+            context.run(variable.set, value.copy())
+        return context
+
+    def _run(self, call: WorkerCall) -> bytes:
+        # A workflow function must compute the same in every process that replays it.
+        context = contextvars.Context() if call.is_turn else self._new_context()
+        fields = context.run(call.run, self._raiser)
+        for seconds in self._pauses(call, fields) if call.background else ():
+            time.sleep(seconds)
+        return fields
+
     def _start_tasks(self) -> None:
         with self._link.lock:
             calls, self._for_loop = self._for_loop, []
         for call in calls:
             # The current context may be that of the call which passed its slot on.
-            task = self._loop.create_task(self._run_async(call), context=contextvars.Context())
+            task = self._loop.create_task(self._run_async(call), context=self._new_context())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
@@ -254,8 +292,5 @@ class Slots:
                 _log.error("calls wait for a thread (%s): lower the worker's concurrency", error)
                 with self._link.lock:
                     self._threads -= 1
-            fields = contextvars.Context().run(call.run)
-            for seconds in self._pauses(call, fields) if call.background else ():
-                time.sleep(seconds)
-            self._finish(call, fields)
+            self._finish(call, self._run(call), frees_thread=True)
         self.close()

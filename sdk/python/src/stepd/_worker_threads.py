@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import logging
+import math
 import os
 import signal
 import sys
@@ -11,11 +12,12 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
-from ._worker_link import post
+from ._worker_link import now, post
 
 #: On Windows, another process cannot send SIGTERM, and sends Ctrl-Break instead.
 _LEAVE_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGBREAK")
                   if hasattr(signal, name)]
+_SAME_SIGNAL_SECONDS = 0.3
 _log = logging.getLogger("stepd.worker")
 
 
@@ -50,6 +52,28 @@ def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
                 return loop.run_forever()
             except (SystemExit, KeyboardInterrupt):
                 _log.exception("a task of a step tried to end the event loop of all steps")
+
+
+class LeaveSignals:
+    """A launcher such as `uv run` forwards a signal that the worker has also got directly."""
+
+    _first_at = math.inf
+
+    @property
+    def has_any(self) -> bool:
+        return self._first_at < math.inf
+
+    def add(self) -> bool:
+        """Returns whether this signal is a second request, which ends the grace period."""
+        self._first_at = min(self._first_at, now())
+        return now() - self._first_at > _SAME_SIGNAL_SECONDS
+
+
+def run_sigterm_handler() -> None:
+    """Runs the application's own handler, which `handling_signals` has restored."""
+    handler = signal.getsignal(signal.SIGTERM)
+    if callable(handler) and handler is not signal.default_int_handler:
+        signal.raise_signal(signal.SIGTERM)
 
 
 @contextlib.contextmanager

@@ -194,7 +194,7 @@ class Steps(Registry):
         return step._bind(question)
 
     def _answer(self, body: bytes) -> bytes:
-        timing = Timing()
+        timing, call = Timing(), None
         try:
             call, function = self._bind(body, timing)
             if call.phase == "describe":
@@ -207,10 +207,10 @@ class Steps(Registry):
             answer = answer_for_result(call.phase, result)
             return _encode(self._checked_answer(call, answer), timing)
         except (Exception, Cancelled) as error:
-            return _encode(answer_for_error(error), timing)
+            return _encode(answer_for_error(error, call), timing)
 
     async def _answer_async(self, body: bytes) -> bytes:
-        timing = Timing()
+        timing, call = Timing(), None
         try:
             call, function = self._bind(body, timing)
             if call.phase == "describe":
@@ -224,7 +224,7 @@ class Steps(Registry):
             answer = answer_for_result(call.phase, result)
             return _encode(self._checked_answer(call, answer), timing)
         except (Exception, Cancelled) as error:
-            return _encode(answer_for_error(error), timing)
+            return _encode(answer_for_error(error, call), timing)
 
     def _run(self, call: Call, function: Callable[[], Any], timing: Timing,
              loop: Callable[[], asyncio.AbstractEventLoop]) -> Any:

@@ -36,7 +36,7 @@ from ._worker_lifespan import Lifespan
 from ._worker_link import encode
 from ._worker_logging import enable_info_unless_configured, install_forwarding
 from ._worker_socket import new_framing
-from ._worker_threads import handling_signals
+from ._worker_threads import LeaveSignals, handling_signals, run_sigterm_handler
 
 __all__ = ["Worker"]
 
@@ -141,18 +141,17 @@ class Worker(Registry):
         if threading.current_thread() is not threading.main_thread():
             raise RuntimeError("run handles signals, so it needs the main thread: use start")
         self._take_over_process()
-        signals = 0
+        signals = LeaveSignals()
 
         def leave() -> None:
-            nonlocal signals
-            signals += 1
+            grace = 0 if signals.add() else self.grace
             if self._connection:
-                self._connection.leave(self.grace if signals == 1 else 0)
+                self._connection.leave(grace)
 
         try:
             with handling_signals(leave):
                 connection = self._start(None)
-                if signals:
+                if signals.has_any:
                     connection.leave(self.grace)
                 # A signal that another thread receives does not interrupt a wait here.
                 while not connection.ended.done():
@@ -162,6 +161,8 @@ class Worker(Registry):
             raise SystemExit(1) from error
         if failure := connection.ended.result():
             raise SystemExit(1) from failure
+        if signals.has_any:
+            run_sigterm_handler()
 
     def start(self) -> Self:
         """Works in background threads until `stop`. It does not wait for stepd."""

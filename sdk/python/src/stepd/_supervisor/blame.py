@@ -71,7 +71,11 @@ def _outcome(process: StepProcess, call: RelayedCall, is_alone: bool) -> str:
     if kill := process.kill_cause:
         if kill.was_blocked and not is_alone:
             return "suspect"
-        return "killed" if call.number in kill.stubborn else "interrupted"
+        if call.number in kill.stubborn:
+            return "killed"
+        return "interrupted" if kill.concerns_worker or call.stop_reason else "suspect"
+    if process.status == -signal.SIGKILL and not is_alone:  # One call may have used up the memory.
+        return "suspect"
     if -(process.status or 0) in _FROM_OUTSIDE:
         return "lost"
     return "crashed" if is_alone else "suspect"

@@ -27,6 +27,7 @@ from .._worker_lifespan import enter_lifespans
 from .._worker_link import LIMITS, LOG_BYTES_PER_PING, Link, encode, now, post
 from .._worker_slots import Slots
 from .._worker_threads import handling_signals, start_step_loop
+from .._worker_timeouts import TimeoutRaiser
 from ..worker import _SLOTS_MAX, Worker
 from .options import Options
 from .pipe import DESCRIPTORS, Pipe, Scoreboard
@@ -56,7 +57,7 @@ def find_supervisor() -> Inherited | None:
 
 
 class StepRunner:
-    """Takes the place of the Worker's connection. It runs on the main thread."""
+    """Takes the place of the Worker's connection. The main thread constructs and runs it."""
 
     def __init__(self, worker: Worker, inherited: Inherited, options: Options) -> None:
         if worker.concurrency * options.processes > _SLOTS_MAX:
@@ -85,8 +86,14 @@ class StepRunner:
         self._functions = FunctionCache(worker.workflow_cache)
         try:
             self._step_loop = start_step_loop(self._loop, self.ended)
+            # Green threads, which share the connection's loop, have no other real thread.
+            self._lends_main_thread = worker.concurrency == 1 and self._step_loop is not self._loop
+            if options.raise_at_timeout and not self._lends_main_thread:
+                raise errors.Error("--raise-at-timeout can interrupt only the main thread: use "
+                                   "--concurrency 1, without gevent or eventlet")
             self._slots = Slots(worker, hello, self._link, self._step_loop, self._functions,
-                                may_begin=self._may_begin, awaits_background=True)
+                                may_begin=self._may_begin, uses_main_thread=self._lends_main_thread,
+                                raiser=TimeoutRaiser() if options.raise_at_timeout else None)
         except RuntimeError as error:
             raise errors.Error(f"steps cannot run here ({error}): raise the limit on threads or "
                                "memory") from None
@@ -101,7 +108,10 @@ class StepRunner:
         # systemd signals all processes of a service, and their calls have a grace period.
         with handling_signals(self._note_signal), self._lifespans:
             with contextlib.closing(self._pipe):
-                self._loop.run_until_complete(self._serve())
+                if self._lends_main_thread:
+                    self._serve_beside_steps()
+                else:
+                    self._loop.run_until_complete(self._serve())
         self.connected.clear()
         self._slots.close()
         self._loop.close()
@@ -110,6 +120,19 @@ class StepRunner:
 
     def leave(self, grace: float) -> None:
         post(self._loop, self._pipe.send, {"type": "leave", "grace": float(grace)})
+
+    def _serve_beside_steps(self) -> None:
+        def serve() -> None:
+            try:
+                served.set_result(self._loop.run_until_complete(self._serve()))
+            except BaseException as error:
+                served.set_exception(error)
+            self._slots.close()
+
+        served: Future[None] = Future()
+        threading.Thread(target=serve, name="stepd-connection", daemon=True).start()
+        self._slots.serve_main_thread()
+        served.result()
 
     async def _serve(self) -> None:
         runs = asyncio.Event()

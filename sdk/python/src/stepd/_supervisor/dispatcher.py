@@ -113,7 +113,7 @@ class Dispatcher:
     def kill_busy(self, why: str) -> None:
         for process in self.processes:
             if process.calls:
-                process.kill(Kill(why))
+                process.kill(Kill(why, concerns_worker=True))
 
     def relay(self, process: StepProcess, lines: list[bytes], sent_at: float) -> None:
         for line in lines:

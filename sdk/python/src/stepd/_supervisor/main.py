@@ -9,6 +9,7 @@ import signal
 import sys
 from typing import NoReturn
 
+from .._worker_threads import LeaveSignals
 from ..worker import _log_to_stderr
 from .children import Children
 from .health import serve_health
@@ -53,7 +54,7 @@ class _Supervisor:
         self._options = options
         self._new_pool = functools.partial(Pool, options, command, Children())
         self._pool = self._new_pool()
-        self._is_signalled = False
+        self._signals = LeaveSignals()
         self._change: asyncio.Task[None] | None = None
 
     async def run(self) -> bool:
@@ -81,10 +82,10 @@ class _Supervisor:
 
     async def _run_reloading(self) -> bool:
         sources = Sources(self._options.module)
-        while not self._is_signalled:
+        while not self._signals.has_any:
             self._change = asyncio.create_task(self._leave_at_change(sources))
             await self._pool.run()
-            if not self._change.done() and not self._is_signalled:
+            if not self._change.done() and not self._signals.has_any:
                 _log.warning("the worker has ended; waiting for a change")
             await asyncio.wait([self._change])
             self._pool = self._new_pool()
@@ -96,11 +97,10 @@ class _Supervisor:
 
     def _hang_up(self) -> None:
         """A closing terminal may signal twice, which must not end the grace period."""
-        if not self._is_signalled:
+        if not self._signals.has_any:
             self._leave()
 
     def _leave(self) -> None:
-        self._pool.leave(0 if self._is_signalled else None)
-        self._is_signalled = True
+        self._pool.leave(0 if self._signals.add() else None)
         if self._change:
             self._change.cancel()

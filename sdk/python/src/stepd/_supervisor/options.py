@@ -15,6 +15,7 @@ class Options(NamedTuple):
     memory_bytes_max: int | None = None
     health: tuple[str, int] | None = None
     reload: bool = False
+    raise_at_timeout: bool = False
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -24,6 +25,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
                         help="replace a step process after this many calls")
     parser.add_argument("--memory-max", metavar="SIZE",
                         help="replace a step process that has more after a call, such as 512MB")
+    parser.add_argument("--raise-at-timeout", action="store_true",
+                        help="raise Cancelled in a plain function at its timeout; needs "
+                             "--concurrency 1")
     parser.add_argument("--health", metavar="HOST:PORT",
                         help="answer GET /live and GET /ready there, such as 0.0.0.0:8080")
 
@@ -36,7 +40,7 @@ def parse(module: str, flags: Mapping[str, Any]) -> Options:
     if calls_max is not None and calls_max < 1:
         raise ValueError(f"--calls-max is {calls_max}: use an integer from 1")
     return Options(module, processes, calls_max, _size(flags["memory_max"]),
-                   _address(flags["health"]), flags["reload"])
+                   _address(flags["health"]), flags["reload"], flags["raise_at_timeout"])
 
 
 def _size(text: str | None) -> int | None:

@@ -117,8 +117,10 @@ class Pool:
         if self._is_leaving or now() < self._next_start or any(map(self._is_on_probation, dead)):
             return
         for _ in range(min(missing - len(self._starting()), room)):
+            taken = {each.number for each in self._processes}
+            number = min(set(range(len(taken) + 1)) - taken)
             try:
-                process = StepProcess(self._children, self._command, self._receive)
+                process = StepProcess(self._children, self._command, number, self._receive)
             except OSError as error:
                 return self._note_failed_start(str(error))
             self._processes[process] = None
@@ -207,7 +209,8 @@ class Pool:
         elif any(self._processes.values()):
             if not self._failures_beside:
                 _log.warning("another step process could not start: %s; trying again later, and "
-                             "when a running one exits", why)
+                             "when a running one exits. If the module listens on a port, add "
+                             "$STEPD_PROCESS_NUMBER to that port", why)
             self._failures_beside += now() >= self._next_start or not self._failures_beside
             self._next_start = now() + min(4 ** self._failures_beside, _PAUSE_SECONDS_MAX)
         else:

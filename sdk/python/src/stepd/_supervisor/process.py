@@ -63,6 +63,8 @@ class Kill(NamedTuple):
     #: At the stop limit: the calls that have ignored their stop, and whether they could see it.
     stubborn: frozenset[int] = frozenset()
     was_blocked: bool = False
+    #: The cause is the worker's exit or its lease, and not one of the calls.
+    concerns_worker: bool = False
 
 
 def _shared_file() -> IO[bytes]:
@@ -76,15 +78,17 @@ def _shared_file() -> IO[bytes]:
 class StepProcess:
     """It leads a process group. The constructor raises OSError if it cannot be started."""
 
-    def __init__(self, children: Children, command: list[str],
+    def __init__(self, children: Children, command: list[str], number: int,
                  on_message: Callable[["StepProcess", Json], None]) -> None:
+        self.number = number
         ours, theirs = socket.socketpair()
         with theirs, _shared_file() as file:
             file.truncate(SCOREBOARD_BYTES)
             self.scoreboard = Scoreboard(file.fileno())
             descriptors = theirs.fileno(), file.fileno()
+            variables = {DESCRIPTORS: "%d %d" % descriptors, "STEPD_PROCESS_NUMBER": str(number)}
             self._child = children.start(command, pass_fds=descriptors, stderr=subprocess.PIPE,
-                                         env=os.environ | {DESCRIPTORS: "%d %d" % descriptors})
+                                         env=os.environ | variables)
         assert self._child.stderr
         try:
             self.stderr = Stderr(self._child.stderr)

@@ -1,0 +1,135 @@
+"""What applications from other job queues expect of the process that runs their steps."""
+
+import os
+import signal
+import sys
+import time
+
+sys.dont_write_bytecode = True
+from supervised import Supervised, in_each_language  # noqa: E402
+from case import case, main, require, require_in, submit, wait_for, wait_for_state  # noqa: E402
+from daemon import Daemon  # noqa: E402
+
+PREFORK = """
+import contextvars, decimal, threading, stepd
+decimal.getcontext().rounding = decimal.ROUND_HALF_UP
+shop = contextvars.ContextVar("shop")
+shop.set("imported")
+worker = stepd.Worker()
+@worker.step("app.plain")
+def plain() -> list:
+    seen = [shop.get(), str(round(decimal.Decimal("2.665"), 2))]
+    shop.set("changed")
+    decimal.getcontext().rounding = decimal.ROUND_DOWN
+    return [*seen, threading.current_thread() is threading.main_thread()]
+@worker.step("app.later")
+async def later() -> list:
+    return plain()
+@worker.step("app.hang", timeout=1, retry={"attempts_max": 1})
+def hang() -> None:
+    try:
+        threading.Event().wait()
+    finally:
+        print("unlocked")
+"""
+COMMONJS = """
+const { Worker } = require("stepd/worker");
+exports.worker = async () => new Worker().step("app.echo", (args) => args);
+exports.promised = exports.worker();
+"""
+
+
+@case("U7: an application's SIGTERM handler runs after the last call of each process", ())
+@in_each_language
+def _(test: Supervised) -> None:
+    test.write("closes", "")
+    test.start("--calls-max 1")
+    busy, recycled = test.hold("long"), test.run("short")
+    require(test.noted("module", "closed") == recycled, "a replaced process has not closed")
+    require(test.notes("module", "numbered")[:2] == [0, 1], "the processes share a number")
+    test.run("next")
+
+    for process in test.worker.pid, busy:
+        os.kill(process, signal.SIGTERM)
+    wait_for("the worker drains", lambda: "draining" in str(test.daemon.get("/v1/workers")))
+
+    require(busy not in test.notes("module", "closing"), "the application closes under its call")
+    test.finish("long")
+    require(test.worker.wait(60) == 0, "the worker has failed")
+    require(test.notes("module", "closed").count(busy) == 1, "the handler has not run once")
+
+
+@case("U7: errors and timeouts name their call, and a forwarded signal keeps the grace period", ())
+@in_each_language
+def _(test: Supervised) -> None:
+    test.start()
+    test.submit("odd", "throw_odd")
+    test.hold("late", timeout="1s")
+    for name, event in ("odd", "an exception"), ("late", "has timed out"):
+        test.ends(name, "compensated")
+        line = f"{event} type=test.act job={test.jobs[name]} step=it attempt=1"
+        wait_for(f"the worker prints {line}", lambda: line in test.served())
+    wait_for("the log has the place", lambda: "supervised_steps." in test.stepctl("logs", "late"))
+
+    test.hold("long")
+    for number in signal.SIGINT, signal.SIGTERM:  # The kernel could merge two equal signals.
+        test.worker.send_signal(number)
+    wait_for("the worker drains", lambda: "draining" in str(test.daemon.get("/v1/workers")))
+
+    # Without the grace period, the worker's next check would stop the call.
+    until = time.monotonic() + 0.3
+    while time.monotonic() < until:
+        require_in("running", test.stepctl("show", "long"))
+    test.finish("long")
+    require(test.worker.wait(60) == 0, "the worker has failed")
+
+
+@case("U10: calls whose process is killed from outside are repeated in separate processes", ())
+@in_each_language
+def _(test: Supervised) -> None:
+    test.start()
+    test.hold("a")
+
+    os.kill(test.hold("b"), signal.SIGKILL)
+
+    require(test.noted("a", "began", 2) != test.noted("b", "began", 2), "they share a process")
+    for name in "a", "b":
+        test.finish(name, "interrupted")
+
+
+@case("Python steps get the import's context, and a single slot is the main thread", ())
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with Supervised(daemon, "python") as test:
+        test.write("app.py", PREFORK)
+        test.command = "python3 -m stepd worker app"
+        require_in("use --concurrency 1", test.shell(f"{test.command} --raise-at-timeout 2>&1", 1))
+        for flags in "", "--concurrency 1 --raise-at-timeout":
+            test.start(flags)
+            if flags:
+                job = wait_for_state(daemon, submit(daemon, ("app.hang", {})), "failed")
+                require(job["error"]["code"] == "timed_out", job)
+                require_in(["unlocked", "in hang"], test.served())
+            for kind in "plain", "later", "plain":
+                job = wait_for_state(daemon, submit(daemon, (f"app.{kind}", {})), "succeeded")
+                is_main = bool(flags) and kind == "plain"
+                require(job["output"] == ["imported", "2.67", is_main], job)
+            test.stop()
+
+
+@case("a CommonJS module exports a promise of its worker, or a function that returns one", ())
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    args = {"large": -2**62 - 1, "list": [2**62 + 1], "text": "a:12345678901234567"}
+    with Supervised(daemon, "node") as test:
+        test.write("app.cjs", COMMONJS)
+        for target in "app.cjs", "app.cjs:promised":
+            test.command = f"node node_modules/stepd/bin/stepd-node.js worker {target}"
+            test.start()
+            job = wait_for_state(daemon, submit(daemon, ("app.echo", args)), "succeeded")
+            require(job["output"] == args, job)
+            test.stop()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
