@@ -1,6 +1,7 @@
 #include "host/definition/ignored_settings.hpp"
 
 #include <algorithm>
+#include <array>
 #include <span>
 #include <string>
 #include <utility>
@@ -15,12 +16,31 @@ bool only_suspends(std::string_view type) {
   return type == "wait.event" || type == "wait.sleep" || type == "wait.until";
 }
 
-/// A call of this body that times out is always followed by another.
-bool retries_timeouts_for_ever(const Body& body) {
-  if (body.form != Body::Form::step || !body.job) return false;
+/// The bundled step type reports this code only for errors that it retries.
+bool is_always_temporary(std::string_view type, std::string_view code) {
+  constexpr auto types = std::to_array<std::string_view>(
+      {"grpc.call", "http.request", "mail.send", "program.run", "sms.send"});
+  constexpr auto prefixes = std::to_array<std::string_view>(
+      {"broken_answer", "grpc_aborted", "grpc_deadline_exceeded", "grpc_internal",
+       "grpc_unavailable", "grpc_unknown", "http_407", "http_408", "http_421", "http_423",
+       "http_425", "http_429", "http_5", "smtp_4", "timed_out", "tls", "unreachable"});
+  return std::ranges::count(types, type) != 0 && code != "http_501" && code != "http_505" &&
+         std::ranges::any_of(prefixes, [code](auto prefix) { return code.starts_with(prefix); });
+}
+
+/// Names the filter's first error after which a call of this body is always followed by another.
+std::string retried_for_ever(const Body& body, const CatchFilter& filter) {
+  if (body.form != Body::Form::step || !body.job) return {};
   const StepDefinition& call = body.job->steps.front();
-  return call.timeout && call.snapshot && !call.snapshot->retry.ends() &&
-         !call.snapshot->is_function && !only_suspends(call.type);
+  if (!call.snapshot || call.snapshot->retry.ends() || call.snapshot->is_function ||
+      only_suspends(call.type)) {
+    return {};
+  }
+  for (const std::string& code : filter.codes) {
+    if (call.timeout && code == timed_out_code) return "the step's timeout";
+    if (is_always_temporary(call.type, code)) return code;
+  }
+  return {};
 }
 
 /// The earlier clauses take every error that this one names.
@@ -139,11 +159,9 @@ class IgnoredSettings {
     const CatchFilter& filter = branch.handlers[at].filter;
     if (is_shadowed(filter, std::span(branch.handlers).first(at))) {
       warn(field, "are all taken by earlier clauses; remove this clause, or put it first");
-    } else if (std::ranges::count(filter.codes, timed_out_code) != 0 &&
-               retries_timeouts_for_ever(branch.body)) {
-      warn(field,
-           "does not catch the step's timeout, after which the call is retried without end; set "
-           "retry.attempts_max");
+    } else if (const std::string error = retried_for_ever(branch.body, filter); !error.empty()) {
+      warn(field, "does not catch " + error +
+                      ", after which the call is retried without end; set retry.attempts_max");
     }
   }
 
