@@ -17,7 +17,7 @@ x-host: &host
     interval: 10s
     start_period: 30s
   restart: unless-stopped
-  stop_grace_period: 30s  # This must be longer than stop_grace.
+  stop_grace_period: 30s  # This must be longer than stop_grace (25 s).
 
 services:
   stepd-1:

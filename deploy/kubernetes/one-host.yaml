@@ -25,7 +25,7 @@ spec:
       # A Service named stepd-config would otherwise set STEPD_CONFIG_ variables.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 30  # This must be longer than stop_grace.
+      terminationGracePeriodSeconds: 30  # This must be longer than stop_grace (25 s).
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

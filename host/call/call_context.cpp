@@ -93,6 +93,7 @@ void CallContext::fill_facts() {
   facts_.attempt = request.attempt;
   facts_.attempts_max = request.attempts_max;
   facts_.outcome_unknown = request.outcome_unknown ? 1 : 0;
+  facts_.step_timeout_ms = std::chrono::ceil<milliseconds>(request.step_timeout).count();
   facts_.call = request.id.number;
   facts_.fencing_token = static_cast<std::uint64_t>(request.epoch.value);
   if (request.deadline) {

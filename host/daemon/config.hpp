@@ -110,7 +110,7 @@ struct Config {
   std::size_t workers = 64;  // calls at a time
   std::string log_level = "info";
   std::string log_format = "text";
-  engine::Duration stop_grace = std::chrono::seconds(10);
+  engine::Duration stop_grace = std::chrono::seconds(25);
   engine::Duration worker_lease = engine::worker_lease;
   std::set<std::string, std::less<>> in_process;          // ids of plugins that run in this process
   bool all_in_process = false;                            // "*" among them

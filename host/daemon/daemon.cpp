@@ -379,26 +379,30 @@ Ended Daemon::end(const End& end) {
     log::error("cannot go on" + field("reason", end.message));
   }
   ends_.let_signals_kill();
+  const auto grace_left = [until = std::chrono::steady_clock::now() + config_.stop_grace] {
+    const auto left = until - std::chrono::steady_clock::now();
+    return std::max(std::chrono::ceil<engine::Duration>(left), engine::Duration::zero());
+  };
   workers_.drain();
   if (member_) member_->stop_waiting();
   reloader_.stop();
   plugins_.stop();
   step_servers_.stop();
-  const bool tests_over = tested_.end(config_.stop_grace);
+  static_cast<void>(tested_.end({}));  // The calls of tests end beside those of jobs.
   upkeep_.stop();
   connections_.stop();
   dtm_grpc_.reset();
   webhooks_.stop();
   server_.stop();
   keep_audit();
-  const bool calls_over = host_.stop(config_.stop_grace);
+  const bool calls_over = host_.stop(grace_left());
   workers_.hub().end_sessions();
   server_.close_workers();
   standing_jobs_.stop();
   scheduler_.stop();
   workers_.functions().stop();
   const bool all_over =
-      calls_over && tests_over && connections_.wait_until_idle(config_.stop_grace);
+      calls_over && tested_.end(grace_left()) && connections_.wait_until_idle(grace_left());
   if (end.why == End::Why::assertion_failed) return Ended::assertion_failed;
   if (!asked) return end.why == End::Why::storage_broken ? Ended::storage_broken : Ended::failed;
   if (!all_over) {
@@ -414,7 +418,7 @@ Ended Daemon::end(const End& end) {
     runtime::exit_blaming_nobody(exit_ok);
   }
   workers_.hub().shut_down();
-  plugins_.quiesce();
+  plugins_.quiesce(std::chrono::ceil<std::chrono::milliseconds>(grace_left()));
   SuspectFile(config_.state_dir).remove();
   log::info("ended");
   return Ended::in_order;

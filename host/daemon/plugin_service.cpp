@@ -14,7 +14,7 @@
 namespace stepd::daemon {
 namespace {
 
-constexpr std::chrono::seconds plugins_end_within{5};
+constexpr std::chrono::milliseconds plugins_end_within{5'000};
 
 using log::field;
 
@@ -140,8 +140,8 @@ void PluginService::announce(const plugin::PluginRegistry::Loading& loading) {
   registry_.retire_replaced();
 }
 
-void PluginService::quiesce() {
-  for (const auto& plugin : registry_.quiesce(plugins_end_within)) {
+void PluginService::quiesce(std::chrono::milliseconds grace) {
+  for (const auto& plugin : registry_.quiesce(std::min(grace, plugins_end_within))) {
     log::warn("plugin did not end in time plugin=" + plugin);
   }
 }

@@ -46,7 +46,7 @@ class PluginService final : public http::PluginControl {
   void start();
   void stop();
   /// Lets the plugins end their threads after the last call.
-  void quiesce();
+  void quiesce(std::chrono::milliseconds grace);
 
   void on_description(const std::string& server, const plugin::ServerDescription& description);
   /// Lets go of the replaced builds that no job needs.

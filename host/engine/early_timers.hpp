@@ -9,6 +9,7 @@
 #include "host/engine/queues_and_limits.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/request_rules.hpp"
+#include "host/rules/resolution.hpp"
 
 /// These timers fire before the engine starts a job's calls or sets the job aside.
 namespace stepd::engine {
@@ -42,9 +43,10 @@ inline void record_doubts(ActiveJob& active, const QueuesAndLimits& queues) {
   const JobState& job = active.state();
   const JobDefinition& definition = *job.definition;
   for (const Notice& doubt : doubts_after(job, active.draft().entries)) {
-    const bool is_harmless =
-        doubt.code == NoticeCode::continued_in_doubt && !job.deferred && !finally_of(definition) &&
-        (!definition.parent || definition.from_outbox) && is_only_paced(definition, queues);
+    const bool is_harmless = doubt.code == NoticeCode::continued_in_doubt && !job.deferred &&
+                             !has_effective_finally(job) &&
+                             (!definition.parent || definition.from_outbox) &&
+                             is_only_paced(definition, queues);
     if (!is_harmless) active.add_notice(doubt);
   }
 }
@@ -56,7 +58,8 @@ inline std::optional<TimePassed> needless_request_waits(const JobState& job,
   const JobDefinition& definition = *job.definition;
   const auto awaited = requests_awaited_at_end(job);
   if (awaited.empty() || !is_only_paced(definition, queues)) return {};
-  if ((finally_of(definition) && !job.ending) || (definition.parent && !definition.from_outbox)) {
+  if ((!job.ending && has_effective_finally(job)) ||
+      (definition.parent && !definition.from_outbox)) {
     return {};
   }
   TimePassed passed;

@@ -159,7 +159,9 @@ struct CatalogueChanged {
 };
 
 /// Orderly end: nothing new starts, running calls are asked to stop, uncharged.
-struct ShutdownAsked {};
+struct ShutdownAsked {
+  bool spares_requests = false;  // Requests that may write go on until a second event (A12).
+};
 /// Of a shared store: what is on record after any host's edit. It replaces what the engine knew,
 /// and is answered by ConfirmSettings (N14).
 struct SettingsChanged {

@@ -14,10 +14,10 @@ void Engine::State::on(CallsKept& event) {
   }
 }
 
-void Engine::State::on(ShutdownAsked& /*event*/) {
+void Engine::State::on(ShutdownAsked& event) {
   ending = true;
   for (auto& [id, active] : jobs) {
-    HostEnding end;
+    HostEnding end{.spares_requests = event.spares_requests};
     for (const CallTable::Call& call : calls.of(active->state().id)) {
       if (call.track.is_kept || call.track.is_detached) end.kept.insert(call.number);
     }

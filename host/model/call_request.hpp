@@ -42,6 +42,7 @@ struct CallRequest {
   std::optional<TimePoint> deadline{};
   Duration timeout{};  // zero: none; likewise below
   Duration heartbeat{};
+  Duration step_timeout{};  // The job itself has set `timeout` to this (A5).
   text::JsonText args{};
   text::JsonText own_output{};  // probe and compensate, when known
   std::vector<EarlierOutput> earlier_outputs{};

@@ -29,6 +29,15 @@ struct ReadOnly {
   friend bool operator==(const ReadOnly&, const ReadOnly&) = default;
 };
 
+/// A step type whose service goes on with a request after the call has ended (C8).
+struct Connector {
+  Duration timeout{};      // It applies to one request, unless the step asks for a longer one.
+  bool is_remote = false;  // A step asks with its own `timeout`, and not with such an argument.
+  bool is_configurable = false;  // The plugin's setting `timeout` replaces the declared one.
+  bool has_barrier = false;      // The type's own compensation shuts out a late request (C7).
+  friend bool operator==(const Connector&, const Connector&) = default;
+};
+
 /// Says whether a build is a pool of workers, and whether one of them takes calls (U2).
 enum class PoolState : std::uint8_t { none, serving, vacant };
 
@@ -56,8 +65,9 @@ struct StepType {
   bool elsewhere = false;      // only other hosts have this build (N8)
   std::optional<ReadOnly> read_only{};
   PoolState pool = PoolState::none;
-  TimePoint pool_since{};    // The pool's oldest worker started then.
-  bool is_function = false;  // It is a workflow function (H1).
+  TimePoint pool_since{};                // The pool's oldest worker started then.
+  bool is_function = false;              // It is a workflow function (H1).
+  std::optional<Connector> connector{};  // Other hosts are not told of this.
 
   [[nodiscard]] bool is_of_workers() const { return pool != PoolState::none; }
   [[nodiscard]] bool subscribes_to(std::string_view message_type) const {
@@ -72,14 +82,6 @@ struct EarlierBuild {
   bool withdrawn = false;  // with its whole plugin: it undoes what it did, and executes nothing
   bool loaded_elsewhere = false;  // it takes new jobs on another host (N8)
   friend bool operator==(const EarlierBuild&, const EarlierBuild&) = default;
-};
-
-/// A step type whose service goes on with a request after the call has ended (C8).
-struct Connector {
-  Duration timeout{};        // It applies to one request, unless the step asks for a longer one.
-  bool is_remote = false;    // A step asks with its own `timeout`, and not with such an argument.
-  bool has_barrier = false;  // The type's own compensation shuts out a late request (C7).
-  friend bool operator==(const Connector&, const Connector&) = default;
 };
 
 /// What jobs can be made of: the step types that can run now, databases and secrets. A value: a

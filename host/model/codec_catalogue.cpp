@@ -31,8 +31,8 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
                   typename A::template Field<EncodedParts> parts) {
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
-         plugin, module, message_saga, hears, elsewhere, read_only, pool, pool_since, is_function] =
-      type;
+         plugin, module, message_saga, hears, elsewhere, read_only, pool, pool_since, is_function,
+         connector] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
   archive.flags(offers_probe, not_repeatable, message_saga);

@@ -14,8 +14,8 @@ constexpr auto notice_catalogue = std::to_array<NoticeKind>({
      "abandoned in doubt: a request was never answered; check that the service has not carried it "
      "out after the probe"},
     {NoticeCode::repeated_in_doubt, "repeated_in_doubt",
-     "in doubt: a request of this undo or cleanup was never answered; check that the service does "
-     "not carry it out after its repetition"},
+     "in doubt: a request was never answered and is repeated; check that the service does not "
+     "carry it out twice, or after later work"},
     {NoticeCode::continued_in_doubt, "continued_in_doubt",
      "in doubt: a request of {} was never answered; check that the service does not carry it out "
      "after the cleanup or the next job of the queue or schedule"},

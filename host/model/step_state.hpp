@@ -193,6 +193,7 @@ struct StepState {
   bool resuming = false;  // its present or next call goes on where an earlier one suspended
   bool attention = false;
   bool lacks_secret = false;  // its last call did not begin for want of one (X34)
+  bool was_hung_up = false;   // An orderly stop has left its last request unanswered (A12).
   std::uint32_t crashes_in_row = 0;
   std::uint32_t lost_in_row = 0;
   TimePoint ready_since{};    // when it last became ready; what was due then may have come later

@@ -20,8 +20,7 @@ struct BundledConnector {
   bool has_barrier = false;
 };
 
-/// The others need no entry: `sqlite` and `bank` do nothing once their call is over, and DTM's
-/// protocol demands a barrier of each participant. A program's requests get as long as `http`'s.
+/// The builds of releases up to 1.1 declare nothing, and still run their compensations.
 constexpr auto bundled_connectors = std::to_array<BundledConnector>({
     {.type = "grpc.call", .title = "Call a gRPC method", .seconds = 30},
     {.type = "http.request", .title = "Send an HTTP request", .seconds = 30},
@@ -49,8 +48,8 @@ std::optional<engine::Duration> configured_timeout(std::string_view plugin,
   return text::parse_span(timeout->get_string());
 }
 
-std::optional<engine::Connector> connector_of(const engine::StepType& type,
-                                              const RegistrySettings& settings) {
+std::optional<engine::Connector> connector_of(const engine::StepType& type) {
+  if (type.connector) return type.connector;
   const std::string_view plugin = engine::plugin_id_of(type);
   if (plugin == remote_plugin_id) {
     return engine::Connector{.timeout = type.timeout, .is_remote = true};
@@ -59,23 +58,27 @@ std::optional<engine::Connector> connector_of(const engine::StepType& type,
   if (found == bundled_connectors.end()) return std::nullopt;
   if (found->type.substr(0, found->type.find('.')) != plugin) return std::nullopt;
   if (!type.title.starts_with(found->title)) return std::nullopt;
-  const std::chrono::seconds usual(found->seconds);
-  if (plugin == "program") return engine::Connector{.timeout = usual};
-  return engine::Connector{.timeout = configured_timeout(plugin, settings).value_or(usual),
+  return engine::Connector{.timeout = std::chrono::seconds(found->seconds),
+                           .is_configurable = plugin != "program",
                            .has_barrier = found->has_barrier};
 }
 
 }  // namespace
 
 void add_connectors(engine::Catalogue& catalogue, const RegistrySettings& settings) {
-  const auto add = [&](const engine::StepType& type) {
-    if (const auto connector = connector_of(type, settings)) {
-      catalogue.connectors.emplace(type.name, *connector);
+  const auto add = [&](engine::StepType& type) {
+    auto connector = connector_of(type);
+    if (!connector) return;
+    if (connector->is_configurable) {
+      connector->timeout =
+          configured_timeout(engine::plugin_id_of(type), settings).value_or(connector->timeout);
     }
+    catalogue.connectors.emplace(type.name, *connector);
+    type.connector = connector;
   };
-  for (const auto& [name, type] : catalogue.types) add(type);
-  for (const auto& [name, builds] : catalogue.earlier) {
-    for (const engine::EarlierBuild& build : builds) add(build.type);
+  for (auto& [name, type] : catalogue.types) add(type);
+  for (auto& [name, builds] : catalogue.earlier) {
+    for (engine::EarlierBuild& build : builds) add(build.type);
   }
 }
 

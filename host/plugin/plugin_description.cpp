@@ -267,6 +267,18 @@ std::optional<engine::ReadOnly> read_only_of(const stepd_step& step, const std::
   return read_only;
 }
 
+std::optional<engine::Connector> connector_of(const stepd_step& step, const std::string& name) {
+  if (!STEPD_HAS(&step, request_flags) || step.request_timeout_ms == 0) return std::nullopt;
+  if (step.is_workflow != 0 || step.is_message_saga != 0) {
+    throw Unfit(name + " is a workflow function or message saga, and cannot declare requests: " +
+                "send them from a step");
+  }
+  return engine::Connector{
+      .timeout = span_of(step.request_timeout_ms, name + "'s request_timeout_ms"),
+      .is_configurable = (step.request_flags & STEPD_REQUESTS_CONFIGURABLE) != 0,
+      .has_barrier = (step.request_flags & STEPD_REQUESTS_BARRIER) != 0};
+}
+
 StepModule step_of(const stepd_step* step, std::size_t index) {
   const std::string place = "its step number " + std::to_string(index + 1);
   if (step == nullptr) throw Unfit(place + " is NULL");
@@ -298,6 +310,7 @@ StepModule step_of(const stepd_step* step, std::size_t index) {
   type.offers_probe = module.probe != nullptr;
   if (STEPD_HAS(step, not_repeatable)) type.not_repeatable = step->not_repeatable != 0;
   type.read_only = read_only_of(*step, name);
+  type.connector = connector_of(*step, name);
   take_messages(*step, name, module);
   type.is_function = STEPD_HAS(step, is_workflow) && step->is_workflow != 0;
   if (type.is_function && (type.kind != engine::StepKind::plain || type.offers_probe ||

@@ -115,6 +115,7 @@ class CallEnd {
   }
 
   [[nodiscard]] OutcomeKind recorded_kind() const {
+    if (!cause_ && is_key_in_use(step_, outcome_)) return OutcomeKind::retry;
     const bool overran = cause_ == StopCause::timed_out || cause_ == StopCause::silent;
     return overran && is_stopped(outcome_.kind) ? OutcomeKind::timed_out : outcome_.kind;
   }
@@ -251,6 +252,8 @@ class CallEnd {
                                   : after(Ready{}));
     } else if (is_bad_input(outcome_.kind, outcome_.error) && !job_.cancel_wanted) {
       try_another_build(ParkReason::bad_input);
+    } else if (is_key_in_use(step_, outcome_)) {
+      entries_.emplace_back(until_key_is_free(job_, index_, rules_.now));
     } else if (const auto reason = dead_end()) {
       park(*reason);
     } else if (is_final(outcome_.kind) && step_.phase != Phase::probe) {
@@ -442,7 +445,9 @@ class CallEnd {
   }
 
   [[nodiscard]] Error error() const {
-    if (!outcome_.error.code.empty()) return outcome_.error;
+    // A connector that is stopped before it has sent its request does not know the cause.
+    const bool is_unsent = cause_ && outcome_.no_effect && outcome_.error.code == "stopped";
+    if (!outcome_.error.code.empty() && !is_unsent) return outcome_.error;
     if (recorded_kind() == OutcomeKind::timed_out && cause_ != StopCause::silent) {
       return {"timed_out", "the call ran longer than its time-out", {}};
     }

@@ -382,8 +382,7 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const 
   const text::JsonText& given =
       entries.empty() ? args_of(job, step) : std::get<ArgumentsResolved>(entries.front()).args;
   const Duration request_timeout =
-      type->is_of_workers() ? Duration{}
-                            : request_timeout_of(job, step, type->kind, given, rules.catalogue);
+      type->is_of_workers() ? Duration{} : request_timeout_of(job, step, given, rules.catalogue);
   if (state.phase == Phase::execute) {
     withdraw_read_only(entries, job, step, *type);
     adopt_compensation(entries, job, step, *type, rules);
@@ -420,6 +419,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
                       .outcome_unknown = state.in_doubt,
                       .timeout = compensates ? type.compensate_timeout : type.timeout,
                       .heartbeat = type.heartbeat,
+                      .step_timeout = step_timeout_of(job, step),
                       .args = args_of(job, step),
                       .own_output = state.phase == Phase::execute ? text::JsonText{} : state.output,
                       .earlier_outputs = earlier_outputs(job, step),

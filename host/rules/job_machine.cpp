@@ -96,6 +96,7 @@ struct Decide {
   Decision operator()(const HostEnding& event) const {
     Entries entries;
     for (const StepIndex step : job.progress.active) {
+      if (event.spares_requests && is_writing_request(job, step, rules.catalogue)) continue;
       const auto* stopping = std::get_if<Stopping>(&job.steps[step].condition);
       if (stopping != nullptr && stopping->is_withheld) {
         entries.emplace_back(moved(job, step, Stopping{stopping->call, stopping->cause}));

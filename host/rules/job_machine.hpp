@@ -57,6 +57,7 @@ struct HostGone {
 struct RecordRefused {};
 struct HostEnding {
   std::set<std::uint64_t> kept{};  // These calls go on, for the next host to adopt (U12).
+  bool spares_requests = false;    // So do the requests that may write (A12).
 };
 /// The store has given an event to a wait of this job (W2).
 struct EventArrived {

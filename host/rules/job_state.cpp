@@ -85,6 +85,7 @@ class Fold {
     StepState& step = job_.steps[entry.step];
     if (step.lacks_secret || step.unfit_since) step.attention = false;
     note_unfit_build(job_, entry);
+    step.was_hung_up = step.request_timeout != Duration{} && is_hung_up_by_stop(step, entry);
     step.lacks_secret =
         entry.outcome == OutcomeKind::not_started && entry.error.code == secret_missing_code;
     if (entry.is_suspect || entry.outcome == OutcomeKind::suspended) {

@@ -7,9 +7,11 @@
 #include "host/definition/step_snapshot.hpp"
 #include "host/model/names.hpp"
 #include "host/model/notice.hpp"
+#include "host/model/worker_pool.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/job_machine.hpp"
+#include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -33,9 +35,6 @@ bool has_follower(const JobDefinition& job) {
   return is_before_finally(job) || schedule_held_by(job) ||
          (job.admission && (!job.admission->queue.empty() || job.admission->inherited));
 }
-
-/// The job that a plugin has started does not know whether its ancestors have a `finally`.
-bool may_have_follower(const JobDefinition& job) { return job.parent || has_follower(job); }
 
 /// A program may run for hours, so a rollback stops it. A request that it has sent goes on.
 bool runs_program(const StepDefinition& step) { return step.type.starts_with("program.run"); }
@@ -78,7 +77,7 @@ void expect_request_until(StepMoved& entry, Due due) {
 }
 
 bool has_finally_ahead(const JobState& job) {
-  return finally_of(*job.definition) && !job.ending && !undone_job(*job.definition);
+  return !job.ending && !undone_job(*job.definition) && has_effective_finally(job);
 }
 
 bool holds_own_permit(const JobState& job) {
@@ -112,12 +111,8 @@ bool is_abandoned_in_doubt(const StepState& step) {
 /// The start of the job's `finally` has reported the step's requests.
 bool is_reported_by_finally(const JobState& job, StepIndex step) {
   const auto cleanup = finally_of(*job.definition);
-  return cleanup && *cleanup != step && job.steps[*cleanup].last_call != 0;
-}
-
-bool has_follower_at_end(const JobState& job) {
-  const auto& enclosure = job.definition->enclosure;
-  return holds_own_permit(job) || (enclosure && enclosure->precedes_finally);
+  return cleanup && *cleanup != step && job.steps[*cleanup].last_call != 0 &&
+         has_effective_finally(job);
 }
 
 /// The entry starts the job's `finally`, or ends a job that other work waits for.
@@ -127,7 +122,7 @@ bool releases_follower(const JobState& job, const Entry& entry) {
     return definition.steps[started->step].is_finally && started->calls == 1 &&
            started->phase == Phase::execute;
   }
-  return std::holds_alternative<Settled>(entry) && has_follower_at_end(job);
+  return std::holds_alternative<Settled>(entry) && holds_own_permit(job);
 }
 
 /// A step that is compensated has a notice of its own.
@@ -149,42 +144,80 @@ Notice overtaken_request(const JobState& job, StepIndex step) {
           job.steps[step].unanswered ? "this step" : "a body or child job of this step"};
 }
 
-/// The step's present call repeats an undo or a cleanup that got a 502 or no answer.
-bool repeats_unanswered_undo(const JobState& job, StepIndex step) {
+/// The step's present call repeats a request that a stop has hung up on, or an undo or a cleanup
+/// that got a 502 or no answer.
+bool repeats_in_doubt(const JobState& job, StepIndex step) {
   const StepState& state = job.steps[step];
   if (state.request_timeout == Duration{}) return false;
+  if (state.was_hung_up) return true;
   if (state.phase != Phase::compensate && !cleans_up(*job.definition)) return false;
   // A 502 to an undo causes no wait, so `unanswered` does not record it.
   return state.last_error.code == "http_502" ||
          (state.unanswered && (state.in_doubt || tells_of_lost_answer(state.last_error)));
 }
 
-}  // namespace
-
-Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
-                            const text::JsonText& args, const Catalogue& catalogue) {
-  const bool is_undone = kind == StepKind::saga || takes_part_in_undo(job, step);
-  if (!is_undone && !may_have_follower(*job.definition) &&
-      !known_snapshot(job, step).offers_probe) {
-    return {};
-  }
+/// Returns the step's connector if a call with these arguments may write, and otherwise null.
+const Connector* writing_connector(const JobState& job, StepIndex step, const text::JsonText& args,
+                                   const Catalogue& catalogue) {
   const StepDefinition& definition = job.definition->steps[step];
   const auto found = catalogue.connectors.find(definition.type);
-  if (found == catalogue.connectors.end()) return {};
-  const Connector& connector = found->second;
+  if (found == catalogue.connectors.end()) return nullptr;
   const Phase phase = job.steps[step].phase;
-  if (phase == Phase::probe || is_run_by_host(job, step)) return {};
-  if (connector.has_barrier && !definition.compensation) return {};
-  const StepTypeSnapshot& type = known_snapshot(job, step);
-  if (phase == Phase::execute && only_reads(definition, type, args)) return {};
-  if (connector.is_remote) {
-    return std::max(connector.timeout,
-                    phase == Phase::execute ? type.timeout : type.compensate_timeout);
+  if (phase == Phase::probe || is_run_by_host(job, step)) return nullptr;
+  const bool reads =
+      phase == Phase::execute && only_reads(definition, known_snapshot(job, step), args);
+  return reads ? nullptr : &found->second;
+}
+
+}  // namespace
+
+Duration step_timeout_of(const JobState& job, StepIndex step) {
+  const StepDefinition& definition = job.definition->steps[step];
+  const bool compensates = job.steps[step].phase == Phase::compensate;
+  return (compensates ? definition.compensate_timeout : definition.timeout).value_or(Duration{});
+}
+
+Duration request_timeout_of(const JobState& job, StepIndex step, const text::JsonText& args,
+                            const Catalogue& catalogue) {
+  const StepDefinition& definition = job.definition->steps[step];
+  const Connector* connector = writing_connector(job, step, args, catalogue);
+  if (connector == nullptr || (connector->has_barrier && !definition.compensation)) return {};
+  if (connector->is_remote) {
+    const StepTypeSnapshot& type = known_snapshot(job, step);
+    const bool executes = job.steps[step].phase == Phase::execute;
+    return std::max(connector->timeout, executes ? type.timeout : type.compensate_timeout);
   }
-  if (runs_program(definition)) return connector.timeout;
+  if (runs_program(definition)) return connector->timeout;
   const std::string_view given = text::child(args.view(), "timeout");
   const auto own = given.starts_with('"') ? text::parse_span(text::unquoted(given)) : std::nullopt;
-  return std::max(connector.timeout, own.value_or(Duration{}));
+  return std::max(connector->timeout, own.value_or(step_timeout_of(job, step)));
+}
+
+bool is_writing_request(const JobState& job, StepIndex step, const Catalogue& catalogue) {
+  const StepState& state = job.steps[step];
+  if (!is_in_call(state) || is_pool_build(state.module)) return false;
+  // A step server that is being replaced has no types, but finishes its calls.
+  return state.request_timeout != Duration{} ||
+         writing_connector(job, step, args_of(job, step), catalogue) != nullptr;
+}
+
+bool is_hung_up_by_stop(const StepState& step, const CallEnded& end) {
+  const auto* stopping = std::get_if<Stopping>(&step.condition);
+  return stopping != nullptr && stopping->cause == StopCause::shutdown &&
+         is_unanswered({.kind = end.outcome, .error = end.error});
+}
+
+bool is_key_in_use(const StepState& step, const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::refused && outcome.error.code == "http_409" &&
+         step.phase == Phase::execute && step.unanswered && !step.unanswered->is_waited_out &&
+         step.ready_since < step.unanswered->due.at;
+}
+
+StepMoved until_key_is_free(const JobState& job, StepIndex step, TimePoint now) {
+  constexpr Duration wait_min = std::chrono::milliseconds(100);
+  const Duration wait = std::max(
+      wait_min, backoff(known_snapshot(job, step).retry, job.steps[step].calls, {job.id, step}));
+  return moved(job, step, Retrying{{now + wait, wait}});
 }
 
 bool is_awaited_request(const JobState& job, StepIndex step) {
@@ -217,10 +250,9 @@ void note_unanswered(StepMoved& entry, const JobState& job, const Outcome& outco
   }
   // A service that itself reports an unknown effect has ended the request, so it may be probed.
   // Over gRPC, a lost answer comes as a status.
-  const bool delays_next =
-      (known_snapshot(job, entry.step).offers_probe || may_have_follower(*job.definition)) &&
-      (outcome.kind != OutcomeKind::effect_unknown || tells_of_lost_answer(outcome.error) ||
-       outcome.error.code.starts_with("grpc_"));
+  const bool delays_next = outcome.kind != OutcomeKind::effect_unknown ||
+                           tells_of_lost_answer(outcome.error) ||
+                           outcome.error.code.starts_with("grpc_");
   if (delays_next || takes_part_in_undo(job, entry.step) || is_before_finally(*job.definition)) {
     expect_request_until(entry, {now + timeout, timeout});
   }
@@ -246,21 +278,20 @@ std::optional<StepMoved> before_next_request(const JobState& job, StepIndex step
   }
   // Release 1.0 has recorded no timeout with its calls, so theirs begins now.
   if (!state.in_doubt || state.request_timeout != Duration{}) return std::nullopt;
-  const Duration timeout = request_timeout_of(job, step, known_snapshot(job, step).kind,
-                                              args_of(job, step), rules.catalogue);
+  const Duration timeout = request_timeout_of(job, step, args_of(job, step), rules.catalogue);
   if (timeout == Duration{} || !takes_part_in_undo(job, step)) return std::nullopt;
   expect_request_until(entry, {rules.now + timeout, timeout});
   return entry;
 }
 
 void wait_before_finally(Entries& entries, const JobState& job, TimePoint now) {
-  if (!is_before_finally(*job.definition) || undone_job(*job.definition)) return;
   for (StepIndex step = 0; step < job.steps.size(); ++step) {
     const StepState& state = job.steps[step];
     if (!state.unanswered || state.unanswered->due.at <= now) continue;
     if (!std::holds_alternative<Abandoned>(state.condition) || state.effect == Effect::none) {
       continue;
     }
+    if (!has_finally_ahead(job)) return;
     StepMoved entry = moved(job, step, state.condition);
     if (suspend_if_unanswered(entry)) entries.emplace_back(std::move(entry));
   }
@@ -268,8 +299,11 @@ void wait_before_finally(Entries& entries, const JobState& job, TimePoint now) {
 
 std::vector<RunningRequest> requests_awaited_at_end(const JobState& job) {
   if (job.settled || !job.progress.active.empty() || job.progress.broods_open != 0) return {};
-  if (!has_finally_ahead(job) && !holds_own_permit(job)) return {};
-  return running_requests(job);
+  if (holds_own_permit(job)) return running_requests(job);
+  if (!finally_of(*job.definition)) return {};
+  std::vector<RunningRequest> requests = running_requests(job);
+  if (!requests.empty() && !has_finally_ahead(job)) requests.clear();
+  return requests;
 }
 
 std::optional<TimePoint> end_of_requests(const JobState& job) {
@@ -277,7 +311,7 @@ std::optional<TimePoint> end_of_requests(const JobState& job) {
   for (const RunningRequest& request : running_requests(job)) {
     end = std::max(end, std::optional(request.due.at));
   }
-  if (end || !job.definition->parent || has_follower_at_end(job)) return end;
+  if (end || !job.definition->parent || holds_own_permit(job)) return end;
   // This time is past on every host's clock, so the parent reports the request without waiting.
   constexpr TimePoint long_ago{Duration(1)};
   for (StepIndex step = 0; step < job.steps.size(); ++step) {
@@ -343,7 +377,7 @@ std::vector<Notice> doubts_after(const JobState& job, std::span<const Entry> ent
       if (is_compensated_in_doubt(job.steps[started->step])) {
         doubts.push_back({NoticeCode::compensated_in_doubt, started->step});
       }
-      if (started->calls > 1 && repeats_unanswered_undo(job, started->step)) {
+      if (started->calls > 1 && repeats_in_doubt(job, started->step)) {
         doubts.push_back({NoticeCode::repeated_in_doubt, started->step});
       }
     } else if (const auto* move = std::get_if<StepMoved>(&entry)) {
@@ -364,7 +398,9 @@ std::vector<Notice> doubts_after(const JobState& job, std::span<const Entry> ent
     }
     if (!releases_follower(job, entry)) continue;
     for (StepIndex step = 0; step < job.steps.size(); ++step) {
-      if (has_request_to_report(job, step)) doubts.push_back(overtaken_request(job, step));
+      if (!has_request_to_report(job, step)) continue;
+      if (!std::holds_alternative<Settled>(entry) && !has_effective_finally(job)) break;
+      doubts.push_back(overtaken_request(job, step));
     }
   }
   return doubts;

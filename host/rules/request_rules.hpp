@@ -11,10 +11,26 @@
 /// behind the request that it undoes, and what follows behind the undo (C8).
 namespace stepd::engine {
 
+/// Returns the timeout that the job itself sets for the step's next call, or zero (A5).
+[[nodiscard]] Duration step_timeout_of(const JobState& job, StepIndex step);
+
 /// Returns how long the service may work on the step's next call. It is zero if the step is no
-/// connector's, or if nothing has to come after its request. `kind` is that of the called build.
-[[nodiscard]] Duration request_timeout_of(const JobState& job, StepIndex step, StepKind kind,
+/// connector's, if the call only reads, or if a barrier shuts out a late request.
+[[nodiscard]] Duration request_timeout_of(const JobState& job, StepIndex step,
                                           const text::JsonText& args, const Catalogue& catalogue);
+
+/// Returns whether an orderly stop lets the step's present call finish (A12).
+[[nodiscard]] bool is_writing_request(const JobState& job, StepIndex step,
+                                      const Catalogue& catalogue);
+
+/// Returns whether an orderly stop has ended this call of the step without an answer (A12).
+[[nodiscard]] bool is_hung_up_by_stop(const StepState& step, const CallEnded& end);
+
+/// Returns whether this refusal may only mean that the service still works on an earlier request
+/// with the same idempotency key.
+[[nodiscard]] bool is_key_in_use(const StepState& step, const Outcome& outcome);
+/// Returns the retry after such a refusal. It uses no attempt, so the step gets its answer.
+[[nodiscard]] StepMoved until_key_is_free(const JobState& job, StepIndex step, TimePoint now);
 
 /// The step's last call is a request that no rollback hangs up on.
 [[nodiscard]] bool is_awaited_request(const JobState& job, StepIndex step);
@@ -32,8 +48,8 @@ bool suspend_if_unanswered(StepMoved& entry);
 [[nodiscard]] std::optional<StepMoved> before_next_request(const JobState& job, StepIndex step,
                                                            const Rulebook& rules);
 
-/// At the end of a rollback that a `finally` follows, suspends each abandoned step whose service
-/// may still work on a request.
+/// At the end of a rollback that its own `finally` follows, suspends each abandoned step whose
+/// service may still work on a request.
 void wait_before_finally(Entries& entries, const JobState& job, TimePoint now);
 
 /// A step that has ended, and when its unanswered requests and those of its children are over.

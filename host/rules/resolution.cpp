@@ -165,6 +165,22 @@ Resolution resolve_args(const JobState& job, StepIndex step, const text::StepSch
   return fitted(std::get<text::JsonText>(std::move(args)), args_schema, *job.definition, step);
 }
 
+bool has_effective_finally(const JobState& job) {
+  const auto last = finally_of(*job.definition);
+  if (!last) return false;
+  const Body& body = job.definition->steps[*last].flow->branches.front().body;
+  if (!body.job || body.job->steps.size() != 1 || !may_be_skipped(body.job->steps.front())) {
+    return true;
+  }
+  const text::JsonText args = outcome_for(body, job, Limits{}.args_bytes_max);
+  Document document = document_of(job);
+  document.variables.push_back({.name = "outcome", .value = text::child(args.view(), "outcome")});
+  document.now.reset();
+  const Chosen chosen = choose(conditions_of(body.job->steps.front()), document);
+  const auto* choice = std::get_if<Choice>(&chosen.result);
+  return choice == nullptr || choice->branch.has_value();
+}
+
 Resolution job_output(const JobState& job, std::size_t bytes_max) {
   if (!job.definition->output.empty()) {
     Document document = document_of(job);

@@ -25,6 +25,10 @@ struct JobState;
                                       std::size_t bytes_max = Limits{}.args_bytes_max,
                                       TimePoint now = {});
 
+/// Returns whether the job has a `finally` that does something after the outcome as it stands. An
+/// `if` that reads `now` counts as true, because its result may still change (C8).
+[[nodiscard]] bool has_effective_finally(const JobState& job);
+
 /// The job's output (J9): its `output` expression, else the output of its only last step; no value
 /// when there are several last steps, or the only one has none.
 [[nodiscard]] Resolution job_output(const JobState& job,

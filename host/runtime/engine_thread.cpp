@@ -46,9 +46,9 @@ void EngineThread::stop() {
   if (thread_.joinable()) thread_.join();
 }
 
-bool EngineThread::wind_down(engine::SteadyPoint until) {
-  at_.inbox.put([](EngineMail& mail) {
-    mail.events.emplace_back(engine::ShutdownAsked{});
+bool EngineThread::wind_down(engine::ShutdownAsked asked, engine::SteadyPoint until) {
+  at_.inbox.put([asked](EngineMail& mail) {
+    mail.events.emplace_back(asked);
     mail.winding_down = true;
   });
   std::unique_lock lock(mutex_);

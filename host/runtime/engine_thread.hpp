@@ -36,9 +36,9 @@ class EngineThread {
   /// Closes the inbox and ends once what is in it has been taken in. May be called twice.
   void stop();
 
-  /// Any other thread, once: tells the engine that the end is near and waits until no call is under
+  /// Any other thread: tells the engine that the end is near and waits until no call is under
   /// way and all is settled. False when `until` comes first.
-  [[nodiscard]] bool wind_down(engine::SteadyPoint until);
+  [[nodiscard]] bool wind_down(engine::ShutdownAsked asked, engine::SteadyPoint until);
 
   /// Any thread; as of the last turn.
   [[nodiscard]] engine::Engine::Load load() const;

@@ -131,7 +131,10 @@ bool LiveHost::stop(engine::Duration grace) {
   if (!is_up() || std::exchange(stopped_, true)) return all_over_;
   const bool lost = refusing_.load();
   close_doors("stepd is ending; nothing was recorded; submit again once it is back");
-  all_over_ = !lost && engine_->wind_down(at_.clock.now().steady + grace);
+  // Requests are asked to stop only when a fifth of the grace remains (A12).
+  const engine::SteadyPoint end = at_.clock.steady() + grace;
+  all_over_ = !lost && (engine_->wind_down({.spares_requests = true}, end - grace / 5) ||
+                        engine_->wind_down({}, end));
   engine_->stop();
   if (all_over_) committer_->leave_at_end();
   committer_->stop();

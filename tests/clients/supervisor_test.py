@@ -280,7 +280,7 @@ def _(test):
 
 
 @case("U12: supervised calls outlive a restart of stepd, and the health checks follow it", (),
-      'worker_lease = "60s"\n')
+      'worker_lease = "60s"\nstop_grace = "6s"\n')
 @in_each_language
 def _(test):
     test.start(f"--health 127.0.0.1:{test.port}")

@@ -60,6 +60,13 @@ class CallFacts {
     return std::chrono::sys_time<std::chrono::milliseconds>(
         std::chrono::milliseconds(facts_->deadline_unix_ms));
   }
+  /// Returns the timeout to give a client library: `usual`, unless the job sets a timeout for this
+  /// call. The result is then a second longer than that, so that the host reports the timeout.
+  [[nodiscard]] std::chrono::milliseconds request_timeout(
+      std::chrono::milliseconds usual) const noexcept {
+    if (!STEPD_HAS(facts_, step_timeout_ms) || facts_->step_timeout_ms == 0) return usual;
+    return std::chrono::milliseconds(facts_->step_timeout_ms) + std::chrono::seconds(1);
+  }
   /// The same for every call of this phase of this step, and of no other.
   [[nodiscard]] std::string_view idempotency_key() const noexcept {
     return text_of(facts_->idempotency_key);

@@ -37,7 +37,7 @@ extern "C" {
 #endif
 
 #define STEPD_ABI_MAJOR 1u
-#define STEPD_ABI_MINOR 4u /* raised by the first thing that is appended to a frozen version */
+#define STEPD_ABI_MINOR 5u /* raised by the first thing that is appended to a frozen version */
 
 #define STEPD_EXPORT __attribute__((visibility("default"), used))
 
@@ -90,6 +90,10 @@ typedef int32_t stepd_outcome;
 #define STEPD_HEARS_RESTARTS 4u   /* one begins another instance where one has ended */
 #define STEPD_HEARS_ONLY_THERE 8u /* where there is no instance, it is nobody's business */
 
+/* What a step type says about the requests that it sends. */
+#define STEPD_REQUESTS_CONFIGURABLE 1u /* the plugin's setting `timeout` replaces their timeout */
+#define STEPD_REQUESTS_BARRIER 2u      /* the service ignores a repeated or late one */
+
 #define STEPD_LOG_DEBUG 0
 #define STEPD_LOG_INFO 1
 #define STEPD_LOG_WARNING 2
@@ -125,6 +129,8 @@ typedef struct stepd_call {
 
   stepd_str outermost_job_id; /* in a body, the job that was submitted; empty: it is job_id */
   /* end of 1.4 */
+
+  int64_t step_timeout_ms; /* the timeout that the job sets for this call; 0: it sets none */
 } stepd_call;
 
 /* Why a step did not succeed; built by the plugin, copied by the host. */
@@ -362,6 +368,13 @@ typedef struct stepd_step {
    * that has one needs the minor version 3. */
   uint32_t is_workflow; /* 1: it is one, of STEPD_KIND_PLAIN, without probe, hears or read_only */
   uint32_t reserved_2;  /* 0 */
+  /* end of 1.4 */
+
+  /* Its calls send requests, on which a service may work so long after a hang-up. A rollback and an
+   * orderly stop let such a call finish. A host before 1.5 ignores this. */
+  int64_t request_timeout_ms; /* 0: it sends none */
+  uint32_t request_flags;     /* STEPD_REQUESTS_* */
+  uint32_t reserved_3;        /* 0 */
 } stepd_step;
 
 /* The host as a whole, for init; it and what it hands out live as long as the process. Its

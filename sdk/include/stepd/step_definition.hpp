@@ -30,6 +30,13 @@ struct RetryPolicy {
   double jitter = -1.0;                         // a fraction of the wait; negative: not set
 };
 
+/// Describes the requests that a step type sends to a service.
+struct RequestPolicy {
+  std::chrono::milliseconds timeout{30'000};  // The service may work so long on one.
+  bool is_configurable = false;               // The plugin's setting `timeout` replaces that.
+  bool has_barrier = false;                   // The service ignores a repeated or late request.
+};
+
 namespace detail {
 
 /// How a step type hears a type of messages.
@@ -196,6 +203,14 @@ class StepDefinition {
   /// A step in doubt is not simply run again: without an answer from a probe it parks.
   StepDefinition& not_repeatable() {
     record_->abi.not_repeatable = 1;
+    return *this;
+  }
+  /// Declares that a service goes on with a call's work after a hang-up. A rollback and an orderly
+  /// stop then let the call finish, and an undo waits out a request that got no answer.
+  StepDefinition& sends_requests(const RequestPolicy& policy = {}) {
+    record_->abi.request_timeout_ms = policy.timeout.count();
+    record_->abi.request_flags = (policy.is_configurable ? STEPD_REQUESTS_CONFIGURABLE : 0U) |
+                                 (policy.has_barrier ? STEPD_REQUESTS_BARRIER : 0U);
     return *this;
   }
   /// Execute only reads. A call that fails, times out or is lost leaves no effect in doubt.

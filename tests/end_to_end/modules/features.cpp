@@ -65,16 +65,16 @@ json::value shown(std::integral auto number) { return json::value(number); }
   { #name, shown(call.name) }
 
 json::object facts_of(const stepd_call& call) {
-  return {STEPD_TEST_FACT(struct_size),     STEPD_TEST_FACT(phase),
-          STEPD_TEST_FACT(tenant),          STEPD_TEST_FACT(job_id),
-          STEPD_TEST_FACT(job_name),        STEPD_TEST_FACT(step_id),
-          STEPD_TEST_FACT(step_type),       STEPD_TEST_FACT(step_version),
-          STEPD_TEST_FACT(attempt),         STEPD_TEST_FACT(attempts_max),
-          STEPD_TEST_FACT(outcome_unknown), STEPD_TEST_FACT(call),
-          STEPD_TEST_FACT(fencing_token),   STEPD_TEST_FACT(deadline_unix_ms),
-          STEPD_TEST_FACT(idempotency_key), STEPD_TEST_FACT(execute_key),
-          STEPD_TEST_FACT(traceparent),     STEPD_TEST_FACT(tracestate),
-          STEPD_TEST_FACT(outermost_job_id)};
+  return {STEPD_TEST_FACT(struct_size),      STEPD_TEST_FACT(phase),
+          STEPD_TEST_FACT(tenant),           STEPD_TEST_FACT(job_id),
+          STEPD_TEST_FACT(job_name),         STEPD_TEST_FACT(step_id),
+          STEPD_TEST_FACT(step_type),        STEPD_TEST_FACT(step_version),
+          STEPD_TEST_FACT(attempt),          STEPD_TEST_FACT(attempts_max),
+          STEPD_TEST_FACT(outcome_unknown),  STEPD_TEST_FACT(call),
+          STEPD_TEST_FACT(fencing_token),    STEPD_TEST_FACT(deadline_unix_ms),
+          STEPD_TEST_FACT(idempotency_key),  STEPD_TEST_FACT(execute_key),
+          STEPD_TEST_FACT(traceparent),      STEPD_TEST_FACT(tracestate),
+          STEPD_TEST_FACT(outermost_job_id), STEPD_TEST_FACT(step_timeout_ms)};
 }
 
 // Records the result of a host function, and the text that it wrote to `out`.
@@ -150,7 +150,11 @@ struct Stall : stepd::SagaStep<void> {
   void compensate(stepd::Context&, const stepd::Nothing&, const std::optional<stepd::Nothing>&) {}
 };
 
+/// Stands for a request whose answer is lost.
+void lose_answer(stepd::Context&) { throw stepd::EffectUnknown{"lost_answer", "no answer came"}; }
+
 void describe_steps(stepd::Plugin& plugin) {
+  plugin.step<lose_answer>("features.request").sends_requests({.timeout = 2h});
   const stepd::RetryPolicy once{
       .attempts_max = 1, .initial = 11ms, .max = 12ms, .multiplier = 1.5, .jitter = 0.25};
   plugin.step<ask_host>("features.ask_host")

@@ -210,6 +210,7 @@ ExitCode view_step_type(const Session& session, const Answered& answered) {
   add_line(table, "time-out", text_at(type, "timeout"));
   add_line(table, "heartbeat", text_at(type, "heartbeat"));
   add_line(table, "undo time-out", text_at(type, "compensate_timeout"));
+  add_line(table, "request time-out", text_at(type, "request_timeout"));
   add_line(table, "retry", policy_text(type, "retry"));
   add_line(table, "undo retry", policy_text(type, "compensate_retry"));
   if (true_at(type, "probe")) add_line(table, "probe", "yes: it can tell if it took effect");
