@@ -69,7 +69,9 @@ std::vector<Refusal> SendQueue::send_all(const std::vector<Place*>& places) {
     return sender_->send(messages);
   } catch (const BrokerError& error) {
     sender_.reset();
-    const Trouble trouble = is_open ? error.trouble() : Trouble::unreachable;
+    // A step takes `unreachable` to mean that its message was never sent.
+    Trouble trouble = error.trouble() == Trouble::unreachable ? Trouble::lost : error.trouble();
+    if (!is_open) trouble = Trouble::unreachable;
     return std::vector<Refusal>(places.size(), BrokerError{trouble, error.what()});
   } catch (const std::exception& error) {  // no call may be left waiting
     sender_.reset();

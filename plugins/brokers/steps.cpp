@@ -17,7 +17,9 @@ namespace {
     case Trouble::unreachable:
       throw stepd::Retry{"cannot_connect",
                          "the broker " + broker + " cannot be reached: " + said +
-                             " (start it, or correct its entry in the configuration)"};
+                             " (start it, or correct its entry in the configuration)",
+                         {},
+                         true};
     case Trouble::lost:
     case Trouble::suspected:
       throw stepd::Retry{
@@ -95,11 +97,23 @@ bool is_asked_to_stop(int stop) {
 
 void Brokers::configure(const Settings& wanted) {
   settings = wanted;
-  queues.clear();
-  for (const Broker& broker : settings.brokers) {
-    check_address(driver, broker);
-    queues.try_emplace(broker.name, driver, broker, patience);
+  queues_.clear();
+  for (const Broker& broker : settings.brokers) check_address(driver, broker);
+}
+
+std::shared_ptr<SendQueue> Brokers::queue(const Broker& broker, std::chrono::milliseconds answer) {
+  constexpr std::size_t timeouts_kept = 8;
+  const std::scoped_lock lock{mutex_};
+  const std::pair key{broker.name, answer};
+  if (const auto found = queues_.find(key); found != queues_.end()) return found->second;
+  Patience own = patience;
+  own.answer = answer;
+  auto made = std::make_shared<SendQueue>(driver, broker, own);
+  // Jobs may compute their timeouts, and must not leave a connection open for each.
+  if (answer == patience.answer || queues_.size() < timeouts_kept * settings.brokers.size()) {
+    queues_.emplace(key, made);
   }
+  return made;
 }
 
 Outgoing outgoing(const stepd::JsonText& body, const std::optional<std::string>& correlation,
@@ -119,10 +133,12 @@ void refuse_header(const std::string& name, std::string_view rule) {
 
 void publish(Brokers& brokers, stepd::Context& context, const std::string& broker,
              Outgoing message) {
-  SendQueue& queue = brokers.queues.at(broker_of_tenant(brokers, context, broker).name);
+  constexpr std::chrono::milliseconds longest = std::chrono::days{20};  // It must fit an int.
+  const auto answer = std::min(context.facts().request_timeout(brokers.patience.answer), longest);
+  const auto queue = brokers.queue(broker_of_tenant(brokers, context, broker), answer);
   message.id = context.idempotency_key();
   try {
-    queue.send(message);
+    queue->send(message);
   } catch (const BrokerError& error) {
     throw_answer(error, broker);
   }

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <stepd/plugin.hpp>
 #include <string>
 #include <utility>
@@ -25,9 +26,17 @@ struct Brokers {
   const Patience patience;
   // Not changed once the plugin has been configured.
   Settings settings{};
-  std::map<std::string, SendQueue> queues{};  // by the broker's name
   Places places{};
   std::atomic<int> waiting = 0;  // calls that hold a thread until a message comes
+
+  /// Returns the queue whose connection waits so long for the broker's answers. Any thread.
+  [[nodiscard]] std::shared_ptr<SendQueue> queue(const Broker& broker,
+                                                 std::chrono::milliseconds answer);
+
+ private:
+  std::mutex mutex_;
+  // A queue is owned by this map and by the calls that are in it.
+  std::map<std::pair<std::string, std::chrono::milliseconds>, std::shared_ptr<SendQueue>> queues_;
 };
 /// Owned by the plugin's description and by the object of each call.
 using SharedBrokers = std::shared_ptr<Brokers>;
@@ -64,6 +73,7 @@ auto describe_publish_to(stepd::Plugin& plugin, const SharedBrokers& brokers) {
       .title("Send a message to a broker")
       .description("Succeeds once the broker has confirmed it.")
       .retry({.attempts_max = 60, .initial = 500ms, .max = 1min})  // an outage is no refusal
+      .sends_requests({.timeout = brokers->patience.answer})
       .timeout(1min);
 }
 

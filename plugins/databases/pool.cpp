@@ -8,12 +8,15 @@ namespace databases {
 namespace {
 
 constexpr std::chrono::milliseconds until_next_try{500};
+/// A database keeps so many idle connections that do not have the timeout that a call needs.
+constexpr std::ptrdiff_t other_timeouts_kept = 4;
 
 }  // namespace
 
 Session::Session(Session&& other) noexcept
     : pool_{std::exchange(other.pool_, nullptr)},
       address_{std::move(other.address_)},
+      patience_{other.patience_},
       connection_{std::move(other.connection_)},
       was_kept_{other.was_kept_},
       is_to_reset_{other.is_to_reset_} {}
@@ -28,7 +31,7 @@ Session::~Session() {
       connection_.reset();
     }
   }
-  pool_->leave(address_, std::move(connection_));
+  pool_->leave(address_, patience_.answer, std::move(connection_));
 }
 
 void Session::begin(void (Connection::*how)()) {
@@ -39,17 +42,20 @@ void Session::begin(void (Connection::*how)()) {
     if (!may_be_stale || error.trouble() != Trouble::lost) throw;
   }
   connection_.reset();
-  connection_ = pool_->driver_.open(address_, pool_->patience_);
+  connection_ = pool_->driver_.open(address_, patience_);
   (*connection_.*how)();
 }
 
 const Driver& Session::driver() const { return pool_->driver(); }
 
-Session Pool::session(const Address& address) {
-  auto kept = enter(address);
-  Session session{*this, address};
+Session Pool::session(const Address& address, std::chrono::milliseconds answer) {
+  constexpr std::chrono::milliseconds longest = std::chrono::days{20};  // It must fit an int.
+  Patience patience = patience_;
+  patience.answer = std::min(answer, longest);
+  auto kept = enter(address, patience.answer);
+  Session session{*this, address, patience};
   session.was_kept_ = kept != nullptr;
-  session.connection_ = kept ? std::move(kept) : driver_.open(address, patience_);
+  session.connection_ = kept ? std::move(kept) : driver_.open(address, patience);
   return session;
 }
 
@@ -58,7 +64,7 @@ std::size_t Pool::open() const {
   return calls_in_all_ + kept_.size();
 }
 
-std::unique_ptr<Connection> Pool::enter(const Address& address) {
+std::unique_ptr<Connection> Pool::enter(const Address& address, std::chrono::milliseconds answer) {
   std::unique_ptr<Connection> too_many;  // closed after the lock
   std::unique_lock lock{mutex_};
   const auto is_busy = [&] {
@@ -77,11 +83,16 @@ std::unique_ptr<Connection> Pool::enter(const Address& address) {
                                 "a moment"};
   }
   const auto is_here = [&](const Kept& one) { return one.address == address; };
-  const auto latest = std::find_if(kept_.rbegin(), kept_.rend(), is_here);
+  const auto fits = [&](const Kept& one) { return is_here(one) && one.answer == answer; };
+  const auto latest = std::find_if(kept_.rbegin(), kept_.rend(), fits);
   std::unique_ptr<Connection> found;
   if (latest != kept_.rend()) {
     found = std::move(latest->connection);
     kept_.erase(std::next(latest).base());
+  } else if (std::ranges::count_if(kept_, is_here) >= other_timeouts_kept) {
+    const auto oldest = std::ranges::find_if(kept_, is_here);
+    too_many = std::move(oldest->connection);
+    kept_.erase(oldest);
   } else if (calls_in_all_ + kept_.size() >= limits_.open_max) {
     too_many = std::move(kept_.front().connection);
     kept_.pop_front();
@@ -91,14 +102,15 @@ std::unique_ptr<Connection> Pool::enter(const Address& address) {
   return found;
 }
 
-void Pool::leave(const Address& address, std::unique_ptr<Connection> connection) noexcept {
+void Pool::leave(const Address& address, std::chrono::milliseconds answer,
+                 std::unique_ptr<Connection> connection) noexcept {
   // After a failover only a new connection reaches the new primary.
   const bool is_read_only = connection && connection->is_read_only();
   const bool is_kept =
       driver_.keeps_connections && connection && connection->is_usable() && !is_read_only;
   std::list<Kept> outdated;  // closed after the lock is released
   std::list<Kept> last;
-  if (is_kept) last.push_back({address, std::move(connection)});
+  if (is_kept) last.push_back({address, answer, std::move(connection)});
   connection.reset();  // what nobody keeps is closed before another takes the place
   const std::scoped_lock lock{mutex_};
   for (auto next = kept_.begin(); is_read_only && next != kept_.end();) {

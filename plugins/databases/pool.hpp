@@ -8,6 +8,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <utility>
 
 #include "plugins/databases/connection.hpp"
 
@@ -43,11 +44,13 @@ class Session {
 
  private:
   friend class Pool;
-  Session(Pool& pool, const Address& address) : pool_{&pool}, address_{address} {}
+  Session(Pool& pool, Address address, const Patience& patience)
+      : pool_{&pool}, address_{std::move(address)}, patience_{patience} {}
   void begin(void (Connection::*how)());
 
   Pool* pool_;
   Address address_;
+  Patience patience_;
   std::unique_ptr<Connection> connection_;
   bool was_kept_ = false;
   bool is_to_reset_ = false;
@@ -61,7 +64,11 @@ class Pool {
       : driver_{driver}, patience_{patience}, limits_{limits} {}
 
   /// Throws stepd::RetryAfter when others have all places, and SqlError when it cannot connect.
-  [[nodiscard]] Session session(const Address& address);
+  [[nodiscard]] Session session(const Address& address) {
+    return session(address, patience_.answer);
+  }
+  /// Returns a session whose statements may each take as long as `answer`.
+  [[nodiscard]] Session session(const Address& address, std::chrono::milliseconds answer);
 
   [[nodiscard]] const Driver& driver() const { return driver_; }
   [[nodiscard]] const Patience& patience() const { return patience_; }
@@ -72,13 +79,16 @@ class Pool {
   friend class Session;
   struct Kept {
     Address address;
+    std::chrono::milliseconds answer;  // A connection keeps the timeout that it was opened with.
     std::unique_ptr<Connection> connection;
   };
 
   /// A kept connection to the database, if there is one.
-  [[nodiscard]] std::unique_ptr<Connection> enter(const Address& address);
+  [[nodiscard]] std::unique_ptr<Connection> enter(const Address& address,
+                                                  std::chrono::milliseconds answer);
   /// Gives the place back, and the connection to whoever comes next; null: it has none any more.
-  void leave(const Address& address, std::unique_ptr<Connection> connection) noexcept;
+  void leave(const Address& address, std::chrono::milliseconds answer,
+             std::unique_ptr<Connection> connection) noexcept;
 
   const Driver& driver_;
   Patience patience_;

@@ -36,7 +36,8 @@ void check_statements(const Backend& backend, const Statements& statements,
 /// While others have all places it waits, which is no failed attempt.
 [[nodiscard]] Session session_on(Pool& pool, stepd::Context& context, const Address& address) {
   try {
-    Session session = pool.session(address);
+    Session session =
+        pool.session(address, context.facts().request_timeout(pool.patience().answer));
     session.expect_settings();
     return session;
   } catch (const stepd::RetryAfter& busy) {
@@ -157,7 +158,9 @@ auto answered(const std::string& database, Work work) {
     return work();
   } catch (const SqlError& error) {
     const Complaint complaint = complaint_of(error, database);
-    throw stepd::Retry{complaint.code, complaint.message};
+    // The errors of statements and of their commit do not come here.
+    const bool no_effect = error.trouble() == Trouble::unreachable;
+    throw stepd::Retry{complaint.code, complaint.message, {}, no_effect};
   } catch (const Complaint& complaint) {
     throw stepd::Refused{complaint.code, complaint.message};
   }

@@ -167,13 +167,17 @@ void describe_shared_steps(stepd::Plugin& plugin, const SharedDatabases& databas
 
 void describe(stepd::Plugin& plugin, const SharedDatabases& databases) {
   describe_shared_steps(plugin, databases);
+  // SQLite has no server that could go on after the call.
+  const auto request_timeout =
+      databases->pool.driver().plugin == "sqlite" ? 0ms : databases->pool.patience().answer;
   plugin.saga<RunSql>(std::string{databases->pool.driver().plugin} + ".sql", databases)
       .title("Run SQL statements once, in one transaction")
       .description("Undone by the statements in undo; without them what was done stays.")
       .default_value(&SqlStatement::params, {})
       .retry({.attempts_max = 60, .initial = 500ms, .max = 1min})  // an outage is no refusal
       .timeout(5min)
-      .compensate_timeout(5min);
+      .compensate_timeout(5min)
+      .sends_requests({.timeout = request_timeout, .has_barrier = true});
 }
 
 }  // namespace databases

@@ -48,8 +48,12 @@ BOOST_DESCRIBE_STRUCT(Submitted, (), (manner))
 /// The submit of a prepared transaction may have changed its options.
 [[nodiscard]] Manner current(const stepd::Context& context, const Manner& prepared) {
   const auto output = context.output_of<stepd::JsonText>("transaction");
-  if (!output || !output->text().starts_with(R"({"manner":)")) return prepared;
-  return context.output_of<Submitted>("transaction").value_or(Submitted{prepared}).manner;
+  Manner manner = prepared;
+  if (output && output->text().starts_with(R"({"manner":)")) {
+    manner = context.output_of<Submitted>("transaction").value_or(Submitted{prepared}).manner;
+  }
+  if (!manner.timeout) manner.timeout = context.facts().request_timeout(Question{}.timeout);
+  return manner;
 }
 
 template <class Arguments>

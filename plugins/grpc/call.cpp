@@ -33,7 +33,7 @@ class Client::Parts final {
 
   /// Sets the message of the exchange, and answers by which schema. Only what the server says now
   /// refuses a message: it may have changed.
-  [[nodiscard]] SharedSchema encode(const Call& call, Exchange& exchange, int stop_fd) {
+  [[nodiscard]] SharedSchema encode(const Call& call, Exchange& exchange, int stop_fd) try {
     if (auto known = described_ ? described_ : recent(call.method)) {
       try {
         exchange.message = known->message_for(call.method, call.message);
@@ -56,6 +56,9 @@ class Client::Parts final {
     const std::lock_guard lock{mutex_};
     told_[call.method] = {asked, Clock::now() + told_for};
     return asked;
+  } catch (CallFailed& failed) {
+    failed.was_never_sent = true;
+    throw;
   }
 
   /// The answer as JSON. The server is asked for the types of Any values that the schema lacks.

@@ -85,6 +85,8 @@ class CallFailed : public std::runtime_error {
   bool is_connection_lost = false;
   /// `resource_exhausted` because a message exceeds the limit of the server or a proxy.
   bool is_too_large = false;
+  /// The method was not called, because connecting or asking for its schema has failed.
+  bool was_never_sent = false;
 
  private:
   Cause cause_;

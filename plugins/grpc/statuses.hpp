@@ -14,7 +14,8 @@ enum class Verdict : unsigned char {
 
 /// For a failure whose cause is a status, by gRPC's doc/statuscodes.md.
 [[nodiscard]] inline Verdict verdict_on(const CallFailed& failed) {
-  if (failed.is_connection_lost) return Verdict::effect_unknown;
+  const Verdict unanswered = failed.was_never_sent ? Verdict::temporary : Verdict::effect_unknown;
+  if (failed.is_connection_lost) return unanswered;
   if (failed.is_too_large) return Verdict::failed;
   switch (failed.status()) {
     case Status::invalid_argument:
@@ -39,7 +40,7 @@ enum class Verdict : unsigned char {
     case Status::internal:
       break;
   }
-  return Verdict::effect_unknown;
+  return unanswered;
 }
 
 }  // namespace rpc

@@ -48,8 +48,8 @@ using Cause = CallFailed::Cause;
     case Verdict::failed:
       throw stepd::Failed{code, message};
     case Verdict::temporary:
-      if (failed.retry_after) throw stepd::RetryAfter{*failed.retry_after, code, message};
-      throw stepd::Retry{code, message};
+      if (!failed.retry_after) throw stepd::Retry{code, message, {}, failed.was_never_sent};
+      throw stepd::RetryAfter{*failed.retry_after, code, message, {}, failed.was_never_sent};
     case Verdict::effect_unknown:
       break;
   }
@@ -60,6 +60,7 @@ using Cause = CallFailed::Cause;
   const auto message = arguments.method + " of " + arguments.server + ": " + failed.what();
   switch (failed.cause()) {
     case Cause::stopped:
+      if (failed.was_never_sent) throw stepd::Retry{"stopped", message, {}, true};
       throw stepd::Cancelled{};
     case Cause::denied:
       refuse(stepd::network::AddressDenied::code, message);
@@ -82,8 +83,11 @@ using Cause = CallFailed::Cause;
 stepd::JsonText CallMethod::execute(stepd::Context& context, const CallArguments& arguments) {
   context.throw_if_stop_requested();
   try {
-    const auto [client, token] = (*servers_)->reach(arguments.server);
-    auto call = call_of(arguments, token, context.idempotency_key(), (*servers_)->timeout());
+    // NOLINTNEXTLINE(bugprone-unchecked-optional-access): the servers exist after init
+    auto& servers = **servers_;
+    const auto [client, token] = servers.reach(arguments.server);
+    auto call = call_of(arguments, token, context.idempotency_key(),
+                        context.facts().request_timeout(servers.timeout()));
     context.facts().add_traceparent(call.metadata);
     stepd::JsonText answer{client->call(call, context.stop_fd())};
     if (context.takes_output(answer)) return answer;
@@ -106,6 +110,7 @@ void describe(stepd::Plugin& plugin, const SharedServers& servers) {
           "One message there and one back, both as JSON; the answer is the output. What the method "
           "takes is asked of the server, or stands in a file. The idempotency key goes along as "
           "metadata.")
+      .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
       .default_value(&CallArguments::message, stepd::JsonText{"{}"})
       .default_value(&CallArguments::metadata, {});
 }

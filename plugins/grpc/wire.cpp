@@ -111,7 +111,31 @@ class Bell final {
          });
 }
 
-[[noreturn]] void throw_failed(const grpc::Status& status) {
+/// Waits until the channel is connected or has failed to connect, and returns whether it is
+/// connected. A call that waited itself could not tell whether it was sent. Throws CallFailed.
+[[nodiscard]] bool wait_for_connection(grpc::Channel& channel, const Exchange& exchange,
+                                       int stop_fd) try {
+  constexpr std::int64_t stop_checked_every_ms = 50;
+  while (true) {
+    const grpc_connectivity_state state = channel.GetState(true);
+    if (state != GRPC_CHANNEL_IDLE && state != GRPC_CHANNEL_CONNECTING) {
+      return state == GRPC_CHANNEL_READY;
+    }
+    pollfd stop{stop_fd, POLLIN, 0};
+    if (::poll(&stop, 1, 0) > 0) throw CallFailed{Cause::stopped, "asked to stop"};
+    if (std::chrono::steady_clock::now() >= exchange.end) {
+      throw CallFailed{Cause::status, "no connection within the timeout",
+                       Status::deadline_exceeded};
+    }
+    channel.WaitForStateChange(state, gpr_time_from_millis(stop_checked_every_ms, GPR_TIMESPAN));
+  }
+} catch (CallFailed& failed) {
+  failed.was_never_sent = true;
+  throw;
+}
+
+/// `is_down` says that the channel had no connection before the call, and has none after it.
+[[noreturn]] void throw_failed(const grpc::Status& status, bool is_down) {
   // The library tells its own complaints and the server's by the same codes.
   if (status.error_code() == grpc::RESOURCE_EXHAUSTED &&
       status.error_message().ends_with("vs. " + std::to_string(answer_bytes_max) + ")")) {
@@ -121,6 +145,8 @@ class Bell final {
                     static_cast<Status>(status.error_code())};
   failed.retry_after = retry_delay_in(status.error_details());
   failed.is_connection_lost = is_connection_lost(status);
+  failed.was_never_sent =
+      is_down && status.error_code() == grpc::UNAVAILABLE && !failed.is_connection_lost;
   failed.is_too_large = status.error_code() == grpc::RESOURCE_EXHAUSTED &&
                         status.error_message().find("message larger than max") != std::string::npos;
   throw failed;
@@ -132,27 +158,28 @@ class Wire::Channel final {
  public:
   explicit Channel(Endpoint endpoint) : endpoint_{std::move(endpoint)} {}
 
-  /// The stub is owned by this and by the calls that use it. Throws CallFailed.
-  [[nodiscard]] std::shared_ptr<grpc::GenericStub> stub() {
+  /// The channel is owned by this and by the calls that use it. Throws CallFailed.
+  [[nodiscard]] std::shared_ptr<grpc::Channel> current() {
     const auto now = std::chrono::steady_clock::now();
     std::unique_lock lock{mutex_};
-    if (stub_ && now < checked_until_) return stub_;
+    if (current_ && now < checked_until_) return current_;
     checked_until_ = now + target_checked_for;  // Other calls do not wait for the resolver.
     lock.unlock();
     CheckedTarget target{.target = endpoint_.target};
     try {
       if (endpoint_.egress != nullptr) target = checked_target(endpoint_.target, *endpoint_.egress);
-    } catch (const CallFailed&) {
+    } catch (CallFailed& failed) {
+      failed.was_never_sent = true;
       lock.lock();
       checked_until_ = now;
       throw;
     }
     lock.lock();
-    if (!stub_ || target != target_) {
-      stub_ = std::make_shared<grpc::GenericStub>(open(endpoint_, target));
+    if (!current_ || target != target_) {
+      current_ = open(endpoint_, target);
       target_ = std::move(target);
     }
-    return stub_;
+    return current_;
   }
 
  private:
@@ -160,14 +187,16 @@ class Wire::Channel final {
   std::mutex mutex_;  // It guards the members below.
   CheckedTarget target_;
   std::chrono::steady_clock::time_point checked_until_;
-  std::shared_ptr<grpc::GenericStub> stub_;
+  std::shared_ptr<grpc::Channel> current_;
 };
 
 Wire::Wire(const Endpoint& endpoint) : channel_{std::make_unique<Channel>(endpoint)} {}
 Wire::~Wire() = default;
 
 std::string Wire::exchange(const Exchange& exchange, int stop_fd) const {
-  const auto stub = channel_->stub();
+  const auto channel = channel_->current();
+  const bool is_connected = wait_for_connection(*channel, exchange, stop_fd);
+  grpc::GenericStub stub{channel};
   grpc::ClientContext context;
   context.set_deadline(time_left(exchange.end));
   for (const auto& [name, value] : exchange.metadata) context.AddMetadata(name, value);
@@ -176,7 +205,7 @@ std::string Wire::exchange(const Exchange& exchange, int stop_fd) const {
   grpc::ByteBuffer answer;
   grpc::Status status;
   const Bell ended;
-  stub->UnaryCall(&context, "/" + exchange.method, {}, &request, &answer, [&](grpc::Status end) {
+  stub.UnaryCall(&context, "/" + exchange.method, {}, &request, &answer, [&](grpc::Status end) {
     status = std::move(end);
     ended.ring();
   });
@@ -187,7 +216,7 @@ std::string Wire::exchange(const Exchange& exchange, int stop_fd) const {
   }
   if (status.ok()) return bytes_of(answer);
   if (is_stopped) throw CallFailed{Cause::stopped, "asked to stop"};
-  throw_failed(status);
+  throw_failed(status, !is_connected && channel->GetState(false) == GRPC_CHANNEL_TRANSIENT_FAILURE);
 }
 
 }  // namespace rpc

@@ -34,6 +34,7 @@ class Client {
 
   [[nodiscard]] Incoming send(const Outgoing& outgoing,
                               std::optional<std::chrono::milliseconds> timeout, int stop_fd) const;
+  [[nodiscard]] std::chrono::milliseconds timeout() const { return timeout_; }
 
   /// The secret of this name, then its additional ones. Empty: there is no such secret.
   [[nodiscard]] std::vector<std::string> secrets(const std::string& name) const;

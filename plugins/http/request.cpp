@@ -321,6 +321,7 @@ void sign(Outgoing& outgoing, const std::string& secret, const Client& client, I
   const char* code = "broken_answer";
   switch (failed.cause()) {
     case ExchangeFailed::Cause::stopped:
+      if (no_effect) throw stepd::Retry{"stopped", message, {}, no_effect};
       throw stepd::Cancelled{};
     case ExchangeFailed::Cause::unreachable:
       throw stepd::Retry{"unreachable", message, {}, no_effect};
@@ -351,12 +352,15 @@ Response Request::execute(stepd::Context& context, const RequestArguments& argum
     }
   }
   // NOLINTNEXTLINE(bugprone-unchecked-optional-access): the client exists after init
-  if (arguments.sign) sign(outgoing, *arguments.sign, **client_, context.now());
+  const Client& client = **client_;
+  if (arguments.sign) sign(outgoing, *arguments.sign, client, context.now());
+  const auto timeout =
+      arguments.timeout.value_or(context.facts().request_timeout(client.timeout()));
   const auto request = shown(outgoing);
   context.throw_if_stop_requested();
   Incoming incoming;
   try {
-    incoming = (*client_)->send(outgoing, arguments.timeout, context.stop_fd());
+    incoming = client.send(outgoing, timeout, context.stop_fd());
   } catch (const ExchangeFailed& failed) {
     throw_failed(failed, request, arguments.method);
   } catch (const stepd::network::AddressDenied& denied) {
@@ -381,6 +385,7 @@ void describe(stepd::Plugin& plugin, const SharedClient& client) {
           "as Idempotency-Key.")
       .default_value(&RequestArguments::method, Method::GET)
       .default_value(&RequestArguments::headers, {})
+      .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
       .read_only_if("method", {"GET"});
 }
 

@@ -49,7 +49,7 @@ namespace {
                       {"Idempotency-Key", std::string{context.idempotency_key()}}};
   context.facts().add_traceparent(outgoing.headers);
   outgoing.body = message.body;
-  const http::Bounds bounds{.timeout = timeout,
+  const http::Bounds bounds{.timeout = context.facts().request_timeout(timeout),
                             .body_bytes_max = Answer::body_bytes_max,
                             .stop_fd = context.stop_fd(),
                             .is_each = true};
@@ -79,8 +79,12 @@ Answer Partner::exchange(const stepd::Context& context, const Message& message) 
   try {
     answer = send(context, message, std::move(outgoing), timeout_, egress_);
   } catch (const http::ExchangeFailed& failed) {
-    if (failed.cause() == http::ExchangeFailed::Cause::stopped) throw stepd::Cancelled{};
-    throw stepd::Retry{"no_answer", subject + ": " + failed.what()};
+    const bool is_stopped = failed.cause() == http::ExchangeFailed::Cause::stopped;
+    if (is_stopped && !failed.was_never_sent()) throw stepd::Cancelled{};
+    throw stepd::Retry{is_stopped ? "stopped" : "no_answer",
+                       subject + ": " + failed.what(),
+                       {},
+                       failed.was_never_sent()};
   } catch (const stepd::network::AddressDenied& denied) {
     throw stepd::Refused{stepd::network::AddressDenied::code, subject + ": " + denied.what()};
   }

@@ -230,6 +230,7 @@ void describe(stepd::Plugin& plugin, const SharedPartner& partner) {
           "POSTs the envelope and takes the acknowledgement; once that is recorded, nothing is "
           "sent again. Undone, the request is withdrawn.")
       .format(&Submission::url, "http-url")
+      .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
       .timeout(1min)
       .compensate_timeout(1min);
   plugin.step<Poll>("long_request.poll", partner)
@@ -246,6 +247,7 @@ void describe(stepd::Plugin& plugin, const SharedPartner& partner) {
       .title("Tell somebody the decision")
       .description("Tried again until it is taken.")
       .format(&Notice::url, "http-url")
+      .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
       .timeout(1min);
 }
 

@@ -70,39 +70,47 @@ constexpr auto known_replies = std::to_array<KnownReply>({
   const auto code = "smtp_" + std::to_string(course.code);
   const auto asked = course.command.empty() ? "at once" : "to " + course.command;
   const auto message = server + " answered " + asked + ": " + course.answer;
+  constexpr bool no_effect = true;  // A server that answers with an error has not taken the mail.
   switch (fault_of(course)) {
     case Fault::mail:
       throw stepd::Refused{code, message};
     case Fault::login:
       throw stepd::RetryAfter{
-          login_pause, "login_refused",
-          message + "; see user and password of this server in stepd's configuration"};
+          login_pause,
+          "login_refused",
+          message + "; see user and password of this server in stepd's configuration",
+          {},
+          no_effect};
     case Fault::greeting:
-      throw stepd::Retry{code, message + "; see ehlo_name of this server in stepd's configuration"};
+      throw stepd::Retry{
+          code, message + "; see ehlo_name of this server in stepd's configuration", {}, no_effect};
     case Fault::temporary:
       break;
   }
-  throw stepd::Retry{code, message};
+  throw stepd::Retry{code, message, {}, no_effect};
 }
 
 [[noreturn]] void throw_unanswered(const Course& course, const std::string& server) {
   const auto message = server + ": " + course.reason;
-  if (course.trouble == Trouble::stopped) throw stepd::Cancelled{};
-  if (course.is_message_sent()) {
+  const bool no_effect = !course.is_message_sent();
+  if (!no_effect) {
+    if (course.trouble == Trouble::stopped) throw stepd::Cancelled{};
     throw stepd::EffectUnknown{"answer_lost",
                                message + "; the mail was on its way, and may have been taken"};
   }
   switch (course.trouble) {
+    case Trouble::stopped:
+      throw stepd::Retry{"stopped", message, {}, no_effect};
     case Trouble::unreachable:
-      throw stepd::Retry{"unreachable", message};
+      throw stepd::Retry{"unreachable", message, {}, no_effect};
     case Trouble::tls:
-      throw stepd::Retry{"tls", message};
+      throw stepd::Retry{"tls", message, {}, no_effect};
     case Trouble::timed_out:
-      throw stepd::Retry{"timed_out", message};
+      throw stepd::Retry{"timed_out", message, {}, no_effect};
     case Trouble::login:
-      throw stepd::RetryAfter{login_pause, "login_refused", message};
+      throw stepd::RetryAfter{login_pause, "login_refused", message, {}, no_effect};
     default:
-      throw stepd::Retry{"broken_answer", message};
+      throw stepd::Retry{"broken_answer", message, {}, no_effect};
   }
 }
 
@@ -114,7 +122,8 @@ Receipt Send::execute(stepd::Context& context, const Letter& letter) {
   const auto mail = composed(letter, servers, server, {context.idempotency_key(), context.now()});
   context.throw_if_stop_requested();
   const auto course = deliver(server, mail.envelope, mail.message,
-                              {.timeout = servers.timeout(), .stop_fd = context.stop_fd()});
+                              {.timeout = context.facts().request_timeout(servers.timeout()),
+                               .stop_fd = context.stop_fd()});
   if (course.is_accepted()) return {mail.id, course.answer};
   if (course.code >= 400) throw_answered(course, server.name);
   throw_unanswered(course, server.name);
@@ -128,6 +137,7 @@ void describe(stepd::Plugin& plugin, const SharedServers& servers) {
           "By SMTP, to all recipients or to none. {{name}} in subject, text and html stands for a "
           "member of values. 4xx is tried again, 5xx refused. Every attempt has the same "
           "Message-ID, made of the idempotency key.")
+      .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
       .default_value(&Letter::cc, {})
       .default_value(&Letter::bcc, {})
       .default_value(&Letter::values, {})

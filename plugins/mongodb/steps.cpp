@@ -65,7 +65,8 @@ void describe(stepd::Plugin& plugin) {
       .description("The commands in undo compensate it. Without them, its changes remain.")
       .retry({.attempts_max = 60, .initial = 500ms, .max = 1min})
       .timeout(5min)
-      .compensate_timeout(5min);
+      .compensate_timeout(5min)
+      .sends_requests({.timeout = shared->pool.patience().answer, .has_barrier = true});
 }
 
 }  // namespace mongodb

@@ -81,7 +81,7 @@ class Answer final {
                          ": " + std::generic_category().message(end.error);
     const bool is_short = end.error == EAGAIN || end.error == ENOMEM || end.error == ENFILE ||
                           end.error == EMFILE || end.error == ETXTBSY || end.error == EIO;
-    if (is_short) throw stepd::Retry{"not_started", message};
+    if (is_short) throw stepd::Retry{"not_started", message, {}, true};
     throw stepd::Refused{end.is_folder ? "no_folder" : "no_program", message};
   }
 
@@ -111,6 +111,9 @@ class Answer final {
 [[nodiscard]] std::string run_for(stepd::Context& context, const Commands& commands,
                                   const Request& request) {
   auto permitted = commands.permit(request);
+  if (!request.timeout) {
+    permitted.order.timeout = context.facts().request_timeout(permitted.order.timeout);
+  }
   add_facts(permitted.order.environment, context);
   context.throw_if_stop_requested();
   auto result = run(permitted.order, context.stop_fd(), [&] { context.heartbeat(); });
@@ -145,6 +148,7 @@ void describe(stepd::Plugin& plugin, const SharedCommands& commands) {
           "A command that the operator has described, or any where that is allowed. Its standard "
           "output is the output. Exit status 0 succeeds, 75 is tried again, others fail unless "
           "exit_codes says otherwise.")
+      .sends_requests()
       .default_value(&Request::arguments, {})
       .default_value(&Request::environment, {})
       .default_value(&Request::exit_codes, {});
@@ -153,6 +157,7 @@ void describe(stepd::Plugin& plugin, const SharedCommands& commands) {
       .description(
           "As program.run. The other one finds the output of the first on its standard input, and "
           "its key in STEPD_EXECUTE_KEY; it may run when the first has done nothing.")
+      .sends_requests()
       .default_value(&Request::arguments, {})
       .default_value(&Request::environment, {})
       .default_value(&Request::exit_codes, {});

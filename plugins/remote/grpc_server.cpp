@@ -157,9 +157,7 @@ class GrpcServer final : public Transport {
                                   const rpc::CallFailed& failed) const {
     const auto message = name_ + ": " + failed.what();
     if (failed.cause() == Cause::stopped) {
-      const auto left = context.time_left();
-      if (!left || left->count() > 0) throw stepd::Cancelled{};
-      return {.outcome = Outcome::effect_unknown, .code = "timed_out", .message = message};
+      return stopped_answer(context, message, failed.was_never_sent);
     }
     if (failed.cause() == Cause::denied) return denied_answer(message);
     if (failed.cause() == Cause::status) {
@@ -167,7 +165,8 @@ class GrpcServer final : public Transport {
           .outcome = outcome_of(failed),
           .code = std::string{"grpc_"} + boost::describe::enum_to_string(failed.status(), "other"),
           .message = message,
-          .after = failed.retry_after};
+          .after = failed.retry_after,
+          .no_effect = failed.was_never_sent};
     }
     return {.outcome = Outcome::failed, .code = "bad_answer", .message = message};
   }

@@ -47,23 +47,24 @@ constexpr std::string_view unix_scheme = "unix:";
   return text + ",\"args\":" + question.arguments.text() + "}";
 }
 
-[[noreturn]] void throw_unanswered(const http::ExchangeFailed& failed, const std::string& name,
-                                   bool is_time_up) {
+[[nodiscard]] Answer unanswered(const stepd::Context& context, const http::ExchangeFailed& failed,
+                                const std::string& name) {
   const auto message = name + ": " + failed.what();
+  const bool no_effect = failed.was_never_sent();
   switch (failed.cause()) {
     case http::ExchangeFailed::Cause::stopped:
-      if (is_time_up) break;
-      throw stepd::Cancelled{};
+      return stopped_answer(context, message, no_effect);
     case http::ExchangeFailed::Cause::unreachable:
-      throw stepd::Retry{"unreachable", message};
+      throw stepd::Retry{"unreachable", message, {}, no_effect};
     case http::ExchangeFailed::Cause::tls:
-      throw stepd::Retry{"tls", message};
+      throw stepd::Retry{"tls", message, {}, no_effect};
     case http::ExchangeFailed::Cause::timed_out:
       break;
     case http::ExchangeFailed::Cause::broken_answer:
+      if (no_effect) throw stepd::Retry{"broken_answer", message, {}, no_effect};
       throw stepd::EffectUnknown{"broken_answer", message};
   }
-  throw stepd::EffectUnknown{"timed_out", message};
+  return timed_out_answer(message, no_effect);
 }
 
 class HttpServer final : public Transport {
@@ -95,8 +96,7 @@ class HttpServer final : public Transport {
     try {
       incoming = (*client_)->send(outgoing, left, context.stop_fd());
     } catch (const http::ExchangeFailed& failed) {
-      const auto left_now = context.time_left();
-      throw_unanswered(failed, name_, left_now && left_now->count() <= 0);
+      return unanswered(context, failed, name_);
     } catch (const stepd::network::AddressDenied& denied) {
       return denied_answer(name_ + ": " + denied.what());
     }

@@ -66,4 +66,22 @@ using SharedTransport = std::shared_ptr<const Transport>;  // owned like a Share
   return is_of_grpc(settings.url) ? grpc_server(settings, ca_file) : http_server(settings, client);
 }
 
+[[nodiscard]] inline Answer timed_out_answer(const std::string& message, bool was_never_sent) {
+  Answer answer;
+  answer.outcome = was_never_sent ? Outcome::retry : Outcome::effect_unknown;
+  answer.code = "timed_out";
+  answer.message = message;
+  answer.no_effect = was_never_sent;
+  return answer;
+}
+
+/// Returns the answer of a call that its timeout has stopped, and throws that of any other stop.
+[[nodiscard]] inline Answer stopped_answer(const stepd::Context& context,
+                                           const std::string& message, bool was_never_sent) {
+  const auto left = context.time_left();
+  if (left && left->count() <= 0) return timed_out_answer(message, was_never_sent);
+  if (was_never_sent) throw stepd::Retry{"stopped", message, {}, was_never_sent};
+  throw stepd::Cancelled{};
+}
+
 }  // namespace remote

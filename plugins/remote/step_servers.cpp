@@ -40,20 +40,14 @@ constexpr std::chrono::milliseconds unavailable_for{500};
 }
 
 [[nodiscard]] bool is_timeout(const Answer& answer) {
-  return answer.outcome == Outcome::effect_unknown && !answer.clock &&
+  return (answer.outcome == Outcome::effect_unknown || answer.no_effect) && !answer.clock &&
          (answer.code == "timed_out" || answer.code == "grpc_deadline_exceeded");
 }
 
 /// Sends the question, and records the server's clock or the timeout.
 [[nodiscard]] Answer measured(stepd::Context& context, const Transport& server, Question question,
                               const StartDeadlines::Call& call, StartDeadlines& deadlines) {
-  Answer answer;
-  try {
-    answer = server.send(context, std::move(question));
-  } catch (const stepd::EffectUnknown& failed) {
-    if (failed.code != "timed_out") throw;
-    answer = {.outcome = Outcome::effect_unknown, .code = failed.code, .message = failed.message};
-  }
+  Answer answer = server.send(context, std::move(question));
   if (answer.clock) deadlines.record_clock(*answer.clock, now());
   if (is_timeout(answer)) deadlines.record_timeout(call, now());
   return answer;

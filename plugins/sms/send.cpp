@@ -84,12 +84,15 @@ constexpr auto gateway_errors = std::to_array<GatewayError>({
     return http::Request{client}.execute(context, request);
   } catch (const stepd::Refused& refused) {
     if (!is_about_the_account(refused)) throw stepd::Refused{refused.code, told(refused)};
-    throw stepd::RetryAfter{account_pause, "account_refused",
-                            told(refused) + "; see this gateway in stepd's configuration"};
+    throw stepd::RetryAfter{account_pause,
+                            "account_refused",
+                            told(refused) + "; see this gateway in stepd's configuration",
+                            {},
+                            true};
   } catch (const stepd::Retry& retry) {
     // A gateway's GET has an effect, too.
     constexpr std::array lost{"timed_out", "broken_answer", "http_502", "http_504"};
-    if (std::ranges::find(lost, retry.code) == lost.end()) throw;
+    if (retry.no_effect || std::ranges::find(lost, retry.code) == lost.end()) throw;
     throw stepd::EffectUnknown{retry.code, retry.message + "; the message may have been taken"};
   }
 }
@@ -152,6 +155,7 @@ void describe(stepd::Plugin& plugin, const SharedGateways& gateways) {
       .description(
           "By a gateway of the configuration. {{name}} in the text stands for a member of values. "
           "The idempotency key is sent as Idempotency-Key, and wherever the gateway wants it.")
+      .sends_requests({.timeout = Settings{}.timeout, .is_configurable = true})
       .default_value(&Text::values, {});
 }
 
