@@ -42,6 +42,7 @@ set(quick_on_postgres
   "F7: a loop goes on after a kill"
   "C8: every kind of rollback"
   "C8: an undo waits after"
+  "A12"
   "B1: a skipped step finishes"
   "B1: retry and priority reach"
   "Q1 Q2 Q3: jobs of an account"

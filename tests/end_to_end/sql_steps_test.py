@@ -9,7 +9,9 @@ import sys
 from pathlib import Path
 
 import database_servers
-from case import SETTLED, Skip, case, main, require, require_in, step, wait_for, wait_for_state
+from case import (
+    SETTLED, Skip, case, main, require, require_in, step, submit, wait_for, wait_for_state,
+)
 from sql_value_checks import (check_mariadb_times, check_permanent_errors, check_postgres_formats,
                               check_postgres_nested_offsets, check_postgres_offsets)
 
@@ -237,6 +239,19 @@ def check_restart_and_overload(shop, server):
         wait_for("all connections are taken", lambda: not crowd.enter_context(server.session()))
         with shop.recovers_from("cannot_connect"):
             crowd.close()
+
+
+@case("A5: a timeout beside an SQL step applies to its statements alone", ("postgres",))
+def statement_timeout(daemon):
+    with running(daemon, Postgres, "postgres") as server:
+        shop = Shop(daemon, "postgres", f'url = "postgresql://stepd@/shop?host={server.folder}"')
+        server.execute(shop.tables)
+        args = {"database": "shop", "statements": [{"sql": "SHOW statement_timeout"}]}
+
+        for more, limit in ({}, "30s"), ({"timeout": "10m"}, "601s"), ({}, "30s"):
+            job = submit(daemon, {"steps": [step("it", "postgres.sql", args, **more)]})
+            rows = wait_for_state(daemon, job, "succeeded")["output"]["results"][0]["rows"]
+            require(rows == [{"statement_timeout": limit}], rows)
 
 
 @case("SQLite steps enforce foreign keys, pass values exactly and survive a busy file", ("sqlite",))

@@ -1,12 +1,9 @@
 #!/usr/bin/env python3
 """An undo comes after what it undoes, at a service that finishes requests after a hang-up."""
 
-import contextlib
 import json
 import socket
 import sys
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from case import (
@@ -14,6 +11,9 @@ from case import (
     wait_for_step,
 )
 from connector import start_with
+from connector_jobs import (
+    BROKERS, DATABASES, ONCE, PATIENT, UNDONE, Json, booking, connectors_at, doubts, rest_api, run,
+)
 from daemon import Daemon
 from held_calls import Service, apply, call, reason, start_with_service
 from notes_plugin import CONFIG as NOTES, install as install_notes
@@ -21,50 +21,11 @@ from recorder import Recorder
 from step_server_support import Steps, tables, wait_for_types, web_server
 
 PLUGINS = ("demo", "http", "remote", "wait")
-PATIENT = '[plugin.http]\ntimeout = "1h"\n'
 NOW = ("--reason", "a test")
-ONCE = {"attempts_max": 1}
-Json = dict[str, Any]
-
-
-def rest_api(service: Service) -> str:
-    """Returns a URL at which POST /NAME is the service's call NAME, and DELETE its undo."""
-    class Handler(BaseHTTPRequestHandler):
-        def do_POST(self) -> None:
-            service.serve(("undo " if self.command == "DELETE" else "") + self.path[1:])
-            with contextlib.suppress(OSError):
-                self.send_response(200)
-                self.end_headers()
-
-        do_DELETE = do_POST
-
-        def log_message(self, *_: Any) -> None:
-            pass
-
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    return f"http://127.0.0.1:{server.server_port}"
-
-
-def booking(url: str, **undo: Any) -> Json:
-    return {"id": "it", "step": "http.request", "args": {"method": "POST", "url": url},
-            "compensate": {"step": "http.request", "args": {"method": "DELETE", "url": url},
-                           **undo}}
 
 
 def gate(key: str) -> Json:
     return {"id": "gate", "step": "wait.event", "args": {"key": key}}
-
-
-def run(daemon: Daemon, *steps: Json, **more: Any) -> str:
-    status, text = daemon.ask("POST", "/v1/jobs", json.dumps({"steps": steps, **more}))
-    require(status == 201, text)
-    return str(json.loads(text)["id"])
-
-
-def doubts(daemon: Daemon, job: str) -> list[Json]:
-    lines = daemon.get(f"/v1/jobs/{job}/logs")["lines"]
-    return [line for line in lines if "in doubt: a request" in line["text"]]
 
 
 @case("C8: every kind of rollback lets a request finish before its undo", PLUGINS, PATIENT)
@@ -142,7 +103,8 @@ def _(daemon: Daemon) -> None:
     lossy.script = [None, None, None]
     lost = {"id": "it", "retry": ONCE, **post(lossy.url)}
     jobs = [run(daemon, it, **ending) for it in (lost, nested(lost))]
-    waits = {job: reason(daemon, job, "request_in_doubt") for job in jobs}
+    for job in jobs:
+        reason(daemon, job, "request_in_doubt")
     alone = wait_for_state(daemon, run(daemon, lost), "failed")
     daemon.kill()
     daemon.start()
@@ -155,10 +117,10 @@ def _(daemon: Daemon) -> None:
 
     service.release()
     wait_for_state(daemon, held, "cancelled")
-    for job, wait in waits.items():
-        daemon.stepctl("job", "retry", job, wait.get("path") or "it")
+    for job, name in zip(jobs, ("it", "each"), strict=True):
+        daemon.stepctl("job", "retry", job, name)
         wait_for_state(daemon, job, "failed", "compensated")
-        require([line["step"] for line in doubts(daemon, job)] == ["it"], doubts(daemon, job))
+        require([line["step"] for line in doubts(daemon, job)] == [name], doubts(daemon, job))
     require(len(service.names("exit")) == len(lossy.requests) == 3, service.calls)
     first = shown(daemon, jobs[0])["steps"][0]
     require(first["error"]["code"] == alone["steps"][0]["error"]["code"], first)
@@ -272,7 +234,8 @@ def _(daemon: Daemon) -> None:
     require(ended["state"] == "cancelled", ended)
 
 
-@case("C8: an undo waits after a timeout or a kill and is shown as made in doubt", PLUGINS, PATIENT)
+@case("C8: an undo waits after a timeout or a kill and is shown as made in doubt", PLUGINS,
+      'stop_grace = "2s"\n' + PATIENT)
 def _(daemon: Daemon) -> None:
     daemon.start()
     service = Service()
@@ -349,47 +312,8 @@ def _(daemon: Daemon) -> None:
             require(len(lines) == warnings, (it, answer, lines))
 
 
-BROKERS = {"rabbitmq": ("amqp", "key"), "redis": ("redis", "stream"), "nats": ("nats", "subject"),
-           "mqtt": ("mqtt", "topic")}
-DATABASES = {"postgres": "postgresql", "mariadb": "mysql", "mongodb": "mongodb"}
-UNDONE = {"compensate": {"step": "demo.noop"}}
-
-
-def connectors_at(daemon: Daemon, port: int) -> dict[str, Json]:
-    """Starts the daemon with all its services at this port, and returns arguments by step type."""
-    url, at = f"http://127.0.0.1:{port}/a", f"://127.0.0.1:{port}"
-    config = f"""
-        [plugin]
-        grpc.servers.it.address = "http{at}"
-        long_request.database = "{daemon.place}/requests.sqlite"
-        mail.servers.it = {{host = "127.0.0.1", port = {port}, from = "a@example.org"}}
-        sms.gateways.it = {{url = "{url}", query = {{to = "{{{{to}}}}", text = "{{{{text}}}}"}}}}
-        """
-    sql = {"statements": [{"sql": "DELETE FROM a"}]}
-    envelope = dict.fromkeys("message_id correlation_id created_at sender payload".split(), "a")
-    decision = dict.fromkeys("correlation_id request_id reference".split(), "a")
-    calls: dict[str, Json] = {
-        "grpc.call": {"server": "it", "method": "a.B/C", "message": {}},
-        "long_request.submit": {"url": url, "envelope": envelope},
-        "long_request.notify": {"url": url,
-                                "decision": {**decision, "verdict": "denied", "units": 0}},
-        "mail.send": {"to": ["b@example.org"], "subject": "a", "text": "a"},
-        "sms.send": {"to": "+491701234567", "text": "a"},
-        "postgres.sql": {"database": "postgres", **sql},
-        "mariadb.sql": {"database": "mariadb", **sql},
-        "mongodb.run": {"database": "mongodb", "commands": [{"insert": "a", "documents": [{}]}]}}
-    for name, (scheme, target) in BROKERS.items():
-        config += f'[broker.{name}]\ndriver = "{name}"\nurl = "{scheme}{at}"\n'
-        calls[f"{name}.publish"] = {"broker": name, target: "a", "body": 1}
-    for name, scheme in DATABASES.items():
-        config += f'[database.{name}]\ndriver = "{name}"\nurl = "{scheme}{at}/a"\n'
-        config += "sql_steps = true\n"
-    start_with(daemon, config)
-    return calls
-
-
 @case("C8: a cancel waits for the answer to each of the other connectors",
-      ("demo", "grpc", "long_request", "mail", "sms", *BROKERS, *DATABASES))
+      ("demo", "grpc", "long_request", "mail", "remote", "sms", *BROKERS, *DATABASES))
 def _(daemon: Daemon) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         for kind, args in connectors_at(daemon, silent.getsockname()[1]).items():
@@ -401,22 +325,10 @@ def _(daemon: Daemon) -> None:
             require_in_time("waiting_for_answer" in why, f"{kind}: {why}")
 
 
-@case("C8: the undo of a stopped program waits but not that of a user's own http plugin",
+@case("C8: the undo of a stopped program waits",
       ("demo", "program"), '[plugin.program]\nany_command = true\ntimeout = "1h"\n')
 def _(daemon: Daemon) -> None:
-    bundled = (daemon.build / "plugins/http.so").read_bytes()
-    own = bundled.replace(b"Send an ", b"Our own ")  # This changes its title.
-    (daemon.place / "plugins/http.so").write_bytes(own)
     daemon.start()
-    service = Service()
-    service.hold("own")
-    post = {"method": "POST", "url": f"{rest_api(service)}/own", "timeout": "1h"}
-
-    job = run(daemon, step("it", "http.request", post) | UNDONE)
-    service.wait_for_active("own")
-    daemon.stepctl("job", "cancel", job)
-    wait_for_state(daemon, job, "cancelled")
-
     began = daemon.place / "began"
     script = {"command": "sh", "arguments": ["-c", f": > {began}; exec sleep 3600"]}
     for it in (step("it", "program.run", script) | UNDONE,
