@@ -42,16 +42,19 @@ std::vector<fs::path> folders_of(const std::string& run_path, const fs::path& or
 /// A breadth-first search in which each name is resolved once, as in the loader.
 class Search final {
  public:
-  Search(fs::path folder, const ReadLibrary& read) : folder_(std::move(folder)), read_(read) {}
+  Search(const fs::path& plugin, const ReadLibrary& read)
+      : folder_(plugin.parent_path()), name_(plugin.stem().string()), read_(read) {}
 
   [[nodiscard]] Libraries run(std::string_view plugin) && {
     enqueue({}, plugin, {});
+    const fs::path bundle = bundle_of(queue_.front().section);
     for (; !queue_.empty(); queue_.pop_front()) {
       const Object& object = queue_.front();
       for (const std::string& name : object.section.needed) {
         if (!is_runtime(name) && names_.insert(name).second) resolve(name, object);
       }
     }
+    add_files_in(bundle);
     return std::move(found_);
   }
 
@@ -88,7 +91,7 @@ class Search final {
       }
       const fs::path place = path.lexically_normal();
       if (std::ranges::count(found_.brought, place, &Library::place) != 0) return;
-      if (auto bytes = read_(folder_, path)) {
+      if (auto bytes = read_(folder_, path, Sought::library)) {
         enqueue(path, *bytes, user.rpath);
         found_.brought.push_back({place, folder_ / path, *std::move(bytes)});
         return;
@@ -98,14 +101,45 @@ class Search final {
     found_.of_system.push_back(std::move(absent));
   }
 
+  /// A plugin's file may have been renamed, but its run path still names the folder.
+  [[nodiscard]] fs::path bundle_of(const DynamicSection& section) const {
+    for (const fs::path& folder : folders_of(section.runpath.value_or(section.rpath), {})) {
+      if (!folder.has_parent_path() && folder.extension() == ".libs") return folder;
+    }
+    return name_ + ".libs";
+  }
+
+  /// Adds what no DT_NEEDED names, such as a back end that a library opens itself.
+  void add_files_in(const fs::path& relative) {
+    read_(folder_, relative, Sought::folder);
+    std::set<std::string> names;
+    std::error_code unreadable;
+    for (fs::directory_iterator entry(folder_ / relative, unreadable), end; entry != end;
+         entry.increment(unreadable)) {
+      names.insert(entry->path().filename().string());
+    }
+    for (const std::string& name : names) {
+      if (name.starts_with('.') || name.ends_with(".sig") || is_runtime(name)) continue;
+      const fs::path place = relative / name;
+      if (std::ranges::count(found_.brought, place, &Library::place) != 0) continue;
+      if (fs::is_directory(folder_ / place, unreadable)) {
+        if (!fs::is_symlink(folder_ / place, unreadable)) add_files_in(place);
+      } else if (auto bytes = read_(folder_, place, Sought::file)) {
+        found_.brought.push_back({place, folder_ / place, *std::move(bytes)});
+      }
+    }
+  }
+
   const fs::path folder_;
+  const std::string name_;
   const ReadLibrary& read_;
   std::deque<Object> queue_;
   std::set<std::string> names_;
   Libraries found_;
 };
 
-std::optional<std::string> read_unchecked(const fs::path& folder, const fs::path& relative) {
+std::optional<std::string> read_unchecked(const fs::path& folder, const fs::path& relative,
+                                          Sought) {
   std::error_code absent;
   const auto size = fs::file_size(folder / relative, absent);
   if (absent) return std::nullopt;
@@ -120,14 +154,15 @@ std::optional<std::string> read_unchecked(const fs::path& folder, const fs::path
 Libraries find_libraries(const fs::path& plugin, std::string_view bytes, const ReadLibrary& read) {
   if (std::error_code gone; fs::is_symlink(plugin, gone)) {
     const fs::path target = fs::canonical(plugin, gone);
-    Libraries found = gone ? Libraries{} : Search(target.parent_path(), read).run(bytes);
+    Libraries found = gone ? Libraries{} : Search(target, read).run(bytes);
     if (!found.brought.empty()) return found;
   }
-  return Search(plugin.parent_path(), read).run(bytes);
+  return Search(plugin, read).run(bytes);
 }
 
 Libraries find_libraries(const fs::path& plugin) {
-  return find_libraries(plugin, read_unchecked({}, plugin).value_or(""), read_unchecked);
+  return find_libraries(plugin, read_unchecked({}, plugin, Sought::library).value_or(""),
+                        read_unchecked);
 }
 
 fs::path signature_of_library(const fs::path& source) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <filesystem>
 #include <functional>
 #include <optional>
@@ -9,7 +10,8 @@
 
 namespace stepd::linkage {
 
-/// A shared library that a plugin reaches by $ORIGIN, directly or through another such library.
+/// A shared library that a plugin reaches by $ORIGIN, directly or through another such library,
+/// or any other file in its folder NAME.libs.
 struct Library {
   /// Its path from the plugin's folder, such as "lib/libvendor.so.1". It can begin with "..".
   std::filesystem::path place{};
@@ -34,9 +36,15 @@ struct Libraries {
   std::vector<SystemLibrary> of_system{};
 };
 
+enum class Sought : std::uint8_t {
+  library,  // The dynamic loader will map it.
+  file,     // It may hold anything.
+  folder,   // It is about to be listed, and has no content to return.
+};
+
 /// Returns the content of `folder / relative`, or nothing if there is no such file.
 using ReadLibrary = std::function<std::optional<std::string>(
-    const std::filesystem::path& folder, const std::filesystem::path& relative)>;
+    const std::filesystem::path& folder, const std::filesystem::path& relative, Sought sought)>;
 
 /// Follows DT_NEEDED, DT_RPATH and DT_RUNPATH as ld.so(8) does. If the plugin is a symbolic link,
 /// $ORIGIN is the folder of its target, or the link's folder if the target has no libraries.

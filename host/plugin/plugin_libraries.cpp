@@ -26,14 +26,16 @@ class LibraryReader final {
   LibraryReader(Writers writers, const NoticePath& notice) : writers_(writers), notice_(notice) {}
 
   std::optional<std::string> operator()(const std::filesystem::path& folder,
-                                        const std::filesystem::path& relative) {
+                                        const std::filesystem::path& relative,
+                                        linkage::Sought sought) {
     if (!refusal_.empty()) return std::nullopt;
     const auto path = folder / relative;
     if (notice_) notice_(path);
+    if (sought == linkage::Sought::folder) return std::nullopt;
     if (std::error_code absent; !std::filesystem::exists(path, absent)) {
       if (absent != std::errc::permission_denied) return std::nullopt;
     }
-    auto read = checked(folder, relative);
+    auto read = checked(folder, relative, sought);
     if (auto* bytes = std::get_if<std::string>(&read)) return std::move(*bytes);
     const auto& fault = std::get<FileFault>(read);
     refusal_ = "needs a library: " + path.string() + " " + fault.fact + "; " + fault.cure;
@@ -44,7 +46,8 @@ class LibraryReader final {
 
  private:
   std::variant<std::string, FileFault> checked(const std::filesystem::path& folder,
-                                               const std::filesystem::path& relative) {
+                                               const std::filesystem::path& relative,
+                                               linkage::Sought sought) {
     if (text::readable(relative.string(), place_bytes_max) != relative.string()) {
       return FileFault{.fact = "has a name that is not UTF-8 text", .cure = "rename it"};
     }
@@ -55,11 +58,11 @@ class LibraryReader final {
     }
     bytes_ += static_cast<std::uint64_t>(std::get<JudgedFile>(opened).status.st_size);
     if (++count_ > libraries_max || bytes_ > all_libraries_bytes_max) {
-      return FileFault{.fact = "exceeds the limit of 256 libraries and 2 GiB for one plugin",
+      return FileFault{.fact = "exceeds the limit of 256 files and 2 GiB for one plugin",
                        .cure = "install some of them on the system instead"};
     }
     auto read = read_whole(std::get<JudgedFile>(opened));
-    if (std::holds_alternative<FileFault>(read)) return read;
+    if (std::holds_alternative<FileFault>(read) || sought == linkage::Sought::file) return read;
     const auto library = read_shared_library(std::get<std::string>(read));
     const auto* problem = std::get_if<NotLoadable>(&library);
     if (problem == nullptr) return read;
@@ -172,6 +175,9 @@ std::string cure_of_loader_error(const std::filesystem::path& module, std::strin
   }
   const std::string unused = unused_library(linkage::find_libraries(module));
   const std::string note = unused.empty() ? "" : " (the plugin " + unused + ")";
+  if (fact.find("static TLS") != std::string_view::npos) {
+    return "load that library first, with variables = { LD_PRELOAD = \"FILE\" } under [process.ID]";
+  }
   constexpr std::string_view undefined = "undefined symbol: ";
   if (const auto at = fact.find(undefined); at != std::string_view::npos) {
     const auto rest = fact.substr(at + undefined.size());
