@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "host/call/step_call.hpp"
+#include "host/contained/crash/throw_site.hpp"
 #include "host/contained/own_process.hpp"
 #include "host/contained/step_prints.hpp"
 #include "host/plugin/described_steps.hpp"
@@ -115,6 +116,9 @@ Ended CallLine::run(const engine::CallRequest& request, std::uint32_t serial, Re
   try {
     ended.outcome = plugin::run_call(*step, request, ports, std::move(stop), served_.limits);
     ended.kept = ports.kept(ended.outcome.spawns);
+    const engine::Error& error = ended.outcome.error;
+    ended.thrown_at =
+        take_throw_site(error.code == "exception" ? error.message : std::string_view());
   } catch (const std::exception& error) {
     ended = {serial, trouble_of_the_host(error.what()), {}};
   }

@@ -1,4 +1,4 @@
-#include <pthread.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -26,16 +26,6 @@ constexpr std::uint64_t files_of_call = 3;
 
 constexpr std::chrono::seconds after_a_refused_line{1};
 
-/// The default of this process, which its children inherit with RLIMIT_STACK.
-std::uint64_t thread_stack_bytes() {
-  std::size_t bytes = std::size_t{8} << 20U;
-  pthread_attr_t defaults;
-  if (::pthread_getattr_default_np(&defaults) != 0) return bytes;
-  ::pthread_attr_getstacksize(&defaults, &bytes);
-  ::pthread_attr_destroy(&defaults);
-  return bytes;
-}
-
 /// 0 if it cannot be read.
 std::uint64_t address_space_of(pid_t process) {
   std::uint64_t pages = 0;
@@ -44,6 +34,13 @@ std::uint64_t address_space_of(pid_t process) {
 }
 
 }  // namespace
+
+/// Under an unlimited stack, the C library would give a thread only 2 MiB.
+std::uint64_t thread_stack_bytes() {
+  rlimit stack{};
+  const bool is_limited = ::getrlimit(RLIMIT_STACK, &stack) == 0 && stack.rlim_cur != RLIM_INFINITY;
+  return is_limited ? stack.rlim_cur : std::uint64_t{8} << 20U;
+}
 
 /// Once the plugin has started. Stacks get at most half of the free address space; the rest is for
 /// what the calls allocate. The limit on processes is shared with others and cannot be planned: the
@@ -84,17 +81,9 @@ bool LiveProcess::is_ending_locked() const {
   return death_ || killed_ != Death::ByHost::no || is_deaf_;
 }
 
-bool LiveProcess::wait_for_room(std::chrono::steady_clock::time_point until) {
-  std::unique_lock lock(mutex_);
-  return room_.wait_until(lock, until, [this] {
-    return is_ending_locked() || idle_line() != nullptr || free_line_number();
-  });
-}
-
-std::chrono::milliseconds LiveProcess::since_last_call_ended() const {
+bool LiveProcess::has_overrun() const {
   const std::scoped_lock lock(mutex_);
-  return std::chrono::ceil<std::chrono::milliseconds>(std::chrono::steady_clock::now() -
-                                                      last_call_ended_);
+  return killed_ == Death::ByHost::overran;
 }
 
 /// Under the lock, as are the next two.

@@ -1,5 +1,6 @@
 #include "host/contained/conversation.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <exception>
 #include <utility>
@@ -60,7 +61,25 @@ class Conversation final {
       spawns[at].undo = checked_[place].undo;
     }
     require_possible(ended.outcome, request_, limits_);
+    if (!ended.thrown_at.empty()) explain_exception(ended.outcome.error, ended.thrown_at);
     return std::move(ended.outcome);
+  }
+
+  /// Without debug information, the exception's own message says more than addresses would.
+  void explain_exception(engine::Error& error, const StackTrace& thrown_at) {
+    if (thrown_at.size() > LastWords::frames_max) throw BadMessage("too long a stack trace");
+    StackTrace addresses;
+    for (const StackFrame& frame : thrown_at) {
+      addresses.push_back({frame.binary.substr(0, LastWords::path_bytes), frame.address});
+    }
+    StackTrace trace = seat_.process().symbolized(addresses);
+    const auto has_line = [](const StackFrame& frame) {
+      return !frame.source.empty() && !is_of_runtime(frame);
+    };
+    if (std::ranges::none_of(trace, has_line)) return;
+    for (const std::string& block : add_throw_site(error, std::move(trace))) {
+      ports_.log(STEPD_LOG_ERROR, block, {});
+    }
   }
 
   /// Asks the host and says what it answers. False: nobody hears it.

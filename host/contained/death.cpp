@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <boost/json.hpp>
 #include <cstring>
+#include <utility>
 
 #include "host/text/utf8.hpp"
 
@@ -88,6 +89,11 @@ bool has_suspects(const Death& death) {
   return death.by_host != Death::ByHost::trouble && !death.from_outside;
 }
 
+Death without_trace(Death death) {
+  death.backtrace.clear();
+  return death;
+}
+
 std::string in_words(const Death& death, std::string_view subject) {
   std::string text(subject);
   switch (death.by_host) {
@@ -159,6 +165,18 @@ std::vector<std::string> crash_report(const Death& death) {
   add("Stack trace (most recent call first)", trace_lines(death.backtrace));
   add("Sanitizer report", death.sanitizer_report);
   if (!death.core_dump.empty()) blocks.push_back("Core dump: " + death.core_dump);
+  return blocks;
+}
+
+std::vector<std::string> add_throw_site(engine::Error& error, StackTrace trace) {
+  Death thrown;
+  thrown.backtrace = std::move(trace);
+  const std::vector<std::string> lines = trace_lines(thrown.backtrace);
+  boost::json::object details;
+  details["backtrace"] = boost::json::array(lines.begin(), lines.end());
+  if (error.details.empty()) error.details = text::JsonText(boost::json::serialize(details));
+  std::vector<std::string> blocks = crash_report(thrown);
+  blocks.insert(blocks.begin(), error.message + in_place(thrown));
   return blocks;
 }
 

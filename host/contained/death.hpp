@@ -41,6 +41,8 @@ struct Death {
 /// Somebody of those in flight may have ended it.
 [[nodiscard]] bool has_suspects(const Death& death);
 
+[[nodiscard]] Death without_trace(Death death);
+
 /// "crashed: signal 11, Segmentation fault, in post at bank.c:12", after the subject.
 [[nodiscard]] std::string in_words(const Death& death, std::string_view subject);
 /// ", in post at bank.c:12": the innermost function of the plugin's; empty: it is not known.
@@ -52,5 +54,8 @@ struct Death {
 [[nodiscard]] text::JsonText details_of(const Death& death);
 /// For people: the same details as blocks of text, each of which fits into a line of a job's log.
 [[nodiscard]] std::vector<std::string> crash_report(const Death& death);
+
+/// Adds the place of an escaped exception to its error. Returns the blocks for the job's log.
+[[nodiscard]] std::vector<std::string> add_throw_site(engine::Error& error, StackTrace trace);
 
 }  // namespace stepd::contained

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "host/call/step_call.hpp"
+#include "host/contained/crash/stack_trace.hpp"
 #include "host/contained/process_limits.hpp"
 #include "host/engine/engine.hpp"
 #include "host/plugin/plugin_description.hpp"
@@ -105,6 +106,7 @@ struct Ended {
   std::uint32_t serial = 0;  // as in RunCalls
   engine::Outcome outcome;
   std::vector<std::uint32_t> kept;  // of each of its spawns, its place among those the host keeps
+  StackTrace thrown_at{};           // It is set if an exception has escaped from the step.
 };
 struct TellTime {};
 // Answered by nothing.

@@ -7,20 +7,18 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <boost/json/object.hpp>
 #include <cerrno>
 #include <system_error>
 #include <utility>
 
 #include "host/contained/peak_memory.hpp"
+#include "host/contained/process_environment.hpp"
 #include "host/contained/thread_time.hpp"
 #include "host/plugin/secrets.hpp"
 #include "host/system/spawn.hpp"
 #include "host/text/json_value.hpp"
 #include "host/text/utf8.hpp"
-
-extern char** environ;
 
 namespace stepd::contained {
 namespace {
@@ -43,37 +41,6 @@ constexpr int ends_within_times_max = 20;
 constexpr milliseconds until_next_look{50};
 constexpr milliseconds tells_its_place_within{200};
 
-/// Of this process's environment, what a program may need to find its way; nothing that tells of
-/// the host.
-constexpr std::array variables_passed_on {
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-  std::string_view("ASAN_*"), std::string_view("UBSAN_*"), std::string_view("TSAN_*"),
-#endif
-      std::string_view("PATH"), std::string_view("HOME"), std::string_view("USER"),
-      std::string_view("LANG"), std::string_view("LC_*"), std::string_view("TZ"),
-      std::string_view("TMPDIR"), std::string_view("XDG_DATA_HOME")
-};
-
-/// A pattern that ends with a star stands for all names that begin so.
-bool fits(std::string_view name, std::string_view pattern) {
-  return pattern.ends_with('*') ? name.starts_with(pattern.substr(0, pattern.size() - 1))
-                                : name == pattern;
-}
-
-std::vector<std::string> clean_environment(const std::vector<std::string>& more) {
-  std::vector<std::string> kept;
-  // A plugin in this process may have cleared it: then there is not even an empty list.
-  for (char** variable = environ; variable && *variable; ++variable) {
-    const std::string_view whole = *variable;
-    const std::string_view name = whole.substr(0, whole.find('='));
-    const auto is_meant = [name](std::string_view pattern) { return fits(name, pattern); };
-    if (std::ranges::any_of(variables_passed_on, is_meant) || std::ranges::any_of(more, is_meant)) {
-      kept.emplace_back(whole);
-    }
-  }
-  return kept;
-}
-
 int wait_for_end(pid_t process) {
   int status = 0;
   while (::waitpid(process, &status, 0) < 0 && errno == EINTR) {
@@ -84,10 +51,10 @@ int wait_for_end(pid_t process) {
 }  // namespace
 
 std::shared_ptr<LiveProcess> LiveProcess::start(ProcessFloor& floor, std::string plugin,
-                                                std::filesystem::path module) {
+                                                std::filesystem::path module, std::uint32_t index) {
   std::shared_ptr<LiveProcess> process(
       new LiveProcess(floor, std::move(plugin), std::move(module)));
-  floor.supervisor.run([&process] { process->spawn(); });
+  floor.supervisor.run([&] { process->spawn(index); });
   process->watch();
   return process;
 }
@@ -105,17 +72,29 @@ LiveProcess::LiveProcess(ProcessFloor& floor, std::string plugin, std::filesyste
 
 LiveProcess::~LiveProcess() = default;
 
-void LiveProcess::spawn() {
+milliseconds LiveProcess::kill_after() const {
+  return std::chrono::ceil<milliseconds>(limits_.kill_after.value_or(floor_.settings.stop_grace));
+}
+
+milliseconds LiveProcess::start_limit() const {
+  return std::chrono::ceil<milliseconds>(limits_.start_limit.value_or(floor_.settings.start_limit));
+}
+
+void LiveProcess::spawn(std::uint32_t index) {
+  std::vector<std::string> environment = inherited_environment(floor_.settings.environment);
+  if (limits_.fence.writes) add_scratch(environment);
+  for (const std::string& variable : limits_.variables) {
+    set_variable(environment, with_process_number(variable, index));
+  }
   auto [ours, theirs] = PacketLine::open();
   plugin::Pipe print = plugin::open_pipe();
   plugin::SpawnPlan plan{.command = floor_.settings.command,
                          .program = floor_.program.number(),
                          .descriptors = {print.writer.number(), print.writer.number(),
                                          theirs.number(), memory_.descriptor()},
-                         .environment = clean_environment(floor_.settings.environment),
+                         .environment = std::move(environment),
                          .own_session = true};
   plan.command.push_back(plugin_);
-  if (limits_.fence.writes) add_scratch(*plan.environment);
   add_sanitizer(plan);
   if (limits_.core_dumps) allow_core_dumps();
   process_ = plugin::spawn(plan);
@@ -140,8 +119,7 @@ void LiveProcess::add_scratch(std::vector<std::string>& environment) {
   const auto folder = floor_.settings.scratch / plugin_;
   std::filesystem::create_directories(folder);
   limits_.fence.writes->push_back(folder.string());
-  std::erase_if(environment, [](const std::string& each) { return each.starts_with("TMPDIR="); });
-  environment.push_back("TMPDIR=" + folder.string());
+  set_variable(environment, "TMPDIR=" + folder.string());
 }
 
 /// From here on its end is heard of, whoever has forgotten it.
@@ -204,7 +182,6 @@ void LiveProcess::over() {
     death.printed = print_.last();
     death_ = std::move(death);
     changed_.notify_all();
-    room_.notify_all();
   }
   stop_reading_();
   strike_off_record();
@@ -306,15 +283,18 @@ std::variant<Described, LiveProcess::Fault> LiveProcess::open(const std::string&
     return Fault{std::move(missing->fact), "put it there, then run stepctl config reload"};
   }
   const std::string text = text::text_of(std::get<boost::json::object>(filled));
+  // A static constructor may do the slow work of a start.
+  const milliseconds limit =
+      std::max(floor_.settings.open_limit, limits_.start_limit ? start_limit() : milliseconds{});
   return ask<Described>(OpenModule{module_.string(), text, ::getpid(), limits_,
                                    core_folder().string(), !sanitizer_.preload.empty()},
-                        "load", floor_.settings.open_limit);
+                        "load", limit);
 }
 
 std::optional<LiveProcess::Fault> LiveProcess::start_plugin() {
   const ProcessSettings& settings = floor_.settings;
-  auto started = ask<Started>(StartPlugin{settings.host_version, settings.limits}, "start",
-                              settings.start_limit);
+  auto started =
+      ask<Started>(StartPlugin{settings.host_version, settings.limits}, "start", start_limit());
   if (auto* fault = std::get_if<Fault>(&started)) return std::move(*fault);
   has_threads_ = std::get<Started>(started).has_threads;
   measure_room();
@@ -339,7 +319,8 @@ LiveProcess::Fault LiveProcess::fault_of_end(std::string_view doing, millisecond
   const std::string verb(doing);
   if (too_slow) {
     return {with_print("does not " + verb + " within " + std::to_string(limit.count()) + " ms",
-                       end.printed)};
+                       end.printed) +
+            "; if it needs longer, raise start_limit under [process]"};
   }
   return {with_print(in_words(end, "does not " + verb + ": its process"), end.printed)};
 }

@@ -35,9 +35,10 @@ namespace stepd::contained {
 /// object until the process has ended, so somebody has to kill it.
 class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
  public:
-  /// Throws std::system_error; then there is no process.
+  /// Throws std::system_error; then there is no process. `index` is its number in `variables`.
   [[nodiscard]] static std::shared_ptr<LiveProcess> start(ProcessFloor& floor, std::string plugin,
-                                                          std::filesystem::path module);
+                                                          std::filesystem::path module,
+                                                          std::uint32_t index = 0);
   ~LiveProcess();
   LiveProcess(const LiveProcess&) = delete;
   LiveProcess& operator=(const LiveProcess&) = delete;
@@ -59,10 +60,10 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
   [[nodiscard]] std::unique_ptr<Seat> take_seat();
   /// It takes no more calls, ever.
   [[nodiscard]] bool is_ending() const;
-  /// Waits until take_seat is worth another try. False: the time is up.
-  [[nodiscard]] bool wait_for_room(std::chrono::steady_clock::time_point until);
-  /// How long ago a call last left the process.
-  [[nodiscard]] std::chrono::milliseconds since_last_call_ended() const;
+  /// The host kills it, or has killed it, because a call did not stop.
+  [[nodiscard]] bool has_overrun() const;
+  /// How long a call may ignore a request to stop.
+  [[nodiscard]] std::chrono::milliseconds kill_after() const;
 
   /// What it prints is the call's while the owner lives; null: that of several calls.
   [[nodiscard]] PrintOwners::Call prints_for(plugin::CallPorts* call);
@@ -81,6 +82,8 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
   /// The same with a symbolized stack trace and the core dump. It may take seconds, so it is not
   /// for the supervisor's thread.
   [[nodiscard]] Death diagnosed_death();
+  /// Resolves addresses of this process, which may take as long.
+  [[nodiscard]] StackTrace symbolized(const StackTrace& trace) const;
 
   /// Nothing: it has quiesced; else what is wrong with that, to be read after the file's name.
   [[nodiscard]] std::optional<std::string> quiesce(std::chrono::milliseconds budget);
@@ -97,7 +100,8 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
   };
 
   LiveProcess(ProcessFloor& floor, std::string plugin, std::filesystem::path module);
-  void spawn();
+  void spawn(std::uint32_t index);
+  [[nodiscard]] std::chrono::milliseconds start_limit() const;
   void give_back_file_limit() const;
   void add_scratch(std::vector<std::string>& environment);
   void add_sanitizer(plugin::SpawnPlan& plan) const;
@@ -143,11 +147,9 @@ class LiveProcess final : public std::enable_shared_from_this<LiveProcess> {
 
   mutable std::mutex mutex_;  // guards what follows
   std::condition_variable changed_;
-  std::condition_variable room_;  // a line has become idle, or the process has ended
   std::vector<std::unique_ptr<Line>> lines_;
   std::size_t lines_allowed_ = lines_max;                   // by its limits
   std::chrono::steady_clock::time_point no_line_before_{};  // after it has refused one
-  std::chrono::steady_clock::time_point last_call_ended_ = std::chrono::steady_clock::now();
   bool is_deaf_ = false;  // its control line takes no more messages
   std::array<bool, boards_max> board_taken_{};
   std::optional<Death> death_;

@@ -1,7 +1,9 @@
 #include "host/contained/module_main.hpp"
 
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <malloc.h>
+#include <pthread.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -24,6 +26,7 @@
 #include "host/contained/line_messages.hpp"
 #include "host/contained/own_process.hpp"
 #include "host/contained/packet_line.hpp"
+#include "host/contained/process_environment.hpp"
 #include "host/contained/shared_page.hpp"
 #include "host/contained/step_prints.hpp"
 #include "host/plugin/module_library.hpp"
@@ -60,6 +63,22 @@ void obey(const ProcessLimits& limits) {
   }
   set(RLIMIT_NOFILE, limits.files);
   set(RLIMIT_NPROC, limits.processes);
+}
+
+void set_default_stack_size() {
+  pthread_attr_t defaults;
+  if (::pthread_getattr_default_np(&defaults) != 0) return;
+  ::pthread_attr_setstacksize(&defaults, thread_stack_bytes());
+  ::pthread_setattr_default_np(&defaults);
+  ::pthread_attr_destroy(&defaults);
+}
+
+/// The programs that a step starts do not inherit what was set for this process's loader.
+void unset_loader_tunables() {
+  // NOLINTBEGIN(concurrency-mt-unsafe)
+  const char* tunables = std::getenv("GLIBC_TUNABLES");
+  if (tunables != nullptr && tunables == loader_tunables) ::unsetenv("GLIBC_TUNABLES");
+  // NOLINTEND(concurrency-mt-unsafe)
 }
 
 class ModuleProcess final {
@@ -115,6 +134,9 @@ class ModuleProcess final {
       return say(Unfit{std::move(bad->fact), std::move(bad->cure)});
     }
     library_ = std::get<plugin::ModuleLibrary>(std::move(opened));
+    // As in a program, what the plugin opens later finds the symbols of the libraries that it
+    // links.
+    static_cast<void>(::dlopen(wish.file.c_str(), RTLD_NOW | RTLD_NOLOAD | RTLD_GLOBAL));
     configuration_ = wish.configuration;
     const auto& [id, version, sdk, steps] = library_->description;
     Described described{id, version, sdk, {}};
@@ -214,6 +236,8 @@ void module_main(PrepareSteps prepare) {
   ::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
   ::signal(SIGPIPE, SIG_IGN);
   for (const int own : {host_descriptor, page_descriptor}) ::fcntl(own, F_SETFD, FD_CLOEXEC);
+  set_default_stack_size();
+  unset_loader_tunables();
   try {
     mark_own_process();
     give_prints_to_calls();

@@ -12,7 +12,7 @@ namespace stepd::contained {
 /// page it shares with it. `prepare` is handed the steps before any of them is called, and may put
 /// callbacks of its own around theirs.
 using PrepareSteps = std::function<void(std::vector<plugin::StepModule>& steps)>;
-[[noreturn]] void module_main(PrepareSteps prepare = [](std::vector<plugin::StepModule>&) {});
+[[noreturn]] void module_main(PrepareSteps prepare);
 
 inline constexpr int host_descriptor = 3;
 inline constexpr int page_descriptor = 4;

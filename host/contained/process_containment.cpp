@@ -25,11 +25,26 @@ void look_for_idleness(ProcessFloor& floor, const std::weak_ptr<ProcessModule>& 
 
 }  // namespace
 
+ProcessContainment::~ProcessContainment() {
+  for (const auto& [plugin, pool] : pools_) pool->close();
+}
+
+void ProcessContainment::cancel_starts() {
+  const std::scoped_lock lock(mutex_);
+  for (const auto& [plugin, pool] : pools_) pool->cancel_starts();
+}
+
+std::shared_ptr<ProcessPool> ProcessContainment::pool_of(const std::string& plugin) {
+  const std::scoped_lock lock(mutex_);
+  if (const auto known = pools_.find(plugin); known != pools_.end()) return known->second;
+  return pools_.emplace(plugin, std::make_shared<ProcessPool>(floor_, plugin)).first->second;
+}
+
 std::variant<plugin::ContainedPlugin, plugin::BadDescription> ProcessContainment::open(
     const std::filesystem::path& module, const std::string& plugin,
     const boost::json::object& configuration, const plugin::SecretPlaces& secrets) {
-  const plugin::Fence& fence = floor_.settings.limits_of(plugin).fence;
-  if (auto fault = fault_of(fence, landlock_version())) {
+  const ProcessLimits& limits = floor_.settings.limits_of(plugin);
+  if (auto fault = fault_of(limits.fence, landlock_version())) {
     return plugin::BadDescription{std::move(fault->fact), std::move(fault->cure)};
   }
   KillUnlessKept live(LiveProcess::start(floor_, plugin, module));
@@ -41,11 +56,13 @@ std::variant<plugin::ContainedPlugin, plugin::BadDescription> ProcessContainment
   auto checked = checked_again(std::get<Described>(described));
   if (auto* bad = std::get_if<plugin::BadDescription>(&checked)) return std::move(*bad);
   plugin::Fence in_force = live->fence();
-  const auto process =
-      std::make_shared<ProcessModule>(floor_, module, plugin, live.keep(), as_text, secrets);
-  if (const auto idle_after = floor_.settings.limits_of(plugin).idle_after) {
-    look_for_idleness(floor_, process, std::chrono::ceil<std::chrono::milliseconds>(*idle_after));
-  }
+  auto build = std::make_shared<ProcessPool::Build>(ProcessPool::Build{
+      module, as_text, secrets, std::vector<ProcessPool::Backoff>(limits.count)});
+  const auto process = std::make_shared<ProcessModule>(floor_.settings, plugin, pool_of(plugin),
+                                                       std::move(build), live.keep());
+  // A replaced build's processes end even if `idle_after` is off.
+  const engine::Duration idle_after = limits.idle_after.value_or(std::chrono::minutes(10));
+  look_for_idleness(floor_, process, std::chrono::ceil<std::chrono::milliseconds>(idle_after));
   return plugin::ContainedPlugin{
       .description = std::get<plugin::PluginDescription>(std::move(checked)),
       .module = process,

@@ -3,6 +3,8 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "host/model/time.hpp"
 #include "host/plugin/fence.hpp"
@@ -20,7 +22,17 @@ struct ProcessLimits {
   // Without a call for so long it ends, unless its plugin has threads of its own; absent: never.
   std::optional<engine::Duration> idle_after = std::chrono::minutes(10);
   bool core_dumps = false;
+  std::uint32_t count = 1;        // Each build has so many processes.
+  std::uint32_t concurrency = 0;  // It bounds the calls in each process. Zero means no bound.
+  bool is_exclusive = false;  // `count` bounds the processes of all builds and suspects together.
+  // These two replace `start_limit` and `stop_grace` of ProcessSettings.
+  std::optional<engine::Duration> start_limit{};
+  std::optional<engine::Duration> kill_after{};
+  std::vector<std::string> variables{};  // Each is "NAME=value", and may contain "{process}".
   friend bool operator==(const ProcessLimits&, const ProcessLimits&) = default;
 };
+
+/// The size of a thread's stack in a plugin's process, which inherits this one's RLIMIT_STACK.
+[[nodiscard]] std::uint64_t thread_stack_bytes();
 
 }  // namespace stepd::contained

@@ -17,9 +17,6 @@ LiveProcess::Seat::~Seat() {
   if (board_) process_->board_taken_[*board_] = false;
   line_.busy = false;
   line_.refused = refused_;
-  if (refused_) return;
-  process_->last_call_ended_ = std::chrono::steady_clock::now();
-  process_->room_.notify_one();
 }
 
 PacketLine::Received LiveProcess::Seat::receive(bool quick) {
@@ -88,8 +85,7 @@ void LiveProcess::Seat::ask_to_stop() {
   const std::uint32_t call = serial();
   process_->memory_.ask_to_stop(line_.number, call);
   process_->floor_.supervisor.run_after(
-      process_->floor_.settings.stop_grace,
-      [process = std::weak_ptr(process_), line = line_.number, call] {
+      process_->kill_after(), [process = std::weak_ptr(process_), line = line_.number, call] {
         if (const auto alive = process.lock()) alive->kill_if_busy(line, call);
       });
 }

@@ -385,6 +385,7 @@ Ended Daemon::end(const End& end) {
   };
   workers_.drain();
   if (member_) member_->stop_waiting();
+  plugins_.cancel_starts();
   reloader_.stop();
   plugins_.stop();
   step_servers_.stop();

@@ -50,6 +50,7 @@ void set_up(const Style& style) {
   auto logger = spdlog::stderr_logger_mt("stepd");
   logger->set_formatter(std::move(formatter));
   logger->flush_on(spdlog::level::debug);
+  if (style.shows_prints) spdlog::register_logger(logger->clone("prints"));
   spdlog::set_default_logger(std::move(logger));
   set_level(style.level);
 }
@@ -70,6 +71,12 @@ void at_level(std::int32_t level, const std::string& line) {
   if (level == 2) return warn(line);
   if (level == 1) return info(line);
   debug(line);
+}
+
+void from_plugin(std::int32_t level, const std::string& line) {
+  const auto prints = level == 1 ? spdlog::get("prints") : nullptr;
+  if (!prints) return at_level(level, line);
+  prints->info("{}", line);
 }
 
 std::string quoted(std::string_view text) {

@@ -11,6 +11,7 @@ namespace stepd::daemon::log {
 struct Style {
   std::string_view level;
   std::string_view format;
+  bool shows_prints = false;  // See `from_plugin`.
 };
 /// Before anything is logged.
 void set_up(const Style& style);
@@ -25,6 +26,8 @@ void warn(const std::string& line);
 void error(const std::string& line);
 /// At one of the plugin ABI's levels: 0 debug, 1 info, 2 warning, 3 error.
 void at_level(std::int32_t level, const std::string& line);
+/// Logs as `at_level` does. With `shows_prints`, the log level hides nothing that a plugin prints.
+void from_plugin(std::int32_t level, const std::string& line);
 
 /// Text as a field's value: in quotes, on one line.
 [[nodiscard]] std::string quoted(std::string_view text);

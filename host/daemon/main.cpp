@@ -173,7 +173,9 @@ int run(const Run& command, std::span<char*> arguments) {
   if (!loaded.problems.empty()) return exit_usage;
   // What stepd makes is its own: jobs carry what others may not read.
   ::umask(077);
-  log::set_up({.level = loaded.config.log_level, .format = loaded.config.log_format});
+  log::set_up({.level = loaded.config.log_level,
+               .format = loaded.config.log_format,
+               .shows_prints = loaded.config.dev});
   if (is_errand) return run_errand(command, loaded.config);
   auto in_the_way = obstacles(loaded.config, command.moved);
   name_variables(in_the_way, surroundings.variables);
@@ -192,7 +194,6 @@ int main(int argc, char** argv) {
   open_standard_streams();
   fall_back_to_bundled_zones();
   stepd::network::fall_back_to_system_authorities();
-  if (argc > 2 && argv[1] == stepd::workshop::process_flag) stepd::workshop::process_main(argv[2]);
   if (argc == 3 && argv[1] == stepd::workshop::workshop_flag) {
     return stepd::workshop::workshop_main(argv[2]);
   }

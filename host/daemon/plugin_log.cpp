@@ -95,8 +95,8 @@ const std::string& subject_of(const access::Deed& deed) {
 
 decltype(plugin::RegistrySettings::log) log_of_plugins(const SharedSecrets& secrets) {
   return [secrets](std::string_view id, std::int32_t level, std::string_view message) {
-    log::at_level(level, "plugin says" + field("plugin", id) +
-                             field("text", secrets->blotted(std::string(message))));
+    log::from_plugin(level, "plugin says" + field("plugin", id) +
+                                field("text", secrets->blotted(std::string(message))));
   };
 }
 
@@ -110,7 +110,8 @@ decltype(runtime::WorkFloor::log) log_of_calls(const SharedSecrets& secrets) {
       said += " fields=" + secrets->blotted(log::on_one_line(line.fields_json));
     said += " call=" + std::to_string(request.id.number);
     if (request.trace) said += field("trace", engine::trace_id_of(*request.trace));
-    log::at_level(line.level, said);
+    if (request.on_worker) return log::at_level(line.level, said);
+    log::from_plugin(line.level, said);
   };
 }
 

@@ -172,8 +172,9 @@ void PluginService::forget_builds() {
   const auto now = at_.storage.clock().now().wall;
   try {
     const auto oldest = std::min(oldest_job(at_.storage.reader()).value_or(now), now);
-    const std::lock_guard one_after_the_other(offering_);
-    if (registry_.forget_builds(oldest)) at_.offer(plugins());
+    // The main thread must not wait for a deploy, which can take as long as a call.
+    const std::unique_lock lock(offering_, std::try_to_lock);
+    if (lock && registry_.forget_builds(oldest)) at_.offer(plugins());
   } catch (const std::exception& error) {
     log::warn("replaced builds not looked at" + field("reason", error.what()));
   }

@@ -44,6 +44,8 @@ class PluginService final : public http::PluginControl {
   [[nodiscard]] runtime::LiveHost::Plugins load();
   /// Follows the folders from now on.
   void start();
+  /// Refuses the deploys and reloads that are waiting for a build to start.
+  void cancel_starts() { containment_.cancel_starts(); }
   void stop();
   /// Lets the plugins end their threads after the last call.
   void quiesce(std::chrono::milliseconds grace);

@@ -241,6 +241,26 @@ std::optional<std::uint32_t> TomlReader::count_or_unlimited(std::string_view key
   return std::nullopt;
 }
 
+std::vector<std::string> TomlReader::environment(std::string_view key) {
+  std::vector<std::string> variables;
+  table(key, [&variables](TomlReader& within) {
+    for (const auto& entry : within.table_) {
+      const std::string name(entry.first.str());
+      const toml::node& node = *within.find(name);
+      if (name.empty() || name.find('=') != name.npos) {
+        within.note(name, "is not the name of an environment variable");
+      } else if (const auto* text = node.as_string()) {
+        variables.push_back(name + "=" + text->get());
+      } else if (const auto* number = node.as_integer()) {
+        variables.push_back(name + "=" + std::to_string(number->get()));
+      } else {
+        within.note(name, "must be a string in quotes or a whole number");
+      }
+    }
+  });
+  return variables;
+}
+
 void TomlReader::table(std::string_view key, const std::function<void(TomlReader&)>& read) {
   const auto* node = find(key);
   if (!node) return;

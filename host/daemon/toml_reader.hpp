@@ -55,6 +55,8 @@ class TomlReader {
   [[nodiscard]] std::optional<bool> truth(std::string_view key);
   /// A count, or "unlimited" for 0.
   [[nodiscard]] std::optional<std::uint32_t> count_or_unlimited(std::string_view key);
+  /// Reads a table of environment variables, and returns them as "NAME=value".
+  [[nodiscard]] std::vector<std::string> environment(std::string_view key);
   /// Reads a table within this one, if it is there.
   void table(std::string_view key, const std::function<void(TomlReader&)>& read);
   /// Every table within this one that has not been read yet, by its name.

@@ -78,6 +78,7 @@ Instrumentation instrumentation_of(const std::filesystem::path& module) {
   const std::unique_ptr<Elf, decltype(&elf_end)> elf(elf_begin(file.number(), ELF_C_READ, nullptr),
                                                      elf_end);
   Instrumentation found;
+  if (elf_kind(elf.get()) != ELF_K_ELF) return found;
   for (Elf_Scn* section = elf_nextscn(elf.get(), nullptr); section != nullptr;
        section = elf_nextscn(elf.get(), section)) {
     read_section(elf.get(), section, found);
@@ -153,9 +154,6 @@ contained::SanitizerSetup sanitizer_setup(const std::filesystem::path& module,
   if (setup.preload.empty()) {
     setup.missing = "the " + built.sanitizer + " runtime of " +
                     (built.clang_version.empty() ? "its compiler" : "clang " + built.clang_version);
-  } else {
-    // Some runtimes replace malloc but not operator new, which must not come from jemalloc then.
-    setup.preload += ":libstdc++.so.6";
   }
   return setup;
 }

@@ -91,7 +91,9 @@ void Engine::State::on(CallReported& event) {
   touch(*active);
   if (active->size.bytes() + event.outcome.output.view().size() > place_bytes)
     active->may_be_evicted = true;
-  if (ran_here) lanes.measured(called_type(active->state(), track->step), event.took);
+  if (ran_here && event.outcome.kind != OutcomeKind::not_started) {
+    lanes.measured(called_type(active->state(), track->step), event.took);
+  }
   report(*active, std::move(event));
 }
 

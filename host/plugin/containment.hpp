@@ -52,9 +52,10 @@ class ContainedModule {
   [[nodiscard]] virtual std::unique_ptr<CallsAhead> send_ahead(
       std::span<const engine::CallRequest* const> calls, engine::TimePoint now) = 0;
 
-  /// Its process ends as soon as no call runs in it, and one that comes later starts another, until
-  /// it is recalled. It may take as long as the plugin takes to end its threads.
+  /// Another build takes the new jobs. This one's processes end once they are idle, and a later
+  /// call starts another.
   virtual void retire() = 0;
+  /// The build takes new jobs, so all its processes are started.
   virtual void recall() = 0;
 
   /// No call is under way and none will come. Nothing: all is well; else what the plugin answered.

@@ -3,12 +3,23 @@
 #include <dlfcn.h>
 #include <link.h>
 
+#include <algorithm>
 #include <system_error>
 
 #include "host/plugin/module_folder.hpp"
 
 namespace stepd::plugin {
 namespace {
+
+std::optional<std::filesystem::path> loaded_library(const std::string& name) {
+  void* const handle = ::dlopen(name.c_str(), RTLD_LAZY | RTLD_NOLOAD);
+  if (handle == nullptr) return std::nullopt;
+  link_map* map = nullptr;
+  std::optional<std::filesystem::path> file;
+  if (::dlinfo(handle, RTLD_DI_LINKMAP, static_cast<void*>(&map)) == 0) file = map->l_name;
+  ::dlclose(handle);
+  return file;
+}
 
 /// The file with other contents that this process uses under the library's name, if any.
 std::optional<std::filesystem::path> loaded_in_place_of(const std::filesystem::path& library) {
@@ -28,6 +39,13 @@ bool comes_with_libcrypto(const char* symbol) {
   return is_found;
 }
 
+bool is_in_plugin_processes(const std::string& library) {
+  if (library.starts_with("libz.")) return comes_with_libcrypto("inflate");
+  if (library.starts_with("libzstd.")) return comes_with_libcrypto("ZSTD_compress");
+  return library.starts_with("libcrypto.") || library.starts_with("libseccomp.") ||
+         library.starts_with("libabsl_");
+}
+
 }  // namespace
 
 std::string unused_library(const linkage::Libraries& libraries) {
@@ -40,28 +58,13 @@ std::string unused_library(const linkage::Libraries& libraries) {
   return {};
 }
 
-std::optional<std::filesystem::path> loaded_library(const std::string& name) {
-  void* const handle = ::dlopen(name.c_str(), RTLD_LAZY | RTLD_NOLOAD);
-  if (handle == nullptr) return std::nullopt;
-  link_map* map = nullptr;
-  std::optional<std::filesystem::path> file;
-  if (::dlinfo(handle, RTLD_DI_LINKMAP, static_cast<void*>(&map)) == 0) file = map->l_name;
-  ::dlclose(handle);
-  return file;
-}
-
-bool is_in_plugin_processes(const std::string& library) {
-  if (library.starts_with("libz.")) return comes_with_libcrypto("inflate");
-  if (library.starts_with("libzstd.")) return comes_with_libcrypto("ZSTD_compress");
-  return library.starts_with("libcrypto.") || library.starts_with("libseccomp.") ||
-         library.starts_with("libabsl_");
-}
-
 std::optional<BadDescription> shadowed_library(const std::filesystem::path& module) {
-  for (const auto& library : libraries_around(module)) {
+  const auto libraries = libraries_around(module);
+  for (const auto& library : libraries) {
     const std::string name = library.filename().string();
     const auto other = is_in_plugin_processes(name) ? std::nullopt : loaded_in_place_of(library);
-    if (!other) continue;
+    // A build may have several variants of a library in its subfolders.
+    if (!other || std::ranges::count(libraries, other->lexically_normal()) != 0) continue;
     return BadDescription{
         "brings the library " + name + ", but its process uses " + other->string() + " instead",
         "take that one out of LD_LIBRARY_PATH and LD_PRELOAD, or remove the plugin's copy"};

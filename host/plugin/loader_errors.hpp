@@ -14,13 +14,8 @@ namespace stepd::plugin {
 /// Every fact that quotes the dynamic loader begins with this.
 inline constexpr std::string_view loader_failed = "cannot be loaded: ";
 
-/// The file that this process has loaded under the name of a library, if any.
-[[nodiscard]] std::optional<std::filesystem::path> loaded_library(const std::string& name);
-
-/// stepd-plugin links these. A plugin that brings one under the same soname gets stepd's.
-[[nodiscard]] bool is_in_plugin_processes(const std::string& library);
-
-/// Names such a library if it differs from stepd's, with the remedy. It is empty otherwise.
+/// A plugin gets stepd's copy of a library that stepd-plugin links. This names such a library if
+/// the plugin's copy differs, with the remedy. It is empty otherwise.
 [[nodiscard]] std::string unused_library(const linkage::Libraries& libraries);
 
 /// A process has one library of each name. Reports a library of the module whose name stands for

@@ -39,6 +39,7 @@ struct PluginLine {
   std::string warning{};    // what is wrong with it, with the remedy, though it is loaded
   Fence fence{};            // that it runs behind
   std::vector<LibraryLine> libraries{};
+  std::vector<std::string> awaited_types{};  // Their build has failed to start, and is retried.
   friend bool operator==(const PluginLine&, const PluginLine&) = default;
 };
 

@@ -74,8 +74,20 @@ PluginRegistry::Opened PluginRegistry::new_build(const Candidate& candidate) {
   if (!build) return opened;
   if (const auto fact = clash(**build); !fact.empty()) return candidate.file.string() + " " + fact;
   if (!(*build)->contained) here_.push_back(*build);
-  if (auto refusal = loader_.start(*build, candidate); !refusal.empty()) return refusal;
-  return opened;
+  std::string refusal = loader_.start(*build, candidate);
+  if (refusal.empty()) return opened;
+  // A retry must not disturb a build that runs, and an init in this process cannot be repeated.
+  const PluginLine& line = (*build)->line;
+  if ((*build)->contained && (settings_->dev || !loaded_.contains(line.id))) {
+    retries_.note(candidate.file, {line.id, line.module, line.step_types});
+  }
+  return refusal;
+}
+
+std::vector<std::filesystem::path> PluginRegistry::files_with_changed_libraries() const {
+  std::vector<std::filesystem::path> files = libraries_.changed();
+  for (auto& file : retries_.due()) files.push_back(std::move(file));
+  return files;
 }
 
 /// Empty: the bytes that were judged are where builds are loaded from.

@@ -121,9 +121,12 @@ void PluginRegistry::look_at(const std::filesystem::path& file, std::vector<std:
                              Loading& loading) {
   libraries_.forget(file);
   std::error_code unknown;
+  // The refusal of a failed start stays listed during its retry, and is not reported again.
+  const bool is_retried = retries_.failure_of(file) && std::filesystem::exists(file, unknown);
+  retries_.begin(file);
   const bool is_out_of_sight = !std::filesystem::exists(file.parent_path(), unknown);
   if (is_out_of_sight && !settings_->followed.contains(file)) return;
-  {
+  if (!is_retried) {
     const std::unique_lock lock(readers_);
     refused_.erase(file.string());
   }
@@ -336,6 +339,8 @@ std::variant<PluginRegistry::Build, std::string> PluginRegistry::open_copy(
 
 /// A build that an earlier process has run, from its copy; null: it does not load any more.
 PluginRegistry::Build PluginRegistry::remembered(const ModuleRecord& record, Loading& loading) {
+  const auto failed = retries_.failure_of(record.file);
+  if (failed && failed->module == record.module.hash) return nullptr;
   {
     const std::unique_lock lock(readers_);
     refused_.erase(record.module.file.string());
@@ -365,6 +370,7 @@ PluginRegistry::Build PluginRegistry::remembered(const ModuleRecord& record, Loa
 /// A line that was told before is not told again.
 void PluginRegistry::refuse(PluginLine line, Loading& loading) {
   line.standing = Standing::refused;
+  if (auto failed = retries_.failure_of(line.file)) line.awaited_types.swap(failed->step_types);
   const std::unique_lock lock(readers_);
   PluginLine& known = refused_[line.file];
   if (known == line) return;

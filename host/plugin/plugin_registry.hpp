@@ -23,6 +23,7 @@
 #include "host/plugin/module_record.hpp"
 #include "host/plugin/plugin_build.hpp"
 #include "host/plugin/registry_settings.hpp"
+#include "host/plugin/start_retries.hpp"
 #include "host/plugin/step_conduct.hpp"
 
 namespace stepd::plugin {
@@ -80,7 +81,7 @@ class PluginRegistry final {
   [[nodiscard]] Reconfigured reconfigure(const Reconfiguration& change);
 
   /// Those who call have heard of the catalogue: the processes of builds that were replaced end
-  /// once no call runs in them, and each time again.
+  /// once they are idle.
   void retire_replaced();
 
   /// Lets go of replaced builds that no unsettled job can refer to, and has files looked at again
@@ -91,10 +92,9 @@ class PluginRegistry final {
   /// Any thread, from here on.
   [[nodiscard]] std::shared_ptr<const engine::Catalogue> catalogue() const;
   [[nodiscard]] std::vector<PluginLine> lines() const;
-  /// The plugin files whose libraries have changed since `load` last looked at them.
-  [[nodiscard]] std::vector<std::filesystem::path> files_with_changed_libraries() const {
-    return libraries_.changed();
-  }
+  /// The plugin files that `load` must look at although they have not changed: their libraries
+  /// have, or their failed start is due for a retry.
+  [[nodiscard]] std::vector<std::filesystem::path> files_with_changed_libraries() const;
 
   /// The step type as this build offers it; without one, as the loaded build does. Null: that is
   /// not there. Shared with the registry; the build stays callable for as long as it is held.
@@ -216,6 +216,7 @@ class PluginRegistry final {
   const std::shared_ptr<const RegistrySettings> settings_;
   const ModuleFolder folder_;
   LibraryWatch libraries_;
+  StartRetries retries_;
   std::mutex loading_;  // held while loading; guards the writing of what follows
   BuildLoader loader_;
   std::map<std::filesystem::path, KnownFile> files_;

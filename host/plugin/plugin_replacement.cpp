@@ -49,7 +49,8 @@ void PluginRegistry::make_current(const std::string& id, Build next, Loading& lo
   // One that takes jobs again after a restart needs no room for that.
   if (next && !took_jobs_before(next->module.hash)) record(next, std::nullopt);
   if (before) record(before, now);
-  if (has_run && next->contained) next->contained->recall();
+  if (next && next->contained) next->contained->recall();
+  if (next) retries_.forget(id);
   if (before) make_earlier(before, now, next ? Standing::replaced : Standing::withdrawn, loading);
   stand(id, next ? Standing::replaced : Standing::withdrawn);
   const std::unique_lock lock(readers_);
@@ -168,8 +169,14 @@ std::string PluginRegistry::same_version(const Candidate& candidate) const {
   const Module* other = nullptr;
   const auto is_another = [&](const std::string& id, const std::string& version,
                               const Module& module) {
-    // The same file may gain libraries: stepd 1.0 kept none, and took them from the system.
-    if (module.sha256 == candidate.module.sha256 && module.libraries.empty()) return false;
+    // The same file may gain libraries: stepd 1.0 kept none, and 1.1 only the linked ones.
+    const auto is_kept = [&candidate](const LibraryLine& library) {
+      return std::ranges::count(candidate.module.libraries, library) != 0;
+    };
+    if (module.sha256 == candidate.module.sha256 &&
+        std::ranges::all_of(module.libraries, is_kept)) {
+      return false;
+    }
     other = &module;
     return id == candidate.note.id && version == candidate.note.version &&
            module.hash != candidate.module.hash;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "host/model/no_process.hpp"
 #include "host/rules/function_rules.hpp"
 
 namespace stepd::engine {
@@ -89,6 +90,9 @@ std::optional<Duration> wait_after_return(const StepState& step, const Outcome& 
                                           TimePoint now) {
   if (outcome.kind != OutcomeKind::not_started) return std::nullopt;
   constexpr Duration after_busy = std::chrono::milliseconds(20);
+  if (outcome.error.code == no_process_code) {
+    return std::max(outcome.retry_after.value_or(after_busy), after_busy);
+  }
   const bool lacks_type = outcome.error.code == type_missing_code;
   if (!is_pool_build(step.module) && !lacks_type) {
     // The remote plugin asks for no delay if the call has waited in a step server's queue (J11).

@@ -4,6 +4,7 @@
 
 #include "host/model/flow.hpp"
 #include "host/model/names.hpp"
+#include "host/model/no_process.hpp"
 #include "host/model/shared_catalogue.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/rules/admission_rules.hpp"
@@ -150,6 +151,11 @@ class StepReason {
     if (state_.lacks_secret || missing_type_of(state_)) {
       return reason(state_.lacks_secret ? "waiting_for_secret" : "waiting_for_type",
                     state_.last_error.message + "; the lookup will be retried", retrying.due.at);
+    }
+    if (state_.last_error.code == no_process_code) {
+      return reason("waiting_for_process",
+                    "waiting for a process, which uses no attempt: " + state_.last_error.message,
+                    retrying.due.at);
     }
     if (state_.unfit_since || state_.last_error.code == worker_busy_code ||
         state_.last_error.code == patch_missed_code) {

@@ -154,7 +154,7 @@ std::variant<Count, Finding> counted_call(Trial& trial, std::unique_ptr<TrialPro
   Count count;
   const Listener listener{
       .log = [&count](std::int32_t, std::string_view message, std::string_view fields) {
-        count = told_count(message, fields).value_or(count);
+        count = contained::told_count(message, fields).value_or(count);
       }};
   auto process = trial.start({.counts = true});
   const CallEnd end = process->call(*job, {.phase = phase, .limit = Trial::call_max}, listener);

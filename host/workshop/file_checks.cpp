@@ -75,11 +75,9 @@ Finding check_libraries(const ElfContents& contents, const linkage::Libraries& f
     for (const std::string& symbol : own.exported) std::erase(symbols, symbol);
     versions.insert(versions.end(), own.versions_needed.begin(), own.versions_needed.end());
   }
-  if (!libraries.empty() || !symbols.empty()) {
-    return failed(
-        "takes Boost from outside (" + some_of(libraries.empty() ? symbols : libraries) +
-        "), where there may be another version; link Boost's static libraries, hidden, as "
-        "stepd_add_plugin() does with Boost.JSON");
+  if (libraries.empty() && !symbols.empty()) {
+    return failed("uses Boost (" + some_of(symbols) +
+                  ") without linking the library that defines it; link that library");
   }
   std::string text = distributions_text(highest(versions));
   if (!found.brought.empty()) text += "; brings:";

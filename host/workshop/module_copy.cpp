@@ -5,7 +5,6 @@
 #include <system_error>
 #include <utility>
 
-#include "host/plugin/loader_errors.hpp"
 #include "host/plugin/module_folder.hpp"
 #include "host/plugin/plugin_libraries.hpp"
 
@@ -43,15 +42,6 @@ ModuleCopy::ModuleCopy(ModuleCopy&& other) noexcept
 
 ModuleCopy::~ModuleCopy() {
   if (!folder_.empty()) remove();
-}
-
-std::vector<std::filesystem::path> ModuleCopy::preloads() const {
-  auto libraries = plugin::libraries_around(file_);
-  std::erase_if(libraries, [](const std::filesystem::path& library) {
-    const std::string name = library.filename().string();
-    return plugin::is_in_plugin_processes(name) || !plugin::loaded_library(name);
-  });
-  return libraries;
 }
 
 void ModuleCopy::remove() const {

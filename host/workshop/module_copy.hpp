@@ -3,7 +3,6 @@
 #include <filesystem>
 #include <string>
 #include <variant>
-#include <vector>
 
 #include "host/plugin/plugin_file.hpp"
 #include "host/plugin/refusal.hpp"
@@ -26,9 +25,6 @@ class ModuleCopy final {
   [[nodiscard]] const plugin::PluginFile& original() const { return original_; }
   /// Where it is loaded from.
   [[nodiscard]] const std::filesystem::path& file() const { return file_; }
-  /// Trials run in the stepd program, which links more libraries than a daemon's plugin process.
-  /// These libraries of the plugin have the name of such a one, and must be preloaded to be used.
-  [[nodiscard]] std::vector<std::filesystem::path> preloads() const;
   /// Removes the folder before its time, because this process ends. Any thread.
   void remove() const;
 

@@ -12,12 +12,10 @@
 #include "host/plugin/plugin_init.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
-#include "host/workshop/host_tricks.hpp"
 #include "host/workshop/interruption.hpp"
 #include "host/workshop/module_steps.hpp"
 #include "host/workshop/trial.hpp"
 #include "host/workshop/tried_message.hpp"
-#include "host/workshop/workshop_main.hpp"
 
 namespace stepd::workshop {
 
@@ -157,9 +155,7 @@ int bench_step(const BenchStep& work, bool as_json, Report& report) {
     return 1;
   }
   const auto watch = interruption.end_after([&module] { module.remove(); });
-  auto started = TrialProcess::start(
-      module, {.command = {"/proc/self/exe", std::string(process_flag), to_text(HostTricks{})},
-               .configuration = configuration});
+  auto started = TrialProcess::start(module, {.configuration = configuration});
   if (const auto* fault = std::get_if<TrialProcess::Fault>(&started)) {
     report.say("error: " + work.file + " " + fault->fact);
     return 1;

@@ -1,6 +1,7 @@
 #include "host/workshop/step_run.hpp"
 
 #include <boost/json.hpp>
+#include <future>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -9,13 +10,11 @@
 #include "host/text/json_cursor.hpp"
 #include "host/text/json_value.hpp"
 #include "host/workshop/debugger.hpp"
-#include "host/workshop/host_tricks.hpp"
 #include "host/workshop/interruption.hpp"
 #include "host/workshop/module_steps.hpp"
 #include "host/workshop/repeated_call.hpp"
 #include "host/workshop/trial_process.hpp"
 #include "host/workshop/tried_message.hpp"
-#include "host/workshop/workshop_main.hpp"
 
 namespace stepd::workshop {
 
@@ -130,7 +129,9 @@ void tell(Report& report, Phase phase, const CallEnd& end, const engine::Outcome
     if (!report.is_quiet()) death.sanitizer_report.clear();  // It was shown as it was printed.
     for (const std::string& block : contained::crash_report(death)) report.print(block + "\n");
   } else if (!outcome.error.details.empty()) {
-    report.print(text::indented(outcome.error.details.view()));
+    const std::string_view details = outcome.error.details.view();
+    const bool was_logged = !report.is_quiet() && details.starts_with(R"({"backtrace":)");
+    if (!was_logged) report.print(text::indented(details));
   }
   if (!outcome.output.empty()) report.print(text::indented(outcome.output.view()));
 }
@@ -198,6 +199,16 @@ class Run final {
   Report& report_;
 };
 
+/// A signal ends a slow start. A quick one is not watched, because ending the watch takes a moment.
+auto start_interruptibly(const ModuleCopy& module, const TrialProcess::Setting& setting,
+                         const Interruption& interruption) {
+  auto started =
+      std::async(std::launch::async, [&] { return TrialProcess::start(module, setting); });
+  if (started.wait_for(std::chrono::seconds(1)) == std::future_status::ready) return started.get();
+  const auto watch = interruption.end_after([&module] { module.remove(); });
+  return started.get();
+}
+
 }  // namespace
 
 int run_step(const RunStep& work, bool json, Report& report) {
@@ -214,13 +225,12 @@ int run_step(const RunStep& work, bool json, Report& report) {
     return 1;
   }
   TrialProcess::Setting setting{
-      .command = {"/proc/self/exe", std::string(process_flag),
-                  to_text(HostTricks{.may_be_traced = work.debug})},
+      .tricks = {.may_be_traced = work.debug},
       .configuration = configuration,
       .secrets = secrets,
       .heard = [&report](std::string_view text) { report.note("plugin: " + std::string(text)); }};
   if (work.debug) setting.stop_grace = no_end;
-  auto started = TrialProcess::start(std::get<ModuleCopy>(copied), setting);
+  auto started = start_interruptibly(std::get<ModuleCopy>(copied), setting, interruption);
   if (const auto* fault = std::get_if<TrialProcess::Fault>(&started)) {
     report.say("error: " + work.file + " " + fault->fact);
     return 1;

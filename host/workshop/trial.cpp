@@ -6,7 +6,6 @@
 #include "host/model/names.hpp"
 #include "host/text/json_value.hpp"
 #include "host/workshop/report.hpp"
-#include "host/workshop/workshop_main.hpp"
 
 namespace stepd::workshop {
 
@@ -28,9 +27,8 @@ std::vector<std::string> backtrace_of(const contained::Death& death) {
 }  // namespace
 
 std::unique_ptr<TrialProcess> Trial::start(const HostTricks& tricks) const {
-  auto started = TrialProcess::start(
-      subject_.module, {.command = {"/proc/self/exe", std::string(process_flag), to_text(tricks)},
-                        .configuration = subject_.configuration});
+  auto started = TrialProcess::start(subject_.module,
+                                     {.tricks = tricks, .configuration = subject_.configuration});
   if (const auto* fault = std::get_if<TrialProcess::Fault>(&started)) {
     throw std::runtime_error("one of its processes " + fault->fact);
   }

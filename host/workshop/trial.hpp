@@ -7,10 +7,12 @@
 
 #include "host/workshop/conduct_arguments.hpp"
 #include "host/workshop/finding.hpp"
-#include "host/workshop/host_tricks.hpp"
 #include "host/workshop/trial_process.hpp"
 
 namespace stepd::workshop {
+
+using contained::Count;
+using contained::HostTricks;
 
 /// One step type of one file, and how it is called by the checks of its conduct. One thread, but
 /// for `call`, which is any thread's.

@@ -39,27 +39,28 @@ class StopWatch final {
   std::jthread thread_;
 };
 
-contained::ProcessSettings settings_of(const ModuleCopy& module,
-                                       const TrialProcess::Setting& setting) {
-  return {.command = setting.command,
-          .stop_grace = setting.stop_grace,
-          .host_version = "workshop",
-          .limits = {},
-          .log = [heard = setting.heard](std::string_view, std::int32_t,
-                                         std::string_view text) { heard(text); },
-          .symbolize = diagnostics::make_symbolizer(),
-          .sanitizer_setup =
-              [libraries = module.preloads()](const std::filesystem::path& file) {
-                auto setup = diagnostics::sanitizer_setup(file, diagnostics::OnFinding::crash);
-                for (const auto& library : libraries) setup.preload += ":" + library.string();
-                return setup;
-              }};
+contained::ProcessSettings settings_of(const TrialProcess::Setting& setting) {
+  const auto program = contained::plugin_program(std::filesystem::read_symlink("/proc/self/exe"));
+  return {
+      .command = {program.string(), std::string(contained::trial_flag), to_text(setting.tricks)},
+      .stop_grace = setting.stop_grace,
+      // The daemon's `start_limit` is not known here.
+      .process = {.start_limit = std::chrono::minutes(10)},
+      .host_version = "workshop",
+      .limits = {},
+      .log = [heard = setting.heard](std::string_view, std::int32_t,
+                                     std::string_view text) { heard(text); },
+      .symbolize = diagnostics::make_symbolizer(),
+      .sanitizer_setup =
+          [](const std::filesystem::path& file) {
+            return diagnostics::sanitizer_setup(file, diagnostics::OnFinding::crash);
+          }};
 }
 
 }  // namespace
 
 TrialProcess::TrialProcess(const ModuleCopy& module, const Setting& setting)
-    : floor_(settings_of(module, setting)),
+    : floor_(settings_of(setting)),
       live_(contained::LiveProcess::start(floor_, module.original().note.id, module.file())) {}
 
 TrialProcess::~TrialProcess() { static_cast<void>(end()); }

@@ -14,6 +14,7 @@
 
 #include "host/contained/live_process.hpp"
 #include "host/contained/process_floor.hpp"
+#include "host/contained/trial/host_tricks.hpp"
 #include "host/workshop/module_copy.hpp"
 #include "host/workshop/trial_job.hpp"
 
@@ -37,7 +38,7 @@ struct CallEnd {
 class TrialProcess final {
  public:
   struct Setting {
-    std::vector<std::string> command;  // see process_main
+    contained::HostTricks tricks{};
     std::string configuration = "{}";
     plugin::SecretPlaces secrets{};  // The configuration may name them.
     // From the wish that a call stop until the process is killed.

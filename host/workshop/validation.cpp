@@ -16,7 +16,6 @@
 #include "host/workshop/module_steps.hpp"
 #include "host/workshop/trial_process.hpp"
 #include "host/workshop/tried_message.hpp"
-#include "host/workshop/workshop_main.hpp"
 
 namespace stepd::workshop {
 
@@ -146,9 +145,9 @@ class Validation final {
  private:
   void of_module(const ModuleCopy& copy) {
     of_contents(copy.original());
-    auto started = TrialProcess::start(
-        copy, {.command = {"/proc/self/exe", std::string(process_flag), to_text(HostTricks{})},
-               .configuration = configuration_});
+    const auto began = std::chrono::steady_clock::now();
+    auto started = TrialProcess::start(copy, {.configuration = configuration_});
+    const auto took = std::chrono::steady_clock::now() - began;
     auto* fault = std::get_if<TrialProcess::Fault>(&started);
     const bool loads = fault == nullptr || fault->description.has_value();
     protocol_.make("load", [&](Chance&) {
@@ -162,7 +161,7 @@ class Validation final {
     protocol_.make("descriptor",
                    [&](Chance&) { return check_descriptor(copy.original().note, description); });
     protocol_.make("start", [&](Chance&) {
-      if (fault == nullptr) return passed("starts with the configuration " + configuration_);
+      if (fault == nullptr) return passed_start(took);
       return failed(fault->fact + "; with another configuration: --config JSON");
     });
     for (const auto& step : description.steps) {
@@ -171,6 +170,16 @@ class Validation final {
     }
     if (fault != nullptr || !work_.calls) return leave_calls_out(fault != nullptr, description);
     for (const auto& step : description.steps) of_step(copy, *tried_with(step.type, {}));
+  }
+
+  [[nodiscard]] Finding passed_start(std::chrono::nanoseconds took) const {
+    Finding finding = passed("starts with the configuration " + configuration_);
+    if (took > contained::ProcessSettings{}.start_limit) {
+      finding.details.push_back("that took " +
+                                span_text(std::chrono::ceil<std::chrono::seconds>(took)) +
+                                ", so the daemon needs a higher start_limit under [process]");
+    }
+    return finding;
   }
 
   void of_contents(const plugin::PluginFile& file) {

@@ -1,12 +1,8 @@
 #include "host/workshop/workshop_main.hpp"
 
-#include <sys/prctl.h>
-
 #include <exception>
 #include <string>
 
-#include "host/contained/module_main.hpp"
-#include "host/workshop/host_tricks.hpp"
 #include "host/workshop/order.hpp"
 #include "host/workshop/report.hpp"
 #include "host/workshop/step_bench.hpp"
@@ -52,12 +48,6 @@ int workshop_main(std::string_view text) {
     Report(false).say(std::string("stepd: ") + wrong.what());
     return exit_usage;
   }
-}
-
-void process_main(std::string_view text) {
-  const HostTricks tricks = tricks_of(text);
-  if (tricks.may_be_traced) ::prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY, 0, 0, 0);
-  contained::module_main([tricks](std::vector<plugin::StepModule>& steps) { play(tricks, steps); });
 }
 
 }  // namespace stepd::workshop

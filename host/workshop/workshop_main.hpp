@@ -11,9 +11,4 @@ namespace stepd::workshop {
 inline constexpr std::string_view workshop_flag = "--workshop";
 [[nodiscard]] int workshop_main(std::string_view order);
 
-/// `--workshop-process TRICKS ID`: the process of a plugin (contained::module_main) with some
-/// tricks played on what is in it. Does not come back.
-inline constexpr std::string_view process_flag = "--workshop-process";
-[[noreturn]] void process_main(std::string_view tricks);
-
 }  // namespace stepd::workshop

@@ -270,8 +270,21 @@ TEST_CASE("a process may do and use no more than it is to") {
   CHECK(hosted.call("steady.limits").output.view() == "[1125899906842624,1000,64,50000]");
 }
 
-TEST_CASE("the process of a module that was retired ends with its last call") {
+TEST_CASE("A13: the process of a retired module stays until it is idle") {
   Hosted hosted;
+  auto& module = dynamic_cast<ProcessModule&>(*hosted.opened().module);
+  const std::string first = hosted.process();
+
+  module.retire();
+  CHECK(hosted.process() == first);
+  module.end_if_unused();
+  module.end_if_unused();
+
+  CHECK(Hosted::ends(first));
+}
+
+TEST_CASE("A13: a retired process that works in the background ends with its last call") {
+  Hosted hosted({.limits = {.idle_after = std::nullopt}});
   const std::string first = hosted.process();
   std::stop_source stop;
   auto running = hosted.begin_now("steady.wait_for_stop", stop.get_token());
@@ -283,12 +296,7 @@ TEST_CASE("the process of a module that was retired ends with its last call") {
   CHECK(Hosted::ends(first));
 
   const std::string second = hosted.process();
-  CHECK(second != first);
-  CHECK(Hosted::ends(second));
-
-  hosted.opened().module->recall();
-  const std::string third = hosted.process();
-  CHECK(hosted.process() == third);
+  CHECK(hosted.process() == second);
 }
 
 TEST_CASE("a process that no call needs ends and the next call has another") {

@@ -118,7 +118,7 @@ def _(daemon):
     link(folder / "nameless.so", INDIRECT, base)
     plugin(daemon, f"-L{folder}", "-l:nameless.so",
            "-Wl,--disable-new-dtags,-rpath,$ORIGIN/old:$ORIGIN", name="inherits")
-    # The stepd program, in which `step run` loads plugins, links the system's version of this one.
+    # The daemon links the system's version of this one.
     expat = Path(run("gcc", "-print-file-name=libexpat.so.1").strip()).read_bytes()
     (folder / "libexpat.so.1").write_bytes(expat.replace(b"expat_2.", b"expat_4."))
     source = "char* XML_ExpatVersion(void);" + returning("XML_ExpatVersion()[6] - '0'")

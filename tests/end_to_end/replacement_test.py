@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Builds of a plugin that take each other's place while jobs run on them."""
 
+import contextlib
 import os
 import sys
+from pathlib import Path
 
 from case import (case, children_of, main, require, require_in, step, submit, wait_for,
                   wait_for_state, wait_for_step)
@@ -40,17 +42,13 @@ def modules_of(daemon, job):
             if entry["type"] == "call_started"]
 
 
-def process_count(daemon):
-    """How many processes run the plugin."""
-    return sum(b"test.versions" in command_line(each) for each in children_of(daemon.process_id()))
-
-
-def command_line(process):
-    try:
-        with open(f"/proc/{process}/cmdline", "rb") as file:
-            return file.read()
-    except OSError:
-        return b""
+def runs(daemon, module):
+    """Returns whether a process has loaded the build."""
+    for process in children_of(daemon.process_id()):
+        with contextlib.suppress(OSError):
+            if f"/modules/{module}" in Path(f"/proc/{process}/maps").read_text("utf-8"):
+                return True
+    return False
 
 
 def saga_on_first_build(daemon, **more):
@@ -67,13 +65,15 @@ def saga_on_first_build(daemon, **more):
     return first, job, gate
 
 
-@case("J2: a new build takes new calls and each step is undone by the one that executed it")
+@case("J2: a new build takes new calls and each step is undone by the one that executed it",
+      config='[process]\nidle_after = "1s"')
 def _(daemon):
     first, job, gate = saga_on_first_build(daemon)
 
     put(daemon, 2)
     second = wait_until_loaded(daemon, 2)["module"]
     require(list(plugins(daemon, "replaced")) == [version(1)], "the build before is not listed")
+    require(runs(daemon, first), "the old build has no process for its running call")
     gate.touch()
 
     wait_for_state(daemon, job, "compensated")
@@ -84,7 +84,7 @@ def _(daemon):
     versions = {entry["version"] for entry in daemon.journal(job)
                 if entry["type"] == "call_started"}
     require(versions == {1}, f"the versions of its step types are told as {versions}")
-    wait_for("the process of the old build has ended", lambda: process_count(daemon) == 1)
+    wait_for("the process of the old build has ended", lambda: not runs(daemon, first))
 
 
 @case("J2: a job that is pinned runs on the build it was accepted with also after a kill")

@@ -11,6 +11,7 @@
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
+#include "host/api/plugins/start_reason.hpp"
 #include "host/api/quotas/quota_usage.hpp"
 #include "host/flow/child_undo.hpp"
 #include "host/flow/functions/function_record.hpp"
@@ -39,7 +40,7 @@ Urgency urgency_of(const Reason& reason) {
   if (reason.code == "parked" || reason.code == "quarantined") return Urgency::parked;
   for (const std::string_view code :
        {"retrying", "paused", "waiting_for_secret", "waiting_for_type", "waiting_for_version",
-        "waiting_for_build", "waiting_for_worker", "hidden_effect"}) {
+        "waiting_for_build", "waiting_for_worker", "waiting_for_process", "hidden_effect"}) {
     if (reason.code == code) return Urgency::failing;
   }
   return Urgency::normal;
@@ -345,6 +346,7 @@ std::vector<Reason> why_with_bodies(const Scope& scope, const engine::JobState& 
   for (Reason& unseen : unseen_events_of(scope.host.reader(), job)) {
     reasons.push_back(std::move(unseen));
   }
+  explain_failed_starts(scope, reasons);
   return with_quota_wait(scope, *job.definition, std::move(reasons));
 }
 

@@ -6,20 +6,16 @@
 
 #include "host/contained/crash/core_dumps.hpp"
 #include "host/contained/live_process.hpp"
+#include "host/contained/process_environment.hpp"
 
 /// The parts of LiveProcess that prepare for a crash and explain it (A7).
 namespace stepd::contained {
 
 void LiveProcess::add_sanitizer(plugin::SpawnPlan& plan) const {
   auto& environment = plan.environment ? *plan.environment : plan.environment.emplace();
-  const auto set = [&environment](const std::string& variable) {
-    const std::string name = variable.substr(0, variable.find('=') + 1);
-    std::erase_if(environment, [&name](const auto& old) { return old.starts_with(name); });
-    environment.push_back(variable);
-  };
-  std::ranges::for_each(sanitizer_.variables, set);
+  for (const std::string& variable : sanitizer_.variables) set_variable(environment, variable);
   if (sanitizer_.preload.empty()) return;
-  set("LD_PRELOAD=" + sanitizer_.preload);
+  set_variable(environment, "LD_PRELOAD=" + sanitizer_.preload);
   // A runtime may execute the program again, so it needs a path that stays valid.
   plan.command.front() =
       "/proc/" + std::to_string(::getpid()) + "/fd/" + std::to_string(floor_.program.number());
@@ -57,6 +53,13 @@ std::filesystem::path LiveProcess::core_folder() const {
   return floor_.settings.cores / plugin_ / std::to_string(process_);
 }
 
+StackTrace LiveProcess::symbolized(const StackTrace& trace) const {
+  if (trace.empty()) return {};
+  StackTrace resolved = floor_.settings.symbolize(trace);
+  for (StackFrame& frame : resolved) frame.is_plugin = frame.binary == module_.native();
+  return resolved;
+}
+
 Death LiveProcess::diagnosed_death() {
   Death end = death();
   // A report that the process survived says nothing about a later crash.
@@ -64,8 +67,7 @@ Death LiveProcess::diagnosed_death() {
     end.sanitizer_report = sanitizer_report_.lines();
     if (!end.sanitizer_report.empty()) end.printed.clear();
   }
-  if (!end.backtrace.empty()) end.backtrace = floor_.settings.symbolize(end.backtrace);
-  for (StackFrame& frame : end.backtrace) frame.is_plugin = frame.binary == module_.native();
+  end.backtrace = symbolized(end.backtrace);
   const bool has_crashed = end.by_host == Death::ByHost::no && WIFSIGNALED(end.status) &&
                            (end.told || WCOREDUMP(end.status));
   if (limits_.core_dumps && has_crashed) {

@@ -42,14 +42,8 @@ std::uint32_t binary_index(LastWords& words, std::string_view path) {
 
 void record_frame(LastWords& words, const char* address) {
   if (words.frames >= LastWords::frames_max) return;
-  LastWords::Frame frame{reinterpret_cast<std::uintptr_t>(address), LastWords::binaries_max};
-  Dl_info unused{};
-  void* found = nullptr;
-  if (::dladdr1(address, &unused, &found, RTLD_DL_LINKMAP) != 0 && found != nullptr) {
-    const auto& binary = *static_cast<const link_map*>(found);
-    frame = {frame.address - binary.l_addr, binary_index(words, binary.l_name)};
-  }
-  words.frame[words.frames++] = frame;
+  const CodeAddress code = locate(address);
+  words.frame[words.frames++] = {code.offset, binary_index(words, code.binary)};
 }
 
 /// Records the frames outside of `innermost`, or all if that is not on the stack.
@@ -66,6 +60,17 @@ void record_callers(LastWords& words, void* innermost) {
 }
 
 }  // namespace
+
+CodeAddress locate(const char* address) {
+  const auto absolute = reinterpret_cast<std::uintptr_t>(address);
+  Dl_info unused{};
+  void* found = nullptr;
+  if (::dladdr1(address, &unused, &found, RTLD_DL_LINKMAP) == 0 || found == nullptr) {
+    return {.offset = absolute};
+  }
+  const auto& binary = *static_cast<const link_map*>(found);
+  return {binary.l_name, absolute - binary.l_addr};
+}
 
 void capture_stack(LastWords& words) { record_callers(words, nullptr); }
 

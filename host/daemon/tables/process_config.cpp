@@ -5,6 +5,7 @@
 #include <limits>
 #include <utility>
 
+#include "host/contained/process_environment.hpp"
 #include "host/daemon/toml_reader.hpp"
 #include "host/http/text.hpp"
 
@@ -38,6 +39,20 @@ void read_idle_after(TomlReader& at, ProcessLimits& limits) {
   if (*span) limits.idle_after = std::chrono::ceil<milliseconds>(**span);
 }
 
+void read_pool(TomlReader& at, ProcessLimits& limits) {
+  constexpr std::int64_t processes_max = 256;
+  limits.count =
+      static_cast<std::uint32_t>(at.number("processes", {1, processes_max}).value_or(limits.count));
+  limits.concurrency = at.count_or_unlimited("concurrency").value_or(limits.concurrency);
+  limits.is_exclusive = at.truth("exclusive").value_or(limits.is_exclusive);
+  if (const auto span = at.span("start_limit", seconds(1))) limits.start_limit = span;
+  if (const auto span = at.span("kill_after")) limits.kill_after = span;
+  for (const std::string& variable : at.environment("variables")) {
+    contained::set_variable(limits.variables, variable);
+  }
+  std::ranges::sort(limits.variables);
+}
+
 void read_process(TomlReader& at, ProcessLimits& limits, const std::filesystem::path& base) {
   const auto read = [&at](std::string_view key, std::optional<std::uint64_t>& limit) {
     if (const auto number = at.number(key, {1, std::numeric_limits<std::int64_t>::max()})) {
@@ -52,6 +67,7 @@ void read_process(TomlReader& at, ProcessLimits& limits, const std::filesystem::
   }
   read_fence(at, limits.fence, base);
   read_idle_after(at, limits);
+  read_pool(at, limits);
   limits.core_dumps = at.truth("core_dumps").value_or(limits.core_dumps);
 }
 
@@ -64,6 +80,23 @@ std::string text_of(const plugin::Fence& fence) {
     text += std::exchange(between, ", ") + in_quotes(place);
   }
   return text + "]\n";
+}
+
+std::string pool_text(const ProcessLimits& limits) {
+  std::string text = "processes = " + std::to_string(limits.count) + "\nconcurrency = ";
+  text += limits.concurrency == 0 ? in_quotes("unlimited") : std::to_string(limits.concurrency);
+  text += std::string("\nexclusive = ") + (limits.is_exclusive ? "true" : "false") + "\n";
+  const auto write = [&text](std::string_view key, const std::optional<engine::Duration>& span) {
+    if (span) text += std::string(key) + " = " + in_quotes(http::to_text(*span)) + "\n";
+  };
+  write("start_limit", limits.start_limit);
+  write("kill_after", limits.kill_after);
+  for (const std::string& variable : limits.variables) {
+    const std::size_t sign = variable.find('=');
+    text += "variables." + in_quotes(variable.substr(0, sign)) + " = " +
+            in_quotes(variable.substr(sign + 1)) + "\n";
+  }
+  return text;
 }
 
 std::string process_table(const std::string& name, const ProcessLimits& limits) {
@@ -80,7 +113,8 @@ std::string process_table(const std::string& name, const ProcessLimits& limits) 
   }
   text += std::string("core_dumps = ") + (limits.core_dumps ? "true" : "false") + "\n";
   const auto idle = limits.idle_after ? http::to_text(*limits.idle_after) : std::string(never);
-  return text + text_of(limits.fence) + "idle_after = " + in_quotes(idle) + "\n";
+  return text + text_of(limits.fence) + "idle_after = " + in_quotes(idle) + "\n" +
+         pool_text(limits);
 }
 
 }  // namespace

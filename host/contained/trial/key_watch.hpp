@@ -2,7 +2,7 @@
 
 #include <stepd/plugin.h>
 
-namespace stepd::workshop {
+namespace stepd::contained {
 
 /// What a call is told about itself, with its keys in a place that shows whether anybody has read
 /// them: a page of memory that comes to be with the first look at it.
@@ -23,4 +23,4 @@ class KeyWatch final {
   void* page_;
 };
 
-}  // namespace stepd::workshop
+}  // namespace stepd::contained

@@ -1,4 +1,4 @@
-#include "host/workshop/host_tricks.hpp"
+#include "host/contained/trial/host_tricks.hpp"
 
 #include <signal.h>
 #include <stepd/plugin.h>
@@ -17,10 +17,10 @@
 #include <utility>
 
 #include "host/call/call_context.hpp"
-#include "host/workshop/key_watch.hpp"
-#include "host/workshop/oldest_table.hpp"
+#include "host/contained/trial/key_watch.hpp"
+#include "host/contained/trial/oldest_table.hpp"
 
-namespace stepd::workshop {
+namespace stepd::contained {
 
 namespace json = boost::json;
 
@@ -211,4 +211,4 @@ void play(const HostTricks& tricks, std::vector<plugin::StepModule>& steps) {
   }
 }
 
-}  // namespace stepd::workshop
+}  // namespace stepd::contained

@@ -1,4 +1,4 @@
-#include "host/workshop/key_watch.hpp"
+#include "host/contained/trial/key_watch.hpp"
 
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -11,7 +11,7 @@
 #include <string>
 #include <system_error>
 
-namespace stepd::workshop {
+namespace stepd::contained {
 namespace {
 
 std::size_t page_bytes() { return static_cast<std::size_t>(::sysconf(_SC_PAGESIZE)); }
@@ -61,4 +61,4 @@ bool KeyWatch::has_been_read() const {
   return !read || (entry >> 63U) != 0;
 }
 
-}  // namespace stepd::workshop
+}  // namespace stepd::contained

@@ -2,9 +2,9 @@
 
 #include <cstddef>
 
-namespace stepd::workshop {
+namespace stepd::contained {
 
 /// How far the host functions of ABI 1.0 reach.
 [[nodiscard]] std::size_t oldest_table_bytes();
 
-}  // namespace stepd::workshop
+}  // namespace stepd::contained

@@ -8,7 +8,7 @@
 
 #include "host/call/step_module.hpp"
 
-namespace stepd::workshop {
+namespace stepd::contained {
 
 /// What the process of a trial does with the functions that its host offers to calls.
 struct HostTricks {
@@ -36,6 +36,9 @@ struct Count {
 [[nodiscard]] std::optional<Count> told_count(std::string_view message,
                                               std::string_view fields_json);
 
+/// `stepd-plugin --trial TRICKS ID` plays the tricks.
+inline constexpr std::string_view trial_flag = "--trial";
+
 /// As an argument of a program, and back.
 [[nodiscard]] std::string to_text(const HostTricks& tricks);
 [[nodiscard]] HostTricks tricks_of(std::string_view text);
@@ -44,4 +47,4 @@ struct Count {
 /// each call finds the tricky table. What these need is never given back.
 void play(const HostTricks& tricks, std::vector<plugin::StepModule>& steps);
 
-}  // namespace stepd::workshop
+}  // namespace stepd::contained
