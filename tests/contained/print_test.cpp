@@ -74,7 +74,8 @@ TEST_CASE("a step may print in every way that the standard library offers") {
   call("steady.print_wide");
   call("steady.print_unsynchronised");
   call("steady.print_into_file", "\"" + file.string() + "\"");
-  call("steady.print_after_the_end");
+  // Closing a stream that was reopened frees it, so this step needs another process.
+  CHECK(Hosted().call("steady.print_after_the_end").kind == OutcomeKind::succeeded);
 
   std::string line;
   std::ifstream printed(file);
