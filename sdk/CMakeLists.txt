@@ -45,7 +45,8 @@ install(DIRECTORY include/stepd DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} COMPONEN
 install(TARGETS stepd_sdk EXPORT stepdTargets COMPONENT sdk)
 install(EXPORT stepdTargets NAMESPACE stepd:: DESTINATION ${package_dir} COMPONENT sdk)
 install(PROGRAMS cmake/job_test.sh DESTINATION ${package_dir} COMPONENT sdk)
-install(FILES cmake/stepdPlugin.cmake cmake/plugin.map cmake/json.cpp cmake/bundle_libraries.cmake
+install(FILES cmake/stepdPlugin.cmake cmake/plugin.map cmake/json.cpp cmake/sdk.cpp
+  cmake/bundle_libraries.cmake
   ${CMAKE_CURRENT_BINARY_DIR}/stepdConfig.cmake
   ${CMAKE_CURRENT_BINARY_DIR}/stepdConfigVersion.cmake
   DESTINATION ${package_dir} COMPONENT sdk)

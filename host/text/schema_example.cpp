@@ -75,7 +75,7 @@ json::value example_number(const json::object& schema, bool whole) {
 
 json::value example_text(const json::object& schema) {
   const json::value* format = schema.if_contains("format");
-  if (format && *format == "stepd-duration") return "1s";
+  if (format && (*format == "stepd-duration" || *format == "stepd-exact-duration")) return "1s";
   if (format && (*format == "stepd-time" || *format == "stepd-zoned-time"))
     return "2020-01-01T00:00:00Z";
   if (format && *format == "http-url") return "http://example.invalid/";
@@ -96,7 +96,7 @@ json::value blank(const json::object& schema, std::string_view type) {
   }
   if (type != "string") return nullptr;
   const json::value* format = schema.if_contains("format");
-  if (format && *format == "stepd-duration") return "1s";
+  if (format && (*format == "stepd-duration" || *format == "stepd-exact-duration")) return "1s";
   if (format && (*format == "stepd-time" || *format == "stepd-zoned-time"))
     return "2020-01-01T00:00:00Z";
   return format && *format == "http-url" ? "http://127.0.0.1/" : "";

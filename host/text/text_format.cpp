@@ -15,6 +15,22 @@ bool is_duration(std::string_view text) {
   return text.find_first_of("0123456789. ", unit) == text.npos && parse_span(text).has_value();
 }
 
+/// An exact duration may also have a sign, a fraction, or nanoseconds as its unit.
+bool is_exact_duration(std::string_view text) {
+  if (text.starts_with('-')) text.remove_prefix(1);
+  std::string whole(text);
+  if (const std::size_t point = text.find('.'); point != text.npos) {
+    const std::size_t end = text.find_first_not_of("0123456789", point + 1);
+    if (end == point + 1 || text.find_first_not_of("0123456789") != point) return false;
+    whole.erase(point, end - point);
+  }
+  if (whole.size() > 2 && whole.find_first_not_of("0123456789") == whole.size() - 2 &&
+      whole.ends_with("ns")) {
+    whole = ("000" + whole).substr(0, whole.size() - 2) + "us";
+  }
+  return is_duration(whole);
+}
+
 /// RFC 3339 with capital letters, at most nine decimals, and Z or an offset.
 bool is_time(std::string_view text) {
   const auto is_in_utc = [](const std::string& time) {
@@ -52,7 +68,8 @@ bool is_http_url(std::string_view text) {
 }  // namespace
 
 std::string_view unmet_format(std::string_view format, std::string_view text) {
-  if (format == "stepd-duration" && !is_duration(text)) {
+  if ((format == "stepd-duration" && !is_duration(text)) ||
+      (format == "stepd-exact-duration" && !is_exact_duration(text))) {
     return "a duration such as 200ms, 30s, 5m or 2h, of at most 36525 days";
   }
   if (format == "stepd-time" && !is_time(text)) {

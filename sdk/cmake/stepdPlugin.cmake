@@ -99,6 +99,18 @@ function(stepd_bundle_libraries name)
       -D FOLDER=$<TARGET_FILE_DIR:${name}>/${folder} -P ${STEPD_CMAKE_DIR}/bundle_libraries.cmake)
 endfunction()
 
+# The SDK's fixed code is a source of each plugin, so that it gets that target's own options, such
+# as its C++ ABI. The many plugins of stepd itself share a precompiled header instead.
+function(stepd_compile_sdk_separately name)
+  if(PROJECT_NAME STREQUAL "stepd")
+    return()
+  endif()
+  target_compile_definitions(${name} PRIVATE STEPD_SEPARATE_COMPILATION)
+  target_sources(${name} PRIVATE ${STEPD_CMAKE_DIR}/sdk.cpp)
+  set_source_files_properties(${STEPD_CMAKE_DIR}/sdk.cpp PROPERTIES
+    SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
+endfunction()
+
 function(stepd_add_plugin name)
   set(sources ${ARGN})
   if(NOT sources)
@@ -110,6 +122,7 @@ function(stepd_add_plugin name)
   if(sources)
     stepd_provide_json()
     target_link_libraries(${name} PRIVATE stepd_plugin_json)
+    stepd_compile_sdk_separately(${name})
   endif()
   stepd_require_cxx_20(${name})
   set_target_properties(${name} PROPERTIES

@@ -63,7 +63,7 @@ TEST_CASE("each C++ type has its JSON Schema") {
   CHECK(schema_of<std::map<std::string, double>>() ==
         json(R"({"type":"object","additionalProperties":{"type":"number"}})"));
   CHECK(schema_of<std::chrono::seconds>().at("type") == "string");
-  CHECK(schema_of<std::chrono::seconds>().at("format") == "stepd-duration");
+  CHECK(schema_of<std::chrono::seconds>().at("format") == "stepd-exact-duration");
   CHECK(schema_of<boost::json::value>() == json("{}"));
 }
 

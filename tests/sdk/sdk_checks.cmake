@@ -53,7 +53,8 @@ endif()
 add_test(NAME "sdk/the manual's compiler line builds a plugin" COMMAND ${CMAKE_COMMAND}
   -D SDK=${installed} -D WORK=${CMAKE_CURRENT_BINARY_DIR}/without_cmake
   -D STEPCTL=$<TARGET_FILE:stepctl> -D VERSION=${STEPD_VERSION}
-  -D PAGE=${PROJECT_SOURCE_DIR}/docs/reference/sdk.md
+  -D PAGE=${PROJECT_SOURCE_DIR}/docs/reference/sdk.md -D TREE=${PROJECT_SOURCE_DIR}
+  -D README_PLUGIN=${CMAKE_CURRENT_BINARY_DIR}/readme_trip.cpp
   -P ${CMAKE_CURRENT_LIST_DIR}/without_cmake.cmake)
 set_tests_properties("sdk/the manual's compiler line builds a plugin" PROPERTIES
   FIXTURES_REQUIRED sdk_package LABELS integration)

@@ -11,3 +11,18 @@ if(NOT output MATCHES "Ada with SDK ${VERSION}\"")
 endif()
 execute_process(COMMAND ${STEPCTL} plugin validate ${WORK}/hello.so --seed 1
   COMMAND_ERROR_IS_FATAL ANY)
+
+execute_process(COMMAND ${STEPCTL} step run ${WORK}/hello.so hello.halve
+  --args "{\"offset\":\"-1.001ms\"}" OUTPUT_VARIABLE output COMMAND_ERROR_IS_FATAL ANY)
+if(NOT output MATCHES "\"-500500ns\"")
+  message(FATAL_ERROR "a duration has lost its value:\n${output}")
+endif()
+
+# The README's line uses the SDK header-only. Boost.JSON is already compiled.
+file(COPY_FILE ${README_PLUGIN} ${WORK}/trip.cpp)
+file(STRINGS ${TREE}/README.md line REGEX "^    g\\+\\+ .*trip.cpp")
+string(REPLACE "$SDK/cmake/json.cpp" json.o line "${line}")
+set(ENV{SDK} ${TREE}/sdk)
+execute_process(COMMAND sh -ec "${line}" WORKING_DIRECTORY ${WORK} COMMAND_ERROR_IS_FATAL ANY)
+execute_process(COMMAND ${STEPCTL} plugin validate ${WORK}/trip.so --seed 1
+  COMMAND_ERROR_IS_FATAL ANY)

@@ -55,6 +55,9 @@ function(stepd_use_pch target name)
   endif()
   target_link_libraries(${target} PRIVATE stepd_build_options)
   target_compile_definitions(${target} PRIVATE BOOST_CONTAINER_NO_LIB BOOST_JSON_NO_LIB)
+  if(name STREQUAL "plugin")
+    target_compile_definitions(${target} PRIVATE STEPD_PLAIN_DURATIONS)
+  endif()
   target_precompile_headers(${target} REUSE_FROM stepd_pch_${name})
   # CMake would compile an executable with -fPIE, and the PCH has -fPIC.
   get_target_property(type ${target} TYPE)
@@ -72,6 +75,8 @@ stepd_add_pch(store ${stepd_store_headers})
 stepd_add_pch(engine ${stepd_engine_headers})
 stepd_share_pch_code(engine <tools/cmake/shared_instantiations.hpp>)
 stepd_add_pch(plugin <stepd/plugin.hpp> LIBRARIES stepd_sdk)
+# The durations of the bundled steps are timeouts and waits, so a negative one is refused at submit.
+target_compile_definitions(stepd_pch_plugin PRIVATE STEPD_PLAIN_DURATIONS)
 stepd_share_pch_code(plugin)
 set_target_properties(stepd_pch_plugin PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON INTERPROCEDURAL_OPTIMIZATION OFF)

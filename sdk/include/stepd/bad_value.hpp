@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <stdexcept>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -13,10 +14,7 @@ namespace stepd {
 class BadValue : public std::runtime_error {
  public:
   /// `pointer` is an RFC 6901 pointer, `problem` what follows it in a sentence.
-  BadValue(std::string pointer, std::string problem)
-      : std::runtime_error((pointer.empty() ? "the document" : pointer) + ": " + problem),
-        pointer_(std::move(pointer)),
-        problem_(std::move(problem)) {}
+  BadValue(std::string pointer, std::string problem);
 
   /// Where the value stands: "/times".
   [[nodiscard]] const std::string& pointer() const noexcept { return pointer_; }
@@ -38,10 +36,7 @@ class ValuePath {
   ValuePath(const ValuePath& parent, std::size_t index)
       : parent_(&parent), index_(index), in_list_(true) {}
 
-  [[nodiscard]] std::string pointer() const {
-    if (parent_ == nullptr) return {};
-    return parent_->pointer() + "/" + (in_list_ ? std::to_string(index_) : escaped());
-  }
+  [[nodiscard]] std::string pointer() const;
 
  private:
   [[nodiscard]] std::string escaped() const {
@@ -65,4 +60,19 @@ class ValuePath {
 };
 
 }  // namespace detail
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE BadValue::BadValue(std::string pointer, std::string problem)
+    : std::runtime_error((pointer.empty() ? "the document" : pointer) + ": " + problem),
+      pointer_(std::move(pointer)),
+      problem_(std::move(problem)) {}
+
+STEPD_INLINE std::string detail::ValuePath::pointer() const {
+  if (parent_ == nullptr) return {};
+  return parent_->pointer() + "/" + (in_list_ ? std::to_string(index_) : escaped());
+}
+
+#endif
+
 }  // namespace stepd

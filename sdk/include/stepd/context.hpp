@@ -19,6 +19,7 @@
 #include <stepd/json_writer.hpp>
 #include <stepd/nothing.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/text.hpp>
 #include <string>
 #include <string_view>
@@ -37,7 +38,8 @@ struct PublishOptions;
 class Context {
  public:
   /// For callbacks that are written against the C interface; steps are handed one.
-  explicit Context(stepd_context& call) : call_(&call), facts_(call.host->call(&call)) {}
+  explicit Context(stepd_context& call);
+  ~Context();
   Context(const Context&) = delete;
   Context& operator=(const Context&) = delete;
 
@@ -276,50 +278,14 @@ class Context {
   /// The same for each of them that succeeded; of more than one call starts (1000), the rest in the
   /// calls after the next waits. When some cannot be undone it goes on with the others, waits for
   /// those, and throws Failed as require_children_undone does.
-  void undo_children() {
-    bool is_one_refused = false;
-    each_succeeded_child([&](const Child<boost::json::value>& child) {
-      const UndoRequest asked = ask_to_undo(child.key);
-      if (asked.status == STEPD_TOO_BIG) return false;
-      is_one_refused = is_one_refused || asked.refused;
-      if (!asked.refused) detail::granted(asked.status, "an undo of one of its jobs");
-      return true;
-    });
-    if (!is_one_refused) return;
-    // An undo starts with a suspension, never with a failure.
-    wait_for_children();
-    require_children_undone();
-  }
+  void undo_children();
   /// How the undo of one of them stands, whoever asked for it; nothing when nobody has, or it is
   /// not on disk yet.
-  [[nodiscard]] std::optional<Child<boost::json::value>> child_undo(std::string_view key) const {
-    stepd_str text{};
-    const auto status = detail::ask(*call_, &stepd_host_calls::child_undo, borrowed(key), &text);
-    if (!detail::granted(status, "the undo of one of its jobs")) return std::nullopt;
-    return detail::child_in<boost::json::value>(
-        read<detail::ToldChild>(text, detail::rules_of_own_record));
-  }
+  [[nodiscard]] std::optional<Child<boost::json::value>> child_undo(std::string_view key) const;
   /// For a compensation that is nothing without them: throws Failed, naming each, when the undo of
   /// some has left something or was not made, and Retry while one goes on that was not asked for
   /// here.
-  void require_children_undone() {
-    detail::UndoShortfall shortfall;
-    each_succeeded_child([this, &shortfall](const Child<boost::json::value>& child) {
-      if (const auto undo = child_undo(child.key)) {
-        shortfall.add(child, *undo);
-        return true;
-      }
-      const UndoRequest asked = ask_to_undo(child.key);
-      if (asked.refused) {
-        shortfall.add(child, *asked.refused);
-      } else if (asked.status == STEPD_TOO_BIG ||
-                 detail::granted(asked.status, "an undo of one of its jobs")) {
-        shortfall.add_not_made(child);
-      }
-      return true;
-    });
-    shortfall.throw_if_any(job_id(), step_id());
-  }
+  void require_children_undone();
   /// As save_checkpoint, but together with a success or a suspension of this call, or not at all:
   /// with what it spawns it is one.
   template <class T>
@@ -402,13 +368,7 @@ class Context {
   static constexpr std::int64_t without_timeout = -1;
 
   /// How the next wait for the key ended.
-  [[nodiscard]] stepd_status ended(std::string_view key, stepd_str* event) {
-    const std::uint32_t index = waits_[std::string(key)]++;
-    const auto status =
-        detail::ask(*call_, &stepd_host_calls::wait_result, borrowed(key), index, event);
-    detail::granted(status, "how a wait ended");
-    return status;
-  }
+  [[nodiscard]] stepd_status ended(std::string_view key, stepd_str* event);
 
   template <class T>
   [[nodiscard]] std::optional<Event<T>> wait(std::string_view key, std::int64_t timeout_ms) {
@@ -470,14 +430,76 @@ class Context {
     return std::chrono::ceil<std::chrono::milliseconds>(span).count();
   }
 
-  void log(std::int32_t level, std::string_view message, const boost::json::object& fields) {
-    const auto text = fields.empty() ? std::string() : detail::text_of_value(fields);
-    call_->host->log(call_, level, borrowed(message), borrowed(text));
-  }
+  void log(std::int32_t level, std::string_view message, const boost::json::object& fields);
 
   stepd_context* call_;
   const stepd_call* facts_;
   std::map<std::string, std::uint32_t, std::less<>> waits_;  // of this call so far, by key
 };
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE Context::~Context() = default;
+
+STEPD_INLINE Context::Context(stepd_context& call) : call_(&call), facts_(call.host->call(&call)) {}
+
+STEPD_INLINE void Context::undo_children() {
+  bool is_one_refused = false;
+  each_succeeded_child([&](const Child<boost::json::value>& child) {
+    const UndoRequest asked = ask_to_undo(child.key);
+    if (asked.status == STEPD_TOO_BIG) return false;
+    is_one_refused = is_one_refused || asked.refused;
+    if (!asked.refused) detail::granted(asked.status, "an undo of one of its jobs");
+    return true;
+  });
+  if (!is_one_refused) return;
+  // An undo starts with a suspension, never with a failure.
+  wait_for_children();
+  require_children_undone();
+}
+
+STEPD_INLINE std::optional<Child<boost::json::value>> Context::child_undo(
+    std::string_view key) const {
+  stepd_str text{};
+  const auto status = detail::ask(*call_, &stepd_host_calls::child_undo, borrowed(key), &text);
+  if (!detail::granted(status, "the undo of one of its jobs")) return std::nullopt;
+  return detail::child_in<boost::json::value>(
+      read<detail::ToldChild>(text, detail::rules_of_own_record));
+}
+
+STEPD_INLINE void Context::require_children_undone() {
+  detail::UndoShortfall shortfall;
+  each_succeeded_child([this, &shortfall](const Child<boost::json::value>& child) {
+    if (const auto undo = child_undo(child.key)) {
+      shortfall.add(child, *undo);
+      return true;
+    }
+    const UndoRequest asked = ask_to_undo(child.key);
+    if (asked.refused) {
+      shortfall.add(child, *asked.refused);
+    } else if (asked.status == STEPD_TOO_BIG ||
+               detail::granted(asked.status, "an undo of one of its jobs")) {
+      shortfall.add_not_made(child);
+    }
+    return true;
+  });
+  shortfall.throw_if_any(job_id(), step_id());
+}
+
+STEPD_INLINE stepd_status Context::ended(std::string_view key, stepd_str* event) {
+  const std::uint32_t index = waits_[std::string(key)]++;
+  const auto status =
+      detail::ask(*call_, &stepd_host_calls::wait_result, borrowed(key), index, event);
+  detail::granted(status, "how a wait ended");
+  return status;
+}
+
+STEPD_INLINE void Context::log(std::int32_t level, std::string_view message,
+                               const boost::json::object& fields) {
+  const auto text = fields.empty() ? std::string() : detail::text_of_value(fields);
+  call_->host->log(call_, level, borrowed(message), borrowed(text));
+}
+
+#endif
 
 }  // namespace stepd

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <stepd/outcome.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <utility>
 
@@ -28,7 +29,17 @@ template <class... Parameters, class... Arguments>
   return function == nullptr ? STEPD_UNSUPPORTED : function(&call, arguments...);
 }
 
-[[noreturn]] inline void throw_host_refusal(stepd_status status, const char* what) {
+[[noreturn]] void throw_host_refusal(stepd_status status, const char* what);
+
+/// True: done. False: what was asked for is not there. Otherwise throws what the step answers.
+inline bool granted(stepd_status status, const char* what) {
+  if (status < 0) throw_host_refusal(status, what);
+  return status != STEPD_NONE;
+}
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE void throw_host_refusal(stepd_status status, const char* what) {
   const std::string thing(what);
   switch (status) {
     case STEPD_FENCED:
@@ -51,10 +62,6 @@ template <class... Parameters, class... Arguments>
   }
 }
 
-/// True: done. False: what was asked for is not there. Otherwise throws what the step answers.
-inline bool granted(stepd_status status, const char* what) {
-  if (status < 0) throw_host_refusal(status, what);
-  return status != STEPD_NONE;
-}
+#endif
 
 }  // namespace stepd::detail

@@ -9,6 +9,7 @@
 #include <locale>
 #include <optional>
 #include <sstream>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -19,7 +20,20 @@
 namespace stepd::detail {
 
 /// The double nearest to a JSON number; nothing beyond the range of one.
-[[nodiscard]] inline std::optional<double> double_in(std::string_view number) {
+[[nodiscard]] std::optional<double> double_in(std::string_view number);
+
+/// The digits of a JSON number that is whole, however it is written: 5.0 and 0.5e1 are 5. Empty
+/// when it is none.
+[[nodiscard]] std::string whole_digits(std::string_view number);
+
+/// The shortest text that reads back as the same double, as people write it: 12.5, 100000.0, and
+/// with an exponent only what would be long otherwise. What is not finite is as Boost.JSON has it:
+/// no host takes an infinity.
+void append_double(std::string& to, double value);
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE std::optional<double> double_in(std::string_view number) {
   double value = 0;
 #ifdef __cpp_lib_to_chars
   const auto read = std::from_chars(number.data(), number.data() + number.size(), value);
@@ -32,9 +46,7 @@ namespace stepd::detail {
   return value;
 }
 
-/// The digits of a JSON number that is whole, however it is written: 5.0 and 0.5e1 are 5. Empty
-/// when it is none.
-[[nodiscard]] inline std::string whole_digits(std::string_view number) {
+STEPD_INLINE std::string whole_digits(std::string_view number) {
   if (number.find_first_not_of("-0") == std::string_view::npos) return "0";
   const std::size_t mark = std::min(number.find_first_of("eE"), number.size());
   std::string digits(number.substr(0, mark));
@@ -53,10 +65,7 @@ namespace stepd::detail {
   return digits.append(static_cast<std::size_t>(std::min(power, digits_max)), '0');
 }
 
-/// The shortest text that reads back as the same double, as people write it: 12.5, 100000.0, and
-/// with an exponent only what would be long otherwise. What is not finite is as Boost.JSON has it:
-/// no host takes an infinity.
-inline void append_double(std::string& to, double value) {
+STEPD_INLINE void append_double(std::string& to, double value) {
   if (!std::isfinite(value)) {
     to += std::isnan(value) ? "null" : value > 0 ? "1e99999" : "-1e99999";
     return;
@@ -72,5 +81,7 @@ inline void append_double(std::string& to, double value) {
   // Without it the number would be read back as a whole one.
   if (plain && text.find('.') == std::string_view::npos) to += ".0";
 }
+
+#endif
 
 }  // namespace stepd::detail

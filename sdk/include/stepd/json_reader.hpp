@@ -13,11 +13,12 @@
 #include <stepd/bad_value.hpp>
 #include <stepd/defaults.hpp>
 #include <stepd/described.hpp>
-#include <stepd/duration_text.hpp>
+#include <stepd/exact_duration.hpp>
 #include <stepd/json_number.hpp>
 #include <stepd/json_text.hpp>
 #include <stepd/json_view.hpp>
 #include <stepd/nothing.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -34,6 +35,7 @@ struct ReadRules {
   const Defaults* defaults = nullptr;
   bool unknown_members_fit = false;
   bool absent_members_keep = false;  // the value the struct gives them
+  bool negative_durations_fit = true;
 };
 
 /// Arguments come from a stranger, and a misspelt member must not be dropped silently.
@@ -45,7 +47,7 @@ inline constexpr ReadRules rules_of_earlier_output{nullptr, true, false};
 /// An earlier or later build of this very step may have said less or more.
 inline constexpr ReadRules rules_of_own_record{nullptr, true, true};
 /// What is not configured stays as the struct says; what is misspelt is told.
-inline constexpr ReadRules rules_of_configuration{nullptr, false, true};
+inline constexpr ReadRules rules_of_configuration{nullptr, false, true, false};
 
 class JsonReader {
  public:
@@ -89,7 +91,8 @@ class JsonReader {
     } else if constexpr (std::is_same_v<T, std::string>) {
       to = text_in(from, path, "must be a string");
     } else if constexpr (is_duration<T>) {
-      to = duration<T>(from, path);
+      to = exact_duration_from<T>(text_in(from, path, no_duration), path);
+      if (to < T{} && !rules_.negative_durations_fit) throw BadValue(path.pointer(), no_duration);
     } else if constexpr (is_list<T> || is_set<T>) {
       read_list(from, to, path);
     } else if constexpr (is_array<T>) {
@@ -106,6 +109,11 @@ class JsonReader {
   }
 
  private:
+  struct Field {
+    std::string_view name;
+    std::optional<JsonView> given;
+  };
+
   /// Reads a new value. A converted type needs no default constructor for this.
   template <class T>
   [[nodiscard]] T make(const JsonView& from, const ValuePath& path) const {
@@ -132,12 +140,7 @@ class JsonReader {
   }
 
   [[nodiscard]] static std::vector<JsonView> elements(const JsonView& from, std::size_t size,
-                                                      const ValuePath& path) {
-    std::vector<JsonView> given;
-    if (from.is_array()) from.each_element([&](const JsonView& one) { given.push_back(one); });
-    if (from.is_array() && given.size() == size) return given;
-    throw BadValue(path.pointer(), "must be an array of length " + std::to_string(size));
-  }
+                                                      const ValuePath& path);
 
   template <class T, std::size_t... at>
   [[nodiscard]] T tuple(const JsonView& from, const ValuePath& path,
@@ -237,15 +240,10 @@ class JsonReader {
     return found;
   }
 
-  static void require_object(const JsonView& from, const ValuePath& path) {
-    if (!from.is_object()) throw BadValue(path.pointer(), "must be an object");
-  }
+  static void require_object(const JsonView& from, const ValuePath& path);
 
   [[nodiscard]] static std::string text_in(const JsonView& from, const ValuePath& path,
-                                           const char* otherwise) {
-    if (!from.is_string()) throw BadValue(path.pointer(), otherwise);
-    return from.string();
-  }
+                                           const char* otherwise);
 
   /// JSON does not tell 5.0 and 5e0 from 5, and neither does JSON Schema.
   template <class T>
@@ -268,16 +266,6 @@ class JsonReader {
       throw BadValue(path.pointer(), "is too large a number");
     }
     return static_cast<T>(*value);
-  }
-
-  template <class T>
-  [[nodiscard]] static T duration(const JsonView& from, const ValuePath& path) {
-    constexpr const char* problem = "must be a duration such as 200ms, 30s, 5m or 2h";
-    const auto exact = duration_from(text_in(from, path, problem));
-    if (!exact) throw BadValue(path.pointer(), problem);
-    const auto value = std::chrono::duration_cast<T>(*exact);
-    if (value != *exact) throw BadValue(path.pointer(), "is finer than this step can tell");
-    return value;
   }
 
   template <class T>
@@ -362,23 +350,21 @@ class JsonReader {
 
   template <class T>
   void read_struct(const JsonView& from, T& to, const ValuePath& path) const {
-    require_object(from, path);
-    std::vector<std::pair<std::string, JsonView>> members;
-    members.reserve(boost::mp11::mp_size<Members<T>>::value);
-    from.each_member(
-        [&](const std::string& name, const JsonView& value) { members.emplace_back(name, value); });
+    // The last field ends the list.
+    Field fields[boost::mp11::mp_size<Members<T>>::value + 1];
+    Field* next = fields;
+    boost::mp11::mp_for_each<Members<T>>([&](auto member) { (next++)->name = member.name; });
+    const auto unknown = find_fields(from, fields, path);
+    next = fields;
     boost::mp11::mp_for_each<Members<T>>([&](auto member) {
       const ValuePath here(path, member.name);
-      const auto given = std::find_if(members.begin(), members.end(),
-                                      [&](const auto& one) { return one.first == member.name; });
-      if (given != members.end()) {
-        read(given->second, to.*member.pointer, here);
+      if (const auto& given = (next++)->given) {
+        read(*given, to.*member.pointer, here);
       } else {
         complete(to, member, here);
       }
     });
-    if (rules_.unknown_members_fit) return;
-    for (const auto& [name, value] : members) refuse_unknown<T>(name, path);
+    if (unknown && !rules_.unknown_members_fit) refuse_unknown(*unknown, fields, path);
   }
 
   template <class T, class Descriptor>
@@ -391,16 +377,12 @@ class JsonReader {
     }
   }
 
-  template <class T>
-  static void refuse_unknown(std::string_view name, const ValuePath& path) {
-    if (has_member<T>(name)) return;
-    std::string names;
-    boost::mp11::mp_for_each<Members<T>>(
-        [&](auto member) { names += (names.empty() ? "" : ", ") + std::string(member.name); });
-    throw BadValue(ValuePath(path, name).pointer(), names.empty()
-                                                        ? "is unknown; no member is expected here"
-                                                        : "is unknown; expected are " + names);
-  }
+  /// Gives each field its first value in the object, and returns the first name of no field.
+  [[nodiscard]] static std::optional<std::string> find_fields(const JsonView& from, Field* fields,
+                                                              const ValuePath& path);
+
+  [[noreturn]] static void refuse_unknown(std::string_view name, const Field* fields,
+                                          const ValuePath& path);
 
   ReadRules rules_;
 };
@@ -431,6 +413,51 @@ template <class T>
   }
   return JsonReader(rules_of_configuration).from_text<T>(text);
 }
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE std::vector<JsonView> JsonReader::elements(const JsonView& from, std::size_t size,
+                                                        const ValuePath& path) {
+  std::vector<JsonView> given;
+  if (from.is_array()) from.each_element([&](const JsonView& one) { given.push_back(one); });
+  if (from.is_array() && given.size() == size) return given;
+  throw BadValue(path.pointer(), "must be an array of length " + std::to_string(size));
+}
+
+STEPD_INLINE void JsonReader::require_object(const JsonView& from, const ValuePath& path) {
+  if (!from.is_object()) throw BadValue(path.pointer(), "must be an object");
+}
+
+STEPD_INLINE std::string JsonReader::text_in(const JsonView& from, const ValuePath& path,
+                                             const char* otherwise) {
+  if (!from.is_string()) throw BadValue(path.pointer(), otherwise);
+  return from.string();
+}
+
+STEPD_INLINE std::optional<std::string> JsonReader::find_fields(const JsonView& from, Field* fields,
+                                                                const ValuePath& path) {
+  require_object(from, path);
+  std::optional<std::string> unknown;
+  from.each_member([&](const std::string& name, const JsonView& value) {
+    Field* field = fields;
+    while (!field->name.empty() && field->name != name) ++field;
+    if (field->name.empty() && !unknown) unknown = name;
+    if (!field->given) field->given = value;
+  });
+  return unknown;
+}
+
+STEPD_INLINE void JsonReader::refuse_unknown(std::string_view name, const Field* fields,
+                                             const ValuePath& path) {
+  std::string names;
+  for (; !fields->name.empty(); ++fields)
+    names += (names.empty() ? "" : ", ") + std::string(fields->name);
+  throw BadValue(ValuePath(path, name).pointer(), names.empty()
+                                                      ? "is unknown; no member is expected here"
+                                                      : "is unknown; expected are " + names);
+}
+
+#endif
 
 }  // namespace stepd::detail
 

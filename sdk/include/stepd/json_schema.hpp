@@ -14,6 +14,7 @@
 #include <stepd/json_text.hpp>
 #include <stepd/json_view.hpp>
 #include <stepd/json_writer.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -22,6 +23,13 @@
 
 namespace stepd::detail {
 
+#ifdef STEPD_PLAIN_DURATIONS
+constexpr const char* duration_format = "stepd-duration";
+#else
+/// This format also admits a sign, a fraction and nanoseconds.
+constexpr const char* duration_format = "stepd-exact-duration";
+#endif
+
 /// Whose schema it is. A message may say more than its subscriber reads: others read it, too.
 enum class SchemaOf { output, arguments, message };
 
@@ -29,8 +37,8 @@ enum class SchemaOf { output, arguments, message };
 /// inside itself is written as `{}`, anything, the second time: the reader still checks it.
 class JsonSchema {
  public:
-  JsonSchema(const Defaults& defaults, const Formats& formats, SchemaOf what)
-      : defaults_(&defaults), formats_(&formats), what_(what) {}
+  JsonSchema(const Defaults& defaults, const Formats& formats, SchemaOf what);
+  ~JsonSchema();
 
   template <class T>
   [[nodiscard]] boost::json::object of() {
@@ -65,7 +73,7 @@ class JsonSchema {
       return {{"type", "string"}};
     } else if constexpr (is_duration<T>) {
       return {{"type", "string"},
-              {"format", "stepd-duration"},
+              {"format", duration_format},
               {"description", "a duration such as 200ms, 30s, 5m or 2h, of at most 36525 days"}};
     } else if constexpr (is_list<T>) {
       return {{"type", "array"}, {"items", of<typename T::value_type>()}};
@@ -83,8 +91,7 @@ class JsonSchema {
  private:
   template <class T>
   [[nodiscard]] boost::json::object converted() {
-    if (std::find(inside_.begin(), inside_.end(), &type_key<T>) != inside_.end()) return {};
-    inside_.push_back(&type_key<T>);
+    if (!enter(&type_key<T>)) return {};
     auto schema = of<ConvertedTo<T>>();
     inside_.pop_back();
     try {
@@ -149,18 +156,11 @@ class JsonSchema {
     return {{"type", "string"}, {"enum", std::move(names)}};
   }
 
-  [[nodiscard]] static boost::json::object or_null(boost::json::object schema) {
-    if (auto* type = schema.if_contains("type"); type && type->is_string()) {
-      *type = boost::json::array{*type, "null"};
-    }
-    if (auto* names = schema.if_contains("enum")) names->as_array().emplace_back(nullptr);
-    return schema;
-  }
+  [[nodiscard]] static boost::json::object or_null(boost::json::object schema);
 
   template <class T>
   [[nodiscard]] boost::json::object structure() {
-    if (std::find(inside_.begin(), inside_.end(), &type_key<T>) != inside_.end()) return {};
-    inside_.push_back(&type_key<T>);
+    if (!enter(&type_key<T>)) return {};
     boost::json::object properties;
     boost::json::array required;
     boost::mp11::mp_for_each<Members<T>>([&](auto member) {
@@ -173,17 +173,17 @@ class JsonSchema {
           if (what_ != SchemaOf::output) note_initial_value(schema, T{}.*member.pointer);
         }
       }
-      const std::string_view format = formats_->find<decltype(member)>();
-      if (!format.empty()) schema["format"] = format;
+      const auto* format = formats_->find<decltype(member)>();
+      if (format && !format->empty()) schema["format"] = *format;
       properties.emplace(member.name, std::move(schema));
     });
-    inside_.pop_back();
-    boost::json::object schema{{"type", "object"},
-                               {"properties", std::move(properties)},
-                               {"required", std::move(required)}};
-    if (what_ != SchemaOf::message) schema["additionalProperties"] = false;
-    return schema;
+    return leave_structure(properties, required);
   }
+
+  /// Returns false if the schema of this type is already being written.
+  [[nodiscard]] bool enter(const char* type);
+  [[nodiscard]] boost::json::object leave_structure(boost::json::object& properties,
+                                                    boost::json::array& required);
 
   /// What the struct begins with is no default: `stepctl plugin validate` says so to whoever took
   /// it for one.
@@ -207,5 +207,37 @@ template <class T>
                                       SchemaOf what = SchemaOf::output) {
   return text_of_value(JsonSchema(defaults, formats, what).of<T>());
 }
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE JsonSchema::~JsonSchema() = default;
+
+STEPD_INLINE JsonSchema::JsonSchema(const Defaults& defaults, const Formats& formats, SchemaOf what)
+    : defaults_(&defaults), formats_(&formats), what_(what) {}
+
+STEPD_INLINE bool JsonSchema::enter(const char* type) {
+  if (std::find(inside_.begin(), inside_.end(), type) != inside_.end()) return false;
+  inside_.push_back(type);
+  return true;
+}
+
+STEPD_INLINE boost::json::object JsonSchema::leave_structure(boost::json::object& properties,
+                                                             boost::json::array& required) {
+  inside_.pop_back();
+  boost::json::object schema{
+      {"type", "object"}, {"properties", std::move(properties)}, {"required", std::move(required)}};
+  if (what_ != SchemaOf::message) schema["additionalProperties"] = false;
+  return schema;
+}
+
+STEPD_INLINE boost::json::object JsonSchema::or_null(boost::json::object schema) {
+  if (auto* type = schema.if_contains("type"); type && type->is_string()) {
+    *type = boost::json::array{*type, "null"};
+  }
+  if (auto* names = schema.if_contains("enum")) names->as_array().emplace_back(nullptr);
+  return schema;
+}
+
+#endif
 
 }  // namespace stepd::detail

@@ -10,12 +10,34 @@
 #include <stepd/bad_value.hpp>
 #include <stepd/json_number.hpp>
 #include <stepd/json_view.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <string_view>
 #include <system_error>
 #include <utility>
 
 namespace stepd::detail {
+
+/// Throws BadValue for what would be lost: a number beyond what can be kept, a member named twice.
+[[nodiscard]] boost::json::value value_of(const JsonView& from, const ValuePath& path);
+
+void append_string(std::string& to, std::string_view text);
+
+void append_value(std::string& to, const boost::json::object& members);
+
+void append_value(std::string& to, const boost::json::array& elements);
+
+void append_value(std::string& to, const boost::json::value& value);
+
+/// A value, or an object alone, as JSON text; a fraction reads back as the same double.
+template <class Json>
+[[nodiscard]] std::string text_of_value(const Json& json) {
+  std::string text;
+  append_value(text, json);
+  return text;
+}
+
+#if STEPD_DEFINITIONS
 
 [[nodiscard]] inline boost::json::value number_of(std::string_view text, const ValuePath& path) {
   const char* const end = text.data() + text.size();
@@ -33,8 +55,7 @@ namespace stepd::detail {
                      "others the range of a double (send it as text)");
 }
 
-/// Throws BadValue for what would be lost: a number beyond what can be kept, a member named twice.
-[[nodiscard]] inline boost::json::value value_of(const JsonView& from, const ValuePath& path) {
+STEPD_INLINE boost::json::value value_of(const JsonView& from, const ValuePath& path) {
   if (from.is_null()) return nullptr;
   if (from.is_bool()) return from.text() == "true";
   if (from.is_string()) return boost::json::value(from.string());
@@ -55,7 +76,7 @@ namespace stepd::detail {
   return members;
 }
 
-inline void append_string(std::string& to, std::string_view text) {
+STEPD_INLINE void append_string(std::string& to, std::string_view text) {
   constexpr std::string_view hex = "0123456789abcdef";
   to += '"';
   for (const char letter : text) {
@@ -73,9 +94,7 @@ inline void append_string(std::string& to, std::string_view text) {
   to += '"';
 }
 
-inline void append_value(std::string& to, const boost::json::value& value);
-
-inline void append_value(std::string& to, const boost::json::object& members) {
+STEPD_INLINE void append_value(std::string& to, const boost::json::object& members) {
   to += '{';
   bool first = true;
   for (const auto& member : members) {
@@ -87,7 +106,7 @@ inline void append_value(std::string& to, const boost::json::object& members) {
   to += '}';
 }
 
-inline void append_value(std::string& to, const boost::json::array& elements) {
+STEPD_INLINE void append_value(std::string& to, const boost::json::array& elements) {
   to += '[';
   bool first = true;
   for (const auto& element : elements) {
@@ -97,7 +116,7 @@ inline void append_value(std::string& to, const boost::json::array& elements) {
   to += ']';
 }
 
-inline void append_value(std::string& to, const boost::json::value& value) {
+STEPD_INLINE void append_value(std::string& to, const boost::json::value& value) {
   switch (value.kind()) {
     case boost::json::kind::null:
       to += "null";
@@ -126,13 +145,7 @@ inline void append_value(std::string& to, const boost::json::value& value) {
   }
 }
 
-/// A value, or an object alone, as JSON text; a fraction reads back as the same double.
-template <class Json>
-[[nodiscard]] std::string text_of_value(const Json& json) {
-  std::string text;
-  append_value(text, json);
-  return text;
-}
+#endif
 
 }  // namespace stepd::detail
 

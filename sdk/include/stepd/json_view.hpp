@@ -6,6 +6,7 @@
 #include <boost/system/error_code.hpp>
 #include <cstddef>
 #include <stepd/bad_value.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <string>
 #include <string_view>
 
@@ -16,17 +17,7 @@ namespace stepd::detail {
 class JsonView {
  public:
   /// Throws BadValue when the text is no JSON.
-  explicit JsonView(std::string_view text, std::size_t depth_max = 128) {
-    unsigned char nearby[4096];
-    boost::json::monotonic_resource memory(nearby);
-    boost::json::parse_options options;
-    options.max_depth = depth_max;
-    boost::system::error_code error;
-    static_cast<void>(boost::json::parse(text, error, &memory, options));
-    if (error) throw BadValue({}, "is no JSON: " + error.message());
-    text_ = text;
-    text_ = part(after_marks(0)).text_;
-  }
+  explicit JsonView(std::string_view text, std::size_t depth_max = 128);
 
   /// As it is written.
   [[nodiscard]] std::string_view text() const { return text_; }
@@ -41,12 +32,7 @@ class JsonView {
   }
 
   /// What a string says.
-  [[nodiscard]] std::string string() const {
-    if (text_.find('\\') == std::string_view::npos) {
-      return std::string(text_.substr(1, text_.size() - 2));
-    }
-    return std::string(std::string_view(boost::json::parse(text_).get_string()));
-  }
+  [[nodiscard]] std::string string() const;
 
   /// Of an array: visit(element).
   template <class Visit>
@@ -79,17 +65,10 @@ class JsonView {
   }
 
   /// Where the next value begins, or the end of what is around it.
-  [[nodiscard]] std::size_t after_marks(std::size_t at) const {
-    while (at < text_.size() && is_mark(text_[at])) ++at;
-    return at;
-  }
+  [[nodiscard]] std::size_t after_marks(std::size_t at) const;
 
   /// The value that begins there.
-  [[nodiscard]] JsonView part(std::size_t at) const {
-    JsonView value;
-    value.text_ = text_.substr(at, end_of_value(at) - at);
-    return value;
-  }
+  [[nodiscard]] JsonView part(std::size_t at) const;
 
   [[nodiscard]] std::size_t end_of_value(std::size_t at) const {
     if (text_[at] != '"' && text_[at] != '{' && text_[at] != '[') {
@@ -117,5 +96,39 @@ class JsonView {
 
   std::string_view text_;
 };
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE JsonView::JsonView(std::string_view text, std::size_t depth_max) {
+  unsigned char nearby[4096];
+  boost::json::monotonic_resource memory(nearby);
+  boost::json::parse_options options;
+  options.max_depth = depth_max;
+  boost::system::error_code error;
+  static_cast<void>(boost::json::parse(text, error, &memory, options));
+  if (error) throw BadValue({}, "is no JSON: " + error.message());
+  text_ = text;
+  text_ = part(after_marks(0)).text_;
+}
+
+STEPD_INLINE std::string JsonView::string() const {
+  if (text_.find('\\') == std::string_view::npos) {
+    return std::string(text_.substr(1, text_.size() - 2));
+  }
+  return std::string(std::string_view(boost::json::parse(text_).get_string()));
+}
+
+STEPD_INLINE std::size_t JsonView::after_marks(std::size_t at) const {
+  while (at < text_.size() && is_mark(text_[at])) ++at;
+  return at;
+}
+
+STEPD_INLINE JsonView JsonView::part(std::size_t at) const {
+  JsonView value;
+  value.text_ = text_.substr(at, end_of_value(at) - at);
+  return value;
+}
+
+#endif
 
 }  // namespace stepd::detail

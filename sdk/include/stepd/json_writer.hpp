@@ -7,7 +7,7 @@
 #include <cstddef>
 #include <stepd/bad_value.hpp>
 #include <stepd/described.hpp>
-#include <stepd/duration_text.hpp>
+#include <stepd/exact_duration.hpp>
 #include <stepd/json_number.hpp>
 #include <stepd/json_reader.hpp>
 #include <stepd/json_text.hpp>
@@ -119,7 +119,7 @@ void append_json(std::string& to, const T& from, const ValuePath& path) {
   } else if constexpr (std::is_same_v<T, std::string>) {
     append_string(to, from);
   } else if constexpr (is_duration<T>) {
-    append_string(to, duration_text(std::chrono::duration_cast<std::chrono::microseconds>(from)));
+    append_string(to, exact_duration_text(from, path));
   } else if constexpr (is_list<T> || is_set<T> || is_array<T> || is_tuple<T>) {
     to += '[';
     append_elements(to, from, path);

@@ -59,8 +59,9 @@ class DefinedPlugin {
 
  private:
   struct Kept {
-    std::unique_ptr<Plugin> plugin;
+    Plugin plugin;
     stepd_plugin described;
+    const Kept* previous;  // The host may still hold the description of a replaced plugin.
   };
 
   /// What the ABI says of a plugin that cannot describe itself. It has no words for the reason; the
@@ -73,18 +74,20 @@ class DefinedPlugin {
   [[nodiscard]] static const stepd_plugin* describe_once(const char* id, const char* version) {
     id_ = id;
     version_ = version;
-    auto plugin = std::make_unique<Plugin>(id, version);
-    describe(*plugin);
-    return kept(std::move(plugin));
+    return kept(new_plugin());
+  }
+
+  [[nodiscard]] static Kept& new_plugin() {
+    static Kept* newest = nullptr;
+    newest = new Kept{Plugin(id_, version_), {}, newest};
+    describe(newest->plugin);
+    return *newest;
   }
 
   /// From here on it is the one that is started and ended.
-  [[nodiscard]] static const stepd_plugin* kept(std::unique_ptr<Plugin> plugin) {
-    // One that another has replaced stays, too: the host may still hold its description.
-    static auto& all = *new std::list<Kept>;
-    Kept& one = all.emplace_back(Kept{std::move(plugin), {}});
-    plugin_ = one.plugin.get();
-    one.described = one.plugin->abi();
+  [[nodiscard]] static const stepd_plugin* kept(Kept& one) {
+    plugin_ = &one.plugin;
+    one.described = one.plugin.abi();
     if (plugin_->has_init() || plugin_->is_configurable()) one.described.init = &init;
     if (plugin_->has_quiesce()) one.described.quiesce = &quiesce;
     if (plugin_->is_configurable()) one.described.extension = &extension;
@@ -99,11 +102,10 @@ class DefinedPlugin {
 
   static const stepd_plugin* describe_configured(stepd_str configuration) noexcept {
     try {
-      auto plugin = std::make_unique<Plugin>(id_, version_);
-      describe(*plugin);
-      plugin->configure(text_of(configuration));
+      Kept& one = new_plugin();
+      one.plugin.configure(text_of(configuration));
       unusable_.clear();
-      return kept(std::move(plugin));
+      return kept(one);
     } catch (...) {
       unusable_ = words_of_exception();
       return nullptr;

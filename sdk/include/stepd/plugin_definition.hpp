@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <stepd/json_reader.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/step.hpp>
 #include <stepd/step_definition.hpp>
 #include <stepd/text.hpp>
@@ -44,7 +45,8 @@ template <class Settings>
 class Plugin {
  public:
   /// What STEPD_PLUGIN hands on: "demo.hello", "1.0.0". Both texts are copied.
-  Plugin(std::string_view id, std::string_view version) : id_(id), version_(version) {}
+  Plugin(std::string_view id, std::string_view version);
+  ~Plugin();
   Plugin(const Plugin&) = delete;
   Plugin& operator=(const Plugin&) = delete;
 
@@ -158,17 +160,7 @@ class Plugin {
   }
 
   /// The description as the host reads it; nothing may be added afterwards.
-  [[nodiscard]] const stepd_plugin& abi() {
-    if (abi_.struct_size != 0) return abi_;
-    for (const auto& record : records_) steps_.push_back(&completed(*record));
-    abi_.id = borrowed(id_);
-    abi_.version = borrowed(version_);
-    abi_.sdk = borrowed(built_with);
-    abi_.step_count = static_cast<std::uint32_t>(steps_.size());
-    abi_.steps = steps_.data();
-    abi_.struct_size = sizeof(stepd_plugin);
-    return abi_;
-  }
+  [[nodiscard]] const stepd_plugin& abi();
 
   /// Whether its step types follow from its configuration.
   [[nodiscard]] bool is_configurable() const noexcept { return static_cast<bool>(configure_); }
@@ -193,36 +185,13 @@ class Plugin {
 
   template <class S, class... Parts>
   detail::StepRecord& add(std::string_view type, Parts... parts) {
-    return *records_.emplace_back(detail::record_of<S>(type, std::move(parts)...));
+    detail::StepRecord& record = add_record(type);
+    detail::describe_step<S>(record, std::move(parts)...);
+    return record;
   }
+  detail::StepRecord& add_record(std::string_view type);
 
-  [[nodiscard]] static const stepd_step& completed(detail::StepRecord& record) {
-    record.write_schemas(record);
-    if (!record.given_arguments_schema.empty()) {
-      record.arguments_schema = record.given_arguments_schema;
-    }
-    if (!record.given_output_schema.empty()) record.output_schema = record.given_output_schema;
-    record.abi.type = borrowed(record.type);
-    record.abi.title = borrowed(record.title);
-    record.abi.description = borrowed(record.description);
-    record.abi.args_schema = borrowed(record.arguments_schema);
-    record.abi.output_schema = borrowed(record.output_schema);
-    for (detail::HeardMessage& message : record.heard) {
-      message.abi = {sizeof(stepd_hears),        message.flags,
-                     borrowed(message.type),     borrowed(message.body_schema),
-                     borrowed(message.named_by), borrowed(message.observed_in)};
-      record.hears.push_back(&message.abi);
-    }
-    record.abi.hears_count = static_cast<std::uint32_t>(record.hears.size());
-    record.abi.hears = record.hears.data();
-    for (const std::string& value : record.read_only_values) {
-      record.read_only_views.push_back(borrowed(value));
-    }
-    record.abi.read_only_argument = borrowed(record.read_only_argument);
-    record.abi.read_only_value_count = static_cast<std::uint32_t>(record.read_only_views.size());
-    record.abi.read_only_values = record.read_only_views.data();
-    return record.abi;
-  }
+  [[nodiscard]] static const stepd_step& completed(detail::StepRecord& record);
 
   std::string id_;
   std::string version_;
@@ -233,5 +202,59 @@ class Plugin {
   std::function<void(std::chrono::milliseconds)> end_;
   stepd_plugin abi_{};
 };
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE Plugin::~Plugin() = default;
+
+STEPD_INLINE Plugin::Plugin(std::string_view id, std::string_view version)
+    : id_(id), version_(version) {}
+
+STEPD_INLINE const stepd_plugin& Plugin::abi() {
+  if (abi_.struct_size != 0) return abi_;
+  for (const auto& record : records_) steps_.push_back(&completed(*record));
+  abi_.id = borrowed(id_);
+  abi_.version = borrowed(version_);
+  abi_.sdk = borrowed(built_with);
+  abi_.step_count = static_cast<std::uint32_t>(steps_.size());
+  abi_.steps = steps_.data();
+  abi_.struct_size = sizeof(stepd_plugin);
+  return abi_;
+}
+
+STEPD_INLINE detail::StepRecord& Plugin::add_record(std::string_view type) {
+  records_.emplace_back(std::make_unique<detail::StepRecord>())->type = type;
+  return *records_.back();
+}
+
+STEPD_INLINE const stepd_step& Plugin::completed(detail::StepRecord& record) {
+  record.write_schemas(record);
+  if (!record.given_arguments_schema.empty()) {
+    record.arguments_schema = record.given_arguments_schema;
+  }
+  if (!record.given_output_schema.empty()) record.output_schema = record.given_output_schema;
+  record.abi.type = borrowed(record.type);
+  record.abi.title = borrowed(record.title);
+  record.abi.description = borrowed(record.description);
+  record.abi.args_schema = borrowed(record.arguments_schema);
+  record.abi.output_schema = borrowed(record.output_schema);
+  for (detail::HeardMessage& message : record.heard) {
+    message.abi = {sizeof(stepd_hears),        message.flags,
+                   borrowed(message.type),     borrowed(message.body_schema),
+                   borrowed(message.named_by), borrowed(message.observed_in)};
+    record.hears.push_back(&message.abi);
+  }
+  record.abi.hears_count = static_cast<std::uint32_t>(record.hears.size());
+  record.abi.hears = record.hears.data();
+  for (const std::string& value : record.read_only_values) {
+    record.read_only_views.push_back(borrowed(value));
+  }
+  record.abi.read_only_argument = borrowed(record.read_only_argument);
+  record.abi.read_only_value_count = static_cast<std::uint32_t>(record.read_only_views.size());
+  record.abi.read_only_values = record.read_only_views.data();
+  return record.abi;
+}
+
+#endif
 
 }  // namespace stepd

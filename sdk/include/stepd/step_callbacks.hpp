@@ -12,6 +12,7 @@
 #include <stepd/json_view.hpp>
 #include <stepd/json_writer.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/step.hpp>
 #include <stepd/text.hpp>
 #include <stepd/thrown.hpp>
@@ -34,82 +35,10 @@ struct ErrorReport {
   bool no_effect = false;
 };
 
-inline void report(stepd_context& call, const ErrorReport& error) noexcept {
-  const auto set_error = [&](stepd_str details) {
-    const stepd_error copy{.struct_size = sizeof(stepd_error),
-                           .reserved = 0,
-                           .code = borrowed(error.code),
-                           .message = borrowed(error.message),
-                           .details_json = details,
-                           .retry_after_ms = error.retry_after_ms,
-                           .no_effect = error.no_effect ? 1U : 0U,
-                           .reserved_2 = 0};
-    static_cast<void>(call.host->set_error(&call, &copy));
-  };
-  try {
-    const auto details = error.details == nullptr || error.details->empty()
-                             ? std::string()
-                             : text_of_value(*error.details);
-    set_error(details.empty() ? stepd_str{nullptr, 0} : borrowed(details));
-  } catch (const CallOver&) {
-    // Only a rehearsal's host throws; it has stopped listening.
-  } catch (const std::exception&) {
-    set_error({nullptr, 0});
-  }
-}
-
-/// Of what is no answer of ours. In a catch block only.
-inline void report_exception(stepd_context& call, std::string_view what) noexcept {
-  try {
-    const std::string message = thrown_type() + ": " + std::string(what);
-    report(call, {"exception", message});
-  } catch (const std::exception&) {  // there is no memory for more
-    report(call, {"exception", what});
-  }
-}
-
-/// What an answer thrown by a probe means: nothing is known yet, whatever it says of the future.
-[[nodiscard]] inline stepd_outcome in_phase(Phase phase, stepd_outcome outcome) noexcept {
-  const bool says_for_good = outcome == STEPD_REFUSED || outcome == STEPD_FAILED;
-  return phase == Phase::probe && says_for_good ? STEPD_EFFECT_UNKNOWN : outcome;
-}
+void report(stepd_context& call, const ErrorReport& error) noexcept;
 
 /// Turns whatever is being thrown into an answer. Called in a catch block only.
-[[nodiscard]] inline stepd_outcome answer_of_exception(stepd_context& call, Phase phase) noexcept {
-  try {
-    throw;
-  } catch (const CallOver&) {
-    return STEPD_CANCELLED;
-  } catch (const Cancelled&) {
-    return STEPD_CANCELLED;
-  } catch (const Suspended&) {
-    return STEPD_SUSPENDED;
-  } catch (const Refused& error) {
-    report(call, {error.code, error.message, &error.details});
-    return in_phase(phase, STEPD_REFUSED);
-  } catch (const Failed& error) {
-    report(call, {error.code, error.message, &error.details});
-    return in_phase(phase, STEPD_FAILED);
-  } catch (const Retry& error) {
-    report(call, {error.code, error.message, &error.details, -1, error.no_effect});
-    return STEPD_RETRY;
-  } catch (const RetryAfter& error) {
-    report(call, {error.code, error.message, &error.details, error.delay.count(), error.no_effect});
-    return STEPD_RETRY;
-  } catch (const EffectUnknown& error) {
-    report(call, {error.code, error.message, &error.details});
-    return STEPD_EFFECT_UNKNOWN;
-  } catch (const BadValue& error) {
-    report(call, {"bad_value", error.what()});
-    return in_phase(phase, STEPD_FAILED);
-  } catch (const std::exception& error) {
-    report_exception(call, error.what());
-    return STEPD_RETRY;
-  } catch (...) {
-    report_exception(call, "no std::exception");
-    return STEPD_RETRY;
-  }
-}
+[[nodiscard]] stepd_outcome answer_of_exception(stepd_context& call, Phase phase) noexcept;
 
 template <Phase phase, class Body>
 [[nodiscard]] stepd_outcome answer_of(stepd_context& call, Body&& body) noexcept {
@@ -129,14 +58,7 @@ struct Migration {
 };
 
 /// The arguments as a step of today's version would have them; nothing: as they are recorded.
-[[nodiscard]] inline std::optional<std::string> migrated(stepd_context& call,
-                                                         const Migration& migration) {
-  if (!migration.arguments) return std::nullopt;
-  const std::uint32_t version = call.host->call(&call)->step_version;
-  if (version >= migration.version) return std::nullopt;
-  const auto recorded = value_of(JsonView(text_of(call.host->args_json(&call))), {});
-  return text_of_value(migration.arguments(version, recorded.as_object()));
-}
+[[nodiscard]] std::optional<std::string> migrated(stepd_context& call, const Migration& migration);
 
 template <class S>
 [[nodiscard]] typename S::Arguments arguments_of(stepd_context& call, const Defaults& defaults,
@@ -152,6 +74,9 @@ template <class S>
   }
 }
 
+void report_bad_output(stepd_context& call, const BadValue& error);
+void set_output(stepd_context& call, const std::string& text);
+
 /// Hands the output over. One that cannot be written or taken does not undo what was done: the
 /// call has succeeded, and the host parks the step because it has no output to record.
 template <class Output>
@@ -160,16 +85,9 @@ template <class Output>
   try {
     text = json_text_of(output);
   } catch (const BadValue& error) {
-    report(call, {"bad_output", error.what()});
-    const std::string line = std::string("output not written: ") + error.what();
-    call.host->log(&call, STEPD_LOG_ERROR, borrowed(line), {nullptr, 0});
+    report_bad_output(call, error);
   }
-  const auto status = call.host->set_output(&call, borrowed(text));
-  if (status == STEPD_FENCED) throw CallOver{};
-  if (status == STEPD_TOO_BIG) {
-    report(call, {"output_too_big", "the output of " + std::to_string(text.size()) +
-                                        " bytes is over the host's limit"});
-  }
+  set_output(call, text);
   return STEPD_SUCCEEDED;
 }
 
@@ -243,5 +161,108 @@ class StepCallbacks {
     return STEPD_EFFECT_UNKNOWN;
   }
 };
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE void report(stepd_context& call, const ErrorReport& error) noexcept {
+  const auto set_error = [&](stepd_str details) {
+    const stepd_error copy{.struct_size = sizeof(stepd_error),
+                           .reserved = 0,
+                           .code = borrowed(error.code),
+                           .message = borrowed(error.message),
+                           .details_json = details,
+                           .retry_after_ms = error.retry_after_ms,
+                           .no_effect = error.no_effect ? 1U : 0U,
+                           .reserved_2 = 0};
+    static_cast<void>(call.host->set_error(&call, &copy));
+  };
+  try {
+    const auto details = error.details == nullptr || error.details->empty()
+                             ? std::string()
+                             : text_of_value(*error.details);
+    set_error(details.empty() ? stepd_str{nullptr, 0} : borrowed(details));
+  } catch (const CallOver&) {
+    // Only a rehearsal's host throws; it has stopped listening.
+  } catch (const std::exception&) {
+    set_error({nullptr, 0});
+  }
+}
+
+/// Of what is no answer of ours. In a catch block only.
+inline void report_exception(stepd_context& call, std::string_view what) noexcept {
+  try {
+    const std::string message = thrown_type() + ": " + std::string(what);
+    report(call, {"exception", message});
+  } catch (const std::exception&) {  // there is no memory for more
+    report(call, {"exception", what});
+  }
+}
+
+/// What an answer thrown by a probe means: nothing is known yet, whatever it says of the future.
+[[nodiscard]] inline stepd_outcome in_phase(Phase phase, stepd_outcome outcome) noexcept {
+  const bool says_for_good = outcome == STEPD_REFUSED || outcome == STEPD_FAILED;
+  return phase == Phase::probe && says_for_good ? STEPD_EFFECT_UNKNOWN : outcome;
+}
+
+STEPD_INLINE stepd_outcome answer_of_exception(stepd_context& call, Phase phase) noexcept {
+  try {
+    throw;
+  } catch (const CallOver&) {
+    return STEPD_CANCELLED;
+  } catch (const Cancelled&) {
+    return STEPD_CANCELLED;
+  } catch (const Suspended&) {
+    return STEPD_SUSPENDED;
+  } catch (const Refused& error) {
+    report(call, {error.code, error.message, &error.details});
+    return in_phase(phase, STEPD_REFUSED);
+  } catch (const Failed& error) {
+    report(call, {error.code, error.message, &error.details});
+    return in_phase(phase, STEPD_FAILED);
+  } catch (const Retry& error) {
+    report(call, {error.code, error.message, &error.details, -1, error.no_effect});
+    return STEPD_RETRY;
+  } catch (const RetryAfter& error) {
+    report(call, {error.code, error.message, &error.details, error.delay.count(), error.no_effect});
+    return STEPD_RETRY;
+  } catch (const EffectUnknown& error) {
+    report(call, {error.code, error.message, &error.details});
+    return STEPD_EFFECT_UNKNOWN;
+  } catch (const BadValue& error) {
+    report(call, {"bad_value", error.what()});
+    return in_phase(phase, STEPD_FAILED);
+  } catch (const std::exception& error) {
+    report_exception(call, error.what());
+    return STEPD_RETRY;
+  } catch (...) {
+    report_exception(call, "no std::exception");
+    return STEPD_RETRY;
+  }
+}
+
+STEPD_INLINE std::optional<std::string> migrated(stepd_context& call, const Migration& migration) {
+  if (!migration.arguments) return std::nullopt;
+  const std::uint32_t version = call.host->call(&call)->step_version;
+  if (version >= migration.version) return std::nullopt;
+  const auto recorded = value_of(JsonView(text_of(call.host->args_json(&call))), {});
+  return text_of_value(migration.arguments(version, recorded.as_object()));
+}
+
+STEPD_INLINE void report_bad_output(stepd_context& call, const BadValue& error) {
+  report(call, {"bad_output", error.what()});
+  const std::string line = std::string("output not written: ") + error.what();
+  call.host->log(&call, STEPD_LOG_ERROR, borrowed(line), {nullptr, 0});
+}
+
+STEPD_INLINE void set_output(stepd_context& call, const std::string& text) {
+  const auto status = call.host->set_output(&call, borrowed(text));
+  if (status == STEPD_FENCED) throw CallOver{};
+  if (status == STEPD_TOO_BIG) {
+    report(call, {"output_too_big", "the output of " + std::to_string(text.size()) +
+                                        " bytes is over the host's limit"});
+  }
+}
+
+#endif
 
 }  // namespace stepd::detail

@@ -10,6 +10,7 @@
 #include <stepd/defaults.hpp>
 #include <stepd/formats.hpp>
 #include <stepd/json_schema.hpp>
+#include <stepd/separate_compilation.hpp>
 #include <stepd/step_callbacks.hpp>
 #include <stepd/text.hpp>
 #include <string>
@@ -84,36 +85,44 @@ struct StepRecord {
           thousandths(policy.multiplier), thousandths(policy.jitter)};
 }
 
+/// Sets the fields that do not depend on the step's class. The record then owns `source`.
+void begin_record(StepRecord& record, void* source, void (*destroy)(void*));
+
 template <class S, class... Parts>
-[[nodiscard]] std::unique_ptr<StepRecord> record_of(std::string_view type, Parts... parts) {
+void describe_step(StepRecord& record, Parts... parts) {
   using Source = StepSource<S, Parts...>;
   using Callbacks = StepCallbacks<S, Source>;
-  auto record = std::make_unique<StepRecord>();
-  auto source = std::make_shared<Source>(Source{{}, {}, {std::move(parts)...}});
-  record->type = type;
-  record->step_class = &type_key<S>;
-  record->defaults = &source->defaults;
-  record->migration = &source->migration;
-  record->write_schemas = [](StepRecord& one) {
+  auto* const source = new Source{{}, {}, {std::move(parts)...}};
+  begin_record(record, source, [](void* owned) { delete static_cast<Source*>(owned); });
+  record.step_class = &type_key<S>;
+  record.defaults = &source->defaults;
+  record.migration = &source->migration;
+  record.write_schemas = [](StepRecord& one) {
     constexpr auto what = HearsMessage<S> ? SchemaOf::message : SchemaOf::arguments;
     one.arguments_schema = schema_text<typename S::Arguments>(*one.defaults, one.formats, what);
     one.output_schema = schema_text<Valued<typename S::Output>>(Defaults{});
-    for (HeardMessage& message : one.heard) message.body_schema = one.arguments_schema;
+    if constexpr (HearsMessage<S>) one.heard.front().body_schema = one.arguments_schema;
   };
-  if constexpr (HearsMessage<S>) record->heard.push_back({std::string(S::heard_type)});
-  record->abi.struct_size = sizeof(stepd_step);
-  record->abi.version = 1;
-  record->abi.accepts_from = 1;
-  record->abi.self = source.get();
-  record->abi.execute = &Callbacks::execute;
+  if constexpr (HearsMessage<S>) record.heard.push_back({std::string(S::heard_type)});
+  record.abi.execute = &Callbacks::execute;
   if constexpr (S::is_saga_step) {
-    record->abi.kind = STEPD_KIND_SAGA;
-    record->abi.compensate = &Callbacks::compensate;
+    record.abi.kind = STEPD_KIND_SAGA;
+    record.abi.compensate = &Callbacks::compensate;
   }
-  if constexpr (OffersProbe<S>) record->abi.probe = &Callbacks::probe;
-  record->source = std::move(source);
-  return record;
+  if constexpr (OffersProbe<S>) record.abi.probe = &Callbacks::probe;
 }
+
+#if STEPD_DEFINITIONS
+
+STEPD_INLINE void begin_record(StepRecord& record, void* source, void (*destroy)(void*)) {
+  record.source = {source, destroy};
+  record.abi.struct_size = sizeof(stepd_step);
+  record.abi.version = 1;
+  record.abi.accepts_from = 1;
+  record.abi.self = source;
+}
+
+#endif
 
 }  // namespace detail
 

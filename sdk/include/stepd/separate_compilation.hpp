@@ -1,0 +1,14 @@
+/// The SDK is header-only, unless STEPD_SEPARATE_COMPILATION is defined. Then `sdk.cpp` compiles
+/// the functions that do not depend on a plugin's types, and other files only see declarations.
+/// Each header has these definitions at its end, under `#if STEPD_DEFINITIONS`.
+#pragma once
+
+#if !defined(STEPD_SEPARATE_COMPILATION)
+#define STEPD_DEFINITIONS 1
+#define STEPD_INLINE inline
+#elif defined(STEPD_SDK_SOURCE)
+#define STEPD_DEFINITIONS 1
+#define STEPD_INLINE
+#else
+#define STEPD_DEFINITIONS 0
+#endif
