@@ -26,3 +26,9 @@ set(ENV{SDK} ${TREE}/sdk)
 execute_process(COMMAND sh -ec "${line}" WORKING_DIRECTORY ${WORK} COMMAND_ERROR_IS_FATAL ANY)
 execute_process(COMMAND ${STEPCTL} plugin validate ${WORK}/trip.so --seed 1
   COMMAND_ERROR_IS_FATAL ANY)
+
+# No header may need a function that only sdk.cpp declares.
+file(GLOB headers ${TREE}/sdk/include/stepd/*.hpp ${TREE}/sdk/include/stepd/testing/*.hpp)
+list(TRANSFORM headers PREPEND --include=)
+execute_process(COMMAND g++ -std=c++20 -fsyntax-only -DSTEPD_SEPARATE_COMPILATION
+  -I${TREE}/sdk/include ${headers} ${WORK}/hello.cpp COMMAND_ERROR_IS_FATAL ANY)

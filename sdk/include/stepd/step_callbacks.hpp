@@ -37,6 +37,9 @@ struct ErrorReport {
 
 void report(stepd_context& call, const ErrorReport& error) noexcept;
 
+/// Reports an exception that is none of the SDK's answers. Call it only in a catch block.
+void report_exception(stepd_context& call, std::string_view what) noexcept;
+
 /// Turns whatever is being thrown into an answer. Called in a catch block only.
 [[nodiscard]] stepd_outcome answer_of_exception(stepd_context& call, Phase phase) noexcept;
 
@@ -188,8 +191,7 @@ STEPD_INLINE void report(stepd_context& call, const ErrorReport& error) noexcept
   }
 }
 
-/// Of what is no answer of ours. In a catch block only.
-inline void report_exception(stepd_context& call, std::string_view what) noexcept {
+STEPD_INLINE void report_exception(stepd_context& call, std::string_view what) noexcept {
   try {
     const std::string message = thrown_type() + ": " + std::string(what);
     report(call, {"exception", message});
