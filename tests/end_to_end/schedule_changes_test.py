@@ -108,6 +108,21 @@ def _(daemon):
     require(seconds(third["tags"]["since"]) == seconds(second["schedule"]["scheduled_at"]), third)
 
 
+@case("K2: apply warns if the defaults would drop the periods of a job")
+def _(daemon):
+    daemon.start()
+    period = {"from": {"$cel": "previous_at"}, "to": {"$cel": "scheduled_at"}}
+
+    for args, fields, warns in ((period, {}, True), (period, {"overlap": "queue_all"}, True),
+                                (period, {"overlap": "queue_all", "catch_up": "all"}, False),
+                                (period, {"overlap": "skip", "catch_up": "latest"}, False),
+                                ({"day": period["from"]}, {}, False)):
+        said = daemon.stepctl("apply", "-", given=json.dumps(
+            {"kind": "schedule", "name": "copy", "every": "1h", "job": {**NOOP, "args": args},
+             **fields})).stderr
+        require(("no job covers its period" in said) == warns, f"{args} {fields}: {said}")
+
+
 @case("K2: the refusal of a Quartz line warns of its days of the week")
 def _(daemon):
     daemon.start()

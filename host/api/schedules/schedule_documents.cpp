@@ -59,6 +59,24 @@ std::vector<text::Problem> ignored_schedule_fields(const schedule::Schedule& sch
   return warnings;
 }
 
+/// A job that gets both ends of its period loses that period if a default drops its firing (K2).
+std::optional<text::Problem> warning_of_gaps(const schedule::Schedule& schedule,
+                                             std::string_view document) {
+  const std::string_view args = text::child(schedule.job.view(), "args");
+  if (args.find("previous_at") == std::string_view::npos ||
+      args.find("scheduled_at") == std::string_view::npos ||
+      (!text::child(document, "overlap").empty() && !text::child(document, "catch_up").empty())) {
+    return std::nullopt;
+  }
+  return text::Problem{
+      .code = "periods_dropped",
+      .pointer = "/job/args",
+      .message =
+          "cover the period from previous_at to scheduled_at, but by default a firing is dropped "
+          "during a long run or downtime, and no job covers its period; set overlap: queue_all and "
+          "catch_up: all, or state both fields with other values to accept gaps"};
+}
+
 }  // namespace
 
 CheckedSchedule check_schedule(const Scope& scope, const engine::StoredDefinition& row,
@@ -85,6 +103,9 @@ CheckedSchedule check_schedule(const Scope& scope, const engine::StoredDefinitio
   }
   for (text::Problem& each : ignored_schedule_fields(parsed.schedule, row.content.view(), now)) {
     sample.warnings.push_back(std::move(each));
+  }
+  if (auto gaps = warning_of_gaps(parsed.schedule, row.content.view())) {
+    sample.warnings.push_back(*std::move(gaps));
   }
   if (!next) {
     sample.warnings.push_back(
