@@ -122,6 +122,7 @@ class Exchange {
   /// Of a job that was just inserted.
   void accepted(const NewJob& job) {
     if (job.permits) permits_.apply(job.id, *job.permits);
+    if (job.failure) record_of_call(*job.failure);
   }
   /// False: the change ends a wait that has been given an event, and does not take that (E5); or
   /// it uses a permit that it does not have; or what it has assumed is not true (B9).
@@ -170,6 +171,9 @@ class Exchange {
     std::string tenant;
     TimePoint now{};
   };
+  /// Makes the letters of one subscriber from `letter`, and returns `stored` with them counted.
+  [[nodiscard]] MessageStored add_letters(MessageStored stored, LetterRow letter,
+                                          const engine::Delivery& to, const Address& address);
   /// False: it was nobody's business, and there is no letter.
   bool deliver(LetterRow& letter, const engine::Delivery& to, const Address& address);
   bool deliver_to_instance(LetterRow& letter, const engine::Delivery& to, const Address& address);

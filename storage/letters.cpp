@@ -151,17 +151,22 @@ EventResult Exchange::record(const SentMessage& sent) {
   MessageStored stored{.letters = bundled};
   for (const Delivery& to : sent.deliveries) {
     if (bundled != 0 && fits_bundle(to)) continue;
-    const bool has_ended =
-        to.once && !letters_.remove(engine::Subscription{
-                       .tenant = sent.tenant, .subscriber = to.subscriber, .hears = to.hears});
-    if (has_ended) continue;
-    LetterRow letter{.message = *number, .subscriber = to.subscriber, .starts = to.hears.starts};
-    const Address address{sent.tenant, sent.at};
-    if (!to.hears.observed_in.empty()) {
-      stored.letters += tell_observers(letter, to, address);
-      continue;
-    }
-    if (!deliver(letter, to, address)) continue;
+    stored = add_letters(stored, {.message = *number}, to, {.tenant = sent.tenant, .now = sent.at});
+  }
+  return stored;
+}
+
+MessageStored Exchange::add_letters(MessageStored stored, LetterRow letter, const Delivery& to,
+                                    const Address& address) {
+  const bool has_ended =
+      to.once && !letters_.remove(engine::Subscription{
+                     .tenant = address.tenant, .subscriber = to.subscriber, .hears = to.hears});
+  if (has_ended) return stored;
+  letter.subscriber = to.subscriber;
+  letter.starts = to.hears.starts;
+  if (!to.hears.observed_in.empty()) {
+    stored.letters += tell_observers(letter, to, address);
+  } else if (deliver(letter, to, address)) {
     ++stored.letters;
     if (letter.state == LetterState::dead) ++stored.dead;
   }
@@ -198,6 +203,18 @@ bool Exchange::open_bundle(engine::EventNumber up_to) {
 EventResult Exchange::record(const engine::Redelivery& asked) {
   auto letter = letters_.letter(asked.letter);
   if (!letter || letter->state != LetterState::dead) return NothingThere{};
+  const Address address{.tenant = asked.tenant, .now = asked.at};
+  if (!asked.subscribers.empty()) {
+    MessageStored stored;
+    for (Delivery to : asked.subscribers) {
+      set_generation(to, letters_.generation_of(letter->message));
+      stored = add_letters(stored, {.message = letter->message, .replayed = true}, to, address);
+    }
+    // Subscribers may all decline, as a `once` that has ended does. The message is then kept.
+    if (stored.letters == 0) return MessageStored{.letters = 1, .dead = 1};
+    letters_.remove_letter(asked.letter);
+    return stored;
+  }
   if (!asked.to && letter->keys_spent && letter->replayed) {
     // It stays as taken, so a rerun of an earlier job knows that the keys are spent (A11).
     letter->state = LetterState::taken;
@@ -210,7 +227,6 @@ EventResult Exchange::record(const engine::Redelivery& asked) {
     letters_.remove_letter(asked.letter);
     return Committed{};
   }
-  const Address address{asked.tenant, asked.at};
   const bool is_observed = !asked.to->hears.observed_in.empty();
   if (is_observed && letter->reason == DeadReason::id_taken) {
     letters_.remove_letter(std::exchange(letter->number, {}));

@@ -7,6 +7,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/tags.hpp"
+#include "host/rules/failure_message.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/why.hpp"
 #include "host/text/json_children.hpp"
@@ -110,6 +111,11 @@ Entries first_row_of(const MessageLink& link) {
   return {Submitted{}, StepMoved{.resuming = true, .to = Suspended{wait_for_letter({})}}};
 }
 
+/// The job is one that stepd runs for a source in a broker's `receive` table.
+bool receives_from_broker(const JobDefinition& job) {
+  return job.is_own && job.steps.front().type.ends_with(".receive");
+}
+
 }  // namespace
 
 void Engine::State::on(MessageSent& event) {
@@ -122,13 +128,22 @@ void Engine::State::on(LetterAsked& event) {
   if (!event.forget) {
     const auto meant = subscribers.of(event.message.type, event.tenant, event.subscriber);
     if (meant.empty()) {
-      std::string refusal = event.subscriber + " does not subscribe to " + event.message.type +
-                            ": load its plugin or make the subscription, then replay";
+      std::string refusal =
+          event.subscriber.empty()
+              ? "nothing subscribes to " + event.message.type + ": add a subscription, then replay"
+              : event.subscriber + " does not subscribe to " + event.message.type +
+                    ": load its plugin or make the subscription, then replay";
       effects.push_back({.action = AnswerEvent{event.reply, {}, std::move(refusal)}});
       return;
     }
     const SentMessage message = message_of(std::move(event.message), {.tenant = event.tenant});
-    redelivery.to = delivery_of(message, *meant.front(), &event);
+    if (event.subscriber.empty()) {
+      for (const Subscriber* to : meant) {
+        redelivery.subscribers.push_back(delivery_of(message, *to, &event));
+      }
+    } else {
+      redelivery.to = delivery_of(message, *meant.front(), &event);
+    }
   }
   postings.emplace_back(std::move(redelivery));
   effects.push_back({.action = AnswerEvent{event.reply, postings.size() - 1, {}}});
@@ -347,6 +362,10 @@ void Engine::State::publish(ActiveJob& active, StepIndex step, const Outcome& ou
     const Spawn* checked = holds_job ? &outcome.flow->outbox_jobs.at(wish.name) : nullptr;
     SentMessage& sent = active.draft().messages.emplace_back(message_of(std::move(wish), from));
     if (checked != nullptr) start_outbox_job(sent, *checked);
+    // The broker forgets the message, so a dead letter without a subscriber keeps it (M3).
+    if (sent.deliveries.empty() && receives_from_broker(*job.definition)) {
+      sent.deliveries.emplace_back();
+    }
     sent.may_repeat = comes_again;
     sent.inherits_correlation = inherits_correlation;
     if (has_given_id) sent.spare_id = own_id;
@@ -385,6 +404,15 @@ void Engine::State::give_up(ActiveJob& active, const Letter& letter, const Error
                 .body = fault_body(letter, subscriber, error)};
   active.draft().messages.push_back(
       message_of(std::move(fault), {.tenant = tenant, .job = job.id, .chain = letter.chain}));
+}
+
+std::unique_ptr<SentMessage> Engine::State::failure_to_publish(const JobState& job) {
+  const std::string& tenant = job.definition->tenant;
+  if (!publishes_failure(job) || subscribers.of(job_failed_type, tenant, {}).empty())
+    return nullptr;
+  const std::optional<MessageLink>& cause = job.definition->message;
+  return std::make_unique<SentMessage>(message_of(
+      failure_message(job), {.tenant = tenant, .job = job.id, .chain = cause ? cause->chain : 0}));
 }
 
 void Engine::State::heed_letters(ActiveJob& active, const Entries& entries) {

@@ -37,6 +37,24 @@ void complete_for_worker(CallRequest& call, const JobState& job, std::uint32_t s
   call.precedes_cleanup = finally_of(*job.definition) || (enclosure && enclosure->precedes_finally);
 }
 
+bool begins_backoff(const Entry& entry) {
+  const auto* moved = std::get_if<StepMoved>(&entry);
+  return moved != nullptr && std::holds_alternative<Retrying>(moved->to);
+}
+
+/// The doctor reports the jobs that stepd runs for itself, and no bulk verb should hit them.
+void tag_as_retried(Change& change, const ActiveJob& active) {
+  if (active.state().definition->is_own) return;
+  if (active.ancestors.empty()) {
+    change.tags.emplace_back(retried_tag_text);
+    return;
+  }
+  RaisedTags& raised = change.raised_tags.ensure();
+  raised.job = active.ancestors.back().job;
+  raised.tags.emplace_back(retried_tag_text);
+  change.tags.push_back(tag_text(retried_below_tag, to_text(raised.job)));
+}
+
 }  // namespace
 
 bool Engine::State::heed_clock() {
@@ -301,6 +319,7 @@ void Engine::State::record_new(ActiveJob& active, JobHead head, bool claimed) {
   for (std::string& tag : failure_tags(*active.state().definition, draft.entries)) {
     job.tags.push_back(std::move(tag));
   }
+  if (active.state().settled) job.failure = failure_to_publish(active.state());
   submits.push_back(std::move(job));
   active.acceptance.reset();
   add_effects(CommitEffect::On::submit, item, std::move(draft.effects));
@@ -351,6 +370,7 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
     if (change.raised_tags && !active.state().notices.empty()) {
       change.tags.push_back(tag_text(notice_below_tag, to_text(change.raised_tags->job)));
     }
+    if (std::ranges::any_of(draft.entries, begins_backoff)) tag_as_retried(change, active);
     change.dropped_rows = active.trim().take_droppable();
   }
   changes.push_back(std::move(change));
@@ -358,6 +378,9 @@ void Engine::State::record_change(ActiveJob& active, std::optional<JobHead> head
   const auto settles = [](const Entry& entry) { return std::holds_alternative<Settled>(entry); };
   if (settled && std::ranges::any_of(draft.entries, settles)) {
     report_settled(active.state(), CommitEffect::On::change);
+    if (const auto failure = failure_to_publish(active.state())) {
+      changes.back().messages.push_back(std::move(*failure));
+    }
   }
 }
 

@@ -144,6 +144,8 @@ struct Engine::State {
   /// Before they are applied: the letter is still in the step's hand.
   void heed_letters(ActiveJob& active, const Entries& entries);
   void end_for_message(ActiveJob& active);
+  /// Returns null unless the job has failed and its tenant subscribes to failures (M22).
+  [[nodiscard]] std::unique_ptr<SentMessage> failure_to_publish(const JobState& job);
 
   // Delays, queues and limits (engine_permits.cpp)
   using GateAnswer = std::variant<PermitRequest, Admitted, Error>;

@@ -94,6 +94,8 @@ struct SubmitKey {
   friend bool operator==(const SubmitKey&, const SubmitKey&) = default;
 };
 
+struct SentMessage;
+
 struct NewJob {
   JobId id{};
   std::string tenant{};
@@ -115,6 +117,8 @@ struct NewJob {
   /// Of a child that is `claimed`: the steps above it, its parent's first. Their marks are ignored.
   std::vector<Ancestor> ancestors{};
   Rare<std::string> operation{};  // This goes into the child's row; see ChildLine.
+  /// A job that has failed in its first row publishes this message (M22). All copies own it.
+  std::shared_ptr<const SentMessage> failure{};
 };
 
 /// A checkpoint (`key` empty) or a memo: rows outside the fold.
@@ -228,7 +232,7 @@ struct StepRecords {
   friend bool operator==(const StepRecords&, const StepRecords&) = default;
 };
 
-/// The tags of a body's parked steps, which also find the outermost job (B2).
+/// These tags of a body's trouble also find the outermost job (B2).
 struct RaisedTags {
   JobId job{};
   std::vector<std::string> tags{};
@@ -295,6 +299,8 @@ struct Redelivery {
   EventNumber letter{};
   std::optional<Delivery> to{};
   TimePoint at{};
+  /// A letter without a subscriber has no `to`, and is replaced by one for each of these (M3).
+  std::vector<Delivery> subscribers{};
 };
 
 /// A subscription that is made, or ends.

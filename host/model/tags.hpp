@@ -21,6 +21,10 @@ inline constexpr std::string_view error_tag = "error";
 inline constexpr std::string_view failed_step_tag = "failed_step";
 inline constexpr std::string_view failed_limit_tag = "failed_limit";
 inline constexpr std::string_view submitter_tag = "submitted_by";
+/// An outermost job has this whole tag once a step in its tree has been in a backoff (R10).
+inline constexpr std::string_view retried_tag_text = "stepd:retried=true";
+/// A body with such a step has this tag, whose value is the id of the outermost job.
+inline constexpr std::string_view retried_below_tag = "stepd:retried_below";
 
 [[nodiscard]] std::string tag_text(std::string_view name, std::string_view value);
 

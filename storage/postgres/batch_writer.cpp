@@ -118,6 +118,7 @@ bool BatchWriter::is_imported(JobId job) {
 void BatchWriter::want(const NewJob& job) {
   if (job.key) jobs_.want_key(job.tenant, job.key->key);
   if (job.permits) permits_.want(job.id, *job.permits);
+  if (job.failure) want(*job.failure);
   if (!job.derivation) return;
   derivations_.want(*job.derivation);
   if (job.derivation->kind == engine::Origin::Kind::rerun) letters_.want_dead_letters(job);
@@ -207,6 +208,7 @@ void BatchWriter::want(const SentMessage& message) {
 void BatchWriter::want(const engine::Redelivery& redelivery) {
   letters_.want_letter(redelivery.letter);
   if (redelivery.to) want(redelivery.tenant, *redelivery.to);
+  for (const engine::Delivery& to : redelivery.subscribers) want(redelivery.tenant, to);
 }
 
 void BatchWriter::want(const engine::SubscriptionEdit& edit) {

@@ -38,6 +38,32 @@ def add_entries(redis, entries):
             require(line.readline().startswith(b"$") and line.readline(), "Redis refuses an entry")
 
 
+@case("M3: a broker's message without a subscription is replayed to all later ones",
+      ("redis", "message"))
+def _(daemon):
+    with Redis(daemon.place) as redis:
+        add_entries(redis, [(b"body", b'{"n": %d}' % n) for n in range(3)])
+        start_with(daemon, "redis", f"redis://localhost?socket={redis.socket}", "in")
+        messages = received(daemon, 3)
+    daemon.stepctl("message", "publish", "in.come", "{}")
+    newest, _, _ = daemon.stepctl("-q", "message", "dead").stdout.split()
+    require_in("nothing subscribed", daemon.stepctl("message", "dead").stdout)
+    require_in("nothing subscribes to in.come",
+               daemon.stepctl("message", "replay", newest, check=False).stderr)
+
+    for name in ("bill", "ship"):
+        daemon.stepctl("subscription", "add", "in.come", "--workflow", "-", given=json.dumps(
+            {"name": name, "steps": [step("it", "message.publish", {"type": "a.b"})]}))
+    daemon.stepctl("message", "replay-all", "--expect", "3")
+
+    wait_for("all are handled", lambda: len(daemon.get("/v1/messages?type=a.b")["messages"]) == 6)
+    for message in messages:
+        letters = daemon.get(f"/v1/messages/{message['id']}")["letters"]
+        require_equal([each["subscriber"] for each in letters], ["bill", "ship"])
+        require_equal(shown(daemon, letters[0]["job"])["args"]["body"], message["body"])
+    require_equal(daemon.get("/v1/status")["dead_letters"], 0)
+
+
 @case("Redis: every field of an entry arrives exactly, and its id is as before", ("redis",))
 def _(daemon):
     with Redis(daemon.place) as redis:
@@ -274,6 +300,8 @@ def _(daemon):
     with socket.create_server(("127.0.0.1", 0)) as server:
         start_with(daemon, "rabbitmq", f"amqp://127.0.0.1:{server.getsockname()[1]}", "in",
                    '[retention]\nmessages = "1s"\n')
+        daemon.stepctl("subscription", "add", "in.come", "--workflow", "-", given=json.dumps(
+            {"name": "use", "steps": [step("it", "message.publish", {"type": "a.b"})]}))
         peer = AmqpPeer(server)
         peer.serve_until(60, 20)
         peer.socket.sendall(amqp_delivery(1, b"paid", b""))
@@ -283,8 +311,6 @@ def _(daemon):
         peer.serve_until(60, 20)
         first = "/v1/messages/" + released_id("rabbitmq", b"in", b"m", b"", b"{}")
         wait_for("the first has expired", lambda: not daemon.get(first).get("headers"))
-        daemon.stepctl("subscription", "add", "in.come", "--workflow", "-", given=json.dumps(
-            {"name": "use", "steps": [step("it", "message.publish", {"type": "a.b"})]}))
 
         for tag in (1, 2):
             peer.socket.sendall(amqp_delivery(tag, b"cancelled", b""))

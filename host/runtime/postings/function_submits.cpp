@@ -10,6 +10,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/submit_child.hpp"
 #include "host/model/tags.hpp"
+#include "host/rules/failure_message.hpp"
 #include "host/runtime/stored_workflows.hpp"
 #include "host/system/sha256.hpp"
 #include "host/text/json_cursor.hpp"
@@ -44,6 +45,15 @@ engine::Outcome submit_beyond_quota(const engine::CallRequest& call) {
                                " times its quota of unsettled jobs; cancel some, or have "
                                "unsettled_jobs_max raised in [quotas], and then retry the step"},
           .no_effect = true};
+}
+
+/// A body knows the message that its tree handles. Any other child has to ask its parent (M22).
+text::JsonText tags_to_submit(storage::Reader& reader, const text::JsonText& tags,
+                              const engine::JobDefinition& child) {
+  const auto parent =
+      child.parent && !child.enclosure ? reader.find(child.parent->job) : std::nullopt;
+  if (!parent) return engine::tags_of_submitted(tags, child);
+  return engine::tags_of_submitted(tags, engine::decode_definition(parent->definition));
 }
 
 struct OutcomeOfSubmit {
@@ -143,6 +153,7 @@ engine::Outcome FunctionSubmits::submit(const engine::CallRequest& call) const {
   job.submitter = engine::submitter_name(child.parent->job);
   const bool is_for_call = engine::submits_for_call(child);
   if (is_for_call) job.trace = child.trace;
+  job.tags = tags_to_submit(host_.reader(), job.tags, child);
   JobOffer offer{.encoded = engine::encode(job), .key = std::move(key)};
   offer.definition = std::make_shared<const engine::JobDefinition>(std::move(job));
   engine::Outcome outcome = std::visit(OutcomeOfSubmit{}, host_.submit({std::move(offer)}).at(0));

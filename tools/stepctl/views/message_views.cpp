@@ -83,6 +83,9 @@ std::string why_dead(const json::object& letter) {
       {"id_taken", "its id is already used by another message"},
   };
   const std::string reason = text_at(letter, "reason");
+  if (reason == "no_subscriber" && text_at(letter, "subscriber").empty()) {
+    return "nothing subscribed to its type: add a subscription, then replay it";
+  }
   const auto found = told.find(reason);
   const std::string text = found == told.end() ? spoken(reason) : found->second;
   const std::string error = error_text(letter);
@@ -261,8 +264,9 @@ ExitCode view_letter_answer(const Session& session, const Answered& answered) {
   }
   const bool discarded = text_at(letter, "verb") == "discard";
   const bool dead = true_at(letter, "dead");
-  const std::string text = "delivery " + text_at(letter, "number") + " to " +
-                           text_at(letter, "subscriber") +
+  const std::string subscriber = text_at(letter, "subscriber");
+  const std::string text = "delivery " + text_at(letter, "number") +
+                           (subscriber.empty() ? "" : " to " + subscriber) +
                            (discarded ? " is discarded"
                             : dead ? " failed again (see: " + session.command("message dead") + ")"
                                    : " is replayed") +
