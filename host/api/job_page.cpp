@@ -8,11 +8,13 @@
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
+#include "host/api/search/retrying_steps.hpp"
 #include "host/flow/flow_residue.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/flow.hpp"
 #include "host/model/names.hpp"
+#include "host/model/tags.hpp"
 #include "host/rules/function_rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/rules/why.hpp"
@@ -38,10 +40,6 @@ void add_error(ListedJob& listed, const engine::JobState& job) {
       listed.park_reason = engine::name_of(parked->reason);
       listed.error = of_step(index, parked->error);
       return;
-    }
-    const bool has_failed = job.steps[index].last_error != engine::Error{};
-    if (!listed.error && has_failed && std::holds_alternative<engine::Retrying>(condition)) {
-      listed.error = of_step(index, {});
     }
   }
   if (!job.cause) return;
@@ -88,8 +86,15 @@ void look_at(runtime::Host& host, ListedJob& job, bool explained) {
     JobWord& word = job.line.head.word;
     word = engine::word_of(state, loaded->head);
     if (!explained) return;
+    // The error by which the filter `retrying` has selected the job goes before any other.
+    const std::optional<ListedError> selected = std::exchange(job.error, std::nullopt);
     add_error(job, state);
     add_error_of_body(job, host.reader(), state);
+    if (selected) job.error = selected;
+    if (!job.error && !state.settled && state.calls != 0) {
+      job.error =
+          find_retrying_step(host.reader(), *loaded, [](const ListedError&) { return true; });
+    }
     if (word == JobWord::running || word == JobWord::compensating) return;
     if (engine::is_settled(word) && !job.line.head.attention) return;
     const auto reasons = why_on_any_host(state, *host.catalogue(), loaded->mail);
@@ -123,6 +128,18 @@ bool has_fitting_definition(storage::Reader& reader, const JobQuery& query, engi
   }
 }
 
+std::optional<ListedError> matching_retry(storage::Reader& reader, const JobQuery& query,
+                                          engine::JobId id) {
+  const auto loaded = reader.find(id);
+  if (!loaded) return std::nullopt;
+  return find_retrying_step(reader, *loaded, [&query](const ListedError& error) {
+    return std::ranges::all_of(query.retry_tags, [&error](const std::string& tag) {
+      return tag == engine::tag_text(engine::error_tag, error.code) ||
+             tag == engine::tag_text(engine::failed_step_tag, error.step_type);
+    });
+  });
+}
+
 storage::FoundJobs next_lines(storage::Reader& reader, const JobQuery& query, PageAsked asked,
                               std::size_t examined_max) {
   if (!query.is_search()) {
@@ -154,13 +171,14 @@ std::set<std::string> tenants_to_search(const Scope& scope, const JobQuery& quer
 
 JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
   constexpr std::size_t lines_at_once = 200;
+  constexpr std::size_t reads_per_tree = 4;
   const std::size_t examined_max = query.is_search() ? 10'000 : 20'000;
   const std::vector<JobWord> words = query.filter.words;
   const auto named = std::ranges::count_if(words, is_told_late);
   const bool tells_apart = named > 0 && named < std::ssize(told_late);
   if (tells_apart) std::ranges::copy(told_late, std::back_inserter(query.filter.words));
-  const bool sifts =
-      tells_apart || query.needs_definition() || !query.prefix.empty() || query.unsettled_at;
+  const bool sifts = tells_apart || query.needs_definition() || !query.prefix.empty() ||
+                     query.unsettled_at || query.retrying;
   JobPage page;
   for (std::size_t examined = 0; page.jobs.size() < asked.limit;) {
     const std::size_t open = asked.limit - page.jobs.size();
@@ -170,6 +188,11 @@ JobPage page_of(runtime::Host& host, JobQuery query, PageAsked asked) {
     for (const storage::JobLine& line : found.lines) {
       if (!query.fits(line) || !has_fitting_definition(host.reader(), query, line.id)) continue;
       ListedJob job{.line = line};
+      if (query.retrying) {
+        examined += reads_per_tree;
+        job.error = matching_retry(host.reader(), query, line.id);
+        if (!job.error) continue;
+      }
       const bool looks = (asked.explained && has_explanation(line.head)) ||
                          (tells_apart && is_told_late(line.head.word));
       if (looks) look_at(host, job, asked.explained);

@@ -2,6 +2,7 @@
 
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "host/api/api.hpp"
@@ -26,6 +27,7 @@ struct ListedJob {
   std::string_view park_reason{};  // a literal
   std::optional<ListedError> error{};
   std::optional<storage::RerunLine> rerun{};  // see Reruns::replacing
+  std::optional<std::vector<std::pair<std::string, std::string>>> tags{};
 };
 struct JobPage {
   std::vector<ListedJob> jobs;

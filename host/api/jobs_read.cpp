@@ -8,6 +8,7 @@
 #include "host/http/text.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/names.hpp"
+#include "host/model/tags.hpp"
 #include "host/rules/why.hpp"
 #include "storage/pages.hpp"
 #include "storage/survey.hpp"
@@ -60,6 +61,16 @@ void add_reruns(std::vector<ListedJob>& jobs, storage::Survey& survey) {
   }
   const Reruns reruns(survey, settled);
   for (ListedJob& job : jobs) job.rerun = reruns.replacing(job.line.id);
+}
+
+/// A job that cannot be read is listed without its tags.
+void add_tags(ListedJob& job, storage::Reader& reader) try {
+  const auto loaded = reader.find(job.line.id);
+  if (loaded) job.tags = engine::named_tags(engine::decode_definition(loaded->definition));
+} catch (const engine::UnreadableRecord&) {
+  return;
+} catch (const storage::StoreError& error) {
+  if (error.kind != storage::StoreError::Kind::damaged) throw;
 }
 
 /// Absent while the instance has taken none.
@@ -139,6 +150,9 @@ Answer list_jobs(const Scope& scope, Request& request) {
                                                     : page_of(scope.host, query, asked);
   if (cut_to(limit, jobs)) next = jobs.back().line.id;
   add_reruns(jobs, *scope.settings.survey);
+  if (request.query.truth("with_tags").value_or(false)) {
+    for (ListedJob& job : jobs) add_tags(job, scope.host.reader());
+  }
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();

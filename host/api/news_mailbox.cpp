@@ -49,6 +49,7 @@ void NewsHub::tell(const runtime::JobNews& news) {
   };
   if (news.dropped != 0) return tell_range({listeners_.begin(), listeners_.end()});
   tell_range(listeners_.equal_range(news.job));
+  if (news.outermost != engine::JobId{}) tell_range(listeners_.equal_range(news.outermost));
   tell_range(listeners_.equal_range(std::nullopt));
 }
 

@@ -79,10 +79,10 @@ void write_kept(JsonWriter& json, const JobState& job, StepIndex index) {
   json.member_or_null("kept_from", from);
 }
 
-void write_tags(JsonWriter& json, const engine::JobDefinition& definition) {
+void write_tags(JsonWriter& json, const std::vector<std::pair<std::string, std::string>>& tags) {
   json.key("tags");
   json.begin_object();
-  for (const auto& [name, value] : engine::named_tags(definition)) json.member(name, value);
+  for (const auto& [name, value] : tags) json.member(name, value);
   json.end_object();
 }
 
@@ -369,7 +369,7 @@ std::string job_json(const JobState& job, engine::JobWord state, const JobKin& k
                           std::ranges::any_of(job.steps, engine::wants_attention);
   json.member("attention", is_flagged && !kin.imported_at);
   if (kin.trouble) write_trouble(json, *kin.trouble);
-  write_tags(json, definition);
+  write_tags(json, engine::named_tags(definition));
   write_time(json, "imported_at", kin.imported_at);
   write_time(json, "created_at", engine::created_at(job.id));
   write_time(json, "settled_at", job.settled ? std::optional(job.last_at) : std::nullopt);
@@ -419,6 +419,7 @@ void write_line(JsonWriter& json, const ListedJob& job) {
   write_listed_error(json, job.error);
   write_time(json, "settled_at", line.head.settled_at);
   json.member("body", line.is_body);
+  if (job.tags) write_tags(json, *job.tags);
   json.key("rerun");
   if (job.rerun) {
     json.begin_object();

@@ -7,6 +7,7 @@
 #include "host/api/schedules/failed_jobs.hpp"
 #include "host/api/search/tenants.hpp"
 #include "host/api/upkeep.hpp"
+#include "host/api/webhooks/webhooks.hpp"
 #include "host/http/json_writer.hpp"
 #include "host/http/text.hpp"
 #include "host/model/names.hpp"
@@ -71,6 +72,22 @@ void write_failed_schedule_jobs(JsonWriter& json, const std::vector<FailedJobs>&
     json.member("tenant", failed[at].schedule.tenant);
     json.member("name", failed[at].schedule.name);
     json.member("job", engine::to_text(failed[at].latest));
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_refusing_webhooks(JsonWriter& json, Webhooks& webhooks) {
+  constexpr std::size_t listed_max = 10;
+  std::size_t listed = 0;
+  json.key("refusing_webhooks");
+  json.begin_array();
+  for (const auto& [webhook, outcome] : webhooks.refusing()) {
+    if (++listed > listed_max) break;
+    json.begin_object();
+    json.member("tenant", webhook.tenant);
+    json.member("name", webhook.name);
+    json.member("refusing", outcome_word(outcome));
     json.end_object();
   }
   json.end_array();
@@ -152,6 +169,7 @@ Answer show_status(const Scope& scope, Request&) {
   json.member("breakers_open", count_open_breakers(scope.host.reader()));
   write_failing_schedules(json, schedule_figures(scope.host.reader()).failing);
   write_failed_schedule_jobs(json, schedules_with_failed_jobs(scope));
+  if (Webhooks* webhooks = scope.settings.webhooks) write_refusing_webhooks(json, *webhooks);
   json.member("jobs_in_memory", health.jobs_in_memory);
   json.member("calls_running", health.calls_running);
   json.member("plugins", count(plugin::Standing::loaded));

@@ -233,6 +233,11 @@ class Asking {
         ++already_rerun_;
         return;
       }
+      // A retrying job that has settled since it was selected needs no retry (R10).
+      if (verb_.from_ancestor && refused->why == engine::Refused::Why::wrong_state) {
+        write(id, engine::Accepted{.changed = false});
+        return;
+      }
       host_refuses_ = host_refuses_ || is_of_the_host(refused->why);
       return write_refused(id, problem_of(scope_.host, *refused));
     }
@@ -271,8 +276,10 @@ class Asking {
   bool host_refuses_ = false;
 };
 
-void require_expected(std::size_t matched, std::int64_t expected) {
+/// Retrying jobs recover by themselves while an operator confirms their count (R10).
+void require_expected(std::size_t matched, const JobQuery& query, std::int64_t expected) {
   if (std::cmp_equal(matched, expected)) return;
+  if (query.retrying && std::cmp_less(matched, expected)) return;
   refuse(409, "count_differs",
          std::to_string(matched) + (matched == 1 ? " job matches" : " jobs match") + ", and " +
              std::to_string(expected) + (expected == 1 ? " was" : " were") +
@@ -290,6 +297,8 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
                                 request.tenant, scope.host.now().wall);
   storage::JobFilter& filter = query.filter;
   filter.not_made_by = verb.request_id;  // or a repeat would find what the first one has made
+  // A retry of retrying jobs must not also wake their sleeps and waits.
+  verb.from_ancestor = query.retrying && verb.kind == Verb::Kind::retry && verb.step.empty();
   Matches matches = matching(scope, query, verb.kind);
   if (verb.kind == Verb::Kind::rerun && body.member("even_if_rerun") != "true") {
     verb.newest_rerun_seen = leave_out_already_rerun(matches, *scope.settings.survey, verb);
@@ -301,7 +310,7 @@ Answer act_on_jobs(const Scope& scope, Request& request) {
   }
   // A job goes before its undo, or the undos of its bodies would be kept for its sake (F7).
   if (verb.kind == Verb::Kind::remove) std::ranges::reverse(jobs);
-  if (expected) require_expected(jobs.size(), *expected);
+  if (expected) require_expected(jobs.size(), query, *expected);
 
   Reply reply;
   JsonWriter json(reply.body);

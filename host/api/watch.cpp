@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/job_values.hpp"
 #include "host/api/news_mailbox.hpp"
 #include "host/api/render.hpp"
@@ -53,12 +54,14 @@ std::string journal_event(const Row& row, const StepIds& steps, std::optional<en
   return event_text("journal", row.number, std::move(text));
 }
 
-std::string progress_event(const runtime::JobNews& news, std::optional<engine::JobId> job) {
+std::string progress_event(const runtime::JobNews& news, std::optional<engine::JobId> job,
+                           const StepInTree& place = {}) {
   std::string text;
   JsonWriter json(text);
   json.begin_object();
   if (job) json.member("job", engine::to_text(*job));
-  json.member("step", news.step);
+  json.member("step", place.path.empty() ? news.step : place.outer_step);
+  if (!place.path.empty()) json.member("path", place.path);
   json.member("permille", news.permille);
   json.member("note", news.note);
   json.end_object();
@@ -203,6 +206,9 @@ class JobStream final : public Source {
   void write_news(std::string& out, const runtime::JobNews& news) {
     if (news.dropped != 0 || news.row > last_ + 1) {
       to_read_ = ToRead::journal;
+    } else if (news.job != job_) {
+      const StepInTree& place = place_of(news);
+      if (!place.path.empty()) out += progress_event(news, std::nullopt, place);
     } else if (news.row == 0) {
       out += progress_event(news, std::nullopt);
       intake_.put_off_beat();
@@ -210,6 +216,20 @@ class JobStream final : public Source {
       write_row(out, {news.row, news.at, news.entries});
       intake_.put_off_beat();
     }
+  }
+
+  /// Locates the step of a body that reports progress. The path is empty if the body is unreadable.
+  const StepInTree& place_of(const runtime::JobNews& progress) {
+    constexpr std::size_t places_max = 1024;
+    if (places_.size() == places_max) places_.clear();
+    const auto [place, is_new] = places_.try_emplace({progress.job, progress.step});
+    if (!is_new) return place->second;
+    if (const auto loaded = engine::unless_damaged(host_.reader().find(progress.job))) {
+      const engine::JobState body = engine::fold(*loaded);
+      const auto step = engine::find_step(*body.definition, progress.step);
+      if (step) place->second = locate_step(host_.reader(), job_, steps_, body, *step);
+    }
+    return place->second;
   }
 
   void write_row(std::string& out, const Row& row) {
@@ -249,6 +269,7 @@ class JobStream final : public Source {
   StepIds steps_;
   bool sends_values_;
   ValueChanges values_;
+  std::map<std::pair<engine::JobId, std::string>, StepInTree> places_;
   std::deque<engine::StoredRow> rows_;  // read, and not sent yet
   ToRead to_read_ = ToRead::journal;
   bool settled_ = false;

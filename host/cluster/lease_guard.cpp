@@ -187,9 +187,9 @@ void LeaseGuard::add_outbox_jobs(const engine::CallRequest& call, engine::Outcom
   at_.sink.add_outbox_jobs(call, outcome);
 }
 
-void LeaseGuard::progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
+void LeaseGuard::progressed(const engine::CallRequest& call, std::uint32_t permille,
                             std::string note) {
-  at_.sink.progressed(call, std::move(step), permille, std::move(note));
+  at_.sink.progressed(call, permille, std::move(note));
 }
 
 }  // namespace stepd::cluster

@@ -24,8 +24,7 @@ class AttemptSink {
                                                   plugin::CallQuestion question) = 0;
   /// Adds the checked jobs that start together with the messages of an outbox (Q16).
   virtual void add_outbox_jobs(const engine::CallRequest& call, engine::Outcome& outcome) = 0;
-  /// `step` is the id of the call's step.
-  virtual void progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
+  virtual void progressed(const engine::CallRequest& call, std::uint32_t permille,
                           std::string note) = 0;
 };
 

@@ -97,7 +97,8 @@ struct JobNews {
   std::string step;  // progress
   std::uint32_t permille = 0;
   std::string note;
-  std::size_t bytes = 0;  // The encoded row has this size.
+  std::size_t bytes = 0;      // The encoded row has this size.
+  engine::JobId outermost{};  // The progress of a body is also news of this job (B4).
 };
 
 /// How the host is doing; `storage_trouble` is empty when all is well.

@@ -474,13 +474,14 @@ engine::CallsByTenant LiveHost::calls_by_tenant() {
   return !waiting_.load() && is_up() ? engine_->calls_by_tenant() : engine::CallsByTenant{};
 }
 
-void LiveHost::progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
+void LiveHost::progressed(const engine::CallRequest& call, std::uint32_t permille,
                           std::string note) {
   if (!feed_.heard()) return;
   JobNews news;
-  news.job = call.job;
+  news.job = call.id.job;
+  news.outermost = call.outermost;
   news.at = at_.clock.now().wall;
-  news.step = std::move(step);
+  news.step = call.step;
   news.permille = permille;
   news.note = std::move(note);
   feed_.publish(std::move(news));

@@ -201,7 +201,7 @@ class LiveHost final : public Host, public AttemptSink {
   [[nodiscard]] plugin::HostAnswer answer(const engine::CallRequest& call,
                                           plugin::CallQuestion question) override;
   void add_outbox_jobs(const engine::CallRequest& call, engine::Outcome& outcome) override;
-  void progressed(const engine::CallId& call, std::string step, std::uint32_t permille,
+  void progressed(const engine::CallRequest& call, std::uint32_t permille,
                   std::string note) override;
 
  private:

@@ -49,7 +49,7 @@ class SinkPorts final : public plugin::CallPorts {
 
   void progress(std::uint32_t permille, std::string note) override {
     heartbeat();
-    floor_.sink.progressed(request_.id, request_.step, permille, std::move(note));
+    floor_.sink.progressed(request_, permille, std::move(note));
   }
 
   void log(std::int32_t level, std::string_view message, std::string_view fields_json) override {

@@ -301,7 +301,7 @@ void CallTable::take_beat(Call& call, const Message& beat) {
   if (progress)
     call.permille = static_cast<std::uint32_t>(std::lround(std::clamp(*progress, 0.0, 1.0) * 1000));
   if (!progress && note.empty()) return;
-  at_.sink.progressed(call.request->id, call.request->step, call.permille,
+  at_.sink.progressed(*call.request, call.permille,
                       text::readable(note, plugin::call_limits::note_bytes_max));
 }
 

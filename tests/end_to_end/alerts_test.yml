@@ -124,6 +124,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="StepdJobsInDoubt"}', value: 2}
       - {expr: ALERTS, eval_time: 150m, exp_samples: []}
+  # A refused delivery is reported for an hour. The requests of crawlers are not.
+  - interval: 1m
+    input_series:
+      - {series: 'stepd_webhook_requests_total{webhook="a",outcome="bad_signature"}', values: _x70 1x90}
+      - {series: 'stepd_webhook_requests_total{webhook="b",outcome="bad_value"}', values: 1x70 2x90}
+      - {series: 'stepd_webhook_requests_total{webhook="a",outcome="accepted"}', values: 1+1x160}
+      - {series: 'stepd_webhook_requests_total{webhook="a",outcome="bad_request"}', values: 1+1x160}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="StepdWebhookRefuses"}', value: 2}
+      - {expr: ALERTS, eval_time: 150m, exp_samples: []}
   # A long wait in a queue, and a schedule that recovers with its next job, are not reported.
   - interval: 1m
     input_series:

@@ -24,7 +24,7 @@ struct NotedCalls final : runtime::AttemptRunner, runtime::AttemptSink {
     return plugin::answered_by(plugin::EmptyHost{}, question);
   }
   void add_outbox_jobs(const engine::CallRequest&, engine::Outcome&) override {}
-  void progressed(const engine::CallId&, std::string, std::uint32_t, std::string) override {}
+  void progressed(const engine::CallRequest&, std::uint32_t, std::string) override {}
 
   std::size_t started = 0;
   std::size_t stopped = 0;

@@ -45,10 +45,10 @@ class CollectingSink final : public AttemptSink {
   }
   void add_outbox_jobs(const engine::CallRequest&, engine::Outcome&) override {}
 
-  void progressed(const engine::CallId&, std::string step, std::uint32_t permille,
+  void progressed(const engine::CallRequest& call, std::uint32_t permille,
                   std::string note) override {
     heard.change([&](Heard& all) {
-      all.notes.push_back(step + " " + std::to_string(permille) + " " + note);
+      all.notes.push_back(call.step + " " + std::to_string(permille) + " " + note);
     });
   }
 

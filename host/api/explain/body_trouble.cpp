@@ -22,27 +22,27 @@ std::optional<std::uint32_t> index_in(std::string_view key) {
   return index;
 }
 
-std::vector<BodyPlace> places_above(storage::Reader& reader, const engine::JobState& outermost,
-                                    std::optional<engine::ParentLink> link) {
+std::vector<BodyPlace> places_above(storage::Reader& reader, engine::JobId outermost,
+                                    const StepIds& steps, std::optional<engine::ParentLink> link) {
   std::vector<BodyPlace> places;
   while (link) {
-    const bool is_top = link->job == outermost.id;
+    const bool is_top = link->job == outermost;
     const auto loaded = is_top ? std::nullopt : engine::unless_damaged(reader.find(link->job));
     if (!is_top && !loaded) break;
     const auto above =
         loaded ? std::optional(engine::decode_definition(loaded->definition)) : std::nullopt;
-    const engine::JobDefinition& parent = above ? *above : *outermost.definition;
-    places.push_back({link->job, parent.steps.at(link->step).id, index_in(link->key)});
+    places.push_back({.job = link->job,
+                      .step_id = above ? above->steps.at(link->step).id : steps.ids.at(link->step),
+                      .index = index_in(link->key)});
     link = above ? above->parent : std::nullopt;
   }
   return places;
 }
 
 /// The path from the outermost job down to the body.
-std::string path_to(storage::Reader& reader, const engine::JobState& outermost,
-                    const std::optional<engine::ParentLink>& link) {
+std::string path_to(const std::vector<BodyPlace>& places) {
   std::string path;
-  for (const BodyPlace& place : places_above(reader, outermost, link)) {
+  for (const BodyPlace& place : places) {
     const std::string index = place.index ? "[" + std::to_string(*place.index) + "]" : "";
     path.insert(0, place.step_id + index + (path.empty() ? "" : "."));
   }
@@ -72,7 +72,8 @@ std::optional<BodyTrouble> body_trouble(storage::Reader& reader, const engine::J
   BodyTrouble trouble{.job = loaded->id};
   try {
     const engine::JobState body = engine::fold(*loaded);
-    trouble.path = path_to(reader, job, body.definition->parent);
+    trouble.path =
+        path_to(places_above(reader, job.id, step_ids(*job.definition), body.definition->parent));
     const auto index = troubled_step(body);
     if (!index) return trouble;
     const engine::StepDefinition& step = body.definition->steps[*index];
@@ -96,7 +97,15 @@ std::vector<BodyPlace> places_of_trouble(storage::Reader& reader, const engine::
   const auto id = job.progress.broods_open == 0 ? std::nullopt : reader.troubled_body(job.id);
   const auto loaded = id ? engine::unless_damaged(reader.find(*id)) : std::nullopt;
   if (!loaded) return {};
-  return places_above(reader, job, engine::decode_definition(loaded->definition).parent);
+  return places_above(reader, job.id, step_ids(*job.definition),
+                      engine::decode_definition(loaded->definition).parent);
+}
+
+StepInTree locate_step(storage::Reader& reader, engine::JobId outermost, const StepIds& steps,
+                       const engine::JobState& body, engine::StepIndex step) {
+  const auto places = places_above(reader, outermost, steps, body.definition->parent);
+  if (places.empty()) return {};
+  return {.outer_step = places.back().step_id, .path = path_of_step(path_to(places), body, step)};
 }
 
 void write_trouble(JsonWriter& json, const BodyTrouble& trouble) {

@@ -12,6 +12,8 @@
 
 namespace stepd::http {
 
+struct StepIds;
+
 /// A body that needs attention, as its outermost job reports it (B2).
 struct BodyTrouble {
   engine::JobId job{};
@@ -35,6 +37,16 @@ struct BodyPlace {
 /// The iterations in which that body lies, the innermost first.
 [[nodiscard]] std::vector<BodyPlace> places_of_trouble(storage::Reader& reader,
                                                        const engine::JobState& job);
+
+/// Locates a step of a body for someone who looks at the outermost job.
+struct StepInTree {
+  std::string outer_step{};  // The body runs below this step of the outermost job.
+  std::string path{};
+};
+/// `steps` are those of the job `outermost`. Throws UnreadableRecord.
+[[nodiscard]] StepInTree locate_step(storage::Reader& reader, engine::JobId outermost,
+                                     const StepIds& steps, const engine::JobState& body,
+                                     engine::StepIndex step);
 
 /// Adds the member `trouble` to an open object.
 void write_trouble(JsonWriter& json, const BodyTrouble& trouble);

@@ -6,10 +6,12 @@
 #include <limits>
 #include <map>
 #include <numeric>
+#include <set>
 
 #include "host/api/job_page.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
+#include "host/api/search/retrying_steps.hpp"
 #include "host/api/search/tenants.hpp"
 #include "host/model/names.hpp"
 #include "host/model/tags.hpp"
@@ -82,17 +84,15 @@ class StateCounts {
   std::uint64_t attention_ = 0;
 };
 
-/// Counts page by page, as a list would find them. A quick count stops after one page.
-Coverage count_listed(const Scope& scope, const Request& request, JobQuery query,
-                      StateCounts& counts) {
+/// Visits the jobs page by page, as a list would find them. A quick visit stops after one page.
+Coverage visit_listed(const Scope& scope, const Request& request, JobQuery query,
+                      const std::function<void(const storage::JobLine&)>& visit) {
   query.from = std::max(query.from, engine::JobId{1});  // makes it a search, which is bounded
   PageAsked asked{.limit = 1000};
   while (true) {
     const JobPage page = asks_for_all_tenants(request) ? page_of_all_tenants(scope, query, asked)
                                                        : page_of(scope.host, query, asked);
-    for (const ListedJob& job : page.jobs) {
-      counts.add(job.line.head.word, job.line.head.attention, 1);
-    }
+    for (const ListedJob& job : page.jobs) visit(job.line);
     asked.before = page.jobs.size() == asked.limit ? page.jobs.back().line.id : page.looked_to;
     if (!asked.before || is_quick(request)) return {.complete = !asked.before};
   }
@@ -136,6 +136,18 @@ std::vector<FailureGroup> failure_groups(
   }
   std::ranges::stable_sort(groups, std::ranges::greater{}, &FailureGroup::jobs);
   return groups;
+}
+
+/// Returns the distinct pairs of `error` and `failed_step` among the job's retrying steps (R10).
+std::set<std::vector<std::string>> retry_causes(storage::Reader& reader, engine::JobId id) {
+  std::set<std::vector<std::string>> causes;
+  const auto add = [&causes](const ListedError& error) {
+    causes.insert(std::vector{engine::tag_text(engine::error_tag, error.code),
+                              engine::tag_text(engine::failed_step_tag, error.step_type)});
+    return false;
+  };
+  if (const auto loaded = reader.find(id)) find_retrying_step(reader, *loaded, add);
+  return causes;
 }
 
 }  // namespace
@@ -184,8 +196,11 @@ Answer count_jobs(const Scope& scope, Request& request) {
   const auto add = [&counts, minute](const JobKind& kind, const JobGroup& group) {
     if (group.settled >= minute) counts.add(kind.word, kind.attention, group.jobs);
   };
+  const auto add_one = [&counts](const storage::JobLine& job) {
+    counts.add(job.head.word, job.head.attention, 1);
+  };
   const Coverage coverage = is_summarized(query) ? visit_selected(scope, request, query, false, add)
-                                                 : count_listed(scope, request, query, counts);
+                                                 : visit_listed(scope, request, query, add_one);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
@@ -200,8 +215,15 @@ Answer list_failures(const Scope& scope, Request& request) {
   const auto add = [&jobs_by_tags](const JobKind& kind, const JobGroup& group) {
     if (!kind.failure_tags.empty()) jobs_by_tags[kind.failure_tags] += group.jobs;
   };
-  const Coverage coverage =
-      visit_selected(scope, request, job_query_in(request, scope.host.now().wall), true, add);
+  const auto add_retrying = [&](const storage::JobLine& job) {
+    for (const auto& tags : retry_causes(scope.host.reader(), job.id)) ++jobs_by_tags[tags];
+  };
+  JobQuery query = job_query_in(request, scope.host.now().wall);
+  // `add_retrying` reads each tree, so the list only has to yield the unsettled candidates.
+  const bool is_of_retries = std::exchange(query.retrying, false);
+  if (is_of_retries) query.unsettled_at = engine::TimePoint::max();
+  const Coverage coverage = is_of_retries ? visit_listed(scope, request, query, add_retrying)
+                                          : visit_selected(scope, request, query, true, add);
   std::vector<FailureGroup> groups = failure_groups(jobs_by_tags);
   const bool more = cut_to(request.query.limit(), groups);
   Reply reply;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <functional>
+#include <iterator>
 
 #include "host/api/render_access.hpp"
 #include "host/http/text.hpp"
@@ -13,6 +14,7 @@
 #include "host/model/tags.hpp"
 #include "host/text/json_cursor.hpp"
 #include "host/text/span.hpp"
+#include "storage/survey.hpp"
 
 namespace stepd::http {
 namespace {
@@ -31,6 +33,7 @@ struct SearchTerms {
   std::function<std::vector<std::string>(std::string_view name)> values;
   /// Throws. The sentence continues after the filter's name.
   std::function<void(std::string_view name, const std::string& sentence)> reject;
+  std::optional<bool> retrying;
 
   /// An empty value, as an unset shell variable leaves it, must not select all jobs.
   [[nodiscard]] std::optional<std::string> one(std::string_view name) const {
@@ -72,6 +75,14 @@ void add_notice(JobQuery& query, const SearchTerms& terms, const std::string& co
   terms.reject("notice", "is " + text::in_quotes(code) + ", not one of " + codes);
 }
 
+void add_retrying(JobQuery& query, const SearchTerms& terms) {
+  if (terms.retrying == false) terms.reject("retrying", "can only be true: omit it for all jobs");
+  query.retrying = true;
+  std::ranges::copy_if(query.tags, std::back_inserter(query.retry_tags), storage::is_failure_tag);
+  std::erase_if(query.tags, storage::is_failure_tag);
+  query.tags.emplace_back(engine::retried_tag_text);
+}
+
 void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now) {
   query.tags = terms.values("tag");
   if (query.tags.size() > filter_tags_max) {
@@ -86,6 +97,7 @@ void add_terms(JobQuery& query, const SearchTerms& terms, engine::TimePoint now)
   if (const auto code = terms.one("error")) {
     query.tags.push_back(engine::tag_text(engine::error_tag, *code));
   }
+  if (terms.retrying.has_value()) add_retrying(query, terms);
   if (const auto code = terms.one("notice")) add_notice(query, terms, *code);
   if (const auto workflow = terms.one("workflow")) add_workflow(query, terms, *workflow);
   query.step_type = terms.one("step").value_or("");
@@ -136,6 +148,7 @@ bool JobQuery::fits(const engine::JobDefinition& job) const {
 }
 
 bool JobQuery::fits(const storage::JobLine& job) const {
+  if (retrying && job.head.settled_at) return false;
   if (unsettled_at && job.head.settled_at && *job.head.settled_at < *unsettled_at) return false;
   // The key of a firing is internal (S1).
   return job.name.starts_with(prefix) ||
@@ -160,7 +173,11 @@ JobQuery job_query_in(const Request& request, engine::TimePoint now) {
   const auto reject = [](std::string_view name, const std::string& sentence) {
     refuse(400, "bad_parameter", "the parameter " + std::string(name) + " " + sentence);
   };
-  add_terms(query, {[&given](std::string_view name) { return given.all(name); }, reject}, now);
+  add_terms(query,
+            {.values = [&given](std::string_view name) { return given.all(name); },
+             .reject = reject,
+             .retrying = given.truth("retrying")},
+            now);
   return query;
 }
 
@@ -176,7 +193,10 @@ JobQuery job_query_in(const JsonBody& filter, const std::string& tenant, engine:
   const auto reject = [](std::string_view name, const std::string& sentence) {
     invalid("wrong_value", "/filter/" + std::string(name), sentence);
   };
-  add_terms(query, {[&filter](std::string_view name) { return texts_in(filter, name); }, reject},
+  add_terms(query,
+            {.values = [&filter](std::string_view name) { return texts_in(filter, name); },
+             .reject = reject,
+             .retrying = truth_in(filter, "retrying")},
             now);
   return query;
 }

@@ -20,6 +20,9 @@ struct JobQuery {
   std::uint32_t workflow_version = 0;               // 0: any
   std::string prefix{};                             // of the name or the key
   std::optional<engine::TimePoint> unsettled_at{};  // `before` excludes the jobs submitted later
+  bool retrying = false;
+  /// With `retrying`, the tags `error` and `failed_step` are here, and describe that step (R10).
+  std::vector<std::string> retry_tags{};
 
   /// No index tells whether a job matches.
   [[nodiscard]] bool needs_definition() const {

@@ -13,6 +13,11 @@ void DeliveryHistory::add(WebhookDelivery delivery) {
   const bool is_ignored = delivery.outcome == DeliveryOutcome::ignored;
   const std::scoped_lock lock(mutex_);
   ++(is_stored ? (is_repeat ? repeated_ : accepted_) : (is_ignored ? ignored_ : refused_));
+  // Another method than POST comes from a browser or a crawler, and not from the sender.
+  if (delivery.status != 405) {
+    refusing_ = is_stored || is_ignored ? std::nullopt : std::optional(delivery.outcome);
+    last_post_at_ = delivery.at;
+  }
   auto& kept = is_stored ? successes_ : is_ignored ? ignored_deliveries_ : refusals_;
   kept.push_front(std::move(delivery));
   if (kept.size() > kept_of_each) kept.pop_back();
@@ -26,6 +31,11 @@ DeliveryHistory::Summary DeliveryHistory::summary() const {
   }
   std::ranges::stable_sort(summary.deliveries, std::greater{}, &WebhookDelivery::at);
   return summary;
+}
+
+std::optional<DeliveryOutcome> DeliveryHistory::refusing(engine::TimePoint now) const {
+  const std::scoped_lock lock(mutex_);
+  return now - last_post_at_ < std::chrono::days(1) ? refusing_ : std::nullopt;
 }
 
 engine::Duration DeliveryRate::wait(engine::SteadyPoint full_at, engine::SteadyPoint now) const {

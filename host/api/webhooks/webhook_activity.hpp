@@ -65,6 +65,8 @@ class DeliveryHistory {
 
   void add(WebhookDelivery delivery);
   [[nodiscard]] Summary summary() const;
+  /// Returns why the latest POST was refused, if it was, and less than a day ago (G10).
+  [[nodiscard]] std::optional<DeliveryOutcome> refusing(engine::TimePoint now) const;
 
  private:
   mutable std::mutex mutex_;  // It guards what follows.
@@ -72,6 +74,8 @@ class DeliveryHistory {
   std::uint64_t repeated_ = 0;
   std::uint64_t ignored_ = 0;
   std::uint64_t refused_ = 0;
+  std::optional<DeliveryOutcome> refusing_;
+  engine::TimePoint last_post_at_{};
   // These are kept apart, so that a flood of one kind does not hide the others.
   std::deque<WebhookDelivery> successes_;
   std::deque<WebhookDelivery> ignored_deliveries_;

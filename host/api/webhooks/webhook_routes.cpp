@@ -28,8 +28,10 @@ void write_webhook_fields(JsonWriter& json, const Scope& scope, const engine::St
   const std::string base = webhooks != nullptr ? webhooks->base_url() : std::string();
   DeliveryHistory::Summary summary;
   std::string fault;
+  std::optional<DeliveryOutcome> refusing;
   if (const auto loaded = webhooks != nullptr ? webhooks->find(path) : nullptr) {
     summary = loaded->history->summary();
+    refusing = loaded->history->refusing(scope.host.now().wall);
     fault = loaded->fault.empty() ? webhooks->secrets_of(loaded->definition).fault : loaded->fault;
   }
   json.member("name", row.key.name);
@@ -42,6 +44,7 @@ void write_webhook_fields(JsonWriter& json, const Scope& scope, const engine::St
   json.member("repeated", summary.repeated);
   json.member("ignored", summary.ignored);
   json.member("refused", summary.refused);
+  json.member_or_null("refusing", refusing ? outcome_word(*refusing) : std::string_view{});
   if (summary.deliveries.size() > deliveries_max) summary.deliveries.resize(deliveries_max);
   json.key("deliveries");
   json.begin_array();

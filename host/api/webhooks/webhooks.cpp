@@ -92,6 +92,17 @@ std::vector<Webhooks::Count> Webhooks::counts() const {
   return all;
 }
 
+std::map<engine::DefinitionKey, DeliveryOutcome> Webhooks::refusing() {
+  if (!is_current()) reload();
+  const engine::TimePoint now = host_.now().wall;
+  std::map<engine::DefinitionKey, DeliveryOutcome> found;
+  const std::scoped_lock lock(mutex_);
+  for (const auto& [path, webhook] : by_path_) {
+    if (const auto why = webhook->history->refusing(now)) found.emplace(webhook->row.key, *why);
+  }
+  return found;
+}
+
 Webhooks::Secrets Webhooks::secrets_of(const WebhookDefinition& definition) {
   Secrets secrets;
   for (const std::string& name : definition.secrets) {

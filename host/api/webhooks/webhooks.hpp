@@ -78,6 +78,8 @@ class Webhooks {
   };
   /// The counts that are not zero, under a bounded number of names (X27).
   [[nodiscard]] std::vector<Count> counts() const;
+  /// Returns the webhooks that refuse their senders on this host, and why. Throws StoreError.
+  [[nodiscard]] std::map<engine::DefinitionKey, DeliveryOutcome> refusing();
 
  private:
   using ByPath = std::map<std::string, std::shared_ptr<LoadedWebhook>, std::less<>>;

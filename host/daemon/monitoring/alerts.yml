@@ -81,7 +81,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "more than half the calls of {{ $labels.type }} fail: the log says why"
+          summary: "more than half the calls of {{ $labels.type }} fail: stepctl job failures --retrying --all-tenants, and the log"
       # Each host counts the jobs that it has settled. Cancelled and discarded jobs do not count.
       - alert: StepdWorkflowFails
         expr: >-
@@ -156,6 +156,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the latest jobs of the schedule {{ $labels.schedule }} have failed: stepctl status"
+      # The second part sees the first refusal, with which a series begins.
+      - alert: StepdWebhookRefuses
+        expr: >-
+          increase(stepd_webhook_requests_total{outcome!~"accepted|repeated|ignored|bad_request|no_such_webhook"}[1h]) > 0
+          or (stepd_webhook_requests_total{outcome!~"accepted|repeated|ignored|bad_request|no_such_webhook"}
+          unless stepd_webhook_requests_total offset 1h)
+        labels: {severity: warning}
+        annotations:
+          summary: "a webhook has refused deliveries with {{ $labels.outcome }}: stepctl webhook show {{ $labels.webhook }}"
       - alert: StepdPluginRefused
         expr: stepd_plugins{state="refused"} > 0
         for: 5m

@@ -80,6 +80,25 @@ class TreeVerb {
     return verdict;
   }
 
+  /// An outage leaves thousands of retrying trees, so their retries share commits (R10).
+  std::vector<Verdict> retry_together(const std::vector<JobId>& jobs, Verb verb) {
+    std::vector<Verdict> verdicts(jobs.size());
+    std::optional<std::string> trouble;
+    try {
+      for (const JobId id : jobs) {
+        if (const auto job = state_of(id)) add_stuck_bodies(*job, verb);
+      }
+      verb.reaches_bodies = true;
+      verdicts = ask_(jobs, verb);
+      trouble = retry_stuck_bodies(std::move(verb));
+    } catch (const storage::StoreError& error) {
+      trouble = error.what();
+    }
+    if (!trouble) return verdicts;
+    for (std::size_t at = 0; at < jobs.size(); ++at) verdicts[at] = unfinished(jobs[at], *trouble);
+    return verdicts;
+  }
+
  private:
   Verdict ask_job(const JobState& job, const Verb& verb) {
     return verb.kind == Verb::Kind::retry ? retry(job, verb) : ask_({job.id}, verb).front();
@@ -159,27 +178,36 @@ class TreeVerb {
     return asked_at;
   }
 
-  /// The bodies are read first, because the job refuses a retry that changes no step. A repeat
-  /// must not retry what has failed since the request was first made (O1).
+  /// The bodies are read first, because the job refuses a retry that changes no step.
   Verdict retry(const JobState& job, Verb verb) {
+    add_stuck_bodies(job, verb);
+    verb.reaches_bodies = !stuck_.empty();
+    Verdict verdict = ask_({job.id}, verb).front();
+    if (std::holds_alternative<Refused>(verdict)) return verdict;
+    if (auto trouble = retry_stuck_bodies(std::move(verb))) return unfinished(job.id, *trouble);
+    return verdict;
+  }
+
+  /// A repeat must not retry what has failed since the request was first made (O1).
+  void add_stuck_bodies(const JobState& job, const Verb& verb) {
     const engine::TimePoint asked_at = first_asked_at(job, verb);
-    std::deque<JobId> stuck;
     for (add_bodies_of(job, verb.step); !unvisited_.empty(); unvisited_.pop_front()) {
       const std::optional<JobState> body = state_of(unvisited_.front());
       if (!body) continue;
-      if (has_stuck_step(*body) && body->last_at <= asked_at) stuck.push_back(body->id);
+      if (has_stuck_step(*body) && body->last_at <= asked_at) stuck_.push_back(body->id);
       add_bodies_of(*body);
     }
-    verb.reaches_bodies = !stuck.empty();
-    Verdict verdict = ask_({job.id}, verb).front();
-    if (std::holds_alternative<Refused>(verdict)) return verdict;
+  }
+
+  /// Returns the host's trouble, if any.
+  std::optional<std::string> retry_stuck_bodies(Verb verb) {
     verb.step.clear();
     verb.reaches_bodies = false;
     verb.from_ancestor = true;
-    while (!stuck.empty()) {
-      if (auto trouble = ask_bodies(take_batch(stuck), verb)) return unfinished(job.id, *trouble);
+    while (!stuck_.empty()) {
+      if (auto trouble = ask_bodies(take_batch(stuck_), verb)) return trouble;
     }
-    return verdict;
+    return std::nullopt;
   }
 
   /// Of all steps, unless one is named.
@@ -212,6 +240,7 @@ class TreeVerb {
   storage::Reader& reader_;
   const AskJobs& ask_;
   std::deque<JobId> unvisited_;
+  std::deque<JobId> stuck_;
 };
 
 std::optional<Verdict> act_on_tree(storage::Reader& reader, const AskJobs& ask, JobId job,
@@ -227,6 +256,7 @@ std::optional<Verdict> act_on_tree(storage::Reader& reader, const AskJobs& ask, 
 std::vector<Verdict> act_on_each(storage::Reader& reader, const AskJobs& ask,
                                  std::vector<JobId> jobs, const Verb& verb) {
   if (!may_involve_bodies(verb)) return ask(std::move(jobs), verb);
+  if (verb.from_ancestor) return TreeVerb(reader, ask).retry_together(jobs, verb);
   std::vector<Verdict> verdicts(jobs.size());
   std::vector<JobId> alone;  // these share their commits
   std::vector<std::size_t> places;

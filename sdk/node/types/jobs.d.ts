@@ -157,7 +157,8 @@ export interface Submitted {
 
 export type Update =
   | { kind: "journal"; data: { row: number; at: string; entries: Record<string, unknown>[] } }
-  | { kind: "progress"; data: { step: string; permille: number | null; note: string | null } }
+  | { kind: "progress";
+      data: { step: string; path?: string; permille: number | null; note: string | null } }
   | { kind: "settled"; data: ClientJob };
 
 export interface ValuesUpdate {
@@ -179,6 +180,8 @@ export interface JobFilter {
   /** A step type. */
   step?: string;
   attention?: boolean;
+  /** Only jobs with a step that is being retried. `error` is then the code of its last error. */
+  retrying?: true;
   child?: boolean;
 }
 

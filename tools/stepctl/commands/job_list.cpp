@@ -112,6 +112,9 @@ void print(const Session& session, const ListJobs& command, const Pages& pages) 
     session.output.note(command.asked.says_something()
                             ? "no such jobs\n"
                             : "no jobs yet (submit one: stepctl job submit FILE)\n");
+    if (!command.asked.text("error").empty() && command.asked.text("retrying").empty()) {
+      session.output.note("for steps that are still being retried, add --retrying\n");
+    }
     return;
   }
   print_table(session, pages.jobs, pages.at, !command.asked.text("all_tenants").empty());

@@ -64,8 +64,11 @@ ExitCode view_job_history(const Session& session, const Answered& answered) {
 
 ExitCode view_failures(const Session& session, const Answered& answered) {
   const json::array& failures = list_at(answered.document, "failures");
+  const bool is_of_retries = !answered.asked.text("retrying").empty();
+  const std::string hint =
+      is_of_retries ? "" : "for steps that are still being retried, add --retrying\n";
   if (failures.empty()) {
-    session.output.note("no such failures\n");
+    session.output.note("no such failures\n" + hint);
     return ExitCode::done;
   }
   Table table({"JOBS", "STEP TYPE", "ERROR"});
@@ -78,8 +81,9 @@ ExitCode view_failures(const Session& session, const Answered& answered) {
   }
   session.output.print(table.text(session.output.out()));
   if (true_at(answered.document, "more")) session.output.note("there are more: --limit N\n");
-  session.output.note(
-      "list a group: " + session.command("job list --error CODE --tag failed_step=TYPE") + "\n");
+  const std::string list = is_of_retries ? "job list --retrying" : "job list";
+  session.output.note("list a group: " +
+                      session.command(list + " --error CODE --tag failed_step=TYPE") + "\n" + hint);
   return ExitCode::done;
 }
 

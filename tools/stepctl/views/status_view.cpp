@@ -45,17 +45,33 @@ std::string dead_letter_lines(const json::object& status, const Screen& screen) 
   return text;
 }
 
+std::string show_command(std::string_view kind, const json::object& definition) {
+  const std::string tenant = text_at(definition, "tenant");
+  std::string command = "see: stepctl ";
+  if (tenant != "default") command.append("--tenant ").append(tenant).append(" ");
+  return command.append(kind).append(" show ").append(text_at(definition, "name"));
+}
+
+std::string webhook_lines(const json::object& status, const Screen& screen) {
+  std::string text;
+  for (const json::value& entry : list_at(status, "refusing_webhooks")) {
+    if (!entry.is_object()) continue;
+    const json::object& webhook = entry.get_object();
+    const std::string fact = text_at(webhook, "name") +
+                             " refused its last delivery: " + text_at(webhook, "refusing") + " (" +
+                             show_command("webhook", webhook) + ")";
+    text += line("webhook", paint(printable(fact), Tone::bad, screen), screen);
+  }
+  return text;
+}
+
 /// The fact, and a command for each schedule of the list.
 std::string schedule_lines(const std::string& fact, const json::array& schedules,
                            const Screen& screen) {
   std::string text = line("schedules", paint(fact, Tone::bad, screen), screen);
   for (const json::value& entry : schedules) {
     if (!entry.is_object()) continue;
-    const std::string tenant = text_at(entry.get_object(), "tenant");
-    std::string command = "see: stepctl ";
-    if (tenant != "default") command.append("--tenant ").append(tenant).append(" ");
-    command.append("schedule show ").append(text_at(entry.get_object(), "name"));
-    text += line("", printable(command), screen);
+    text += line("", printable(show_command("schedule", entry.get_object())), screen);
   }
   return text;
 }
@@ -135,6 +151,7 @@ ExitCode view_status(const Session& session, const Answered& answered) {
              screen);
   }
   text += dead_letter_lines(status, screen) + breaker_and_schedule_lines(status, screen);
+  text += webhook_lines(status, screen);
   text += line("active",
                count_text(status, "calls_running") + " calls, " +
                    count_text(status, "jobs_in_memory") + " jobs in memory",

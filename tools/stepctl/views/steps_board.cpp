@@ -88,6 +88,7 @@ void StepsBoard::add_entry(const json::object& entry, std::optional<Instant> at)
     line->phase = text_at(entry, "phase");
     line->attempts = number_at(entry, "attempt");
     line->note.clear();
+    line->iterations.clear();
     line->permille = 0;
     line->due.reset();
   } else if (type == "call_ended") {
@@ -106,7 +107,12 @@ void StepsBoard::add_entry(const json::object& entry, std::optional<Instant> at)
 void StepsBoard::add_progress(const json::object& progress) {
   Line* line = find(text_at(progress, "step"));
   if (line == nullptr) return;
-  line->note = text_at(progress, "note");
+  if (!progress.contains("permille")) {
+    line->iterations = text_at(progress, "note");
+    return;
+  }
+  const std::string path = text_at(progress, "path");
+  line->note = (path.empty() ? "" : path + " ") + text_at(progress, "note");
   line->permille = number_at(progress, "permille");
 }
 
@@ -122,7 +128,10 @@ std::string StepsBoard::remark(const Line& line, Span elapsed) const {
     append(*line.due > elapsed ? "continues in " + span_text(*line.due - elapsed)
                                : "continues now");
   }
-  if (line.state == "running") append(line.note);
+  if (line.state == "running") {
+    append(line.note);
+    append(line.iterations);
+  }
   if (line.state != "running" && line.state != "succeeded" && line.state != "compensated") {
     append(line.error);
   }

@@ -34,6 +34,7 @@ class StepsBoard final {
     std::int64_t attempts = 0;
     std::optional<Span> due;  // counted from the submit
     std::string note;
+    std::string iterations;     // A progress without `permille` sets this count of a loop's bodies.
     std::int64_t permille = 0;  // 0: it does not say
     std::string error;
     bool has_bodies = false;

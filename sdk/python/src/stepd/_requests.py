@@ -82,11 +82,13 @@ class Requests(ABC, Generic[Answer, Summaries]):
                since: str | date | timedelta | None = None,
                until: str | date | timedelta | None = None, error: str | None = None,
                workflow: str | None = None, step: str | None = None,
-               attention: bool | None = None, child: bool | None = None) -> Summaries:
+               attention: bool | None = None, child: bool | None = None,
+               retrying: bool = False) -> Summaries:
         """Yields a summary of each matching job, newest first. Pages are fetched as needed.
 
         `since` and `until` are a datetime (local time if naive), a date (in UTC), a timedelta back
-        from now, or a string such as "2d".
+        from now, or a string such as "2d". With `retrying`, only jobs with a step that is being
+        retried match, and `error` is the code of its last error.
         """
         return self._pages(_present({
             "state": state, "name": name, "key": key,
@@ -94,6 +96,7 @@ class Requests(ABC, Generic[Answer, Summaries]):
             "error": error, "workflow": workflow, "step": step, "limit": 200,
             "tag": [f"{tag}={value}" for tag, value in (tags or {}).items()],
             "attention": None if attention is None else str(attention).lower(),
+            "retrying": "true" if retrying else None,
             "child": None if child is None else str(child).lower()}))
 
     def send_event(self, key: str, data: Any = None, *, job: str | None = None,
