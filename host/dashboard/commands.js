@@ -122,7 +122,8 @@ export function manyCommand(verb, filter) {
   const flag = (text) => (isGiven(text) ? text === "true" : undefined);
   const body = { verb, filter: {} };
   const own = { ...filter, attention: flag(filter.attention), child: flag(filter.child),
-    body: flag(filter.body), successful_undo: flag(filter.successful_undo) };
+    body: flag(filter.body), successful_undo: flag(filter.successful_undo),
+    retrying: flag(filter.retrying) };
   for (const [name, value] of Object.entries(own)) {
     if (value !== undefined && value !== null && value.length !== 0) body.filter[name] = value;
   }
@@ -136,7 +137,7 @@ export function manyCommand(verb, filter) {
       "--no-children": own.child === false,
       "--tag": filter.tag, "--workflow": filter.workflow, "--step": filter.step,
       "--error": filter.error, "--since": filter.since, "--until": filter.until,
-      "--notice": filter.notice,
+      "--notice": filter.notice, "--retrying": own.retrying,
       "--unsettled-at": filter.unsettled_at, "--no-bodies": own.body === false,
       "--no-successful-undos": own.successful_undo === false,
       "--even-if-rerun": values.even_if_rerun, "--reason": values.reason }),

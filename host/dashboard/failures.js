@@ -41,21 +41,32 @@ function jobCount({ jobs }, answer) {
   return say("jobs.count", { n: jobs, count: countText(jobs, answer) });
 }
 
+/** @param {Failures} answer @param {object} filter */
+function groupsTable(answer, filter) {
+  const { failures: rows } = answer;
+  return [dataTable({ rows, idOf: (group) => `${group.error} ${group.step_type}`, columns: [
+    ["error", "name", (group) => clamped(groupLink(group, filter,
+      make("code", {}, group.error ?? say("failures.no_code"))))],
+    ["step_type", "name", (group) => make("code", {}, group.step_type)],
+    ["jobs", "when count", (group) => groupLink(group, filter, jobCount(group, answer))],
+    ["", "share spare", (group) => make("meter",
+      { value: group.jobs, max: rows[0].jobs, "aria-hidden": "true" })]] }),
+  answer.more && make("p", { class: "quiet" }, say("failures.more", { n: rows.length }))];
+}
+
 /** @param {Failures} answer @param {Period} period */
 export function failuresSection(answer, period) {
-  const { failures: rows } = answer;
-  const filter = failedIn(period);
   return make("section", { id: "failures" },
     make("h2", {}, say("failures.title"), make("small", {}, say("failures.about"))),
-    rows.length === 0 ? emptyNote(say(answer.complete ? "failures.none" : "history.counting"))
-      : dataTable({ rows, idOf: (group) => `${group.error} ${group.step_type}`, columns: [
-        ["error", "name", (group) => clamped(groupLink(group, filter,
-          make("code", {}, group.error ?? say("failures.no_code"))))],
-        ["step_type", "name", (group) => make("code", {}, group.step_type)],
-        ["jobs", "when count", (group) => groupLink(group, filter, jobCount(group, answer))],
-        ["", "share spare", (group) => make("meter",
-          { value: group.jobs, max: rows[0].jobs, "aria-hidden": "true" })]] }),
-    answer.more && make("p", { class: "quiet" }, say("failures.more", { n: rows.length })));
+    answer.failures.length > 0 ? groupsTable(answer, failedIn(period))
+      : emptyNote(say(answer.complete ? "failures.none" : "history.counting")));
+}
+
+/** @param {Failures} answer The jobs that are retrying, by their last error. */
+export function retryingSection(answer) {
+  return answer.failures.length > 0 && make("section", { id: "retrying" },
+    make("h2", {}, say("retrying.title"), make("small", {}, say("retrying.about"))),
+    groupsTable(answer, { retrying: true }));
 }
 
 /**

@@ -116,7 +116,7 @@ export function job({ subject, query, redraw, look, go }) {
     title: (given) => given?.found.name || say("nav.jobs"),
     every: (given) => (given && isSettled(given.found) ? 0 : 5000),
     watch: () => address(`${path}:watch`, { after: FROM_NOW_ON }),
-    hear: (type, told) => type === "progress" && state.progress.set(told.step, told),
+    hear: (type, told) => type === "progress" && state.progress.set(told.path ?? told.step, told),
     load: async () => {
       const [found, why, start] = await Promise.all([read(path), read(`${path}/why`),
         origin?.message ? origin : read(`${path}/message`),

@@ -17,7 +17,7 @@ const USUAL = [{ name: "prefix" }, { name: "workflow" }, { name: "error" }];
 const RARE = [{ name: "name" }, { name: "key" }, { name: "step", example: "http.request" },
   { name: "notice", example: "in_doubt" }];
 const TIMES = [{ name: "since" }, { name: "until" }, { name: "unsettled_at" }];
-const ALWAYS_SHOWN = ["active", "parked", "succeeded", "failed"];
+const ALWAYS_SHOWN = ["active", "succeeded", "failed"];
 const COUNTED = ["prepared", "active", "paused", "parked", "compensating", "succeeded", "failed",
   "compensated", "cancelled", "discarded"];
 
@@ -25,7 +25,7 @@ const COUNTED = ["prepared", "active", "paused", "parked", "compensating", "succ
 export function jobFilterIn(query) {
   return { ...filterIn(query, [...USUAL, ...RARE, ...TIMES]), state: query.getAll("state"),
     tag: [...new Set(query.getAll("tag").filter(Boolean))], attention: query.get("attention"),
-    child: query.get("child"), body: query.get("body"),
+    child: query.get("child"), body: query.get("body"), retrying: query.get("retrying"),
     successful_undo: query.get("successful_undo") };
 }
 
@@ -80,8 +80,8 @@ export function stateChips(filter, count) {
   return make("div", { class: "chips", id: "states" },
     chip("all", say("filter.all"), {}, filter?.state.length === 0 && !filter.attention,
       count.total),
-    filter && chip("attention", say("filter.attention"), { attention: true },
-      filter.attention === "true", count.attention), COUNTED.map(stateChip));
+    chip("attention", say("filter.attention"), { attention: true },
+      filter?.attention === "true", count.attention), COUNTED.map(stateChip));
 }
 
 /** The start of a day in the browser's zone. @param {number} daysAgo */
@@ -120,6 +120,13 @@ function tagChips(filter) {
   tag, make("span", { "aria-hidden": "true" }, "×")));
 }
 
+/** This chip combines with the states and the error code. @param {Filter} filter */
+function retryingChip(filter) {
+  return make("a", { class: "chip", "data-id": "retrying", "aria-current": filter.retrying,
+    href: address("/jobs", { ...filter, retrying: filter.retrying ? null : true }) },
+  say("retrying.title"), filter.retrying && make("span", { "aria-hidden": "true" }, "×"));
+}
+
 /** @returns {import("./tables.js").Field[]} */
 function kindFields() {
   /** @type {[string, string][]} */
@@ -154,5 +161,5 @@ export function jobFilterForm(filter, go) {
         TIMES.map(({ name }) => make("label", {}, say(`filter.time_${name}`),
           make("input", { name, type: "datetime-local", step: 1,
             value: localTime(filter[name]) }))))),
-    make("div", { class: "chips" }, rangeLinks(filter), tagChips(filter)));
+    make("div", { class: "chips" }, rangeLinks(filter), retryingChip(filter), tagChips(filter)));
 }

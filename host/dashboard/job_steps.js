@@ -9,7 +9,7 @@ import { number, say, word } from "./language.js";
 import { stateMark, toneOf } from "./marks.js";
 import { railsBelow, railsOf, railsPicture, widthOf } from "./rails.js";
 import { dataTable } from "./tables.js";
-import { clamped, errorLine, errorText, folded } from "./texts.js";
+import { clamped, errorLine, errorText, folded, shortPath } from "./texts.js";
 import {
   axisPicture, barsPicture, lengthOf, outcomeOfCall, scaleOf, timelineLegend, toneOfCall,
 } from "./timeline.js";
@@ -101,7 +101,7 @@ function details(step, { job, page, scale }) {
 
 /** A step of a handler is marked, because it may have the path of a step of the body. */
 function nameOf({ path, inHandler, operation, compensates, hasWon, timed_out: timedOut }) {
-  const parts = path.split(/(?=\.)/).map((part) => [make("wbr"), part]);
+  const parts = shortPath(path).split(/(?=\.)/).map((part) => [make("wbr"), part]);
   const quiet = (content) => make("span", { class: "quiet" }, " ", content);
   if (operation) return [operation, quiet(parts), hasWon && quiet(say("race.winner"))];
   return [parts, inHandler && quiet("catch"), compensates && quiet(say("legend.compensate")),
@@ -112,7 +112,7 @@ function nameOf({ path, inHandler, operation, compensates, hasWon, timed_out: ti
 function stepLine(step, graph, given, style = "") {
   const { calls, scale, chosen, choose, progress } = given;
   const isChosen = chosen === step.id;
-  const told = progress.get(step.id);
+  const told = progress.get(step.path);
   const isRepeated = (!step.hasBodies || (step.workflow_function && step.state === "retrying")) &&
     step.attempts > (step.error ? 0 : 1);
   const attempts = isRepeated ? ` ×${number(step.attempts)}` : "";

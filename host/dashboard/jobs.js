@@ -6,11 +6,11 @@ import {
   apiFilter, countText, jobFilterForm, jobFilterIn, matchesOf, stateChips,
 } from "./job_filter.js";
 import { knows, say, word } from "./language.js";
-import { stateMark } from "./marks.js";
+import { OPEN_STATES, stateMark } from "./marks.js";
 import {
   allTenantsLink, dataTable, emptyNote, PAGE_ROWS, pageLinks, tenantColumn, Ticks,
 } from "./tables.js";
-import { clamped, errorLine } from "./texts.js";
+import { clamped, errorLine, shortPath } from "./texts.js";
 import { distance, moment, span } from "./times.js";
 import { askAboutMany, verbButton } from "./verb_dialog.js";
 import { verbsForMany } from "./verbs.js";
@@ -32,8 +32,9 @@ export function jobNameLink(job) {
 /** Its error, or else what it waits for. */
 export function jobReason({ error, waits_for: sentence, waits_code: code, needs }) {
   if (error) {
-    return clamped(error.step && make("span", { class: "quiet" }, `${error.step} `),
-      errorLine(error), error.truncated && "…");
+    return clamped(error.step &&
+      make("span", { class: "quiet", title: error.step }, `${shortPath(error.step)} `),
+    errorLine(error), error.truncated && "…");
   }
   return sentence && clamped(knows(`waits.${code}`)
     ? make("span", { title: sentence }, say(`waits.${code}`, { type: needs })) : sentence);
@@ -47,19 +48,29 @@ function rerunMark({ tenant, rerun }) {
       say("list.rerun", { state: word("state", rerun.state) })));
 }
 
+/** @param {{tenant: string, name: string, tags?: Object<string, string>}} job */
+function tagLinks({ tenant, name, tags = {} }) {
+  return clamped(Object.entries(tags).map((pair) => pair.join("="))
+    .filter((tag) => tag !== `workflow=${name}`)
+    .map((tag) => [make("a", { href: ofTenant(tenant, "/jobs", { tag }) }, tag), " "]));
+}
+
 export function jobsTable(rows, filter, ticks) {
   return dataTable({ rows, ticks, idOf: (job) => job.id, columns: [
     ["state", "nowrap", (job) => [stateMark(job.state), job.attention &&
       make("span", { class: "flag", title: say("filter.attention") }, "!"), rerunMark(job)]],
-    ["name", "name", (job) => clamped(jobNameLink(job),
-      job.body && make("small", { class: "quiet" }, ` ${say("list.body")}`))],
+    ["name", "name", (job) => [clamped(jobNameLink(job),
+      job.body && make("small", { class: "quiet" }, ` ${say("list.body")}`)),
+    job.name && make("div", { class: "id quiet nowrap spare" }, job.id)]],
     tenantColumn("/jobs", filter),
-    ["key", "key", (job) => job.key && clamped(job.key)], ["why", "wide", jobReason],
+    rows.some((job) => job.key) && ["key", "key", (job) => job.key && clamped(job.key)],
+    rows.some((job) => job.tags) && ["tags", "key spare", tagLinks], ["why", "wide", jobReason],
     ["took", "when", duration], ["submitted", "when", submitTime]] });
 }
 
 function toolbar({ jobs: rows, count }, filter, ticks) {
-  const states = ticks.rows.length > 0 ? ticks.rows.map((job) => job.state) : filter.state;
+  const listed = filter.retrying ? OPEN_STATES : filter.state;
+  const states = ticks.rows.length > 0 ? ticks.rows.map((job) => job.state) : listed;
   const obstacle = ticks.rows.length === 0 && showsAllTenants() ? "many.one_tenant" : null;
   const n = matchesOf(filter, count);
   const scope = n === null ? say("many.title")
@@ -82,7 +93,7 @@ export function jobs(page) {
   const load = async () => {
     const [found, count] = await Promise.all([
       readChosen("/v1/jobs",
-        { ...apiFilter(filter), before: query.get("before"), limit: PAGE_ROWS }),
+        { ...apiFilter(filter), before: query.get("before"), limit: PAGE_ROWS, with_tags: true }),
       readCount(filter)]);
     return { ...found, count };
   };

@@ -6,24 +6,35 @@ import {
 } from "./access.js";
 import { mayManageLimits } from "./definitions.js";
 import { draw, make } from "./dom.js";
-import { attentionTable, failuresSection, readFailures } from "./failures.js";
+import { attentionTable, failuresSection, readFailures, retryingSection } from "./failures.js";
 import { historySection, RANGES } from "./history.js";
 import { hostLink } from "./hosts.js";
 import { stateChips } from "./job_filter.js";
-import { number, say } from "./language.js";
+import { number, say, word } from "./language.js";
 import { OPEN_STATES, shape } from "./marks.js";
 import { isHourOld, note, noteHour, rates } from "./rates.js";
 import { folded } from "./texts.js";
 import { bytes, distance, moment, span } from "./times.js";
 
+/** A session that is limited to some tenants cannot read the status, which lists these. */
+async function readRefusingWebhooks() {
+  const owners = (await readTenants()).filter(isShown).map(({ name }) => name);
+  const pages = await Promise.all(owners.map((owner) => read("/v1/webhooks", owner)));
+  return pages.flatMap(({ webhooks }, place) => webhooks.filter((each) => each.refusing)
+    .map((each) => ({ ...each, tenant: owners[place] })));
+}
+
 /** What is about the whole daemon; null for a session that is limited to some tenants. */
 async function readDaemon() {
-  if (!hasAllTenants()) return { status: null, plugins: [] };
+  if (!hasAllTenants()) {
+    return { status: null, plugins: [], webhooks: await readRefusingWebhooks() };
+  }
   const [status, usage, recent] = await Promise.all([read("/v1/status"),
     read("/v1/step-types:usage"), isHourOld() && read("/v1/step-types:recent")]);
   note(usage);
   if (recent) noteHour(recent);
-  return { status, plugins: status.plugins_refused > 0 ? (await read("/v1/plugins")).plugins : [] };
+  return { status, webhooks: status.refusing_webhooks ?? [],
+    plugins: status.plugins_refused > 0 ? (await read("/v1/plugins")).plugins : [] };
 }
 
 function isShown({ name }) {
@@ -51,10 +62,11 @@ async function readHistory(range) {
 }
 
 async function load(range) {
-  const [count, ...parts] = await Promise.all([
+  const [count, retrying, ...parts] = await Promise.all([
     readChosen("/v1/jobs:count", { body: false, quick: true }),
+    readChosen("/v1/jobs:failures", { retrying: true, quick: true, limit: 10 }),
     readNeeds(), readDaemon(), readHistory(range)]);
-  return Object.assign({ count }, ...parts);
+  return Object.assign({ count, retrying }, ...parts);
 }
 
 function finding(tone, text, more) {
@@ -100,6 +112,13 @@ function failingSchedules(key, n, schedules) {
   return finding("bad", say(key, { n }), links);
 }
 
+/** @param {{tenant: string, name: string, refusing: string}} webhook */
+function refusingWebhook({ tenant: owner, name, refusing }) {
+  return finding("bad", make("a", { href: ofTenant(owner, "/webhooks", { name }) },
+    say("need.webhook", { name: owner === tenant() ? name : `${name} (${owner})`,
+      why: word("delivery", refusing) })));
+}
+
 /** Calls are counted for all tenants together. */
 function jobsWithStep(type, tenants) {
   return ofTenant(tenants.length > 1 ? ALL_TENANTS : tenant(), "/jobs",
@@ -140,7 +159,7 @@ function daemonFindings({ status, plugins, tenants }) {
 
 function needs(given) {
   const { tenants } = given;
-  const found = [given.groups && jobsInNeed(given),
+  const found = [given.groups && jobsInNeed(given), given.webhooks.map(refusingWebhook),
     deadLetters(tenants, "dead_letters", "bad"), deadLetters(tenants, "early_letters", "wait"),
     given.status && daemonFindings(given), otherTenants(tenants)].flat(2).filter(Boolean);
   return make("section", { id: "needs" }, make("h2", {}, say("need.title")),
@@ -229,7 +248,8 @@ export function overview({ query, redraw }) {
     title: () => say("nav.status"),
     every: (given) => (given?.history.complete && given.count.complete ? 5000 : 1000),
     load: () => load(range),
-    draw: (given) => [make("h1", {}, say("nav.status")), needs(given), counts(given),
+    draw: (given) => [make("h1", {}, say("nav.status")), needs(given),
+      retryingSection(given.retrying), counts(given),
       historySection(given.history, range, table), failuresSection(given.failures, given.history),
       given.status && [calls(given), facts(given.status)]],
   };

@@ -6,7 +6,7 @@ import { definitionLink } from "./definitions.js";
 import { make } from "./dom.js";
 import { hostLink } from "./hosts.js";
 import { knows, say, word } from "./language.js";
-import { errorText, folded } from "./texts.js";
+import { errorText, folded, shortPath } from "./texts.js";
 import { distance } from "./times.js";
 
 /** Without the HTTP request that the daemon appends: the page has a button or a list for it. */
@@ -43,7 +43,8 @@ export function reasonsList(why, job) {
   return make("ul", { class: "why", id: "why" }, why.reasons.map((reason) => {
     const step = job.steps.find((each) => each.id === reason.step);
     const wantsEvent = reason.code === "waiting_for_event" && step?.waits_for;
-    return make("li", {}, reason.step && make("b", {}, reason.path ?? reason.step, " "),
+    return make("li", {}, reason.step &&
+      make("b", { title: reason.path }, shortPath(reason.path ?? reason.step), " "),
       sentence(reason, job, step), reason.until && [" (", distance(reason.until), ")"],
       gateLink(reason),
       reason.code === "parked" && !reason.child && step?.error &&

@@ -36,6 +36,14 @@ export function errorLine(error) {
     error.message !== error.code && error.message];
 }
 
+/**
+ * A loop or compensation of a single step repeats its id, as in reserve[2].reserve.reserve.
+ * @param {string} path @returns {string} The path without such repeats at its end.
+ */
+export function shortPath(path) {
+  return path.replace(/(?<=^|\.)(([^.[\]]+)(?:\[\d+\])?)(?:\.\2)+$/, "$1");
+}
+
 /** @param {string} text */
 export function isJobId(text) {
   return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(text);

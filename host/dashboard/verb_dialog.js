@@ -222,13 +222,14 @@ function bulkWords(kind, verb, n) {
 /**
  * The words for the jobs or letters that a request without `expect` has counted.
  * @param {string} kind @param {string} verb
- * @param {{matched: number, left_out?: Object<string, number>}} count
+ * @param {{matched: number, left_out?: Object<string, number>}} count @param {object} filter
  */
-function countedWords(kind, verb, { matched, left_out: leftOut = {} }) {
+function countedWords(kind, verb, { matched, left_out: leftOut = {} }, filter) {
   const words = bulkWords(kind, verb, matched);
   const notes = ["bodies", "already_rerun"].filter((why) => leftOut[why] > 0)
     .map((why) => say(`many.${why}`, { n: leftOut[why] }));
-  return { ...words, does: [...notes, say("many.expected", { n: matched }), words.does].join(" ") };
+  const expected = say(filter.retrying ? "many.at_most" : "many.expected", { n: matched });
+  return { ...words, does: [...notes, expected, words.does].join(" ") };
 }
 
 /**
@@ -251,9 +252,9 @@ export async function askAboutMany(kind, verb, filter, ticks) {
     await command.count(id, { even_if_rerun: true });
   if (location.href !== page) return; // the count is of another tenant or filter
   const countOf = (values) => (values.even_if_rerun ? wider : usual);
-  const words = countedWords(kind, verb, usual);
+  const words = countedWords(kind, verb, usual, filter);
   ask({ ...words, id, outcome, fields: [...(wider ? ["even_if_rerun"] : []), ...words.fields],
-    reword: (values) => countedWords(kind, verb, countOf(values)),
+    reword: (values) => countedWords(kind, verb, countOf(values), filter),
     unsure: kind === "letters" ? say("letters.unsure") : undefined,
     command: { line: (values) => command.line(values, countOf(values).matched),
       send: (values) => command.send(values, id, countOf(values).matched) } });

@@ -12,13 +12,13 @@ import { distance, moment } from "./times.js";
  * @typedef {{at: string, from: string, status: number, outcome: string, id: ?string,
  *   type: ?string, key: ?string, detail: ?string}} Delivery
  * @typedef {import("./definitions.js").Definition & {path: string, url: ?string, error: ?string,
- *   accepted: number, repeated: number, ignored: number, refused: number,
+ *   accepted: number, repeated: number, ignored: number, refused: number, refusing: ?string,
  *   deliveries: Delivery[]}} Webhook
  */
 
 /** @param {Webhook} webhook */
-function webhookState({ error, url }) {
-  if (error) return stateMark("failed", say("webhook.failing"));
+function webhookState({ error, refusing, url }) {
+  if (error || refusing) return stateMark("failed", say("webhook.failing"));
   return url ? stateMark("running", say("definition.active"))
     : stateMark("cancelled", say("webhook.no_listener"));
 }

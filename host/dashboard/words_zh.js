@@ -226,6 +226,11 @@ export default {
 
   "filter.prefix": "名称或键的前缀", "filter.all": "全部", "filter.more": "更多筛选条件",
   "filter.remove": "移除此筛选条件", "filter.child": "子任务", "filter.with_children": "包含",
+  "retrying.title": "正在重试", "retrying.about": "按步骤最近一次错误分组的任务",
+  "need.webhook": "Webhook {name} 拒绝了最近一次投递：{why}", "column.tags": "标签",
+  "many.at_most": "如果届时符合条件的数量超过 {n}，则不执行任何操作。",
+  "workflow.runs": "所有版本的运行", "workflow.newest": "最新的 {n} 次",
+  "workflow.failure_rate": "失败率 {rate} %（{n} 次中有 {failed} 次）",
   "filter.no_children": "排除", "filter.time_since": "提交时间起", "filter.time_unsettled_at": "此时仍未结束",
   "filter.body": "循环、步骤块和函数的执行体", "filter.usual_bodies": "仅在“需要人工处理”中显示",
   "filter.only_bodies": "仅执行体", "filter.successful_undo": "成功的撤销任务", "list.body": "执行体",
