@@ -346,6 +346,9 @@ struct EventFilter {
   std::string key;         // empty: all
   bool kept_only = false;  // those that nobody has taken
   TimePoint since{};       // those that arrived before have outlived their retention (E11)
+  /// This selects the kept events that name an unsettled job. No index begins with the job, so
+  /// without a key a store may search only 1,000 of the tenant's kept events.
+  std::optional<JobId> kept_for{};
 };
 
 struct MessageFilter {

@@ -81,6 +81,7 @@ engine::ContentHash content_of(const Verb& verb) {
     json.member("output", text::JsonText(text::canonical(verb.output.view())));
   }
   if (verb.latest) json.member("latest", true);
+  if (verb.retry_mode == Verb::RetryMode::accept_arguments) json.member("accept_arguments", true);
   if (verb.kind == Verb::Kind::resolve) json.member("truth", word_of(verb.truth));
   if (verb.kind == Verb::Kind::priority) json.member("priority", verb.priority);
   if (verb.start.run_at) json.member("run_at", text::to_text(*verb.start.run_at));
@@ -100,6 +101,9 @@ Verb asked_in(const JsonBody& body, Verb::Kind kind) {
   verb.latest = kind == Verb::Kind::rerun && body.member("latest") == "true";
   if (kind == Verb::Kind::priority) {
     verb.priority = static_cast<std::int32_t>(body.whole_number("priority").value());
+  }
+  if (kind == Verb::Kind::retry && body.member("accept_arguments") == "true") {
+    verb.retry_mode = Verb::RetryMode::accept_arguments;
   }
   if (kind == Verb::Kind::reschedule) verb.start = new_start(body);
   if (kind == Verb::Kind::abandon) read_step(verb, body);

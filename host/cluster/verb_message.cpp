@@ -20,7 +20,14 @@ template <class Archive, class Asked>
 void plain_fields(Archive& archive, Asked& asked) {
   auto& verb = asked.verb;
   archive(asked.job, asked.tenant, verb.kind, verb.step, verb.reason, verb.request_id, verb.actor,
-          verb.output, verb.truth, verb.priority, verb.content.bytes);
+          verb.output);
+  // Release 1.1 reads the mode as a truth, which a retry ignores.
+  if (verb.kind == engine::Verb::Kind::retry) {
+    archive(verb.retry_mode);
+  } else {
+    archive(verb.truth);
+  }
+  archive(verb.priority, verb.content.bytes);
   archive.flags_and(verb.newest_rerun_seen, verb.latest, verb.reaches_bodies, verb.from_ancestor,
                     verb.lends_permit, verb.asks_database, verb.force_stops, verb.keeps_attempts);
   if (verb.kind == engine::Verb::Kind::reschedule) {

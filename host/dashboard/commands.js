@@ -43,9 +43,9 @@ function bodyOf(values, id) {
   return body;
 }
 
-function flagsOf({ reason, output, truth, latest }) {
+function flagsOf({ reason, output, truth, latest, accept_arguments: accepts }) {
   return { "--latest": latest, "--reason": reason, "--output": output, "--none": truth === "none",
-    "--undone": truth === "undone" };
+    "--undone": truth === "undone", "--accept-arguments": accepts };
 }
 
 export function jobCommand(verb, job) {

@@ -29,7 +29,7 @@ function control(name, choices) {
   if (name === "output" || name === "event") {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
   }
-  if (["force", "even_if_busy", "latest", "even_if_rerun"].includes(name)) {
+  if (["force", "even_if_busy", "latest", "even_if_rerun", "accept_arguments"].includes(name)) {
     return make("input", { ...own, type: "checkbox" });
   }
   if (["from", "to", "run_at"].includes(name)) {
@@ -147,10 +147,17 @@ function after({ go, look }) {
   };
 }
 
+/** A retry can accept the changed arguments over which a function has parked. */
+function acceptField(verb, steps) {
+  const hasChange = (step) => step.state === "parked" && step.error?.details?.change;
+  return verb === "retry" && steps?.some(hasChange) ? ["accept_arguments"] : [];
+}
+
 export function askAboutJob(verb, job, page) {
   const mayUseLatest = verb === "rerun" && job.workflow && job.origin?.kind !== "undo" &&
     job.steps.at(-1)?.id !== "transaction";
   const fields = [...(mayUseLatest ? ["latest"] : []),
+    ...acceptField(verb, job.steps),
     ...(JOB_VERBS[verb] ?? PREPARED_VERBS[verb]).fields];
   const outcome = verb !== "delete" ? after(page) : () => {
     page.go("/jobs");
@@ -162,7 +169,7 @@ export function askAboutJob(verb, job, page) {
 
 export function askAboutStep(verb, job, step, page, name = step.id) {
   ask({ title: `${say(`step_verb.${verb}`)}: ${name}`, does: say(`step_does.${verb}`),
-    fields: STEP_VERBS[verb].fields, outcome: after(page),
+    fields: [...acceptField(verb, [step]), ...STEP_VERBS[verb].fields], outcome: after(page),
     choices: step.phase === "compensate" ? ["undone"] : ["done", "none"],
     command: stepCommand(verb, job, step) });
 }

@@ -326,6 +326,7 @@ export default {
   "many.bodies": ["{n} body is left out.", "{n} bodies are left out."],
   "many.already_rerun": ["{n} job is left out because it was already rerun.",
     "{n} jobs are left out because they were already rerun."],
+  "field.accept_arguments": "Accept the changed arguments, and keep the recorded results",
   "field.even_if_rerun": "Include jobs that were already rerun",
   "list.rerun": "rerun: {state}", "list.rerun_removed": "rerun: removed",
   "many.expected": "If the number of matches is no longer {n}, nothing is done.",

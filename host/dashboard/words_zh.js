@@ -243,6 +243,7 @@ export default {
   "many.each": "对每一项：", "many.tick_first": "请先勾选要操作的行。",
   "many.one_tenant": "请勾选要操作的行，或选择一个租户后对所有符合条件的项操作。",
   "many.bodies": "已排除 {n} 个执行体。", "many.already_rerun": "已排除 {n} 个任务，因为它们已经重新运行过。",
+  "field.accept_arguments": "接受已更改的参数，并保留已记录的结果",
   "field.even_if_rerun": "包含已经重新运行过的任务",
   "list.rerun": "重新运行：{state}", "list.rerun_removed": "重新运行：已删除",
   "many.expected": "如果符合条件的数量不再是 {n}，则不执行任何操作。",

@@ -23,8 +23,9 @@ bool starts_quick_call(const EffectAction& effect) {
   return start != nullptr && start->request->quick;
 }
 
-void allow_yielding(CallRequest& turn, const JobState& job, const Catalogue& catalogue,
-                    bool expects_pools) {
+void complete_turn(CallRequest& turn, const JobState& job, const Catalogue& catalogue,
+                   bool expects_pools) {
+  turn.accepted = accepted_changes(job, turn.step_index);
   turn.may_yield = may_yield(job, turn.step_index, catalogue);
   turn.may_linger = expects_pools && may_linger(job.steps[turn.step_index]);
 }
@@ -215,7 +216,7 @@ void Engine::State::start_call(ActiveJob& active, StepIndex step, const StepType
   if (records) request->flow_records = std::move(records);
   request->depth = static_cast<std::uint32_t>(active.ancestors.size());
   if (request->is_function)
-    allow_yielding(*request, active.state(), *catalogue, now.steady < pools_expected_until);
+    complete_turn(*request, active.state(), *catalogue, now.steady < pools_expected_until);
   const JobDefinition& definition = *active.state().definition;
   name_call(*request, definition);
   request->checkpoint = std::exchange(active.state_on_record, {});

@@ -78,12 +78,13 @@ struct CallRequest {
   bool precedes_cleanup = false;    // A `finally` or a deferred step is still to come (U5).
   // The call runs a workflow function. It has a `flow_job` too, but does not run in the host.
   bool is_function = false;
-  bool may_yield = false;   // Another build can take the turn if this one misses a patch (H3).
-  bool may_linger = false;  // The turn can wait instead, because such a build may soon connect.
-  bool is_typed = false;    // See TurnMark.
-  std::uint32_t depth = 0;  // So many steps with bodies are above a function's job.
-  text::JsonText turn{};    // The host adds what the function is given, just before it runs (H2).
-  JobId outermost{};        // The job is a body in the tree of this job. Zero: it is no body (F7).
+  bool may_yield = false;     // Another build can take the turn if this one misses a patch (H3).
+  bool may_linger = false;    // The turn can wait instead, because such a build may soon connect.
+  text::JsonText accepted{};  // This list has the changes that an operator has accepted (H3).
+  bool is_typed = false;      // See TurnMark.
+  std::uint32_t depth = 0;    // So many steps with bodies are above a function's job.
+  text::JsonText turn{};      // The host adds what the function is given, just before it runs (H2).
+  JobId outermost{};  // The job is a body in the tree of this job. Zero: it is no body (F7).
 };
 
 /// `<root>/<step>/<phase>`, one word without blanks: the same for every call of one phase of one

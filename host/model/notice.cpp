@@ -48,6 +48,15 @@ constexpr auto notice_catalogue = std::to_array<NoticeKind>({
     {NoticeCode::wait_restarted, "wait_restarted",
      "this rerun starts {} or another operation that ended later, because its unread event has "
      "returned; if they race, rerun from that wait"},
+    {NoticeCode::arguments_accepted, "arguments_accepted",
+     "an operator has accepted changed arguments ({}); those operations keep their recorded "
+     "arguments and results"},
+    {NoticeCode::events_unused, "events_unused",
+     "the function has ended without using events that were sent to this job, such as {}; no other "
+     "job can take them, so send those again that are still needed"},
+    {NoticeCode::cancelled_by_return, "cancelled_by_return",
+     "the function returned before it had the result of {}, so that was cancelled or undone; to "
+     "keep its effect, await it before the return"},
 });
 static_assert(std::ranges::is_sorted(notice_catalogue, {}, &NoticeKind::code));
 static_assert(static_cast<std::size_t>(notice_catalogue.back().code) + 1 ==
@@ -78,7 +87,7 @@ bool has_notice(std::span<const Notice> notices, const Notice& notice) {
   int room = notice.code == NoticeCode::loser_in_doubt ? 20 : 1;
   for (const Notice& each : notices) {
     if (each.code != notice.code || each.step != notice.step) continue;
-    --room;
+    if (notice.code != NoticeCode::arguments_accepted) --room;
     if (room == 0 || each.subject == notice.subject) return true;
   }
   return false;

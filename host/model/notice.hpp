@@ -29,6 +29,9 @@ enum class NoticeCode : std::uint8_t {
   deferred_replaced,
   deferred_again,
   wait_restarted,
+  arguments_accepted,
+  events_unused,
+  cancelled_by_return,
 };
 
 /// A row of the catalogue.
@@ -49,7 +52,8 @@ inline constexpr std::string_view notice_below_tag = "stepd:notice_below";
 [[nodiscard]] std::optional<NoticeCode> parse_notice_code(std::string_view name);
 [[nodiscard]] std::string message_of(const Notice& notice);
 
-/// Returns whether the notice would be a repeat. A step has each code once, but up to 20 losers.
+/// Returns whether the notice would be a repeat. A step has each code once, but up to 20 losers
+/// and all accepted changes.
 [[nodiscard]] bool has_notice(std::span<const Notice> notices, const Notice& notice);
 
 /// A notice is stored as a verb of stepd, so hosts of release 1.1 can share the store.

@@ -373,9 +373,10 @@ class CallEnd {
   }
 
   /// A compensation that fails again and again is to be seen by somebody (C5), and so is a bug in a
-  /// workflow function (H4). Its first attempts may only meet a deploy that is under way.
+  /// workflow function (H4). Unless it has thrown, it may only have met a deploy under way.
   void push_watched(StepMoved entry) {
-    constexpr std::uint32_t bug_after = 3;
+    const std::string& code = outcome_.error.code;
+    const std::uint32_t bug_after = code == "exception" || code == "workflow_bug" ? 1 : 3;
     const bool undoes = step_.phase == Phase::compensate || cleans_up(*job_.definition);
     const bool raise =
         !step_.attention && ((undoes && entry.attempts >= rules_.attention_after) ||

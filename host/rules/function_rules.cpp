@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "host/model/notice.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/text/json_cursor.hpp"
@@ -53,6 +54,30 @@ std::optional<std::string> missing_type_of(const StepState& step) {
   }
   const std::string_view type = text::child(step.last_error.details.view(), "step_type");
   return type.starts_with('"') ? std::optional(text::unquoted(type)) : std::nullopt;
+}
+
+std::string parked_change(const StepState& step) {
+  constexpr std::size_t name_bytes_max = 300;
+  const auto* parked = std::get_if<Parked>(&step.condition);
+  if (parked == nullptr || parked->reason != ParkReason::workflow_changed) return {};
+  const std::string_view name = text::child(parked->error.details.view(), "change");
+  return name.starts_with('"') && name.size() <= name_bytes_max ? text::unquoted(name) : "";
+}
+
+text::JsonText accepted_changes(const JobState& job, StepIndex step) {
+  std::string list;
+  for (const Notice& notice : job.notices) {
+    if (notice.code != NoticeCode::arguments_accepted || notice.step != step) continue;
+    list.append(list.empty() ? "[" : ",") += text::in_quotes(notice.subject);
+  }
+  return list.empty() ? text::JsonText() : text::JsonText(list + ']');
+}
+
+bool is_between_turns(const JobState& job, StepIndex step) {
+  const StepState& state = job.steps[step];
+  return is_function(job, step) && std::holds_alternative<Suspended>(state.condition) &&
+         state.phase == Phase::execute && !state.has_returned && !state.abandoned &&
+         !job.backward && !job.deadline_passed;
 }
 
 Entry hidden_effect_entry(StepIndex step, std::string fact) {

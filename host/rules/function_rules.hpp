@@ -42,6 +42,14 @@ void note_unfit_build(JobState& job, const CallEnded& entry);
 /// Returns the step type for which a function waits before it repeats its turn.
 [[nodiscard]] std::optional<std::string> missing_type_of(const StepState& step);
 
+/// Returns the SDK's name for the changed arguments over which the step has parked, or nothing.
+[[nodiscard]] std::string parked_change(const StepState& step);
+/// Returns the JSON list of the names that an operator has accepted, or an empty text.
+[[nodiscard]] text::JsonText accepted_changes(const JobState& job, StepIndex step);
+
+/// Returns whether the step is a function that will get another turn when a result arrives.
+[[nodiscard]] bool is_between_turns(const JobState& job, StepIndex step);
+
 /// Returns the entry that flags the job, or ends the flag if `fact` is empty.
 [[nodiscard]] Entry hidden_effect_entry(StepIndex step, std::string fact);
 void apply_hidden_effect(JobState& job, const OperatorActed& entry);

@@ -2,6 +2,7 @@
 
 #include "host/definition/reference.hpp"
 #include "host/model/names.hpp"
+#include "host/model/notice.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/body_rules.hpp"
@@ -192,6 +193,7 @@ class VerbRules {
   }
 
   Decision retry() {
+    if (verb_.retry_mode == Verb::RetryMode::wake) return on_step(&VerbRules::wake);
     if (!verb_.step.empty()) return on_step(&VerbRules::retry_step);
     act(std::nullopt);
     const bool is_delayed = !verb_.from_ancestor && start_of(job_);
@@ -254,6 +256,18 @@ class VerbRules {
       begin_again(step);
     }
     return std::move(entries_);
+  }
+
+  Decision wake(StepIndex step) {
+    if (!is_between_turns(job_, step)) return refuse_step(step, "is no waiting function");
+    entries_.emplace_back(woken(job_, step));
+    return std::move(entries_);
+  }
+
+  void accept_arguments(StepIndex step) {
+    const Notice notice{NoticeCode::arguments_accepted, step, parked_change(job_.steps[step])};
+    if (notice.subject.empty() || has_notice(job_.notices, notice)) return;
+    entries_.emplace_back(notice_entry(notice));
   }
 
   Decision abandon(StepIndex step) {
@@ -407,6 +421,7 @@ class VerbRules {
       entries_.push_back(moved(job_, step, Abandoned{AbandonReason::turned_back, {}}));
       return;
     }
+    if (verb_.retry_mode == Verb::RetryMode::accept_arguments) accept_arguments(step);
     unbind(entries_, job_, step);
     StepMoved entry = woken(job_, step);
     // Its record was refused while it waited.

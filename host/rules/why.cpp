@@ -233,11 +233,15 @@ class StepReason {
     const bool has_changed = awaits_untried_build(parked.reason);
     const bool takes_fix = has_changed && !is_pinned_to_plugin(job_, index_);
     const char* fix = "a deploy of code that fits (and a retry, if only settings change), or ";
+    const char* decision =
+        parked_change(job_.steps[index_]).empty()
+            ? "an operator's decision"
+            : "a retry with --accept-arguments, which keeps the recorded results";
     const std::string why = has_changed ? parked.error.message : in_words(parked.error);
     return reason("parked",
                   "parked (" + std::string(name_of(parked.reason)) + (why.empty() ? "" : ": ") +
                       why + ")" + advice_on_fixed_build(job_, index_, catalogue_, parked.error) +
-                      "; needs " + (takes_fix ? fix : "") + "an operator's decision" +
+                      "; needs " + (takes_fix ? fix : "") + decision +
                       advice_on_doubt(job_, index_, parked.error),
                   std::nullopt, std::move(hints));
   }

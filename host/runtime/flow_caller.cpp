@@ -47,6 +47,8 @@ engine::Outcome FlowCaller::run_function(const engine::CallRequest& request,
               "replaced build that does, or else parks: " +
                   outcome.error.message,
               {});
+  } else if (outcome.kind == engine::OutcomeKind::retry && outcome.error.code != "host_trouble") {
+    ports.log(STEPD_LOG_ERROR, "the workflow function has a bug: " + outcome.error.message, {});
   }
   return outcome;
 }

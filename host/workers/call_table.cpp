@@ -12,6 +12,7 @@
 #include "host/runtime/logs/job_logs.hpp"
 #include "host/text/utf8.hpp"
 #include "host/workers/call_messages.hpp"
+#include "host/workers/function_wake.hpp"
 
 namespace stepd::workers {
 namespace {
@@ -20,6 +21,7 @@ using engine::OutcomeKind;
 using engine::StopCause;
 
 constexpr std::size_t open_asks_max = 1000;
+constexpr std::size_t open_wakes_max = 1000;
 constexpr std::size_t log_bytes_per_second = 1'000'000;
 constexpr std::size_t log_line_bytes_min = 1000;  // A shorter line counts as this long.
 constexpr double duration_us_max = 1e15;
@@ -238,7 +240,32 @@ void CallTable::check_overrun(Call& call) {
   stop(call, is_too_long ? StopCause::timed_out : StopCause::silent);
 }
 
+void CallTable::forget_function(const engine::CallRequest& rollback, const Pools& pools) {
+  const std::string& type = rollback.flow_job->steps[rollback.step_index].type;
+  const std::string key = engine::idempotency_key(rollback, engine::Phase::execute);
+  const auto is_it = [&](const auto& each) { return each.is_function && each.name == type; };
+  for (const auto& [hash, pool] : pools) {
+    if (std::ranges::none_of(pool.types, is_it)) continue;
+    for (Session* session : pool.sessions) {
+      if (session->takes_calls()) post(*session, MessageWriter("forget").string("key", key).take());
+    }
+  }
+}
+
+/// A worker repeats its `wake` until the turn comes, so one may be dropped.
+void CallTable::take_wake(const Session& session, const Message& wake) {
+  const auto job = engine::parse_job_id(wake.string("job"));
+  if (!job || open_wakes_ == open_wakes_max) return;
+  tasks_.put([this, job = *job, step = wake.string("step"),
+              pool = session.hello.pool]() -> TaskThreads::Completion {
+    wake_function(at_.host, job, step, pool);
+    return [this] { --open_wakes_; };
+  });
+  ++open_wakes_;
+}
+
 void CallTable::receive(Session& session, std::string_view type, const Message& message) {
+  if (type == "wake") return take_wake(session, message);
   if (type != "result" && type != "beat" && type != "ask" && type != "log" && type != "started")
     return;
   const auto found = session.calls.find(message.required("call"));

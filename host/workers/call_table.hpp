@@ -84,7 +84,9 @@ class CallTable {
   void detach_all(Session& session);
   /// Returns false if no worker has the call.
   bool stop(const engine::CallId& id, engine::StopCause cause);
-  /// Takes `result`, `beat`, `ask`, `log` and `started`, and ignores other types. Throws
+  /// Tells the workers that may have cached a function that this call rolls it back (H2).
+  void forget_function(const engine::CallRequest& rollback, const Pools& pools);
+  /// Takes `result`, `beat`, `ask`, `log`, `started` and `wake`, and ignores other types. Throws
   /// BadMessage.
   void receive(Session& session, std::string_view type, const Message& message);
   void saved(const engine::CallId& id, engine::BlobStatus status);
@@ -102,6 +104,7 @@ class CallTable {
   void check_overrun(Call& call);
   void take_result(Call& call, const Message& result);
   void log_death(const Call& call, const ProcessDeath& death);
+  void take_wake(const Session& session, const Message& wake);
   void take_beat(Call& call, const Message& beat);
   void take_ask(Session& session, Call* call, const Message& ask);
   void read_history(Call& call, std::uint64_t ask, std::string_view operations);
@@ -121,6 +124,7 @@ class CallTable {
   const OnSaved on_saved_;
   std::map<engine::CallId, Call> calls_;
   std::uint64_t turns_ = 0;
+  std::size_t open_wakes_ = 0;
   std::size_t last_output_hash_ = 0;
 };
 

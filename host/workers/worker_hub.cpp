@@ -20,6 +20,11 @@ Refusal protocol_error(const std::string& fact) {
   return {"protocol_error", "the worker has broken the protocol: " + fact};
 }
 
+bool may_roll_function_back(const engine::CallRequest& request) {
+  return request.phase == engine::Phase::compensate && request.flow_job && !request.executed_in &&
+         !request.flow_job->steps[request.step_index].flow;
+}
+
 }  // namespace
 
 template <class Work>
@@ -181,6 +186,10 @@ void WorkerHub::start(std::vector<engine::BoxedCall> requests) {
       }
     });
     std::erase(requests, nullptr);
+  }
+  for (const engine::BoxedCall& request : requests) {
+    if (!may_roll_function_back(*request)) continue;
+    change([&] { calls_.forget_function(*request, sessions_.pools()); });
   }
   if (!requests.empty()) local_.start(std::move(requests));
 }

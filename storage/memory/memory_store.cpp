@@ -348,6 +348,7 @@ std::vector<EventLine> MemoryStore::events(const EventFilter& filter,
   while (position != record_.events.begin() && lines.size() < limit) {
     const MemoryRecord::EventRow& row = (--position)->second;
     if (row.tenant != filter.tenant || (filter.kept_only && row.line.given_to)) continue;
+    if (filter.kept_for && (row.line.job != filter.kept_for || row.line.given_to)) continue;
     if (row.line.at < filter.since && !record_.is_unsettled(row.line.job)) continue;
     if (filter.key.empty() || row.line.key == filter.key) lines.push_back(row.line);
   }

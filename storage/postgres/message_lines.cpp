@@ -83,6 +83,22 @@ std::vector<EventLine> PostgresReader::events(const EventFilter& filter,
         ORDER BY short(key) OFFSET 0) AS kept
       ORDER BY number DESC LIMIT $6))
     ORDER BY number DESC)";
+  constexpr std::string_view kept_for_job = R"(
+    FROM event WHERE number = ANY(ARRAY(
+      SELECT number FROM (
+        SELECT number, addressee FROM event WHERE tenant = $1 AND short(key) = short($2)
+          AND coalesce(addressee, 0) = $3 AND given_to IS NULL
+        UNION ALL
+        (SELECT number, addressee FROM event WHERE $2 = '' AND tenant = $1 AND given_to IS NULL
+         ORDER BY short(key) LIMIT 1000) OFFSET 0) AS kept
+      WHERE addressee = $3 AND number < $4 ORDER BY number DESC LIMIT $5))
+    ORDER BY number DESC)";
+  if (filter.kept_for) {
+    return read_all(
+        source_.query(select_sql(postgres::event_columns, kept_for_job), filter.tenant, filter.key,
+                      *filter.kept_for, postgres::number_bound(before), clamped(limit)),
+        postgres::read_event);
+  }
   const bool is_indexed = filter.kept_only && !filter.key.empty();
   return read_all(
       source_.query(select_sql(postgres::event_columns, is_indexed ? kept_of_key : of_tenant),

@@ -40,6 +40,16 @@ SELECT number, id, key, data, at, checksum, job, given_to FROM event WHERE numbe
   ORDER BY number DESC LIMIT ?5)
 ORDER BY number DESC)sql";
 
+constexpr std::string_view select_events_kept_for_job = R"sql(
+SELECT number, id, key, data, at, checksum, job, given_to FROM event WHERE number IN (
+  SELECT number FROM event INDEXED BY event_kept
+  WHERE tenant = ?1 AND key = ?2 AND job = ?3 AND given_to IS NULL
+  UNION ALL
+  SELECT number FROM (SELECT number, job FROM event INDEXED BY event_kept
+                      WHERE ?2 = '' AND tenant = ?1 AND given_to IS NULL LIMIT 1000)
+  WHERE job = ?3) AND +number < ?4
+ORDER BY number DESC LIMIT ?5)sql";
+
 // Those for any job, for this one and for its outermost job, each with one look into the index.
 constexpr std::string_view select_first_event = R"sql(
 SELECT number, id, key, data, at, checksum FROM event WHERE number = (
@@ -174,6 +184,7 @@ EventLines::EventLines(Database& database)
       all_(database, select_events),
       of_key_(database, select_events_of_key),
       kept_of_key_(database, select_kept_events_of_key),
+      kept_for_job_(database, select_events_kept_for_job),
       first_(database, select_first_event),
       given_(database, select_given) {}
 
@@ -189,6 +200,12 @@ std::vector<EventLine> EventLines::page(const EventFilter& filter,
   const std::int64_t kept_only = filter.kept_only ? 1 : 0;
   const std::int64_t since = column(filter.since);
   std::vector<EventLine> lines;
+  if (filter.kept_for) {
+    Rows kept = kept_for_job_.query(filter.tenant, filter.key, filter.kept_for->value, below,
+                                    row_limit(limit));
+    while (kept.next()) lines.push_back(line_in(kept));
+    return lines;
+  }
   if (filter.kept_only && !filter.key.empty()) {
     Rows kept = kept_of_key_.query(filter.tenant, filter.key, below, since, row_limit(limit));
     while (kept.next()) lines.push_back(line_in(kept));

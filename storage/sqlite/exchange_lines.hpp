@@ -27,6 +27,7 @@ class EventLines {
   Statement all_;
   Statement of_key_;
   Statement kept_of_key_;
+  Statement kept_for_job_;
   Statement first_;
   Statement given_;
 };

@@ -215,6 +215,6 @@ class RawWorker:
         with self._changed:
             if message["type"] == "pong":
                 self.ponged = message["ping"]
-            else:
+            elif message["type"] != "forget":  # This worker caches no functions.
                 self.inbox.append(message)
             self._changed.notify_all()

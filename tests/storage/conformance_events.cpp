@@ -329,4 +329,11 @@ STORE_TEST_CASE("events are listed by key and kept and newest first and only the
   CHECK(ids({.tenant = "default", .key = "k", .kept_only = true}) == Strings{"2"});
   CHECK(all.at(2).given_to == id_of(1));
   CHECK(all.at(2).data == JsonText("1"));
+
+  SentEvent addressed = event("4", "m");
+  addressed.job = id_of(1);
+  send(store, epoch, {addressed});
+  CHECK(ids({.tenant = "default", .kept_for = id_of(1)}) == Strings{"4"});
+  CHECK(ids({.tenant = "default", .key = "m", .kept_for = id_of(1)}) == Strings{"4"});
+  CHECK(ids({.tenant = "default", .key = "k", .kept_for = id_of(1)}).empty());
 }

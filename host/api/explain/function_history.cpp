@@ -7,6 +7,7 @@
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/functions/recorded_arguments.hpp"
 #include "host/http/json_writer.hpp"
+#include "host/rules/function_rules.hpp"
 #include "host/runtime/verbs/step_path.hpp"
 #include "host/text/json_cursor.hpp"
 
@@ -70,11 +71,15 @@ Answer show_history(const Scope& scope, Request& request) {
   const auto executed = ran.job == job.id ? std::nullopt : reader.find(ran.job);
   const auto definition = executed ? engine::fold(*executed).definition : job.definition;
   state->kept = flow::kept_operations(*definition, *step);
+  state->accepted = engine::accepted_changes(job, *step);
   Reply reply;
   JsonWriter json(reply.body);
   json.begin_object();
   json.member("step_type", job.definition->steps[*step].type);
   json.member("job", engine::to_text(ran.job));
+  if (const auto& enclosure = definition->enclosure) {
+    json.member("outermost_job", engine::to_text(enclosure->outermost));
+  }
   json.member("step", place.step);
   json.member("tenant", loaded.tenant);
   json.member("idempotency_key", state->key);

@@ -124,7 +124,9 @@ void ValueChanges::note_row(std::span<const engine::Entry> entries) {
 text::JsonText ValueChanges::take(storage::Reader& reader) {
   if (!std::exchange(may_have_changed_, false)) return {};
   flow::NamedValues changed;
-  for (auto& [name, json] : intact_values(reader, functions_)) {
+  flow::NamedValues values = intact_values(reader, functions_);
+  std::erase_if(sent_, [&](const auto& sent) { return !values.contains(sent.first); });
+  for (auto& [name, json] : values) {
     const std::size_t hash = std::hash<std::string>{}(json);
     if (std::exchange(sent_[name], hash) != hash) changed.emplace(name, std::move(json));
   }

@@ -90,6 +90,9 @@ text::JsonText stored_json(const FunctionState& state) {
     json.append(R"(,"singly_until":)") += std::to_string(state.singly_until);
   }
   if (!state.unread.empty()) json.append(R"(,"unread":)") += json_of_numbers(state.unread);
+  if (!state.event_keys.empty()) {
+    json.append(R"(,"event_keys":)") += json_of_patches(state.event_keys);
+  }
   state.keys.store(json);
   if (const auto& report = state.patch_report) {
     json.append(R"(,"patch_record":{"missed":)").append(json_of_patches(report->missed));
@@ -170,8 +173,9 @@ FunctionState FunctionState::from(const Checkpoint& checkpoint) {
   // Most functions have none of the other fields, which are stored after the key.
   if (!key.empty() && key.data() + key.size() == &json.back()) return state;
   state.keys = OperationKeys::from(json);
-  const auto [patch_record, kept, singly, unread] =
-      text::fields_named(json, "patch_record", "kept", "singly_until", "unread");
+  const auto [patch_record, kept, singly, unread, event_keys] =
+      text::fields_named(json, "patch_record", "kept", "singly_until", "unread", "event_keys");
+  state.event_keys = parse_patches(event_keys);
   if (!patch_record.empty()) {
     state.patch_report = {.missed = parse_patches(text::child(patch_record, "missed")),
                           .after = std::string(text::child(patch_record, "after"))};
@@ -320,6 +324,7 @@ text::JsonText turn_json(const FunctionState& state, std::string_view results,
   json.append(R"(,"results":[)").append(results) += ']';
   json.append(R"(,"features":)").append(turn_features);
   if (!state.memo.empty()) json.append(R"(,"memo":)").append(state.memo.view());
+  if (!state.accepted.empty()) json.append(R"(,"accepted":)").append(state.accepted.view());
   if (state.has_more) json += R"(,"more":true)";
   if (!history.empty()) json.append(R"(,"history":)").append(history);
   return text::JsonText(std::move(json) + '}');

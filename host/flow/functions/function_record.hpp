@@ -72,6 +72,7 @@ struct FunctionState {
   std::uint32_t singly_until = 0;
   /// The function has been given the events of these waits, but its code has not read them (E12).
   std::set<std::uint32_t> unread{};
+  std::vector<std::string> event_keys{};  // The function has last waited for these (H13).
   OperationKeys keys{};
   std::optional<PatchReport> patch_report{};  // Its `before` is not stored.
   std::vector<RerunOrigin> origins{};
@@ -79,6 +80,7 @@ struct FunctionState {
 
   /// This is not stored. Whoever needs the history sets it to `kept_operations` of the job.
   const engine::KeptOperations* kept = nullptr;
+  text::JsonText accepted{};  // This is not stored either. See CallRequest.
 
   static constexpr engine::Phase phase = engine::Phase::execute;
   [[nodiscard]] static FunctionState from(const Checkpoint& checkpoint);

@@ -65,6 +65,7 @@ std::optional<Outcome> FunctionTurn::begin() {
       recorded_.key = engine::idempotency_key(call_.request, engine::Phase::execute);
     }
     recorded_.kept = kept_operations(*call_.request.flow_job, call_.request.step_index);
+    recorded_.accepted = call_.request.accepted;
     state_ = recorded_;
     // No result comes between two portions, so the history is that of one large answer.
     const std::optional<OrderedResults> order =
@@ -78,6 +79,8 @@ std::optional<Outcome> FunctionTurn::begin() {
     if (state_.end) {
       ended = unseen_events_.returned_with(
           state_.open.empty() ? Outcome{.output = state_.end->output} : suspend());
+      if (state_.open.empty()) note_unused_events(*ended);
+      if (!notices_.empty()) ended->flow.ensure().notices = std::move(notices_);
       return;
     }
     if (state_.results_bytes > results_bytes_max) {
@@ -124,13 +127,16 @@ Outcome FunctionTurn::end(const Outcome& answer, std::uint64_t worker) {
     answer_ = parse_answer(answer, state_.operations);
     if (is_answer(answer.kind) && recorded_.kept != nullptr) check_answer_of_rerun(answer.kind);
     if (is_answer(answer.kind)) take_notes();
-    text::JsonText values = values_after(call_, answer_.values);
+    text::JsonText values = values_after(call_, answer_);
     if (answer.kind == OutcomeKind::succeeded) {
       outcome = unseen_events_.returned_with(finish(answer));
     } else if (answer.kind == OutcomeKind::suspended) {
       outcome = unseen_events_.returned_with(go_on());
     } else {
       outcome = fail(answer);
+    }
+    if (is_answer(outcome.kind) && outcome.kind != OutcomeKind::suspended) {
+      note_unused_events(outcome);
     }
     attach_values(outcome, std::move(values));
   });
@@ -216,6 +222,7 @@ Outcome FunctionTurn::go_on() {
     if (!body.workflow && !body.steps.front().snapshot) {
       call_.notice(engine::NoticeCode::step_type_missing, text::in_quotes(body.steps.front().type));
     }
+    remember_event_key(body.steps.front());
     const bool waits = std::ranges::all_of(body.steps, engine::is_wait);
     state_.open[state_.operations++] = waits ? OpenOperation::wanted_wait : OpenOperation::wanted;
   }
@@ -244,6 +251,7 @@ Outcome FunctionTurn::finish(const Outcome& answer) {
   }
   if (state_.open.empty()) return {.output = answer.output};
   for (const auto& open : state_.open) discard(open.first);
+  note_cancelled_work();
   FunctionState::End end{.output = answer.output, .seen = recorded_.seen};
   end.discarded.reserve(discarded_.size());
   for (const std::string& key : discarded_) end.discarded.push_back(operation_of(key));

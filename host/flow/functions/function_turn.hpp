@@ -68,6 +68,11 @@ class FunctionTurn {
                             std::string_view prefix = {});
   /// The answer discards these operations.
   void note_overtaken_events(std::span<const std::uint32_t> losers);
+  void remember_event_key(const engine::StepDefinition& step);
+  /// The function has returned, and its open operations have been discarded.
+  void note_cancelled_work();
+  /// The step ends with this outcome.
+  void note_unused_events(const engine::Outcome& outcome);
 
   void take_notes();
   void judge_losers(std::span<const std::uint32_t> operations, Winner winner);

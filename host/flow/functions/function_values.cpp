@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "host/flow/functions/operation.hpp"
-#include "host/flow/functions/turn_answer.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/name_check.hpp"
 #include "host/text/json_check.hpp"
@@ -69,10 +68,10 @@ std::string stored_values(storage::Reader& reader, storage::StepOfJob function) 
   return {};
 }
 
-text::JsonText values_after(const FlowCall& call, std::string_view object) {
-  if (object.empty()) return {};
+text::JsonText values_after(const FlowCall& call, const TurnAnswer& answer) {
+  if (answer.values.empty() && answer.unset.empty()) return {};
   NamedValues given;
-  merge_values(given, text::without_blanks(object));
+  merge_values(given, text::without_blanks(answer.values));
   for (const auto& value : given) check_value(value, call.limits);
 
   NamedValues values;
@@ -81,6 +80,9 @@ text::JsonText values_after(const FlowCall& call, std::string_view object) {
     merge_values(values, stored_values(call.reader, step));
   }
   bool has_changed = false;
+  for (const std::string_view name : answer.unset) {
+    if (name.starts_with('"') && values.erase(text::unquoted(name)) != 0) has_changed = true;
+  }
   std::string_view grown;
   for (const auto& [name, json] : given) {
     const std::string before = std::exchange(values[name], json);
@@ -91,9 +93,10 @@ text::JsonText values_after(const FlowCall& call, std::string_view object) {
   std::size_t bytes = 0;
   for (const auto& [name, json] : values) bytes += name.size() + json.size();
   if (bytes > all_values_bytes_max) {
-    refuse_value(grown, "the function's values would have " + std::to_string(bytes) +
-                            " bytes and the limit is 256 KiB; reuse names, or continue in a new "
-                            "job with flow.submit");
+    refuse_value(
+        grown,
+        "the function's values would have " + std::to_string(bytes) +
+            " bytes and the limit is 256 KiB; reuse names, or remove old ones with flow.unset");
   }
   return json_of_values(values);
 }

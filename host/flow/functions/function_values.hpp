@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "host/flow/flow_step.hpp"
+#include "host/flow/functions/turn_answer.hpp"
 
 /// The values that a workflow function sets for its clients (H7). They are one JSON object, stored
 /// apart from the function's state, so only a turn that sets a value reads or writes them. Any
@@ -24,7 +25,7 @@ void merge_values(NamedValues& values, std::string_view object);
 
 /// Returns what to store for an answer's values, or an empty text if that changes no value. Throws
 /// like `stored_values`, and TurnRefused.
-[[nodiscard]] text::JsonText values_after(const FlowCall& call, std::string_view object);
+[[nodiscard]] text::JsonText values_after(const FlowCall& call, const TurnAnswer& answer);
 
 /// Has the result of `values_after` committed with the turn's outcome, unless the turn is repeated.
 void attach_values(engine::Outcome& outcome, text::JsonText values);

@@ -76,12 +76,15 @@ bool is_answer(OutcomeKind kind) {
 
 TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
   const auto [start, discard, patches, cache, defer, deferred_before, read, unread, lost,
-              lost_to_timer, failed, missed, checksums, memo, values, more, origins] =
+              lost_to_timer, failed, missed, checksums, memo, values, more, origins, unset,
+              cancelled] =
       text::fields_named(outcome.turn.view(), "start", "discard", "patches", "cache", "defer",
                          "deferred_before", "read", "unread", "lost", "lost_to_timer", "failed",
-                         "missed_patches", "checksums", "memo", "values", "more", "origins");
+                         "missed_patches", "checksums", "memo", "values", "more", "origins",
+                         "unset", "cancelled");
   if (!is_answer(outcome.kind)) return {.failed = operation_number(failed, count)};
   TurnAnswer answer{.defer = elements_of_field(defer, "defer"),
+                    .cancelled = operation_numbers(cancelled, count),
                     .read = operation_numbers(read, count),
                     .unread = operation_numbers(unread, count),
                     .lost = operation_numbers(lost, count),
@@ -90,6 +93,7 @@ TurnAnswer parse_answer(const engine::Outcome& outcome, std::uint32_t count) {
                     .patch_report = patch_report_of(missed, checksums),
                     .memo = object_of_field(memo, "memo"),
                     .values = object_of_field(values, "values"),
+                    .unset = elements_of_field(unset, "unset"),
                     .has_more = more == "true",
                     .knows_origins = origins == "true"};
   const auto deferred = static_cast<std::uint32_t>(answer.defer.size());

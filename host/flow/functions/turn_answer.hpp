@@ -26,6 +26,7 @@ struct TurnAnswer {
   std::vector<std::string_view> defer{};
   std::uint32_t deferred_before = 0;
   std::vector<std::uint32_t> discard{};
+  std::vector<std::uint32_t> cancelled{};
   std::vector<std::uint32_t> read{};
   std::vector<std::uint32_t> unread{};
   std::vector<std::uint32_t> lost{};
@@ -36,6 +37,7 @@ struct TurnAnswer {
   std::string cache{};
   std::string_view memo{};
   std::string_view values{};
+  std::vector<std::string_view> unset{};
   bool has_more = false;
   bool knows_origins = false;
 };

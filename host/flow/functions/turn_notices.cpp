@@ -9,6 +9,69 @@
 
 /// These parts of a turn only add notices (O4).
 namespace stepd::flow {
+namespace {
+
+/// All other steps come before this one, so none of them can still take an event.
+bool ends_its_job(const engine::JobDefinition& job, engine::StepIndex step) {
+  std::set<engine::StepIndex> followed;
+  for (const auto& each : job.steps) followed.insert(each.after.begin(), each.after.end());
+  return !followed.contains(step) && followed.size() + 1 == job.steps.size();
+}
+
+std::optional<storage::EventLine> unused_event(const FlowCall& call, const engine::Outcome& outcome,
+                                               std::vector<std::string> keys) {
+  const std::string& tenant = call.request.tenant;
+  if (outcome.flow) {
+    for (const engine::ReturnedEvent& returned : outcome.flow->returned) {
+      auto event = stored_event(call.reader, tenant, returned.number);
+      if (event && event->job == call.parent()) return event;
+    }
+  }
+  keys.emplace_back();  // The empty key finds events that the function has never waited for.
+  for (const std::string& key : keys) {
+    auto events =
+        call.reader.events({.tenant = tenant, .key = key, .kept_for = call.parent()}, {}, 1);
+    if (!events.empty()) return std::move(events.front());
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+void FunctionTurn::remember_event_key(const engine::StepDefinition& step) {
+  constexpr std::size_t keys_max = 4;
+  if (step.type != "wait.event") return;
+  std::string key = string_field(step.args.view(), "key");
+  std::vector<std::string>& keys = state_.event_keys;
+  std::erase(keys, key);
+  if (keys.size() == keys_max) keys.erase(keys.begin());
+  keys.push_back(std::move(key));
+}
+
+void FunctionTurn::note_unused_events(const engine::Outcome& outcome) {
+  if (state_.event_keys.empty()) return;
+  if (!ends_its_job(*call_.request.flow_job, call_.request.step_index)) return;
+  if (const auto event = unused_event(call_, outcome, state_.event_keys)) {
+    call_.notice(engine::NoticeCode::events_unused,
+                 text::in_quotes(event->key) + " (id " + event->id + ')');
+  }
+}
+
+void FunctionTurn::note_cancelled_work() {
+  std::vector<std::string> keys;
+  for (const auto& [operation, kind] : recorded_.open) {
+    if (kind != OpenOperation::wanted || !state_.open.contains(operation)) continue;
+    if (std::ranges::count(answer_.cancelled, operation) == 0)
+      keys.push_back(std::to_string(operation));
+  }
+  if (keys.empty()) return;
+  const auto child =
+      call_.reader.child(call_.parent(), {.step = call_.request.step_index, .key = keys.front()});
+  std::string subject = "operation ";
+  subject += child ? text::in_quotes(operation_name(child->operation)) : keys.front();
+  if (keys.size() > 1) subject += " and " + std::to_string(keys.size() - 1) + " more";
+  call_.notice(engine::NoticeCode::cancelled_by_return, subject);
+}
 
 void FunctionTurn::note_ignored_options(const engine::JobDefinition& body,
                                         std::string_view operation, std::string_view prefix) {
