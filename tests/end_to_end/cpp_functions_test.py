@@ -2,6 +2,7 @@
 """Workflow functions of a C++ plugin, which is modules/checkout.cpp."""
 
 import json
+import shutil
 import sys
 import uuid
 
@@ -92,6 +93,8 @@ def _(daemon):
     pinned = submit(daemon, {"pin": "exact", "steps": [step("it", "checkout.buggy", arguments)]})
     for item, message in {**retried, **parked}.items():
         require_in(message, error_of(daemon, buggy[item]))
+    wait_for("the log has the bug",
+             lambda: "no such shelf" in daemon.stepctl("job", "logs", buggy["throws"]).stdout)
     for item in parked:
         wait_for_state(daemon, buggy[item], "parked")
     for item, job in old.items():
@@ -117,6 +120,28 @@ def _(daemon):
                json.dumps(daemon.journal(old["unguarded"])))
     require("workflow_changed" not in json.dumps(daemon.journal(old["guarded"])), "a mismatch")
     daemon.stop()
+
+
+@case("H3 H7: a C++ function goes on with another timeout and with accepted arguments", ("wait",))
+def _(daemon):
+    install(daemon, 1)
+    daemon.start()
+    jobs = {item: start(daemon, "reworded", item) for item in ("book", "typo")}
+    for item, job in jobs.items():
+        wait_until_event_is_awaited(daemon, job, item)
+    daemon.stop()
+    shutil.rmtree(daemon.place / "state/modules")  # The replaced build would take the turns.
+    install(daemon, 2)
+    daemon.start()
+
+    approve(daemon, jobs["book"], "book")
+    daemon.stepctl("event", "send", "approve/typo", "--data", '"ada"')
+    wait_for_state(daemon, jobs["typo"], "parked")
+    require_in('(args.item was "typo", now "fixed");', error_of(daemon, jobs["typo"]))
+    daemon.stepctl("job", "retry", jobs["typo"], "--accept-arguments")
+
+    require("values" not in wait_for_state(daemon, jobs["typo"], "succeeded"), "a value is left")
+    require_ledger(daemon, "typo", "reserve typo")
 
 
 @case("H3: a C++ function keeps its defaults and draws over a deploy and a rerun", ("wait",))

@@ -45,7 +45,9 @@ class WorkflowCall final {
     try {
       output = function(flow_);
     } catch (...) {
-      if (replay_.is_running() && replay_.unchecked().empty()) return answer_exception();
+      if (replay_.is_running() && replay_.unchecked().empty() && !replay_.refusal_of_changes()) {
+        return answer_exception();
+      }
     }
     return answer(output);
   }
@@ -81,6 +83,7 @@ class WorkflowCall final {
   }
 
   [[nodiscard]] stepd_outcome answer(const std::string& output) {
+    if (const auto refusal = replay_.refusal_of_changes()) throw Retry(*refusal);
     if (const auto& numbers = replay_.unchecked(); !numbers.empty()) {
       // The host repeats the call with the recorded arguments of these operations.
       set_answer("{\"arguments\":" + json_text_of(numbers) + "}");

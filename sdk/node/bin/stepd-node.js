@@ -28,7 +28,11 @@ The options replace those in the module.
   --grace SECONDS       how long calls may go on after SIGTERM (default: 20; 2 with --reload)
   --stop-limit SECONDS  how long a call may ignore a stop (default: 60)
   --workflow-cache N    blocked workflow functions kept in memory (default: 10000)
-  --reload              restart when a source file changes, for development`;
+  --reload              restart when a source file changes, for development
+
+usage: stepd-node replay FILE[:EXPORT] [--server ADDRESS] [--token-file FILE] [--tenant NAME]
+
+Replays the running jobs against the functions of FILE, and lists those that would stop.`;
 const RELOAD_GRACE_MS = 2000;
 const PROCESSES_MAX = 256;
 
@@ -48,6 +52,7 @@ function readArguments() {
       "server": text, "token-file": text, "ca-file": text, "concurrency": text, "name": text,
       "build": text, "grace": text, "stop-limit": text, "workflow-cache": text,
       "processes": text, "calls-max": text, "memory-max": text, "health": text,
+      "tenant": text,
       "reload": { type: "boolean" }, "help": { type: "boolean", short: "h" },
     } });
   } catch (error) {
@@ -167,11 +172,18 @@ async function supervise(flags, file) {
 async function main() {
   const { values: flags, positionals: [command, target, ...extra] } = readArguments();
   if (flags.help) return console.log(USAGE);
-  if (command !== "worker" || !target || extra.length > 0) fail(USAGE);
+  if (!["worker", "replay"].includes(command) || !target || extra.length > 0) fail(USAGE);
   const [file, name] = target.split(/:(?=[\w$]+$)/);
   if (!fs.existsSync(file)) fail(`there is no file ${file}; give the path of the worker's module`);
   const options = optionsOf(flags);
   const failed = (/** @type {Error} */ error) => fail(error.message, 1);
+  if (command === "replay") {
+    const { replayRunningJobs } = require("../lib/kit/running_jobs.js");
+    const { server, tenant, "token-file": tokenFile, "ca-file": caFile } = flags;
+    const client = { server, tenant, tokenFile, caFile };
+    process.exit(await replayRunningJobs(await load(file, name), client).catch(failed));
+  }
+  if (flags.tenant) fail("a worker serves all tenants; --tenant is only for replay");
   let supervision = {};
   if (process.env[ROLE]) {
     supervision = require("../lib/supervisor/child.js").attach(policyOf(flags).memoryMax);

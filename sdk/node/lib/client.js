@@ -157,7 +157,9 @@ class Client {
 
   /** @type {Declared["retry"]} */
   retry(id, options) {
-    return this.#act(id, "retry", options);
+    const accepts = options?.acceptArguments || undefined;
+    return this.#act(id, "retry", options,
+      { acceptArguments: undefined, accept_arguments: accepts });
   }
 
   /** @type {Declared["abandon"]} */

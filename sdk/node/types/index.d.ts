@@ -163,7 +163,8 @@ export class Client {
   pause(id: string, options?: ActionOptions): Promise<ActionResult>;
   resume(id: string, options?: ActionOptions): Promise<ActionResult>;
   /** Retries waiting or parked steps now. */
-  retry(id: string, options?: ActionOptions & { step?: string }): Promise<ActionResult>;
+  retry(id: string, options?: ActionOptions & { step?: string; acceptArguments?: boolean }):
+    Promise<ActionResult>;
   /** Fails the step permanently, so that the job rolls back. */
   abandon(id: string, step: string, options: ActionOptions & { reason: string }):
     Promise<ActionResult>;

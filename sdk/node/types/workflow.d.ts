@@ -167,6 +167,13 @@ export interface Flow {
 
   /** Stores a value of at most 64 KiB of JSON with the job, for `client.value`. */
   set(name: string, value: unknown): void;
+  /** Removes a value, if there is one of this name. */
+  unset(name: string): void;
+  /**
+   * Resolves to true once `test` is true, or to false after the timeout. It tests now and after
+   * each result. `test` must only read the function's variables.
+   */
+  condition(test: () => unknown, timeout?: Duration): Promise<boolean>;
   /** Runs the step once when the function has ended in any way, after its compensations. */
   defer<Args, Output>(step: StepHandle<Args, Output>,
     ...rest: ArgsAnd<WithSecrets<Args> | WithSecrets<Sendable<Args>>,

@@ -88,6 +88,16 @@ std::string approval(stepd::Flow& flow, const Order& wanted) {
   return flow.event<std::string>("approve/" + wanted.item).data;
 }
 
+/// Later builds have another timeout, and correct the item "typo".
+std::string reworded(stepd::Flow& flow, const Order& wanted) {
+  flow.set("stage", "open");
+  flow.run<Reserve>({wanted.ledger, wanted.item == "typo" && build() > 1 ? "fixed" : wanted.item});
+  const auto event = flow.event<std::string>("approve/" + wanted.item, build() * 24h);
+  flow.unset("stage");
+  flow.sleep(1ms);
+  return event ? event->data : "";
+}
+
 /// Only build 1 has these bugs.
 void buggy(stepd::Flow& flow, const Order& wanted) {
   flow.run<Reserve>(wanted, {.id = "reserve"});
@@ -188,5 +198,6 @@ STEPD_PLUGIN("checkout", STEPD_TEST_CHECKOUT_VERSION, plugin) {
   plugin.workflow<order>("checkout.order");
   plugin.workflow<extras>("checkout.extras");
   plugin.workflow<approval>("checkout.approval");
+  plugin.workflow<reworded>("checkout.reworded");
   plugin.workflow<buggy>("checkout.buggy").retry({.initial = 100ms, .max = 500ms});
 }

@@ -51,8 +51,6 @@ class ArgumentFit final {
     }
   }
 
-  [[nodiscard]] bool allows_differences() const { return !sets_.empty() || !defaults_.empty(); }
-
   /// Returns `present` with its sets in the recorded order, and without the defaults that the
   /// record lacks.
   [[nodiscard]] std::string reshaped(const JsonView& present, const JsonView& recorded,

@@ -273,6 +273,9 @@ class Flow {
     });
   }
 
+  /// Removes a value, if there is one of this name.
+  void unset(std::string_view name) { requests_.unset(std::string(name)); }
+
   /// Waits for all operations and returns their outputs, with Nothing for void. Throws the error of
   /// the first one that fails; the others keep running.
   template <class... Outputs>

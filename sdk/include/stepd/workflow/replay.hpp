@@ -9,6 +9,7 @@
 #include <set>
 #include <stepd/json_writer.hpp>
 #include <stepd/outcome.hpp>
+#include <stepd/workflow/changed_arguments.hpp>
 #include <stepd/workflow/memo.hpp>
 #include <stepd/workflow/turn.hpp>
 #include <string>
@@ -91,6 +92,13 @@ class Replay final {
     unchecked_.clear();
     fault_ = other_arguments(number);
     throw Suspended{};
+  }
+  [[nodiscard]] ChangedArguments& changes() { return changes_; }
+  /// Returns the answer for changed arguments. Other operations are the graver change, but a replay
+  /// that still lacks records must not let the host take these for fitting.
+  [[nodiscard]] std::optional<Retry> refusal_of_changes() const {
+    if (fault_ && fault_->code == "workflow_changed" && unchecked_.empty()) return std::nullopt;
+    return changes_.refusal(turn_.accepted);
   }
   /// Returns the operations whose recorded arguments the host has to supply.
   [[nodiscard]] const std::vector<std::size_t>& unchecked() const { return unchecked_; }
@@ -285,7 +293,7 @@ class Replay final {
   void append_to(std::string& answer) const {
     if (!turn_.patches.empty())
       append_field(answer, "missed_patches", json_text_of(missed_patches_));
-    if (checksum_ != 0 && (!turn_.patches.empty() || has_feature("checksums"))) {
+    if (checksum_ != 0 && !turn_.patches.empty()) {
       append_field(answer, "checksums",
                    "{\"before\":" + std::to_string(checksum_before_) +
                        ",\"after\":" + std::to_string(checksum_) + "}");
@@ -414,6 +422,7 @@ class Replay final {
         changed(waits() + " where the history discards " + operation.name);
       }
     }
+    if (refusal_of_changes()) suspend();
     is_in_history_ = false;
   }
 
@@ -437,6 +446,7 @@ class Replay final {
 
   Turn turn_;
   Memo memo_;
+  ChangedArguments changes_;
   std::vector<State> operations_;
   std::map<std::string, std::size_t> numbers_;
   std::map<std::string, bool> patches_;

@@ -96,7 +96,11 @@ class FlowRequests final {
     });
     if (const std::string* recorded = replay_->digest_of(number); recorded && *recorded != digest) {
       if (!options.id.empty()) replay_->refuse_arguments(number);
-      require_fit(number, subject, given, *recorded);
+      const JsonText* const record = replay_->arguments_to_compare(number);
+      if (record != nullptr && !fits(subject, given, *record, *recorded)) {
+        replay_->changes().add(name, kind_of_operation(type), {*recorded, JsonView(record->text())},
+                               {digest, JsonView(arguments.text())});
+      }
     }
     if (type == "wait.event") note_wait(number, arguments);
     return number;
@@ -163,14 +167,21 @@ class FlowRequests final {
     if (value.text().size() > value_bytes_max) {
       refuse(what + " has more than 65536 bytes; store the value elsewhere and set a reference");
     }
-    if (const auto old = values_.extract(name))
-      values_bytes_ -= name.size() + old.mapped().text().size();
+    remove_value(name);
+    unset_.erase(name);
     values_bytes_ += name.size() + value.text().size();
     values_.emplace(name, std::move(value));
     if (values_bytes_ > total_bytes_max) {
-      refuse(what + " makes the function's values exceed 262144 bytes; reuse names, or continue " +
-             "in a new job with flow.submit");
+      refuse(what + " makes the function's values exceed 262144 bytes; reuse names, or remove " +
+             "old ones with flow.unset");
     }
+  }
+
+  void unset(const std::string& name) {
+    if (!replay_->is_running()) return;
+    replay_->require_feature("unset", "flow.unset");
+    remove_value(name);
+    unset_.insert(name);
   }
 
   [[nodiscard]] std::string secret(std::string_view name) {
@@ -187,6 +198,7 @@ class FlowRequests final {
   /// Adds the values and the deferred steps to an answer that is still open.
   void append_to(std::string& answer) const {
     if (!values_.empty()) append_field(answer, "values", json_text(values_));
+    if (!unset_.empty()) append_field(answer, "unset", json_text(unset_));
     if (deferred_.empty()) return;
     append_field(answer, "defer", deferred_ + ']');
     append_field(answer, "deferred_before", std::to_string(deferred_before_));
@@ -197,6 +209,11 @@ class FlowRequests final {
 
   [[noreturn]] void refuse(std::string message) {
     replay_->fail("bad_operation", std::move(message));
+  }
+
+  void remove_value(const std::string& name) {
+    if (const auto old = values_.extract(name))
+      values_bytes_ -= name.size() + old.mapped().text().size();
   }
 
   [[nodiscard]] static bool has_control_character(std::string_view text) {
@@ -260,16 +277,13 @@ class FlowRequests final {
   }
 
   /// The host may have added a schema's defaults to its record, so there are two ways to fit.
-  void require_fit(std::size_t number, const std::string& subject, const AnyArguments& given,
-                   const std::string& digest) {
+  [[nodiscard]] bool fits(const std::string& subject, const AnyArguments& given,
+                          const JsonText& record, const std::string& digest) const {
     ArgumentFit fit(*steps_);
     given.inspect(fit);
-    if (!fit.allows_differences()) replay_->refuse_arguments(number);
-    const JsonText* const recorded = replay_->arguments_to_compare(number);
-    if (recorded == nullptr) return;
-    const std::string json = fit.reshaped(JsonView(given.write()), JsonView(recorded->text()), {});
-    if (digest_of(subject, {json, secret_marker_}, {}) == digest) return;
-    if (JsonText(json).value() != recorded->value()) replay_->refuse_arguments(number);
+    const std::string json = fit.reshaped(JsonView(given.write()), JsonView(record.text()), {});
+    return digest_of(subject, {json, secret_marker_}, {}) == digest ||
+           JsonText(json).value() == record.value();
   }
 
   /// The oldest open wait gets an event, although the function has probably forgotten that wait.
@@ -304,6 +318,7 @@ class FlowRequests final {
   std::string deferred_;
   std::size_t deferred_before_ = 0;
   JsonFields values_;
+  std::set<std::string> unset_;
   std::size_t values_bytes_ = 0;
   std::map<std::string, std::vector<std::size_t>> waits_;
   std::set<std::string> reported_keys_;

@@ -120,9 +120,10 @@ struct Turn {
   JsonFields memo{};
   std::vector<RecordedArguments> arguments{};
   std::vector<TurnOrigin> origins{};
+  std::vector<std::string> accepted{};
 };
 BOOST_DESCRIBE_STRUCT(Turn, (),
                       (started_at_ms, operations, patches, results, history, features, more, memo,
-                       arguments, origins))
+                       arguments, origins, accepted))
 
 }  // namespace stepd::detail

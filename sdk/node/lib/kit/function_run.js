@@ -159,10 +159,14 @@ class FunctionRun {
     this.#world.deliver();
   }
 
-  /** @param {{ values?: object, lost_to_timer?: number[], read?: number[] }} answer */
-  #note({ values, lost_to_timer: losers = [], read = [] }) {
+  /**
+   * @param {{ values?: object, unset?: string[], lost_to_timer?: number[], read?: number[] }}
+   *   answer
+   */
+  #note({ values, unset = [], lost_to_timer: losers = [], read = [] }) {
     for (const number of read) this.#children[number].event = undefined;
     const { report, warn } = this.#world;
+    if (this.path.length === 0) for (const name of unset) delete report.values[name];
     if (values && this.path.length === 0) report.values = { ...report.values, ...values };
     for (const child of losers.map((number) => this.#children[number])) {
       if (!FunctionRun.#holdsWithin(child, (each) => each.isInDoubt || each.hasEffect)) continue;

@@ -148,11 +148,7 @@ class WorkflowKit {
     if (argsSchema) whyUnreadable(exported.args, argsSchema, defaults);
     const execution = executionOf(run, exported,
       { defaults, schemaOf: (operation) => schemaOf(operation, find) });
-    try {
-      await takeTurn(execution, turn, SILENT);
-    } finally {
-      while (execution.mismatches.length > 0) execution.compare(turn.arguments ?? []);
-    }
+    await takeTurn(execution, turn, SILENT);
     for (const name of execution.patches.missed) {
       warnProcess(`the history has the patch "${name}", which ${exported.step_type} does not `
         + "reach: check that the code still takes the patched branch");

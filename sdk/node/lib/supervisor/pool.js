@@ -193,6 +193,11 @@ class Pool {
     this.#childOf(call)?.tellWatcher({ type: "answer", ask, line });
   }
 
+  /** @type {Executor["forget"]} */
+  forget(key) {
+    for (const child of this.#children) child.tellMain({ type: "forget", key });
+  }
+
   /** The concurrency holds while processes overlap. Only calls that ignore a stop are beyond it. */
   capacity() {
     /** @param {Kind} kind */

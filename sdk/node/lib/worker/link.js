@@ -35,6 +35,7 @@ const { Session } = require("./session.js");
  * @property {(call: OpenCall) => void} [interrupt] A stopped call may no longer wait for
  *   the answers to its requests. A supervisor kills the process instead.
  * @property {(call: OpenCall, ask: number, line: string) => void} answer
+ * @property {(key: string) => void} forget The function with this idempotency key has ended.
  * @property {(time: number) => void} tick
  * @property {() => Slots} capacity
  * @property {(message: string) => void} leaseEnded No call may run any longer.
@@ -91,6 +92,7 @@ class Link {
   relay(message) {
     if (message.type === "beat") this.session?.beat(message);
     else if (message.type === "ask") this.session?.ask(message);
+    else if (message.type === "wake") this.session?.write(JSON.stringify(message));
     else this.session?.log(message);
     this.advanceSoon();
   }
@@ -175,6 +177,7 @@ class Link {
       if (message.type === "call") session.admit(message, line, time);
       else if (message.type === "stop") session.stop(message.call, message.reason);
       else if (message.type === "answer") session.answer(message, line);
+      else if (message.type === "forget") this.#executor.forget(message.key);
       else if (message.type === "drain") session.drain();
     }
   }

@@ -18,6 +18,7 @@ const { Turns } = require("./turns.js");
 /**
  * @typedef {{ type: "beat", call: number, fields: Record<string, string> }
  *   | { type: "ask", call: number, ask: number, checkpoint?: string, operations?: number[] }
+ *   | { type: "wake", job: string, step: string }
  *   | { type: "log", call: number, line: string }} AboutCall
  */
 /**
@@ -32,6 +33,7 @@ const { Turns } = require("./turns.js");
  *   | { type: "calls", lines: string[], places: number[] }
  *   | { type: "stop" | "interrupt", call: number }
  *   | { type: "answer", ask: number, line: string }
+ *   | { type: "forget", key: string }
  *   | { type: "probe" }} ToRunner
  */
 /**
@@ -113,7 +115,7 @@ class Runner {
     this.#programs = programs;
     this.#stepLane = { free: settings.hello.slots, waiting: [], ahead: [] };
     this.#turnLane = { free: settings.hello.slots, waiting: [], ahead: [] };
-    this.#turns = new Turns(entries, settings.workflowCache, this.ask.bind(this));
+    this.#turns = new Turns(entries, settings.workflowCache, this);
     this.answerWaitMs = Math.min(settings.hello.stop_limit_ms / 2, ANSWER_WAIT_MS_MAX);
     this.cells = cells;
     this.post = post;
@@ -126,6 +128,7 @@ class Runner {
     else if (message.type === "stop") this.#running.get(message.call)?.stopReason();
     else if (message.type === "interrupt") this.#running.get(message.call)?.abort();
     else if (message.type === "answer") this.#answer(message);
+    else if (message.type === "forget") this.#turns.forget(message.key);
     else if (message.type === "welcome") this.limits = message.limits;
     else this.post({ type: "pulse" });
   }

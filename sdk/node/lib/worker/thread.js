@@ -86,6 +86,11 @@ class MainThread {
     post({ type: "answer", ask, line });
   }
 
+  /** @type {Executor["forget"]} */
+  forget(key) {
+    post({ type: "forget", key });
+  }
+
   capacity() {
     return this.#feeder.isBlocked ? this.#feeder.load : this.#settings.hello;
   }

@@ -13,10 +13,13 @@ const { isolated } = require("../workflow/isolation.js");
 /**
  * `size` is the length of the JSON that the function has received and sent. It stands for the
  * function's memory, which cannot be measured.
- * @typedef {{ execution: Execution, size: number }} Cached
+ * `name` is the `cache` of its last answer, and `bug` has occurred since then.
+ * @typedef {{ execution: Execution, size: number, name?: string, bug?: Error,
+ *   wakes?: NodeJS.Timeout }} Cached
  */
 
 const SIZE_MAX = 128 << 20;
+const WAKE_EVERY_MS = 1000;
 
 /**
  * Runs a turn to its end, or returns undefined where the turn pauses for a comparison.
@@ -35,35 +38,36 @@ function* untilComparison(work) {
 /**
  * @param {Execution} execution
  * @param {unknown} error
+ * @param {import("../call.js").Call} call
  */
-function failureOf(execution, error) {
-  const { failed, ...answer } = answerTo(error, execution.identity.stepType);
+function failureOf(execution, error, call) {
+  const { failed, ...answer } = answerTo(error, call);
   if (!isPermanent(error)) return answer;
   const fields = (failed === undefined ? "" : `,"failed":${failed}`) + execution.takeFields();
   return { ...answer, workflow: `"discard":[${execution.openNumbers().join(",")}]${fields}` };
 }
 
 class Turns {
-  /** @type {Map<string, Cached>} The first entry has been blocked for longest. */
+  /** @type {Map<string, Cached>} The key is the idempotency key. The first entry is the oldest. */
   #cache = new Map();
   #size = 0;
   #prefix = randomBytes(12).toString("base64url");
   #answers = 0;
   #countMax;
   #entries;
-  #ask;
+  #runner;
   /** @type {import("../workflow/execution.js").Identity["schemaOf"]} */
   #schemaOf = (operation) => schemaOf(operation, (type) => this.#entries.get(type));
 
   /**
    * @param {Map<string, import("../registry.js").Entry>} entries
    * @param {number} countMax
-   * @param {import("./runner.js").Runner["ask"]} ask
+   * @param {import("./runner.js").Runner} runner
    */
-  constructor(entries, countMax, ask) {
+  constructor(entries, countMax, runner) {
     this.#entries = entries;
     this.#countMax = countMax;
-    this.#ask = ask;
+    this.#runner = runner;
   }
 
   /**
@@ -76,15 +80,26 @@ class Turns {
    */
   async take({ request: { call: number, args, workflow: turn, typed }, size }, call, defaults) {
     const { stepType, job, outermostJob, tenant, idempotencyKey } = call;
-    let cached = this.#remove(turn.cache ?? "");
-    if (!cached || cached.execution.identity.idempotencyKey !== idempotencyKey
-      || cached.execution.sent !== turn.operations) {
+    let cached = this.#cache.get(idempotencyKey);
+    if (cached?.name !== turn.cache || cached?.execution.sent !== turn.operations) {
+      cached = undefined;
+    }
+    if (cached?.bug) {
+      // The function stays cached, because a replay would hide its bug again.
+      clearInterval(cached.wakes);
+      return failureOf(cached.execution, cached.bug, call);
+    }
+    this.forget(idempotencyKey);
+    if (!cached) {
       const run = /** @type {WorkflowFunction} */ (this.#entries.get(stepType)?.step.workflow);
       const identity = { stepType, job, outermostJob, tenant, idempotencyKey, defaults,
         schemaOf: this.#schemaOf, isTyped: typed };
       cached = { execution: new Execution(run, args, identity), size: 0 };
+      cached.execution.onStray = this.#wake.bind(this, cached, call.step);
       if (turn.operations > 0) {
-        const answer = await this.#ask(number, {});
+        // After a `wake`, corrected code starts operations where the faulty code was blocked.
+        turn.more ||= turn.results.length === 0;
+        const answer = await this.#runner.ask(number, {});
         turn.history = parse(answer).history;
         if (!turn.history || call.cancelled) return { outcome: "not_started" };
         cached.size = answer.length;
@@ -99,62 +114,74 @@ class Turns {
       } catch (error) {
         end = { error };
       }
-      const refusal = execution.mismatches.length > 0 && await this.#compare(execution, number);
-      if (refusal) return refusal;
+      if (!end && !await this.#compare(execution, number)) return { outcome: "not_started" };
     }
-    cached.size += execution.requestedBytes - requested;
-    if ("error" in end) return failureOf(execution, end.error);
-    if ("start" in end) {
-      return { outcome: "suspended", workflow: this.#suspend(execution, cached.size + size, end) };
-    }
+    cached.size += execution.requestedBytes - requested + size;
+    if ("error" in end) return failureOf(execution, end.error, call);
+    if ("start" in end) return { outcome: "suspended", workflow: this.#suspend(cached, end) };
     const discard = end.open.length > 0 ? `,"discard":[${end.open.join(",")}]` : "";
     return { outcome: "succeeded", output: end.output,
       workflow: (discard + execution.takeFields()).slice(1) };
   }
 
   /**
-   * Resolves to the call's answer, unless the operations with other digests fit their records.
+   * Fetches the records of the operations with other digests. Resolves to false if that fails.
    * @param {Execution} execution
    * @param {number} call
    */
-  async #compare(execution, call) {
-    try {
-      while (execution.mismatches.length > 0) {
-        const operations = execution.mismatches.map(({ operation }) => operation.number);
-        const records = parse(await this.#ask(call, { operations })).history?.arguments;
-        if (!records) return { outcome: "not_started" };
-        execution.compare(records);
-      }
-      return undefined;
-    } catch (error) {
-      return failureOf(execution, error);
+  async #compare({ changes }, call) {
+    while (changes?.pending.length) {
+      const operations = changes.pending.map(({ operation }) => operation.number);
+      const records = parse(await this.#runner.ask(call, { operations })).history?.arguments;
+      if (!records?.length) return false;
+      changes.compare(records, records.length);
     }
+    return true;
   }
 
   /**
-   * @param {Execution} execution
-   * @param {number} size
+   * Asks stepd for a turn in which to report a bug, for at most a minute.
+   * @param {Cached} cached
+   * @param {string} step
+   * @param {Error} bug
+   */
+  #wake(cached, step, bug) {
+    const { job, idempotencyKey } = cached.execution.identity;
+    if (this.#cache.get(idempotencyKey) !== cached) return;
+    const wake = () => this.#runner.post({ type: "wake", job, step });
+    cached.bug = bug;
+    cached.wakes = setInterval(wake, WAKE_EVERY_MS).unref();
+    setTimeout(clearInterval, 60 * WAKE_EVERY_MS, cached.wakes).unref();
+    wake();
+  }
+
+  /**
+   * @param {Cached} cached
    * @param {import("../workflow/execution.js").Blocked} blocked
    */
-  #suspend(execution, size, { start, discard, patches }) {
+  #suspend(cached, { start, discard, patches }) {
+    const { execution, size } = cached;
     const cache = `${this.#prefix}${(this.#answers++).toString(36)}`;
     const text = `"start":[${start.map((operation) => operation.text).join(",")}],`
       + `"discard":[${discard.join(",")}],"patches":${JSON.stringify(patches)},"cache":"${cache}"`
       + execution.takeFields();
-    this.#cache.set(cache, { execution, size });
+    cached.name = cache;
+    this.forget(execution.identity.idempotencyKey);
+    this.#cache.set(execution.identity.idempotencyKey, cached);
     this.#size += size;
     while (this.#cache.size > this.#countMax || (this.#size > SIZE_MAX && this.#cache.size > 1)) {
-      this.#remove(this.#cache.keys().next().value ?? "");
+      this.forget(this.#cache.keys().next().value ?? "");
     }
     return text;
   }
 
-  /** @param {string} cache */
-  #remove(cache) {
-    const cached = this.#cache.get(cache);
-    this.#cache.delete(cache);
-    this.#size -= cached?.size ?? 0;
-    return cached;
+  /** @param {string} idempotencyKey */
+  forget(idempotencyKey) {
+    const cached = this.#cache.get(idempotencyKey);
+    if (!cached) return;
+    clearInterval(cached.wakes);
+    this.#cache.delete(idempotencyKey);
+    this.#size -= cached.size;
   }
 }
 

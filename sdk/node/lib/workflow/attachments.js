@@ -29,6 +29,8 @@ class Attachments {
   /** @type {Map<string, number>} */
   #bytesByName = new Map();
   #valuesBytes = 0;
+  /** @type {string[]} No answer has carried these removals yet. */
+  #unset = [];
   /** @type {Record<"lost" | "lost_to_timer", number[]>} */
   #losers = { lost: [], lost_to_timer: [] };
 
@@ -52,10 +54,18 @@ class Attachments {
     this.#valuesBytes += bytes - (this.#bytesByName.get(name) ?? 0);
     if (this.#valuesBytes > VALUES_BYTES_MAX) {
       throw new RangeError(`the function's values have more than ${VALUES_BYTES_MAX} bytes: reuse `
-        + "names, or continue in a new job with flow.submit");
+        + "names, or remove old ones with flow.unset");
     }
     this.#bytesByName.set(name, bytes);
     this.#values.set(name, text);
+  }
+
+  /** @param {string} name */
+  unset(name) {
+    this.#valuesBytes -= this.#bytesByName.get(name) ?? 0;
+    this.#bytesByName.delete(name);
+    this.#values.delete(name);
+    this.#unset.push(name);
   }
 
   /** The function has done what earlier turns have recorded. */
@@ -95,6 +105,7 @@ class Attachments {
   /** Returns the JSON fields of what is new, each after a comma. */
   take() {
     let fields = "";
+    if (this.#unset.length > 0) fields += `,"unset":${JSON.stringify(this.#unset.splice(0))}`;
     if (this.#values.size > 0) {
       const values = [...this.#values].map(([name, text]) => `${JSON.stringify(name)}:${text}`);
       fields += `,"values":{${values.join(",")}}`;

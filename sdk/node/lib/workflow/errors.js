@@ -39,6 +39,8 @@ class Discarded extends WorkflowBug {}
 
 class WorkflowChanged extends Error {
   name = "WorkflowChanged";
+  /** @type {{ change: string } | undefined} An operator can accept the change under this name. */
+  details;
 }
 
 /**
@@ -60,20 +62,33 @@ function isPermanent(error) {
 }
 
 /**
+ * Returns the gravest of the errors that Promise.any has collected, or else the error itself.
+ * @param {unknown} error
+ * @returns {unknown}
+ */
+function gravestOf(error) {
+  const errors = error instanceof AggregateError ? error.errors.map(gravestOf) : [];
+  return errors.find((each) => !isPermanent(each))
+    ?? errors.find((each) => each instanceof StepInDoubt) ?? errors.at(-1) ?? error;
+}
+
+/**
  * @param {unknown} error What a turn has thrown.
- * @param {string} type The function's name.
+ * @param {import("../call.js").Call} call
  * @returns {Record<string, unknown>} `failed` is the operation whose error this is.
  */
-function answerTo(error, type) {
+function answerTo(error, call) {
   if (error instanceof OperationError) {
     const { code, message, details } = error;
     return { outcome: "failed", code, message, details, failed: origins.get(error) };
   }
   if (isPermanent(error)) return thrown(error);
   if (error instanceof WorkflowChanged) {
-    return { outcome: "retry", code: "workflow_changed", message: error.message };
+    const { message, details } = error;
+    return { outcome: "retry", code: "workflow_changed", message, details };
   }
-  console.error(`stepd: the workflow function ${type} has a bug:`, error);
+  console.error(`stepd: the workflow function ${call.stepType} has a bug:`, error);
+  call.log.error("the workflow function has a bug", { stack: error });
   if (error instanceof WorkflowBug) {
     return { outcome: "retry", code: "workflow_bug", message: error.message };
   }
@@ -81,5 +96,6 @@ function answerTo(error, type) {
 }
 
 module.exports = {
-  Discarded, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged, answerTo, errorOf, isPermanent,
+  Discarded, StepFailed, StepInDoubt, WorkflowBug, WorkflowChanged, answerTo, errorOf, gravestOf,
+  isPermanent,
 };

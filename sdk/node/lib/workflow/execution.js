@@ -3,19 +3,21 @@
 // in docs/reference/workflow-protocol.md of stepd's source.
 
 const { guardGetters, toSend } = require("../inferred.js");
+const { parse, stringify } = require("../json.js");
 const { textOfThrown } = require("../outcomes.js");
 const { Attachments } = require("./attachments.js");
+const { Changes } = require("./changes.js");
+const { Conditions } = require("./conditions.js");
 const {
-  Discarded, WorkflowBug, WorkflowChanged, errorOf, isPermanent,
+  Discarded, WorkflowBug, WorkflowChanged, errorOf, gravestOf, isPermanent,
 } = require("./errors.js");
 const { Flow } = require("./flow.js");
 const { Memo } = require("./memo.js");
 const { OPERATION, SUBMIT } = require("./operations.js");
 const { Patches } = require("./patches.js");
 const { watchReading } = require("./reading.js");
-const { fitsRecord } = require("./recorded_arguments.js");
 const { Rejections } = require("./rejections.js");
-const { Replay, differs } = require("./replay.js");
+const { Replay } = require("./replay.js");
 const { jsonOf } = require("./values.js");
 const { Waits } = require("./waits.js");
 
@@ -59,6 +61,7 @@ const { Waits } = require("./waits.js");
  * @property {boolean} [more] The last answer has kept operations back.
  * @property {import("./memo.js").Recorded} [memo]
  * @property {{ results: number, idempotency_key: string, job: string }[]} [origins]
+ * @property {string[]} [accepted] An operator has accepted these changes of arguments.
  * @property {RecordedArguments[]} [arguments] Only an exported turn has them.
  */
 /** @typedef {{ start: Operation[], discard: number[], patches: string[] }} Blocked */
@@ -76,9 +79,12 @@ class Execution {
   time = 0;
   /** How many operations the answers have started. */
   sent = 0;
-  /** @type {import("./recorded_arguments.js").Mismatch[]} `compare` them before answering. */
-  mismatches = [];
-  #mismatchBytes = 0;
+  /** @type {Changes | undefined} It exists only in a replay in which digests have differed. */
+  changes;
+  /** @type {((bug: WorkflowBug) => void) | undefined} It learns that code ran between turns. */
+  onStray;
+  /** @type {Conditions | undefined} */
+  #conditions;
   #operationBytes = 0;
   patches = new Patches([]);
   waits = new Waits((subject, message) => this.#isNew(subject) && this.#warn(message));
@@ -128,7 +134,7 @@ class Execution {
   /**
    * Runs one turn, or throws the function's error. Pass it to `isolated`. A new execution needs the
    * history, unless this is the first turn. When it yields "compare", the caller may pause it to
-   * compare the mismatches so far, which frees their memory.
+   * give `changes` the records that it waits for.
    * @param {Turn} turn
    * @param {Listener} call
    * @returns {Generator<string | void, Blocked | Returned>}
@@ -145,7 +151,7 @@ class Execution {
       for (const result of turn.results ?? []) {
         if (this.#end) break;
         this.#handOver(result);
-        yield;
+        do yield; while (this.#endsCondition());
         this.#blocked();
       }
       return this.#answer();
@@ -166,7 +172,8 @@ class Execution {
   lostErrors() {
     const hasReturned = this.#end && "output" in this.#end;
     return this.#rejections.unhandled()
-      .filter(([error]) => (isPermanent(error) ? hasReturned : !(error instanceof Discarded)))
+      .filter(([error]) => (isPermanent(gravestOf(error)) ? hasReturned
+        : !(error instanceof Discarded)))
       .map(([error, promise]) => ({ error, isTask: !(OPERATION in promise) }));
   }
 
@@ -180,7 +187,7 @@ class Execution {
     const { names, missed } = this.patches;
     let fields = this.#attachments?.take() ?? "";
     if (names.length > 0) fields += `,"missed_patches":${JSON.stringify(missed)}`;
-    if (this.#attachments?.checksums.after && (names.length > 0 || this.hasFeature("checksums"))) {
+    if (this.#attachments?.checksums.after && names.length > 0) {
       fields += `,"checksums":${JSON.stringify(this.#attachments.checksums)}`;
     }
     if (this.#turn.origins) fields += ',"origins":true';
@@ -192,19 +199,8 @@ class Execution {
     return fields + this.#memo.changes(this.#turn.memo);
   }
 
-  /**
-   * Removes the mismatches that fit these records. Throws if one does not, or the first has none.
-   * @param {RecordedArguments[]} records
-   */
-  compare(records) {
-    const recorded = new Map(records.map(({ operation, args }) => [operation, args]));
-    this.mismatches = this.mismatches.filter((mismatch, index) => {
-      const { operation } = mismatch;
-      if (index > 0 && !recorded.has(operation.number)) return true;
-      const args = recorded.get(operation.number);
-      if (!args || !fitsRecord(mismatch, args)) throw differs(operation);
-      return false;
-    });
+  get conditions() {
+    return (this.#conditions ??= new Conditions());
   }
 
   get attachments() {
@@ -244,8 +240,15 @@ class Execution {
    * @param {string} method
    */
   admits(method) {
-    if (!this.#call) this.bug(`flow.${method} was called between two turns; ${ONLY_THE_FLOW}`);
+    if (!this.#call) this.#stray(`flow.${method} was called`);
     return this.#call !== undefined;
+  }
+
+  /** @param {string} fact */
+  #stray(fact) {
+    if (this.#bug) return;
+    const bug = this.bug(`${fact} between two turns; ${ONLY_THE_FLOW}`);
+    this.onStray?.(bug);
   }
 
   /**
@@ -313,49 +316,64 @@ class Execution {
     return operation.over;
   }
 
-  /** @type {(operation: Operation, digest: string) => boolean} */
-  #mayFit(operation, digest) {
+  /** @type {(operation: Operation, digest: string) => void} */
+  #noteMismatch(operation, digest) {
     const [schema, { defaults }] = [this.identity.schemaOf?.(operation), this.#memo];
-    const hasLeeway = operation.sets || schema || Object.keys(defaults).length > 0;
-    if (!hasLeeway || !this.hasFeature("arguments")) return false;
-    this.mismatches.push({ operation, digest, schema, defaults, text: operation.text });
-    this.#mismatchBytes += operation.text.length;
-    return true;
+    this.changes ??= new Changes();
+    this.changes.add({ operation, digest, schema, defaults, text: operation.text });
   }
 
   /**
    * @param {() => unknown} main
    * @param {Turn} turn
    */
-  * #begin(main, { started_at_ms: time, operations, patches, history }) {
+  * #begin(main, turn) {
+    const { started_at_ms: time, operations, patches, history } = turn;
     this.#main = undefined;
     this.time = time;
     this.sent = operations;
     if (patches?.length) this.patches = new Patches(patches);
     if (history && operations > 0) {
-      this.#replay = new Replay(history.operations, this.#mayFit.bind(this));
+      this.#replay = new Replay(history.operations, this.#noteMismatch.bind(this));
     }
-    Promise.resolve().then(main)
-      .then((output) => this.#ended({ output }), (error) => this.#ended({ error }));
-    yield;
-    this.#blocked();
-    for (const result of history?.results ?? []) {
-      this.#handOver(result);
-      yield;
+    Promise.resolve().then(main).then((output) => this.#ended({ output }),
+      (error) => this.#ended({ error: gravestOf(error) }));
+    try {
+      do yield; while (this.#endsCondition());
       this.#blocked();
-      if (this.#mismatchBytes <= PORTION_BYTES) continue;
-      this.#mismatchBytes = 0;
-      this.#rejections.endTurn();
-      yield "compare";
-      this.#rejections.beginTurn();
+      for (const result of history?.results ?? []) {
+        this.#handOver(result);
+        do yield; while (this.#endsCondition());
+        this.#blocked();
+        if (this.changes && this.changes.pendingBytes > PORTION_BYTES) yield* this.#compare(turn);
+      }
+      this.#replay?.finish();
+    } catch (error) {
+      // Other operations are the graver change, whereas a bug may come from other arguments.
+      if (error instanceof WorkflowChanged) this.changes = undefined;
+      throw error;
+    } finally {
+      if (this.changes) yield* this.#compare(turn);
+      this.changes?.requireAccepted(turn.accepted);
     }
-    this.#replay?.finish();
-    this.#replay = undefined;
+    this.#replay = this.changes = undefined;
+  }
+
+  /** @param {Turn} turn */
+  * #compare(turn) {
+    this.#rejections.endTurn();
+    if (this.hasFeature("arguments")) yield "compare";
+    this.#rejections.beginTurn();
+    this.changes?.compare(turn.arguments ?? []);
+  }
+
+  #endsCondition() {
+    return !this.#end && this.#conditions?.endOne();
   }
 
   /** @param {{ output: unknown } | { error: unknown }} end */
   #ended(end) {
-    if (!this.#call) this.bug(`the function has ended between two turns; ${ONLY_THE_FLOW}`);
+    if (!this.#call) this.#stray("the function has ended");
     this.#end = end;
   }
 
@@ -454,7 +472,7 @@ class Execution {
     if (!this.#end) return this.#nextPortion();
     if ("error" in this.#end) throw this.#end.error;
     const dropped = [...this.#toStart, ...this.#queue.slice(this.#queueHead)]
-      .filter(({ over }) => !over);
+      .filter(({ over, isWait }) => !over && !isWait);
     for (const { name, type, over } of [...dropped, ...this.#open.values()]) {
       if (type !== SUBMIT || over) continue;
       throw this.bug(`the function has returned before ${name} has ended: await flow.submit`);
@@ -466,7 +484,9 @@ class Execution {
     const output = this.toSend("result", this.identity.stepType, this.#end.output,
       () => (this.identity.isTyped ? "notes" : "json"));
     try {
-      return { output, text: jsonOf("output", output), open: this.openNumbers() };
+      const text = jsonOf("output", output);
+      const isRepaired = text.includes("\uFFFD") && stringify(output).includes("\\ud");
+      return { output: isRepaired ? parse(text) : output, text, open: this.openNumbers() };
     } catch (error) {
       throw this.bug(`the function's ${/** @type {Error} */ (error).message}`);
     }

@@ -2,6 +2,7 @@
 // The `flow` that a workflow function receives. types/workflow.d.ts documents it.
 
 const { createHash } = require("node:crypto");
+const { types } = require("node:util");
 const { formFor } = require("../inferred.js");
 const { checkOptions } = require("../options.js");
 const { Registry } = require("../registry.js");
@@ -175,6 +176,35 @@ class Flow {
       this.#require("set");
       this.#execution.attachments.set(name, value);
     });
+  }
+
+  /** @param {unknown} name */
+  unset(name) {
+    if (!this.#execution.admits("unset")) return;
+    this.#checked("flow.unset: ", () => {
+      this.#require("unset");
+      this.#execution.attachments.unset(requireText("the name", name));
+    });
+  }
+
+  /** @type {(test: unknown, timeout?: unknown) => Promise<boolean>} */
+  async condition(test, timeout) {
+    if (!this.#execution.admits("condition")) return new Promise(() => {});
+    if (typeof test !== "function" || types.isAsyncFunction(test)) {
+      throw this.#execution.bug("flow.condition takes a function that is not async: write "
+        + "flow.condition(() => isPaid)");
+    }
+    if (test()) return true;
+    /** @type {Operation | undefined} */
+    const timer = timeout === undefined ? undefined : Reflect.get(this.sleep(timeout), OPERATION);
+    const isOver = () => timer !== undefined && timer.order >= 0;
+    try {
+      await this.#execution.conditions.until(() => isOver() || test());
+      if (isOver()) await timer?.promise; // This throws the error of a sleep that has failed.
+      return Boolean(test());
+    } finally {
+      if (timer && !isOver()) this.#execution.discard(timer);
+    }
   }
 
   /** @type {(target: unknown, args?: unknown, options?: any) => void} */

@@ -51,14 +51,23 @@ function reshaped(args, record, sets) {
 }
 
 /**
- * @param {Mismatch} mismatch
- * @param {unknown} record The arguments that the step got. stepd may have added defaults.
+ * Returns the fields of an operation's JSON, with its secrets in `args` as stepd records them.
+ * @param {string} request
  */
-function fitsRecord({ operation, text: request, digest, schema, defaults }, record) {
+function argumentsOf(request) {
   const { args, secrets = {}, step } = parse(request);
   for (const [pointer, name] of Object.entries(secrets)) {
     putAt(args, pathOf(pointer), { $secret: name });
   }
+  return { args, secrets, step };
+}
+
+/**
+ * @param {Mismatch} mismatch
+ * @param {unknown} record The arguments that the step got. stepd may have added defaults.
+ */
+function fitsRecord({ operation, text: request, digest, schema, defaults }, record) {
+  const { args, secrets, step } = argumentsOf(request);
   const { kept, dropped } = reshaped(args, record, new Set(operation.sets));
   const text = textOf(kept);
   const [filled, original] = [parse(text), parse(text)];
@@ -78,4 +87,4 @@ function fitsRecord({ operation, text: request, digest, schema, defaults }, reco
     || digestOfRequest({ kind, target: operation.type, args: original, options: {} }) === digest);
 }
 
-module.exports = { fitsRecord };
+module.exports = { argumentsOf, fitsRecord };

@@ -11,14 +11,8 @@ function changed(fact) {
     + "move what varies between runs into a step");
 }
 
-/** @param {Operation} operation */
-function differs({ name }) {
-  return changed(`the function starts ${name}, where the history has ${name} with `
-    + (name.includes("#") ? "other arguments" : "another step type or workflow"));
-}
-
 class Replay {
-  #mayFit;
+  #onMismatch;
   #recorded;
   /** @type {Map<string, number>} The recorded operations that the function has not requested. */
   #missing;
@@ -27,11 +21,11 @@ class Replay {
 
   /**
    * @param {import("./execution.js").History["operations"]} recorded
-   * @param {(operation: Operation, digest: string) => boolean} mayFit Whether the replay goes on
-   *   although the recorded digest differs.
+   * @param {(operation: Operation, digest: string) => void} onMismatch It gets each operation whose
+   *   arguments have another digest, and the recorded one.
    */
-  constructor(recorded, mayFit) {
-    this.#mayFit = mayFit;
+  constructor(recorded, onMismatch) {
+    this.#onMismatch = onMismatch;
     this.#recorded = recorded;
     this.#missing = new Map(recorded.map(({ name }, number) => [name, number]));
   }
@@ -52,9 +46,11 @@ class Replay {
       throw changed(`the function starts ${name}, where the history has ${this.#next()}`);
     }
     const recorded = this.#recorded[number].digest;
-    if (recorded !== digest && !(name.includes("#") && this.#mayFit(operation, recorded))) {
-      throw differs(operation);
+    if (recorded !== digest && !name.includes("#")) {
+      throw changed(`the function starts ${name}, where the history has ${name} with another step `
+        + "type or workflow");
     }
+    if (recorded !== digest) this.#onMismatch(operation, recorded);
     this.#missing.delete(name);
     operation.text = ""; // A history may have gigabytes of arguments.
     this.#matched.push(operation);
@@ -95,4 +91,4 @@ class Replay {
   }
 }
 
-module.exports = { Replay, changed, differs };
+module.exports = { Replay, changed };

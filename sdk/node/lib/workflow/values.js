@@ -75,9 +75,8 @@ class Writer {
     if (typeof value === "function" || typeof value === "symbol") {
       throw this.#refusal(`is a ${typeof value}: pass only JSON data`);
     }
-    if (typeof value === "string" && /\p{Surrogate}/u.test(value)) {
-      throw this.#refusal("has half of a surrogate pair: pass only whole characters");
-    }
+    // A slice of a text may have cut an emoji in half, and UTF-8 has no such character.
+    if (typeof value === "string") return stringify(value.replace(/\p{Surrogate}/gu, "\uFFFD"));
     if (typeof value === "bigint" && (value < -(2n ** 63n) || value >= 2n ** 64n)) {
       throw this.#refusal("exceeds 64 bits: pass it as a string");
     }

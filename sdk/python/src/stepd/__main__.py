@@ -2,10 +2,14 @@
 
 import argparse
 
-from ._worker_command import HELP, add_arguments, run
+from . import _replay_command, _worker_command
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python -m stepd")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
-    add_arguments(commands.add_parser("worker", help=HELP, description=HELP))
-    run(vars(parser.parse_args()))
+    for name, module in ("worker", _worker_command), ("replay", _replay_command):
+        command = commands.add_parser(name, help=module.HELP, description=module.HELP)
+        command.set_defaults(run=module.run)
+        module.add_arguments(command)
+    options = vars(parser.parse_args())
+    options.pop("run")(options)

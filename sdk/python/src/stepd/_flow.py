@@ -1,6 +1,7 @@
 """What a workflow function can do: the `Flow` that it receives."""
 
 import asyncio
+import inspect
 import uuid
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
@@ -314,6 +315,36 @@ class Flow(Operations):
                 self._replay.additions.set(name, value)
         except ValueError as error:
             self._replay.refuse(f"flow.set({ascii(name)[:60]}): {error}")
+
+    def unset(self, name: str) -> None:
+        """Removes a value, if there is one of this name."""
+        self._replay.require("unset", "flow.unset")
+        if not isinstance(name, str):
+            self._replay.refuse("flow.unset takes the name of a value: pass a string")
+        if self._replay.accepts("flow.unset"):
+            self._replay.additions.unset(name)
+
+    async def condition(self, test: Callable[[], object], timeout: Duration | None = None) -> bool:
+        """Waits until `test()` is true, and returns False if the timeout passes first.
+
+        It tests now and after each result. `test` must only read the function's variables.
+        """
+        if not callable(test) or inspect.iscoroutinefunction(test):
+            self._replay.refuse("flow.condition takes a function that is not async: write "
+                                "flow.condition(lambda: is_paid)")
+        if test():
+            return True
+        loop = self._replay.loop
+        timer = loop.create_future() if timeout is None else self.sleep(timeout)
+        loop.conditions[ended := loop.create_future()] = lambda: timer.done() or test()
+        try:
+            await ended
+            if timer.done():
+                timer.result()  # This raises the error of a sleep that has failed.
+            return bool(test())
+        finally:
+            del loop.conditions[ended]
+            timer.cancel()
 
     def options(self, *, id: str | None = None, retry: Mapping[str, Any] | None = None,
                 timeout: Duration | None = None, heartbeat: Duration | None = None,

@@ -51,8 +51,13 @@ class Additions:
         self._sizes[name] = size
         if self._values_bytes > _VALUES_BYTES_MAX:
             raise ValueError(f"the function's values have over {_VALUES_BYTES_MAX} bytes: reuse "
-                             "names, or continue in a new job with flow.submit")
+                             "names, or remove old ones with flow.unset")
         self.pending.setdefault("values", {})[name] = data
+
+    def unset(self, name: str) -> None:
+        self._values_bytes -= self._sizes.pop(name, 0)
+        self.pending.get("values", {}).pop(name, None)
+        self.pending.setdefault("unset", []).append(name)
 
     def defer(self, request: Json, args: bytes, id: str | None) -> None:
         names, prefix = [each["name"] for each in self.defers], request["step"] + "#"

@@ -36,6 +36,8 @@ class WorkflowBug(Exception):
 class WorkflowChanged(WorkflowBug):
     """The function does not fit its history: it has changed, or it is not deterministic."""
 
+    _details: Mapping[str, Any] | None = None
+
     def __init__(self, difference: str,
                  remedy: str = "restore the code, or put the change behind flow.patched") -> None:
         super().__init__(difference, remedy)

@@ -1,5 +1,6 @@
 """Decides whether an operation's arguments fit their record although the digests differ (H3)."""
 
+import contextlib
 import datetime
 import enum
 import os
@@ -7,6 +8,7 @@ from collections.abc import Callable, Container
 from typing import Any
 
 from ._flow_arguments import canonical, digest_of, with_secrets
+from ._flow_changes import Change, change_of
 from ._steps_models import may_order_sets
 from ._transport import Json
 from ._value_notes import without_notes
@@ -90,20 +92,24 @@ class RecordedArguments:
         #: For each step type: the last portion that stepd has sent.
         self._portions: dict[str, dict[int, Any]] = {}
         self._exported = {each["operation"]: each.get("args") for each in turn.get("arguments", ())}
+        self.changes: list[Change] = []
 
-    def fit(self, number: int, request: Json, given: Any, filled: Container[Any]) -> bool:
-        """`given` has the values of the request's `args`, and `filled` is `Memo.defaults`."""
+    def compare(self, number: int, request: Json, given: Any, filled: Container[Any]) -> None:
+        """Adds to `changes` unless the arguments fit.
+
+        `given` has the values of the request's `args`, and `filled` is `Memo.defaults`.
+        """
         target = request.get("step") or request["workflow"]
-        if (record := without_notes(self._record(number, target))) is None:
-            return False
+        record = without_notes(self._record(number, target))
         args = _reshaped(given, without_notes(request["args"]), record, filled)
-        secrets = request.get("secrets", {})
-        if digest_of(target, canonical(args), secrets) == self._operations[number]["digest"]:
-            return True
-        try:
-            return canonical(with_secrets(args, secrets)) == canonical(record)
-        except LookupError:  # The secret is in a field that was dropped.
-            return False
+        secrets, digest = request.get("secrets", {}), self._operations[number]["digest"]
+        if digest_of(target, canonical(args), secrets) == digest:
+            return
+        with contextlib.suppress(LookupError):  # The secret may be in a field that was dropped.
+            args = with_secrets(args, secrets)
+            if canonical(args) == canonical(record):
+                return
+        self.changes.append(change_of(request, args, record, digest))
 
     def _record(self, number: int, target: str) -> Any:
         if not self._ask:

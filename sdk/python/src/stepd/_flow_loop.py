@@ -101,6 +101,8 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         self.bug: BaseException | None = None
         #: The background tasks that an exception has ended. The owner empties the list.
         self.failed_tasks: list[Task] = []
+        #: Each of these futures is resolved when all tasks are blocked and its test is true.
+        self.conditions: dict[asyncio.Future[None], Callable[[], object]] = {}
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Future[Any], None] = {}
         self._is_running = False
@@ -124,8 +126,9 @@ class FlowLoop(_Loop):  # type: ignore[misc]
                 if self.bug:
                     raise self.bug
                 if not self._ready:
-                    return
-                if not (handle := self._ready.popleft())._cancelled:
+                    if not self.conditions or not self._end_one_condition():
+                        return
+                elif not (handle := self._ready.popleft())._cancelled:
                     handle._run()
             raise WorkflowBug(f"the function spins without blocking; {AWAIT_ONLY_OPERATIONS}")
         finally:
@@ -133,6 +136,18 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             asyncio._set_running_loop(outer)
             if outer_task:
                 asyncio.tasks._enter_task(outer, outer_task)
+
+    def _end_one_condition(self) -> bool:
+        """The task that goes on may make the other tests false again."""
+        for future, test in self.conditions.items():
+            try:
+                if not test():
+                    continue
+                future.set_result(None)
+            except Exception as error:
+                future.set_exception(error)
+            return True
+        return False
 
     def close(self) -> None:
         """Cancels the tasks, so that the garbage collector does not run their `finally` blocks."""
@@ -142,7 +157,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
 
         for _ in range(_CANCELLATIONS_MAX):
             if all(map(asyncio.Future.done, self._tasks)):
-                return
+                return self._tasks.clear()
             self.bug = None
             try:
                 self.run(cancel)
@@ -186,7 +201,7 @@ class FlowLoop(_Loop):  # type: ignore[misc]
         return task
 
     def _end_task(self, task: Task) -> None:
-        del self._tasks[task]
+        self._tasks.pop(task, None)
         if task.unretrieved_error():
             self.failed_tasks.append(task)
 

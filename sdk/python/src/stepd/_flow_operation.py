@@ -39,7 +39,7 @@ class Operation(_Awaited[_T]):
     _started_after = 0  # this many results
     _ending = ""  # the state of its last result
     _place = 0  # in the order of first results
-    _is_discarded = _fits_record = _is_timer = False
+    _is_discarded = _is_timer = False
     _over: asyncio.Future[None] | None = None
 
     def __init__(self, replay: "Replay", request: Json,

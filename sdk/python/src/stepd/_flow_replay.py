@@ -13,6 +13,7 @@ from typing import Any, NoReturn, TypeVar
 
 from ._flow_additions import Additions
 from ._flow_arguments import SUBMIT, WAITS, canonical, digest_of
+from ._flow_changes import require_accepted
 from ._flow_defaults import Memo
 from ._flow_errors import BlockTimedOut, WorkflowBug, WorkflowChanged
 from ._flow_fit import HistoryUnavailable, RecordedArguments
@@ -118,9 +119,8 @@ class Replay(WarningLog):
                 fields["deferred_before"] = deferred
         if True in self._patches.values():
             fields["missed_patches"] = list(self._missed_patches)
-        if self.additions.checksum and ("missed_patches" in fields
-                                        or "checksums" in self._features):
-            fields["checksums"] = {"before": checksum, "after": self.additions.checksum}
+            if self.additions.checksum:
+                fields["checksums"] = {"before": checksum, "after": self.additions.checksum}
         if self._origins:
             fields["origins"] = True
         return answer
@@ -165,6 +165,10 @@ class Replay(WarningLog):
         self._is_closed = self.is_replaying = True
         if self._main:
             self.loop.close()
+            # These would form cycles, which keep the function's data until a full collection.
+            self._main, self._waits_for_events = None, Waits()
+            self._open.clear()
+            self._discarded.clear()
 
     def refuse(self, message: str) -> NoReturn:
         self.loop.fail(WorkflowBug(message))
@@ -212,8 +216,8 @@ class Replay(WarningLog):
             self.lineages[name] = getattr(asyncio.current_task(), "lineage", 0)
         if self._record and not id and self._expected.get(name, (0, digest))[1] != digest:
             try:
-                operation._fits_record = self._record.fit(self._expected[name][0], request, given,
-                                                          self.memo.defaults)
+                self._record.compare(self._expected[name][0], operation._request, given,
+                                     self.memo.defaults)
             except HistoryUnavailable as error:
                 self.loop.fail(error)
         if id in self._ids:
@@ -311,11 +315,23 @@ class Replay(WarningLog):
         self._reset(turn)
         if not self._started:
             return self.loop.run(start_main)
+        self._record = record = RecordedArguments(turn, self.ask_arguments)
+        self.is_replaying = self.memo.is_replaying = True
+        try:
+            self._replay_history(turn, start_main)
+        except (WorkflowChanged, HistoryUnavailable):
+            raise
+        except Exception:  # The result of other arguments may have caused it.
+            require_accepted(record.changes, turn.get("accepted", ()))
+            raise
+        require_accepted(record.changes, turn.get("accepted", ()))
+        self.is_replaying = self.memo.is_replaying = False
+        self._record = None
+
+    def _replay_history(self, turn: Json, start_main: Callable[[], None]) -> None:
         recorded, results = turn["history"]["operations"], turn["history"]["results"]
         self._expected = {each["name"]: (number, each["digest"])
                           for number, each in enumerate(recorded)}
-        self._record = RecordedArguments(turn, self.ask_arguments)
-        self.is_replaying = self.memo.is_replaying = True
         self.loop.run(start_main)
         for result in results:
             number = result["operation"]
@@ -330,8 +346,6 @@ class Replay(WarningLog):
         self._check_end_of_history(recorded, results + turn["results"])
         self._check_draws()
         self._report_failed_tasks()
-        self.is_replaying = self.memo.is_replaying = False
-        self._record = None
 
     def _check_draws(self) -> None:
         """One draw more or less would shift all later ones."""
@@ -387,9 +401,8 @@ class Replay(WarningLog):
             self._changed(f"starts {operation.name}",
                           f"{next(iter(self._expected), 'no further operation')} there")
         number, digest = self._expected.pop(operation.name)
-        if digest != operation._request["digest"] and not operation._fits_record:
-            self._changed(f"starts {operation.name}", f"{operation.name} with "
-                          + ("other arguments" if "#" in operation.name else "another type"))
+        if digest != operation._request["digest"] and "#" not in operation.name:
+            self._changed(f"starts {operation.name}", f"{operation.name} with another type")
         return number
 
     def _hand_over(self, result: Json) -> None:
@@ -464,9 +477,11 @@ class Replay(WarningLog):
                     raise WorkflowBug(message)
                 self.warn(message)
         dropped = [each.name for each in (*self._new_starts, *self._queued)
-                   if not each._is_discarded]
+                   if not each._is_discarded and each._request.get("step") not in WAITS]
         if dropped and not self.is_replaying and not self.is_muted:
             self.call.log.warning("%s has returned before %s started, so that is dropped: await it",
                                   self.call.step_type, ", ".join(dropped[:10]))
+        if self._discarded:
+            fields["cancelled"] = list(self._discarded)
         self.report_failures(self.failed_tasks, permanent=True)
         return {"outcome": "succeeded", "output": main.result(), "workflow": fields}

@@ -26,7 +26,7 @@ from ._value_notes import without_notes
 from ._values import literal
 
 #: The kit takes an answer of any size, so it needs no portions.
-FEATURES = ["set", "submit", "defer", "within", "arguments", "unread"]
+FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "unread"]
 START_MS = 1_767_225_600_000  # 2026-01-01T00:00:00Z
 _OPERATIONS_MAX = 10_000
 _LEVELS_MAX = 8
@@ -407,8 +407,13 @@ class Function:
     def _path_of(self, name: str) -> str:
         return f"{self._body.path}/{name}" if self._body.path else name
 
+    def _values_after(self, answer: Json) -> Json:
+        kept = {name: data for name, data in self.values.items()
+                if name not in answer.get("unset", ())}
+        return kept | dict(answer.get("values", {}))
+
     def _take_additions(self, answer: Json) -> None:
-        self.values |= answer.get("values", {})
+        self.values = self._values_after(answer)
         self._defers = answer.get("defer", self._defers)
         self._memo |= answer.get("memo", {})
         self._unread = answer["unread"]
@@ -463,7 +468,7 @@ class Function:
         """A replay repeats the values and deferred steps of earlier turns."""
         fields = answer["workflow"]
         return answer | {"output": without_notes(answer.get("output")), "workflow": fields | {
-            "values": self.values | fields.get("values", {}),
+            "values": self._values_after(fields), "unset": None,
             "defer": fields.get("defer", self._defers), "deferred_before": None, "checksums": None,
             "memo": None}}
 

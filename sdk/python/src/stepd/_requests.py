@@ -136,9 +136,14 @@ class Requests(ABC, Generic[Answer, Summaries]):
     def resume(self, job_id: str, **request: str) -> Answer:
         return self._act(job_id, "resume", request)
 
-    def retry(self, job_id: str, step: str | None = None, **request: str) -> Answer:
-        """Retries waiting or parked steps now."""
-        return self._act(job_id, "retry", {"step": step, **request})
+    def retry(self, job_id: str, step: str | None = None, *, accept_arguments: bool = False,
+              **request: str) -> Answer:
+        """Retries waiting or parked steps now.
+
+        With `accept_arguments`, a function that has parked over changed arguments goes on.
+        """
+        return self._act(job_id, "retry",
+                         {"step": step, "accept_arguments": accept_arguments or None, **request})
 
     def abandon(self, job_id: str, step: str, *, reason: str, **request: str) -> Answer:
         """Fails the step permanently, so that the job rolls back."""

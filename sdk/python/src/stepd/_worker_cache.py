@@ -20,28 +20,41 @@ class FunctionCache:
         self._prefix = secrets.token_urlsafe(12)
         self._lock = threading.Lock()  # guards the members below
         self._serials = itertools.count()
-        self._blocked: OrderedDict[str, Replay] = OrderedDict()
+        #: It has the answer's `cache` and the function, by the step's idempotency key.
+        self._blocked: OrderedDict[str, tuple[str, Replay]] = OrderedDict()
         self._bytes = self._closed_bytes = 0
 
     def take(self, request: Json) -> Replay | None:
         """Removes and returns the function that gave the last recorded answer of this step."""
         turn = request["workflow"]
+        name, replay = self._remove(request.get("idempotency_key", ""))
+        if replay is None or (name == turn.get("cache") and replay.sent == turn["operations"]):
+            return replay
+        self.close(replay)
+        return None
+
+    def forget(self, key: str) -> None:
+        """Frees the function with this idempotency key, which has ended."""
+        if replay := self._remove(key)[1]:
+            self.close(replay)
+
+    def _remove(self, key: str) -> tuple[str, Replay | None]:
         with self._lock:
-            replay = self._blocked.get(turn.get("cache"))
-            # A copy of the step, as in a rerun, could have a copy of its checkpoint.
-            if (replay is None or replay.sent != turn["operations"]
-                    or replay.call.idempotency_key != request.get("idempotency_key", "")):
-                return None
-            self._bytes -= replay.data_bytes
-            return self._blocked.pop(turn["cache"])
+            if not (entry := self._blocked.pop(key, None)):
+                return "", None
+            self._bytes -= entry[1].data_bytes
+            return entry
 
     def put(self, replay: Replay) -> str:
         """Returns the answer's `cache`, which no other answer of any worker has."""
         with self._lock:
             name = f"{self._prefix}{next(self._serials)}"
-            self._blocked[name] = replay
-            self._bytes += replay.data_bytes
+            other = self._blocked.pop(replay.call.idempotency_key, None)
+            self._blocked[replay.call.idempotency_key] = name, replay
+            self._bytes += replay.data_bytes - (other[1].data_bytes if other else 0)
             is_full = len(self._blocked) > self._size or self._bytes > _BYTES_MAX
+        if other:
+            self.close(other[1])
         if is_full:
             self.shrink(self._size)
         return name
@@ -50,13 +63,13 @@ class FunctionCache:
         dropped = []
         with self._lock:
             while len(self._blocked) > (min(size, 1) if self._bytes > _BYTES_MAX else size):
-                dropped.append(replay := self._blocked.popitem(last=False)[1])
+                dropped.append(replay := self._blocked.popitem(last=False)[1][1])
                 self._bytes -= replay.data_bytes
         for replay in dropped:
             self.close(replay)
 
     def close(self, replay: Replay) -> None:
-        """A run has reference cycles, and Python collects those by their count, not their size."""
+        """A run may have cycles, and Python collects those by their count, not their size."""
         replay.close()
         with self._lock:
             self._closed_bytes += replay.data_bytes

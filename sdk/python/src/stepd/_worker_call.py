@@ -342,7 +342,7 @@ class WorkerCall(Channel):
             is_late = isinstance(error, BlockTimedOut)
             _log.warning("%s %s: %s", self,
                          "has timed out" if is_late else "does not fit its history", error)
-            return Retry("workflow_changed", str(error))._answer
+            return Retry("workflow_changed", str(error), details=error._details)._answer
         _log.error("the workflow function %s has a bug", self, exc_info=error)
         if self._registry._forwards_logging:
             self.log("error", "the workflow function has a bug", {"traceback": traceback_of(error)})

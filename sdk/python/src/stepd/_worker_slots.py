@@ -103,6 +103,8 @@ class Slots:
             self._stop(message["call"], message.get("reason") or "cancel")
         elif kind == "answer":
             self._answer(message["call"], message["ask"], message)
+        elif kind == "forget":  # The function's `finally` blocks must not block this thread.
+            post(self._loop, self._functions.forget, message["key"])
         elif kind == "drain":
             self.drain()
 

@@ -66,6 +66,9 @@ class Dispatcher:
             if new.number > self.last_call:
                 self.last_call = new.number
             (self._waiting_isolated if message.get("isolated") else self._waiting).append(new)
+        elif kind == "forget":
+            for process in self.shared_processes():
+                process.outbox.append(message)
         elif kind == "drain":
             self.drain()
         elif kind in ("stop", "answer") and (call := self._calls.get(message["call"])):
