@@ -109,7 +109,8 @@ def _(daemon):
     require(found == {
         "Python": ["python", "sh"], "TypeScript": ["ts", "sh"], "C++": ["cpp"],
         "Run it": ["sh", "text", "sh", "text", "toml", "sh"],
-        "Other ways to start it": ["python", "yaml", "sh"], "Deploying a change": ["python", "sh"],
+        "Other ways to start it": ["python", "yaml", "sh"],
+        "Deploying a change": ["python", "sh", "sh"],
         "Testing": ["python"], "Operating": ["sh", "text"]}, found)
 
 

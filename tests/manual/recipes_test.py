@@ -396,6 +396,7 @@ def _(daemon):
     cents, months = ([int(number) for number in column] for column in zip(*charges()))
     require(months == list(range(1, len(months) + 1)) and (cents[0], cents[-1]) == (900, 1200)
             and "refunded" not in recipe.served(), recipe.served())
+    del last["values"]["id"]
     require(last["values"] == {"month": len(months), "paid": sum(cents), "new": 1,
                                "unsubscribed": True} and "submitted" not in last, last)
 

@@ -14,7 +14,7 @@ class Subscription(FunctionRun):
 
     def start(self):
         first = self.start_function("billing.subscription", api=self.url, customer=self.name,
-                                    period="1ms")
+                                    id=self.name, period="1ms")
         return wait_for("the second month is submitted",
                         lambda: shown(self.daemon, first).get("submitted"), interval=0.1)[0]["id"]
 

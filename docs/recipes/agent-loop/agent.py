@@ -11,8 +11,10 @@ ROUNDS_MAX = 20
 worker = Worker()
 
 
-async def post(flow: Flow, url: str, body: Any) -> Any:
-    return (await flow.run("http.request", method="POST", url=url, json=body))["json"]
+async def post(flow: Flow, id: str, url: str, body: Any) -> Any:
+    """The id lets a deploy reword a prompt that running jobs have already sent."""
+    response = await flow.options(id=id).run("http.request", method="POST", url=url, json=body)
+    return response["json"]
 
 
 async def is_approved(flow: Flow, name: str, action: Any) -> bool:
@@ -27,7 +29,7 @@ async def agent(flow: Flow, api: str, task: str) -> str:
     approvals = 0
     for number in range(1, ROUNDS_MAX + 1):
         flow.set("progress", {"round": number, "doing": "model"})
-        action = await post(flow, f"{api}/model", {"messages": messages})
+        action = await post(flow, f"model-{number}", f"{api}/model", {"messages": messages})
         if "answer" in action:
             flow.set("progress", {"round": number, "doing": "done"})
             return str(action["answer"])
@@ -37,6 +39,8 @@ async def agent(flow: Flow, api: str, task: str) -> str:
         if may_run and tool not in HARMLESS_TOOLS:
             approvals += 1
             may_run = await is_approved(flow, f"approval-{approvals}", action)
-        result = await post(flow, f"{api}/{tool}", action) if may_run else "not allowed"
+        result = "not allowed"
+        if may_run:
+            result = await post(flow, f"tool-{number}", f"{api}/{tool}", action)
         messages = [*messages, f"{tool}: {result}"]
     raise Refused("too_many_rounds")

@@ -32,12 +32,15 @@ def refund(call: Call, api: str, customer: str, month: int) -> None:
 
 @worker.workflow("billing.subscription")
 async def subscription(flow: Flow, api: str, customer: str, period: str = "30d",
-                       month: int = 1, paid: int = 0) -> None:
+                       id: str = "", month: int = 1, paid: int = 0) -> None:
+    id = id or flow.job
+    flow.set("id", id)
     flow.set("month", month)
     paid += await flow.run(charge, api=api, customer=customer, month=month)
     flow.set("paid", paid)
-    if await flow.event(f"unsubscribe/{customer}", timeout=period) is not None:
+    if await flow.event(f"unsubscribe/{id}", timeout=period) is not None:
         flow.set("unsubscribed", True)
         return
-    job = subscription.job(api=api, customer=customer, period=period, month=month + 1, paid=paid)
+    job = subscription.job(api=api, customer=customer, period=period, id=id, month=month + 1,
+                           paid=paid)
     await flow.submit(job | {"tags": {"customer": customer}})
