@@ -10,7 +10,6 @@ from applications import HERE, PYTHON, TREE, environment_of, require_node_module
 from case import (  # noqa: E402
     case, main, require, require_in, shown, submit, wait_for, wait_for_state,
 )
-from function_races_test import SDKS  # noqa: E402
 
 COMMANDS = {
     "python": [PYTHON, "-B", "-m", "stepd", "everyday_functions"],
@@ -22,7 +21,9 @@ CONFIG = 'secret.token = {file = "PLACE/token", steps = ["app.invite"]}'
 def launch(daemon, language, verb, version, **options):
     require_node_modules()
     *program, target = COMMANDS[language]
-    environment = environment_of(daemon) | SDKS | {"VERSION": version, "STEPD_BUILD": version}
+    environment = environment_of(daemon) | {
+        "VERSION": version, "STEPD_BUILD": version, "NODE_PATH": str(HERE / "node_modules"),
+        "PYTHONPATH": str(TREE / "sdk/python/src")}
     return subprocess.Popen([*program, verb, target], env=environment, cwd=HERE, **options)
 
 

@@ -1,6 +1,7 @@
 """The event loop of one workflow function. It has callbacks and tasks, but no clock and no I/O."""
 
 import asyncio
+import contextlib
 import contextvars
 import functools
 import itertools
@@ -155,14 +156,20 @@ class FlowLoop(_Loop):  # type: ignore[misc]
             for task in list(self._tasks):
                 task.cancel()
 
+        tasks = list(self._tasks)
         for _ in range(_CANCELLATIONS_MAX):
             if all(map(asyncio.Future.done, self._tasks)):
-                return self._tasks.clear()
+                break
             self.bug = None
             try:
                 self.run(cancel)
             except (Exception, SystemExit) as error:
                 _log.debug("a workflow function raised %r as it was dropped", error)
+        self._tasks.clear()
+        # A task keeps its CancelledError until that is retrieved, and with it all local variables.
+        for each in filter(asyncio.Future.cancelled, tasks):
+            with contextlib.suppress(asyncio.CancelledError):
+                each.exception()
 
     def call_soon(self, callback: Callable[..., object], *arguments: Any,
                   context: contextvars.Context | None = None) -> asyncio.Handle:
