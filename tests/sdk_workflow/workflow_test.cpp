@@ -326,8 +326,8 @@ TEST_CASE_METHOD(Shop, "H3: changed code continues or is reported with both oper
                       Contains("workflow_changed: the function " + difference));
   };
 
-  refuses([](Flow& flow) { return flow.run("shop.ship"); },
-          "starts shop.ship#1 with other arguments");
+  refuses([](Flow& flow) { return flow.run("shop.reserve"); },
+          "starts shop.reserve#1 with other arguments");
   refuses([](Flow& flow) { return flow.run("mail.send"); },
           "starts mail.send#1 where the history has shop.reserve#1");
   refuses([](Flow& flow) { return flow.run("shop.ship", Item{"r-a"}); },
