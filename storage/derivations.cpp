@@ -105,7 +105,8 @@ bool has_spent_keys(LetterRows& letters, const std::string& tenant,
                     const engine::Derivation& from) {
   if (from.message_id.empty()) return false;
   const auto letter = letters.letter(tenant, from.message_id, from.subscriber);
-  return letter ? letter->keys_spent : !letters.message(tenant, from.message_id);
+  if (!letter) return !letters.message(tenant, from.message_id);
+  return letter->keys_spent && letter->job != from.origin;
 }
 
 void revive(LetterRows& letters, LetterRow letter, JobId rerun) {

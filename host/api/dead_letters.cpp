@@ -6,6 +6,7 @@
 #include "host/api/posting.hpp"
 #include "host/api/render.hpp"
 #include "host/api/render_messages.hpp"
+#include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/tenants.hpp"
 #include "host/api/verb_body.hpp"
@@ -47,7 +48,7 @@ std::optional<engine::JobId> job_to_rerun(storage::Reader& reader,
 
 /// Once for each request id, as any rerun.
 engine::JobId rerun(const Scope& scope, engine::JobId job, const engine::Verb& verb) {
-  const engine::Verdict verdict = scope.host.act(job, verb);
+  const engine::Verdict verdict = act_prepared(scope, {job}, verb, RerunOf::dead_letter).front();
   if (const auto* refused = std::get_if<engine::Refused>(&verdict)) {
     throw Refusal(problem_of(scope.host, *refused));
   }
@@ -117,6 +118,22 @@ std::optional<engine::JobId> job_to_rerun(const Scope& scope, const storage::Let
   return verb.latest ? std::nullopt : job_to_rerun(scope.host.reader(), letter);
 }
 
+/// The letter counts any child job as having spent the keys. Its job knows better, while it is
+/// kept.
+bool are_keys_spent(const Scope& scope, const storage::LetterLine& letter) try {
+  storage::Reader& reader = scope.host.reader();
+  const auto id = letter.keys_spent ? job_to_rerun(reader, letter) : std::nullopt;
+  const auto job = id ? reader.find(*id) : std::nullopt;
+  if (!job) return letter.keys_spent;
+  const auto prepared = prepare_replay(reader, engine::fold(*job), RerunOf::dead_letter);
+  if (const auto* refused = std::get_if<engine::Refused>(&prepared)) {
+    throw Refusal(problem_of(scope.host, *refused));
+  }
+  return !std::get<engine::PreparedRerun>(prepared).keeps_keys;
+} catch (const engine::UnreadableRecord&) {
+  return true;
+}
+
 Replayed redeliver(const Scope& scope, const std::string& tenant, const storage::LetterLine& letter,
                    const engine::Verb& verb) {
   if (letter.message.damaged) {
@@ -128,9 +145,11 @@ Replayed redeliver(const Scope& scope, const std::string& tenant, const storage:
                " was removed after its retention period; discard the letter, or publish the "
                "message again");
   }
-  const bool dead = see_to(scope, asked_of(letter, tenant),
-                           " actor=" + in_quotes(verb.actor) + " reason=" + in_quotes(verb.reason));
-  return {.dead = dead, .new_keys = !dead && letter.keys_spent};
+  engine::LetterAsked asked = asked_of(letter, tenant);
+  asked.keys_spent = are_keys_spent(scope, letter);
+  const bool dead =
+      see_to(scope, asked, " actor=" + in_quotes(verb.actor) + " reason=" + in_quotes(verb.reason));
+  return {.dead = dead, .new_keys = !dead && asked.keys_spent};
 }
 
 constexpr std::size_t letters_counted_max = 10'000;
@@ -191,7 +210,8 @@ class BulkReplay final : public Pending {
 
   void rerun_queued() {
     if (jobs_.empty()) return;
-    const auto verdicts = scope_->host.act_on_each(std::exchange(jobs_, {}), verb_);
+    const auto verdicts =
+        act_prepared(*scope_, std::exchange(jobs_, {}), verb_, RerunOf::dead_letter);
     for (std::size_t at = 0; at < verdicts.size(); ++at) {
       if (const auto* refusal = std::get_if<engine::Refused>(&verdicts[at])) {
         write_refused(numbers_.at(at), problem_of(scope_->host, *refusal));

@@ -2,6 +2,7 @@
 #include "host/api/hosts/host_reasons.hpp"
 #include "host/api/job_page.hpp"
 #include "host/api/render.hpp"
+#include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/reruns.hpp"
 #include "host/api/search/tenants.hpp"
@@ -257,6 +258,7 @@ Answer show_why(const Scope& scope, Request& request) {
     reasons = of_hosts.added_to(std::move(reasons));
   }
   write_reasons(json, "reasons", reasons);
+  if (is_resumable(scope, loaded, job)) json.member("resumable", true);
   json.end_object();
   return reply;
 }

@@ -115,6 +115,8 @@ void write_origin(JsonWriter& json, const std::optional<engine::Origin>& origin)
   json.member("kind", engine::name_of(origin->kind));
   json.member("job", engine::to_text(origin->job));
   json.member_or_null("from", origin->from);
+  if (origin->resumption && origin->kind == engine::Origin::Kind::rerun)
+    json.member("resumed", true);
   json.end_object();
 }
 

@@ -42,6 +42,18 @@ void read_step(Verb& verb, const JsonBody& body) {
   verb.reason = body.needed("reason", reason_bytes_max);
 }
 
+void read_rerun(Verb& verb, const JsonBody& body) {
+  verb.step = body.name("from");
+  verb.latest = body.member("latest") == "true";
+  verb.from_failure = body.member("failed") == "true";
+  verb.repeats_cleanups = body.member("repeat_cleanups") == "true";
+  if (verb.from_failure && (verb.latest || !verb.step.empty())) {
+    invalid("not_allowed", verb.latest ? "/latest" : "/from",
+            "cannot be combined with failed, which continues the job's own steps where they "
+            "failed: keep one of the two");
+  }
+}
+
 /// It takes the times that a job's own `run_at` and `delay` take.
 engine::NewStart new_start(const JsonBody& body) {
   constexpr engine::TimePoint end = std::chrono::sys_days(std::chrono::year(2200) / 1 / 1);
@@ -82,6 +94,7 @@ engine::ContentHash content_of(const Verb& verb) {
   }
   if (verb.latest) json.member("latest", true);
   if (verb.retry_mode == Verb::RetryMode::accept_arguments) json.member("accept_arguments", true);
+  if (verb.from_failure) json.member("failed", true);
   if (verb.kind == Verb::Kind::resolve) json.member("truth", word_of(verb.truth));
   if (verb.kind == Verb::Kind::priority) json.member("priority", verb.priority);
   if (verb.start.run_at) json.member("run_at", text::to_text(*verb.start.run_at));
@@ -97,8 +110,7 @@ Verb asked_in(const JsonBody& body, Verb::Kind kind) {
   verb.actor = body.name("actor");
   verb.reason = body.text("reason", reason_bytes_max);
   if (kind == Verb::Kind::retry) verb.step = body.name("step");
-  if (kind == Verb::Kind::rerun) verb.step = body.name("from");
-  verb.latest = kind == Verb::Kind::rerun && body.member("latest") == "true";
+  if (kind == Verb::Kind::rerun) read_rerun(verb, body);
   if (kind == Verb::Kind::priority) {
     verb.priority = static_cast<std::int32_t>(body.whole_number("priority").value());
   }

@@ -7,6 +7,7 @@
 #include "host/api/job_refused.hpp"
 #include "host/api/posting.hpp"
 #include "host/api/quotas/quota_checks.hpp"
+#include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/verb_body.hpp"
 #include "host/api/verbs_of_jobs.hpp"
@@ -16,6 +17,7 @@
 #include "host/model/damage.hpp"
 #include "host/model/dtm_key.hpp"
 #include "host/model/names.hpp"
+#include "host/model/resumption.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/rules.hpp"
 #include "host/runtime/verbs/step_path.hpp"
@@ -80,7 +82,8 @@ std::optional<engine::StepDefinition> step_named(storage::Reader& reader,
 engine::Verdict ask(const Scope& scope, const engine::LoadedJob& job, const Verb& verb) {
   if (auto refused = decide_for_dtm(scope, job, verb)) return *std::move(refused);
   if (auto problem = output_problem(scope, job, verb)) throw Refusal(*std::move(problem));
-  return scope.host.act(job.id, verb.latest ? with_latest_workflow(scope, job, verb) : verb);
+  return act_prepared(scope, {job.id}, verb.latest ? with_latest_workflow(scope, job, verb) : verb)
+      .front();
 }
 
 }  // namespace
@@ -122,6 +125,8 @@ Problem problem_of(const runtime::Host& host, const engine::Refused& refused) {
     case engine::Refused::Why::wrong_state:
     case engine::Refused::Why::already_rerun:
       return problem(409, "wrong_state");
+    case engine::Refused::Why::cleanup_has_run:
+      return problem(409, "cleanup_has_run");
     case engine::Refused::Why::invalid:
       return problem(422, "invalid");
     case engine::Refused::Why::request_taken:
@@ -164,7 +169,7 @@ bool has_new_keys(const Scope& scope, engine::JobId rerun) try {
   const auto job = engine::unless_damaged(scope.host.reader().find(rerun));
   if (!job) return true;
   const engine::JobDefinition definition = engine::decode_definition(job->definition);
-  return definition.key_root.empty() && !engine::undone_job(definition);
+  return definition.key_root.empty() && !engine::undone_job(definition) && !is_resumed(definition);
 } catch (const storage::StoreError&) {
   return true;
 }

@@ -6,6 +6,7 @@
 #include "host/api/definitions/named_jobs.hpp"
 #include "host/api/job_page.hpp"
 #include "host/api/quotas/quota_checks.hpp"
+#include "host/api/reruns/prepared_reruns.hpp"
 #include "host/api/routes.hpp"
 #include "host/api/search/reruns.hpp"
 #include "host/api/verb_body.hpp"
@@ -40,6 +41,10 @@ Verb verb_of(const Scope& scope, const JsonBody& body) {
   std::vector<std::string_view> of_bulk{"verb", "filter", "expect"};
   if (name == "rerun") of_bulk.emplace_back("even_if_rerun");
   body.check(body_schema_of(name), of_bulk);
+  if (body.member("failed") == "true" && body.member("even_if_rerun") == "true") {
+    invalid("not_allowed", "/even_if_rerun",
+            "cannot be combined with failed: a job is resumed once, so resume its rerun");
+  }
   return verb_in(scope, body, engine::parse_verb(name).value());
 }
 
@@ -189,7 +194,7 @@ class Asking {
     const auto job = scope_.host.reader().find(id);
     try {
       if (!job) refuse(404, "not_found", "there is no job " + engine::to_text(id) + " any more");
-      write(id, scope_.host.act(id, with_latest_workflow(scope_, *job, verb_)));
+      write(id, act_prepared(scope_, {id}, with_latest_workflow(scope_, *job, verb_)).front());
     } catch (const Refusal& refusal) {
       write_refused(id, refusal.problem);
     }
@@ -202,7 +207,7 @@ class Asking {
     }
     std::erase_if(jobs,
                   [this](JobId id) { return !may_have_output(id) || is_refused_for_dtm(id); });
-    const auto verdicts = scope_.host.act_on_each(jobs, verb_);
+    const auto verdicts = act_prepared(scope_, jobs, verb_);
     for (std::size_t at = 0; at < jobs.size(); ++at) write(jobs[at], verdicts.at(at));
   }
 

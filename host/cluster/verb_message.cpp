@@ -6,6 +6,7 @@
 
 #include "host/model/codec_bytes.hpp"
 #include "host/model/codec_fields.hpp"
+#include "host/model/resumption.hpp"
 #include "host/operations/operations.hpp"
 
 namespace stepd::cluster {
@@ -14,7 +15,18 @@ namespace {
 using engine::codec::Reader;
 using engine::codec::Writer;
 
-constexpr std::uint64_t message_version = 1;
+constexpr std::uint64_t message_version = 2;
+
+const engine::PreparedRerun* prepared_for(const engine::VerbRequested& asked) {
+  const auto& all = asked.verb.prepared;
+  return all && all->contains(asked.job) ? &all->at(asked.job) : nullptr;
+}
+
+/// A host of release 1.1 reads only version 1.
+std::uint64_t lowest_version_for(const VerbMessage& message) {
+  const auto* forwarded = std::get_if<ForwardedVerbs>(&message);
+  return forwarded != nullptr && std::ranges::any_of(forwarded->verbs, prepared_for) ? 2 : 1;
+}
 
 template <class Archive, class Asked>
 void plain_fields(Archive& archive, Asked& asked) {
@@ -39,6 +51,10 @@ void plain_fields(Archive& archive, Asked& asked) {
 void write_item(Writer& writer, const engine::VerbRequested& asked) {
   plain_fields(writer, asked);
   writer(asked.verb.replacement ? engine::encode(*asked.verb.replacement) : std::string());
+  const engine::PreparedRerun* prepared = prepared_for(asked);
+  const bool resumes = prepared != nullptr && prepared->resumed;
+  writer.since(2, prepared != nullptr && prepared->keeps_keys,
+               resumes ? engine::encode_origin(*prepared->resumed) : std::string());
 }
 
 engine::VerbRequested read_verb(Reader& reader) {
@@ -46,6 +62,11 @@ engine::VerbRequested read_verb(Reader& reader) {
   plain_fields(reader, asked);
   std::string replacement;
   reader(replacement);
+  engine::PreparedReruns prepared;
+  std::string origin;
+  reader.since(2, prepared[asked.job].keeps_keys, origin);
+  if (!origin.empty()) prepared[asked.job].resumed = engine::decode_origin(origin);
+  asked.verb.prepared = std::make_shared<const engine::PreparedReruns>(std::move(prepared));
   if (replacement.empty()) return asked;
   asked.verb.replacement =
       std::make_shared<const engine::JobDefinition>(engine::decode_definition(replacement));
@@ -110,7 +131,7 @@ std::vector<Item> read_items(Reader& reader, Item (*read_item)(Reader&)) {
 
 std::string encode_message(const VerbMessage& message) {
   Writer writer;
-  writer.version(message_version);
+  writer.version(lowest_version_for(message));
   writer.flags(std::holds_alternative<ForwardedVerbs>(message));
   if (const auto* forwarded = std::get_if<ForwardedVerbs>(&message)) {
     writer(forwarded->ticket, forwarded->expires_at);

@@ -1,6 +1,7 @@
 #include "host/definition/step_snapshot.hpp"
 
 #include <algorithm>
+#include <array>
 
 #include "host/model/shared_catalogue.hpp"
 #include "host/text/json_cursor.hpp"
@@ -45,7 +46,8 @@ StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
 
 StepTypeSnapshot snapshot_of_flow(const StepDefinition& step) {
   const auto may_compensate = [](const StepDefinition& inner) {
-    return !inner.snapshot || inner.snapshot->kind == StepKind::saga;
+    return !inner.snapshot ||
+           (inner.snapshot->kind == StepKind::saga && !lacks_undo(inner, inner.args));
   };
   const bool is_saga =
       !step.is_finally && std::ranges::any_of(body_jobs(step), [&](const JobDefinition* job) {
@@ -64,6 +66,16 @@ bool only_reads(const StepDefinition& step, const StepTypeSnapshot& type,
          std::ranges::any_of(type.read_only->values, [given](const std::string& value) {
            return text::stands_for(given, value);
          });
+}
+
+bool lacks_undo(const StepDefinition& step, const text::JsonText& args) {
+  constexpr std::array<std::string_view, 4> types{"sqlite.sql", "postgres.sql", "mariadb.sql",
+                                                  "mongodb.run"};
+  if (step.compensation || std::ranges::count(types, step.type) == 0) return false;
+  if (!args.view().starts_with('{')) return false;
+  const auto [statements, commands, undo] =
+      text::fields_named(args.view(), "statements", "commands", "undo");
+  return (!statements.empty() || !commands.empty()) && (undo.empty() || undo == "null");
 }
 
 void renew_snapshots(JobDefinition& job, const Catalogue& catalogue,

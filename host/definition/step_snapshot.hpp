@@ -19,6 +19,10 @@ namespace stepd::engine {
 [[nodiscard]] bool only_reads(const StepDefinition& step, const StepTypeSnapshot& type,
                               const text::JsonText& args);
 
+/// The step runs statements on a database, and these arguments or their template have no `undo`.
+/// Its compensation only fences a call in doubt against a late commit (C10).
+[[nodiscard]] bool lacks_undo(const StepDefinition& step, const text::JsonText& args);
+
 /// Renews the snapshots of a stored job, and of its bodies, from today's step types (J2). Arguments
 /// that were written for another version stay recorded with that one, so that they are migrated
 /// (M20).

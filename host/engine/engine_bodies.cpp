@@ -15,6 +15,7 @@ void Engine::State::start_in_memory(ActiveJob& parent, StepIndex step, const Spa
                                     NewJob& body) {
   constexpr std::uint32_t started_max = 16;
   if (spawn.undo || !body.outermost || spawn.definition->shares_values) return;
+  if (spawn.definition->origin) return;  // Its first row has more than its submission (J16).
   if (body.permits || body.head.word != JobWord::queued) return;
   if (ending || is_handed_over(parent) || parent.near_bodies_started == started_max) return;
   if (!window.has_room_for_body(now.steady)) return;

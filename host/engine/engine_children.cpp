@@ -40,6 +40,14 @@ bool starts_outbox_job(const StepDefinition& step, const Spawn& spawn) {
   return spawn.key == outbox_child_key && std::ranges::count(types, step.type) > 0;
 }
 
+/// The earlier run has used the keys of its `finally` and its deferred steps (A11).
+void renew_keys_in_replay(JobDefinition& body, const StepDefinition& step) {
+  if (!body.enclosure || (!step.is_finally && !body.enclosure->is_deferred)) return;
+  const Enclosure& enclosure = *body.enclosure;
+  if (!enclosure.message || !enclosure.message->replayed) return;
+  body.key_root = cause_digest({"replay", body.key_root, to_text(enclosure.outermost)});
+}
+
 }  // namespace
 
 /// Unless they start in memory, they are claimed like any other job.
@@ -123,6 +131,8 @@ JobDefinition Engine::State::define_child(const JobState& job, StepIndex step, c
     definition.enclosure = enclosure_for(job, step, *std::move(definition.enclosure));
     definition.priority = job.priority;
     definition.has_stable_keys = job.definition->has_stable_keys && may_run_functions(definition);
+    renew_keys_in_replay(definition, job.definition->steps[step]);
+    if (definition.origin) definition.origin->resumption.ensure().entries.clear();
   }
   if (const auto trace = trace_of(job)) definition.trace = trace->call(job.steps[step].last_call);
   if (definition.enclosure && !settings.simulates_waits &&
@@ -145,7 +155,8 @@ JobDefinition Engine::State::define_child(const JobState& job, StepIndex step, c
 }
 
 NewJob Engine::State::child_of(const JobDefinition& definition, const Spawn& spawn) {
-  const std::vector<Entry> first{Submitted{}};
+  Entries first{Submitted{}};
+  if (const auto& origin = spawn.definition->origin) add_resumed_entries(first, *origin);
   NewJob child{.id = ids.next(now.wall),
                .tenant = definition.tenant,
                .name = definition.name,

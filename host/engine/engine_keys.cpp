@@ -1,6 +1,7 @@
 #include "host/engine/engine_state.hpp"
 #include "host/engine/letter_key.hpp"
 #include "host/model/cause_digest.hpp"
+#include "host/model/resumption.hpp"
 #include "host/rules/rules.hpp"
 
 /// Idempotency keys of the work that stepd creates itself. They are made from its cause, because
@@ -19,7 +20,7 @@ std::string Engine::State::key_of(const JobState& job, StepIndex step, Phase pha
                    .letter = letter_of(job, step),
                    .handles_letters = is_instance(job),
                    .executed_in = undone_job(definition),
-                   .key_root = definition.key_root};
+                   .key_root = key_root_of_step(definition, step)};
   name_call(call, definition);
   return idempotency_key(call, phase);
 }

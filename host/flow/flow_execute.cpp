@@ -76,6 +76,9 @@ class Repetition {
   Outcome decide() {
     if (auto saved = load_state<RepetitionState>(call_)) {
       state_ = *std::move(saved);
+    } else if (const engine::ContinuedStep* continued = iterations_.continued()) {
+      state_.index = continued->first_index;
+      state_.previous = continued->previous;
     } else if (until_ && !until_->initial.empty()) {
       auto initial = resolve_template(until_->initial.view(), iterations_.document());
       if (auto* error = std::get_if<Error>(&initial)) return failure(std::move(*error), true);
@@ -117,7 +120,9 @@ class Repetition {
     }
     if (!until_ || std::get<bool>(is_last)) return Outcome{.output = output};
     const engine::LoopNumbers numbers = call_.numbers();
-    if (++state_.index == numbers.times_max) {
+    // A loop that is resumed after its last iteration gets as many again (J16).
+    if (++state_.index % numbers.times_max == 0 &&
+        !is_kept_iteration(iterations_.continued(), iteration.index)) {
       return failure(
           {"times_max_reached", "the condition " + text::in_quotes(until_->condition) +
                                     " is still false after " + std::to_string(numbers.times_max) +

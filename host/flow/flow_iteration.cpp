@@ -143,6 +143,9 @@ Document Iterations::document_of(const Iteration& iteration) {
 
 Iteration::State Iterations::state_of(const Iteration& iteration) {
   settled_at_.reset();
+  if (const engine::KeptIteration* kept = kept_iteration(continued(), iteration.index)) {
+    return Iteration::Done{.output = kept->output, .is_left_out = kept->is_left_out};
+  }
   Document document = document_of(iteration);
   Run body = run(branch_.body_at(iteration.index), body_key(branch_, iteration.index),
                  iteration.is_new, document);
@@ -246,7 +249,13 @@ Iterations::Run Iterations::ended(const storage::ChildLine& child,
 
 Iterations::Run Iterations::start(const Body& body, const std::string& key,
                                   const Document& document) {
+  const engine::ContinuedBody* earlier = continued_body(continued(), key);
+  if (earlier != nullptr && earlier->origin.empty()) {
+    return {.state = Iteration::Failed{.error = earlier->caught},
+            .is_in_doubt = earlier->is_in_doubt};
+  }
   auto child = std::make_shared<JobDefinition>(*body.job);
+  if (earlier != nullptr) child->origin = engine::decode_origin(earlier->origin);
   Document present = document;
   present.now = call_.now;  // The child's record keeps its arguments and its timeout.
   if (body.form == Body::Form::workflow) {

@@ -12,6 +12,7 @@
 #include "host/flow/flow_step.hpp"
 #include "host/flow/states.hpp"
 #include "host/flow/unseen_events.hpp"
+#include "host/model/resumption.hpp"
 
 namespace stepd::flow {
 
@@ -49,6 +50,10 @@ class Iterations {
       : call_(call), branch_(call.branch()), context_(context), children_(call) {}
 
   [[nodiscard]] StepChildren& children() { return children_; }
+  /// Returns what the step has taken over in a resume, or null (J16).
+  [[nodiscard]] const engine::ContinuedStep* continued() const {
+    return continued_step(*call_.request.flow_job, call_.request.step_index);
+  }
   /// It has the events of the bodies that `state_of` has found timed out.
   [[nodiscard]] UnseenEvents& unseen_events() { return unseen_events_; }
   /// Takes over the flag of a body that has just succeeded (H9).

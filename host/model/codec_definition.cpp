@@ -5,6 +5,7 @@
 #include "host/model/codec_fields.hpp"
 #include "host/model/dtm_key.hpp"
 #include "host/model/flow.hpp"
+#include "host/model/resumption.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -61,6 +62,7 @@ bool step_needs_version_14(const StepDefinition& step) {
 }
 
 std::uint64_t lowest_version_for(const JobDefinition& job) {
+  if (job.origin && job.origin->resumption) return 18;
   if (job.has_stable_keys || (job.origin && job.origin->operations)) return 17;
   if (job.enclosure && (job.enclosure->is_deferred || job.enclosure->turn)) return 17;
   if (job.enclosure && job.enclosure->inherits_timeout) return 16;
@@ -133,6 +135,22 @@ JobDefinition decode_definition(std::string_view bytes) {
   reader.end();
   check_predecessors(definition, reader);
   return definition;
+}
+
+std::string encode_origin(const Origin& origin) {
+  codec::Writer writer;
+  writer.version(18);
+  writer(origin);
+  return writer.take();
+}
+
+Origin decode_origin(std::string_view bytes) {
+  codec::Reader reader("origin of a resumed job", bytes);
+  reader.version(codec::definition_version);
+  Origin origin;
+  reader(origin);
+  reader.end();
+  return origin;
 }
 
 }  // namespace stepd::engine

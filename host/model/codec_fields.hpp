@@ -126,10 +126,35 @@ void fields(A& archive, typename A::template Field<KeptOperations> kept) {
 }
 
 template <class A>
+void fields(A& archive, typename A::template Field<KeptIteration> kept) {
+  auto& [index, output, is_left_out] = kept;
+  archive(index, output, is_left_out);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<ContinuedBody> body) {
+  auto& [key, origin, caught, is_in_doubt] = body;
+  archive(key, origin, caught, is_in_doubt);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<ContinuedStep> continued) {
+  auto& [step, key_root, first_index, previous, iterations, bodies, operations] = continued;
+  archive(step, key_root, first_index, previous, iterations, bodies, operations);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<Resumption> resumption) {
+  auto& [steps, entries] = resumption;
+  archive(steps, entries);
+}
+
+template <class A>
 void fields(A& archive, typename A::template Field<Origin> origin) {
-  auto& [kind, job, from, kept, operations] = origin;
+  auto& [kind, job, from, kept, operations, resumption] = origin;
   archive(kind, job, from, kept);
   archive.since(17, operations);
+  archive.since(18, resumption);
 }
 
 template <class A>

@@ -25,7 +25,7 @@ struct Submitted {
 
 /// A type unknown at submit has been loaded: from here on the step keeps this snapshot (J2).
 /// Also: a later version of a saga has saved the state of this instance (M20).
-/// Or: the step has gained a compensation (C9).
+/// Or: the step has gained a compensation (C9), or has succeeded without one (C10).
 struct SnapshotCompleted {
   StepIndex step = 0;
   StepTypeSnapshot snapshot{};

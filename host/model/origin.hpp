@@ -7,6 +7,7 @@
 
 #include "host/model/content_hash.hpp"
 #include "host/model/id.hpp"
+#include "host/model/outcome.hpp"
 #include "host/model/rare.hpp"
 
 namespace stepd::engine {
@@ -28,6 +29,42 @@ struct KeptOperations {
   friend bool operator==(const KeptOperations&, const KeptOperations&) = default;
 };
 
+/// The result of an iteration that a resumed job does not run again (J16).
+struct KeptIteration {
+  std::uint32_t index = 0;
+  text::JsonText output{};
+  bool is_left_out = false;  // See `StepState::is_output_left_out`.
+  friend bool operator==(const KeptIteration&, const KeptIteration&) = default;
+};
+
+/// A body or handler of an unfinished iteration. It has either an origin or a caught error.
+struct ContinuedBody {
+  std::string key{};     // See ParentLink.
+  std::string origin{};  // The new body gets this encoded Origin.
+  Error caught{};        // The body does not run again, and its handler gets this error.
+  bool is_in_doubt = false;
+  friend bool operator==(const ContinuedBody&, const ContinuedBody&) = default;
+};
+
+/// What a step of a resumed job takes over, although it has to run (J16).
+struct ContinuedStep {
+  StepIndex step = 0;
+  std::string key_root{};         // A step in doubt has this in place of its job's.
+  std::uint32_t first_index = 0;  // An `until` begins with this iteration and `previous`.
+  text::JsonText previous{};
+  std::vector<KeptIteration> iterations{};  // These are sorted by index.
+  std::vector<ContinuedBody> bodies{};      // These are sorted by key.
+  Rare<KeptOperations> operations{};
+  friend bool operator==(const ContinuedStep&, const ContinuedStep&) = default;
+};
+
+/// A resumed job or body holds all that it takes over, so it outlasts the old job's retention.
+struct Resumption {
+  std::vector<ContinuedStep> steps{};
+  std::string entries{};  // These move into the first row of the journal when the job is made.
+  friend bool operator==(const Resumption&, const Resumption&) = default;
+};
+
 /// The settled job that this one was made from (J5).
 struct Origin {
   enum class Kind : std::uint8_t { rerun, undo };
@@ -36,6 +73,7 @@ struct Origin {
   std::string from{};  // rerun: the step it begins at; empty: all of it runs
   std::vector<KeptStep> kept{};
   Rare<KeptOperations> operations{};
+  Rare<Resumption> resumption{};
   friend bool operator==(const Origin&, const Origin&) = default;
 };
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,6 +17,13 @@
 namespace stepd::engine {
 
 struct JobDefinition;
+
+/// What a rerun needs to know about a job's descendants, which the engine does not read.
+struct PreparedRerun {
+  bool keeps_keys = false;  // Nothing in them was undone or left (A11).
+  Rare<Origin> resumed{};   // The new job continues the old one (J16).
+};
+using PreparedReruns = std::map<JobId, PreparedRerun>;
 
 /// What an operator asks for (O1).
 struct Verb {
@@ -61,8 +69,11 @@ struct Verb {
   /// a waiting function a turn, in which its worker reports a bug (H4).
   enum class RetryMode : std::uint8_t { plain, accept_arguments, wake };
   RetryMode retry_mode = RetryMode::plain;
-  NewStart start{};             // reschedule
-  Rare<KeptOperations> kept{};  // The host adds this to a rerun whose `step` names an operation.
+  NewStart start{};               // reschedule
+  Rare<KeptOperations> kept{};    // The host adds this to a rerun whose `step` names an operation.
+  bool from_failure = false;      // The rerun continues the job where it has failed (J16).
+  bool repeats_cleanups = false;  // It may repeat a `finally` or a deferred step.
+  std::shared_ptr<const PreparedReruns> prepared{};  // All copies of the verb own this.
 };
 
 struct Accepted {
@@ -84,7 +95,8 @@ struct Refused {
     unsure,          // it may be recorded or not: the same request id asked again tells
     unreadable,      // the job's record is damaged, or a newer host's
     held_elsewhere,  // another host holds the job: the verb is to be forwarded (N7)
-    already_rerun    // a bulk rerun leaves the job out (R2)
+    already_rerun,   // a bulk rerun leaves the job out (R2)
+    cleanup_has_run  // a resume needs `Verb::repeats_cleanups` (J16)
   };
   Why why = Why::wrong_state;
   std::string message{};

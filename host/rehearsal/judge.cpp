@@ -108,7 +108,9 @@ void Judge::back(const CallRequest& request, const Record& record, const GhostWo
     const std::optional<StepTypeSnapshot>& type = job_.steps[later].snapshot;
     const bool is_to_be_undone = type && type->kind == StepKind::saga && step.may_be_applied &&
                                  !is_read_only(job_.steps[later], step);
-    if (is_to_be_undone && !undone && !record.left.contains(later) && !operated_) {
+    const bool stands =
+        record.succeeded.contains(later) && step.args && lacks_undo(job_.steps[later], *step.args);
+    if (is_to_be_undone && !stands && !undone && !record.left.contains(later) && !operated_) {
       breach("C2: " + shown(request) + " starts before step " + id + " is compensated");
     }
   }

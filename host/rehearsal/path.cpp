@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "host/definition/step_snapshot.hpp"
+
 namespace stepd::rehearsal {
 
 using namespace engine;
@@ -153,6 +155,7 @@ void Paths::find_back(StepIndex step) {
     const bool itself = undone == step && turn->mishap != Mishap::refused;
     const bool may_run = itself || (undone != step && !graph_.precedes(step, undone));
     if (!may_run || !facts_[undone].saga) continue;
+    if (!itself && lacks_undo(job_.steps[undone], job_.steps[undone].args)) continue;
     for (const Mishap mishap : back_mishaps) {
       const Path path{.forward = turn, .back = Path::Turn{undone, mishap}};
       if (why_not(path).empty()) all_.push_back(path);

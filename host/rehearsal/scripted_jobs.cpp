@@ -96,7 +96,8 @@ RehearsalSetting ScriptedJobs::setting_for(const FlowRun& run, std::size_t place
     if (!below->parent || below->node->is_cleanup()) continue;
     for (const StepIndex index : job.succeeded) {
       const StepDefinition& step = job.node->job->steps[index];
-      if (step.flow || !step.snapshot || step.snapshot->kind == StepKind::saga) continue;
+      const StepTypeSnapshot* type = snapshot(job.state, index);
+      if (step.flow || type == nullptr || type->kind == StepKind::saga) continue;
       if (has_only_read(job.state, index)) continue;
       setting.plain_steps_inside[below->parent_step].insert(
           step_address(job.node->address, step.id));

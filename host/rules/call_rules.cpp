@@ -9,6 +9,7 @@
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/late_compensation.hpp"
 #include "host/rules/lost_process.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
@@ -192,6 +193,7 @@ class CallEnd {
       if (step_.phase == Phase::probe) entry.attempts = attempts_of_execute();
       entry.phase = Phase::execute;
       entry.effect = Effect::done;
+      if (type_.kind == StepKind::saga) drop_empty_compensation(entries_, job_, index_);
     }
     entries_.push_back(std::move(entry));
   }

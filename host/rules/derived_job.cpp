@@ -1,6 +1,8 @@
 #include "host/rules/derived_job.hpp"
 
 #include <algorithm>
+#include <iterator>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -113,14 +115,16 @@ class Deriving {
       return refuse(
           "cannot be rerun from its transaction, which is committed once; rerun the whole job");
     }
-    if (!can_reuse_keys(job_)) made_.definition.key_root.clear();
+    if (!can_reuse_keys(job_) && !prepared().keeps_keys) made_.definition.key_root.clear();
     if (auto& message = made_.definition.message) {
       message->replayed = true;
       made_.derivation.message_id = message->id;
       made_.derivation.subscriber = message->subscriber;
     }
     begin(from);
-    if (from) {
+    if (prepared().resumed) {
+      resume(*prepared().resumed);
+    } else if (from) {
       keep_all_but(running_again(*from));
       keep_operations();
     } else if (transaction) {
@@ -132,6 +136,42 @@ class Deriving {
       made_.derivation.later_definition = encode(later);
     }
     return std::move(made_);
+  }
+
+  [[nodiscard]] const PreparedRerun& prepared() const {
+    static const PreparedRerun nothing;
+    return verb_.prepared && verb_.prepared->contains(job_.id) ? verb_.prepared->at(job_.id)
+                                                               : nothing;
+  }
+
+  void resume(const Origin& origin) {
+    made_.definition.key_root.clear();
+    made_.definition.origin.emplace(origin).resumption->entries.clear();
+    made_.derivation.newest_rerun_seen = JobId{};  // Any earlier rerun has taken over the work.
+    add_resumed_entries(made_.first_row, origin);
+    // Only what an earlier rerun has kept from a successful job can still be undone.
+    std::set<JobId> sources;
+    for (const KeptStep& kept : origin.kept) {
+      const StepTypeSnapshot* type = snapshot(job_, kept.step);
+      if (kept.job != job_.id && type != nullptr && type->kind == StepKind::saga &&
+          !lacks_undo(old_.steps[kept.step], args_of(job_, kept.step)))
+        sources.insert(kept.job);
+    }
+    for (const ContinuedStep& step : origin.resumption->steps) {
+      if (!step.operations) continue;
+      sources.insert(step.operations->relies_on.begin(), step.operations->relies_on.end());
+    }
+    made_.derivation.relies_on.assign(sources.begin(), sources.end());
+  }
+
+  /// A compensation is given the key with which its step has run (A6).
+  void keep_continued_keys() {
+    if (!old_.origin || !old_.origin->resumption || !made_.definition.origin) return;
+    Origin& origin = *made_.definition.origin;
+    for (const ContinuedStep& step : old_.origin->resumption->steps) {
+      if (step.key_root.empty()) continue;
+      origin.resumption.ensure().steps.push_back({.step = step.step, .key_root = step.key_root});
+    }
   }
 
   /// The whole job runs again as another version of its workflow; its links stay (V4).
@@ -171,6 +211,7 @@ class Deriving {
       return refuse("has nothing to undo: no step of it with a compensation took effect", see());
     }
     made_.definition.deadline.reset();  // it bounds the way forward
+    keep_continued_keys();
     begin(std::nullopt);
     for (StepIndex step = 0; step < job_.steps.size(); ++step) {
       take_over(step, job_.steps[step].effect);
@@ -203,7 +244,7 @@ class Deriving {
       }
       take_over(step, old.effect);
       if (!std::holds_alternative<Compensated>(old.condition)) continue;
-      made_.definition.origin->kept.push_back({step, source_of(step)});
+      made_.definition.origin->kept.push_back({step, source_of(job_, step)});
     }
     return turned_back();
   }
@@ -229,10 +270,8 @@ class Deriving {
     made_.first_row = {
         Submitted{}, OperatorActed{std::string(name_of(verb_.kind)), verb_.request_id, verb_.actor,
                                    verb_.reason, from, verb_.content}};
-    if (verb_.replacement) return;
-    for (const auto& [step, snapshot] : job_.late_snapshots) {
-      made_.first_row.push_back(SnapshotCompleted{step, snapshot});
-    }
+    if (verb_.replacement || prepared().resumed) return;
+    take_over_types(made_.first_row, job_, made_.derivation.kind);
   }
 
   void take_over(StepIndex step, Effect effect) {
@@ -240,15 +279,7 @@ class Deriving {
   }
   void take_over(StepIndex step, Effect effect, const StepCondition& condition) {
     const StepState& old = job_.steps[step];
-    const StepDefinition& definition = old_.steps[step];
-    if (old.choice) made_.first_row.emplace_back(ConditionEvaluated{step, *old.choice});
-    // Also where they equal what was sent: they are not worked out again for a compensation (J7).
-    const bool was_resolved = definition.args_have_references || !definition.snapshot;
-    if (was_resolved && old.last_call != 0) {
-      made_.first_row.push_back(ArgumentsResolved{step, args_of(job_, step)});
-    } else if (!old.args.empty()) {
-      made_.first_row.push_back(ArgumentsResolved{step, old.args});
-    }
+    take_over_inputs(made_.first_row, job_, step);
     made_.first_row.push_back(
         StepMoved{.step = step,
                   .effect = effect,
@@ -264,7 +295,7 @@ class Deriving {
     for (StepIndex step = 0; step < job_.steps.size(); ++step) {
       if (again[step]) continue;
       take_over(step, Effect::none);
-      const JobId source = source_of(step);
+      const JobId source = source_of(job_, step);
       origin.kept.push_back({step, source});
       auto& sources = made_.derivation.relies_on;
       if (std::ranges::find(sources, source) == sources.end()) sources.push_back(source);
@@ -286,13 +317,6 @@ class Deriving {
     if (!old_.origin || !old_.origin->operations) return;
     const KeptOperations& earlier = *old_.origin->operations;
     if (std::ranges::count(origin.kept, earlier.step, &KeptStep::step) != 0) rely_on(earlier);
-  }
-
-  /// The job that ran the step, if this one only kept its outcome.
-  [[nodiscard]] JobId source_of(StepIndex step) const {
-    if (!old_.origin) return job_.id;
-    const auto kept = std::ranges::find(old_.origin->kept, step, &KeptStep::step);
-    return kept == old_.origin->kept.end() ? job_.id : kept->job;
   }
 
   [[nodiscard]] std::optional<StepIndex> not_kept_before(StepIndex from) const {
@@ -362,6 +386,41 @@ class Deriving {
 };
 
 }  // namespace
+
+void take_over_types(Entries& entries, const JobState& job, Origin::Kind kind) {
+  for (const auto& [step, type] : job.late_snapshots) {
+    // Such a step has become plain by its success, which matters only to an undo (C10).
+    const StepDefinition& definition = job.definition->steps[step];
+    const bool has_become_plain = definition.snapshot && lacks_undo(definition, args_of(job, step));
+    if (!has_become_plain || kind == Origin::Kind::undo)
+      entries.emplace_back(SnapshotCompleted{step, type});
+  }
+}
+
+void take_over_inputs(Entries& entries, const JobState& job, StepIndex step) {
+  const StepState& old = job.steps[step];
+  const StepDefinition& definition = job.definition->steps[step];
+  if (old.choice) entries.emplace_back(ConditionEvaluated{step, *old.choice});
+  // Also where they equal what was sent: they are not worked out again for a compensation (J7).
+  const bool was_resolved = definition.args_have_references || !definition.snapshot;
+  if (was_resolved && old.last_call != 0) {
+    entries.emplace_back(ArgumentsResolved{step, args_of(job, step)});
+  } else if (!old.args.empty()) {
+    entries.emplace_back(ArgumentsResolved{step, old.args});
+  }
+}
+
+void add_resumed_entries(Entries& entries, const Origin& origin) {
+  if (!origin.resumption) return;
+  std::ranges::move(decode_entries(origin.resumption->entries), std::back_inserter(entries));
+}
+
+JobId source_of(const JobState& job, StepIndex step) {
+  const std::optional<Origin>& origin = job.definition->origin;
+  if (!origin) return job.id;
+  const auto kept = std::ranges::find(origin->kept, step, &KeptStep::step);
+  return kept == origin->kept.end() ? job.id : kept->job;
+}
 
 bool has_anything_to_undo(const JobState& job) {
   for (StepIndex step = 0; step < job.steps.size(); ++step) {

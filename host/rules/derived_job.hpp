@@ -29,6 +29,18 @@ struct DerivedJob {
 /// have one idempotency key and see the same memos and waits (A6). Each is gone on with once.
 [[nodiscard]] std::variant<DerivedJob, Refused> derive(const JobState& origin, const Verb& verb);
 
+/// Adds the entries that give a new job the step types that this one has recorded later (J2).
+void take_over_types(Entries& entries, const JobState& job, Origin::Kind kind);
+
+/// Adds the entries that give a new job the step's choice of a branch and its arguments.
+void take_over_inputs(Entries& entries, const JobState& job, StepIndex step);
+
+/// Adds the entries with which a resumed job or body begins (J16).
+void add_resumed_entries(Entries& entries, const Origin& origin);
+
+/// Returns the job that has run the step, which is another one if this one has kept its outcome.
+[[nodiscard]] JobId source_of(const JobState& job, StepIndex step);
+
 /// A step of it that has a compensation took effect, or may have.
 [[nodiscard]] bool has_anything_to_undo(const JobState& job);
 

@@ -3,6 +3,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/definition/validate.hpp"
+#include "host/model/resumption.hpp"
 #include "host/rules/abandoned_race.hpp"
 #include "host/rules/body_rules.hpp"
 #include "host/rules/deferred_steps.hpp"
@@ -439,7 +440,7 @@ CallRequest request_of(const JobState& job, StepIndex step, Epoch epoch) {
   request.executed_in = undone;
   if (definition.enclosure) request.outermost = definition.enclosure->outermost;
   if (const auto& own = definition.enclosure) request.is_typed = own->turn && own->turn->is_typed;
-  request.key_root = definition.key_root;
+  request.key_root = key_root_of_step(definition, step);
   request.is_function = type.is_function && !compensates && state.overtime != Overtime::check;
   if (request.is_function) {
     request.flow_job = job.definition;

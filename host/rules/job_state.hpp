@@ -162,7 +162,7 @@ using RowObserver = std::function<void(const JobState&, const JournalRow&)>;
 [[nodiscard]] bool failed_after_commit(const JobState& job);
 
 /// A replay of this job may use its idempotency keys again: it has failed, and has neither
-/// compensated a step nor started a job (A11).
+/// compensated a step nor started a job. Otherwise its descendants decide (A11).
 [[nodiscard]] bool can_reuse_keys(const JobState& job);
 
 [[nodiscard]] inline bool is_in_call(const StepState& step) {

@@ -14,7 +14,7 @@ bool offers_compensation(const StepDefinition& step, const Catalogue& catalogue)
   if (step.is_finally || (step.snapshot && step.snapshot->build)) return false;
   if (!step.flow) {
     const StepType* type = catalogue.find(step.type);
-    return type != nullptr && type->kind == StepKind::saga;
+    return type != nullptr && type->kind == StepKind::saga && !lacks_undo(step, step.args);
   }
   for (const JobDefinition* body : body_jobs(step)) {
     for (const StepDefinition& inner : body->steps) {
@@ -56,6 +56,13 @@ void adopt_compensations_of_bodies(Entries& entries, const JobState& job, const 
       adopt_compensation(entries, job, step, flow_type(), rules);
     }
   }
+}
+
+void drop_empty_compensation(Entries& entries, const JobState& job, StepIndex step) {
+  if (!lacks_undo(job.definition->steps[step], args_of(job, step))) return;
+  SnapshotCompleted entry{.step = step, .snapshot = known_snapshot(job, step)};
+  entry.snapshot.kind = StepKind::plain;
+  entries.emplace_back(std::move(entry));
 }
 
 }  // namespace stepd::engine

@@ -13,4 +13,7 @@ void adopt_compensation(Entries& entries, const JobState& job, StepIndex step,
 /// Does the same for the unfinished steps with control flow of a job that has just turned back.
 void adopt_compensations_of_bodies(Entries& entries, const JobState& job, const Rulebook& rules);
 
+/// A step without `undo` becomes a plain step when it succeeds, so that its effect stands (C10).
+void drop_empty_compensation(Entries& entries, const JobState& job, StepIndex step);
+
 }  // namespace stepd::engine

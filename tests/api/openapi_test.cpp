@@ -369,6 +369,7 @@ TEST_CASE("every answer is as the OpenAPI document says") {
       {{"/v1/jobs/{id}/history", "get"}, served.get(path + "/history?step=none")},
       {{"/v1/jobs/{id}/value", "get"}, served.get(path + "/value?name=none")},
       {{"/v1/jobs/{id}/why", "get"}, served.get(path + "/why")},
+      {{"/v1/jobs/{id}/rerun-plan", "get"}, served.get(path + "/rerun-plan")},
       {{"/v1/jobs/{id}:cancel", "post"}, served.post(path + ":cancel", "")},
       {{"/v1/jobs/{id}:pause", "post"}, served.post(path + ":pause", "")},
       {{"/v1/jobs/{id}:resume", "post"}, served.post(path + ":resume", "")},

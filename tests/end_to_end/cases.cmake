@@ -25,6 +25,8 @@ set(quick_on_postgres
   "J3: a key sent again"
   "O1: cancel turns a waiting job back"
   "J5: a rerun from a step keeps"
+  "J16: a loop is resumed"
+  "A11 C10: SQL without undo stands"
   "W3: a list of numbers is factored"
   "W3 J5: undoing a job undoes"
   "W2: an event that comes first"

@@ -113,5 +113,20 @@ TEST_CASE("verbs and verdicts survive their encoding") {
   CHECK_THROWS_AS(decode_message(answer.substr(0, answer.size() - 1)), engine::UnreadableRecord);
 }
 
+TEST_CASE("N7 J16: a forwarded resume has the plan of its own job") {
+  engine::Origin origin{.job = {5}};
+  origin.resumption.ensure().steps.push_back({.key_root = "old"});
+  const auto plans = std::make_shared<engine::PreparedReruns>();
+  (*plans)[{5}].resumed = origin;
+  (*plans)[{6}].keeps_keys = true;
+  const engine::Verb verb{.kind = engine::Verb::Kind::rerun, .prepared = plans};
+
+  const auto asked = std::get<ForwardedVerbs>(decode_message(
+      encode_message(ForwardedVerbs{9, {}, {{0, {5}, verb, "shop"}, {0, {6}, verb, "shop"}}})));
+
+  CHECK((asked.verbs.at(0).verb.prepared->at({5}).resumed == plans->at({5}).resumed));
+  CHECK(asked.verbs.at(1).verb.prepared->at({6}).keeps_keys);
+}
+
 }  // namespace
 }  // namespace stepd::cluster

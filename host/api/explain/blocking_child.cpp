@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "host/api/explain/body_doubts.hpp"
-#include "host/api/explain/body_paths.hpp"
 #include "host/api/explain/body_trouble.hpp"
 #include "host/api/explain/permit_reason.hpp"
 #include "host/api/hosts/host_reasons.hpp"
@@ -18,6 +17,7 @@
 #include "host/flow/states.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/notice.hpp"
+#include "host/rules/body_paths.hpp"
 #include "host/rules/deferred_steps.hpp"
 #include "host/runtime/verbs/step_path.hpp"
 #include "host/text/json_cursor.hpp"

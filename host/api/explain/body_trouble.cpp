@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <charconv>
 
-#include "host/api/explain/body_paths.hpp"
 #include "host/api/render.hpp"
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
 #include "host/model/names.hpp"
+#include "host/rules/body_paths.hpp"
 #include "host/rules/function_rules.hpp"
 
 namespace stepd::http {

@@ -7,6 +7,8 @@
 
 #include "host/api/render.hpp"
 #include "host/flow/functions/function_record.hpp"
+#include "host/flow/states.hpp"
+#include "host/model/resumption.hpp"
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/step_bodies.hpp"
@@ -155,6 +157,18 @@ std::uint32_t length_of(std::string_view list) {
   return count;
 }
 
+/// A resumed loop has no children for its kept iterations, so only its checkpoint can tell (J16).
+std::optional<std::uint32_t> started_in_resumed_loop(storage::Reader& reader,
+                                                     const engine::JobState& job,
+                                                     engine::StepIndex step) {
+  if (!job.definition->steps[step].flow || continued_step(*job.definition, step) == nullptr)
+    return std::nullopt;
+  const std::string_view items = engine::items_in(engine::args_of(job, step).view());
+  if (!items.empty() && job.steps[step].effect == engine::Effect::done) return length_of(items);
+  const auto progress = flow::stored_state<flow::Progress>(reader, {.job = job.id, .step = step});
+  return progress ? progress->index + (engine::branch_in(job, step).until ? 1U : 0U) : 0U;
+}
+
 }  // namespace
 
 void write_control_flow(JsonWriter& json, const engine::StepDefinition& step,
@@ -204,6 +218,7 @@ std::optional<LoopCount> loop_count(storage::Reader& reader, const engine::JobSt
   for (std::uint32_t bound = count.started + 1; is_function && end == 0; bound *= 2) {
     if (!last_child(bound)) end = bound;
   }
+  if (const auto known = started_in_resumed_loop(reader, job, step)) count.started = end = *known;
   while (count.started < end) {
     const std::uint32_t middle = count.started + (end - count.started) / 2;
     if (last_child(middle)) {

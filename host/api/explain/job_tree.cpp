@@ -9,13 +9,14 @@
 #include <vector>
 
 #include "host/api/explain/blocking_child.hpp"
-#include "host/api/explain/body_paths.hpp"
 #include "host/api/render.hpp"
 #include "host/api/routes.hpp"
 #include "host/flow/flow_residue.hpp"
 #include "host/flow/functions/kept_history.hpp"
 #include "host/flow/states.hpp"
 #include "host/model/damage.hpp"
+#include "host/model/resumption.hpp"
+#include "host/rules/body_paths.hpp"
 #include "host/text/json_cursor.hpp"
 
 /// A bounded part of a job's tree, with the journals of its bodies (B4).
@@ -203,14 +204,18 @@ class TreeWriter {
     // What a rerun has kept is shown with the job that ran it, and takes no room in the page.
     const auto* kept = flow::kept_operations(*job.state.definition, step.index);
     const auto earlier = kept != nullptr ? flow::KeptHistory::from(*kept) : flow::KeptHistory{};
+    const auto* continued = continued_step(*job.state.definition, step.index);
     for (; next < count->started && limit != 0; ++next) {
+      if (is_kept_iteration(continued, next)) continue;
       if (next < earlier.operations.size() && earlier.operations[next].restart.empty()) continue;
       iterations.insert(next);
       --limit;
     }
     write_iterations(json_, *count);
     json_.member("from", first);
-    if (kept != nullptr) json_.member("kept_below", kept->count);
+    if (kept != nullptr || continued != nullptr) {
+      json_.member("kept_below", kept != nullptr ? kept->count : next);
+    }
     json_.key("next");
     next < count->started ? json_.integer(next) : json_.null();
     return iterations;

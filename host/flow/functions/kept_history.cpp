@@ -1,6 +1,7 @@
 #include "host/flow/functions/kept_history.hpp"
 
 #include "host/model/codec_bytes.hpp"
+#include "host/model/resumption.hpp"
 
 namespace stepd::flow {
 
@@ -34,6 +35,8 @@ std::string KeptHistory::stored() const {
 
 const engine::KeptOperations* kept_operations(const engine::JobDefinition& job,
                                               engine::StepIndex step) {
+  const engine::ContinuedStep* continued = continued_step(job, step);
+  if (continued != nullptr && continued->operations) return &*continued->operations;
   if (!job.origin || !job.origin->operations) return nullptr;
   return job.origin->operations->step == step ? &*job.origin->operations : nullptr;
 }

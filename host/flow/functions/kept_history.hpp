@@ -35,7 +35,7 @@ struct KeptHistory {
   [[nodiscard]] std::string stored() const;
 };
 
-/// Returns null unless the job is a rerun from an operation of this step.
+/// Returns null unless the job is a rerun from an operation of this step, or resumes it.
 [[nodiscard]] const engine::KeptOperations* kept_operations(const engine::JobDefinition& job,
                                                             engine::StepIndex step);
 

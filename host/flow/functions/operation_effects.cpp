@@ -2,6 +2,8 @@
 
 #include <variant>
 
+#include "host/definition/step_snapshot.hpp"
+#include "host/model/resumption.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/step_bodies.hpp"
 #include "host/rules/wait_rules.hpp"
@@ -49,7 +51,9 @@ OperationEffects effects_of_step(storage::Reader& reader, const engine::JobState
   if (definition.flow || engine::is_function(job, step)) {
     return effects_of_bodies(reader, {.job = job.id, .step = step});
   }
-  if (engine::needs_compensation(job, step)) return {.has_compensable = true};
+  if (engine::needs_compensation(job, step) && !lacks_undo(definition, args_of(job, step))) {
+    return {.has_compensable = true};
+  }
   if (engine::is_wait(definition)) return {.has_lasting = has_used_up_event(reader, job, step)};
   return {.has_lasting = job.steps[step].effect != engine::Effect::none && !only_reads(job, step)};
 }
@@ -57,7 +61,7 @@ OperationEffects effects_of_step(storage::Reader& reader, const engine::JobState
 }  // namespace
 
 OperationEffects effects_of(storage::Reader& reader, const engine::JobState& body) {
-  OperationEffects all;
+  OperationEffects all{.has_lasting = is_resumed(*body.definition)};
   for (engine::StepIndex step = 0; step < body.steps.size(); ++step) {
     const OperationEffects own = effects_of_step(reader, body, step);
     const bool is_left = std::holds_alternative<engine::Left>(body.steps[step].condition);

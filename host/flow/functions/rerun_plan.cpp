@@ -4,10 +4,10 @@
 #include <charconv>
 #include <limits>
 #include <optional>
-#include <stdexcept>
 #include <utility>
 #include <vector>
 
+#include "host/flow/flow_residue.hpp"
 #include "host/flow/functions/function_record.hpp"
 #include "host/flow/functions/kept_history.hpp"
 #include "host/flow/functions/operation.hpp"
@@ -28,13 +28,6 @@ using engine::TurnMark;
 constexpr std::size_t restarted_bytes_max = std::size_t{16} << 20U;
 constexpr std::uint32_t no_place = std::numeric_limits<std::uint32_t>::max();
 
-/// The text has the fact and the remedy.
-struct RerunRefused : std::runtime_error {
-  explicit RerunRefused(const std::string& text, Refused::Why kind = Refused::Why::wrong_state)
-      : std::runtime_error(text), why(kind) {}
-  Refused::Why why;
-};
-
 std::optional<std::uint32_t> whole_number_in(std::string_view text) {
   std::uint32_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -43,7 +36,8 @@ std::optional<std::uint32_t> whole_number_in(std::string_view text) {
 }
 
 /// Returns the body without what it has inherited from the old job.
-std::string restarted_body(engine::JobDefinition body) {
+std::string restarted_body(engine::JobDefinition body, std::optional<engine::Origin> origin = {}) {
+  body.origin = std::move(origin);
   if (!engine::has_timeout(body)) body.deadline.reset();
   body.admission = engine::admission_of_derived(body);
   body.parent.reset();
@@ -84,14 +78,97 @@ class RerunPlan {
               step_id(),
           Refused::Why::not_found);
     }
+    cut_before_turn_of(target);
+    keep_until_cut();
+    check_operations_beside(target);
+    return kept_operations_at_cut();
+  }
+
+  /// Repeats the last turn that has started work before the trouble, so that its code may have
+  /// changed. If that work has an effect, the turn is kept, and its open operations are resumed.
+  std::optional<engine::KeptOperations> resumed(const OperationPlanner& planner) && {
+    planner_ = &planner;
+    read_history();
+    if (past_.empty()) {
+      const engine::KeptOperations* earlier = kept_operations(*job_.definition, step_);
+      return earlier != nullptr ? std::optional(*earlier) : std::nullopt;
+    }
+    const std::uint32_t trouble = first_result_to_replace();
+    auto count = static_cast<std::uint32_t>(past_.size());
+    for (; !job_of(count - 1) || turn_of(count - 1).results_after >= trouble; --count) {
+      if (has_lasting_effect(count - 1)) refuse_work_after(trouble, named(count - 1));
+    }
+    cut_before_turn_of(count - 1);
+    for (std::uint32_t number = cut_.operations; number < count; ++number) {
+      if (!has_lasting_effect(number)) continue;
+      cut_before_result(trouble);
+      cut_.operations = count;
+      break;
+    }
+    if (cut_.operations == 0) return std::nullopt;
+    keep_until_cut();
+    return kept_operations_at_cut();
+  }
+
+ private:
+  void cut_before_turn_of(std::uint32_t target) {
     cut_ = turn_of(target);
     // A turn without results has only started a further portion of the turn before.
     while (cut_.operations != 0 && cut_.results_before == cut_.results_after) {
       cut_ = turn_of(cut_.operations - 1);
     }
+  }
+
+  /// Without a place, the cut is at the function's last checkpoint.
+  void cut_before_result(std::uint32_t place) {
+    cut_.results_after = std::min(place - 1, static_cast<std::uint32_t>(kept_.results.size()));
+    cut_.results_before = cut_.results_after;
+    cut_.patches = json_of_patches(state_.patches);
+    for (std::uint32_t number = 0; number < past_.size() && place == no_place; ++number) {
+      if (past_[number].is_discarded) cut_.discarded.push_back(number);
+    }
+  }
+
+  /// Returns the place of the first success that was undone, or of the failure that the function
+  /// has passed on. Mostly that failure has no place, because a failed turn saves no checkpoint.
+  [[nodiscard]] std::uint32_t first_result_to_replace() const {
+    const engine::Cause cause = job_.cause.value_or(engine::Cause{});
+    const bool may_be_recorded =
+        job_.cause && cause.step == step_ && !failed_iteration(reader_, job_, step_);
+    std::uint32_t first = no_place;
+    for (std::uint32_t number = 0; number < past_.size(); ++number) {
+      const PastOperation& past = past_[number];
+      if (past.is_discarded || past.first_place() >= first) continue;
+      const JobState body = body_of(number);
+      const bool is_replaced =
+          body.cause ? may_be_recorded && body.cause->error.code == cause.error.code &&
+                           cause.error.message.ends_with(body.cause->error.message)
+                     : !planner_->effects(body).revoked.empty();
+      if (is_replaced) first = past.first_place();
+    }
+    return first;
+  }
+
+  [[nodiscard]] bool has_lasting_effect(std::uint32_t number) const {
+    return job_of(number) && !planner_->effects(body_of(number)).lasting().empty();
+  }
+
+  [[noreturn]] void refuse_work_after(std::uint32_t place, const std::string& later) const {
+    const std::uint32_t number =
+        operation_of(text::child(kept_.results.at(place - 1), "operation"));
+    throw RerunRefused(
+        "the effect of " + later + " may stand, but it comes after " + named(number) +
+        (past_[number].success_place == place ? ", which was undone" : ", which has failed") +
+        "; to repeat both, rerun " +
+        (job_.definition->enclosure ? "the whole job" : "from " + path(number)));
+  }
+
+  void keep_until_cut() {
     kept_.results.resize(std::min<std::size_t>(kept_.results.size(), cut_.results_after));
     for (std::uint32_t number = 0; number < cut_.operations; ++number) keep(number);
-    check_operations_beside(target);
+  }
+
+  engine::KeptOperations kept_operations_at_cut() {
     kept_.started_at_ms = static_cast<std::uint64_t>(state_.started_at_ms);
     kept_.patches = cut_.patches;
     kept_.memo = memo();
@@ -103,7 +180,6 @@ class RerunPlan {
             .history = kept_.stored()};
   }
 
- private:
   void read_history() {
     const storage::StepOfJob step{.job = job_.id, .step = step_};
     state_ = stored_state<FunctionState>(reader_, step).value_or(FunctionState{});
@@ -182,8 +258,10 @@ class RerunPlan {
     } else if (past.success_place <= cut_.results_after) {
       keep_success(number, body);
     } else if (past.end_place > cut_.results_after) {
-      require_no_effect(number, body);
-      kept.restart = restarted_body(*body.definition);
+      if (planner_ == nullptr) require_no_effect(number, body);
+      kept.restart = planner_ != nullptr && has_lasting_effect(number)
+                         ? restarted_body(*body.definition, planner_->resume(number, body))
+                         : restarted_body(*body.definition);
     }
     restarted_bytes_ += kept.restart.size();
     if (restarted_bytes_ > restarted_bytes_max) {
@@ -197,8 +275,11 @@ class RerunPlan {
   /// The old job has settled, so an operation that it had discarded is over by now.
   void end_discarded(std::uint32_t number) {
     const bool has_succeeded = past_[number].success_place <= cut_.results_after;
-    kept_.results.push_back(result_without_output(number, has_succeeded ? "undone" : "cancelled",
-                                                  kept_.results.at(cut_.results_after - 1)));
+    const std::string last = kept_.results.empty()
+                                 ? R"({"at_ms":)" + std::to_string(state_.started_at_ms) + '}'
+                                 : kept_.results.back();
+    kept_.results.push_back(
+        result_without_output(number, has_succeeded ? "undone" : "cancelled", last));
   }
 
   /// Another job may take an event that the function has not read (E12), unless it names this job.
@@ -311,6 +392,7 @@ class RerunPlan {
   storage::Reader& reader_;
   const JobState& job_;
   const engine::StepIndex step_;
+  const OperationPlanner* planner_ = nullptr;  // Only a resume has one.
   FunctionState state_;
   std::vector<KeptOperation> inherited_;  // The old job has kept these from a still older one.
   std::vector<PastOperation> past_;
@@ -344,6 +426,13 @@ std::variant<engine::KeptOperations, Refused> plan_rerun(storage::Reader& reader
                  .message = "job " + id + " cannot be rerun from " + text::in_quotes(from) + ": " +
                             refused.what(),
                  .hints = {{"show_job", id}}};
+}
+
+std::optional<engine::KeptOperations> plan_resumed_function(storage::Reader& reader,
+                                                            const JobState& job,
+                                                            engine::StepIndex step,
+                                                            const OperationPlanner& planner) {
+  return RerunPlan(reader, job, step).resumed(planner);
 }
 
 }  // namespace stepd::flow

@@ -135,7 +135,7 @@ Answer send(const Client& client, const Asked& asked, const Asked& typed) {
   if (method == "GET") return client.get(target);
   try {
     if (id == "backfill_schedule" || id == "replay_letters" || id == "reload_config" ||
-        id == "reinstate_plugin") {
+        id == "reinstate_plugin" || asked.text("failed") == "true") {
       return client.post_patiently(target, body_of(asked));
     }
     return method == "DELETE" ? client.remove(target) : client.post(target, body_of(asked));

@@ -112,6 +112,8 @@ struct ActOnJob {
   Waiting wait{};  // rerun, undo
   bool yes = false;
   bool even_if_rerun = false;
+  bool dry_run = false;
+  [[nodiscard]] bool resumes() const { return asked.text("failed") == "true"; }
   [[nodiscard]] std::string verb() const;  // "cancel"
   [[nodiscard]] bool is_on_many() const { return selection.says_something(); }
 };

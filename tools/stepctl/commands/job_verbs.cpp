@@ -4,6 +4,7 @@
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/commands/commands.hpp"
 #include "tools/stepctl/commands/follow.hpp"
+#include "tools/stepctl/commands/resume_preview.hpp"
 #include "tools/stepctl/terminal/confirmation.hpp"
 #include "tools/stepctl/terminal/problem.hpp"
 #include "tools/stepctl/terminal/table.hpp"
@@ -35,7 +36,18 @@ std::string_view so_already(std::string_view verb) {
 }
 
 ExitCode act_on_one(const Session& session, const ActOnJob& command) {
-  const Answer answer = send(session.client, command.asked);
+  Answer answer = send(session.client, command.asked);
+  const json::object problem = parse_object(answer.body).value_or(json::object());
+  if (text_at(problem, "code") == "cleanup_has_run") {
+    const std::string detail = printable(text_at(problem, "detail"));
+    session.output.say(detail.substr(0, detail.find(';')) + "\n");
+    if (!is_confirmed(session.output, {.fact = "a resume does not acquire that again",
+                                       .what = "resume the job all the same"}))
+      return ExitCode::refused;
+    Asked confirmed = command.asked;
+    confirmed.set("repeat_cleanups", "true");
+    answer = send(session.client, confirmed, command.asked);
+  }
   if (!answer.is_good()) return refuse(session, answer);
   const std::optional<json::object> told = parse_object(answer.body);
   const std::string made = told ? text_at(*told, "job") : "";
@@ -68,15 +80,15 @@ bool is_confirmed(const Session& session, const ActOnJob& command, std::int64_t 
        .yes = command.yes});
 }
 
-void tell_left_out(const Session& session, const json::object& left_out) {
+void tell_left_out(const Session& session, const json::object& left_out, bool resumes) {
   if (const std::int64_t bodies = number_at(left_out, "bodies"); bodies > 0) {
     session.output.note("left out: " + std::to_string(bodies) +
                         (bodies == 1 ? " body" : " bodies") +
                         "; an action on a job includes its bodies\n");
   }
   if (const std::int64_t jobs = number_at(left_out, "already_rerun"); jobs > 0) {
-    session.output.note("left out: " + counted(jobs, "job") +
-                        " already rerun (to include such jobs, add --even-if-rerun)\n");
+    session.output.note("left out: " + counted(jobs, "job") + " already rerun" +
+                        (resumes ? "\n" : " (to include such jobs, add --even-if-rerun)\n"));
   }
 }
 
@@ -146,7 +158,8 @@ ExitCode act_on_many(const Session& session, const ActOnJob& command) {
   const std::optional<json::object> counted_jobs = parse_object(count.body);
   if (!count.is_good() || !counted_jobs) return refuse(session, count);
   const std::int64_t matched = number_at(*counted_jobs, "matched");
-  if (!session.json) tell_left_out(session, object_at(*counted_jobs, "left_out"));
+  if (!session.json)
+    tell_left_out(session, object_at(*counted_jobs, "left_out"), command.resumes());
   if (matched == 0 && !session.json) {
     session.output.note("no such jobs\n");
     return ExitCode::done;
@@ -163,6 +176,13 @@ ExitCode act_on_many(const Session& session, const ActOnJob& command) {
 ExitCode run(const Session& session, const ActOnJob& command) {
   ActOnJob signed_command = command;
   sign(signed_command.asked);
+  if (command.resumes()) {
+    if (command.yes) signed_command.asked.set("repeat_cleanups", "true");
+    auto& states = signed_command.selection.given["state"];
+    if (command.is_on_many() && states.empty()) states = {"failed", "compensated"};
+    if (command.is_on_many()) signed_command.selection.set("successful_undo", "false");
+    if (command.dry_run) return preview_resume(session, signed_command);
+  }
   return command.is_on_many() ? act_on_many(session, signed_command)
                               : act_on_one(session, signed_command);
 }

@@ -134,10 +134,15 @@ void add_options(CLI::App* app, ActOnJob& act) {
   for (const Flag& flag : act.selection.operation->command.flags) {
     if (filter.contains(flag.member)) add_option(app, flag, act.selection);
   }
-  app->add_flag("-y,--yes", act.yes, "With a filter: do not ask for confirmation");
+  app->add_flag("-y,--yes", act.yes,
+                id == "rerun_job" ? "Do not ask about a filter, or about cleanups that have run"
+                                  : "With a filter: do not ask for confirmation");
   if (id == "rerun_job") {
     app->add_flag("--even-if-rerun", act.even_if_rerun,
                   "With a filter: include jobs that were already rerun");
+    app->add_flag("--dry-run", act.dry_run, "With --failed: only show what would be kept and run")
+        ->needs("--failed")
+        ->excludes("--from", "--latest");
   }
   if (id != "rerun_job" && id != "undo_job") return;
   add_options(app, act.wait, "Wait until the new job has settled");

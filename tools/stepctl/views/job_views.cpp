@@ -25,6 +25,8 @@ std::string json_of(const json::object& object, std::string_view name) {
 std::string origin_text(const json::object& job) {
   const json::object& origin = object_at(job, "origin");
   if (origin.empty()) return {};
+  if (true_at(origin, "resumed"))
+    return "rerun of " + text_at(origin, "job") + " from where it failed";
   const std::string from = text_at(origin, "from");
   return text_at(origin, "kind") + " of " + text_at(origin, "job") +
          (from.empty() ? "" : " from step " + from);
@@ -418,6 +420,11 @@ std::string reasons_text(const Session& session, const json::object& answer,
       commands.push_back(std::move(command));
     }
     for (const std::string& each : commands) table.add({{" "}, {"-> " + session.command(each)}});
+  }
+  if (true_at(answer, "resumable")) {
+    table.add({{"  job", Tone::strong}, {"once the cause is fixed, resume it where it failed"}});
+    table.add(
+        {{" "}, {"-> " + session.command("job rerun " + text_at(answer, "id") + " --failed")}});
   }
   Screen without_edge = session.output.out();
   without_edge.columns = 0;

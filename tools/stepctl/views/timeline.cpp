@@ -193,8 +193,8 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
   if (type == "notice") return row.say(step, text_at(entry, "reason"), Tone::warn);
   if (type == "condition_evaluated") return row.say(step, choice_text(entry), Tone::plain);
   if (type == "step_deferred") return row.say(step, text_at(entry, "operation"), Tone::plain);
-  if (type == "deferred_started") return;
-  if (type == "arguments_resolved") return;  // seen in the step's args
+  if (type == "snapshot_completed" && called_.contains(step)) return;
+  if (type == "deferred_started" || type == "arguments_resolved") return;
   if (type == "submitted") return row.say("", "submitted", Tone::plain);
   if (type == "rescheduled") return row.say("", new_start_text(entry), Tone::plain);
   if (type == "admitted") return row.say("", admission_text(entry), Tone::plain);
@@ -249,6 +249,7 @@ void Timeline::call_started(Row& row, const json::object& entry) {
   const std::string phase = text_at(entry, "phase");
   const std::int64_t call = number_at(entry, "call");
   const std::int64_t attempt = number_at(entry, "attempt");
+  called_.insert(step);
   calls_[call] = {row.since_start, phase};
   std::string text = "call " + std::to_string(call) + " started";
   if (attempt > 1) text += " (attempt " + std::to_string(attempt) + ")";

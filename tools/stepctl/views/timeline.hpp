@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -48,7 +49,8 @@ class Timeline final {
   std::optional<Instant> start_;
   std::map<std::int64_t, Call> calls_;         // running now
   std::map<std::string, std::string> effect_;  // of each step, as last recorded
-  std::string cause_;                          // why the job turned back
+  std::set<std::string> called_;  // These steps have had a call, so their plugins were loaded.
+  std::string cause_;             // why the job turned back
 };
 
 /// Aligned; every line ends with a newline. `step_width`: columns for the step's id, at least.

@@ -1,0 +1,158 @@
+#include "host/api/reruns/prepared_reruns.hpp"
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "host/flow/functions/rerun_plan.hpp"
+#include "host/model/codec.hpp"
+#include "host/model/names.hpp"
+#include "host/model/resumption.hpp"
+#include "host/rules/derived_job.hpp"
+
+namespace stepd::http {
+namespace {
+
+using engine::JobId;
+using engine::JobState;
+using engine::Refused;
+using engine::Verb;
+using Prepared = std::variant<engine::PreparedRerun, Refused>;
+
+Refused not_resumable(JobId job, const std::string& fact) {
+  return {.message = "job " + engine::to_text(job) + " cannot be resumed: " + fact};
+}
+
+/// A resume of that parent starts the child again, so the two together would do its work twice.
+std::optional<JobId> failed_parent_of(storage::Reader& reader, const engine::JobDefinition& job) {
+  if (!job.parent || job.from_outbox) return std::nullopt;
+  const auto loaded = reader.find(job.parent->job);
+  if (!loaded) return std::nullopt;
+  const JobState parent = engine::fold(*loaded);
+  const bool is_kept =
+      std::holds_alternative<engine::Succeeded>(parent.steps.at(job.parent->step).condition);
+  return parent.backward && !is_kept ? std::optional(parent.id) : std::nullopt;
+}
+
+Prepared prepare_resume(const Scope& scope, JobState job, const Verb& verb) {
+  const std::string id = engine::to_text(job.id);
+  auto planned = resume_plan_of(scope, std::move(job));
+  if (auto* refused = std::get_if<Refused>(&planned)) return std::move(*refused);
+  auto& plan = std::get<flow::ResumePlan>(planned);
+  const std::vector<std::string>& cleanups = plan.report.cleanups.paths();
+  if (cleanups.empty() || verb.repeats_cleanups)
+    return engine::PreparedRerun{.resumed = std::move(plan.origin)};
+  const std::string others =
+      cleanups.size() == 1 ? "" : " and " + std::to_string(cleanups.size() - 1) + " more";
+  return Refused{
+      .why = Refused::Why::cleanup_has_run,
+      .message = "job " + id + " has run " + cleanups.front() + others +
+                 ", which may have released what a kept step acquired; if the remaining steps do "
+                 "not need that, resume the job with repeat_cleanups (job rerun --failed --yes)"};
+}
+
+/// The engine answers for a job that is missing or unreadable. A resume must never reach it without
+/// a plan, because the whole job would run again.
+Prepared prepare_rerun(const Scope& scope, JobId id, const Verb& verb, RerunOf subject) try {
+  const auto loaded = scope.host.reader().find(id);
+  if (!loaded && verb.from_failure) return not_resumable(id, "it has been removed");
+  if (!loaded) return engine::PreparedRerun{};
+  JobState job = engine::fold(*loaded);
+  if (verb.from_failure || (subject == RerunOf::dead_letter && is_resumed(*job.definition))) {
+    return prepare_resume(scope, std::move(job), verb);
+  }
+  return prepare_replay(scope.host.reader(), std::move(job), subject);
+} catch (const engine::UnreadableRecord& error) {
+  if (!verb.from_failure) return engine::PreparedRerun{};
+  return Refused{.why = Refused::Why::unreadable,
+                 .message = not_resumable(id, error.what()).message};
+}
+
+}  // namespace
+
+std::vector<engine::Verdict> act_prepared(const Scope& scope, const std::vector<JobId>& jobs,
+                                          const Verb& verb, RerunOf subject) {
+  constexpr std::size_t portion_bytes_max = std::size_t{4} << 20U;
+  if (verb.kind != Verb::Kind::rerun || !verb.step.empty())
+    return scope.host.act_on_each(jobs, verb);
+  std::vector<engine::Verdict> verdicts(jobs.size());
+  for (std::size_t next = 0; next < jobs.size();) {
+    const auto portion = std::make_shared<engine::PreparedReruns>();
+    std::vector<JobId> asked;
+    std::vector<std::size_t> places;
+    for (std::size_t bytes = 0; next < jobs.size() && bytes < portion_bytes_max; ++next) {
+      Prepared prepared = prepare_rerun(scope, jobs[next], verb, subject);
+      if (auto* refused = std::get_if<Refused>(&prepared)) {
+        verdicts[next] = std::move(*refused);
+        continue;
+      }
+      auto& rerun = std::get<engine::PreparedRerun>(prepared);
+      if (rerun.resumed) bytes += encode_origin(*rerun.resumed).size();
+      if (rerun.resumed || rerun.keeps_keys) portion->emplace(jobs[next], std::move(rerun));
+      asked.push_back(jobs[next]);
+      places.push_back(next);
+    }
+    if (asked.empty()) break;
+    Verb with_portion = verb;
+    with_portion.prepared = portion;
+    auto answers = scope.host.act_on_each(std::move(asked), with_portion);
+    for (std::size_t at = 0; at < places.size(); ++at)
+      verdicts[places[at]] = std::move(answers.at(at));
+  }
+  return verdicts;
+}
+
+Prepared prepare_replay(storage::Reader& reader, JobState job, RerunOf subject) {
+  if (!job.settled || !job.backward || !job.definition->message || can_reuse_keys(job))
+    return engine::PreparedRerun{};
+  const flow::SettledWork work{.job = std::move(job)};
+  const flow::WorkEffects effects = flow::effects_in(reader, work);
+  if (!effects.fenced.empty() && subject == RerunOf::dead_letter) {
+    const std::string id = engine::to_text(work.job.id);
+    return Refused{.message = "job " + id +
+                              " cannot be replayed: " + flow::objection_to_fenced(effects.fenced),
+                   .hints = {{"rerun_job", id}}};
+  }
+  const bool is_spent = !effects.undone.empty() || !effects.left.empty() || !effects.fenced.empty();
+  return engine::PreparedRerun{.keeps_keys = !is_spent && !work.job.definition->key_root.empty()};
+}
+
+std::optional<Refused> objection_to_rerun(const JobState& job, const Verb& verb) {
+  if (!job.settled) {
+    const std::string id = engine::to_text(job.id);
+    return Refused{.message = "job " + id + " has not settled, so it cannot be rerun",
+                   .hints = {{"show_why", id}}};
+  }
+  auto derived = engine::derive(job, verb);
+  if (auto* refused = std::get_if<Refused>(&derived)) return std::move(*refused);
+  if (!verb.from_failure) return std::nullopt;
+  if (undone_job(*job.definition))
+    return not_resumable(job.id, "it is an undo, which a plain rerun continues");
+  if (job.settled == engine::SettledState::failed ||
+      job.settled == engine::SettledState::compensated)
+    return std::nullopt;
+  return not_resumable(job.id, "it has not failed (it is " + std::string(name_of(*job.settled)) +
+                                   "); rerun it from a step, or as a whole");
+}
+
+std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope, JobState job) {
+  const JobId id = job.id;
+  if (auto refused = objection_to_rerun(job, {.kind = Verb::Kind::rerun, .from_failure = true}))
+    return *std::move(refused);
+  if (const auto parent = failed_parent_of(scope.host.reader(), *job.definition)) {
+    return not_resumable(id, "it is a part of job " + engine::to_text(*parent) +
+                                 ", which has rolled back too; resume that job");
+  }
+  const flow::ResumeContext context{
+      .reader = scope.host.reader(),
+      .limits = scope.settings.limits,
+      .now = scope.host.now().wall,
+      .store_of = [&scope](JobId each) { return scope.host.store_of(each); }};
+  try {
+    return flow::plan_resume(context, {.job = std::move(job)});
+  } catch (const flow::RerunRefused& refused) {
+    return not_resumable(id, refused.what());
+  }
+}
+
+}  // namespace stepd::http

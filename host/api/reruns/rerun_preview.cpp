@@ -1,0 +1,104 @@
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "host/api/reruns/prepared_reruns.hpp"
+#include "host/api/routes.hpp"
+#include "host/flow/functions/rerun_plan.hpp"
+#include "host/http/json_writer.hpp"
+#include "host/model/codec.hpp"
+#include "host/rules/derived_job.hpp"
+
+/// Shows what a resume or a rerun from a step would do, including the refusals of its commit.
+namespace stepd::http {
+namespace {
+
+using engine::JobState;
+using engine::Refused;
+using engine::Verb;
+
+std::optional<std::string> objection_of_store(storage::Reader& reader, const engine::LoadedJob& job,
+                                              bool resumes) {
+  const std::string name = "job " + engine::to_text(job.id);
+  if (job.imported_at) return name + " was imported, and cannot be rerun";
+  const auto derived = reader.derived(job.id, 1);
+  if (!resumes || derived.empty() || derived.front().kind != engine::Origin::Kind::rerun)
+    return std::nullopt;
+  return name + " has already been rerun by job " + engine::to_text(derived.front().job);
+}
+
+std::optional<std::string> objection_to_start(storage::Reader& reader, const JobState& job,
+                                              const std::string& from) {
+  Verb verb{.kind = Verb::Kind::rerun, .step = from};
+  if (job.settled && from.find('[') != std::string::npos) {
+    auto planned = flow::plan_rerun(reader, job, from);
+    if (const auto* refused = std::get_if<Refused>(&planned)) return refused->message;
+    verb.kept = std::get<engine::KeptOperations>(std::move(planned));
+  }
+  if (const auto refused = objection_to_rerun(job, verb)) return refused->message;
+  const auto made = std::get<engine::DerivedJob>(engine::derive(job, verb));
+  if (made.derivation.goes_on) {
+    const auto next = reader.undo_of(job.id);
+    return next ? std::optional("job " + engine::to_text(*next) + " has already resumed this undo")
+                : std::nullopt;
+  }
+  for (const engine::JobId source : made.derivation.relies_on) {
+    if (reader.find(source) && !reader.undo_of(source)) continue;
+    return "what the rerun would keep ran in job " + engine::to_text(source) +
+           ", which has been undone or removed; rerun the whole job";
+  }
+  return std::nullopt;
+}
+
+void write_paths(JsonWriter& json, std::string_view name, const flow::PathList& list) {
+  json.key(name);
+  json.begin_array();
+  for (const std::string& path : list.paths()) json.text(path);
+  json.end_array();
+}
+
+}  // namespace
+
+bool is_resumable(const Scope& scope, const engine::LoadedJob& loaded, const JobState& job) try {
+  constexpr std::uint32_t examined_max = 300;
+  if (!job.settled || !job.backward || objection_of_store(scope.host.reader(), loaded, true))
+    return false;
+  const auto is_large = [](const engine::StepState& step) {
+    return step.children.settled > examined_max;
+  };
+  if (std::ranges::any_of(job.steps, is_large)) {
+    return !objection_to_rerun(job, {.kind = Verb::Kind::rerun, .from_failure = true});
+  }
+  return std::holds_alternative<flow::ResumePlan>(resume_plan_of(scope, job));
+} catch (const engine::UnreadableRecord&) {
+  return false;
+}
+
+Answer show_rerun_plan(const Scope& scope, Request& request) {
+  const engine::LoadedJob loaded = find_job(scope, request);
+  std::optional<std::string> from = request.query.one("from");
+  if (!from && request.query.truth("whole").value_or(false)) from.emplace();
+  std::optional<std::string> refusal = objection_of_store(scope.host.reader(), loaded, !from);
+  Reply reply;
+  JsonWriter json(reply.body);
+  json.begin_object();
+  json.member("id", engine::to_text(loaded.id));
+  if (!refusal && from)
+    refusal = objection_to_start(scope.host.reader(), engine::fold(loaded), *from);
+  if (!refusal && !from) {
+    const auto planned = resume_plan_of(scope, engine::fold(loaded));
+    if (const auto* plan = std::get_if<flow::ResumePlan>(&planned)) {
+      write_paths(json, "kept", plan->report.kept);
+      write_paths(json, "same_key", plan->report.same_key);
+      write_paths(json, "new_key", plan->report.new_key);
+      write_paths(json, "cleanups", plan->report.cleanups);
+    } else {
+      refusal = std::get<Refused>(planned).message;
+    }
+  }
+  json.member_or_null("refusal", refusal.value_or(""));
+  json.end_object();
+  return reply;
+}
+
+}  // namespace stepd::http

@@ -1,0 +1,213 @@
+#include "host/flow/resume/resume_plan.hpp"
+
+#include <map>
+#include <utility>
+#include <variant>
+
+#include "host/definition/step_graph.hpp"
+#include "host/flow/functions/function_record.hpp"
+#include "host/flow/functions/rerun_plan.hpp"
+#include "host/model/codec.hpp"
+#include "host/model/resumption.hpp"
+#include "host/rules/deferred_steps.hpp"
+#include "host/rules/derived_job.hpp"
+#include "host/rules/rules.hpp"
+#include "host/text/json_cursor.hpp"
+
+namespace stepd::flow {
+namespace {
+
+using engine::Effect;
+using engine::JobState;
+using engine::StepIndex;
+
+void require_nothing_left(const WorkEffects& effects) {
+  if (effects.left.empty()) return;
+  throw RerunRefused(
+      "the compensation of step " + text::in_quotes(effects.left) +
+      " was skipped, so its effect is unknown; finish the work by hand, or rerun the whole job");
+}
+
+/// Decides about the steps of one job or body, each after its predecessors.
+class JobResume {
+ public:
+  JobResume(const ResumeContext& context, const SettledWork& work)
+      : context_(context), work_(work), job_(work.job), repeated_(job_.steps.size()) {}
+
+  ResumePlan plan() && {
+    take_over_types(entries_, job_, engine::Origin::Kind::rerun);
+    for (const StepIndex step : engine::order_of(job_.definition->steps)) decide(step);
+    if (!report_.takes_over_work()) report_.cleanups = {};
+    origin_.job = job_.id;
+    origin_.resumption.ensure().entries = engine::encode(entries_);
+    return {.origin = std::move(origin_), .report = std::move(report_)};
+  }
+
+ private:
+  void decide(StepIndex step) {
+    const engine::StepDefinition& definition = job_.definition->steps[step];
+    const std::string path = work_.path_of(step);
+    if (definition.is_finally) {
+      if (job_.steps[step].last_call != 0) report_.cleanups.add(path);
+      return report_.new_key.add(path);
+    }
+    const WorkEffects effects = effects_in(context_.reader, work_, step);
+    require_nothing_left(effects);
+    for (const StepIndex before : definition.after) {
+      if (repeated_[step].empty()) repeated_[step] = repeated_[before];
+    }
+    const bool follows_repeat = !repeated_[step].empty();
+    if (!follows_repeat && effects.revoked.empty() && has_result(step)) return keep(step);
+    if (last_deferred(job_, step)) report_.cleanups.add("the deferred steps of " + path);
+    if (follows_repeat) {
+      require_nothing_after(repeated_[step], effects);
+      return report_.new_key.add(path);
+    }
+    repeated_[step] = effects.revoked.empty() ? path : effects.revoked;
+    if (definition.flow) return go_on(step, plan_resumed_loop(context_, work_, step, effects));
+    if (is_function(job_, step)) return go_on(step, plan_function(step));
+    if (!effects.fenced.empty()) throw RerunRefused(objection_to_fenced(effects.fenced));
+    if (effects.standing.empty()) return report_.new_key.add(path);
+    // The step's old key would give its child jobs their old keys too.
+    if (!effects.undone.empty()) require_nothing_after(effects.undone, effects);
+    repeat_with_same_key(step);
+  }
+
+  [[nodiscard]] bool has_result(StepIndex step) const {
+    const engine::StepState& state = job_.steps[step];
+    if (has_lost_event(context_.reader, job_, step)) return false;
+    return state.effect == Effect::done ||
+           std::holds_alternative<engine::Succeeded>(state.condition) ||
+           std::holds_alternative<engine::Skipped>(state.condition);
+  }
+
+  void keep(StepIndex step) {
+    const engine::StepState& state = job_.steps[step];
+    take_over_inputs(entries_, job_, step);
+    engine::StepMoved entry{.step = step, .to = engine::Succeeded{}, .output = state.output};
+    if (std::holds_alternative<engine::Skipped>(state.condition)) entry.to = engine::Skipped{};
+    entries_.emplace_back(std::move(entry));
+    origin_.kept.push_back({.step = step, .job = source_of(job_, step)});
+    report_.kept.add(work_.path_of(step));
+  }
+
+  void go_on(StepIndex step, StepResumePlan part) {
+    take_over_inputs(entries_, job_, step);
+    if (!part.report.takes_over_work()) return report_.new_key.add(work_.path_of(step));
+    report_.add(part.report);
+    part.continued.step = step;
+    origin_.resumption.ensure().steps.push_back(std::move(part.continued));
+  }
+
+  /// The step stays in doubt, so A9 applies, and a further resume has the same key again.
+  void repeat_with_same_key(StepIndex step) {
+    const engine::CallRequest call{.id = {.job = job_.id},
+                                   .store = context_.store_of(job_.id),
+                                   .key_root = key_root_of_step(*job_.definition, step)};
+    const std::string key = idempotency_key(call, engine::Phase::execute);
+    StepResumePlan part{.continued = {.key_root = key.substr(0, key.find('/'))}};
+    part.report.same_key.add(work_.path_of(step));
+    go_on(step, std::move(part));
+    engine::StepMoved entry{.step = step,
+                            .effect = Effect::possible,
+                            .in_doubt = true,
+                            .to = engine::Ready{},
+                            .unanswered = job_.steps[step].unanswered};
+    if (const auto& type = known_snapshot(job_, step); type.not_repeatable && !type.offers_probe) {
+      entry.to = engine::Parked{
+          .reason = engine::ParkReason::effect_in_doubt,
+          .error = {.code = "not_repeatable",
+                    .message = "it may have taken effect in job " + engine::to_text(job_.id)}};
+    }
+    entries_.emplace_back(std::move(entry));
+  }
+
+  [[nodiscard]] StepResumePlan plan_function(StepIndex step) const {
+    const std::string path = work_.path_of(step);
+    const auto effects = [&](const JobState& body) {
+      return effects_in(context_.reader, work_below(context_.reader, work_, step, body));
+    };
+    std::map<std::uint32_t, ResumeReport> reports;
+    const auto resume = [&](std::uint32_t number, const JobState& body) {
+      ResumePlan inner = plan_resume(context_, work_below(context_.reader, work_, step, body));
+      reports[number] = std::move(inner.report);
+      return std::move(inner.origin);
+    };
+    StepResumePlan part;
+    part.continued.operations =
+        plan_resumed_function(context_.reader, job_, step, {.effects = effects, .resume = resume});
+    if (!part.continued.operations) return part;
+    std::uint32_t next = 0;
+    const KeptHistory history = KeptHistory::from(*part.continued.operations);
+    for (const KeptOperation& operation : history.operations) {
+      if (operation.restart.empty()) {
+        part.report.kept.add(path, next);
+      } else if (reports.contains(next)) {
+        part.report.add(reports[next]);
+      } else {  // An earlier resume may have planned the operation, and never started it.
+        const bool is_planned = is_resumed(engine::decode_definition(operation.restart));
+        (is_planned ? part.report.same_key : part.report.new_key).add(path, next);
+      }
+      ++next;
+    }
+    part.report.new_key.add(path + '[' + std::to_string(next) + "..]");
+    return part;
+  }
+
+  const ResumeContext& context_;
+  const SettledWork& work_;
+  const JobState& job_;
+  std::vector<std::string> repeated_;  // For each step that runs, this names the first cause.
+  engine::Entries entries_;
+  engine::Origin origin_;
+  ResumeReport report_;
+};
+
+}  // namespace
+
+void PathList::add(std::string path) {
+  paths_.push_back(std::move(path));
+  loop_.clear();
+}
+
+void PathList::add(const std::string& loop, std::uint32_t index) {
+  if (loop != loop_ || index != last_ + 1) {
+    paths_.emplace_back();
+    loop_ = loop;
+    first_ = index;
+  }
+  last_ = index;
+  const std::string end = first_ == last_ ? "" : ".." + std::to_string(last_);
+  paths_.back() = loop + '[' + std::to_string(first_) + end + ']';
+}
+
+void PathList::add(const PathList& other) {
+  for (const std::string& path : other.paths_) add(path);
+}
+
+void ResumeReport::add(const ResumeReport& other) {
+  kept.add(other.kept);
+  same_key.add(other.same_key);
+  new_key.add(other.new_key);
+  cleanups.add(other.cleanups);
+}
+
+ResumePlan plan_resume(const ResumeContext& context, const SettledWork& work) {
+  return JobResume(context, work).plan();
+}
+
+std::string objection_to_fenced(const std::string& path) {
+  return "step " + text::in_quotes(path) +
+         " may have been committed, has no undo, and cannot run with its old key any more; check "
+         "the database, and rerun the job with new keys only if its changes are missing";
+}
+
+void require_nothing_after(const std::string& undone, const WorkEffects& later) {
+  if (later.lasting().empty()) return;
+  throw RerunRefused(
+      "the effect of step " + text::in_quotes(later.lasting()) + " may stand, but depends on " +
+      text::in_quotes(undone) +
+      ", which was undone; finish the work by hand, or rerun the whole job to repeat both");
+}
+
+}  // namespace stepd::flow

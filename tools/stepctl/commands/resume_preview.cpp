@@ -1,0 +1,73 @@
+#include "tools/stepctl/commands/resume_preview.hpp"
+
+#include <string>
+
+#include "tools/stepctl/client/json_text.hpp"
+#include "tools/stepctl/terminal/problem.hpp"
+#include "tools/stepctl/terminal/table.hpp"
+
+namespace stepd::stepctl {
+namespace {
+
+std::string joined_paths(const json::array& paths) {
+  std::string text;
+  for (const json::value& path : paths) {
+    if (path.is_string()) text.append(text.empty() ? "" : ", ") += path.get_string();
+  }
+  return (text.empty() ? "nothing" : printable(text)) + "\n";
+}
+
+std::string resume_plan_text(const json::object& plan) {
+  std::string text = "job " + text_at(plan, "id") + "\n";
+  text += "  keeps               " + joined_paths(list_at(plan, "kept"));
+  text += "  runs with old keys  " + joined_paths(list_at(plan, "same_key"));
+  text += "  runs with new keys  " + joined_paths(list_at(plan, "new_key"));
+  const json::array& cleanups = list_at(plan, "cleanups");
+  return cleanups.empty() ? text : text + "  asks first about    " + joined_paths(cleanups);
+}
+
+ExitCode preview_one(const Session& session, const std::string& job) {
+  Asked asked(operations::operation("show_rerun_plan"));
+  asked.set("id", job);
+  const Answer answer = session.client.get_patiently(target_of(asked));
+  const std::optional<json::object> plan = parse_object(answer.body);
+  if (!answer.is_good() || !plan) return refuse(session, answer);
+  const std::string refusal = text_at(*plan, "refusal");
+  if (session.json) {
+    session.output.print(indented(answer.body));
+  } else if (refusal.empty()) {
+    session.output.print(resume_plan_text(*plan));
+  } else {
+    session.output.say(error_line(refusal, session.output.err()));
+  }
+  return refusal.empty() ? ExitCode::done : ExitCode::refused;
+}
+
+}  // namespace
+
+ExitCode preview_resume(const Session& session, const ActOnJob& command) {
+  if (!command.is_on_many()) return preview_one(session, command.asked.text("id"));
+  Asked list = command.selection;
+  list.set("body", "false");
+  std::int64_t resumable = 0;
+  ExitCode code = ExitCode::done;
+  for (bool has_more = true; has_more;) {
+    const Answer answer = send(session.client, list);
+    const std::optional<json::object> page = parse_object(answer.body);
+    if (!answer.is_good() || !page) return refuse(session, answer);
+    for (const json::value& job : list_at(*page, "jobs")) {
+      if (!job.is_object() || !object_at(job.get_object(), "rerun").empty()) continue;
+      if (preview_one(session, text_at(job.get_object(), "id")) == ExitCode::done) {
+        ++resumable;
+      } else {
+        code = ExitCode::refused;
+      }
+    }
+    list.set("before", text_at(*page, "next"));
+    has_more = !list.text("before").empty();
+  }
+  session.output.note(counted(resumable, "job") + " can be resumed; nothing was done\n");
+  return code;
+}
+
+}  // namespace stepd::stepctl
