@@ -8,6 +8,7 @@ const PREFIX = new URL("..", import.meta.url).pathname.slice(0, -1);
 const SESSION = `stepd.session${PREFIX}`; // Several daemons may share an origin.
 const ROLES = ["observe", "read", "submit", "operate", "administer"];
 const PATIENCE = 20_000; // milliseconds
+const RESUME_PATIENCE = 600_000; // A resume reads every body of its jobs.
 
 /** What the daemon said no to, or that it said nothing (`status` 0). */
 export class Refused extends Error {
@@ -159,7 +160,8 @@ export function change(method, path, body, owner) {
   const own = headers(owner);
   if (body === undefined) return documentOf(path, { method, headers: own });
   own["Content-Type"] = "application/json";
-  return documentOf(path, { method, headers: own, body: jsonText(body) });
+  return documentOf(path, { method, headers: own, body: jsonText(body) },
+    body.failed ? RESUME_PATIENCE : PATIENCE);
 }
 
 /** Reads an event stream until it ends or `signal` does; `tell(type, document)` for each event. */

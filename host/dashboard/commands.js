@@ -43,12 +43,21 @@ function bodyOf(values, id) {
   return body;
 }
 
-function flagsOf({ reason, output, truth, latest, accept_arguments: accepts }) {
+function flagsOf({ reason, output, truth, latest, ...more }) {
   return { "--latest": latest, "--reason": reason, "--output": output, "--none": truth === "none",
-    "--undone": truth === "undone", "--accept-arguments": accepts };
+    "--undone": truth === "undone", "--accept-arguments": more.accept_arguments,
+    "--failed": more.failed, "--yes": more.repeat_cleanups };
+}
+
+/** A resume is a rerun with `failed`. */
+function resuming(command) {
+  const failed = (values) => ({ ...values, failed: true });
+  return { ...command, line: (values) => command.line(failed(values)),
+    send: (values, ...rest) => command.send(failed(values), ...rest) };
 }
 
 export function jobCommand(verb, job) {
+  if (verb === "rerun_failed") return resuming(jobCommand("rerun", job));
   const path = `/v1/jobs/${job.id}`;
   const typed = (words, flags) => line(["job", ...words], flags, job.tenant);
   const post = (body) => change("POST", `${path}:${verb}`, body, job.tenant);
@@ -119,6 +128,11 @@ export function stepCommand(verb, job, step) {
 
 /** `filter` as the address of the list has it. */
 export function manyCommand(verb, filter) {
+  if (verb === "rerun_failed") {
+    const state = statesFor(verb)
+      .filter((each) => !filter.state?.length || filter.state.includes(each));
+    return resuming(manyCommand("rerun", { ...filter, state, successful_undo: "false" }));
+  }
   const flag = (text) => (isGiven(text) ? text === "true" : undefined);
   const body = { verb, filter: {} };
   const own = { ...filter, attention: flag(filter.attention), child: flag(filter.child),
@@ -140,7 +154,7 @@ export function manyCommand(verb, filter) {
       "--notice": filter.notice, "--retrying": own.retrying,
       "--unsettled-at": filter.unsettled_at, "--no-bodies": own.body === false,
       "--no-successful-undos": own.successful_undo === false,
-      "--even-if-rerun": values.even_if_rerun, "--reason": values.reason }),
+      "--even-if-rerun": values.even_if_rerun, ...flagsOf(values) }),
     send: (values, id, expect) =>
       change("POST", "/v1/jobs:act", { ...body, ...bodyOf(values, id), expect }),
   };

@@ -11,6 +11,7 @@ import { say } from "./language.js";
 import { stateMark } from "./marks.js";
 import { startedBy } from "./messages.js";
 import { reasonsList } from "./reasons.js";
+import { readReruns, resumeButton, resumeRefusal } from "./reruns.js";
 import { askAboutJob, verbButton } from "./verb_dialog.js";
 import { isSettled, JOB_VERBS, PREPARED_VERBS } from "./verbs.js";
 
@@ -41,8 +42,8 @@ class Journal {
 
 function verbs(job, page) {
   const offered = job.state === "prepared" ? { ...PREPARED_VERBS, ...JOB_VERBS } : JOB_VERBS;
-  return make("div", { class: "verbs", id: "verbs" }, Object.entries(offered).map(
-    ([verb, { obstacle }]) => verbButton("verb", verb, obstacle(job),
+  return make("div", { class: "verbs", id: "verbs" }, resumeButton(job, page),
+    Object.entries(offered).map(([verb, { obstacle }]) => verbButton("verb", verb, obstacle(job),
       () => askAboutJob(verb, job, page))));
 }
 
@@ -74,6 +75,7 @@ export function job({ subject, query, redraw, look, go }) {
   const page = { look, go };
   const journal = new Journal(path);
   const pages = new Map(); // the first iteration that is shown, by the path of the loop
+  let hasSettled = false;
   const state = { chosen: query.get("step"), shown: STEPS_AT_ONCE, progress: new Map(),
     opened: new Set(), isZoomed: null,
     toggle: (group) => {
@@ -88,6 +90,7 @@ export function job({ subject, query, redraw, look, go }) {
       state.chosen = step;
       history.replaceState(null, "", inTenant(address(location.pathname, { step })));
       redraw();
+      if (hasSettled) look(); // The daemon says whether a rerun can begin at this step.
     },
     turn: (loop, first) => {
       for (const inner of pages.keys()) {
@@ -123,16 +126,19 @@ export function job({ subject, query, redraw, look, go }) {
         journal.next === null && journal.readOn()]);
       origin = start;
       state.chosen ??= stepInNeed(found, why);
-      const [logged, children, tree] = await Promise.all([logs.load(),
+      hasSettled = isSettled(found);
+      const [reruns, logged, children, tree] = await Promise.all([
+        readReruns(found, state.chosen), logs.load(),
         found.children && kin.load(found),
         stepsWithBodies(found).length > 0 ? readTree(found, pages, state) : null]);
-      return { found, why, logged, children, tree };
+      return { found: { ...found, reruns }, why, logged, children, tree };
     },
     draw: ({ found, why, logged, children, tree }) => [
       make("section", { id: "job" }, make("h1", {}, found.name || found.id, " ",
         stateMark(found.state),
         found.settles_as && make("small", { class: "quiet" }, " ", say("job.in_finally"))),
-      startedBy(origin.message, found), reasonsList(why, found), verbs(found, page)),
+      startedBy(origin.message, found), reasonsList(why, found), verbs(found, page),
+      resumeRefusal(found)),
       stepsTable(found, journal.rows, state, page, tree),
       journal.next !== null && make("p", { class: "verbs" }, say("job.calls_cut"),
         make("button", { onclick: readOn }, say("job.more_journal"))),

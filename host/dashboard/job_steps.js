@@ -32,7 +32,7 @@ function operationRerun(job, { operation, path }, page) {
   if (!operation || operation.startsWith("deferred ") || !isSettled(job) || job.body_of ||
     job.origin?.kind === "undo" || !job.steps.some((step) => step.id === id)) return null;
   return make("div", { class: "verbs" },
-    verbButton("step_verb", "rerun", STEP_VERBS.rerun.obstacle(job),
+    verbButton("step_verb", "rerun", STEP_VERBS.rerun.obstacle(job, { id: path }),
       () => askAboutStep("rerun", job, { id: path }, page, `${operation} (${path})`)));
 }
 

@@ -15,7 +15,7 @@ export function verbButton(words, verb, obstacle, act) {
   const role = ["event", "check", "submit"].includes(verb) ? "submit" : "operate";
   const against = hasRole(role) ? obstacle : "no.role";
   return make("button", { "data-id": verb, disabled: against !== null,
-    title: against && say(against), onclick: act }, say(`${words}.${verb}`));
+    title: against && (against.refusal ?? say(against)), onclick: act }, say(`${words}.${verb}`));
 }
 
 function freshId() {
@@ -29,7 +29,8 @@ function control(name, choices) {
   if (name === "output" || name === "event") {
     return make("textarea", { ...own, rows: 3, placeholder: '{"receipt": "R-1"}', class: "json" });
   }
-  if (["force", "even_if_busy", "latest", "even_if_rerun", "accept_arguments"].includes(name)) {
+  if (["force", "even_if_busy", "latest", "even_if_rerun", "accept_arguments", "repeat_cleanups"]
+    .includes(name)) {
     return make("input", { ...own, type: "checkbox" });
   }
   if (["from", "to", "run_at"].includes(name)) {
@@ -130,7 +131,7 @@ export function ask(asked) {
 }
 
 /** Goes to the job that was made; else what is shown is looked at anew. */
-function after({ go, look }) {
+export function after({ go, look }) {
   return (answer) => {
     // The dialog of a rerun has said that beforehand.
     if (answer.verb === "replay" && answer.new_keys) {
@@ -223,7 +224,8 @@ function bulkWords(kind, verb, n) {
   const prefix = kind === "letters" ? "letter_" : "";
   return { title: `${say(`${prefix}verb.${verb}`)}: ${say(`${kind}.n`, { n })}`,
     does: `${say("many.each")} ${say(`${prefix}does.${verb}`)}`,
-    fields: { delete: [], discard: [], replay: ["latest", "reason"] }[verb] ?? ["reason"] };
+    fields: { delete: [], discard: [], replay: ["latest", "reason"],
+      rerun_failed: ["repeat_cleanups", "reason"] }[verb] ?? ["reason"] };
 }
 
 /**
@@ -255,7 +257,7 @@ export async function askAboutMany(kind, verb, filter, ticks) {
   const command = kind === "letters" ? replayAllCommand(filter) : manyCommand(verb, filter);
   const page = location.href;
   const usual = await command.count(id);
-  const wider = usual.left_out?.already_rerun > 0 &&
+  const wider = verb === "rerun" && usual.left_out?.already_rerun > 0 &&
     await command.count(id, { even_if_rerun: true });
   if (location.href !== page) return; // the count is of another tenant or filter
   const countOf = (values) => (values.even_if_rerun ? wider : usual);

@@ -28,7 +28,8 @@ function against(...reasons) {
 
 /**
  * By name: `fields` are what the request has beside its id (with a `!` it is needed), and
- * `obstacle(job, step)` tells what keeps it from being asked.
+ * `obstacle(job, step)` tells what keeps it from being asked: a key among the words, or a plan with
+ * the daemon's `refusal`.
  */
 export const JOB_VERBS = {
   retry: {
@@ -62,7 +63,7 @@ export const JOB_VERBS = {
   rerun: {
     fields: ["reason"],
     obstacle: (job) => against([isInstance(job), "no.instance"], [!isSettled(job), "no.open"],
-      [job.imported_at, "no.imported"]),
+      [job.imported_at, "no.imported"], [job.reruns.whole?.refusal, job.reruns.whole]),
   },
   undo: {
     fields: ["reason"],
@@ -108,16 +109,19 @@ export const STEP_VERBS = {
   },
   rerun: {
     fields: ["reason"],
-    obstacle: (job) => against([isInstance(job), "no.instance"], [!isSettled(job), "no.open"],
-      [job.imported_at, "no.imported"]),
+    obstacle: (job, step) => against([isInstance(job), "no.instance"], [!isSettled(job), "no.open"],
+      [job.imported_at, "no.imported"],
+      [job.reruns.step === step.id && job.reruns.from.refusal, job.reruns.from]),
   },
 };
 
 const FOR_OPEN = ["retry", "pause", "resume", "cancel"];
 const FOR_SETTLED = ["rerun", "undo", "delete"];
+const RESUMABLE = ["failed", "compensated"];
 
 /** The states that a bulk action applies to if the filter names none. */
 export function statesFor(verb) {
+  if (verb === "rerun_failed") return RESUMABLE;
   return FOR_SETTLED.includes(verb) ? SETTLED_STATES : OPEN_STATES;
 }
 
@@ -125,5 +129,6 @@ export function statesFor(verb) {
 export function verbsForMany(states) {
   const chosen = states.length > 0 ? states : [...OPEN_STATES, ...SETTLED_STATES];
   const isFor = (group) => chosen.some((state) => group.includes(state));
-  return [...(isFor(OPEN_STATES) ? FOR_OPEN : []), ...(isFor(SETTLED_STATES) ? FOR_SETTLED : [])];
+  return [...(isFor(OPEN_STATES) ? FOR_OPEN : []), ...(isFor(RESUMABLE) ? ["rerun_failed"] : []),
+    ...(isFor(SETTLED_STATES) ? FOR_SETTLED : [])];
 }

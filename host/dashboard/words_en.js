@@ -108,7 +108,15 @@ export default {
   "no.not_delayed": "The job does not wait for a start time.",
   "does.rerun": "A new job does the same again, and the old one stays as it is. The new job gets " +
     "new idempotency keys, so effects repeat. An unsuccessful job that a message started passes " +
-    "its keys on, unless it compensated a step, started child jobs or was run again before.",
+    "its keys on, unless something was undone or left, or it was run again before.",
+  "verb.rerun_failed": "Resume from failure",
+  "does.rerun_failed": "A new job continues where the old one failed. Work that has succeeded " +
+    "and was not undone does not run again.",
+  "resume.kept": "Kept: {steps}.", "resume.same_key": "Run with their old keys: {steps}.",
+  "resume.new_key": "Run with new keys: {steps}.",
+  "resume.cleanups": "Already cleaned up by: {steps}.",
+  "field.repeat_cleanups": "Resume even if a finally or a deferred step has released what a kept " +
+    "step acquired",
   "does.undo": "A new job compensates what this one did, in reverse order.",
   "does.delete": "The job and its journal are removed permanently.",
   "does.check": "The database is asked now whether the job's transaction is committed.",

@@ -80,7 +80,12 @@ export default {
   "verb.reschedule": "改期", "field.run_at": "新的开始时间（本地时区）",
   "does.reschedule": "任务在新的时间开始，其截止时限也从那时算起。", "no.not_delayed": "任务没有在等待开始时间。",
   "does.rerun": "由一个新任务重做同样的事，原任务保持不变。新任务使用新的幂等键，因此效果会重复。" +
-    "只有由消息启动且未成功的任务会沿用原有的键，除非它补偿过步骤、启动过子任务或已被重跑过。",
+    "只有由消息启动且未成功的任务会沿用原有的键，除非有效果被撤销或遗留，或它已被重跑过。",
+  "verb.rerun_failed": "从失败处继续",
+  "does.rerun_failed": "由一个新任务从原任务失败之处继续。已成功且未撤销的工作不会再次运行。",
+  "resume.kept": "保留：{steps}。", "resume.same_key": "沿用原幂等键运行：{steps}。",
+  "resume.new_key": "使用新幂等键运行：{steps}。", "resume.cleanups": "已执行的清理：{steps}。",
+  "field.repeat_cleanups": "即使 finally 或延迟步骤已释放被保留步骤获取的资源，也继续",
   "does.undo": "由一个新任务按相反顺序补偿此任务已完成的操作。",
   "does.delete": "永久删除该任务及其日志。", "does.check": "立即询问数据库该任务的事务是否已提交。",
   "does.submit": "数据库确认事务已提交后，任务随即运行。", "step_verb.retry": "重试", "step_verb.skip": "跳过",
