@@ -112,6 +112,9 @@ const commands = {
   event: (c) => client.sendEvent(c.key, c.data, { id: c.id }),
   publish: (c) => client.publish(c.type, c.body, { id: c.id }),
   async act(c) {
+    if (c.verb === "rerun_failed") {
+      return (await client.rerun(c.id, { failed: true, repeatCleanups: true })).job;
+    }
     const more = { skip: ["it"], abandon: ["it"], resolve: ["it", "done"], priority: [7],
       delay: [{ delay: "2h" }], run_at: [{ runAt: new Date(1e12) }] };
     const verb = c.verb.replace("priority", "setPriority").replace(/delay|run_at/, "reschedule");

@@ -178,6 +178,8 @@ class Application:
         starts = {"delay": timedelta(hours=2), "run_at": datetime.fromtimestamp(1e9)}
         if c["verb"] in starts:
             return self.client.reschedule(c["id"], **{c["verb"]: starts[c["verb"]]})["id"]
+        if c["verb"] == "rerun_failed":
+            return self.client.rerun(c["id"], failed=True, repeat_cleanups=True)["job"]
         more = {"skip": ["it"], "abandon": ["it"], "resolve": ["it", "done"], "priority": [7]}
         verb = getattr(self.client, c["verb"].replace("priority", "set_priority"))
         return verb(c["id"], *more.get(c["verb"], []), reason="test").get("job", c["id"])

@@ -132,6 +132,11 @@ def actions(daemon, app):
     again = app.ask("act", verb="rerun", id=job)
     require(wait_for_state(daemon, again, "succeeded")["origin"]["job"] == job, "it is no rerun")
     wait_for_state(daemon, app.ask("act", verb="undo", id=again), "compensated")
+    greet = {"step": "demo.greet", "args": {"name": "you"}}
+    job = app.ask("run", job={"finally": greet, "steps": [
+        {"id": "kept", **greet}, {"id": "end", "fail": {"code": "no"}}]})["id"]
+    resumed = wait_for_state(daemon, app.ask("act", verb="rerun_failed", id=job), "failed")
+    require(resumed["steps"][0]["kept_from"] == job, resumed)
 
 
 def response(status: int, body: str = "<html>", header: str = "Server: proxy") -> bytes:

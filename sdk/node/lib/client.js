@@ -193,7 +193,8 @@ class Client {
 
   /** @type {Declared["rerun"]} */
   rerun(id, options) {
-    return this.#act(id, "rerun", options);
+    return this.#act(id, "rerun", options,
+      { repeatCleanups: undefined, repeat_cleanups: options?.repeatCleanups });
   }
 
   /** @type {Declared["undo"]} */

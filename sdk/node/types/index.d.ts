@@ -180,8 +180,13 @@ export class Client {
   reschedule(id: string,
     start: { runAt: Date | string; delay?: never } | { delay: string; runAt?: never },
     options?: ActionOptions): Promise<ActionResult>;
-  /** Runs a settled job again, as the new job `job`. `from` is a step, or such as "order[7]". */
-  rerun(id: string, options?: ActionOptions & { from?: string; latest?: boolean }):
+  /**
+   * Runs a settled job again, as the new job `job`. `from` is a step, or such as "order[7]".
+   * `failed` continues the job where it failed. If its `finally` or a deferred step has run, that
+   * also needs `repeatCleanups`.
+   */
+  rerun(id: string, options?: ActionOptions &
+    { from?: string; latest?: boolean; failed?: boolean; repeatCleanups?: boolean }):
     Promise<ActionResult & { job: string }>;
   /** Compensates a job that succeeded, in the new job `job`. */
   undo(id: string, options?: ActionOptions): Promise<ActionResult & { job: string }>;

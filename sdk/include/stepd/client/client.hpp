@@ -163,6 +163,12 @@ class Client {
                    const Request& request = {}) {
     return act(job, "rerun", request, with("from", from));
   }
+  /// Continues a failed job where it failed, as a new one, which the answer names. Without
+  /// `repeat_cleanups`, that is refused if its `finally` or a deferred step has run.
+  VerbAnswer rerun_failed(const std::string& job, const Request& request = {},
+                          bool repeat_cleanups = false) {
+    return act(job, "rerun", request, {{"failed", true}, {"repeat_cleanups", repeat_cleanups}});
+  }
   /// Undoes a job that succeeded, by a new one, which the answer names.
   VerbAnswer undo(const std::string& job, const Request& request = {}) {
     return act(job, "undo", request);

@@ -172,12 +172,16 @@ class Requests(ABC, Generic[Answer, Summaries]):
                          {"run_at": _time_text(run_at), "delay": _time_text(delay), **request})
 
     def rerun(self, job_id: str, *, from_step: str | None = None, latest: bool | None = None,
+              failed: bool | None = None, repeat_cleanups: bool | None = None,
               **request: str) -> Answer:
         """Runs a settled job again. `job` in the result is the new job's id.
 
         `from_step` is a step's id, or an operation of a function, such as "order[7]".
+        `failed` continues the job where it failed. If its `finally` or a deferred step has run,
+        that also needs `repeat_cleanups`.
         """
-        return self._act(job_id, "rerun", {"from": from_step, "latest": latest, **request})
+        return self._act(job_id, "rerun", {"from": from_step, "latest": latest, "failed": failed,
+                                           "repeat_cleanups": repeat_cleanups, **request})
 
     def undo(self, job_id: str, **request: str) -> Answer:
         """Compensates a job that succeeded. `job` in the result is the new job's id."""
