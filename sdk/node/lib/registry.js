@@ -80,26 +80,29 @@ async function hooked([hook, ...inner], call, run) {
 }
 
 /**
- * Calls the step's function for the phase of `call`, inside its hooks.
+ * Calls the step's function for the phase of `call`, inside its hooks. It may throw at once,
+ * because `async` would add two promises to each call.
  * @param {Entry} entry
  * @param {unknown} args
  * @param {ActiveCall} call
  * @param {boolean} [isTyped] A function has run the step by its handle.
  */
-async function invoke({ step, hooks, hasHandle }, args, call, isTyped) {
+function invoke({ step, hooks, hasHandle }, args, call, isTyped) {
   const log = (/** @type {string} */ message) => call.log.warn(message);
   guardGetters("arguments", call.stepType, args, log);
   guardGetters("result", call.stepType, call.output, log);
   const run = () => step[call.phase]?.(args, call);
-  /** @type {any} */
-  const result = await (hooks.length > 0 ? hooked(hooks, call, run) : run());
+  // A lazy thenable must start here, where its requests and programs count as the call's.
+  const running = Promise.resolve(hooks.length > 0 ? hooked(hooks, call, run) : run());
   // Only a handle and a compensation infer the type of the result.
-  if (!(isTyped || hasHandle || step.compensate) || call.phase === "compensate") return result;
-  const isProbe = call.phase === "probe";
-  if (isProbe && result?.tookEffect !== true) return result;
-  const output = toSend("result", call.stepType, isProbe ? result.output : result,
-    { form: () => (isTyped ? "notes" : "json"), log });
-  return isProbe ? { tookEffect: true, output } : output;
+  if (!(isTyped || hasHandle || step.compensate) || call.phase === "compensate") return running;
+  return running.then((/** @type {any} */ result) => {
+    const isProbe = call.phase === "probe";
+    if (isProbe && result?.tookEffect !== true) return result;
+    const output = toSend("result", call.stepType, isProbe ? result.output : result,
+      { form: () => (isTyped ? "notes" : "json"), log });
+    return isProbe ? { tookEffect: true, output } : output;
+  });
 }
 
 class Registry {

@@ -40,7 +40,8 @@ class Connection {
     };
     this.#socket = new WebSocket(`${origin}${prefix}/v1/workers:connect`, {
       headers, ca, perMessageDeflate: false,
-      ...(socketPath && { createConnection: () => net.connect(socketPath) }),
+      // Masking protects proxies on a network. `ws` skips that work if the mask stays zero.
+      ...(socketPath && { createConnection: () => net.connect(socketPath), generateMask() {} }),
     }).on("open", () => {
       this.confirmedAt = now();
       this.send(listener.hello());

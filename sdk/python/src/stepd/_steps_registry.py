@@ -279,7 +279,8 @@ class Step(Generic[_P, _R]):
             kind = Refused if isinstance(error, WrongShape) else BadInput
             raise kind("bad_arguments", message) from None
         call = call_of(question)
-        arguments.update(dict.fromkeys(signature.call_names, call))
+        for name in signature.call_names:
+            arguments[name] = call
         return call, functools.partial(signature.function, **arguments)
 
     def _is_from_other_build(self, given: Any) -> bool:

@@ -163,7 +163,8 @@ class WorkerCall(Channel):
         self._link.lines.append(b'%b,"call":%d,%b}' % (RESULT, self.number, fields))
         self.has_ended = True
         self._beat = None
-        self._refuse_asks()
+        if self._asks:
+            self._refuse_asks()
 
     def stop(self, reason: str, answer_wait: float = 0) -> None:
         """It needs the lock. The first reason counts.

@@ -235,7 +235,7 @@ class Slots:
             self._busy_threads -= frees_thread
             self._end(call, fields)
             self._fill(self._lanes[call.is_turn])
-            more_follow = len(self._calls) > min(self._running, _MANY_CALLS)
+            more_follow = len(self._calls) > self._running or self._running > _MANY_CALLS
         if more_follow:
             self._link.wake_soon()
         else:
