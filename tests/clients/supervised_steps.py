@@ -32,7 +32,7 @@ if Path("custom").exists():
     signal.signal(signal.SIGHUP, lambda *_: note("module", "signalled"))
 worker, leaked = stepd.Worker(build=str(os.getpid()) if Path("custom").exists() else None), []
 if Path("closes").exists():
-    note("module", "numbered", os.environ["STEPD_PROCESS_NUMBER"])
+    note("module", "numbered", os.environ.get("STEPD_PROCESS_NUMBER"))
     signal.signal(signal.SIGTERM, lambda *_: (
         note("module", "closing"), worker.stop(), note("module", "closed")))
 if Path("extra").exists():

@@ -32,6 +32,13 @@ def hang() -> None:
     finally:
         print("unlocked")
 """
+EMBEDDED = {
+    "python3": """
+from supervised_steps import worker
+worker.run()
+""",
+    "node": 'import("./supervised_steps.mjs").then(({ worker }) => worker.run());',
+}
 COMMONJS = """
 const { Worker } = require("stepd/worker");
 exports.worker = async () => new Worker().step("app.echo", (args) => args);
@@ -59,13 +66,33 @@ def _(test: Supervised) -> None:
     require(test.notes("module", "closed").count(busy) == 1, "the handler has not run once")
 
 
+@case("U7: run() delays an application's SIGTERM handler until its calls have ended", ())
+@in_each_language
+def _(test: Supervised) -> None:
+    program = test.command.split()[0]
+    test.write("closes", "")
+    test.write("embedded", EMBEDDED[program])
+    test.command = f"{program} embedded"
+    test.start()
+    process = test.hold("long")
+
+    test.worker.terminate()
+    wait_for("the worker drains", lambda: "draining" in str(test.daemon.get("/v1/workers")))
+
+    require(not test.notes("module", "closing"), "the application closes under its call")
+    test.finish("long")
+    require(test.worker.wait(60) == 0, "the worker has failed")
+    require(test.notes("module", "closed") == [process], "the handler has not run once")
+
+
 @case("U7: errors and timeouts name their call, and a forwarded signal keeps the grace period", ())
 @in_each_language
 def _(test: Supervised) -> None:
-    test.start()
+    test.start("--stop-limit 2")
     test.submit("odd", "throw_odd")
     test.hold("late", timeout="1s")
-    for name, event in ("odd", "an exception"), ("late", "has timed out"):
+    test.submit("hung", "hang", timeout="1s")
+    for name, event in ("odd", "an exception"), ("late", "timed out"), ("hung", "timed out"):
         test.ends(name, "compensated")
         line = f"{event} type=test.act job={test.jobs[name]} step=it attempt=1"
         wait_for(f"the worker prints {line}", lambda: line in test.served())

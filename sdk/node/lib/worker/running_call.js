@@ -94,6 +94,9 @@ class RunningCall {
   stopReason() {
     if (this.#reason || this.#hasEnded) return this.#reason;
     this.#reason = this.#runner.cells.stopReason(this.#place);
+    if (this.#reason && TIMEOUTS.includes(this.#reason)) {
+      console.warn(`stepd: a step has timed out ${namesOf(this.#place.request)}`);
+    }
     if (this.#reason && ROLLBACKS.includes(this.#reason) && this.#requests?.count) {
       this.#requests.whenAnswered(this.#runner.answerWaitMs, () => this.abort());
       if (this.#controller) this.#runner.excuse?.(this.number, this.#runner.answerWaitMs);
@@ -182,7 +185,7 @@ class RunningCall {
     if (!reason || error instanceof Outcome) return thrown(error, this.#place.request);
     if (TIMEOUTS.includes(reason)) {
       this.log("warn", "a step has timed out", { stack: error });
-      console.warn(`stepd: a step has timed out ${namesOf(this.#place.request)}:`, error);
+      console.warn(`stepd: a step threw after its timeout ${namesOf(this.#place.request)}:`, error);
     }
     return { outcome: reason === "interrupted" ? "interrupted" : "cancelled" };
   }

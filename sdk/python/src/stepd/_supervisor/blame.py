@@ -71,7 +71,7 @@ def _outcome(process: StepProcess, call: RelayedCall, is_alone: bool) -> str:
     if kill := process.kill_cause:
         if kill.was_blocked and not is_alone:
             return "suspect"
-        if call.number in kill.stubborn:
+        if call.number in kill.stubborn or call.held_result:
             return "killed"
         return "interrupted" if kill.concerns_worker or call.stop_reason else "suspect"
     if process.status == -signal.SIGKILL and not is_alone:  # One call may have used up the memory.
