@@ -194,7 +194,11 @@ void write_backlogs(Page& page, const std::vector<BacklogFigures>& backlogs) {
   std::map<std::string_view, std::uint64_t> others;
   for (std::size_t at = 0; at < backlogs.size(); ++at) {
     const BacklogFigures& backlog = backlogs[at];
-    if (at < types_max) {
+    if (at < types_max && !backlog.label.empty()) {
+      page.sample(
+          backlog.jobs,
+          {{"type", backlog.type}, {"waits_for", backlog.waits_for}, {"label", backlog.label}});
+    } else if (at < types_max) {
       page.sample(backlog.jobs, {{"type", backlog.type}, {"waits_for", backlog.waits_for}});
     } else {
       others[backlog.waits_for] += backlog.jobs;

@@ -242,7 +242,7 @@ Rehearsed rehearse(const RehearsalSetting& setting, const std::string& name) {
 
 /// A test has no workers and no slots, so it plays their types like those of a local plugin. It
 /// plays a workflow function as one saga step, without its operations.
-std::shared_ptr<const engine::Catalogue> with_simulated_workers(engine::Catalogue catalogue) {
+engine::Catalogue with_simulated_workers(engine::Catalogue catalogue) {
   catalogue.connectors.clear();  // No request of a simulated call outlives it (C8).
   for (auto& [name, type] : catalogue.types) {
     if (std::exchange(type.is_function, false)) {
@@ -250,11 +250,17 @@ std::shared_ptr<const engine::Catalogue> with_simulated_workers(engine::Catalogu
       catalogue.earlier.erase(name);
     }
     if (!type.is_of_workers()) continue;
-    type.pool = engine::PoolState::none;
+    type.workers.labels.clear();
     type.module = {~type.module.value};  // A pool's hash would make a crash wait for a lease (U6).
     type.elsewhere = false;
     catalogue.earlier.erase(name);
   }
+  return catalogue;
+}
+
+/// The types remain those of workers until the job is validated, because it may have `runs_on`.
+std::shared_ptr<const engine::Catalogue> without_pools(engine::Catalogue catalogue) {
+  for (auto& [name, type] : catalogue.types) type.pool = engine::PoolState::none;
   return std::make_shared<const engine::Catalogue>(std::move(catalogue));
 }
 
@@ -395,11 +401,12 @@ std::vector<std::string> remarks_of(const RehearsalSetting& setting, const Rehea
 Answer test_job(const Scope& scope, Request& request) {
   const std::string_view body = request.body.all(scope.settings.job_bytes_max);
   std::vector<text::Problem> warnings;
-  RehearsalSetting setting{.catalogue = with_simulated_workers(*scope.host.catalogue()),
+  const engine::Catalogue simulated = with_simulated_workers(*scope.host.catalogue());
+  RehearsalSetting setting{.catalogue = without_pools(simulated),
                            .defaults = scope.settings.defaults,
                            .limits = scope.settings.limits};
   setting.job = std::make_shared<const engine::JobDefinition>(
-      job_in(scope, body, request.tenant, *setting.catalogue, warnings));
+      job_in(scope, body, request.tenant, simulated, warnings));
   const Asked asked = asked_in(body, scope.settings.limits.json_depth_max + 2);
   const bool has_flow = engine::uses_control_flow(*setting.job);
   rehearsal::ExampleOutputs made;

@@ -15,6 +15,7 @@
 #include "host/model/tags.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/rules/admission_rules.hpp"
+#include "host/rules/label_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/text/utf8.hpp"
 
@@ -237,6 +238,8 @@ void write_step(JsonWriter& json, const JobState& job, StepIndex index, const Jo
   write_kept(json, job, index);
   write_time(json, "due", due_of(step));
   json.member_or_null("waits_for", waits_for(step));
+  if (const auto label = engine::label_of(job, index); !label.empty())
+    json.member("runs_on", label);
   const auto* parked = std::get_if<engine::Parked>(&step.condition);
   json.member_or_null("park_reason", parked ? engine::name_of(parked->reason) : std::string_view{});
   write_error(json, "error", error_of(step));

@@ -28,6 +28,12 @@ class EntryText {
     json_.member("args", without_dtm_secrets(entry.args, steps_.dtm));
   }
 
+  void operator()(const engine::LabelResolved& entry) {
+    type("label_resolved");
+    step(entry.step);
+    json_.member("runs_on", entry.runs_on);
+  }
+
   void operator()(const engine::CallStarted& entry) {
     type("call_started");
     step(entry.step);

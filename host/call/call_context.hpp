@@ -2,6 +2,7 @@
 
 #include <stepd/plugin.h>
 
+#include <atomic>
 #include <list>
 #include <mutex>
 #include <optional>
@@ -56,6 +57,8 @@ class CallContext final {
   CallRecords records;
   std::mutex answer_mutex;
   CallAnswer answer;  // guarded by answer_mutex while the call runs
+  // The call has used this feature, which `stepd worker` lacks (U14).
+  std::atomic<const char*> missing_feature = nullptr;
 
  private:
   void fill_facts();

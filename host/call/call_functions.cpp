@@ -26,6 +26,23 @@ stepd_status in_wait(stepd_context* context, Work work) {
   });
 }
 
+/// Says whether the call runs in `stepd worker`. If so, it will park for using the feature (U14).
+bool is_lacking(stepd_context* context, const char* feature) {
+  const Visit visit(context);
+  if (visit.call() == nullptr || visit.call()->request.worker_labels.empty()) return false;
+  visit.call()->missing_feature = feature;
+  return true;
+}
+
+/// The worker protocol carries a checkpoint as a JSON value.
+bool cannot_carry(stepd_context* context, stepd_str checkpoint) {
+  const Visit visit(context);
+  const CallContext* call = visit.call();
+  return call != nullptr && !call->request.worker_labels.empty() && is_sound(checkpoint) &&
+         text::find_fault(view(checkpoint), call->limits.json_depth_max) &&
+         is_lacking(context, "a checkpoint that is not JSON");
+}
+
 stepd_status lend_json(const text::JsonText& json, stepd_str* out) {
   if (json.empty()) return STEPD_NONE;
   *out = lend(json.view());
@@ -46,6 +63,7 @@ stepd_str args_json(stepd_context* context) {
 }
 
 stepd_status output_of(stepd_context* context, stepd_str step_id, stepd_str* json) {
+  if (is_lacking(context, "output_of")) return STEPD_UNAVAILABLE;
   if (json == nullptr || !is_sound(step_id)) return STEPD_INVALID;
   return in_call(context, [=](CallContext& call) {
     const auto& outputs = call.request.earlier_outputs;
@@ -65,6 +83,7 @@ stepd_status own_output(stepd_context* context, stepd_str* json) {
 stepd_status config(stepd_context* context, stepd_str key, stepd_str* value) {
   if (value == nullptr || !is_sound(key)) return STEPD_INVALID;
   return in_call(context, [=](CallContext& call) {
+    if (view(key) == "stepd.worker_labels") return lend_json(call.request.worker_labels, value);
     const auto& configuration = call.step.configuration;
     if (!configuration) return STEPD_NONE;
     const auto found = configuration->find(view(key));
@@ -82,6 +101,7 @@ stepd_status checkpoint_load(stepd_context* context, std::int32_t phase, stepd_s
 }
 
 stepd_status checkpoint_save(stepd_context* context, stepd_str bytes) {
+  if (cannot_carry(context, bytes)) return STEPD_UNAVAILABLE;
   return in_step_call(context, [=](CallContext& call) {
     const stepd_status status = call.records.save_checkpoint(bytes);
     const std::lock_guard lock(call.answer_mutex);
@@ -92,11 +112,13 @@ stepd_status checkpoint_save(stepd_context* context, stepd_str bytes) {
 
 stepd_status memo_load(stepd_context* context, std::int32_t phase, stepd_str key,
                        stepd_str* bytes) {
+  if (is_lacking(context, "memos")) return STEPD_UNAVAILABLE;
   return in_call(context,
                  [=](CallContext& call) { return call.records.load_memo(phase, key, bytes); });
 }
 
 stepd_status memo_save(stepd_context* context, stepd_str key, stepd_str bytes) {
+  if (is_lacking(context, "memos")) return STEPD_UNAVAILABLE;
   return in_step_call(context,
                       [=](CallContext& call) { return call.records.save_memo(key, bytes); });
 }
@@ -128,6 +150,7 @@ stepd_status suspend_for(stepd_context* context, std::int64_t span_ms) {
 }
 
 stepd_status suspend_for_event(stepd_context* context, stepd_str key, std::int64_t timeout_ms) {
+  if (is_lacking(context, "events")) return STEPD_UNAVAILABLE;
   if (!is_key(key) || timeout_ms < -1 || timeout_ms > span_ms_max) return STEPD_INVALID;
   return in_step_call(context, [=](CallContext& call) {
     std::optional<engine::Due> due;
@@ -141,6 +164,7 @@ stepd_status suspend_for_event(stepd_context* context, stepd_str key, std::int64
 }
 
 stepd_status suspend_named(stepd_context* context, stepd_str name, std::int64_t span_ms) {
+  if (is_lacking(context, "named waits")) return STEPD_UNAVAILABLE;
   if (!is_key(name) || span_ms < 0 || span_ms > span_ms_max) return STEPD_INVALID;
   return in_step_call(context, [=](CallContext& call) {
     const milliseconds span(span_ms);
@@ -154,12 +178,14 @@ stepd_status suspend_named(stepd_context* context, stepd_str name, std::int64_t 
 
 stepd_status wait_result(stepd_context* context, stepd_str key, std::uint32_t index,
                          stepd_str* json) {
+  if (is_lacking(context, "events or named waits")) return STEPD_UNAVAILABLE;
   if (json == nullptr || !is_sound(key)) return STEPD_INVALID;
   return in_call(context,
                  [=](CallContext& call) { return call.wait_result(view(key), index, json); });
 }
 
 stepd_status send_event(stepd_context* context, stepd_str id, stepd_str key, stepd_str data_json) {
+  if (is_lacking(context, "events")) return STEPD_UNAVAILABLE;
   const bool id_fits = is_sound(id) && id.len > 0 &&
                        id.len <= names_in_id * engine::Limits{}.name_bytes_max &&
                        text::utf8_prefix(view(id)) == id.len;
@@ -196,6 +222,7 @@ stepd_status refuse_key(CallContext& call, stepd_str* refusal) {
 
 stepd_status spawn(stepd_context* context, stepd_str child_key, stepd_str job_json,
                    stepd_str* refusal) {
+  if (is_lacking(context, "child jobs")) return STEPD_UNAVAILABLE;
   if (refusal == nullptr) return STEPD_INVALID;
   return in_call(context, [=](CallContext& call) -> stepd_status {
     if (!is_key(child_key)) return refuse_key(call, refusal);
@@ -227,6 +254,7 @@ stepd_status spawn(stepd_context* context, stepd_str child_key, stepd_str job_js
 }
 
 stepd_status child_result(stepd_context* context, stepd_str child_key, stepd_str* json) {
+  if (is_lacking(context, "child jobs")) return STEPD_UNAVAILABLE;
   if (!is_key(child_key) || json == nullptr) return STEPD_INVALID;
   return in_call(context, [=](CallContext& call) {
     if (!call.request.has_children) return STEPD_NONE;
@@ -238,6 +266,7 @@ stepd_status child_result(stepd_context* context, stepd_str child_key, stepd_str
 }
 
 stepd_status undo_child(stepd_context* context, stepd_str child_key, stepd_str* refusal) {
+  if (is_lacking(context, "child jobs")) return STEPD_UNAVAILABLE;
   if (refusal == nullptr) return STEPD_INVALID;
   return in_call(context, [=](CallContext& call) -> stepd_status {
     if (!is_key(child_key)) return refuse_key(call, refusal);
@@ -261,6 +290,7 @@ stepd_status undo_child(stepd_context* context, stepd_str child_key, stepd_str* 
 }
 
 stepd_status child_undo(stepd_context* context, stepd_str child_key, stepd_str* json) {
+  if (is_lacking(context, "child jobs")) return STEPD_UNAVAILABLE;
   if (!is_key(child_key) || json == nullptr) return STEPD_INVALID;
   return in_call(context, [=](CallContext& call) {
     const auto undo = call.ports.ask(TellUndo{std::string(view(child_key))});
@@ -281,6 +311,7 @@ std::uint32_t children_open(stepd_context* context) {
 }
 
 stepd_status settled_children(stepd_context* context, std::uint32_t after, stepd_str* json) {
+  if (is_lacking(context, "child jobs")) return STEPD_UNAVAILABLE;
   if (json == nullptr) return STEPD_INVALID;
   return in_call(context, [=](CallContext& call) {
     std::string text = "[";
@@ -303,18 +334,21 @@ stepd_status settled_children(stepd_context* context, std::uint32_t after, stepd
 }
 
 stepd_status suspend_for_children(stepd_context* context) {
+  if (is_lacking(context, "child jobs")) return STEPD_UNAVAILABLE;
   return in_wait(context, [](CallAnswer& answer) {
     return answer.set_child_wait({engine::ChildWait::Until::all_settled, 0});
   });
 }
 
 stepd_status suspend_for_another_child(stepd_context* context, std::uint32_t seen) {
+  if (is_lacking(context, "child jobs")) return STEPD_UNAVAILABLE;
   return in_wait(context, [seen](CallAnswer& answer) {
     return answer.set_child_wait({engine::ChildWait::Until::another_settled, seen});
   });
 }
 
 stepd_status checkpoint_with_answer(stepd_context* context, stepd_str bytes) {
+  if (cannot_carry(context, bytes)) return STEPD_UNAVAILABLE;
   return in_answer(context, [bytes](CallAnswer& answer) { return answer.set_checkpoint(bytes); });
 }
 

@@ -35,6 +35,15 @@ engine::Outcome not_offered(const StepModule& step, Phase phase) {
                     {}}};
 }
 
+/// The step parks, because a failure would roll its job back (U14).
+engine::Outcome needs_daemon(const StepModule& step, const char* feature) {
+  return {.kind = OutcomeKind::bad_answer,
+          .error = {.code = "unsupported_on_worker",
+                    .message = step.type.name + " uses " + feature +
+                               ", which `stepd worker` does not support; change the step or move "
+                               "its plugin to the daemon, then retry the step"}};
+}
+
 /// Runs the plugin's code. An exception that gets through a C++ plugin built like this host is
 /// caught; one thrown through frames that cannot be unwound ends the process, which is a crash.
 engine::Outcome run_in(CallContext& context, StepModule::Callback callback) {
@@ -50,6 +59,7 @@ engine::Outcome run_in(CallContext& context, StepModule::Callback callback) {
               .error = {"exception", thrown_words(call_limits::message_bytes_max), {}}};
   }
   context.close();
+  if (const char* feature = context.missing_feature) return needs_daemon(step, feature);
   return thrown ? *std::move(thrown) : std::move(context.answer).outcome(answer, step.type.name);
 }
 

@@ -3,9 +3,10 @@ include(GNUInstallDirs)
 # All but main: the tests link it too.
 stepd_add_room(stepd_daemon LIBRARIES stepd_dtm_grpc stepd_workshop stepd_contained stepd_cluster
   stepd_storage_move stepd_storage_postgres stepd_storage_sqlite stepd_version stepd_workers
-  spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
+  stepd_plugin_worker spdlog::spdlog PkgConfig::tomlplusplus CLI11::CLI11 Poco::NetSSL)
 file(GLOB tables CONFIGURE_DEPENDS tables/*.cpp)
 target_sources(stepd_daemon PRIVATE
+  worker/served_plugins.cpp worker/worker_command.cpp
   deploy/file_changes.cpp deploy/plugin_changes.cpp
   egress/cluster_listeners.cpp egress/egress_config.cpp egress/token_free_listeners.cpp
   functions/function_registry.cpp functions/hello_gate.cpp
@@ -29,9 +30,10 @@ add_dependencies(stepd stepd-plugin)  # what it runs plugins in
 install(TARGETS stepd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 # The unit names the program where it is installed, and that is known only then. systemd looks into
 # lib, whatever the libdir of this architecture is.
-install(CODE "set(bin_folder \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR})
-configure_file(${CMAKE_CURRENT_SOURCE_DIR}/stepd.service.in
-  ${CMAKE_CURRENT_BINARY_DIR}/stepd.service @ONLY)")
-install(FILES ${CMAKE_CURRENT_BINARY_DIR}/stepd.service DESTINATION lib/systemd/system)
+foreach(unit stepd.service stepd-worker.service)
+  install(CODE "set(bin_folder \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR})
+configure_file(${CMAKE_CURRENT_SOURCE_DIR}/${unit}.in ${CMAKE_CURRENT_BINARY_DIR}/${unit} @ONLY)")
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${unit} DESTINATION lib/systemd/system)
+endforeach()
 install(FILES monitoring/alerts.yml monitoring/grafana.json
   DESTINATION ${CMAKE_INSTALL_DATADIR}/stepd)

@@ -21,6 +21,7 @@ constexpr const char* description =
     "It runs in the foreground and logs to stderr; SIGTERM or SIGINT shuts it down gracefully.";
 
 constexpr const char* footer =
+    "`stepd worker` serves plugins to a stepd on another machine; see stepd worker --help.\n"
     "Without --config, stepd reads <state>/stepd.toml or else /etc/stepd/stepd.toml, if present.\n"
     "Variables such as STEPD_CONFIG_WORKERS or STEPD_CONFIG_STORE__URL override the file,\n"
     "and command-line options override both. Exit codes: 0 clean shutdown,\n"

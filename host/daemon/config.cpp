@@ -41,10 +41,11 @@ std::string variable(const char* name) {
 }
 
 fs::path default_state_dir(const Surroundings& at) {
-  if (at.root) return "/var/lib/stepd";
+  const fs::path name = at.is_worker ? "stepd-worker" : "stepd";
+  if (at.root) return "/var/lib" / name;
   // The XDG base directory specification: a relative path is to be ignored.
-  if (at.state_home.is_absolute()) return at.state_home / "stepd";
-  if (!at.home.empty()) return at.home / ".local/state/stepd";
+  if (at.state_home.is_absolute()) return at.state_home / name;
+  if (!at.home.empty()) return at.home / ".local/state" / name;
   return {};
 }
 

@@ -144,6 +144,7 @@ struct Surroundings {
   std::filesystem::path state_home;         // $XDG_STATE_HOME; empty: not set
   std::filesystem::path installed_plugins;  // empty: there is no such folder
   ConfigVariables variables{};
+  bool is_worker = false;  // `stepd worker` has another default state folder.
 };
 [[nodiscard]] Surroundings surroundings_of_process();
 

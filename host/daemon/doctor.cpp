@@ -12,6 +12,7 @@
 #include "host/daemon/standing_jobs.hpp"
 #include "host/daemon/store_doctor.hpp"
 #include "host/model/codec.hpp"
+#include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/rules/job_state.hpp"
 #include "host/system/file_descriptor.hpp"
@@ -256,6 +257,10 @@ class Doctor {
     const engine::StepType* served = find_type(line.head.needs);
     if (!has_crashed && served != nullptr && served->pool == engine::PoolState::serving) return;
     const std::string type(engine::needed_type(line.head.needs));
+    const std::string_view label = engine::needed_label(line.head.needs);
+    if (!label.empty() && patient_.catalogue &&
+        engine::has_worker(*patient_.catalogue, type, label))
+      return;
     if (needed_.size() == types_named_max && !needed_.contains(type)) return;
     TypeNeeded& needed = needed_[type];
     auto& tenants = has_crashed ? needed.crashed : needed.missing;

@@ -23,6 +23,7 @@
 #include "host/daemon/open_files.hpp"
 #include "host/daemon/start_check.hpp"
 #include "host/daemon/suspect_file.hpp"
+#include "host/daemon/worker/worker_command.hpp"
 #include "host/diagnostics/symbolizer.hpp"
 #include "host/network/certificate_authorities.hpp"
 #include "host/plugin/probe.hpp"
@@ -200,6 +201,7 @@ int main(int argc, char** argv) {
   if (argc > 1 && argv[1] == stepd::diagnostics::symbolizer_flag) {
     return stepd::diagnostics::symbolizer_main({argv + 2, argv + argc});
   }
+  if (argc > 1 && std::string_view(argv[1]) == "worker") return worker_main(argc - 1, argv + 1);
   const auto command = parse_command_line(argc, argv);
   if (const auto* say = std::get_if<Say>(&command)) {
     (say->exit_code == exit_ok ? std::cout : std::cerr) << say->text;

@@ -91,6 +91,15 @@ const std::string& subject_of(const access::Deed& deed) {
   return deed.object.empty() ? deed.details : deed.object;
 }
 
+std::vector<plugin::PluginLine> blotted_lines(std::vector<plugin::PluginLine> lines,
+                                              runtime::CallSecrets& secrets) {
+  for (plugin::PluginLine& line : lines) {
+    line.refused = secrets.blotted(std::move(line.refused));
+    line.warning = secrets.blotted(std::move(line.warning));
+  }
+  return lines;
+}
+
 }  // namespace
 
 decltype(plugin::RegistrySettings::log) log_of_plugins(const SharedSecrets& secrets) {
@@ -115,6 +124,11 @@ decltype(runtime::WorkFloor::log) log_of_calls(const SharedSecrets& secrets) {
   };
 }
 
+void log_loading(const plugin::PluginRegistry::Loading& loading, runtime::CallSecrets& secrets) {
+  for (const auto& line : blotted_lines(loading.lines, secrets)) log_line(line);
+  for (const auto& line : blotted_lines(loading.doubted, secrets)) log_doubt(line);
+}
+
 void log_what_lacks(const Config& config, const plugin::PluginRegistry& registry) {
   log_unclaimed(config, registry.lines());
   log_unredacted(config, registry.lines());
@@ -135,20 +149,15 @@ BuildLog::BuildLog(access::Access& access, runtime::CallSecrets& secrets)
 }
 
 void BuildLog::tell(const plugin::PluginRegistry::Loading& loading) {
+  log_loading(loading, secrets_);
   for (const auto& line : blotted(loading.lines)) {
-    log_line(line);
     access::Deed deed = deed_of(line);
     if (std::exchange(last_[subject_of(deed)], deed) != deed) audit_.note(std::move(deed));
   }
-  for (const auto& line : blotted(loading.doubted)) log_doubt(line);
 }
 
 std::vector<plugin::PluginLine> BuildLog::blotted(std::vector<plugin::PluginLine> lines) {
-  for (plugin::PluginLine& line : lines) {
-    line.refused = secrets_.blotted(std::move(line.refused));
-    line.warning = secrets_.blotted(std::move(line.warning));
-  }
-  return lines;
+  return blotted_lines(std::move(lines), secrets_);
 }
 
 }  // namespace stepd::daemon

@@ -20,6 +20,9 @@ using SharedSecrets = std::shared_ptr<runtime::CallSecrets>;
 [[nodiscard]] decltype(plugin::RegistrySettings::log) log_of_plugins(const SharedSecrets& secrets);
 [[nodiscard]] decltype(runtime::WorkFloor::log) log_of_calls(const SharedSecrets& secrets);
 
+/// Logs what has become of builds.
+void log_loading(const plugin::PluginRegistry::Loading& loading, runtime::CallSecrets& secrets);
+
 /// Of tables that no plugin answers to, and that there is none at all.
 void log_what_lacks(const Config& config, const plugin::PluginRegistry& registry);
 

@@ -10,10 +10,11 @@ import { distance } from "./times.js";
 
 /**
  * @typedef {{pool: string, build: ?string, state: string, slots: number, calls: number,
- *   step_types: string[]}} Capacity These are the fields that workers and pools share.
+ *   step_types: string[], labels?: string[]}} Capacity Workers and pools share these fields.
  * @typedef {Capacity & {name: string, host: ?string, actor: string, address: string,
  *   connected_at: string, warnings: string[], capacity: number, suspect_calls: number}} Worker
- * @typedef {{type: string, waits_for: string, jobs: number, oldest_created_at: ?string}} Backlog
+ * @typedef {{type: string, label?: string, waits_for: string, jobs: number,
+ *   oldest_created_at: ?string}} Backlog
  */
 
 /** @type {Object<string, string>} Workers, pools and backlogs borrow the marks of these states. */
@@ -26,8 +27,9 @@ function workerMark(state) {
 }
 
 /** @param {Capacity} each */
-function poolName({ pool, build }) {
-  return [make("code", {}, pool.slice(0, 8)), build && ` ${build}`];
+function poolName({ pool, build, labels = [] }) {
+  return [make("code", {}, pool.slice(0, 8)), build && ` ${build}`,
+    labels.length > 0 && ` [${labels.join(", ")}]`];
 }
 
 /** @param {Capacity} each */
@@ -69,9 +71,11 @@ function poolTable(rows, functions) {
 /** @param {Backlog[]} rows */
 function backlogTable(rows) {
   /** @param {Backlog} backlog */
-  const jobsLink = ({ type }) => make("a", { href: ofTenant(ALL_TENANTS, "/jobs",
-    { step: type, state: ["queued", "running", "waiting", "parked", "compensating"] }) }, type);
-  return dataTable({ rows, words: "workers", idOf: (each) => `${each.type} ${each.waits_for}`,
+  const jobsLink = ({ type, label }) => make("a", { href: ofTenant(ALL_TENANTS, "/jobs",
+    { step: type, state: ["queued", "running", "waiting", "parked", "compensating"] }) },
+  label ? `${type} [${label}]` : type);
+  return dataTable({ rows, words: "workers",
+    idOf: (each) => [each.type, each.waits_for, each.label ?? []].flat().join(" "),
     columns: [["type", "name", jobsLink], ["jobs", "n", ({ jobs }) => number(jobs)],
       ["waits_for", "wide", (each) => workerMark(each.waits_for)],
       ["oldest", "n", ({ oldest_created_at: time }) => time && distance(time)]] });

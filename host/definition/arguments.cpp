@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "host/definition/document.hpp"
+#include "host/definition/runs_on.hpp"
 #include "host/model/name_check.hpp"
 #include "host/text/completed.hpp"
 #include "host/text/json_cursor.hpp"
@@ -79,6 +80,11 @@ Problems bind_arguments(JobDefinition& job, text::JsonText args) {
         value, text::StepSchema(job.workflow->args_schema), {.pointer = "/args"});
     if (!verdict.problems.empty()) return std::move(verdict.problems);
     if (verdict.completed) job.args = text::JsonText(text::completed(job.args.view(), value));
+  }
+  if (!job.runs_on.empty()) {
+    Resolution label = resolve_runs_on(job.runs_on, {.job = job});
+    if (auto* error = std::get_if<Error>(&label)) return {{"bad_name", "/runs_on", error->message}};
+    job.runs_on = std::get<text::JsonText>(std::move(label));
   }
   return job.tags.empty() ? Problems() : resolve_tags(job);
 }

@@ -97,7 +97,7 @@ std::vector<Body> JobReader::racers(const Sent& sent) {
 /// one step with all that is written here.
 Body JobReader::body_of_step(const Sent& sent, const StepDefinition& call) {
   const bool is_list = sent.member("steps") && !has_any(sent, loop_and_catch_fields) &&
-                       !has_any(sent, FieldNames<4>{"if", "else", "output", "timeout"});
+                       !has_any(sent, FieldNames<5>{"if", "else", "output", "timeout", "runs_on"});
   if (is_list) return body(sent, call);
   if (!may_nest(sent)) return {.form = Body::Form::output};
   JobDefinition job{.name = call.id, .steps = {call}};

@@ -174,6 +174,7 @@ class FlowCheck {
   void body(Body& body, const Branch& branch, const std::string& pointer, const Site& site) {
     json(body.args, pointer + "/args", site);
     json(body.fail, pointer + "/fail", site);
+    json(body.runs_on, pointer + "/runs_on", site);
     json(body.output, pointer + "/output", body.job ? with_output(site) : site);
     if (!body.job || findings_.is_full()) return;
     timeout(body, branch, pointer + "/timeout", site);

@@ -23,8 +23,8 @@ constexpr FieldNames<5> body_members{"step", "steps", "workflow", "fail", "race"
 const Branch* bare_race(const Branch& branch) {
   const Body& body = branch.body;
   if (body.form != Body::Form::step || !body.job || !body.job->steps.front().flow) return nullptr;
-  const bool is_bare =
-      !branch.repeats() && branch.handlers.empty() && body.output.empty() && body.timeout.empty();
+  const bool is_bare = !branch.repeats() && branch.handlers.empty() && body.output.empty() &&
+                       body.timeout.empty() && body.runs_on.empty();
   return is_bare ? &body.job->steps.front().flow->branches.front() : nullptr;
 }
 
@@ -173,9 +173,11 @@ Body JobReader::body(const Sent& sent, const StepDefinition& call) {
   if (!is_call) {
     refuse_present(sent, step_type_fields,
                    "applies to one step type's calls; set it beside a step");
+    body.runs_on = call.runs_on;
   }
   if (body.form >= Body::Form::fail) {
-    refuse_present(sent, FieldNames<1>{"timeout"}, "needs a step, steps, a workflow or a race");
+    refuse_present(sent, FieldNames<2>{"timeout", "runs_on"},
+                   "needs a step, steps, a workflow or a race");
   } else if (const Sent limit = sent.member("timeout"); limit && !is_call) {
     body.timeout = body_timeout(limit);
   }

@@ -25,10 +25,10 @@
 namespace stepd::engine {
 namespace {
 
-constexpr FieldNames<17> job_members{"name",     "key",    "on_settled",  "args",  "output",
-                                     "deadline", "steps",  "priority",    "pin",   "transaction",
-                                     "workflow", "tags",   "expressions", "queue", "run_at",
-                                     "delay",    "finally"};
+constexpr FieldNames<18> job_members{"name",     "key",     "on_settled",  "args",  "output",
+                                     "deadline", "steps",   "priority",    "pin",   "transaction",
+                                     "workflow", "tags",    "expressions", "queue", "run_at",
+                                     "delay",    "finally", "runs_on"};
 constexpr std::array<std::string_view, 2> transaction_members{"database", "check_after"};
 constexpr std::array<std::string_view, 5> retry_members{"attempts_max", "initial", "max",
                                                         "multiplier", "jitter"};
@@ -92,6 +92,8 @@ bool JobReader::take_of_job(std::string_view name, const Sent& sent) {
     job.priority = priority(sent);
   } else if (name == "pin") {
     job.pin = pin(sent);
+  } else if (name == "runs_on") {
+    job.runs_on = runs_on(sent);
   } else if (name == "transaction") {
     job.transaction = transaction(sent);
   } else if (name == "tags") {
@@ -257,6 +259,8 @@ bool JobReader::take_of_step(JobReader& reader, StepDefinition& step, std::strin
     step.heartbeat = reader.span(sent);
   } else if (name == "compensate_timeout") {
     step.compensate_timeout = reader.span(sent);
+  } else if (name == "runs_on") {
+    step.runs_on = reader.runs_on(sent);
   } else if (name == "if") {
     step.condition = reader.expression(sent);
   } else {

@@ -89,6 +89,7 @@ class JobReader : FieldReader {
   bool on_settled(const Sent& sent);
   std::int32_t priority(const Sent& sent);
   Pin pin(const Sent& sent);
+  text::JsonText runs_on(const Sent& sent);  // It is defined in runs_on.cpp.
   void run_at(const Sent& sent);
   void delay(const Sent& sent);
   void queue(const Sent& sent);

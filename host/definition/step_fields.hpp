@@ -19,10 +19,11 @@ constexpr FieldNames<(counts + ...)> joined_names(const FieldNames<counts>&... l
   return all;
 }
 
-/// They apply to the calls of one step type. A `timeout` also applies to other bodies.
+/// They apply to the calls of one step type. `timeout` and `runs_on` also apply to other bodies.
 inline constexpr FieldNames<5> step_type_fields{"retry", "compensate_retry", "heartbeat",
                                                 "compensate_timeout", "compensate"};
-inline constexpr auto call_fields = joined_names(FieldNames<1>{"timeout"}, step_type_fields);
+inline constexpr auto call_fields =
+    joined_names(FieldNames<1>{"timeout"}, step_type_fields, FieldNames<1>{"runs_on"});
 inline constexpr FieldNames<6> nested_body_fields{"steps",  "workflow", "fail",
                                                   "output", "race",     "finally"};
 inline constexpr FieldNames<8> loop_and_catch_fields{"for_each", "as",        "parallel", "until",

@@ -40,7 +40,7 @@ StepTypeSnapshot snapshot_of(const StepType& type, const StepDefinition& step,
   }
   // A remote call is one request, during which its server cannot send a heartbeat (A5).
   if (plugin_id_of(type) == "remote") snapshot.heartbeat = {};
-  if (pin == Pin::exact) snapshot.build = type.module;
+  if (pin == Pin::exact) snapshot.build = type.pinned_as();
   return snapshot;
 }
 

@@ -96,6 +96,7 @@ class Judge {
   void span(const std::optional<Duration>& span, const text::Place& place);
   void type(StepDefinition& step, const text::Place& place);
   void args(StepIndex index, ReferenceCheck& references, const text::Place& place);
+  void runs_on(StepIndex index, ReferenceCheck& references, const text::Place& place);
   void output(ReferenceCheck& references);
 
   void unknown_type(std::string_view type, const text::Place& place);
@@ -148,7 +149,7 @@ Validated Judge::validated() && {
 
 void Judge::contents(const StepGraph& graph) {
   ReferenceCheck references({job_, graph, by_id_, catalogue_, nesting_.outer});
-  if (job_.workflow || !job_.tags.empty() || !job_.args_template.empty()) {
+  if (job_.workflow || !job_.tags.empty() || !job_.args_template.empty() || !job_.runs_on.empty()) {
     const std::size_t before = findings_.problems.size();
     arguments(references);
     if (findings_.problems.size() != before) return;
@@ -176,6 +177,8 @@ void Judge::arguments(ReferenceCheck& references) {
     const Site site{.time = Site::Time::acceptance, .is_in_handler = true};
     references.check_template(job_.tags, "/tags", site, findings_);
   }
+  references.check_template(job_.runs_on, "/runs_on",
+                            {.time = Site::Time::acceptance, .is_in_handler = true}, findings_);
   const bool come_later =
       job_.args.empty() && (job_.workflow || job_.message || !job_.args_template.empty());
   if (come_later || !findings_.problems.empty()) return;
@@ -350,6 +353,20 @@ void Judge::step(StepIndex index, ReferenceCheck& references) {
                                 findings_);
   }
   args(index, references, here);
+  if (!step.runs_on.empty()) runs_on(index, references, here.at("runs_on"));
+}
+
+/// The host's own function passes the label on to its operations.
+void Judge::runs_on(StepIndex index, ReferenceCheck& references, const text::Place& place) {
+  const StepDefinition& step = job_.steps[index];
+  Site site{.step = index};
+  if (!step.condition.empty()) site.conditions = site.guards = {step.condition};
+  references.check_template(step.runs_on, place.pointer(), site, findings_);
+  const StepType* type = catalogue_.find(step.type);
+  if (type == nullptr || type->is_of_workers() || type->is_function) return;
+  refuse(place, "not_allowed",
+         "selects a worker, but stepd itself runs " + step.type +
+             "; remove runs_on, or serve the plugin with `stepd worker` instead");
 }
 
 void Judge::policy(const RetryOverrides& retry, const text::Place& place) {

@@ -16,9 +16,9 @@
 namespace stepd::engine {
 namespace {
 
-constexpr std::array<std::string_view, 13> workflow_members{
-    "kind",   "name",     "version",  "description", "args_schema", "tags",   "steps",
-    "output", "deadline", "priority", "pin",         "queue",       "finally"};
+constexpr std::array<std::string_view, 14> workflow_members{
+    "kind",   "name",     "version",  "description", "args_schema", "tags",    "steps",
+    "output", "deadline", "priority", "pin",         "queue",       "finally", "runs_on"};
 
 /// Of two tags with one name, that in `more` counts.
 text::JsonText merged_tags(const text::JsonText& tags, const text::JsonText& more) {
@@ -159,6 +159,7 @@ void JobReader::run_by_name(const Sent& job) {
   if (!own.deadline) own.deadline = workflow->deadline;
   if (!job.member("priority")) own.priority = workflow->priority;
   if (!job.member("pin")) own.pin = workflow->pin;
+  if (own.runs_on.empty()) own.runs_on = workflow->runs_on;
   if (workflow->admission && !job.member("queue")) {
     own.admission.ensure().queue = workflow->admission->queue;
   }

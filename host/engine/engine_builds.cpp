@@ -2,6 +2,7 @@
 
 #include "host/definition/step_snapshot.hpp"
 #include "host/engine/engine_state.hpp"
+#include "host/rules/label_rules.hpp"
 #include "host/rules/withdrawn_builds.hpp"
 
 /// Builds that come and go (J8), and handing a job to the host that has its build (N8).
@@ -32,7 +33,9 @@ void Engine::State::offer_type(const std::string& name) {
   types_to_offer.insert(other_build_of(name));
 }
 
-std::string Engine::State::need_of(const std::string& type) const {
+std::string Engine::State::need_of(const JobState& job, StepIndex step) const {
+  if (lacks_labelled_worker(job, step, *catalogue)) return backlog_key(job, step);
+  const std::string& type = job.definition->steps[step].type;
   const StepType* loaded = catalogue->find(type);
   return loaded != nullptr && loaded->pool == PoolState::serving ? other_build_of(type) : type;
 }

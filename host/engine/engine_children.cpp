@@ -11,6 +11,7 @@
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/derived_job.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/label_rules.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/resolution.hpp"
 #include "host/rules/rules.hpp"
@@ -130,6 +131,9 @@ JobDefinition Engine::State::define_child(const JobState& job, StepIndex step, c
   if (definition.enclosure) {
     definition.enclosure = enclosure_for(job, step, *std::move(definition.enclosure));
     definition.priority = job.priority;
+    if (definition.runs_on.empty() && !label_of(job, step).empty()) {
+      definition.runs_on = runs_on_of(job, step);
+    }
     definition.has_stable_keys = job.definition->has_stable_keys && may_run_functions(definition);
     renew_keys_in_replay(definition, job.definition->steps[step]);
     if (definition.origin) definition.origin->resumption.ensure().entries.clear();

@@ -4,6 +4,7 @@
 #include "host/model/codec.hpp"
 #include "host/model/tags.hpp"
 #include "host/rules/derived_job.hpp"
+#include "host/rules/label_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/why.hpp"
 
@@ -256,7 +257,7 @@ void Engine::State::submit_unclaimed(JobId id, Acceptance accepted) {
   } else if (first_worker_type(accepted) != nullptr) {
     head.word = JobWord::waiting;
     head.due.reset();
-    head.needs = accepted.submission.definition->steps.front().type;
+    head.needs = first_backlog_key(*accepted.submission.definition);
   }
   const auto due = head.due;
   const std::size_t item = submits.size();

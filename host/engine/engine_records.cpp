@@ -8,6 +8,7 @@
 #include "host/model/tags.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/label_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/rules.hpp"
 #include "host/rules/why.hpp"
@@ -440,8 +441,7 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
     const bool waits_for_slot =
         active.worker_use.is_in_backlog && (is_callable || hindered == Obstacle::gate);
     if (waits_for_type || waits_for_slot || (state.unfit_since && missing_type_of(state))) {
-      const std::string& type = job.definition->steps[step].type;
-      std::string need = waits_for_slot ? type : need_of(type);
+      std::string need = waits_for_slot ? backlog_key(job, step) : need_of(job, step);
       if (const auto missing = missing_type_of(state)) need = other_build_of(*missing);
       if (waits_for_slot && (job.gate || !is_for_workers(job, step))) need = quota_need;
       if (head.needs.empty()) head.needs = need;
@@ -455,6 +455,7 @@ JobHead Engine::State::head_of(const ActiveJob& active) const {
       (head.word == JobWord::queued && !stays_queued) || head.word == JobWord::running;
   if (is_idle && !can_go_on && (!head.needs.empty() || lacks_permit)) head.word = JobWord::waiting;
   head.due = can_go_on ? std::optional(now.wall) : active.due();
+  if (!head.needs.empty()) watch_labelled_undos(job, head);
   if (!foreign_targets.empty() && active.awaits_quota() &&
       (head.needs == quota_need || also_needs.contains(std::string(quota_need)))) {
     also_needs.insert(own_quota_need(foreign_targets));

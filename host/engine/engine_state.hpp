@@ -221,6 +221,7 @@ struct Engine::State {
   bool start_worker_calls();
   void update_window(ActiveJob& active);
   [[nodiscard]] const WorkerSlots::Type* first_worker_type(const Acceptance& accepted);
+  void watch_labelled_undos(const JobState& job, JobHead& head) const;
   void note_backlogs(const JobHead& head);
   void claim_backlogs();
   void take_backlogs(JobsClaimed& event);
@@ -249,8 +250,8 @@ struct Engine::State {
   void update_foreign_targets();
   /// Makes the jobs due that wait for this type. Its backlog stays, if it is a type of workers.
   void offer_type(const std::string& name);
-  /// Returns the `JobHead::needs` of a step of this type that no present build can run.
-  [[nodiscard]] std::string need_of(const std::string& type) const;
+  /// Returns the `JobHead::needs` of a step that no present build can run.
+  [[nodiscard]] std::string need_of(const JobState& job, StepIndex step) const;
   /// Lets the job of a message be made for a build that subscribes to its type.
   void prefer_subscriber(JobDefinition& definition, std::string_view message_type) const;
   /// After the subscriptions were reloaded: another host may have edited those of our plugins.

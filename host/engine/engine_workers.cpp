@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "host/engine/engine_state.hpp"
+#include "host/rules/label_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 
 /// Steps on workers: which of them wait in memory and which in a backlog (U3).
@@ -52,7 +53,7 @@ void Engine::State::wait_for_workers(ActiveJob& active, std::span<const StepInde
   const JobState& job = active.state();
   WorkerUse& use = active.worker_use;
   const auto has_place = [&](StepIndex step) {
-    const WorkerSlots::Type& type = *workers.find(job.definition->steps[step].type);
+    const WorkerSlots::Type& type = *workers.find(backlog_key(job, step));
     if (use.keeps_place) return true;
     return !has_steps_to_spare(*active.tenant) &&
            workers.has_room(type, job.calls != 0, now.steady);
@@ -71,7 +72,7 @@ void Engine::State::wait_for_workers(ActiveJob& active, std::span<const StepInde
 WorkerSlots::Demand Engine::State::demand_of(ActiveJob& active, StepIndex step) {
   const JobState& job = active.state();
   WorkerSlots::Demand demand{
-      .type = workers.find(job.definition->steps[step].type),
+      .type = workers.find(backlog_key(job, step)),
       .tenant = &active.tenant->worker_calls,
       .priority = priority_of(job),
       .compensates = job.steps[step].phase == Phase::compensate,
@@ -142,7 +143,21 @@ const WorkerSlots::Type* Engine::State::first_worker_type(const Acceptance& acce
   if (!is_first(first) || std::ranges::count_if(job.steps, is_first) != 1) return nullptr;
   const StepType* loaded = catalogue->find(first.type);
   if (loaded == nullptr || !loaded->is_of_workers() || !first.condition.empty()) return nullptr;
-  return workers.find(first.type);
+  return is_label_template(first.runs_on) ? nullptr : workers.find(first_backlog_key(job));
+}
+
+/// A job on disk gets no timer, so its due time brings it back to be looked at (U13).
+void Engine::State::watch_labelled_undos(const JobState& job, JobHead& head) const {
+  for (const StepIndex step : job.progress.active) {
+    const auto overdue_at = label_overdue_at(job, step);
+    if (!overdue_at) continue;
+    const bool is_overdue = *overdue_at <= now.wall;
+    if (is_overdue && lacks_labelled_worker(job, step, *catalogue)) {
+      head.attention = true;
+    } else if (!head.due) {
+      head.due = is_overdue ? now.wall + unfit_attention_after : *overdue_at;
+    }
+  }
 }
 
 void Engine::State::note_backlogs(const JobHead& head) {

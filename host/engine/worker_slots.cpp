@@ -7,6 +7,7 @@
 
 #include "host/engine/job_size.hpp"
 #include "host/model/assertion.hpp"
+#include "host/model/worker_label.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -36,16 +37,23 @@ std::size_t WorkerSlots::Pool::free_slots(bool is_quick) const {
 
 void WorkerSlots::set_catalogue(const Catalogue& catalogue) {
   std::erase_if(types_, [&catalogue](const auto& entry) {
+    if (entry.second.users != 0) return false;
+    const std::string_view label = needed_label(entry.first);
+    if (!label.empty()) return !has_worker(catalogue, needed_type(entry.first), label);
     const StepType* loaded = catalogue.find(entry.first);
-    return entry.second.users == 0 && (loaded == nullptr || !loaded->is_of_workers());
+    return loaded == nullptr || !loaded->is_of_workers();
   });
   for (auto& [name, type] : types_) type.pools.clear();
-  const auto add = [this](const StepType& build) {
-    if (!build.is_of_workers()) return;
-    Type& type = types_[build.name];
+  const auto add_under = [this](const StepType& build, std::string_view label) {
+    Type& type = types_[backlog_key(build.name, label)];
     if (build.pool != PoolState::serving || build.elsewhere) return;
     if (type.pools.empty()) type.is_function = build.is_function;
     type.pools.push_back(build.module);
+  };
+  const auto add = [&add_under](const StepType& build) {
+    if (!build.is_of_workers()) return;
+    add_under(build, {});
+    for (const std::string& label : build.workers.labels) add_under(build, label);
   };
   for (const auto& [name, loaded] : catalogue.types) {
     add(loaded);

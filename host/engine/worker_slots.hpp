@@ -35,7 +35,8 @@ class WorkerSlots {
     bool is_at_quota = false;  // Only `set_at_quota` changes this.
   };
 
-  /// What is known of a step type. It keeps its address while one of its steps waits or runs.
+  /// What is known of a step type, or of its steps with one label (U13). It keeps its address while
+  /// one of its steps waits or runs.
   struct Type {
     Pools pools{};            // These have workers on this host.
     std::size_t waiting = 0;  // These are its waiting steps whose demand `takes_room`.
@@ -96,7 +97,7 @@ class WorkerSlots {
   void set_slots(std::span<const PoolSlots> slots);
   /// No pool is known, so that the engine can skip all of this.
   [[nodiscard]] bool is_unused() const { return types_.empty(); }
-  /// Returns null if no pool has described the type.
+  /// Takes a `backlog_key`. Returns null if no pool has that type and label.
   [[nodiscard]] Type* find(std::string_view name);
 
   [[nodiscard]] Ticket wait(const Demand& demand, JobId job, StepIndex step);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/definition/arguments.hpp"
+#include "host/definition/runs_on.hpp"
 #include "host/definition/step_graph.hpp"
 #include "host/flow/flow_residue.hpp"
 #include "host/flow/functions/timeouts.hpp"
@@ -258,6 +259,14 @@ Iterations::Run Iterations::start(const Body& body, const std::string& key,
   if (earlier != nullptr) child->origin = engine::decode_origin(earlier->origin);
   Document present = document;
   present.now = call_.now;  // The child's record keeps its arguments and its timeout.
+  // A rehearsal has no workers, and the outputs that it makes up are no labels.
+  if (!body.runs_on.empty() && !call_.simulates_waits) {
+    Resolution label = engine::resolve_runs_on(body.runs_on, present);
+    if (auto* error = std::get_if<Error>(&label)) {
+      return {.state = Iteration::Failed{.error = std::move(*error), .is_clean = true}};
+    }
+    child->runs_on = std::get<text::JsonText>(std::move(label));
+  }
   if (body.form == Body::Form::workflow) {
     Resolution args = resolve_template(body.args.view(), present, call_.limits.args_bytes_max);
     if (auto error = bind(*child, std::move(args)))

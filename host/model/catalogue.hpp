@@ -41,6 +41,14 @@ struct Connector {
 /// Says whether a build is a pool of workers, and whether one of them takes calls (U2).
 enum class PoolState : std::uint8_t { none, serving, vacant };
 
+/// This describes the workers of a pool. A host's own build has none.
+struct PoolWorkers {
+  TimePoint since{};                  // The oldest of them started then.
+  std::vector<std::string> labels{};  // They all have these, which are sorted (U13).
+  ModuleHash unlabelled{};            // They would form this pool without their labels.
+  friend bool operator==(const PoolWorkers&, const PoolWorkers&) = default;
+};
+
 /// A step type as a value: what a plugin says of it, without a pointer into the plugin.
 struct StepType {
   std::string name{};  // "bank.transfer_out"
@@ -65,11 +73,15 @@ struct StepType {
   bool elsewhere = false;      // only other hosts have this build (N8)
   std::optional<ReadOnly> read_only{};
   PoolState pool = PoolState::none;
-  TimePoint pool_since{};                // The pool's oldest worker started then.
+  PoolWorkers workers{};
   bool is_function = false;              // It is a workflow function (H1).
   std::optional<Connector> connector{};  // Other hosts are not told of this.
 
   [[nodiscard]] bool is_of_workers() const { return pool != PoolState::none; }
+  /// Returns the build that `pin: exact` records.
+  [[nodiscard]] ModuleHash pinned_as() const {
+    return workers.labels.empty() ? module : workers.unlabelled;
+  }
   [[nodiscard]] bool subscribes_to(std::string_view message_type) const {
     return std::ranges::find(hears, message_type, &Hears::type) != hears.end();
   }

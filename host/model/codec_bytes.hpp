@@ -31,7 +31,7 @@ namespace stepd::engine::codec {
 
 /// The newest versions, and the highest ones read. What an older version can hold is written in it,
 /// so that an older stepd still reads it.
-inline constexpr std::uint64_t entries_version = 17;
+inline constexpr std::uint64_t entries_version = 18;
 inline constexpr std::uint64_t definition_version = 18;
 
 /// Bytes that name no version go between processes of one build, and have every field.
@@ -212,6 +212,7 @@ class Reader {
   std::uint64_t version(std::uint64_t newest);  // the first thing to read
   void end();                                   // the last
   [[noreturn]] void refuse(std::string_view why) const;
+  [[nodiscard]] bool has_more() const { return left() != 0; }
 
  private:
   void take(std::string& text) { text.assign(slice()); }

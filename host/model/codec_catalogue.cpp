@@ -31,7 +31,7 @@ void build_fields(A& archive, typename A::template Field<StepType> type,
                   typename A::template Field<EncodedParts> parts) {
   auto& [name, version, accepts_from, kind, offers_probe, not_repeatable, retry, compensate_retry,
          timeout, heartbeat, compensate_timeout, args_schema, output_schema, title, description,
-         plugin, module, message_saga, hears, elsewhere, read_only, pool, pool_since, is_function,
+         plugin, module, message_saga, hears, elsewhere, read_only, pool, workers, is_function,
          connector] = type;
   archive(name, version, accepts_from, kind, retry, compensate_retry, timeout, heartbeat);
   archive(compensate_timeout, title, description, plugin, module);
@@ -49,8 +49,9 @@ std::string encode_build(const StepType& type, bool is_loaded, bool withdrawn) {
   codec::Writer writer;
   writer.flags(is_loaded, withdrawn);
   build_fields(writer, type, parts);
-  writer(type.read_only, type.pool_since);
+  writer(type.read_only, type.workers.since);
   writer.flags(type.is_of_workers(), type.pool == PoolState::serving, type.is_function);
+  writer(type.workers.labels, type.workers.unlabelled);
   return writer.take();
 }
 
@@ -69,10 +70,11 @@ void decode_build(std::string_view bytes, Catalogue& catalogue) {
   EncodedParts parts;
   reader.flags(is_loaded, build.withdrawn);
   build_fields(reader, build.type, parts);
-  reader(build.type.read_only, build.type.pool_since);
+  reader(build.type.read_only, build.type.workers.since);
   bool is_of_workers = false;
   bool is_serving = false;
   reader.flags(is_of_workers, is_serving, build.type.is_function);
+  if (reader.has_more()) reader(build.type.workers.labels, build.type.workers.unlabelled);
   if (is_of_workers) build.type.pool = is_serving ? PoolState::serving : PoolState::vacant;
   build.type.args_schema = checked_schema(reader, std::move(parts.args_schema));
   build.type.output_schema = checked_schema(reader, std::move(parts.output_schema));

@@ -61,8 +61,19 @@ bool step_needs_version_14(const StepDefinition& step) {
   return step.is_finally || (flow && std::ranges::any_of(flow->branches, branch_needs_version_14));
 }
 
+bool branch_has_runs_on(const Branch& branch) {
+  const auto has_it = [](const Body& body) { return !body.runs_on.empty(); };
+  return has_it(branch.body) || std::ranges::any_of(branch.handlers, has_it, &Handler::body);
+}
+
+bool step_has_runs_on(const StepDefinition& step) {
+  return !step.runs_on.empty() ||
+         (step.flow && std::ranges::any_of(step.flow->branches, branch_has_runs_on));
+}
+
 std::uint64_t lowest_version_for(const JobDefinition& job) {
   if (job.origin && job.origin->resumption) return 18;
+  if (!job.runs_on.empty() || std::ranges::any_of(job.steps, step_has_runs_on)) return 18;
   if (job.has_stable_keys || (job.origin && job.origin->operations)) return 17;
   if (job.enclosure && (job.enclosure->is_deferred || job.enclosure->turn)) return 17;
   if (job.enclosure && job.enclosure->inherits_timeout) return 16;
@@ -111,6 +122,7 @@ std::string encode(const JobDefinition& definition) {
   writer.since(11, definition.shares_values);
   writer.since(12, definition.dtm, definition.is_own);
   writer.since(17, definition.has_stable_keys);
+  writer.since(18, definition.runs_on);
   return writer.take();
 }
 
@@ -132,6 +144,7 @@ JobDefinition decode_definition(std::string_view bytes) {
   definition.dtm = implied_dtm_type(definition);
   reader.since(12, definition.dtm, definition.is_own);
   reader.since(17, definition.has_stable_keys);
+  reader.since(18, definition.runs_on);
   reader.end();
   check_predecessors(definition, reader);
   return definition;

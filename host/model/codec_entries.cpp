@@ -221,6 +221,12 @@ void fields(A& archive, typename A::template Field<Rescheduled> entry) {
   archive.optionals(run_at, delay);
 }
 
+template <class A>
+void fields(A& archive, typename A::template Field<LabelResolved> entry) {
+  auto& [step, runs_on] = entry;
+  archive(step, runs_on);
+}
+
 namespace {
 
 bool is_of_letters(const Entry& entry) {
@@ -279,6 +285,7 @@ bool is_of_deferral(const Entry& entry) {
 
 /// The oldest version that can hold it.
 std::uint64_t version_of(const Entry& entry) {
+  if (std::holds_alternative<LabelResolved>(entry)) return 18;
   if (is_of_deferral(entry)) return 17;
   if (is_of_worker(entry)) return 16;
   if (needs_version_16(entry)) return 16;

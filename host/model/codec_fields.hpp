@@ -1,5 +1,6 @@
 #pragma once
 
+#include "host/model/catalogue.hpp"
 #include "host/model/codec_bytes.hpp"
 #include "host/model/definition.hpp"
 #include "host/model/message.hpp"
@@ -73,7 +74,7 @@ template <class A>
 void fields(A& archive, typename A::template Field<StepDefinition> step) {
   auto& [id, type, args, args_have_references, after, pivot, retry, compensate_retry, timeout,
          heartbeat, compensate_timeout, snapshot, condition, flow, output_is_used, compensation,
-         is_finally] = step;
+         is_finally, runs_on] = step;
   archive(id, type, args);
   archive.flags(args_have_references, pivot);
   archive(after, retry, compensate_retry);
@@ -81,6 +82,7 @@ void fields(A& archive, typename A::template Field<StepDefinition> step) {
   archive.since(8, condition, flow, output_is_used);
   archive.since(13, compensation);
   archive.since(14, is_finally);
+  archive.since(18, runs_on);
 }
 
 template <class A>
@@ -95,7 +97,7 @@ void fields(A& archive, typename A::template Field<JobDefinition> job) {
   auto& [name, tenant, key, args, output, deadline, steps, priority, origin, parent, pin, message,
          transaction, submitter, trace, secrets, key_root, from_outbox, expressions, workflow, tags,
          scope, enclosure, args_template, message_body, admission, shares_values, dtm, is_own,
-         has_stable_keys] = job;
+         has_stable_keys, runs_on] = job;
   archive(name, tenant, key, args, output, deadline, steps);
 }
 
@@ -167,6 +169,12 @@ template <class A>
 void fields(A& archive, typename A::template Field<Due> due) {
   auto& [at, span] = due;
   archive(at, span);
+}
+
+template <class A>
+void fields(A& archive, typename A::template Field<PoolWorkers> workers) {
+  auto& [since, labels, unlabelled] = workers;
+  archive(since, labels, unlabelled);
 }
 
 template <class A>

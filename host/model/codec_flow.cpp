@@ -12,18 +12,20 @@
 namespace stepd::engine {
 
 void fields(codec::Writer& writer, const Body& body) {
-  const auto& [form, job, args, fail, output, reads, timeout] = body;
+  const auto& [form, job, args, fail, output, reads, timeout, runs_on] = body;
   writer(static_cast<std::uint8_t>(form), job ? encode(*job) : std::string(), args, fail, output,
          reads);
   writer.since(14, timeout);
+  writer.since(18, runs_on);
 }
 
 void fields(codec::Reader& reader, Body& body) {
-  auto& [form, job, args, fail, output, reads, timeout] = body;
+  auto& [form, job, args, fail, output, reads, timeout, runs_on] = body;
   std::uint8_t number = 0;
   std::string definition;
   reader(number, definition, args, fail, output, reads);
   reader.since(14, timeout);
+  reader.since(18, runs_on);
   if (number > static_cast<std::uint8_t>(Body::Form::output)) {
     reader.refuse("it holds a body this stepd does not know");
   }

@@ -77,7 +77,8 @@ struct StepDefinition {
   bool output_is_used = false;
   // The body of its one branch replaces the compensation of the step's type (G1).
   SharedFlow compensation{};
-  bool is_finally = false;  // It runs after all others, once the job's outcome is fixed (G2).
+  bool is_finally = false;   // It runs after all others, once the job's outcome is fixed (G2).
+  text::JsonText runs_on{};  // This is a label, null for any worker, or a template of one (U13).
   friend bool operator==(const StepDefinition&, const StepDefinition&) = default;
 };
 
@@ -175,6 +176,8 @@ struct JobDefinition {
   // The keys of its functions' operations do not depend on the order of results (H10). This is
   // false in the trees that release 1.0 has accepted, and in a job that can run no function.
   bool has_stable_keys = false;
+  // It applies to the steps that have none, and is a template only until the arguments are known.
+  text::JsonText runs_on{};
   friend bool operator==(const JobDefinition&, const JobDefinition&) = default;
 };
 

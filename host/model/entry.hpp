@@ -225,13 +225,20 @@ struct DeferredStarted {
   friend bool operator==(const DeferredStarted&, const DeferredStarted&) = default;
 };
 
+/// The step has become ready, and the template in its `runs_on` has this value (U13).
+struct LabelResolved {
+  StepIndex step = 0;
+  text::JsonText runs_on{};
+  friend bool operator==(const LabelResolved&, const LabelResolved&) = default;
+};
+
 /// The order is part of the journal's format: append only.
-using Entry =
-    std::variant<Submitted, SnapshotCompleted, ArgumentsResolved, CallStarted, CallEnded, StepMoved,
-                 AttentionRaised, TurnedBack, CancelNoted, DeadlinePassed, Paused, Resumed,
-                 OperatorActed, Settled, WaitEnded, ChildrenSpawned, ChildrenSettled,
-                 PriorityChanged, BuildBound, LetterTaken, LetterDropped, TimeoutsSet,
-                 ConditionEvaluated, Admitted, Rescheduled, StepDeferred, DeferredStarted>;
+using Entry = std::variant<Submitted, SnapshotCompleted, ArgumentsResolved, CallStarted, CallEnded,
+                           StepMoved, AttentionRaised, TurnedBack, CancelNoted, DeadlinePassed,
+                           Paused, Resumed, OperatorActed, Settled, WaitEnded, ChildrenSpawned,
+                           ChildrenSettled, PriorityChanged, BuildBound, LetterTaken, LetterDropped,
+                           TimeoutsSet, ConditionEvaluated, Admitted, Rescheduled, StepDeferred,
+                           DeferredStarted, LabelResolved>;
 
 /// What one commit adds to a job's journal. `number` counts rows of the job from 1; numbers of
 /// dropped rows are not used again (D6). Recorded time never decreases within a job.

@@ -51,6 +51,7 @@ struct Body {
   text::JsonText output{};         // template that replaces the output; empty: none
   std::vector<ValuePath> reads{};  // the outer values that `step` or `steps` refer to
   text::JsonText timeout{};        // This template of a duration bounds each run (G4).
+  text::JsonText runs_on{};        // This template replaces the `runs_on` of each run's job (U13).
 };
 
 struct ForEach {

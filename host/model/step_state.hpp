@@ -224,6 +224,7 @@ struct StepState {
   TimePoint wait_ended_at{};  // A bundled wait was due or woken then (E13).
   WorkerCall worker{};
   Rare<std::vector<ModuleHash>> yielded_by{};  // These builds have missed a patch (H3).
+  text::JsonText runs_on{};                    // See LabelResolved.
   friend bool operator==(const StepState&, const StepState&) = default;
 };
 

@@ -12,12 +12,12 @@ Catalogue with_pools(Catalogue catalogue, std::vector<StepType> pool_types) {
   std::erase_if(pool_types, [&](const StepType& type) { return catalogue.find(type.name); });
   std::map<ModuleHash, TimePoint> ages;
   for (const StepType& type : pool_types) {
-    TimePoint& since = ages.try_emplace(type.module, type.pool_since).first->second;
-    since = std::min(since, type.pool_since);
+    TimePoint& since = ages.try_emplace(type.module, type.workers.since).first->second;
+    since = std::min(since, type.workers.since);
   }
-  for (StepType& type : pool_types) type.pool_since = ages[type.module];
+  for (StepType& type : pool_types) type.workers.since = ages[type.module];
   std::ranges::sort(pool_types, std::greater{}, [](const StepType& type) {
-    return std::tuple(type.pool == PoolState::serving, type.pool_since, type.module,
+    return std::tuple(type.pool == PoolState::serving, type.workers.since, type.module,
                       !type.elsewhere);
   });
 

@@ -181,6 +181,7 @@ class Deriving {
     job.workflow = latest.workflow;
     job.args = latest.args;
     job.tags = latest.tags;
+    if (job.runs_on.empty()) job.runs_on = latest.runs_on;
     job.steps = latest.steps;
     job.output = latest.output;
     job.secrets = latest.secrets;
@@ -401,6 +402,7 @@ void take_over_inputs(Entries& entries, const JobState& job, StepIndex step) {
   const StepState& old = job.steps[step];
   const StepDefinition& definition = job.definition->steps[step];
   if (old.choice) entries.emplace_back(ConditionEvaluated{step, *old.choice});
+  if (!old.runs_on.empty()) entries.emplace_back(LabelResolved{step, old.runs_on});
   // Also where they equal what was sent: they are not worked out again for a compensation (J7).
   const bool was_resolved = definition.args_have_references || !definition.snapshot;
   if (was_resolved && old.last_call != 0) {

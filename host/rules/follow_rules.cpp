@@ -9,6 +9,7 @@
 #include "host/rules/deferred_steps.hpp"
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/label_rules.hpp"
 #include "host/rules/late_compensation.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
@@ -44,7 +45,7 @@ bool takes_over(const StepType& type, const StepTypeSnapshot& recorded) {
 /// The job's pin allows this build, and the step's record means the same to it.
 bool may_run(const StepType& type, const StepTypeSnapshot& recorded, Pin pin) {
   if (type.is_function != recorded.is_function) return false;
-  if (recorded.build) return type.module == *recorded.build;
+  if (recorded.build) return type.pinned_as() == *recorded.build;
   return pin == Pin::latest || takes_over(type, recorded);
 }
 
@@ -77,6 +78,7 @@ const StepType* build_to_yield_to(const JobState& job, StepIndex step, const Cat
   const auto is_untried = [&](const StepType& type, bool withdrawn) {
     return type.module != state.module && !withdrawn && !has_yielded(state, type.module) &&
            std::ranges::count(state.changed_in, type.module) == 0 && is_deployed(type, catalogue) &&
+           fits_label(type, label_of(job, step)) &&
            may_run(type, known_snapshot(job, step), job.definition->pin);
   };
   return first_build(catalogue, job.definition->steps[step].type, is_untried);
@@ -297,6 +299,7 @@ Entries follow(const JobState& job, const Rulebook& rules, ConditionBudget& budg
   Entries entries = evaluate_conditions(job, rules.now, budget);
   if (job.backward) adopt_compensations_of_bodies(entries, job, rules);
   if (entries.empty()) await_requests(entries, job, rules);
+  if (entries.empty()) resolve_labels(entries, job, rules);
   if (!entries.empty()) return entries;
   complete_snapshots(entries, job, rules);
   for (const StepIndex step : job.progress.active) {
@@ -322,6 +325,7 @@ bool has_untried_build(const JobState& job, StepIndex step, const Catalogue& cat
   const auto is_untried = [&](const StepType& type, bool withdrawn) {
     return !withdrawn && type.pool != PoolState::vacant && type.module != state.module &&
            std::ranges::count(state.changed_in, type.module) == 0 &&
+           fits_label(type, label_of(job, step)) &&
            may_run(type, known_snapshot(job, step), job.definition->pin);
   };
   return first_build(catalogue, job.definition->steps[step].type, is_untried) != nullptr;
@@ -345,6 +349,7 @@ Obstacle obstacle(const JobState& job, StepIndex step, const Catalogue& catalogu
   if (const StepType* build = build_for(job, step, catalogue)) {
     return build->elsewhere ? Obstacle::elsewhere : Obstacle::none;
   }
+  if (lacks_labelled_worker(job, step, catalogue)) return Obstacle::type_missing;
   const StepTypeSnapshot* recorded = snapshot(job, step);
   if (recorded && recorded->build) return Obstacle::build_missing;
   const StepType* loaded = catalogue.find(job.definition->steps[step].type);

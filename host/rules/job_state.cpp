@@ -62,6 +62,10 @@ class Fold {
     job_.steps[entry.step].args = entry.args;
   }
 
+  void operator()(const LabelResolved& entry) const {
+    job_.steps[entry.step].runs_on = entry.runs_on;
+  }
+
   void operator()(const CallStarted& entry) const {
     StepState& step = job_.steps[entry.step];
     if (step.module != entry.module) step.crashes_in_row = 0;

@@ -5,6 +5,7 @@
 
 #include "host/model/no_process.hpp"
 #include "host/rules/function_rules.hpp"
+#include "host/rules/label_rules.hpp"
 
 namespace stepd::engine {
 namespace {
@@ -22,8 +23,9 @@ bool can_run(const StepType& pool, Phase phase, const StepTypeSnapshot& recorded
   if (phase == Phase::compensate && pool.kind != StepKind::saga) return false;
   if (phase == Phase::probe && !pool.offers_probe) return false;
   if (pool.is_function != recorded.is_function) return false;
-  if (recorded.build) return pool.module == *recorded.build;
-  return pin == Pin::latest || recorded.version == pool.version;
+  if (recorded.build) return pool.pinned_as() == *recorded.build;
+  return pin == Pin::latest ||
+         (pool.accepts_from <= recorded.version && recorded.version <= pool.version);
 }
 
 /// After a refusal, the pools that are younger than the refusing one go first. So the step reaches
@@ -62,8 +64,9 @@ PoolChoice choose_pools(const JobState& job, StepIndex step, const Catalogue& ca
   const StepState& state = job.steps[step];
   Preference best = Preference::has_refused;
   bool is_younger = true;
+  const std::string_view label = label_of(job, step);
   const auto consider = [&](const StepType& pool) {
-    if (pool.pool != PoolState::serving) return;
+    if (pool.pool != PoolState::serving || !fits_label(pool, label)) return;
     is_younger = is_younger && pool.module != state.module;
     const Preference found = can_run(pool, state.phase, *recorded, job.definition->pin)
                                  ? preference_for(pool, state, is_younger)

@@ -45,7 +45,7 @@ bool is_referred_to(const JobDefinition& definition, StepIndex step) {
   };
   return names_it(definition.output) ||
          std::ranges::any_of(definition.steps, [&](const StepDefinition& other) {
-           return other.args_have_references && names_it(other.args);
+           return (other.args_have_references && names_it(other.args)) || names_it(other.runs_on);
          });
 }
 

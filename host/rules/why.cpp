@@ -14,6 +14,7 @@
 #include "host/rules/dtm_verbs.hpp"
 #include "host/rules/function_rules.hpp"
 #include "host/rules/job_machine.hpp"
+#include "host/rules/label_rules.hpp"
 #include "host/rules/pool_rules.hpp"
 #include "host/rules/request_rules.hpp"
 #include "host/rules/rules.hpp"
@@ -255,12 +256,17 @@ class StepReason {
 
  private:
   [[nodiscard]] std::optional<Reason> of_workers(Obstacle found) const {
-    const std::string& type = job_.definition->steps[index_].type;
+    std::string type = job_.definition->steps[index_].type;
     const StepType* loaded = catalogue_.find(type);
-    if (loaded == nullptr || !loaded->is_of_workers()) return std::nullopt;
+    const std::string label(label_of(job_, index_));
+    if (!label.empty()) type += " with the label " + label;
     const auto lacks_worker = [&](const std::string& fact) {
       return reason("waiting_for_worker", "waiting for a worker of step type " + type + fact);
     };
+    if (found == Obstacle::type_missing && lacks_labelled_worker(job_, index_, catalogue_)) {
+      return lacks_worker(": none is connected; start one with --label " + label);
+    }
+    if (loaded == nullptr || !loaded->is_of_workers()) return std::nullopt;
     if (found == Obstacle::type_missing && loaded->pool == PoolState::vacant) {
       return lacks_worker(": none is connected; start one");
     }

@@ -39,6 +39,8 @@ constexpr std::array<std::pair<std::string_view, stepd_outcome>, 7> unsuccessful
 engine::Publish read_publish(const Message& message, const engine::Limits& limits) {
   const std::string_view body = message.json_unless_null("body");
   engine::Publish wish;
+  wish.name = message.string("name");
+  wish.to = message.string("to");
   wish.id = message.string("id");
   wish.type = message.string("type");
   wish.correlation = message.string("correlation");
@@ -90,20 +92,17 @@ std::optional<engine::Outcome> take_turn(plugin::CallAnswer& answer, const Messa
                                               fact + "; correct their arguments"}};
 }
 
-engine::Outcome read_success(const Message& result, const engine::CallRequest& request,
-                             const engine::Limits& limits) {
-  plugin::CallAnswer answer(request.phase, false, limits);
-  const std::string_view output = result.json("output");
-  // The answer remembers a bad output, and ignores that of a compensation.
-  static_cast<void>(answer.set_output(plugin::lend(output.empty() ? "null" : output)));
-  if (auto bug = take_turn(answer, result, request)) return *std::move(bug);
+/// Returns an outcome if the step must not publish (M18).
+std::optional<engine::Outcome> take_messages(plugin::CallAnswer& answer, const Message& result,
+                                             const engine::CallRequest& request,
+                                             const engine::Limits& limits) {
   const std::string_view messages = result.json_unless_null("messages");
   if (!messages.empty() && !messages.starts_with('[')) reject_field("messages", "a list");
   text::JsonCursor cursor(messages);
   for (cursor.open(); cursor.more();) {
     if (request.phase == Phase::probe) throw BadMessage("a probe cannot publish messages");
     if (plugin::ends_chain(request)) {
-      return {
+      return engine::Outcome{
           .kind = OutcomeKind::failed,
           .error = {"bad_message", "the step's message would extend a chain of " +
                                        std::to_string(engine::message_limits::chain_max) +
@@ -114,6 +113,17 @@ engine::Outcome read_success(const Message& result, const engine::CallRequest& r
                                    " messages of 16 MiB together");
     }
   }
+  return std::nullopt;
+}
+
+engine::Outcome read_success(const Message& result, const engine::CallRequest& request,
+                             const engine::Limits& limits) {
+  plugin::CallAnswer answer(request.phase, false, limits);
+  const std::string_view output = result.json("output");
+  // The answer remembers a bad output, and ignores that of a compensation.
+  static_cast<void>(answer.set_output(plugin::lend(output.empty() ? "null" : output)));
+  if (auto bug = take_turn(answer, result, request)) return *std::move(bug);
+  if (auto failure = take_messages(answer, result, request, limits)) return *std::move(failure);
   engine::Outcome outcome = std::move(answer).outcome(STEPD_SUCCEEDED, request.type);
   const std::string_view jobs = result.json_unless_null("jobs");
   if (!jobs.empty() && outcome.kind == OutcomeKind::succeeded) {
@@ -154,12 +164,35 @@ engine::Outcome read_failure(stepd_outcome said, const Message& result,
   }
   if (auto bug = take_turn(answer, result, request)) return *std::move(bug);
   const milliseconds span(after.value_or(suspension_ms_default));
-  if (said == STEPD_SUSPENDED) static_cast<void>(answer.set_wait({now + span, span}));
+  if (said == STEPD_SUSPENDED) {
+    static_cast<void>(answer.set_wait({now + span, span}));
+    if (auto failure = take_messages(answer, result, request, limits)) return *std::move(failure);
+  }
   // A probe is repeated until it knows.
   if (request.phase == Phase::probe && (said == STEPD_REFUSED || said == STEPD_FAILED)) {
     said = STEPD_EFFECT_UNKNOWN;
   }
   return std::move(answer).outcome(said, request.type);
+}
+
+/// Adds what a plugin can read of its call, beyond what other workers get (U14).
+void add_plugin_fields(MessageWriter& call, const engine::CallRequest& request) {
+  const auto unix_ms = [](engine::TimePoint at) { return at.time_since_epoch() / milliseconds(1); };
+  call.integer("job_call", request.id.number).integer("step_index", request.step_index);
+  if (!request.job_name.empty()) call.string("job_name", request.job_name);
+  if (request.version != 1) call.integer("version", request.version);
+  if (request.attempts_max != 0) call.integer("attempts_max", request.attempts_max);
+  if (request.deadline) call.integer("deadline_unix_ms", unix_ms(*request.deadline));
+  if (request.step_timeout.count() != 0) {
+    call.integer("step_timeout_ms", std::chrono::ceil<milliseconds>(request.step_timeout).count());
+  }
+  if (request.quick) call.flag("quick", true);
+  if (const auto& letter = request.letter) {
+    call.string("message_id", letter->id)
+        .string("message_type", letter->type)
+        .integer("message_unix_ms", unix_ms(letter->at))
+        .json("message_headers", letter->headers.view());
+  }
 }
 
 }  // namespace
@@ -188,6 +221,7 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
   }
   if (request.has_compensation) call.flag("has_compensation", true);
   if (request.precedes_cleanup) call.flag("precedes_cleanup", true);
+  if (!placement.labels.empty()) call.json("labels", json_list(placement.labels));
   if (placement.is_ahead) call.flag("ahead", true);
   if (placement.is_isolated) call.flag("isolated", true);
   if (!placement.ticket.empty()) call.string("ticket", placement.ticket);
@@ -203,6 +237,11 @@ std::string call_message(const engine::CallRequest& request, const Placement& pl
   }
   if (request.letter && !request.letter->correlation.empty()) {
     call.string("correlation", request.letter->correlation);
+  }
+  if (placement.is_for_plugin) {
+    add_plugin_fields(call.json("execute_checkpoint", placement.execute_checkpoint), request);
+  } else if (request.checkpoint.empty()) {
+    call.json("checkpoint", placement.execute_checkpoint);
   }
   return call.json("args", request.args.empty() ? "{}" : request.args.view())
       .json("output", request.own_output.view())

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -23,6 +24,9 @@ struct Placement {
   bool is_ahead = false;
   bool is_isolated = false;
   std::string ticket{};  // It is empty unless the worker keeps its calls.
+  std::span<const std::string> labels{};
+  bool is_for_plugin = false;
+  std::string_view execute_checkpoint{};  // See PreparedCall.
 };
 
 [[nodiscard]] std::string call_message(const engine::CallRequest& request,

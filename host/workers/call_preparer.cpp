@@ -11,16 +11,20 @@ namespace {
 
 constexpr std::size_t stored_depth_max = 1000;
 
-/// A phase without a checkpoint of its own gets that of execute.
-std::string stored_checkpoint(runtime::AttemptSink& sink, const engine::CallRequest& request) {
-  plugin::HostAnswer answer = sink.answer(request, plugin::TellRecords{});
-  std::string of_execute;
+void load_checkpoints(runtime::AttemptSink& sink, PreparedCall& call) {
+  plugin::HostAnswer answer = sink.answer(*call.request, plugin::TellRecords{});
   for (engine::StepBlob& blob : std::get<std::vector<engine::StepBlob>>(answer)) {
     if (blob.kind != engine::StepBlob::Kind::checkpoint) continue;
-    if (blob.phase == request.phase) return std::move(blob.bytes);
-    if (blob.phase == engine::Phase::execute) of_execute = std::move(blob.bytes);
+    if (blob.phase == call.request->phase) {
+      call.request->checkpoint = std::move(blob.bytes);
+    } else if (blob.phase == engine::Phase::execute) {
+      call.execute_checkpoint = std::move(blob.bytes);
+    }
   }
-  return of_execute;
+}
+
+bool is_no_json(std::string_view checkpoint) {
+  return !checkpoint.empty() && text::find_syntax_fault(checkpoint, stored_depth_max);
 }
 
 }  // namespace
@@ -40,10 +44,9 @@ std::optional<engine::Outcome> prepare(PreparedCall& call, const Surroundings& a
     if (auto outcome = call.turn->begin()) return outcome;
     request.turn = call.turn->json();
   } else if (request.has_blobs && !request.is_adopted) {
-    request.checkpoint = stored_checkpoint(at.sink, request);
+    load_checkpoints(at.sink, call);
   }
-  if (!request.checkpoint.empty() &&
-      text::find_syntax_fault(request.checkpoint, stored_depth_max)) {
+  if (is_no_json(request.checkpoint) || is_no_json(call.execute_checkpoint)) {
     return engine::Outcome{
         .kind = engine::OutcomeKind::bad_answer,
         .error = {"bad_checkpoint",

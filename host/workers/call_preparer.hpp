@@ -16,6 +16,8 @@ struct PreparedCall {
   text::Blotter secrets{};
   std::shared_ptr<flow::FunctionTurn> turn{};  // Tasks share it. It borrows the request.
   std::uint64_t secrets_digest = 0;            // See CallTicket.
+  // This is the checkpoint of execute, in another phase. The request has only that of its own.
+  std::string execute_checkpoint{};
 };
 
 [[nodiscard]] inline bool needs_preparing(const engine::CallRequest& request) {

@@ -114,7 +114,10 @@ void CallTable::send(PreparedCall prepared, const Pools& pools) {
   const Slots& slots = slots_for(request, *session);
   Placement placement{.number = session->last_call + 1,
                       .is_ahead = request.quick && slots.calls() >= slots.capacity,
-                      .is_isolated = request.is_suspect && session->hello.isolated_slots != 0};
+                      .is_isolated = request.is_suspect && session->hello.isolated_slots != 0,
+                      .labels = session->hello.labels,
+                      .is_for_plugin = session->hello.runs_plugin,
+                      .execute_checkpoint = prepared.execute_checkpoint};
   if (session->hello.keeps_calls) {
     placement.ticket = ticket_text({request.id, request.session_token, prepared.secrets_digest});
   }

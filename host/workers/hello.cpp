@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <boost/json/object.hpp>
 #include <chrono>
+#include <set>
 
 #include "host/model/shared_catalogue.hpp"
+#include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
 #include "host/system/sha256.hpp"
 #include "host/text/json_check.hpp"
@@ -31,6 +33,27 @@ std::string read_label(const Message& message, std::string_view name) {
     reject_field(name, "printable text of at most " + std::to_string(label_bytes_max) + " bytes");
   }
   return label;
+}
+
+std::vector<std::string> read_worker_labels(std::string_view list) {
+  if (list.empty()) return {};
+  const std::string expected = "a list of at most " + std::to_string(engine::worker_labels_max) +
+                               " labels, each of " + std::string(engine::label_form);
+  if (!list.starts_with('[') || text::find_syntax_fault(list, description_depth_max)) {
+    reject_field("labels", expected);
+  }
+  std::set<std::string> labels;
+  text::JsonCursor cursor(list);
+  for (cursor.open(); cursor.more();) {
+    const std::string_view json = cursor.take();
+    const std::string label = json.starts_with('"') ? text::unquoted(json) : "";
+    if (!engine::is_label(label)) {
+      reject_field("labels", expected + ", but has " + text::readable(json, label_bytes_max));
+    }
+    labels.insert(label);
+    if (labels.size() > engine::worker_labels_max) reject_field("labels", expected);
+  }
+  return {labels.begin(), labels.end()};
 }
 
 /// Says why the worker may not offer the type. The result is empty if it may.
@@ -101,10 +124,14 @@ Hello with_types(Hello hello, std::string_view steps, const Grant& grant,
                              " is omitted: " + obstacle);
   }
   std::ranges::sort(hello.types, {}, &engine::StepType::name);
-  hello.pool = pool_of(hello.build_label, std::move(accepted));
+  const engine::ModuleHash unlabelled = pool_of(hello.build_label, std::move(accepted));
+  hello.pool =
+      hello.labels.empty() ? unlabelled : pool_of(json_list(hello.labels), unlabelled.value);
   hello.description_bytes = steps.size();
   for (engine::StepType& type : hello.types) {
     type.module = hello.pool;
+    type.workers.labels = hello.labels;
+    type.workers.unlabelled = unlabelled;
     type.plugin = hello.build_label.empty() ? "workers" : "workers " + hello.build_label;
   }
   return hello;
@@ -158,6 +185,8 @@ Hello read_hello(const Message& message, const Grant& grant,
   hello.name = read_label(message, "name");
   if (hello.name.empty()) reject_field("name", "a string that is not empty");
   hello.build_label = read_label(message, "build");
+  hello.labels = read_worker_labels(message.json_unless_null("labels"));
+  hello.runs_plugin = message.flag("runs_plugin");
   hello.slots = message.required("slots", 1, slots_max);
   hello.turn_slots = read_optional_slots(message, "turn_slots");
   hello.isolated_slots = read_optional_slots(message, "isolated_slots");

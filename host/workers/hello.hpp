@@ -41,6 +41,8 @@ struct Hello {
   std::vector<std::string> warnings{};    // There is one for each omitted type.
   engine::ModuleHash pool{};
   std::size_t description_bytes = 0;
+  std::vector<std::string> labels{};  // They are sorted and distinct (U13).
+  bool runs_plugin = false;  // Its calls get the further fields that the plugin ABI needs (U14).
 };
 
 [[nodiscard]] bool covers(const Grant& grant, std::string_view step_type);

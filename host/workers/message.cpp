@@ -122,6 +122,13 @@ std::optional<double> Message::number(std::string_view name) const {
   return std::nullopt;
 }
 
+std::string json_list(std::span<const std::string> strings) {
+  std::string list = "[";
+  for (const std::string& each : strings)
+    text::append_quoted(list.append(list.size() == 1 ? "" : ","), each);
+  return list + ']';
+}
+
 MessageWriter::MessageWriter(std::string_view type, std::size_t capacity) {
   text_.reserve(capacity);
   text_.append(R"({"type":")").append(type).push_back('"');

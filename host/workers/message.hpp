@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <limits>
 #include <optional>
+#include <span>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -53,7 +54,9 @@ class Message {
 /// Throws a BadMessage which says what the field must be.
 [[noreturn]] void reject_field(std::string_view name, const std::string& expected);
 
-/// Writes one message to a worker, on one line.
+[[nodiscard]] std::string json_list(std::span<const std::string> strings);
+
+/// Writes one message, on one line.
 class MessageWriter {
  public:
   explicit MessageWriter(std::string_view type, std::size_t capacity = 64);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/call/call_limits.hpp"
+#include "host/call/json_object.hpp"
 #include "host/model/names.hpp"
 #include "host/text/utf8.hpp"
 
@@ -24,6 +25,12 @@ std::string last_output_lines(std::string_view output) {
 }
 
 text::JsonText exit_details(const Message& result) {
+  constexpr std::size_t details_bytes_max = std::size_t{256} << 10U;
+  const std::string_view own = result.json("details");
+  if (own.size() <= details_bytes_max &&
+      plugin::is_json_object(own, plugin::call_limits::log_fields_depth_max)) {
+    return text::JsonText(std::string(own));
+  }
   boost::json::object details;
   if (const std::string signal = result.string("signal"); !signal.empty()) {
     details["signal"] = text::readable(signal, plugin::call_limits::code_bytes_max);

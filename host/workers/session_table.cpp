@@ -184,16 +184,13 @@ void SessionTable::require_slots(std::size_t slots, const Session* own) const {
 }
 
 std::string SessionTable::welcome(const Session& session, bool is_resumed) const {
-  std::string warnings = "[";
-  for (const std::string& warning : session.hello.warnings) {
-    text::append_quoted(warnings.append(warnings.size() == 1 ? "" : ","), warning);
-  }
   return MessageWriter("welcome")
       .string("session", session.id)
       .flag("resumed", is_resumed)
       .integer("received", session.received)
       .integer("lease_ms", settings_.lease / std::chrono::milliseconds(1))
-      .json("warnings", is_resumed ? "[]" : warnings + "]")
+      .json("warnings", is_resumed ? "[]" : json_list(session.hello.warnings))
+      .json("labels", json_list(session.hello.labels))
       .flag("supervision", true)
       .json("adopted", is_resumed ? std::string_view() : session.adopted)
       .integer("frame_bytes_max", frame_bytes_max)
@@ -428,7 +425,7 @@ void SessionTable::publish() {
     for (const auto& [build, pool] : pools_) {
       for (engine::StepType type : pool.types) {
         type.pool = pool.state;
-        type.pool_since = pool.since;
+        type.workers.since = pool.since;
         types.push_back(std::move(type));
       }
     }
@@ -455,7 +452,8 @@ std::vector<WorkerLine> SessionTable::lines() const {
                    .host = settings_.host_name,
                    .capacity = session.steps.capacity,
                    .turn_slots = session.hello.turn_slots,
-                   .suspect_calls = session.suspect_calls});
+                   .suspect_calls = session.suspect_calls,
+                   .labels = session.hello.labels});
     for (const engine::StepType& type : pools_.at(session.hello.pool).types) {
       all.back().step_types.push_back(type.name);
     }

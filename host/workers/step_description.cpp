@@ -6,6 +6,7 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <stdexcept>
 #include <utility>
@@ -120,9 +121,24 @@ std::string type_in_words(std::string_view name) {
   return "the step type " + text::in_quotes(text::readable(name, described_name_bytes_max));
 }
 
+/// Reads the fields that a step server does not have.
+void add_worker_fields(engine::StepType& type, const DescribedFields& fields) {
+  constexpr std::int64_t version_max = std::numeric_limits<std::uint32_t>::max();
+  type.version = static_cast<std::uint32_t>(fields.integer("version", 1, version_max).value_or(1));
+  type.accepts_from = static_cast<std::uint32_t>(
+      fields.integer("accepts_from", 1, type.version).value_or(type.version));
+  type.compensate_timeout =
+      fields.duration("compensate_timeout_ms", 0).value_or(type.compensate_timeout);
+  if (const auto* retry = fields.find("compensate_retry")) {
+    type.compensate_retry = described_retry(
+        DescribedFields(*retry, "the compensate_retry of " + type_in_words(type.name)));
+  }
+}
+
 /// Throws InvalidType.
 engine::StepType described_type(std::string_view name, const DescribedFields& fields,
-                                std::optional<engine::Duration> heartbeat) {
+                                bool is_of_worker) {
+  const auto heartbeat = is_of_worker ? fields.duration("heartbeat_ms", 1) : std::nullopt;
   engine::StepType type{.name = std::string(name)};
   type.kind = fields.flag("compensate") ? engine::StepKind::saga : engine::StepKind::plain;
   type.offers_probe = fields.flag("probe");
@@ -131,7 +147,7 @@ engine::StepType described_type(std::string_view name, const DescribedFields& fi
   type.is_function = fields.flag("workflow");
   type.heartbeat = heartbeat.value_or(engine::Duration{});
   const engine::Duration timeout = heartbeat ? engine::Duration{} : described_timeout_default;
-  type.timeout = fields.duration("timeout_ms", 1).value_or(timeout);
+  type.timeout = fields.duration("timeout_ms", is_of_worker ? 0 : 1).value_or(timeout);
   if (type.kind == engine::StepKind::saga) type.compensate_timeout = type.timeout;
   type.title = fields.string("title");
   type.description = fields.string("description");
@@ -141,6 +157,7 @@ engine::StepType described_type(std::string_view name, const DescribedFields& fi
     type.retry =
         described_retry(DescribedFields(*retry, "the retry policy of " + type_in_words(name)));
   }
+  if (is_of_worker) add_worker_fields(type, fields);
   // The same checks as for the step types of a plugin.
   const auto checked = contained::checked_again({"described", {}, {}, {type}});
   if (const auto* bad = std::get_if<plugin::BadDescription>(&checked)) throw InvalidType(bad->fact);
@@ -159,14 +176,14 @@ engine::StepType read_server_type(const std::string& server, std::string_view na
     throw InvalidType("describes " + type_in_words(name) +
                       " as a workflow function, which only a worker or a plugin can run");
   }
-  return described_type(name, fields, std::nullopt);
+  return described_type(name, fields, false);
 }
 
 }  // namespace
 
 engine::StepType read_worker_type(std::string_view name, const boost::json::value& value) {
   const DescribedFields fields(value, type_in_words(name));
-  return described_type(name, fields, fields.duration("heartbeat_ms", 1));
+  return described_type(name, fields, true);
 }
 
 plugin::ServerDescription read_description(const std::string& server, std::string_view answer) {

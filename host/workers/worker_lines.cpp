@@ -21,6 +21,7 @@ std::string encode_lines(const std::vector<WorkerLine>& lines) {
   for (const WorkerLine& line : lines) {
     engine::codec::Writer record;
     line_fields(record, line);
+    record(line.labels);
     records.push_back(record.take());
   }
   writer(records);
@@ -35,6 +36,7 @@ std::vector<WorkerLine> decode_lines(std::string_view bytes) try {
   for (const std::string& each : records) {
     engine::codec::Reader record("worker", each);
     line_fields(record, lines.emplace_back());
+    if (record.has_more()) record(lines.back().labels);
   }
   return lines;
 } catch (const engine::UnreadableRecord&) {

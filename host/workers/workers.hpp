@@ -70,6 +70,7 @@ struct WorkerLine {
   std::size_t capacity = 0;  // It has so many slots now, fewer while a process is blocked (U11).
   std::size_t turn_slots = 0;
   std::size_t suspect_calls = 0;  // These are among `calls` (U10).
+  std::vector<std::string> labels{};
 };
 
 /// The workers of this host. Any thread may call it.

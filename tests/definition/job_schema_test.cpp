@@ -95,6 +95,8 @@ TEST_CASE("J6: the job schema and the host accept the same jobs") {
       with_step(
           R"("id":"a","step":"b.c","timeout":"1s","heartbeat":"1s","compensate_timeout":"1s")"),
       with_step(R"("id":"a","step":"b.c","compensate_retry":{})"),
+      with_step(R"("id":"a","step":"b.c","runs_on":"gpu")"),
+      with_member(R"("runs_on":"gpu")"),
       with_member(R"("expressions":true,"tags":{"a":"b"})"),
       with_step(R"("id":"a","if":true,"step":"b.c","else":{"if":"1 > 2","output":1})"),
       with_step(

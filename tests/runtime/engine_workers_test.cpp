@@ -24,7 +24,7 @@ Catalogue catalogue_with(const std::vector<PoolSketch>& pools) {
     for (auto& [name, type] : described.types) {
       type.module = numbered_pool(pool.number);
       type.pool = pool.slots == 0 ? PoolState::vacant : PoolState::serving;
-      type.pool_since = noon + std::chrono::seconds(pool.number);
+      type.workers.since = noon + std::chrono::seconds(pool.number);
       types.push_back(type);
     }
   }

@@ -1,7 +1,7 @@
 #include <catch2/catch.hpp>
 
 #include "host/text/schema_example.hpp"
-#include "tools/stepctl/client/address.hpp"
+#include "tools/stepctl/client/client.hpp"
 #include "tools/stepctl/client/event_parser.hpp"
 #include "tools/stepctl/client/json_text.hpp"
 #include "tools/stepctl/client/span_text.hpp"

@@ -213,6 +213,7 @@ class RandomRecords {
                        .definition = json().text()},
           .next_number = small()};
   }
+  void fill(engine::LabelResolved& to) { to = {.step = small(), .runs_on = json()}; }
   void fill(engine::DeferredStarted& to) { to = {.step = small(), .number = small()}; }
   void fill(engine::Rescheduled& to) {
     to.start.delay = maybe_span();

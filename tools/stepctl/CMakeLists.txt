@@ -6,8 +6,9 @@ list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.cpp)
 
 # All of stepctl but main(), so that the tests reach its parts.
 add_library(stepd_stepctl STATIC ${sources})
-target_link_libraries(stepd_stepctl PUBLIC stepd_operations stepd_text Threads::Threads
-  PRIVATE stepd_linkage stepd_version Poco::NetSSL CLI11::CLI11 OpenSSL::Crypto PkgConfig::yaml)
+target_link_libraries(stepd_stepctl PUBLIC stepd_endpoint stepd_operations stepd_text
+  Threads::Threads PRIVATE stepd_linkage stepd_version Poco::NetSSL CLI11::CLI11 OpenSSL::Crypto
+  PkgConfig::yaml)
 stepd_use_pch(stepd_stepctl plain)
 stepd_group_sources(stepd_stepctl 30)
 stepd_optimise_lightly(stepd_stepctl)

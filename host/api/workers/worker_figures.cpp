@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "host/api/quotas/tenant_quotas.hpp"
+#include "host/model/worker_label.hpp"
 #include "host/model/worker_pool.hpp"
 #include "storage/survey.hpp"
 
@@ -15,6 +16,9 @@ namespace {
 std::string_view backlog_reason(const engine::Catalogue& catalogue, std::string_view needs) {
   if (needs.starts_with(engine::quota_need)) return "quota";
   const engine::StepType* type = catalogue.find(engine::needed_type(needs));
+  if (const std::string_view label = engine::needed_label(needs); !label.empty()) {
+    return engine::has_worker(catalogue, engine::needed_type(needs), label) ? "slot" : "worker";
+  }
   if (type == nullptr) return "type";
   if (type->pool == engine::PoolState::vacant) return "worker";
   return type->is_of_workers() && needs == type->name ? "slot" : "build";
@@ -62,7 +66,8 @@ std::vector<PoolFigures> pool_figures(const engine::Catalogue& catalogue,
     PoolFigures& pool = pools[type.module.value];
     pool.pool = type.module;
     pool.is_serving = pool.is_serving || type.pool == engine::PoolState::serving;
-    pool.since = type.pool_since;
+    pool.labels = type.workers.labels;
+    pool.since = type.workers.since;
     pool.step_types.push_back(type.name);
   };
   for (const auto& [name, type] : catalogue.types) {
@@ -89,8 +94,11 @@ std::vector<BacklogFigures> backlog_figures(const Scope& scope,
   std::map<std::pair<std::string, std::string_view>, BacklogFigures> backlogs;
   const auto backlog_of = [&](std::string_view needs) -> BacklogFigures& {
     const BacklogFigures empty{.type = std::string(engine::needed_type(needs)),
+                               .label = std::string(engine::needed_label(needs)),
                                .waits_for = backlog_reason(*catalogue, needs)};
-    return backlogs.try_emplace({empty.type, empty.waits_for}, empty).first->second;
+    return backlogs
+        .try_emplace({engine::backlog_key(empty.type, empty.label), empty.waits_for}, empty)
+        .first->second;
   };
   const std::set<std::string> at_quota = tenants_at_quota_of_calls(scope);
   for (const storage::BacklogLine& line : scope.settings.survey->backlogs()) {

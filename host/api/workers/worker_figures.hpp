@@ -26,15 +26,17 @@ struct PoolFigures {
   std::size_t slots = 0;
   std::size_t calls = 0;
   std::vector<std::string> step_types{};
+  std::vector<std::string> labels{};
 };
 
 /// Returns the pools of the catalogue, the youngest first.
 [[nodiscard]] std::vector<PoolFigures> pool_figures(const engine::Catalogue& catalogue,
                                                     const std::vector<workers::WorkerLine>& lines);
 
-/// The jobs of all tenants that wait for one step type, for one reason.
+/// The jobs of all tenants that wait for one step type and label, for one reason.
 struct BacklogFigures {
   std::string type{};
+  std::string label{};           // It is empty if any worker may run them.
   std::string_view waits_for{};  // It is "slot", "worker", "type", "build" or "quota".
   std::uint64_t jobs = 0;
   std::optional<engine::TimePoint> oldest_created_at{};  // Only jobs on disk count for this.

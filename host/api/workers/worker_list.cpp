@@ -22,6 +22,7 @@ void write_listed_fields(JsonWriter& json, const workers::WorkerLine& worker) {
   write_time(json, "connected_at", worker.connected_at);
   write_strings(json, "step_types", worker.step_types);
   write_strings(json, "warnings", worker.warnings);
+  write_strings(json, "labels", worker.labels);
 }
 
 void write_listed_fields(JsonWriter& json, const PoolFigures& pool) {
@@ -33,10 +34,12 @@ void write_listed_fields(JsonWriter& json, const PoolFigures& pool) {
   json.member("calls", pool.calls);
   write_time(json, "since", pool.since);
   write_strings(json, "step_types", pool.step_types);
+  write_strings(json, "labels", pool.labels);
 }
 
 void write_listed_fields(JsonWriter& json, const BacklogFigures& backlog) {
   json.member("type", backlog.type);
+  if (!backlog.label.empty()) json.member("label", backlog.label);
   json.member("waits_for", backlog.waits_for);
   json.member("jobs", backlog.jobs);
   write_time(json, "oldest_created_at", backlog.oldest_created_at);

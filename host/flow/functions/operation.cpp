@@ -93,6 +93,12 @@ std::string_view args_in(std::string_view operation) {
   return args.empty() ? "{}" : args;
 }
 
+/// Returns the operation's `runs_on` as a further field of a job or step, if it has one.
+std::string runs_on_field(std::string_view operation) {
+  const std::string_view label = text::child(operation, "runs_on");
+  return label.empty() || label == "null" ? "" : R"(,"runs_on":)" + std::string(label);
+}
+
 /// An inline body is named after the step that runs it, and its one step after its type.
 std::string job_of_step(std::string_view operation, const std::string& name,
                         const std::string& subject) {
@@ -105,11 +111,12 @@ std::string job_of_step(std::string_view operation, const std::string& name,
     const std::string_view value = text::child(operation, option);
     if (!value.empty() && value != "null") job.append(",\"").append(option).append("\":") += value;
   }
-  return job + "}]}";
+  return job + runs_on_field(operation) + "}]}";
 }
 
 plugin::CheckJob job_to_submit(std::string_view operation, const std::string& subject) {
-  for (const char* option : {"retry", "timeout", "heartbeat", "compensate", "within", "secrets"}) {
+  for (const char* option :
+       {"retry", "timeout", "heartbeat", "compensate", "within", "secrets", "runs_on"}) {
     const std::string_view value = text::child(operation, option);
     if (value.empty() || value == "null") continue;
     refuse_as_bug(subject + " has the option " + option +
@@ -122,7 +129,7 @@ plugin::CheckJob job_to_submit(std::string_view operation, const std::string& su
 std::optional<plugin::CheckJob> job_of_bare_step(std::string_view operation,
                                                  const std::string& subject) {
   const auto fields = text::fields_named(operation, "step", "args", "secrets", "workflow", "retry",
-                                         "timeout", "heartbeat", "compensate");
+                                         "timeout", "heartbeat", "compensate", "runs_on");
   const auto is_absent = [](std::string_view value) { return value.empty() || value == "null"; };
   if (!std::all_of(fields.begin() + 2, fields.end(), is_absent)) return std::nullopt;
   std::string type = fields[0].starts_with('"') ? text::unquoted(fields[0]) : "";
@@ -138,7 +145,7 @@ plugin::CheckJob job_of_operation(const FlowCall& call, std::string_view operati
   if (auto bare = job_of_bare_step(operation, subject)) return *std::move(bare);
   if (const std::string name = string_field(operation, "workflow"); !name.empty()) {
     std::string job = R"({"workflow":)" + text::in_quotes(name) + R"(,"args":)";
-    return {.json = job.append(args_in(operation)) + '}'};
+    return {.json = job.append(args_in(operation)) + runs_on_field(operation) + '}'};
   }
   if (string_field(operation, "step") == engine::submit_step_type) {
     return job_to_submit(operation, subject);

@@ -4,9 +4,6 @@
 #include <Poco/Net/HTTPClientSession.h>
 #include <Poco/Net/HTTPRequest.h>
 #include <Poco/Net/HTTPResponse.h>
-#include <Poco/Net/NetException.h>
-#include <Poco/Net/SecureStreamSocket.h>
-#include <Poco/Net/SocketAddress.h>
 #include <Poco/Net/StreamSocket.h>
 #include <Poco/Timespan.h>
 #include <Poco/Timestamp.h>
@@ -15,11 +12,12 @@
 #include <sys/socket.h>
 
 #include <array>
-#include <cerrno>
 #include <condition_variable>
 #include <deque>
 #include <mutex>
 #include <thread>
+
+#include "host/endpoint/connect.hpp"
 
 namespace stepd::stepctl {
 namespace {
@@ -29,62 +27,14 @@ using Poco::Net::HTTPMessage;
 using Poco::Net::HTTPRequest;
 
 constexpr std::size_t answer_bytes_max = std::size_t{1} << 30U;
-const Poco::Timespan connect_time(5, 0);
 const Poco::Timespan answer_time(120, 0);
 const Poco::Timespan without_end(0);
 
-net::StreamSocket secured(net::StreamSocket socket, const Address& address,
-                          const std::string& ca_file) {
-  constexpr int chain_max = 9;
-  try {
-    // Strictly: else Poco asks no name of a server on this machine.
-    const net::Context::Ptr context(new net::Context(net::Context::TLS_CLIENT_USE, ca_file,
-                                                     net::Context::VERIFY_STRICT, chain_max,
-                                                     ca_file.empty()));
-    socket.setReceiveTimeout(connect_time);
-    auto secure = net::SecureStreamSocket::attach(socket, address.host, context);
-    secure.verifyPeerCertificate(address.host);
-    return secure;
-  } catch (const Poco::Exception& trouble) {
-    throw Untrusted("no TLS with " + to_text(address) + ": " + trouble.displayText() +
-                    "; it must listen with tls:, and have an unexpired certificate for " +
-                    address.host + " from an authority that the system or --ca-file names");
-  }
-}
-
-net::StreamSocket connect(const Address& address, const std::string& ca_file) {
-  try {
-    net::StreamSocket socket;
-    if (address.kind == Address::Kind::unix_socket) {
-      socket.connect(net::SocketAddress(net::SocketAddress::UNIX_LOCAL, address.path));
-    } else {
-      socket.connect(net::SocketAddress(address.host, address.port), connect_time);
-      socket.setNoDelay(true);
-    }
-    return address.has_tls ? secured(socket, address, ca_file) : socket;
-  } catch (const net::ConnectionRefusedException&) {
-    throw Unreachable("nothing is listening there");
-  } catch (const Poco::IOException& trouble) {
-    if (trouble.code() == ENOENT) throw Unreachable("there is no such socket");
-    if (trouble.code() == EACCES) {
-      throw Unreachable("this user may not open the socket; the user stepd runs as may (sudo -u)");
-    }
-    throw Unreachable(trouble.displayText());
-  } catch (const Poco::Exception& trouble) {
-    throw Unreachable(trouble.displayText());
-  }
-}
-
 HTTPRequest request_for(const std::string& method, const std::string& path, const Address& address,
                         const Client::Credentials& credentials) {
-  HTTPRequest request(method, address.prefix + path, HTTPMessage::HTTP_1_1);
-  if (address.kind == Address::Kind::tcp) {
-    request.setHost(address.host, address.port);
-  } else {
-    request.setHost("localhost");
-  }
+  HTTPRequest request = endpoint::request_to(address, path, credentials.token);
+  request.setMethod(method);
   request.setKeepAlive(false);
-  if (!credentials.token.empty()) request.set("Authorization", "Bearer " + credentials.token);
   if (!credentials.tenant.empty()) request.set("X-Stepd-Tenant", credentials.tenant);
   return request;
 }

@@ -6,11 +6,16 @@
 #include <stdexcept>
 #include <string>
 
-#include "tools/stepctl/client/address.hpp"
+#include "host/endpoint/address.hpp"
 #include "tools/stepctl/client/event_feed.hpp"
 #include "tools/stepctl/client/span_text.hpp"
 
 namespace stepd::stepctl {
+
+using endpoint::Address;
+using endpoint::Surroundings;
+using endpoint::Unreachable;
+using endpoint::Untrusted;
 
 /// What the daemon answered, not judged.
 struct Answer {
@@ -19,16 +24,6 @@ struct Answer {
   std::optional<Instant> at;  // when it was given
 
   [[nodiscard]] bool is_good() const { return status >= 200 && status < 300; }
-};
-
-/// Nobody answers at the address.
-class Unreachable : public std::runtime_error {
-  using std::runtime_error::runtime_error;
-};
-
-/// Somebody answers, and has not proven over TLS to be who was meant. Nothing was sent.
-class Untrusted : public std::runtime_error {
-  using std::runtime_error::runtime_error;
 };
 
 /// The daemon was there and the connection ended before the answer was complete; what became of

@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "tools/stepctl/client/address.hpp"
+#include "tools/stepctl/client/client.hpp"
 
 namespace stepd::stepctl {
 

@@ -194,6 +194,7 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
   if (type == "condition_evaluated") return row.say(step, choice_text(entry), Tone::plain);
   if (type == "step_deferred") return row.say(step, text_at(entry, "operation"), Tone::plain);
   if (type == "snapshot_completed" && called_.contains(step)) return;
+  if (type == "label_resolved") return row.say(step, text_at(entry, "runs_on"), Tone::plain);
   if (type == "deferred_started" || type == "arguments_resolved") return;
   if (type == "submitted") return row.say("", "submitted", Tone::plain);
   if (type == "rescheduled") return row.say("", new_start_text(entry), Tone::plain);
@@ -204,9 +205,8 @@ void Timeline::add_entry(Row& row, const json::object& entry) {
     return row.say("", "the deadline passed without a rollback", Tone::warn);
   }
   if (type == "cancel_noted") {
-    return row.say(
-        "", "noted, to be decided with the point of no return: " + spoken(text_at(entry, "cause")),
-        Tone::warn);
+    const std::string cause = spoken(text_at(entry, "cause"));
+    return row.say("", "noted, to be decided with the point of no return: " + cause, Tone::warn);
   }
   if (type == "turned_back") {
     cause_ = spoken(text_at(entry, "cause"));

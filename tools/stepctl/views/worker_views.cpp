@@ -11,8 +11,10 @@ Cell age_cell(const json::object& entry, std::string_view name, std::optional<In
 /// The first digits of a pool's hash tell pools with the same build label apart.
 Cell pool_cell(const json::object& entry) {
   const std::string build = text_at(entry, "build");
+  const json::array& labels = list_at(entry, "labels");
   return {text_at(entry, "pool").substr(0, 8) +
-          (build.empty() ? "" : " (" + cut(build, 20, false) + ")")};
+          (build.empty() ? "" : " (" + cut(build, 20, false) + ")") +
+          (labels.empty() ? "" : " [" + comma_list(labels) + "]")};
 }
 
 std::vector<Cell> worker_row(const json::object& worker, std::optional<Instant> now) {
@@ -52,7 +54,8 @@ Cell awaited_cell(const std::string& waits_for) {
 }
 
 std::vector<Cell> backlog_row(const json::object& backlog, std::optional<Instant> now) {
-  return {{text_at(backlog, "type")},
+  const std::string label = text_at(backlog, "label");
+  return {{text_at(backlog, "type") + (label.empty() ? "" : " [" + label + "]")},
           {text_at(backlog, "jobs")},
           age_cell(backlog, "oldest_created_at", now),
           awaited_cell(text_at(backlog, "waits_for"))};

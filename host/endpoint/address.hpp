@@ -4,10 +4,11 @@
 #include <filesystem>
 #include <functional>
 #include <optional>
+#include <stdexcept>
 #include <string>
 #include <variant>
 
-namespace stepd::stepctl {
+namespace stepd::endpoint {
 
 /// Where the daemon listens, and who said so.
 struct Address {
@@ -19,6 +20,16 @@ struct Address {
   bool has_tls = false;
   std::string prefix{};  // A proxy serves stepd below this path. It has no final slash.
   std::string origin;    // "--server", "$STEPD_SERVER", "the default for root"
+};
+
+/// Nobody answers at the address.
+class Unreachable : public std::runtime_error {
+  using std::runtime_error::runtime_error;
+};
+
+/// Somebody answers, and has not proven over TLS to be who was meant. Nothing was sent.
+class Untrusted : public std::runtime_error {
+  using std::runtime_error::runtime_error;
 };
 
 /// "unix:/run/stepd.sock", "tcp:127.0.0.1:7070", "https://example.org:443/stepd".
@@ -42,4 +53,4 @@ struct Surroundings {
 /// How to start a daemon that would listen there.
 [[nodiscard]] std::string command_that_starts(const Address& address);
 
-}  // namespace stepd::stepctl
+}  // namespace stepd::endpoint

@@ -1,9 +1,9 @@
-#include "tools/stepctl/client/address.hpp"
+#include "host/endpoint/address.hpp"
 
 #include <algorithm>
 #include <charconv>
 
-namespace stepd::stepctl {
+namespace stepd::endpoint {
 namespace {
 
 constexpr std::string_view forms =
@@ -116,4 +116,4 @@ std::string command_that_starts(const Address& address) {
   return "stepd --state-dir " + path.parent_path().string();
 }
 
-}  // namespace stepd::stepctl
+}  // namespace stepd::endpoint

@@ -1,0 +1,68 @@
+#pragma once
+
+#include <list>
+#include <mutex>
+#include <optional>
+#include <thread>
+
+#include "host/contained/process_containment.hpp"
+#include "host/daemon/open_files.hpp"
+#include "host/daemon/plugin_log.hpp"
+#include "host/plugin/folder_watch.hpp"
+#include "host/plugin_worker/connection.hpp"
+
+namespace stepd::daemon {
+
+/// What `stepd worker` is told besides its configuration.
+struct WorkerOptions {
+  plugin_worker::Server server{};
+  std::string name{};
+  std::vector<std::string> labels{};
+  engine::Duration grace{};
+};
+
+/// Keeps a session for each loaded build, and drains it when the build is replaced (U14). The main
+/// thread calls it.
+class ServedPlugins {
+ public:
+  /// Loads the plugins, and borrows both arguments. Throws std::runtime_error.
+  ServedPlugins(const Config& config, const WorkerOptions& options);
+  ~ServedPlugins() { folders_.stop(); }
+  ServedPlugins(const ServedPlugins&) = delete;
+  ServedPlugins& operator=(const ServedPlugins&) = delete;
+
+  /// Begins the orderly end (U7).
+  void leave();
+  /// Applies the time limits. Returns an exit code once the process is to end.
+  [[nodiscard]] std::optional<int> tick();
+
+ private:
+  struct Served {
+    Served(const plugin_worker::Settings& settings, plugin_worker::Offer offer)
+        : session(settings, std::move(offer)) {}
+    plugin_worker::Session session;
+    bool is_current = true;
+    bool has_ended = false;
+    std::jthread connection;
+  };
+
+  [[nodiscard]] plugin::RegistrySettings settings_of_registry();
+  [[nodiscard]] plugin_worker::Offer offer_of(const plugin::PluginLine& line) const;
+  void follow_builds();
+  void forget_ended();
+  [[nodiscard]] int finish();
+
+  const Config& config_;
+  const WorkerOptions& options_;
+  const RaisedFileLimit files_;
+  const SharedSecrets secrets_;
+  const plugin_worker::Settings settings_;
+  contained::ProcessContainment containment_;
+  plugin::FolderWatch folders_;
+  plugin::PluginRegistry registry_;
+  std::mutex mutex_;  // It guards the rest against the thread of the folder watch.
+  std::optional<plugin_worker::Clock::time_point> grace_ends_at_;
+  std::list<Served> served_;
+};
+
+}  // namespace stepd::daemon

@@ -1,0 +1,10 @@
+#pragma once
+
+#include "host/definition/document.hpp"
+
+namespace stepd::engine {
+
+/// Resolves a `runs_on` to null or a label, and refuses any other value (U13).
+[[nodiscard]] Resolution resolve_runs_on(const text::JsonText& runs_on, const Document& document);
+
+}  // namespace stepd::engine

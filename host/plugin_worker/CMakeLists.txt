@@ -1,0 +1,1 @@
+stepd_add_room(stepd_plugin_worker LIBRARIES stepd_endpoint stepd_workers)

@@ -1,0 +1,41 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "host/call/step_call.hpp"
+
+namespace stepd::plugin_worker {
+
+using Clock = std::chrono::steady_clock;
+
+/// The step types of one build, by name. The registry and the calls share them.
+using Steps = std::map<std::string, std::shared_ptr<const plugin::StepModule>, std::less<>>;
+
+/// A call from its message to its result.
+struct Call {
+  std::uint64_t number = 0;
+  std::string ticket{};
+  Clock::time_point arrived_at = Clock::now();
+  engine::CallRequest request{};
+  std::vector<engine::StepBlob> checkpoints{};
+  std::shared_ptr<const plugin::StepModule> step{};
+  std::stop_source stop{};
+
+  // The session's lock guards the rest.
+  bool is_stopped_by_host = false;
+  bool is_dropped = false;  // No session has it any more, so nothing is sent about it.
+  Clock::time_point next_beat_at{};
+  std::string unsent_beat{};
+  std::uint64_t dropped_lines = 0;
+};
+
+/// The session and the thread that runs the call share it.
+using SharedCall = std::shared_ptr<Call>;
+
+}  // namespace stepd::plugin_worker

@@ -1,0 +1,23 @@
+#pragma once
+
+#include <functional>
+#include <stop_token>
+#include <string>
+
+#include "host/endpoint/address.hpp"
+#include "host/plugin_worker/session.hpp"
+
+namespace stepd::plugin_worker {
+
+/// The daemon that a worker connects to.
+struct Server {
+  endpoint::Address address{};
+  std::string ca_file{};
+  /// Returns the present token, which may be empty. Any thread may call it. It may throw.
+  std::function<std::string()> token{};
+};
+
+/// Carries the session's frames over a WebSocket, and opens another whenever that ends.
+void keep_connected(Session& session, const Server& server, const std::stop_token& stop);
+
+}  // namespace stepd::plugin_worker

@@ -1,0 +1,18 @@
+#pragma once
+
+#include <string>
+
+#include "host/plugin_worker/call.hpp"
+#include "host/workers/message.hpp"
+
+namespace stepd::plugin_worker {
+
+/// Returns the field `steps` of `hello`.
+[[nodiscard]] std::string describe(const Steps& steps);
+
+/// Throws workers::BadMessage.
+[[nodiscard]] SharedCall read_call(const workers::Message& message, const Steps& steps);
+
+[[nodiscard]] std::string result_message(const Call& call, const engine::Outcome& outcome);
+
+}  // namespace stepd::plugin_worker
