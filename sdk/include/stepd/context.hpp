@@ -140,6 +140,12 @@ class Context {
     return detail::configured_value<T>(text_of(text));
   }
 
+  /// Returns the sorted labels of the `stepd worker` that runs the call. A daemon has none.
+  template <class Labels = std::vector<std::string>>
+  [[nodiscard]] Labels labels() const {
+    return configuration<Labels>("stepd.worker_labels").value_or(Labels{});
+  }
+
   /// Not finished, and nothing is wrong: call the step again, from its beginning, when the time has
   /// come; the wait survives restarts and holds no thread. Neither returns; what the step is to
   /// know then, it saves first.

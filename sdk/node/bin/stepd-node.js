@@ -25,6 +25,7 @@ The options replace those in the module.
   --health HOST:PORT    answer GET /live and GET /ready there
   --name NAME           shown to operators (default: HOST:PID)
   --build LABEL         the version of the code (default: $STEPD_BUILD)
+  --label NAME          a label that runs_on can name; repeatable
   --grace SECONDS       how long calls may go on after SIGTERM (default: 20; 2 with --reload)
   --stop-limit SECONDS  how long a call may ignore a stop (default: 60)
   --workflow-cache N    blocked workflow functions kept in memory (default: 10000)
@@ -53,6 +54,7 @@ function readArguments() {
       "build": text, "grace": text, "stop-limit": text, "workflow-cache": text,
       "processes": text, "calls-max": text, "memory-max": text, "health": text,
       "tenant": text,
+      "label": { type: "string", multiple: true },
       "reload": { type: "boolean" }, "help": { type: "boolean", short: "h" },
     } });
   } catch (error) {
@@ -77,6 +79,7 @@ function optionsOf(flags) {
   return {
     server: flags.server, tokenFile: flags["token-file"], caFile: flags["ca-file"],
     token: flags["token-file"] && "", // A token in the module would win over the file.
+    labels: flags.label,
     name: flags.name, build: flags.build, concurrency: number("concurrency", 1),
     graceMs: number("grace", 1000) ?? (flags.reload ? RELOAD_GRACE_MS : undefined),
     stopLimitMs: number("stop-limit", 1000), workflowCache: number("workflow-cache", 1),

@@ -24,6 +24,7 @@ class Call {
     this.tenant = request.tenant;
     this.job = request.job;
     this.outermostJob = request.outermost_job ?? request.job;
+    this.labels = request.labels ?? [];
     this.step = request.step;
     this.attempt = request.attempt;
     this.outcomeUnknown = request.outcome_unknown ?? false;

@@ -27,7 +27,7 @@ const { digestOf } = require("./workflow/operations.js");
 /** @typedef {[string, import("./registry.js").Entry][]} Entries */
 
 const OPTIONS = ["server", "token", "tokenFile", "caFile", "concurrency", "name", "build",
-  "graceMs", "stopLimitMs", "exits", "workflowCache"];
+  "graceMs", "stopLimitMs", "exits", "workflowCache", "labels"];
 const WORKFLOW_FIELDS = ["execute", "title", "description", "argsSchema", "outputSchema",
   "timeoutMs"];
 const DAY_MS = 86_400_000;
@@ -70,7 +70,7 @@ function settingsOf(options, entries, pid) {
   const {
     concurrency = 8, name = `${os.hostname()}:${pid}`,
     build = process.env.STEPD_BUILD ?? "", graceMs = 20_000, stopLimitMs = 60_000, exits = true,
-    workflowCache = 10_000,
+    workflowCache = 10_000, labels = [],
   } = options;
   const steps = entries.map(([type, { step }]) => [type, {
     ...described(step),
@@ -79,7 +79,7 @@ function settingsOf(options, entries, pid) {
   }]);
   return {
     endpoint: endpointOf(options),
-    hello: { name, build, slots: concurrency, stop_limit_ms: stopLimitMs,
+    hello: { name, build, labels, slots: concurrency, stop_limit_ms: stopLimitMs,
       turn_slots: entries.some(([, { step }]) => step.workflow) ? concurrency : 0 },
     steps: encode(Object.fromEntries(steps)),
     graceMs,

@@ -30,6 +30,8 @@ export interface StepBody {
   timeout?: string | Computed;
   heartbeat?: string;
   compensate_timeout?: string;
+  /** Only workers with this label run the calls. Null stands for any worker. */
+  runs_on?: string | Computed | null;
 }
 
 export interface StepBranch extends StepBody {
@@ -70,6 +72,8 @@ export interface JobToSubmit {
   delay?: string;
   pin?: "compatible" | "exact" | "latest";
   priority?: number;
+  /** Only workers with this label run the calls. Null stands for any worker. */
+  runs_on?: string | Computed | null;
   transaction?: { database?: string; check_after?: string };
 }
 

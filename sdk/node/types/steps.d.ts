@@ -61,6 +61,8 @@ export interface ActiveCall<Output = unknown> extends Call<Output> {
   readonly phase: "execute" | "compensate" | "probe";
   /** The job that was submitted. In an operation or a loop, `job` is one of its child jobs. */
   readonly outermostJob: string;
+  /** The labels of the worker that runs the call, sorted. */
+  readonly labels: readonly string[];
   /** It never falls within a job. A call with a lower one than the job's last call is outdated. */
   readonly fencingToken: number;
   /** The W3C trace context, on a worker and if traces are on. */

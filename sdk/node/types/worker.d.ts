@@ -23,6 +23,8 @@ export interface WorkerOptions extends Omit<ClientOptions, "tenant" | "timeout">
   name?: string;
   /** A label such as a commit. Equal labels and steps form a pool. Default: $STEPD_BUILD. */
   build?: string;
+  /** A job's `runs_on` can name one of these. */
+  labels?: readonly string[];
   /** How long calls may go on when the worker leaves. Default: 20,000. */
   graceMs?: number;
   /** If a call ignores a stop for this long, its process is ended. Default: 60,000. */

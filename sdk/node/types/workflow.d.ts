@@ -90,6 +90,8 @@ export interface CallOptions {
   timeout?: Duration;
   /** The longest time between heartbeats. */
   heartbeat?: Duration;
+  /** Only workers with this label run the calls, and their compensations. */
+  runsOn?: string;
 }
 
 export interface BoundedOptions extends OperationOptions {
@@ -98,6 +100,8 @@ export interface BoundedOptions extends OperationOptions {
    * `StepFailed` if it has left no effect, and otherwise as `StepInDoubt`.
    */
   within?: Duration;
+  /** Only workers with this label run the calls, and their compensations. */
+  runsOn?: string;
 }
 
 export interface RunOptions<UndoArgs = object> extends BoundedOptions, CallOptions {

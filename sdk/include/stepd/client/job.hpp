@@ -119,6 +119,8 @@ class Step {
   Step& compensate_timeout(std::chrono::microseconds span) {
     return set("compensate_timeout", detail::json_of(span));
   }
+  /// Only workers with this label run the step and its compensation.
+  Step& runs_on(const std::string& label) { return set("runs_on", detail::json_of(label)); }
 
   /// As the job has it.
   [[nodiscard]] const boost::json::object& json() const { return json_; }
@@ -182,6 +184,8 @@ class Job {
   Job& deadline(std::chrono::microseconds span) { return set("deadline", detail::json_of(span)); }
   /// -100 to 100, the higher the sooner. A point is worth 10 s of waiting.
   Job& priority(int priority) { return set("priority", priority); }
+  /// The label applies to each step of a worker that names none itself.
+  Job& runs_on(const std::string& label) { return set("runs_on", detail::json_of(label)); }
   /// The queue whose permit it needs before its first step. The queue must have been applied.
   Job& queue(std::string_view name) { return set("queue", detail::json_of(name)); }
   /// It starts this long after it was accepted. Not together with `run_at`.

@@ -80,7 +80,7 @@ BOOST_DESCRIBE_STRUCT(TurnAnswer, (),
 
 /// The feature `arguments` is left out, because a history has all the arguments that are known.
 [[nodiscard]] inline JsonText features_of_kit() {
-  return JsonText(R"(["set","unset","submit","defer","within","more"])");
+  return JsonText(R"(["set","unset","submit","defer","within","more","runs_on"])");
 }
 
 inline void print_kit_warning(const std::string& warning) {

@@ -59,6 +59,7 @@ struct OperationOptions {
   /// Bounds the operation with all its attempts. It is then rolled back, and throws StepFailed or
   /// StepInDoubt with the code "timed_out".
   std::optional<std::chrono::milliseconds> within{};
+  std::string runs_on{};  // Only workers with this label run the operation and its compensation.
 };
 
 /// The options of Flow::publish. Empty fields are not set.

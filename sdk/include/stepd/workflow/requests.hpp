@@ -86,6 +86,7 @@ class FlowRequests final {
       replay_->require_feature("within", "the option within of operation " + name);
       settings += ",\"within\":" + json_text(bounded_duration_text(*options.within));
     }
+    settings += runs_on_field(options);
     if (type == submit_type) check_submit(name, arguments, settings);
     const std::string subject = subject_of(target, type);
     const std::string digest = digest_of(subject, arguments, options.id);
@@ -114,7 +115,8 @@ class FlowRequests final {
     }
     Compensation made;
     made.fields_ = subject_of(Target::step, type) +
-                   written("the compensation ", type, given).fields() + policy_fields(options);
+                   written("the compensation ", type, given).fields() + policy_fields(options) +
+                   runs_on_field(options);
     return made;
   }
 
@@ -137,8 +139,9 @@ class FlowRequests final {
     replay_->add_to_checksum(hash_of(arguments.canonical(), hash_of(subject + name)));
     if (!replay_->is_live()) ++deferred_before_;
     deferred_ += deferred_.empty() ? '[' : ',';
-    deferred_ += request_of(name, digest_of(subject, arguments, options.id),
-                            subject + arguments.fields() + policy_fields(options));
+    deferred_ +=
+        request_of(name, digest_of(subject, arguments, options.id),
+                   subject + arguments.fields() + policy_fields(options) + runs_on_field(options));
     if (deferred_names_.size() > count_max || deferred_.size() >= bytes_max) {
       refuse(what + " exceeds the limit of 100 steps and 1 MiB; defer it in a sub-workflow");
     }
@@ -214,6 +217,12 @@ class FlowRequests final {
   void remove_value(const std::string& name) {
     if (const auto old = values_.extract(name))
       values_bytes_ -= name.size() + old.mapped().text().size();
+  }
+
+  [[nodiscard]] std::string runs_on_field(const OperationOptions& options) {
+    if (options.runs_on.empty()) return {};
+    replay_->require_feature("runs_on", "the option runs_on");
+    return ",\"runs_on\":" + json_text(options.runs_on);
   }
 
   [[nodiscard]] static bool has_control_character(std::string_view text) {

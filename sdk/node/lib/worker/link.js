@@ -12,8 +12,9 @@ const { Session } = require("./session.js");
 /**
  * @typedef {object} Settings
  * @property {ReturnType<typeof import("../transport.js").endpointOf>} endpoint
- * @property {{ name: string, build: string, slots: number, turn_slots: number,
- *   stop_limit_ms: number, isolated_slots?: number, keeps_calls?: boolean }} hello
+ * @property {{ name: string, build: string, labels: readonly string[], slots: number,
+ *   turn_slots: number, stop_limit_ms: number, isolated_slots?: number,
+ *   keeps_calls?: boolean }} hello
  * @property {string} steps The description, as JSON.
  * @property {number} graceMs
  * @property {boolean} exits
@@ -189,6 +190,10 @@ class Link {
   #welcomed(connection, welcome) {
     if (this.session && !welcome.resumed && !welcome.adopted) return this.#abandonSession();
     const { endpoint, hello } = this.#settings;
+    if (hello.labels.length > 0 && !welcome.labels?.length) {
+      return this.#refused({ code: "bad_hello",
+        message: "it does not confirm the worker's labels: upgrade it to stepd 1.2" });
+    }
     log(`connected to stepd at ${endpoint.server} as ${hello.name}`
       + (welcome.resumed ? ", and resumed the session" : ""));
     for (const warning of welcome.warnings ?? []) log(warning);

@@ -109,7 +109,7 @@ class Flow {
   /** @type {(target: unknown, args?: unknown, options?: any) => Promise<any>} */
   workflow(target, args, options = {}) {
     return this.#start("workflow", target, () => {
-      requireOptions(options, ["id", "within"]);
+      requireOptions(options, ["id", "within", "runsOn"]);
       return { kind: typeof target === "string" ? "workflow" : "step", target, args, options };
     });
   }
@@ -214,6 +214,7 @@ class Flow {
     this.#checked(`flow.defer (${type}): `, () => {
       this.#require("defer");
       requireOptions(options, ["id", ...CALL_OPTIONS]);
+      if (options.runsOn) this.#require("runs_on");
       /** @type {Request} */
       const request = { kind: "step", target, args, options };
       const name = (this.#deferredNames ??= new Names()).next(type, options.id);
@@ -296,6 +297,7 @@ class Flow {
       label += ` (${type})`;
       const request = describe(target);
       if (request.options.within !== undefined) this.#require("within");
+      if (request.options.runsOn ?? request.options.compensate?.runsOn) this.#require("runs_on");
       const name = this.#names.next(type, request.options.id);
       label = `the operation ${name}`;
       const operation = new Operation(name, request, this.#prepare, convert);

@@ -16,7 +16,7 @@ const { argumentFields, durationText } = require("./values.js");
  */
 /** @typedef {(target: any, args: any) => unknown} Prepare Returns the arguments to write. */
 
-const CALL_OPTIONS = ["retry", "timeout", "heartbeat"];
+const CALL_OPTIONS = ["retry", "timeout", "heartbeat", "runsOn"];
 const SUBMIT = "stepd.submit";
 const WAITS = ["wait.sleep", "wait.until", "wait.event"];
 /** An operation's promise has the operation under this key. */
@@ -58,13 +58,14 @@ function policyOf(retry) {
  * @returns {string}
  */
 function fieldsOf({ kind, target, args, options }, prepare) {
-  const { retry, timeout, heartbeat, within, compensate } = options;
+  const { retry, timeout, heartbeat, within, runsOn, compensate } = options;
   const type = typeOf(target);
   let fields = `"${kind}":${JSON.stringify(type)},`;
   if (retry !== undefined) fields += `"retry":${JSON.stringify(retry && policyOf(retry))},`;
   if (timeout !== undefined) fields += `"timeout":"${durationText(timeout)}",`;
   if (heartbeat !== undefined) fields += `"heartbeat":"${durationText(heartbeat)}",`;
   if (within !== undefined) fields += `"within":"${durationText(within)}",`;
+  if (runsOn !== undefined) fields += `"runs_on":${JSON.stringify(runsOn)},`;
   fields += argumentFields(prepare(target, args),
     { allowsSecrets: kind === "step" && type !== SUBMIT });
   if (compensate === undefined) return fields;

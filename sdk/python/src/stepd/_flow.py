@@ -118,7 +118,7 @@ class Operations:
         if not isinstance(function, str):
             return self.run(function, *values, **args)
         request, text, given = self._request(function, values, args)
-        if extra := request.keys() - {"step", "args", "within"}:
+        if extra := request.keys() - {"step", "args", "within", "runs_on"}:
             self._replay.refuse(f"{self._name(function)} is a workflow given by name, which cannot "
                                 f"have {min(extra)}: set that on its steps")
         request["workflow"] = request.pop("step")
@@ -349,16 +349,20 @@ class Flow(Operations):
     def options(self, *, id: str | None = None, retry: Mapping[str, Any] | None = None,
                 timeout: Duration | None = None, heartbeat: Duration | None = None,
                 compensate: Compensation | None = None,
-                within: Duration | None = None) -> Operations:
+                within: Duration | None = None, runs_on: str | None = None) -> Operations:
         """Sets options for an operation: `flow.options(timeout=5).run(charge, order=42)`.
 
         `id` names the operation, so that its arguments and position may change in a deploy.
         `compensate` replaces the step's own compensation. `timeout` bounds one attempt, and
         `within` all of them: it ends in StepFailed or StepInDoubt with the code `timed_out`.
+        `runs_on` is the label that the worker needs, for the compensation too.
         """
         options: Json = {}
         if within is not None:
             self._replay.require("within", "the option within")
+        if runs_on is not None:
+            self._replay.require("runs_on", "the option runs_on")
+            options["runs_on"] = runs_on
         try:
             if id is not None and (not isinstance(id, str) or not id or "#" in id):
                 raise ValueError(f"{id!r} is not an id: pass a string without #")

@@ -26,7 +26,7 @@ from ._value_notes import without_notes
 from ._values import literal
 
 #: The kit takes an answer of any size, so it needs no portions.
-FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "unread"]
+FEATURES = ["set", "unset", "submit", "defer", "within", "arguments", "unread", "runs_on"]
 START_MS = 1_767_225_600_000  # 2026-01-01T00:00:00Z
 _OPERATIONS_MAX = 10_000
 _LEVELS_MAX = 8

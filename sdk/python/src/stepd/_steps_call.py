@@ -4,7 +4,7 @@ import asyncio
 import logging
 import time
 import traceback
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from contextvars import ContextVar
 from dataclasses import dataclass, fields
@@ -134,6 +134,8 @@ class Call:
     correlation: str | None = None
     #: The job that the client started. `job` differs from it in an operation or a loop's body.
     outermost_job: str = ""
+    #: The labels of the worker that runs the call, sorted.
+    labels: Sequence[str] = ()
 
     # A worker sets it on the instance. It is not a field, so that `asdict(call)` is plain data.
     _channel: ClassVar[Channel] = Channel()

@@ -26,6 +26,7 @@ _OPTIONS = (
     ("--concurrency", "concurrency", int, "N", "calls at a time in each process (default: 8)"),
     ("--name", "name", str, "NAME", "shown to operators (default: HOST:PID)"),
     ("--build", "build", str, "LABEL", "the version of the code (default: $STEPD_BUILD)"),
+    ("--label", "labels", str, "NAME", "a label that `runs_on` can name; repeatable"),
     ("--grace", "grace", float, "SECONDS",
      "the time for running calls after a signal (default: 20, or 1 with --reload)"),
     ("--stop-limit", "stop_limit", float, "SECONDS",
@@ -41,7 +42,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     supervision.add_arguments(parser)
     group = parser.add_argument_group("options that replace the Worker's own")
     for flag, attribute, kind, placeholder, text in _OPTIONS:
-        group.add_argument(flag, dest=attribute, type=kind, metavar=placeholder, help=text)
+        group.add_argument(flag, dest=attribute, type=kind, metavar=placeholder, help=text,
+                           action="append" if attribute == "labels" else "store")
 
 
 def run(options: Mapping[str, Any], *, has_application: bool = False,

@@ -178,6 +178,9 @@ class Connection(ABC):
             if kind == "error":
                 return self._take_error(message)
             if kind == "welcome":
+                if self._hello.get("labels") and not message.get("labels"):
+                    return self._take_error({"code": "bad_hello", "message": (
+                        "it does not confirm the worker's labels: upgrade it to stepd 1.2")})
                 self._take_welcome(message)
             elif not self._session or not self.connected.is_set():
                 continue

@@ -22,7 +22,7 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, Self, TypeVar
 
 from . import errors
@@ -67,7 +67,7 @@ class Worker(Registry):
     Plain functions run on threads, and `async` ones share an event loop. `address`, `token`,
     `token_file` and `ca_file` are those of `Client`; their defaults are read at the start.
     `name` is shown to operators (default: HOST:PID). `build` labels the code's version (default:
-    $STEPD_BUILD).
+    $STEPD_BUILD). A job's `runs_on` can name one of its `labels`.
 
     A worker that leaves gives its calls `grace` seconds, and then stops them. It leaves by itself
     if a call ignores a stop for `stop_limit` seconds. A call that cannot be stopped ends the
@@ -89,7 +89,8 @@ class Worker(Registry):
                  stop_limit: float = 60, token_file: str | os.PathLike[str] | None = None,
                  ca_file: str | None = None, exits: bool = True,
                  workflow_cache: int = 1000, forward_logging: bool = True,
-                 timeout: float | None = None, retry: Mapping[str, float] | None = None) -> None:
+                 timeout: float | None = None, retry: Mapping[str, float] | None = None,
+                 labels: Sequence[str] = ()) -> None:
         super().__init__()
         require_retry_fields("Worker", retry)
         self._timeout, self._retry = timeout, dict(retry or {})
@@ -97,7 +98,7 @@ class Worker(Registry):
         self.address, self.ca_file = address, ca_file
         self.token, self.token_file = token, token_file
         self.concurrency = concurrency
-        self.name, self.build = name, build
+        self.name, self.build, self.labels = name, build, labels
         self.grace, self.stop_limit, self.exits = grace, stop_limit, exits
         self.workflow_cache = workflow_cache
         self._forwards_logging = forward_logging
@@ -219,6 +220,8 @@ class Worker(Registry):
                              f"{_SLOTS_MAX}")
         if not isinstance(self.workflow_cache, int) or self.workflow_cache < 0:
             raise ValueError(f"workflow_cache is {self.workflow_cache!r}: use an integer from 0")
+        if isinstance(self.labels, str):
+            raise ValueError(f"labels is {self.labels!r}: pass a list of strings")
         if not self.grace >= 0:
             raise ValueError(f"grace is {self.grace}: use 0 or more seconds")
         if not 0 < self.stop_limit < math.inf:
@@ -236,6 +239,7 @@ class Worker(Registry):
                 "turn_slots": min(self.concurrency, _TURN_SLOTS_MAX) if has_turns else 0,
                 "name": self.name or f"{socket.gethostname()}:{process}",
                 "build": self.build or os.environ.get("STEPD_BUILD", ""),
+                "labels": list(self.labels),
                 "stop_limit_ms": math.ceil(self.stop_limit * 1000)}
 
     def _take_over_process(self) -> None:
