@@ -15,8 +15,12 @@ function(stepd_add_system_test name script)
     TIMEOUT 240 SKIP_RETURN_CODE 77 LABELS "${labels}" ${arg_PROPERTIES})
 endfunction()
 
-foreach(module carts features ordinary_types talker witness)
+foreach(module carts features ordinary_types routing talker witness)
   stepd_add_test_plugin(${module} end_to_end/modules/${module}.cpp)
+endforeach()
+foreach(build 1 2)
+  stepd_add_plugin(check_plugin_${build} workers/check_plugin.c)
+  target_compile_definitions(check_plugin_${build} PRIVATE BUILD=${build} _POSIX_C_SOURCE=200809L)
 endforeach()
 stepd_add_test_plugin(released_functions released/upgrade/functions.cpp)
 # Tests replace the version in these files' bytes, which an optimiser would split into instructions.

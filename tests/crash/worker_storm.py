@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Transfers run on Python and Node workers while workers, hosts and connections fail.
+"""Transfers run on Python, Node and C++ workers while workers, hosts and connections fail.
 
 A rolling deploy with a new argument comes first, and must run no step twice. Then each round deals
 every kind of failure once. The worker that it hits runs two calls that ignore `stop`. The job of
@@ -27,7 +27,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
-from harness import BUNDLED, Fleet, offers  # noqa: E402
+from harness import BUNDLED, PLUGIN, Fleet, offers  # noqa: E402
 from audit_ledgers import audit_ledgers  # noqa: E402
 from case import SETTLED, Daemon, Trouble, require, shown, step, wait_for  # noqa: E402
 from cluster_storm import EXPECTED_ENDS, Customers, own_line  # noqa: E402
@@ -236,38 +236,45 @@ class WorkerStorm:
         self.wait_for_takeover()
         replica.proxy.restore()
 
-    def kill_and_restart_host(self, _):
+    def wait_after_host(self, replica: Replica) -> None:
+        """`stepd worker` keeps its calls if a host adopts them (U12), and nothing may overtake."""
+        if replica.command == PLUGIN:
+            self.pass_time(self.lease, 1.5 * self.lease)
+        else:
+            self.wait_for_takeover()
+
+    def kill_and_restart_host(self, replica):
         host = self.hold.host
         host.kill()
         host.launch()
-        self.wait_for_takeover()
+        self.wait_after_host(replica)
 
-    def replace_host(self, _):
+    def replace_host(self, replica):
         host = self.hold.host
         host.stop()
         host.launch()
-        self.wait_for_takeover()
+        self.wait_after_host(replica)
 
-    def freeze_host(self, _):
+    def freeze_host(self, replica):
         host = self.hold.host
         host.signal(signal.SIGSTOP)
         if len(self.hosts) > 1:
-            self.wait_for_takeover()
+            self.wait_after_host(replica)
         else:
             self.pass_time(0.375 * self.lease, 1.25 * self.lease)
         host.signal(signal.SIGCONT)
 
-    def kill_host(self, _):
+    def kill_host(self, replica):
         self.left_down = self.hold.host
         self.left_down.kill()
-        self.wait_for_takeover()
+        self.wait_after_host(replica)
         self.left_down = None
 
-    def silence_database(self, _):
+    def silence_database(self, replica):
         """The host still reaches its workers, but must not renew their leases."""
         host = self.hold.host
         host.proxy.silence()
-        self.wait_for_takeover()
+        self.wait_after_host(replica)
         host.proxy.restore()
 
     def drain_host(self, _):
@@ -384,7 +391,7 @@ def main():
     parser.add_argument("--lease", type=int, default=4, help="of a worker, in seconds")
     parser.add_argument("--no-deploy", action="store_true", help="begin with the failures")
     parser.add_argument("--failures", nargs="+", choices=FAILURES + CLUSTER_FAILURES)
-    parser.add_argument("--workers", nargs="+", default=[*BUNDLED, "node"], metavar="COMMAND")
+    parser.add_argument("--workers", nargs="+", default=[*BUNDLED, PLUGIN], metavar="COMMAND")
     parser.add_argument("--seed", type=int, default=os.environ.get("STEPD_SEED", "1"))
     arguments = parser.parse_args()
     possible = FAILURES + (CLUSTER_FAILURES if arguments.hosts > 1 else [])

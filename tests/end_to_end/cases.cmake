@@ -2,6 +2,7 @@
 
 # These run on PostgreSQL too (see stores.py). The other cases of this folder do so in a long run.
 set(quick_on_postgres
+  "U13: jobs wait for their label"
   "A7: a job keeps its stack trace"
   "E12 E13: the oldest of the stored events"
   "E12 E13 E14: a pause and a restart"

@@ -245,6 +245,11 @@ def _(test):
 
     test.daemon.stepctl("job", "cancel", job)
 
+    if test.is_supervised:
+        test.next_call(job, phase="compensate").end()
+        require(first.runs(), "the supervisor has ended with the call's process")
+        test.ends(job, "cancelled", "cancelled", "succeeded")
+        return
     test.next_call(job, phase="compensate", worker=second.name).end()
     require(first.exit_code() != 0, "the worker's exit status does not ask for a restart")
     require_in("check.saga", first.output())

@@ -5,6 +5,7 @@ import ctypes
 import json
 import select
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -12,6 +13,7 @@ import sys
 import threading
 from collections import defaultdict
 from pathlib import Path
+from typing import Any
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "clients"))
@@ -24,11 +26,24 @@ from private_postgres import PR_SET_PDEATHSIG  # noqa: E402
 BUNDLED = {"python": [PYTHON, "-B", HERE / "worker.py"],
            "node": ["node", HERE / "worker.mjs"],
            "asyncio": [PYTHON, "-B", HERE / "worker.py", "--async"]}
+PLUGIN = "plugin"  # It stands for `stepd worker` with check_plugin.c.
 SCENARIOS = []
 
 
 class CallOver(AssertionError):
     """The call ended when the test still had a command for it."""
+
+
+def plugin_worker_command(build: Path, folder: Path, settings: dict[str, Any]) -> str:
+    """Prepares the state folder of a `stepd worker`, and returns its command line."""
+    (folder / "plugins").mkdir(parents=True)
+    shutil.copy(build / f"tests/check_plugin_{settings['build']}.so", folder / "plugins/check.so")
+    (folder / "worker.toml").write_text(
+        f'kill_after = "{settings["stop_limit_ms"]}ms"\nenvironment = ["CHECK"]\n')
+    return shlex.join(map(str, [
+        build / "bin/stepd", "worker", "--state-dir", folder, "--config", folder / "worker.toml",
+        "--name", settings["name"], "--concurrency", settings["slots"],
+        f"--grace={settings['grace_ms']}ms", *(f"--label={each}" for each in settings["labels"])]))
 
 
 class Worker:
@@ -83,8 +98,9 @@ class Call:
         raise CallOver("a call has ended too early")
 
     def send(self, do, **fields):
+        line = json.dumps({"do": do, **fields}, ensure_ascii=do != "raise")
         try:
-            self._connection.sendall(json.dumps({"do": do, **fields}).encode() + b"\n")
+            self._connection.sendall(line.encode() + b"\n")
         except ConnectionError:
             raise CallOver(f"{self} has ended too early") from None
 
@@ -161,13 +177,15 @@ class Fleet:
 
     def launch(self, command, proxy=None, environment=None, **settings):
         name = f"worker{len(self.workers) + 1}"
-        settings = {"socket": self._path, "name": name, "slots": 4, "build": "1",
+        settings = {"socket": self._path, "name": name, "slots": 4, "build": "1", "labels": [],
                     "grace_ms": 60000, "stop_limit_ms": 60000} | settings
         variables = environment_of(self.daemon) | {
             "CHECK": json.dumps(settings), "PYTHONPATH": str(TREE / "sdk/python/src"),
             "NODE_PATH": str(NODE_MODULES)}
         if command == "node":
             require_node_modules()
+        if command == PLUGIN:
+            command = plugin_worker_command(self.daemon.build, self.daemon.place / name, settings)
         if proxy:
             variables["STEPD_SERVER"] = f"http://127.0.0.1:{proxy.port}"
         self.workers[name] = Worker(command, name, self.daemon.place / f"{name}.log",
@@ -234,6 +252,8 @@ class Scenario(Fleet):
 
     def __init__(self, daemon):
         self.new_calls = []
+        # Such a worker runs its calls in other processes, and keeps them over a restart (U10, U12).
+        self.is_supervised = self.command == PLUGIN
         super().__init__(daemon, self.new_calls.append)
 
     def worker(self, **settings):

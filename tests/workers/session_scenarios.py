@@ -108,6 +108,10 @@ def _(test):
         running = {call["job"]: call for call in test.calls if call.runs()}
         of_killer, of_victim = test.outcomes(killer), test.outcomes(victim)
         is_suspected = min(of_killer.count("lost"), of_victim.count("lost")) >= 3
+        if test.is_supervised and is_suspected and "succeeded" not in of_victim:
+            if victim in running:  # Each suspect has a process of its own.
+                running[victim].end()
+            return False
         require(len(running) < 2 or not is_suspected, "two suspected calls run side by side")
         if killer in running and (is_suspected or victim in running):
             workers[-1].kill()
@@ -157,11 +161,17 @@ def _(test):
     job, call = test.begin()
     for page in (1, 2):
         call.ask("beat", progress=0.5, note="busy", checkpoint=page)
-    call.send("await_stop")
+    if not test.is_supervised:
+        call.send("await_stop")
 
     require(test.daemon.stop() == 0, "stepd did not end in order")
     test.daemon.start()
 
+    if test.is_supervised:
+        require(not call.ask("save", checkpoint=3)["stopped"], "the restart has stopped the call")
+        call.end()
+        test.ends(job, "succeeded", "succeeded")
+        return
     test.next_call(job, worker=worker.name, checkpoint=2, attempt=1).end()
     test.ends(job, "succeeded", "cancelled", "succeeded")
 
@@ -171,15 +181,23 @@ def _(test):
     obedient = test.worker(slots=1)
     first, call = test.begin()
     stubborn = test.worker(slots=1)
-    second, _ = test.begin("saga")
+    second, cancelled = test.begin("saga")
     test.worker(slots=1)
     call.ask("save", checkpoint="page 7")
-    call.send("await_stop")
+    if not test.is_supervised:
+        call.send("await_stop")
 
     test.daemon.kill()
     test.daemon.start()
     test.daemon.stepctl("job", "cancel", second)
 
+    if test.is_supervised:
+        cancelled.end("await_stop")
+        test.next_call(second, phase="compensate").end()
+        call.end()
+        test.ends(first, "succeeded", "succeeded")
+        test.ends(second, "cancelled", "cancelled", "succeeded")
+        return
     calls = [test.next_call(first, checkpoint="page 7", outcome_unknown=True),
              test.next_call(second, phase="compensate")]
     require(calls[0]["fencing_token"] > call["fencing_token"], "the fencing token has not risen")

@@ -12,7 +12,7 @@ import {
 const CHECK = JSON.parse(process.env.CHECK);
 const FIELDS = ["step_type", "phase", "tenant", "job", "step", "attempt", "outcome_unknown",
   "idempotency_key", "execute_key", "fencing_token", "output", "checkpoint", "traceparent",
-  "tracestate"];
+  "tracestate", "labels"];
 const OUTCOMES = { retry: Retry, refused: Refused, failed: Failed, effect_unknown: EffectUnknown };
 
 const ACTIONS = {
@@ -57,6 +57,7 @@ const argsSchema = { type: "object", required: ["order"], additionalProperties: 
   properties: CHECK.build === "1" ? { order: {} } : { order: {}, coupon: { type: "string" } } };
 
 await new Worker({ name: CHECK.name, concurrency: CHECK.slots, build: CHECK.build,
+  labels: CHECK.labels,
   graceMs: CHECK.grace_ms, stopLimitMs: CHECK.stop_limit_ms })
   .step("check.plain", obey)
   .step("check.saga", { execute: obey, compensate: obey })

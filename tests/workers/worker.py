@@ -16,7 +16,7 @@ from stepd.steps import EffectUnknown, Failed, Refused, Retry, Suspend, TookEffe
 
 CHECK = json.loads(os.environ["CHECK"])
 FIELDS = ("step_type phase tenant job step attempt outcome_unknown idempotency_key execute_key "
-          "fencing_token output checkpoint traceparent tracestate").split()
+          "fencing_token output checkpoint traceparent tracestate labels").split()
 OUTCOMES = {"retry": Retry, "refused": Refused, "failed": Failed, "effect_unknown": EffectUnknown}
 
 
@@ -125,7 +125,8 @@ def new_order(call: Call, order: Any, coupon: str = ""):
 
 
 worker = Worker(name=CHECK["name"], concurrency=CHECK["slots"], build=CHECK["build"],
-                grace=CHECK["grace_ms"] / 1000, stop_limit=CHECK["stop_limit_ms"] / 1000)
+                grace=CHECK["grace_ms"] / 1000, stop_limit=CHECK["stop_limit_ms"] / 1000,
+                labels=CHECK["labels"])
 worker.step("check.plain")(any_phase)
 worker.step("check.saga")(any_phase).compensate(any_phase)
 worker.step("check.probed")(any_phase).probe(any_phase)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures steps on Node.js and Python workers against the same steps in a C++ plugin."""
+"""Measures steps on workers against the same steps in a plugin of the daemon."""
 
 import argparse
 import contextlib
@@ -17,16 +17,18 @@ sys.dont_write_bytecode = True
 TREE = Path(__file__).resolve().parents[2]
 sys.path += [str(TREE / "tools"), str(TREE / "tests/clients")]
 from applications import NODE_MODULES, PYTHON, require_node_modules  # type: ignore # noqa: E402
-from cluster import NOOP, Bench, require_built, submit  # noqa: E402
+from cluster import NOOP, Bench, folder_with_plugins, require_built, submit  # noqa: E402
 from daemon import Daemon, Trouble, wait_for  # noqa: E402
 from figures import Figure, print_figures  # noqa: E402
 from workloads import new_daemon, three_of  # noqa: E402
 
-SCENARIOS = ("node", "python", "running", "backlog", "function", "long_function")
+SCENARIOS = ("node", "python", "running", "backlog", "function", "long_function", "plugin",
+             "absent_label")
 JOBS = {"plain": 40_000, "node": 30_000, "python": 12_000, "function": 5000}
 ALONE = 300
 RUNNING = 10_000
 WAITING = 100_000
+LABELLED = 30_000
 OPERATIONS = 10_000
 SLOTS = 8
 HELD = {"name": "held", "steps": [{"id": "a", "step": "bench.hold"}]}
@@ -64,7 +66,8 @@ if __name__ == "__main__":
 def sizes_of(bench: Bench) -> dict[str, int]:
     short = max(min(bench.scaled(OPERATIONS), OPERATIONS) // 10, 1)
     return {"running": min(bench.scaled(RUNNING), RUNNING), "waiting": bench.scaled(WAITING),
-            "short_function": short, "long_function": 10 * short}
+            "short_function": short, "long_function": 10 * short,
+            "labelled": bench.scaled(LABELLED)}
 
 
 @contextlib.contextmanager
@@ -86,6 +89,21 @@ def with_worker(bench: Bench, language: str, slots: int | None) -> Iterator[Daem
                 yield daemon
             finally:
                 worker.kill()
+
+
+@contextlib.contextmanager
+def with_plugin_worker(bench: Bench) -> Iterator[Daemon]:
+    """`stepd worker` has the plugin `demo`, and the daemon lacks it."""
+    with (new_daemon(bench, "wait", "") as daemon, daemon.log.open("ab") as log,
+          folder_with_plugins(bench.build, "demo") as place,
+          subprocess.Popen([bench.build / "bin/stepd", "worker", "--server", daemon.server,
+                            "--state-dir", place], stderr=log) as worker):
+        try:
+            wait_for("stepd worker connects",
+                     lambda: daemon.ask("GET", "/v1/step-types/demo.noop")[0] == 200)
+            yield daemon
+        finally:
+            worker.kill()
 
 
 def succeeded(daemon: Daemon) -> int:
@@ -173,6 +191,22 @@ def occupied(bench: Bench, slots: int, waiting: int) -> Iterator[Daemon]:
         yield daemon
 
 
+def plugin_worker(bench: Bench, only: Collection[str], plain: float) -> Iterator[Figure]:
+    """The jobs for the absent label have the same step type as those that are measured."""
+    jobs = bench.scaled(JOBS["plain"])
+    with with_plugin_worker(bench) as daemon:
+        alone = rate(daemon, NOOP, jobs)
+    if "plugin" in only:
+        yield Figure("worker, plugin", alone, "jobs/s", plain)
+    if "absent_label" in only:
+        with with_plugin_worker(bench) as daemon:
+            waiting = sizes_of(bench)["labelled"]
+            submit(daemon, NOOP | {"runs_on": "absent"}, waiting)
+            wait_for("the jobs wait for their label", lambda: waiting == sum(
+                each["jobs"] for each in daemon.get("/v1/workers")["backlogs"]))
+            yield Figure("beside an absent label", rate(daemon, NOOP, jobs), "jobs/s", alone)
+
+
 def measure(bench: Bench, only: Collection[str]) -> Iterator[Figure]:
     require_node_modules()  # The package `ws` is among those of the tests.
     sizes, jobs = sizes_of(bench), bench.scaled(JOBS["plain"])
@@ -184,6 +218,8 @@ def measure(bench: Bench, only: Collection[str]) -> Iterator[Figure]:
                 yield from speed(bench, language, plain)
             if "function" in only:
                 yield function_speed(bench, language)
+        if "plugin" in only or "absent_label" in only:
+            yield from plugin_worker(bench, only, plain)
         if "long_function" in only:
             yield long_function(bench)
         if "backlog" in only:

@@ -1,0 +1,98 @@
+#!/usr/bin/env python3
+"""What `stepd worker` does beyond the scenarios of tests/workers."""
+
+import shutil
+import sys
+from pathlib import Path
+
+from case import (Daemon, case, main, require, require_in, step, submit, wait_for,
+                  wait_for_state)
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
+from harness import PLUGIN, Scenario, Worker, offers  # noqa: E402
+
+Scenario.command = PLUGIN
+
+
+def deploy(daemon: Daemon, worker: Worker, source: str, name: str) -> None:
+    shutil.copy(daemon.build / f"tests/{source}.so", daemon.place / "copy")
+    (daemon.place / "copy").rename(daemon.place / worker.name / f"plugins/{name}.so")
+
+
+@case("U14: a call that needs the daemon parks and names the feature", ())
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with Scenario(daemon) as test:
+        test.worker()
+        for command, feature in dict(memo="memos", output_of="output_of", event="events",
+                                     named_wait="named waits", child="child jobs",
+                                     save_bytes="a checkpoint that is not JSON").items():
+            job, call = test.begin("saga")
+            call.ask(command)
+            call.end("raise", outcome="failed", code="no", message="no", details={})
+
+            test.ends(job, "parked", "bad_answer")
+            why = " ".join(daemon.stepctl("job", "why", job).stdout.split())
+            require_in([f"check.saga uses {feature},", "move its plugin to the daemon"], why)
+
+        daemon.stepctl("job", "retry", job, "it")
+        test.next_call(job, phase="execute").end()
+        wait_for_state(daemon, job, "succeeded")
+
+
+@case("U14: a worker deploys a plugin beside running calls and reports a crash with its trace", ())
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with Scenario(daemon) as test:
+        worker = test.worker()
+        first = submit(daemon, {"steps": [step("it", "check.plain")]})
+        old = test.next_call(first, build=1, deadline=0)
+
+        deploy(daemon, worker, "check_plugin_2", "check")
+        wait_for("the new build is offered", lambda: offers(daemon, "coupon"))
+        second = test.submit(attempts=2)
+        test.next_call(second, build=2).end("crash")
+        test.next_call(second, build=2, outcome_unknown=True).end()
+        require(not old.is_asked_to_stop(), "the deploy has stopped a call")
+        old.end()
+
+        test.ends(first, "succeeded", "succeeded")
+        test.ends(second, "succeeded", "crashed", "succeeded")
+        require_in(["signal 6", "backtrace", "directed"], str(test.ended_calls(second)[0]))
+        wait_for("the old build has left", lambda: len(daemon.get("/v1/workers")["workers"]) == 1)
+
+
+@case("U13 U14: a function on a worker sends its operations to labels", ())
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with Scenario(daemon) as test:
+        for label in ("east", "west"):
+            worker = test.worker(labels=[label])
+            deploy(daemon, worker, "routing", "routing")
+        wait_for("the function is offered",
+                 lambda: daemon.ask("GET", "/v1/step-types/routing.tour")[0] == 200)
+        tour = {"labels": ["west", "east", "east", "west"]}
+
+        job = submit(daemon, {"steps": [step("it", "routing.tour", tour, runs_on="east")]})
+
+        done = wait_for_state(daemon, job, "succeeded")
+        require(done["output"] == tour, done)
+        require_in("routing.listener subscribes to messages", worker.output())
+
+
+@case("U14: a worker says what is wrong with its options", ())
+def _(daemon: Daemon) -> None:
+    (daemon.place / "in.toml").write_text('in_process = ["check"]')
+    with Scenario(daemon) as test:
+        for flags, says in ((f"--token-file {daemon.place}/none", "stepctl token add"),
+                            ("--grace soon", "such as 5m"),
+                            (f"--config {daemon.place}/in.toml", "remove in_process"),
+                            (f"--plugins {daemon.place}/none", f"{daemon.place}/none")):
+            worker = test.launch(
+                f"{daemon.build}/bin/stepd worker --state-dir {daemon.place}/worker {flags}")
+            require(worker.exit_code() != 0, worker.output())
+            require_in(says, worker.output())
+
+
+if __name__ == "__main__":
+    sys.exit(main())
