@@ -9,6 +9,7 @@ endfunction()
 set(docs ${PROJECT_SOURCE_DIR}/docs)
 stepd_add_manual_plugin(sign_up ${docs}/recipes/sign-up/sign_up.cpp)
 stepd_add_manual_plugin(fulfil ${docs}/recipes/order-fulfilment/fulfil.cpp)
+stepd_add_manual_plugin(reviews ${docs}/recipes/model-pipeline/reviews.cpp)
 
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${docs}/guides/functions.md)
 file(READ ${docs}/guides/functions.md guide)

@@ -69,6 +69,7 @@ NOT_RUN = {
     ("guides/definitions.md", "text"): "output; see tests/end_to_end/change_effects_test.py",
     ("guides/development.md", "stepctl dev"): "needs a build; see tests/end_to_end/dev_test.py",
     ("guides/limits.md", "yaml"): "the file that the page's shell block applies",
+    ("guides/plugin-workers.md", "stepd worker"): "needs a second machine; see its recipe",
     ("guides/schedules.md", "yaml"): "the file that the page's shell block applies",
     ("guides/webhooks.md", "yaml"): "applied by tests/end_to_end/webhooks_test.py",
     ("guides/workers.md", "python3 -m pip"): "needs a second machine; see guides/python.md",
@@ -106,6 +107,8 @@ def of(language, page=""):
 
 
 def is_accounted_for(block):
+    if block.page == "reference/steps/plain_c.md":
+        return block.text in (TREE / "plugins/plain_c/plain_c.c").read_text("utf-8")
     if block.page.startswith("recipes/") and block.language == "yaml":
         files = (TREE / "docs" / block.page).parent.glob("*.yaml")
         if any(block.text.strip() == file.read_text("utf-8").strip() for file in files):

@@ -17,6 +17,7 @@ TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/end_to_end"))
 from case import case, main, require, require_in, shown, wait_for, wait_for_state  # noqa: E402
 from examples import TREE, install_node_package, shell, wait_for_plugin, worker  # noqa: E402
+from model_pipeline import two_workers  # noqa: E402
 from recipe import Recipe  # noqa: E402
 
 
@@ -40,6 +41,22 @@ def sign_up(daemon, *edits):
         recipe.start_stepd(1)
         recipe.run("Start", 2)
         yield recipe
+
+
+@case("U13 U14: the model-pipeline recipe scores a review on either worker", ("http",))
+def _(daemon):
+    def rate():
+        recipe.run("Rate a review", 1)
+        return shown(daemon, daemon.get("/v1/jobs?name=rate")["jobs"][0]["id"])["output"]["machine"]
+
+    recipe = Recipe(daemon, "model-pipeline")
+    with recipe.server("README.md"), two_workers(recipe) as workers:
+        first = rate()
+        used = workers[("box1", "box2").index(first)]
+        used.terminate()
+        require(used.wait(60) == 0, "the worker has not left in order")
+        require(rate() != first, "the other worker has not taken over")
+    require(recipe.served().count("/reviews/7/score is 2") == 2, recipe.served())
 
 
 @case("the sign-up recipe sends a mail and verifies its link after a restart", ("mail",))

@@ -22,7 +22,9 @@ from deployment import Deployment  # noqa: E402
 from events import Hang, Outage, go_through_routine  # noqa: E402
 from examples import TREE, install_node_package, shell, wait_for_plugin  # noqa: E402
 from function_stories import ApprovedAgent, RejectedAgent, Subscription  # noqa: E402
+from model_pipeline import two_workers  # noqa: E402
 from ordinary_partner import OrdinaryPartner  # noqa: E402
+from pipeline_story import PipelineDeployment, Rating  # noqa: E402
 from story import Run  # noqa: E402
 from task_stories import NewPhoto, NewReader  # noqa: E402
 
@@ -534,6 +536,13 @@ def _(daemon):
     recipe.start_stepd(0)
     with OrdinaryPartner() as partner:
         go_through_routine(recipe, partner, Task)
+
+
+@case("C3: the model-pipeline recipe goes through the routine", ("http",))
+def _(daemon):
+    recipe = PipelineDeployment(daemon, "model-pipeline", [("rate.yaml", "10m", "20m")])
+    with two_workers(recipe), OrdinaryPartner() as partner:
+        go_through_routine(recipe, partner, Rating)
 
 
 if __name__ == "__main__":
