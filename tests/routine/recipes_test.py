@@ -19,7 +19,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "manual"))
 from case import CASES, SETTLED, case, main, require, wait_for  # noqa: E402
 from deployment import Deployment  # noqa: E402
-from events import Hang, Outage, go_through_routine  # noqa: E402
+from events import Cancel, Hang, Outage, Restart, go_through_routine  # noqa: E402
 from examples import TREE, install_node_package, shell, wait_for_plugin  # noqa: E402
 from function_stories import ApprovedAgent, RejectedAgent, Subscription  # noqa: E402
 from model_pipeline import two_workers  # noqa: E402
@@ -166,6 +166,13 @@ class Sync(FanOut):
 
     def start(self):
         return self.submit("sync", api=self.url, ids=["ann", "bob"])
+
+    def standing(self):
+        """A stop hangs up on a GET (A12), so one repeat after a restart does not count."""
+        reads = super().standing()
+        if isinstance(self.event, Restart):
+            reads.subtract([name for name, count in reads.items() if count > 1])
+        return reads
 
     def check(self, state):
         super().check(state)
@@ -413,36 +420,31 @@ class Command(Run):
 
     WRAPPER = """run = ["sh", "-c", '''
         curl -sf -X POST --noproxy "*" "$(cat url)" || exit 75; exec "$@"''', "sh", """
-    skips = (Hang,)  # The recipes run one command at a time.
+    # The recipes run one command at a time. A cancel kills curl while the partner works on its
+    # request, so the next job rightly waits 30 s and there is a notice (C8).
+    skips = (Hang, Cancel)
 
     def start(self):
         (self.recipe.place / "url").write_text(self.url, "utf-8")
-        return self.trigger("first")
+        return self.trigger()
 
     def act(self, _request):
         return 200, {}
 
-    def take_lines(self):
+    def check(self, _state):
         lines = []
         for file in self.recipe.place.glob(self.files):
             lines += file.read_text("utf-8").splitlines()
             file.unlink()
-        return lines
-
-    def check(self, state):
-        lines = self.take_lines()
-        require(len(lines) == 1 or (not lines and state == "cancelled"), f"it wrote {lines}")
-        if state == "cancelled":
-            require(self.end_of(self.trigger("next")) == "succeeded", "the next job has failed")
-            require(len(self.take_lines()) == 1, "the next job did not run once and alone")
+        require(len(lines) == 1, f"it wrote {lines}")
 
 
 class Build(Command):
     files = "builds.log"
 
-    def trigger(self, name):
+    def trigger(self):
         url = self.daemon.get("/v1/webhooks/github")["url"]
-        self.recipe.shell(f'sh send.sh {url} {self.name}-{name} "$(cat github.secret)"')
+        self.recipe.shell(f'sh send.sh {url} {self.name} "$(cat github.secret)"')
         return self.daemon.get("/v1/jobs?tag=workflow%3Dbuild")["jobs"][0]["id"]
 
 
@@ -461,7 +463,7 @@ def _(daemon):
 class Report(Command):
     files = "reports/*"
 
-    def trigger(self, _name):
+    def trigger(self):
         return self.daemon.stepctl("-q", "schedule", "run", "nightly").stdout.strip()
 
 
