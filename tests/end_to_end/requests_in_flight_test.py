@@ -90,6 +90,23 @@ def _(daemon: Daemon) -> None:
     require_in(job, daemon.stepctl("-q", "job", "list", "--notice", "repeated_in_doubt").stdout)
 
 
+@case("A12: a script that calls stepctl during a stop does not fail its job", PLUGINS,
+      'stop_grace = "3s"\n' + SCRIPTS)
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    began = daemon.place / "began"
+    ask = f"{daemon.build.resolve()}/bin/stepctl --server {daemon.server} job list"
+    until_closed = f"until env -u STEPD_JOB {ask} 2>&1 | grep 'no such socket'; do :; done"
+    job = run(daemon, script(f"if mkdir {began}; then {until_closed}; fi > /dev/null; {ask}"))
+    wait_for("the script runs", began.exists)
+
+    require(daemon.stop() == 0, daemon.last_words())
+    daemon.start()
+
+    ended = wait_for_state(daemon, job, *SETTLED)
+    require(ended["state"] == "succeeded", ended)
+
+
 @case("A5 C8: a timeout beside a step replaces the default but not the argument", PLUGINS,
       SCRIPTS + 'timeout = "1ms"\n[plugin.http]\ntimeout = "1ms"\n')
 def _(daemon: Daemon) -> None:
