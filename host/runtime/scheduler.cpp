@@ -8,6 +8,7 @@
 
 #include "host/model/codec.hpp"
 #include "host/model/damage.hpp"
+#include "host/model/tags.hpp"
 #include "host/rules/admission_rules.hpp"
 #include "host/rules/why.hpp"
 #include "host/runtime/stored_workflows.hpp"
@@ -68,6 +69,23 @@ bool last_job_is_overdue(storage::Reader& reader, const engine::StoredDefinition
   const engine::JobState job = engine::fold(*loaded);
   const auto start = engine::start_of(job);
   return start && start->at <= now && engine::word_of(job) == engine::JobWord::waiting;
+}
+
+/// Returns the `previous_run_at` of the last firing if its job was cancelled before it started, and
+/// otherwise an empty string (K2).
+std::string uncovered_since(storage::Reader& reader, const engine::StoredDefinition& row) {
+  if (!row.progress.last_job ||
+      row.content.view().find(schedule::previous_run_name) == std::string_view::npos) {
+    return {};
+  }
+  const auto loaded = engine::unless_damaged(reader.find(*row.progress.last_job));
+  if (!loaded) return {};
+  const engine::JobState job = engine::fold(*loaded);
+  if (job.settled != engine::SettledState::cancelled || job.calls != 0) return {};
+  for (const auto& [name, value] : engine::named_tags(*job.definition)) {
+    if (name == schedule::previous_run_name) return value;
+  }
+  return {};
 }
 
 }  // namespace
@@ -163,7 +181,8 @@ bool Scheduler::fire(std::span<const engine::StoredDefinition> rows) {
       const engine::StoredDefinition& row = *next++;
       auto asked = schedule::fire(
           row, now,
-          {*catalogue, settings_.defaults, settings_.limits, workflows.of(row.key.tenant)}, share);
+          {*catalogue, settings_.defaults, settings_.limits, workflows.of(row.key.tenant)}, share,
+          uncovered_since(host_.reader(), row));
       const bool has_jobs = asked && !asked->jobs.empty();
       if ((!has_jobs && leaves_to_others(row, now)) || !asked) continue;
       if (has_jobs && last_job_is_overdue(host_.reader(), row, now)) {

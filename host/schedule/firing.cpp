@@ -209,7 +209,8 @@ bool has_other_zone_rules(const engine::StoredDefinition& row) {
 }
 
 std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, TimePoint now,
-                                        const JobContext& context, std::size_t firings_max) {
+                                        const JobContext& context, std::size_t firings_max,
+                                        std::string_view uncovered_since) {
   if (row.paused || row.deleted_at) return std::nullopt;
   engine::FiringAsked asked{.schedule = row.key, .progress = row.progress};
   engine::ScheduleProgress& progress = asked.progress;
@@ -223,13 +224,18 @@ std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row, Tim
     if (plan.missed != 0) restart_after(progress, now);
     if (plan.missed != 0 || !plan.firings.empty()) progress.is_retimed = false;
     std::size_t job_bytes = 0;  // the jobs of one schedule have about the same size
-    for (const Firing& firing : plan.firings) {
+    for (Firing firing : plan.firings) {
       if (job_bytes == 0 && !asked.jobs.empty()) {
         job_bytes = engine::encode(asked.jobs.front().definition).size();
       }
       if (job_bytes * asked.jobs.size() >= bytes_per_commit) {
         progress.due = firing.scheduled_at;
         break;
+      }
+      if (progress.last_at && *progress.last_at < firing.scheduled_at) {
+        firing.previous_run_at = asked.jobs.empty() && !uncovered_since.empty()
+                                     ? std::string(uncovered_since)
+                                     : parsed.schedule.timetable.zone.to_text(*progress.last_at);
       }
       add_firing(asked, parsed.schedule, firing, context, now);
     }

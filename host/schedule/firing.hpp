@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string_view>
 #include <vector>
 
 #include "host/engine/engine.hpp"
@@ -38,9 +39,11 @@ struct FiringPlan {
 
 /// The event that carries out the plan for a stored schedule. Absent: the row needs no change. An
 /// instant whose job is invalid counts as missed, and sets `progress.error`. Instants beyond
-/// `firings_max` or `bytes_per_commit` stay due.
+/// `firings_max` or `bytes_per_commit` stay due. `uncovered_since` is the `previous_run_at` of the
+/// last firing if its job has never started, and otherwise empty.
 [[nodiscard]] std::optional<engine::FiringAsked> fire(const engine::StoredDefinition& row,
                                                       TimePoint now, const JobContext& context,
-                                                      std::size_t firings_max = 100);
+                                                      std::size_t firings_max = 100,
+                                                      std::string_view uncovered_since = {});
 
 }  // namespace stepd::schedule

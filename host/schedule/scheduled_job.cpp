@@ -42,6 +42,8 @@ class JobText {
         limits_(limits),
         scheduled_at_(text::in_quotes(timetable.zone.to_text(firing.scheduled_at))),
         previous_at_(text::in_quotes(timetable.zone.to_text(previous_of(firing, timetable)))),
+        previous_run_at_(firing.previous_run_at.empty() ? previous_at_
+                                                        : text::in_quotes(firing.previous_run_at)),
         scope_{.tenant = key.tenant, .expressions = true} {}
 
   std::string of(std::string_view job) {
@@ -74,7 +76,14 @@ class JobText {
     return made + '}';
   }
 
+  [[nodiscard]] text::JsonText with_previous_run(const text::JsonText& job_tags) const {
+    boost::json::value all = text::value_of(job_tags.empty() ? "{}" : job_tags.view());
+    all.as_object()[previous_run_name] = text::value_of(previous_run_at_);
+    return text::JsonText(text::text_of(all));
+  }
+
   std::vector<text::Problem> problems;
+  bool reads_previous_run = false;
 
  private:
   /// Tags that do not read the instants are left to `validate`, which knows a workflow's defaults.
@@ -85,9 +94,7 @@ class JobText {
     while (cursor.more()) {
       const std::string_view key = cursor.key();
       const std::string_view value = cursor.take();
-      const bool reads_instant = value.find("scheduled_at") != std::string_view::npos ||
-                                 value.find("previous_at") != std::string_view::npos;
-      if (reads_instant && value.starts_with('{')) {
+      if (names_firing_time(value) && value.starts_with('{')) {
         const std::string tag = resolved(value, text::pointer_to("/tags", text::unquoted(key)));
         append_member(made, key, R"({"$literal":)" + tag + '}');
       } else {
@@ -109,16 +116,17 @@ class JobText {
       problems.push_back(std::move(problem));
     }
     if (!found.problems.empty()) return "{}";
-    const engine::Document document{
-        .job = scope_,
-        .variables = {{"scheduled_at", scheduled_at_}, {"previous_at", previous_at_}}};
+    if (json.find(previous_run_name) != std::string_view::npos) reads_previous_run = true;
+    const engine::Document document{.job = scope_,
+                                    .variables = {{"scheduled_at", scheduled_at_},
+                                                  {"previous_at", previous_at_},
+                                                  {"previous_run_at", previous_run_at_}}};
     engine::Resolution result = engine::resolve_template(json, document, limits_.args_bytes_max);
     if (const auto* value = std::get_if<text::JsonText>(&result)) return value->text();
     const engine::Error& error = std::get<engine::Error>(result);
-    problems.push_back(
-        {error.code, pointer + failing_part(found, document),
-         error.message +
-             "; a schedule's args and tags can read scheduled_at, previous_at and tenant"});
+    problems.push_back({error.code, pointer + failing_part(found, document),
+                        error.message + "; a schedule's args and tags can read scheduled_at, "
+                                        "previous_at, previous_run_at and tenant"});
     return "{}";
   }
 
@@ -135,8 +143,9 @@ class JobText {
 
   const std::string& name_;
   const engine::Limits& limits_;
-  std::string scheduled_at_;  // both as JSON
+  std::string scheduled_at_;  // The three times are JSON.
   std::string previous_at_;
+  std::string previous_run_at_;
   engine::JobDefinition scope_;  // what expressions read apart from these
 };
 
@@ -155,6 +164,12 @@ engine::SubmitKey key_within(std::string_view schedule, std::string_view part) {
 
 }  // namespace
 
+bool names_firing_time(std::string_view json) {
+  return json.find("scheduled_at") != std::string_view::npos ||
+         json.find("previous_at") != std::string_view::npos ||
+         json.find(previous_run_name) != std::string_view::npos;
+}
+
 engine::Validated job_of(const engine::DefinitionKey& key, const Schedule& schedule,
                          const Firing& firing, const JobContext& context) {
   JobText writer(key, schedule.timetable, firing, context.limits);
@@ -166,8 +181,12 @@ engine::Validated job_of(const engine::DefinitionKey& key, const Schedule& sched
   parsed.definition.admission.ensure().schedule =
       engine::ScheduleLink{key.name, firing.scheduled_at, schedule.overlap, firing.patient};
   engine::add_queue_arguments(parsed.definition, context.catalogue, context.limits);
-  return placed_under_job(engine::validate(std::move(parsed.definition), context.catalogue,
-                                           context.defaults, context.limits));
+  engine::Validated job = engine::validate(std::move(parsed.definition), context.catalogue,
+                                           context.defaults, context.limits);
+  if (job.problems.empty() && writer.reads_previous_run) {
+    job.definition.tags = writer.with_previous_run(job.definition.tags);
+  }
+  return placed_under_job(std::move(job));
 }
 
 engine::SubmitKey key_of_instant(std::string_view schedule, TimePoint instant) {

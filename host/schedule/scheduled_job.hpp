@@ -11,10 +11,18 @@
 
 namespace stepd::schedule {
 
+/// A job that reads this variable also has it as a tag, from which the next firing inherits it if
+/// the job never starts (K2).
+inline constexpr std::string_view previous_run_name = "previous_run_at";
+
+/// Says whether the JSON text names one of the times of a firing.
+[[nodiscard]] bool names_firing_time(std::string_view json);
+
 struct Firing {
   TimePoint scheduled_at{};
   bool patient = false;                    // caught up or backfilled (K4)
   std::optional<TimePoint> previous_at{};  // absent: the timetable's instant before this one
+  std::string previous_run_at{};           // This is RFC 3339, or empty to equal `previous_at`.
   friend bool operator==(const Firing&, const Firing&) = default;
 };
 
@@ -26,7 +34,7 @@ struct JobContext {
   engine::WorkflowLookup workflows{};  // of the schedule's tenant
 };
 
-/// The job of one firing, with `scheduled_at` and `previous_at` put into its arguments and tags
+/// The job of one firing, with its times put into its arguments and tags
 /// (K2). Pointers of problems and warnings begin with /job.
 [[nodiscard]] engine::Validated job_of(const engine::DefinitionKey& key, const Schedule& schedule,
                                        const Firing& firing, const JobContext& context);

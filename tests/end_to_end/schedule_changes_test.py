@@ -108,19 +108,40 @@ def _(daemon):
     require(seconds(third["tags"]["since"]) == seconds(second["schedule"]["scheduled_at"]), third)
 
 
-@case("K2: apply warns if the defaults would drop the periods of a job")
+@case("K2: previous_run_at covers the periods of skipped firings", ("wait",))
 def _(daemon):
     daemon.start()
-    period = {"from": {"$cel": "previous_at"}, "to": {"$cel": "scheduled_at"}}
+    job = {**BLOCKED, "tags": {"since": {"$cel": "previous_run_at"}}}
+    apply(daemon, copy={"every": "2s", "job": job})
+    first, _, third = jobs(daemon, "copy", 3)[:3]
+    wait_for_state(daemon, third["id"], "cancelled")
 
-    for args, fields, warns in ((period, {}, True), (period, {"overlap": "queue_all"}, True),
-                                (period, {"overlap": "queue_all", "catch_up": "all"}, False),
-                                (period, {"overlap": "skip", "catch_up": "latest"}, False),
-                                ({"day": period["from"]}, {}, False)):
-        said = daemon.stepctl("apply", "-", given=json.dumps(
-            {"kind": "schedule", "name": "copy", "every": "1h", "job": {**NOOP, "args": args},
-             **fields})).stderr
-        require(("no job covers its period" in said) == warns, f"{args} {fields}: {said}")
+    finish(daemon, first)
+
+    def started():
+        return [each for each in jobs(daemon, "copy", 3)[1:] if each["steps"][0]["calls"]]
+
+    wait_for("another job starts", started)
+    following = started()[0]
+    require(seconds(following["tags"]["since"]) == seconds(first["schedule"]["scheduled_at"]),
+            following)
+
+
+@case("K2: previous_run_at covers the instants missed during downtime")
+def _(daemon):
+    daemon.start()
+    job = {**NOOP, "tags": {"since": {"$cel": "previous_run_at"}}}
+    apply(daemon, copy={"every": "1s", "overlap": "allow", "job": job})
+    jobs(daemon, "copy", 1)
+    daemon.stop()
+    back_at = time.time() + 3
+    wait_for("instants are missed", lambda: time.time() > back_at)
+    daemon.start()
+    wait_for("the schedule fires again", lambda: schedule(daemon, "copy")["missed"])
+
+    fired = jobs(daemon, "copy", 2)
+    require([seconds(each["tags"]["since"]) for each in fired[1:]]
+            == [seconds(each["schedule"]["scheduled_at"]) for each in fired[:-1]], fired)
 
 
 @case("K2: the refusal of a Quartz line warns of its days of the week")

@@ -49,32 +49,12 @@ std::vector<text::Problem> ignored_schedule_fields(const schedule::Schedule& sch
   if (schedule.jitter > schedule.timetable.every) {
     warn("jitter", "is cut to the time between two instants; make it shorter than every");
   }
-  const std::string_view job = schedule.job.view();
-  if (job.find("scheduled_at") == std::string_view::npos &&
-      job.find("previous_at") == std::string_view::npos) {
+  if (!schedule::names_firing_time(schedule.job.view())) {
     warn("zone",
          "does not move the instants of every, which count from start or from 1970 in UTC; use "
          "cron for a local time");
   }
   return warnings;
-}
-
-/// A job that gets both ends of its period loses that period if a default drops its firing (K2).
-std::optional<text::Problem> warning_of_gaps(const schedule::Schedule& schedule,
-                                             std::string_view document) {
-  const std::string_view args = text::child(schedule.job.view(), "args");
-  if (args.find("previous_at") == std::string_view::npos ||
-      args.find("scheduled_at") == std::string_view::npos ||
-      (!text::child(document, "overlap").empty() && !text::child(document, "catch_up").empty())) {
-    return std::nullopt;
-  }
-  return text::Problem{
-      .code = "periods_dropped",
-      .pointer = "/job/args",
-      .message =
-          "cover the period from previous_at to scheduled_at, but by default a firing is dropped "
-          "during a long run or downtime, and no job covers its period; set overlap: queue_all and "
-          "catch_up: all, or state both fields with other values to accept gaps"};
 }
 
 }  // namespace
@@ -97,15 +77,15 @@ CheckedSchedule check_schedule(const Scope& scope, const engine::StoredDefinitio
     const std::string_view json = text::child(parsed.schedule.job.view(), field);
     if (json.empty()) continue;
     for (const engine::Reference& each : engine::references_in(text::value_of(json)).placeholders) {
-      if (each.target != "scheduled_at" && each.target != "previous_at") continue;
+      if (each.target != "scheduled_at" && each.target != "previous_at" &&
+          each.target != schedule::previous_run_name) {
+        continue;
+      }
       sample.warnings.push_back(engine::placeholder_warning(each, "/job/" + field, true));
     }
   }
   for (text::Problem& each : ignored_schedule_fields(parsed.schedule, row.content.view(), now)) {
     sample.warnings.push_back(std::move(each));
-  }
-  if (auto gaps = warning_of_gaps(parsed.schedule, row.content.view())) {
-    sample.warnings.push_back(*std::move(gaps));
   }
   if (!next) {
     sample.warnings.push_back(
