@@ -125,7 +125,10 @@ class Search final {
       if (fs::is_directory(folder_ / place, unreadable)) {
         if (!fs::is_symlink(folder_ / place, unreadable)) add_files_in(place);
       } else if (auto bytes = read_(folder_, place, Sought::file)) {
-        found_.brought.push_back({place, folder_ / place, *std::move(bytes)});
+        found_.brought.push_back({.place = place,
+                                  .source = folder_ / place,
+                                  .bytes = *std::move(bytes),
+                                  .is_extra = true});
       }
     }
   }

@@ -18,6 +18,8 @@ struct Library {
   /// The file that was read, which can be a symbolic link.
   std::filesystem::path source{};
   std::string bytes{};
+  /// No DT_NEEDED names it, so stepd 1.1 did not count it as part of the build.
+  bool is_extra = false;
 };
 
 /// A needed library that the plugin does not bring, so that the system must have it.

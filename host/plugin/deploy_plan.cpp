@@ -9,10 +9,10 @@
 namespace stepd::plugin {
 
 std::variant<DeployPlan, Refusal> PluginRegistry::plan_deploy(const std::filesystem::path& staged) {
-  const auto read = read_plugin_build(staged, Writers::host_only, [](const auto&) {});
+  auto read = read_plugin_build(staged, Writers::host_only, [](const auto&) {});
   if (const auto* refusal = std::get_if<Refusal>(&read)) return *refusal;
-  const auto& file = std::get<PluginFile>(read);
-  const Candidate candidate{staged, file.note, folder_.module_of(file)};
+  auto& file = std::get<PluginFile>(read);
+  const Candidate candidate = candidate_from(file);
   const auto trust = judge_trust(settings_->trust, file, candidate.module);
   if (const auto* refusal = std::get_if<Refusal>(&trust)) return *refusal;
 

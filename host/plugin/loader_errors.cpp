@@ -4,8 +4,12 @@
 #include <link.h>
 
 #include <algorithm>
+#include <set>
 #include <system_error>
+#include <utility>
+#include <vector>
 
+#include "host/linkage/dynamic_section.hpp"
 #include "host/plugin/module_folder.hpp"
 
 namespace stepd::plugin {
@@ -30,28 +34,30 @@ std::optional<std::filesystem::path> loaded_in_place_of(const std::filesystem::p
   return loaded;
 }
 
-/// Some systems link libcrypto with compression libraries, which dlsym then searches too.
-bool comes_with_libcrypto(const char* symbol) {
-  void* const handle = ::dlopen("libcrypto.so.3", RTLD_LAZY | RTLD_NOLOAD);
-  if (handle == nullptr) return false;
-  const bool is_found = ::dlsym(handle, symbol) != nullptr;
-  ::dlclose(handle);
-  return is_found;
-}
-
-bool is_in_plugin_processes(const std::string& library) {
-  if (library.starts_with("libz.")) return comes_with_libcrypto("inflate");
-  if (library.starts_with("libzstd.")) return comes_with_libcrypto("ZSTD_compress");
-  return library.starts_with("libcrypto.") || library.starts_with("libseccomp.") ||
-         library.starts_with("libabsl_");
+/// Whether the program links the library, directly or through others that this process has too.
+bool links(const std::filesystem::path& program, const std::string& library) {
+  std::set<std::string> names;
+  for (std::vector<std::filesystem::path> files{program}; !files.empty();) {
+    const auto section = linkage::read_dynamic_section(bytes_in(files.back()).value_or(""));
+    files.pop_back();
+    for (const std::string& name : section.needed) {
+      if (name == library) return true;
+      if (!names.insert(name).second) continue;
+      if (auto file = loaded_library(name)) files.push_back(*std::move(file));
+    }
+  }
+  return false;
 }
 
 }  // namespace
 
 std::string unused_library(const linkage::Libraries& libraries) {
+  std::error_code unknown;
+  const auto program = std::filesystem::read_symlink("/proc/self/exe", unknown).parent_path() /
+                       STEPD_PLUGIN_PROGRAM_FROM_DAEMON;
   for (const linkage::Library& library : libraries.brought) {
     const std::string name = library.place.filename().string();
-    if (!is_in_plugin_processes(name) || !loaded_in_place_of(library.source)) continue;
+    if (library.is_extra || !loaded_in_place_of(library.source) || !links(program, name)) continue;
     return "brings the library " + name + ", but gets the one that stepd uses; " +
            "if it needs its own, link that library statically";
   }
@@ -59,12 +65,16 @@ std::string unused_library(const linkage::Libraries& libraries) {
 }
 
 std::optional<BadDescription> shadowed_library(const std::filesystem::path& module) {
-  const auto libraries = libraries_around(module);
-  for (const auto& library : libraries) {
-    const std::string name = library.filename().string();
-    const auto other = is_in_plugin_processes(name) ? std::nullopt : loaded_in_place_of(library);
-    // A build may have several variants of a library in its subfolders.
-    if (!other || std::ranges::count(libraries, other->lexically_normal()) != 0) continue;
+  // The search reads every file, which a process with nothing to report must not pay for.
+  const auto is_shadowed = [](const std::filesystem::path& file) {
+    return loaded_in_place_of(file) && !links("/proc/self/exe", file.filename().string());
+  };
+  if (std::ranges::none_of(libraries_around(module), is_shadowed)) return std::nullopt;
+  const linkage::Libraries libraries = linkage::find_libraries(module);
+  for (const linkage::Library& library : libraries.brought) {
+    const std::string name = library.place.filename().string();
+    const auto other = loaded_library(name);
+    if (!other || library.is_extra || !is_shadowed(library.source)) continue;
     return BadDescription{
         "brings the library " + name + ", but its process uses " + other->string() + " instead",
         "take that one out of LD_LIBRARY_PATH and LD_PRELOAD, or remove the plugin's copy"};

@@ -24,6 +24,7 @@ struct Candidate {
   PluginNote note;
   Module module;
   Trust trust{};
+  std::string without_extras{};  // See PluginFile.
 };
 
 /// What was loaded from one module: one build of a plugin. It stays callable for as long as anybody

@@ -30,6 +30,7 @@ struct PluginFile {
   PluginNote note;
   std::string bytes;
   linkage::Libraries libraries{};  // Only read_plugin_build fills this in.
+  std::string without_extras{};    // It says why the extra files in NAME.libs were left out.
 };
 
 /// Reads a file and judges it: a regular file, a whole ELF shared library for this processor, a

@@ -39,10 +39,12 @@ class LibraryReader final {
     if (auto* bytes = std::get_if<std::string>(&read)) return std::move(*bytes);
     const auto& fault = std::get<FileFault>(read);
     refusal_ = "needs a library: " + path.string() + " " + fault.fact + "; " + fault.cure;
+    is_extra_refused_ = sought == linkage::Sought::file;
     return std::nullopt;
   }
 
   [[nodiscard]] const std::string& refusal() const { return refusal_; }
+  [[nodiscard]] bool is_extra_refused() const { return is_extra_refused_; }
 
  private:
   std::variant<std::string, FileFault> checked(const std::filesystem::path& folder,
@@ -77,6 +79,7 @@ class LibraryReader final {
   std::size_t count_ = 0;
   std::uint64_t bytes_ = 0;
   std::string refusal_;
+  bool is_extra_refused_ = false;
 };
 
 /// sdk/cmake/bundle_libraries.cmake copies libraries from the same folders.
@@ -105,8 +108,16 @@ std::variant<PluginFile, Refusal> read_plugin_build(const std::filesystem::path&
   if (file == nullptr) return read;
   LibraryReader reader(writers, notice);
   file->libraries = linkage::find_libraries(path, file->bytes, std::ref(reader));
-  if (!reader.refusal().empty()) return Refusal{path.string() + " " + reader.refusal()};
+  if (reader.refusal().empty()) return read;
+  std::string refusal = path.string() + " " + reader.refusal();
+  if (!reader.is_extra_refused()) return Refusal{std::move(refusal)};
+  leave_out_extras(*file, std::move(refusal));
   return read;
+}
+
+void leave_out_extras(PluginFile& file, std::string why) {
+  std::erase_if(file.libraries.brought, std::mem_fn(&linkage::Library::is_extra));
+  file.without_extras = std::move(why);
 }
 
 bool is_plain_library(const std::filesystem::path& path) {
@@ -124,6 +135,9 @@ bool is_plain_library(const std::filesystem::path& path) {
 }
 
 std::string library_warning(const PluginFile& file) {
+  if (!file.without_extras.empty()) {
+    return "the files that the plugin does not link are left out, because " + file.without_extras;
+  }
   if (const auto unused = unused_library(file.libraries); !unused.empty()) {
     return file.path.string() + " " + unused;
   }

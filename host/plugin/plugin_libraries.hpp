@@ -22,11 +22,14 @@ using NoticePath = std::function<void(const std::filesystem::path&)>;
     const std::filesystem::path& path, Writers writers = Writers::host_only,
     const NoticePath& notice = {});
 
+/// Reduces the build to the plugin and the libraries that it links (X80).
+void leave_out_extras(PluginFile& file, std::string why);
+
 /// Whether the file is a complete shared library that was evidently not meant to be a plugin.
 [[nodiscard]] bool is_plain_library(const std::filesystem::path& path);
 
 /// A warning if the plugin gets a library from stepd in place of its own, or from a later folder of
-/// its run path because it was copied out of its build tree alone. It is empty otherwise.
+/// its run path because it was copied out of its build tree alone, or if files were left out.
 [[nodiscard]] std::string library_warning(const PluginFile& file);
 
 /// For two builds with the same plugin file, names a library that differs and gives the remedy.

@@ -17,6 +17,30 @@ constexpr std::size_t opened_at_a_time = 8;
 
 }  // namespace
 
+/// Extra files neither get a plugin refused nor change a build that ran before this start (X80).
+Candidate PluginRegistry::candidate_from(PluginFile& file) const {
+  Module module = folder_.module_of(file);
+  const auto extras = std::ranges::count_if(file.libraries.brought, &linkage::Library::is_extra);
+  if (extras != 0) {
+    // The extra files come last.
+    Module linked =
+        folder_.module_of(file.bytes, {module.libraries.begin(), module.libraries.end() - extras});
+    auto trust = judge_trust(settings_->trust, file, module);
+    if (!settings_->dev && recorded_at_start_.contains(linked.hash) &&
+        !recorded_at_start_.contains(module.hash)) {
+      leave_out_extras(file, sentence(file.path, "has run without them",
+                                      "if it needs them, give it a new version"));
+    } else if (auto* refusal = std::get_if<Refusal>(&trust)) {
+      leave_out_extras(file, std::move(refusal->sentence));
+    }
+    if (!file.without_extras.empty()) module = std::move(linked);
+  }
+  return {.file = file.path,
+          .note = file.note,
+          .module = std::move(module),
+          .without_extras = file.without_extras};
+}
+
 /// A library's name can end in .so too. If one is faulty, the plugin that needs it reports that.
 void PluginRegistry::drop_refusals_of_libraries(Loading& loading) {
   const auto was_a_plugin = [this](const std::string& file) {
@@ -93,7 +117,8 @@ std::vector<std::filesystem::path> PluginRegistry::files_with_changed_libraries(
 /// Empty: the bytes that were judged are where builds are loaded from.
 std::string PluginRegistry::keep_copy(const Candidate& candidate) const {
   auto read = read_plugin_build(candidate.file);
-  const auto* whole = std::get_if<PluginFile>(&read);
+  auto* whole = std::get_if<PluginFile>(&read);
+  if (whole && !candidate.without_extras.empty()) leave_out_extras(*whole, {});
   if (!whole || folder_.module_of(*whole).hash != candidate.module.hash) {
     return sentence(candidate.file, "changed while it was looked at",
                     "it is looked at again once it is whole");

@@ -63,6 +63,7 @@ PluginRegistry::PluginRegistry(RegistrySettings settings)
       oldest_job_(settings_->oldest_job),
       catalogue_(std::make_shared<const engine::Catalogue>(settings_->configured())) {
   for (const ModuleRecord& record : records_) {
+    recorded_at_start_.insert(record.module.hash);
     if (record.taken_back.empty()) continue;
     const auto deployed_at = record.trial_since.value_or(record.replaced_at.value_or(began_));
     back_.emplace(record.module.hash, Rollback{record.id, record.taken_back, deployed_at});
@@ -144,8 +145,8 @@ void PluginRegistry::look_at(const std::filesystem::path& file, std::vector<std:
     line.refused = std::move(refusal->sentence);
     return refuse(std::move(line), loading);
   }
-  const auto& judged = std::get<PluginFile>(read);
-  Candidate candidate{file, judged.note, folder_.module_of(judged)};
+  auto& judged = std::get<PluginFile>(read);
+  Candidate candidate = candidate_from(judged);
   const auto trust = judge_trust(settings_->trust, judged, candidate.module);
   ids.push_back(candidate.note.id);
   const auto loaded = loaded_.find(candidate.note.id);

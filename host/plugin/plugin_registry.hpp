@@ -165,6 +165,7 @@ class PluginRegistry final {
   void lies_in(PluginBuild& build, const Candidate& candidate, Loading& loading);
   [[nodiscard]] Opened build_of(const Candidate& candidate);
   [[nodiscard]] std::optional<Opened> known_build(const Candidate& candidate) const;
+  [[nodiscard]] Candidate candidate_from(PluginFile& file) const;
   void drop_refusals_of_libraries(Loading& loading);
   void open_ahead(const std::set<std::string>& ids);
   [[nodiscard]] Opened open(const Candidate& candidate);
@@ -217,6 +218,7 @@ class PluginRegistry final {
   const ModuleFolder folder_;
   LibraryWatch libraries_;
   StartRetries retries_;
+  std::set<engine::ModuleHash> recorded_at_start_;  // Only the constructor writes it.
   std::mutex loading_;  // held while loading; guards the writing of what follows
   BuildLoader loader_;
   std::map<std::filesystem::path, KnownFile> files_;

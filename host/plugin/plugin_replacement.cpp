@@ -193,6 +193,7 @@ std::string PluginRegistry::same_version(const Candidate& candidate) const {
       });
   if (!found || is_installed(candidate.file)) return {};
   if (const auto change = library_change(*other, candidate.module); !change.empty()) {
+    if (!candidate.without_extras.empty()) return candidate.without_extras;
     return candidate.file.string() + " " + change;
   }
   return sentence(candidate.file,

@@ -323,6 +323,41 @@ def _(daemon):
     require(not builds(daemon, "loaded"), "the kept copy of a library that is locked out runs")
 
 
+@case("X80: an extra file is left out until it passes the checks", plugins=(),
+      config='[signatures]\npolicy = "require"\nkeys = ["key.pub"]\n')
+def _(daemon):
+    file, _ = with_vendor(daemon, 1)
+    daemon.stepctl("plugin", "keygen", daemon.place / "key")
+    daemon.stepctl("plugin", "sign", file, "--key", daemon.place / "key")
+    extra = library(daemon.place / "plugins/rates.libs/libextra.so", returning(2))
+    extra.chmod(0o777)
+    daemon.start()
+
+    require_number(daemon, 1)
+    require_in(["left out", "chmod go-w"], builds(daemon, "loaded")[0]["warning"])
+    extra.chmod(0o755)
+    wait_for("it lacks a signature", lambda: "is not signed" in str(builds(daemon, "loaded")))
+    daemon.stepctl("plugin", "sign", file, "--key", daemon.place / "key")
+    wait_for("it joins the build", lambda: len(builds(daemon, "loaded")[0]["libraries"]) == 2)
+
+
+@case("X80: a build that ran without its extra files keeps its hash as after 1.1", plugins=())
+def _(daemon):
+    with_vendor(daemon, 1)
+    daemon.start()
+    before = builds(daemon, "loaded")[0]["module"]
+    daemon.stop()
+    # An extra file may have the name of a library that the process has loaded.
+    library(daemon.place / "plugins/rates.libs/libvendor.so.1", returning(2))
+    daemon.start()
+
+    require(builds(daemon, "loaded")[0]["module"] == before, "the build has changed")
+    with_vendor(daemon, 1, "1.1.0")
+    wait_for_load(daemon, "1.1.0")
+    require_in("rates.libs/libvendor.so.1", daemon.stepctl("plugin", "show", "rates").stdout)
+    require_number(daemon, 1)
+
+
 @case("X80: the guide's CMake project deploys with its libraries", plugins=())
 def _(daemon):
     guide = (TREE / "docs/guides/plugin-libraries.md").read_text("utf-8")
