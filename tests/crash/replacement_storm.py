@@ -48,7 +48,10 @@ class Storm:
         options = os.environ.get("ASAN_OPTIONS", "")
         os.environ["ASAN_OPTIONS"] = (
             f"{options}:quarantine_size_mb=4:thread_local_quarantine_size_kb=64")
-        self.daemon = Daemon(arguments.build, self.folder, ["--log-level", "warn"], self.plugins)
+        config = self.folder / "storm.toml"
+        config.write_text('[process]\nidle_after = "2s"\n', encoding="utf-8")
+        self.daemon = Daemon(arguments.build, self.folder,
+                             ["--log-level", "warn", "--config", str(config)], self.plugins)
         self.jobs = []
         self.builds = set()
         self.ended = threading.Event()

@@ -250,5 +250,17 @@ def _(daemon: Daemon) -> None:
                run_stepd(daemon, "--check-config").stderr)
 
 
+@case("A13: a series of deploys does not pile up the processes of replaced builds", plugins=())
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    for version in "1.0.0", "1.1.0", "1.2.0":
+        daemon.stepctl("plugin", "deploy", build(daemon, version, "out"))
+        wait_for_state(daemon, solve(daemon, "it"), "succeeded")
+
+    first, second, _ = (Path("/proc", note.process) for note in notes(daemon, "it"))
+    wait_for("the first build's process has ended", lambda: not first.exists(), patience=20)
+    require(second.exists(), "the process of the build that was replaced last has ended")
+
+
 if __name__ == "__main__":
     sys.exit(main())

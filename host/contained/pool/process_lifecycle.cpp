@@ -66,12 +66,14 @@ void ProcessPool::cancel_starts() {
   announce();
 }
 
-/// Background work must not go on beside that of the new build.
+/// Background work must not go on beside that of the new build. The processes of builds that were
+/// replaced earlier end too, so that a series of deploys does not pile them up.
 void ProcessPool::retire(const SharedBuild& build) {
   const std::scoped_lock lock(mutex_);
   if (std::exchange(build->is_retired, true)) return;
   for (Slot& slot : slots_) {
-    if (!slot.serves(build) || (slot.has_served && !works_in_background(slot))) continue;
+    if (!slot.is_live() || !slot.build->is_retired) continue;
+    if (slot.build == build && slot.has_served && !works_in_background(slot)) continue;
     slot.ends_when_idle = true;
     if (slot.calls == 0) drain(slot);
   }
