@@ -215,12 +215,49 @@ def _(daemon):
         for flags in ((), ("--latest",)):
             replay = daemon.stepctl("message", "replay", dead_letter(daemon)["number"], *flags)
             require("keys" not in replay.stderr, replay.stderr)
-        resume(daemon, dead_letter(daemon)["job"], "--yes", ends="failed")
-        replay = daemon.stepctl("message", "replay", dead_letter(daemon)["number"], check=False)
 
-        require_in("has run finally", replay.stderr)
+        require_in("an earlier run", refusal(daemon, dead_letter(daemon)["job"], "--yes"))
         require(shop.execute("SELECT cents FROM account").fetchone() == (300,), "credited twice")
-        service.require_effects("a" + " tidy" * 4)
+        service.require_effects("a" + " tidy" * 3)
+
+
+@case("J16 A11: replays and resumes of one message repeat no effect", ("http",))
+def _(daemon):
+    with started(daemon, c=REFUSES) as service:
+        subscribe_and_publish(daemon, service.post("send", "${item}", for_each=list("abc")),
+                              **{"finally": service.call("tidy")})
+        replay = ("message", "replay", dead_letter(daemon)["number"])
+        service.statuses["a"] = REFUSES
+        daemon.stepctl(*replay)
+        require_in("an earlier run", refusal(daemon, dead_letter(daemon)["job"], "--yes"))
+
+        del service.statuses["a"]
+        daemon.stepctl(*replay)
+        job = resume(daemon, dead_letter(daemon)["job"], "--yes", ends="failed")
+        require_in("has run finally", daemon.stepctl(*replay, check=False).stderr)
+        require_in("would repeat", daemon.stepctl(*replay, "--latest", check=False).stderr)
+        preview = daemon.stepctl("job", "rerun", "--failed", "--state", "failed", "--dry-run")
+        require_in("1 job can be resumed", preview.stderr)
+        service.statuses = {}
+        resume(daemon, job, "--yes")
+
+        service.require_effects("a b c" + " tidy" * 5)
+
+
+@case("J16 J3: a job is not resumed after another has taken over its key or message", ("http",))
+def _(daemon):
+    with started(daemon, pay=REFUSES) as service:
+        subscribe_and_publish(daemon, service.post("pay"))
+        letter = dead_letter(daemon)
+        first, second = (failed(daemon, service.post("pay"), key="order-1",
+                                on_settled="rerun_unsuccessful") for _ in range(2))
+        service.statuses = {}
+
+        daemon.stepctl("message", "replay", letter["number"], "--latest")
+
+        require_in("has taken over", refusal(daemon, letter["job"]))
+        require_in(f"{second} has taken over", refusal(daemon, first))
+        resume(daemon, second)
 
 
 @case("A11: a replay has new keys if a caught failure has undone something", ("http",))

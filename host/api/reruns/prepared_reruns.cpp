@@ -1,5 +1,7 @@
 #include "host/api/reruns/prepared_reruns.hpp"
 
+#include <algorithm>
+#include <chrono>
 #include <memory>
 #include <string>
 #include <utility>
@@ -9,6 +11,7 @@
 #include "host/model/names.hpp"
 #include "host/model/resumption.hpp"
 #include "host/rules/derived_job.hpp"
+#include "host/text/json_cursor.hpp"
 
 namespace stepd::http {
 namespace {
@@ -34,9 +37,69 @@ std::optional<JobId> failed_parent_of(storage::Reader& reader, const engine::Job
   return parent.backward && !is_kept ? std::optional(parent.id) : std::nullopt;
 }
 
-Prepared prepare_resume(const Scope& scope, JobState job, const Verb& verb) {
+/// Returns the newest job that has this job's key (J3) or its delivery (M16).
+JobId newest_run_of(const Scope& scope, const engine::LoadedJob& loaded, const JobState& job) {
+  constexpr std::size_t letters_max = 10'000;
+  storage::Reader& reader = scope.host.reader();
+  JobId newest = job.id;
+  if (!loaded.key.empty()) {
+    const auto holder =
+        reader.job_of_key(loaded.tenant, {.key = loaded.key}, scope.host.now().wall);
+    if (holder) newest = std::max(newest, holder->id);
+  }
+  const auto& message = job.definition->message;
+  if (!message) return newest;
+  // A later message under the same id is another delivery. A job's id has whole milliseconds.
+  const engine::TimePoint latest = engine::created_at(job.id) + std::chrono::milliseconds(1);
+  for (const storage::LetterLine& letter :
+       reader.letters(loaded.tenant, message->id, letters_max)) {
+    if (letter.subscriber == message->subscriber && letter.message.at <= latest)
+      newest = std::max(newest, letter.job.value_or(newest));
+  }
+  return newest;
+}
+
+/// A replay shares its keys with earlier runs. A resume would give new keys to the steps that only
+/// those have reached. A replay that has undone something has no better way to go on.
+bool may_be_behind_earlier_run(storage::Reader& reader, const JobState& job) {
+  const auto shares_keys = [](const engine::JobDefinition& run) {
+    return run.message && run.message->replayed && !run.key_root.empty();
+  };
+  if (!shares_keys(*job.definition)) return false;
+  const flow::WorkEffects own = flow::effects_in(reader, {.job = job});
+  if (own.has_spent_keys()) return false;
+  for (auto run = job.definition; shares_keys(*run);) {
+    const auto& origin = run->origin;
+    const auto loaded = origin ? reader.find(origin->job) : std::nullopt;
+    if (!loaded) return true;
+    const flow::SettledWork earlier{.job = engine::fold(*loaded)};
+    if (!std::ranges::includes(own.all_standing, flow::effects_in(reader, earlier).all_standing))
+      return true;
+    run = earlier.job.definition;
+  }
+  return false;
+}
+
+std::optional<Refused> objection_of_other_runs(const Scope& scope, const engine::LoadedJob& loaded,
+                                               const JobState& job) {
+  const JobId newest = newest_run_of(scope, loaded, job);
+  // The commit refuses a job that has a rerun, or recognises a repeated request.
+  if (!scope.host.reader().derived(job.id, 1).empty()) return std::nullopt;
+  if (newest != job.id) {
+    return not_resumable(
+        job.id, "job " + engine::to_text(newest) +
+                    " has taken over its key or message; resume that job if it has failed");
+  }
+  if (!may_be_behind_earlier_run(scope.host.reader(), job)) return std::nullopt;
+  return not_resumable(job.id,
+                       "it is a replay, and an earlier run may have got further; replay the dead "
+                       "letter again, which keeps its idempotency keys");
+}
+
+Prepared prepare_resume(const Scope& scope, const engine::LoadedJob& loaded, JobState job,
+                        const Verb& verb) {
   const std::string id = engine::to_text(job.id);
-  auto planned = resume_plan_of(scope, std::move(job));
+  auto planned = resume_plan_of(scope, loaded, std::move(job));
   if (auto* refused = std::get_if<Refused>(&planned)) return std::move(*refused);
   auto& plan = std::get<flow::ResumePlan>(planned);
   const std::vector<std::string>& cleanups = plan.report.cleanups.paths();
@@ -59,7 +122,7 @@ Prepared prepare_rerun(const Scope& scope, JobId id, const Verb& verb, RerunOf s
   if (!loaded) return engine::PreparedRerun{};
   JobState job = engine::fold(*loaded);
   if (verb.from_failure || (subject == RerunOf::dead_letter && is_resumed(*job.definition))) {
-    return prepare_resume(scope, std::move(job), verb);
+    return prepare_resume(scope, *loaded, std::move(job), verb);
   }
   return prepare_replay(scope.host.reader(), std::move(job), subject);
 } catch (const engine::UnreadableRecord& error) {
@@ -113,8 +176,16 @@ Prepared prepare_replay(storage::Reader& reader, JobState job, RerunOf subject) 
                               " cannot be replayed: " + flow::objection_to_fenced(effects.fenced),
                    .hints = {{"rerun_job", id}}};
   }
-  const bool is_spent = !effects.undone.empty() || !effects.left.empty() || !effects.fenced.empty();
-  return engine::PreparedRerun{.keeps_keys = !is_spent && !work.job.definition->key_root.empty()};
+  if (subject == RerunOf::dead_letter && is_resumed(*work.job.definition) &&
+      !effects.standing.empty()) {
+    return Refused{
+        .message = "job " + engine::to_text(work.job.id) +
+                   " is a resumed job, so a new delivery would repeat step " +
+                   text::in_quotes(effects.standing) +
+                   "; replay without latest, or rerun the job with latest to repeat its effects"};
+  }
+  return engine::PreparedRerun{.keeps_keys = !effects.has_spent_keys() &&
+                                             !work.job.definition->key_root.empty()};
 }
 
 std::optional<Refused> objection_to_rerun(const JobState& job, const Verb& verb) {
@@ -135,10 +206,13 @@ std::optional<Refused> objection_to_rerun(const JobState& job, const Verb& verb)
                                    "); rerun it from a step, or as a whole");
 }
 
-std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope, JobState job) {
+std::variant<flow::ResumePlan, Refused> resume_plan_of(const Scope& scope,
+                                                       const engine::LoadedJob& loaded,
+                                                       JobState job) {
   const JobId id = job.id;
   if (auto refused = objection_to_rerun(job, {.kind = Verb::Kind::rerun, .from_failure = true}))
     return *std::move(refused);
+  if (auto refused = objection_of_other_runs(scope, loaded, job)) return *std::move(refused);
   if (const auto parent = failed_parent_of(scope.host.reader(), *job.definition)) {
     return not_resumable(id, "it is a part of job " + engine::to_text(*parent) +
                                  ", which has rolled back too; resume that job");

@@ -29,8 +29,8 @@ enum class RerunOf : std::uint8_t { job, dead_letter };
                                                                 const engine::Verb& verb);
 
 /// This does not look for earlier reruns, because the commit does that (J16).
-[[nodiscard]] std::variant<flow::ResumePlan, engine::Refused> resume_plan_of(const Scope& scope,
-                                                                             engine::JobState job);
+[[nodiscard]] std::variant<flow::ResumePlan, engine::Refused> resume_plan_of(
+    const Scope& scope, const engine::LoadedJob& loaded, engine::JobState job);
 
 /// Says whether `why` advises a resume. The bodies of a large job are not examined.
 [[nodiscard]] bool is_resumable(const Scope& scope, const engine::LoadedJob& loaded,

@@ -69,7 +69,7 @@ bool is_resumable(const Scope& scope, const engine::LoadedJob& loaded, const Job
   if (std::ranges::any_of(job.steps, is_large)) {
     return !objection_to_rerun(job, {.kind = Verb::Kind::rerun, .from_failure = true});
   }
-  return std::holds_alternative<flow::ResumePlan>(resume_plan_of(scope, job));
+  return std::holds_alternative<flow::ResumePlan>(resume_plan_of(scope, loaded, job));
 } catch (const engine::UnreadableRecord&) {
   return false;
 }
@@ -83,10 +83,11 @@ Answer show_rerun_plan(const Scope& scope, Request& request) {
   JsonWriter json(reply.body);
   json.begin_object();
   json.member("id", engine::to_text(loaded.id));
+  if (refusal && !loaded.imported_at) json.member("already_rerun", true);
   if (!refusal && from)
     refusal = objection_to_start(scope.host.reader(), engine::fold(loaded), *from);
   if (!refusal && !from) {
-    const auto planned = resume_plan_of(scope, engine::fold(loaded));
+    const auto planned = resume_plan_of(scope, loaded, engine::fold(loaded));
     if (const auto* plan = std::get_if<flow::ResumePlan>(&planned)) {
       write_paths(json, "kept", plan->report.kept);
       write_paths(json, "same_key", plan->report.same_key);

@@ -86,6 +86,7 @@ void WorkEffects::add(const WorkEffects& other) {
   if (left.empty()) left = other.left;
   if (undone.empty()) undone = other.undone;
   if (revoked.empty()) revoked = other.revoked;
+  all_standing.insert(other.all_standing.begin(), other.all_standing.end());
 }
 
 SettledWork work_below(storage::Reader& reader, const SettledWork& parent, StepIndex step,
@@ -124,7 +125,10 @@ WorkEffects effects_in(storage::Reader& reader, const SettledWork& work, StepInd
     if (state.effect != engine::Effect::done) return {.fenced = path};
   }
   WorkEffects effects = effects_of_children(reader, work, step);
-  if (may_stand(reader, job, step)) effects.standing = path;
+  if (may_stand(reader, job, step)) {
+    effects.standing = path;
+    effects.all_standing.insert(path);
+  }
   return effects;
 }
 

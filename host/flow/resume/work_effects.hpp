@@ -1,5 +1,6 @@
 #pragma once
 
+#include <set>
 #include <string>
 
 #include "host/rules/job_state.hpp"
@@ -17,7 +18,7 @@ struct SettledWork {
   [[nodiscard]] std::string path_of(engine::StepIndex step) const;
 };
 
-/// What work has done outside, with all its descendants but without its cleanups. Each field has
+/// What work has done outside, with all its descendants but without its cleanups. Each string has
 /// the path of one such step, or is empty.
 struct WorkEffects {
   std::string standing{};  // Its effect stands, or may.
@@ -25,10 +26,15 @@ struct WorkEffects {
   std::string left{};
   std::string undone{};
   std::string revoked{};  // It was undone, and not as part of a caught failure or a lost race.
+  std::multiset<std::string> all_standing{};
 
   void add(const WorkEffects& other);
   /// Returns a step that could take effect twice if the work ran again with new keys.
   [[nodiscard]] const std::string& lasting() const { return standing.empty() ? fenced : standing; }
+  /// The work must not run with its keys again (A11).
+  [[nodiscard]] bool has_spent_keys() const {
+    return !undone.empty() || !left.empty() || !fenced.empty();
+  }
 };
 
 /// Places a child job of this step in its tree.

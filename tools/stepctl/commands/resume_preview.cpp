@@ -26,10 +26,13 @@ std::string resume_plan_text(const json::object& plan) {
   return cleanups.empty() ? text : text + "  asks first about    " + joined_paths(cleanups);
 }
 
-ExitCode preview_one(const Session& session, const std::string& job) {
+Answer fetch_resume_plan(const Session& session, const std::string& job) {
   Asked asked(operations::operation("show_rerun_plan"));
   asked.set("id", job);
-  const Answer answer = session.client.get_patiently(target_of(asked));
+  return session.client.get_patiently(target_of(asked));
+}
+
+ExitCode print_resume_plan(const Session& session, const Answer& answer) {
   const std::optional<json::object> plan = parse_object(answer.body);
   if (!answer.is_good() || !plan) return refuse(session, answer);
   const std::string refusal = text_at(*plan, "refusal");
@@ -46,7 +49,8 @@ ExitCode preview_one(const Session& session, const std::string& job) {
 }  // namespace
 
 ExitCode preview_resume(const Session& session, const ActOnJob& command) {
-  if (!command.is_on_many()) return preview_one(session, command.asked.text("id"));
+  if (!command.is_on_many())
+    return print_resume_plan(session, fetch_resume_plan(session, command.asked.text("id")));
   Asked list = command.selection;
   list.set("body", "false");
   std::int64_t resumable = 0;
@@ -57,7 +61,9 @@ ExitCode preview_resume(const Session& session, const ActOnJob& command) {
     if (!answer.is_good() || !page) return refuse(session, answer);
     for (const json::value& job : list_at(*page, "jobs")) {
       if (!job.is_object() || !object_at(job.get_object(), "rerun").empty()) continue;
-      if (preview_one(session, text_at(job.get_object(), "id")) == ExitCode::done) {
+      const Answer plan = fetch_resume_plan(session, text_at(job.get_object(), "id"));
+      if (true_at(parse_object(plan.body).value_or(json::object()), "already_rerun")) continue;
+      if (print_resume_plan(session, plan) == ExitCode::done) {
         ++resumable;
       } else {
         code = ExitCode::refused;
