@@ -74,7 +74,8 @@ void Engine::State::adopt(ActiveJob* active, const CallNamed& named, bool is_hel
     workers.take(track->worker_slot, *request);
     if (tenants.quotas()) update_at_quota(*active->tenant);
     effects.push_back({.action = StartCall{std::move(request)}});
-    if (const auto* stopping = std::get_if<Stopping>(&step.condition)) {
+    const auto* stopping = std::get_if<Stopping>(&step.condition);
+    if (stopping != nullptr && !stopping->is_withheld) {
       effects.push_back({.action = StopCall{named.call, stopping->cause}});
     }
   }

@@ -25,6 +25,7 @@ Catalogue with_pools(Catalogue catalogue, std::vector<StepType> pool_types) {
   for (StepType& type : pool_types) {
     const std::string name = type.name;
     if (!added.emplace(name, type.module).second) continue;
+    if (type.connector) catalogue.connectors.emplace(name, *type.connector);
     if (catalogue.find(name) == nullptr) {
       catalogue.types.emplace(name, std::move(type));
     } else {

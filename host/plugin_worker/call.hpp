@@ -17,6 +17,9 @@ using Clock = std::chrono::steady_clock;
 /// The step types of one build, by name. The registry and the calls share them.
 using Steps = std::map<std::string, std::shared_ptr<const plugin::StepModule>, std::less<>>;
 
+/// The types that send requests, with the timeouts of the worker's configuration (C8).
+using Connectors = std::map<std::string, engine::Connector, std::less<>>;
+
 /// A call from its message to its result.
 struct Call {
   std::uint64_t number = 0;

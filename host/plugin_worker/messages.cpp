@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/json.hpp>
+#include <utility>
 
 #include "host/model/names.hpp"
 #include "host/model/worker_pool.hpp"
@@ -135,7 +136,7 @@ std::string_view outcome_word(const Call& call, const engine::Outcome& outcome) 
     if (!call.is_stopped_by_host) return "interrupted";
     if (outcome.error.code == "killed") return "killed";
   }
-  return kind == OutcomeKind::interrupted ? "suspect" : engine::name_of(kind);
+  return outcome.is_suspect ? "suspect" : engine::name_of(kind);
 }
 
 std::optional<engine::Duration> delay_after(const engine::Outcome& outcome) {
@@ -147,9 +148,16 @@ std::optional<engine::Duration> delay_after(const engine::Outcome& outcome) {
 
 }  // namespace
 
-std::string describe(const Steps& steps) {
+std::string describe(const Steps& steps, const Connectors& connectors) {
   boost::json::object described;
-  for (const auto& [name, step] : steps) described[name] = describe(step->type);
+  for (const auto& [name, step] : steps) {
+    boost::json::object fields = describe(step->type);
+    if (const auto found = connectors.find(name); found != connectors.end()) {
+      fields["request_timeout_ms"] = whole_ms(found->second.timeout);
+      fields["has_barrier"] = found->second.has_barrier;
+    }
+    described[name] = std::move(fields);
+  }
   return text::text_of(described);
 }
 
@@ -176,7 +184,10 @@ std::string result_message(const Call& call, const engine::Outcome& outcome) {
   const std::string_view word = outcome_word(call, outcome);
   workers::MessageWriter result("result");
   result.integer("call", call.number).string("outcome", word);
-  if (word == "interrupted") return result.take();
+  if (word == "interrupted") {
+    if (outcome.kind == OutcomeKind::interrupted) result.string("message", outcome.error.message);
+    return result.take();
+  }
   if (const engine::Error& error = outcome.error; !error.code.empty()) {
     const bool is_unfit = outcome.kind == OutcomeKind::not_started;
     result.string("code", is_unfit ? engine::pool_unfit_code : error.code)

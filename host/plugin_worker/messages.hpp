@@ -8,7 +8,7 @@
 namespace stepd::plugin_worker {
 
 /// Returns the field `steps` of `hello`.
-[[nodiscard]] std::string describe(const Steps& steps);
+[[nodiscard]] std::string describe(const Steps& steps, const Connectors& connectors);
 
 /// Throws workers::BadMessage.
 [[nodiscard]] SharedCall read_call(const workers::Message& message, const Steps& steps);

@@ -107,7 +107,7 @@ Clock::duration Session::patience() {
 }
 
 std::string Session::hello() {
-  const std::string steps = describe(offer_.steps);
+  const std::string steps = describe(offer_.steps, offer_.connectors);
   const bool has_functions = std::ranges::any_of(
       offer_.steps, [](const auto& entry) { return entry.second->type.is_function; });
   const std::scoped_lock lock(mutex_);

@@ -30,6 +30,7 @@ struct Offer {
   std::string plugin{};
   std::string build{};
   Steps steps{};
+  Connectors connectors{};
   std::size_t slots = 0;
   engine::Duration stop_limit{};
 };

@@ -387,8 +387,9 @@ Entries start(const JobState& job, StepIndex step, const Rulebook& rules, const 
   }
   const text::JsonText& given =
       entries.empty() ? args_of(job, step) : std::get<ArgumentsResolved>(entries.front()).args;
-  const Duration request_timeout =
-      type->is_of_workers() ? Duration{} : request_timeout_of(job, step, given, rules.catalogue);
+  const Duration request_timeout = type->is_of_workers() && !type->connector
+                                       ? Duration{}
+                                       : request_timeout_of(job, step, given, rules.catalogue);
   if (state.phase == Phase::execute) {
     withdraw_read_only(entries, job, step, *type);
     adopt_compensation(entries, job, step, *type, rules);

@@ -98,7 +98,7 @@ struct Decide {
     for (const StepIndex step : job.progress.active) {
       if (event.spares_requests && is_writing_request(job, step, rules.catalogue)) continue;
       const auto* stopping = std::get_if<Stopping>(&job.steps[step].condition);
-      if (stopping != nullptr && stopping->is_withheld) {
+      if (stopping != nullptr && stopping->is_withheld && !event.kept.contains(stopping->call)) {
         entries.emplace_back(moved(job, step, Stopping{stopping->call, stopping->cause}));
       }
       const auto* running = std::get_if<Running>(&job.steps[step].condition);

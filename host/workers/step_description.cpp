@@ -129,6 +129,10 @@ void add_worker_fields(engine::StepType& type, const DescribedFields& fields) {
       fields.integer("accepts_from", 1, type.version).value_or(type.version));
   type.compensate_timeout =
       fields.duration("compensate_timeout_ms", 0).value_or(type.compensate_timeout);
+  if (const auto timeout = fields.duration("request_timeout_ms", 1)) {
+    type.connector =
+        engine::Connector{.timeout = *timeout, .has_barrier = fields.flag("has_barrier")};
+  }
   if (const auto* retry = fields.find("compensate_retry")) {
     type.compensate_retry = described_retry(
         DescribedFields(*retry, "the compensate_retry of " + type_in_words(type.name)));

@@ -80,6 +80,42 @@ def _(daemon: Daemon) -> None:
         require_in("routing.listener subscribes to messages", worker.output())
 
 
+@case("C8 U14: an undo does not overtake a request of a worker's plugin", ())
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with Scenario(daemon) as test:
+        test.worker(build="2")
+        job, call = test.begin("request")
+
+        daemon.stepctl("job", "cancel", job)
+        require(not call.ask("save", checkpoint=1)["stopped"], "the cancel has stopped the call")
+        require(daemon.stop() == 0, "stepd did not end in order")
+        daemon.start()
+        require(not call.ask("save", checkpoint=2)["stopped"], "the restart has stopped the call")
+        call.end("raise", outcome="effect_unknown", code="no_answer", message="none", details={})
+
+        wait_for("the undo waits", lambda: "a request got no answer" in " ".join(
+            daemon.stepctl("job", "why", job).stdout.split()))
+        require(not test.new_calls, test.new_calls)
+
+
+@case("U14: SIGTERM ends a worker whose plugin is still loading", ())
+def _(daemon: Daemon) -> None:
+    state = daemon.place / "worker"
+    (state / "plugins").mkdir(parents=True)
+    shutil.copy(daemon.build / "tests/manual/reviews.so", state / "plugins")
+    (state / "slow.toml").write_text(
+        '[plugin.reviews]\nload_time = "5m"\n[process.reviews]\nstart_limit = "10m"\n')
+    with Scenario(daemon) as test:
+        worker = test.launch(
+            f"{daemon.build}/bin/stepd worker --state-dir {state} --config {state}/slow.toml")
+        wait_for("the plugin is being loaded", (state / "modules").exists)
+
+        worker.process.terminate()
+
+        require(worker.exit_code() == 0, worker.output())
+
+
 @case("U14: a worker says what is wrong with its options", ())
 def _(daemon: Daemon) -> None:
     (daemon.place / "in.toml").write_text('in_process = ["check"]')

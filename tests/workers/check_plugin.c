@@ -208,6 +208,10 @@ static const stepd_step* const steps[] = {
     STEP("order", .execute = directed, .kind = STEPD_KIND_SAGA, .compensate = directed,
          .args_schema = TEXT(ORDER)),
     STEP("count", .execute = count),
+#if BUILD == 2
+    STEP("request", .execute = directed, .kind = STEPD_KIND_SAGA, .compensate = directed,
+         .request_timeout_ms = 60000),
+#endif
 };
 
 static const stepd_plugin plugin = {

@@ -43,6 +43,9 @@ ServedPlugins::ServedPlugins(const Config& config, const WorkerOptions& options)
   log_loading(registry_.load(listing.files), *secrets_);
   log_loading(registry_.restore(), *secrets_);
   log_what_lacks(config, registry_);
+}
+
+void ServedPlugins::start() {
   follow_builds();
   folders_.also_poll([this] {
     forget_ended();
@@ -73,7 +76,10 @@ plugin_worker::Offer ServedPlugins::offer_of(const plugin::PluginLine& line) con
                              .build = build_label_of(line),
                              .slots = room == 0 ? config_.workers : std::min(room, config_.workers),
                              .stop_limit = limits.kill_after.value_or(config_.kill_after)};
+  const auto catalogue = registry_.catalogue();
   for (const std::string& name : line.step_types) {
+    if (const auto& connector = catalogue->types.at(name).connector)
+      offer.connectors.emplace(name, *connector);
     auto step = registry_.find(name, line.module);
     if (step->type.hears.empty()) {
       offer.steps.emplace(name, std::move(step));

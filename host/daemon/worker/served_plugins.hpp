@@ -31,6 +31,8 @@ class ServedPlugins {
   ServedPlugins(const ServedPlugins&) = delete;
   ServedPlugins& operator=(const ServedPlugins&) = delete;
 
+  /// Connects, and watches the folders.
+  void start();
   /// Begins the orderly end (U7).
   void leave();
   /// Applies the time limits. Returns an exit code once the process is to end.

@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <fstream>
 #include <iostream>
+#include <thread>
 
 #include "host/daemon/config_variables.hpp"
 #include "host/daemon/egress/egress_config.hpp"
@@ -23,6 +24,8 @@
 
 namespace stepd::daemon {
 namespace {
+
+constexpr std::chrono::milliseconds tick_interval{25};
 
 /// The command line of `stepd worker`. CLI11 would read a path as a list of its parts.
 struct WorkerFlags {
@@ -115,18 +118,33 @@ Config config_from(const WorkerFlags& flags, Surroundings at) {
   return loaded.config;
 }
 
+/// A model may load for minutes. No call runs yet, so a signal ends the process at once.
+ServedPlugins load_unless_ended(const Config& config, const WorkerOptions& options,
+                                EndWatch& ends) {
+  const std::jthread watcher([&ends](const std::stop_token& stop) {
+    while (!stop.stop_requested()) {
+      if (!ends.wait(tick_interval)) continue;
+      log::info("ended");
+      log::flush();
+      std::_Exit(exit_ok);
+    }
+  });
+  return {config, options};
+}
+
 /// It ends the process without unwinding, because calls may still run. Their processes die with
 /// this one.
 int serve_plugins(const Config& config, const WorkerOptions& options) try {
-  constexpr std::chrono::milliseconds tick_interval{25};
   const storage::sqlite::FolderLock lock(config.state_dir);
   std::filesystem::create_directories(config.state_dir / "plugins");
   export_egress_rules(config, TokenFreeListeners(config));
   EndWatch ends;
-  ServedPlugins plugins(config, options);
+  ServedPlugins plugins = load_unless_ended(config, options, ends);
+  plugins.start();
   while (true) {
     if (const auto end = ends.wait(tick_interval)) {
       log::info("ending" + log::field("reason", end->message));
+      ends.let_signals_kill();
       plugins.leave();
     }
     if (const auto code = plugins.tick()) {
