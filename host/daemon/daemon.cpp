@@ -390,6 +390,8 @@ Ended Daemon::end(const End& end) {
   plugins_.stop();
   step_servers_.stop();
   static_cast<void>(tested_.end({}));  // The calls of tests end beside those of jobs.
+  // The listeners stay open meanwhile: scripts call the API, and few senders repeat a webhook.
+  host_.finish_requests(grace_left() - config_.stop_grace / 5);
   upkeep_.stop();
   connections_.stop();
   dtm_grpc_.reset();

@@ -19,7 +19,8 @@ using StepsByType = std::map<std::string, engine::Engine::StepsNow, std::less<>>
 struct EngineMail {
   std::vector<engine::Event> events;
   std::vector<engine::BatchOutcome> outcomes;
-  bool winding_down = false;  // ShutdownAsked is among the events
+  bool winding_down = false;        // ShutdownAsked is among the events
+  bool finishing_requests = false;  // likewise, but it spares requests
   std::vector<std::promise<StepsByType>> asked_for_steps;
   std::vector<std::promise<engine::JobsInMemory>> asked_for_jobs;
   std::vector<std::promise<engine::CallsByTenant>> asked_for_calls;
@@ -29,6 +30,7 @@ struct EngineMail {
     events.clear();
     outcomes.clear();
     winding_down = false;
+    finishing_requests = false;
     asked_for_steps.clear();
     asked_for_jobs.clear();
     asked_for_calls.clear();

@@ -46,9 +46,18 @@ void EngineThread::stop() {
   if (thread_.joinable()) thread_.join();
 }
 
-bool EngineThread::wind_down(engine::ShutdownAsked asked, engine::SteadyPoint until) {
-  at_.inbox.put([asked](EngineMail& mail) {
-    mail.events.emplace_back(asked);
+void EngineThread::finish_requests(engine::SteadyPoint until) {
+  at_.inbox.put([](EngineMail& mail) {
+    mail.events.emplace_back(engine::ShutdownAsked{.spares_requests = true});
+    mail.finishing_requests = true;
+  });
+  std::unique_lock lock(mutex_);
+  changed_.wait_until(lock, until, [this] { return are_calls_over_; });
+}
+
+bool EngineThread::wind_down(engine::SteadyPoint until) {
+  at_.inbox.put([](EngineMail& mail) {
+    mail.events.emplace_back(engine::ShutdownAsked{});
     mail.winding_down = true;
   });
   std::unique_lock lock(mutex_);
@@ -125,9 +134,11 @@ void EngineThread::turn(EngineMail& mail) {
   jobs_.store(load.jobs, std::memory_order_relaxed);
   calls_.store(load.calls, std::memory_order_relaxed);
   if (mail.winding_down) winding_down_ = true;
-  if (!winding_down_ || !engine_->idle()) return;
+  if (mail.finishing_requests) finishing_requests_ = true;
+  if (!(winding_down_ || finishing_requests_) || load.calls != 0) return;
   const std::scoped_lock lock(mutex_);
-  wound_down_ = true;
+  are_calls_over_ = true;
+  if (winding_down_ && engine_->idle()) wound_down_ = true;
   changed_.notify_all();
 }
 

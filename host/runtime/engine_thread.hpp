@@ -36,9 +36,12 @@ class EngineThread {
   /// Closes the inbox and ends once what is in it has been taken in. May be called twice.
   void stop();
 
-  /// Any other thread: tells the engine that the end is near and waits until no call is under
+  /// Any other thread: starts no more calls, stops all but the requests that may write, and waits
+  /// for their end (A12).
+  void finish_requests(engine::SteadyPoint until);
+  /// Any other thread, once: tells the engine that the end is near and waits until no call is under
   /// way and all is settled. False when `until` comes first.
-  [[nodiscard]] bool wind_down(engine::ShutdownAsked asked, engine::SteadyPoint until);
+  [[nodiscard]] bool wind_down(engine::SteadyPoint until);
 
   /// Any thread; as of the last turn.
   [[nodiscard]] engine::Engine::Load load() const;
@@ -68,10 +71,12 @@ class EngineThread {
   std::atomic<engine::SteadyPoint> turned_at_{at_.clock.steady()};
   std::atomic<engine::SteadyPoint> woken_at_{turned_at_.load()};
 
-  bool winding_down_ = false;  // the engine's thread alone
+  bool winding_down_ = false;        // the engine's thread alone
+  bool finishing_requests_ = false;  // likewise
 
-  std::mutex mutex_;  // guards wound_down_
+  std::mutex mutex_;  // guards are_calls_over_ and wound_down_
   std::condition_variable changed_;
+  bool are_calls_over_ = false;
   bool wound_down_ = false;
 
   std::jthread thread_;

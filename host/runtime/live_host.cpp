@@ -127,14 +127,15 @@ void LiveHost::offer(Plugins plugins) {
   });
 }
 
+void LiveHost::finish_requests(engine::Duration patience) {
+  if (is_up() && !refusing_.load()) engine_->finish_requests(at_.clock.steady() + patience);
+}
+
 bool LiveHost::stop(engine::Duration grace) {
   if (!is_up() || std::exchange(stopped_, true)) return all_over_;
   const bool lost = refusing_.load();
   close_doors("stepd is ending; nothing was recorded; submit again once it is back");
-  // Requests are asked to stop only when a fifth of the grace remains (A12).
-  const engine::SteadyPoint end = at_.clock.steady() + grace;
-  all_over_ = !lost && (engine_->wind_down({.spares_requests = true}, end - grace / 5) ||
-                        engine_->wind_down({}, end));
+  all_over_ = !lost && engine_->wind_down(at_.clock.steady() + grace);
   engine_->stop();
   if (all_over_) committer_->leave_at_end();
   committer_->stop();

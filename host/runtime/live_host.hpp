@@ -124,6 +124,9 @@ class LiveHost final : public Host, public AttemptSink {
   /// calls `then`, which must not block. Returns false instead if the host has ended.
   bool save_then(engine::BlobOffered offered, ReplyDesk::OnSaved then);
 
+  /// Begins an orderly stop: starts no more calls, and lets the requests that may write finish.
+  /// Jobs, events and messages are still recorded (A12).
+  void finish_requests(engine::Duration patience);
   /// Takes in nothing new, asks the running calls to stop, waits for them for up to `grace`,
   /// records what there is and ends. False: calls are still under way; what they report is lost.
   /// May be called twice, and before `start`.

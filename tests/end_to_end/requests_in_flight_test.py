@@ -90,21 +90,26 @@ def _(daemon: Daemon) -> None:
     require_in(job, daemon.stepctl("-q", "job", "list", "--notice", "repeated_in_doubt").stdout)
 
 
-@case("A12: a script that calls stepctl during a stop does not fail its job", PLUGINS,
-      'stop_grace = "3s"\n' + SCRIPTS)
+@case("A12: a script submits a job during a stop", PLUGINS, SCRIPTS)
 def _(daemon: Daemon) -> None:
     daemon.start()
-    began = daemon.place / "began"
-    ask = f"{daemon.build.resolve()}/bin/stepctl --server {daemon.server} job list"
-    until_closed = f"until env -u STEPD_JOB {ask} 2>&1 | grep 'no such socket'; do :; done"
-    job = run(daemon, script(f"if mkdir {began}; then {until_closed}; fi > /dev/null; {ask}"))
-    wait_for("the script runs", began.exists)
+    gate, runs, file = (daemon.place / name for name in ("gate", "runs", "late.yaml"))
+    os.mkfifo(gate)
+    file.write_text("{name: late, steps: [{id: it, step: demo.noop}]}")
+    submit = f"{daemon.build}/bin/stepctl --server {daemon.server} job submit {file}"
+    job = run(daemon, script(f"echo >> {runs}; cat {gate}; {submit}"))
+    wait_for("the script runs", runs.exists)
 
-    require(daemon.stop() == 0, daemon.last_words())
+    daemon.signal(signal.SIGTERM)
+    wait_for("stepd is not ready", lambda: daemon.ask("GET", "/readyz")[0] == 503)
+    gate.write_text("")
+
+    require(daemon.exit_code() == 0, daemon.last_words())
     daemon.start()
-
-    ended = wait_for_state(daemon, job, *SETTLED)
-    require(ended["state"] == "succeeded", ended)
+    late, = daemon.get("/v1/jobs?name=late")["jobs"]
+    for each in (job, late["id"]):
+        wait_for_state(daemon, each, "succeeded")
+    require(runs.read_text() == "\n", "the script has run twice")
 
 
 @case("A5 C8: a timeout beside a step replaces the default but not the argument", PLUGINS,

@@ -12,9 +12,7 @@
 #include <sys/socket.h>
 
 #include <array>
-#include <chrono>
 #include <condition_variable>
-#include <cstdlib>
 #include <deque>
 #include <mutex>
 #include <thread>
@@ -31,21 +29,6 @@ using Poco::Net::HTTPRequest;
 constexpr std::size_t answer_bytes_max = std::size_t{1} << 30U;
 const Poco::Timespan answer_time(120, 0);
 const Poco::Timespan without_end(0);
-
-/// A stopping stepd closes its API while the scripts of its steps go on (A12). Such a script waits
-/// here until it is stopped and repeated, because an error would fail its job.
-net::StreamSocket reach(const Address& address, const std::string& ca_file) {
-  const auto until = std::chrono::steady_clock::now() + std::chrono::seconds(30);
-  // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread changes the environment
-  while (std::getenv("STEPD_JOB") != nullptr && std::chrono::steady_clock::now() < until) {
-    try {
-      return endpoint::connect(address, ca_file);
-    } catch (const Unreachable&) {
-      std::this_thread::sleep_for(std::chrono::milliseconds(250));
-    }
-  }
-  return endpoint::connect(address, ca_file);
-}
 
 HTTPRequest request_for(const std::string& method, const std::string& path, const Address& address,
                         const Client::Credentials& credentials) {
@@ -216,7 +199,7 @@ class SocketFeed final : public EventFeed {
 }  // namespace
 
 Answer Client::get(const std::string& path) const {
-  return exchange(reach(address_, credentials_.ca_file),
+  return exchange(connect(address_, credentials_.ca_file),
                   request_for(HTTPRequest::HTTP_GET, path, address_, credentials_), "");
 }
 
@@ -224,42 +207,42 @@ Answer Client::post(const std::string& path, const std::string& body,
                     const std::string& content_type) const {
   HTTPRequest request = request_for(HTTPRequest::HTTP_POST, path, address_, credentials_);
   request.setContentType(content_type);
-  return exchange(reach(address_, credentials_.ca_file), std::move(request), body);
+  return exchange(connect(address_, credentials_.ca_file), std::move(request), body);
 }
 
 Answer Client::post_patiently(const std::string& path, const std::string& body) const {
   HTTPRequest request = request_for(HTTPRequest::HTTP_POST, path, address_, credentials_);
   request.setContentType("application/json");
-  return exchange(reach(address_, credentials_.ca_file), std::move(request), body, without_end);
+  return exchange(connect(address_, credentials_.ca_file), std::move(request), body, without_end);
 }
 
 Answer Client::get_patiently(const std::string& path) const {
-  return exchange(reach(address_, credentials_.ca_file),
+  return exchange(connect(address_, credentials_.ca_file),
                   request_for(HTTPRequest::HTTP_GET, path, address_, credentials_), "",
                   without_end);
 }
 
 Answer Client::download(const std::string& path, const Take& take) const {
-  return exchange(reach(address_, credentials_.ca_file),
+  return exchange(connect(address_, credentials_.ca_file),
                   request_for(HTTPRequest::HTTP_POST, path, address_, credentials_), "",
                   without_end, take);
 }
 
 Answer Client::get_in_pieces(const std::string& path, const Take& take) const {
-  return exchange(reach(address_, credentials_.ca_file),
+  return exchange(connect(address_, credentials_.ca_file),
                   request_for(HTTPRequest::HTTP_GET, path, address_, credentials_), "", without_end,
                   take);
 }
 
 Answer Client::remove(const std::string& path) const {
-  return exchange(reach(address_, credentials_.ca_file),
+  return exchange(connect(address_, credentials_.ca_file),
                   request_for(HTTPRequest::HTTP_DELETE, path, address_, credentials_), "");
 }
 
 Client::Opened Client::open_events(const std::string& path) const {
   HTTPRequest request = request_for(HTTPRequest::HTTP_GET, path, address_, credentials_);
   request.set("Accept", "text/event-stream");
-  net::StreamSocket socket = reach(address_, credentials_.ca_file);
+  net::StreamSocket socket = connect(address_, credentials_.ca_file);
   socket.setReceiveTimeout(answer_time);
   auto feed = std::make_unique<SocketFeed>(std::move(socket));
   Answer answer = feed->open(std::move(request));
