@@ -5,11 +5,26 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "end_to_end"))
-from case import case, main, require, require_in  # noqa: E402
+from case import case, main, require, require_in, wait_for_state  # noqa: E402
 from function_pictures import changed_order, roll_back  # noqa: E402
 from functions_test import PLUGINS, operation  # noqa: E402
 
-from browser import Browser, Page, at, look_at_all, require_calm  # noqa: E402
+from browser import Browser, Page, at, confirm, look_at_all, require_calm  # noqa: E402
+
+
+def accept_arguments(shop, page):
+    shop.begin(operation("mail", "demo.noop", args={}))
+    call = shop.turn((0, "succeeded"))
+    shop.flow.answer(call, "retry", code="workflow_changed", details={"change": "mail 1"})
+    wait_for_state(shop.daemon, shop.job, "parked")
+    page.open(at(shop.daemon, f"/jobs/{shop.job}"))
+    page.click("main button", "Retry")
+    page.click("dialog [name='accept_arguments']")
+    page.wait_for_text("dialog", "--accept-arguments")
+    confirm(page)
+    call = shop.turn((0, "succeeded"))
+    require(call["workflow"]["accepted"] == ["mail 1"], call)
+    shop.flow.answer(call)
 
 
 @case("H1 B4: a job's page shows a function's operations as steps", PLUGINS)
@@ -48,6 +63,8 @@ def _(daemon):
         page.click("#steps .name button", "approval order[0]")
         page.click("[data-id='order[0]/details'] button", "Skip")
         page.wait_for_text("dialog", "Skip: approval (order[0])")
+
+        accept_arguments(shop, page)
 
         shop.begin(operation("next", "stepd.submit",
                              args={"steps": [{"id": "it", "step": "demo.noop"}]}))
