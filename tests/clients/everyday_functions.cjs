@@ -35,6 +35,8 @@ worker.workflow("app.outer", (flow) => flow.workflow(remind, {}));
 worker.workflow("app.swap", (flow) => flow.first(flow.event(flow.job, VERSION === 1 ? "3d" : {}),
   ...(VERSION === 1 ? ["1d", "2d"] : ["2d", "1d"]).map((time) => flow.sleep(time))));
 
+if (VERSION === 1) worker.workflow("app.retired", (flow) => flow.event(flow.job));
+
 worker.workflow("app.count", async (flow) => {
   let votes = 0;
   const early = await flow.condition(() => votes, 1);

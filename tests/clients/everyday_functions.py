@@ -47,6 +47,12 @@ async def swap(flow: Flow) -> None:
     await flow.first(flow.event(flow.job, timeout="3d" if VERSION == 1 else None), *timers)
 
 
+if VERSION == 1:
+    @worker.workflow("app.retired")
+    async def retired(flow: Flow) -> None:
+        await flow.event(flow.job)
+
+
 @worker.workflow("app.count")
 async def count(flow: Flow) -> list[bool | int]:
     votes = 0

@@ -10,6 +10,7 @@ from applications import HERE, PYTHON, TREE, environment_of, require_node_module
 from case import (  # noqa: E402
     case, main, require, require_in, shown, submit, wait_for, wait_for_state,
 )
+from raw_worker_support import join  # noqa: E402
 
 COMMANDS = {
     "python": [PYTHON, "-B", "-m", "stepd", "everyday_functions"],
@@ -107,6 +108,19 @@ def _(daemon):
     daemon.start()
     for language in COMMANDS:
         deploy_twice(daemon, language)
+
+
+@case("H6: replay lists the jobs of a removed function unless another application has it",
+      ("wait",))
+def _(daemon):
+    daemon.start()
+    with deployed(daemon, "python"):
+        job = reaches(daemon, submit(daemon, ("app.retired",)))
+        for language in COMMANDS:
+            require_in("lacks the function", would_park(daemon, language, "2")[job])
+        join(daemon, {"app.retired": {"workflow": True}, "app.say": {}})
+        for language in COMMANDS:
+            require(not would_park(daemon, language, "2"), "a served function is listed")
 
 
 def count_votes(daemon):

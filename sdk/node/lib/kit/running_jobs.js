@@ -2,7 +2,7 @@
 // `stepd-node replay` replays the running jobs against a worker's functions (rule H6).
 
 const { Client } = require("../client.js");
-const { NotFound } = require("../errors.js");
+const { NotAllowed, NotFound } = require("../errors.js");
 const { Registry } = require("../registry.js");
 const { WorkflowChanged } = require("../workflow/errors.js");
 const { WorkflowKit } = require("./index.js");
@@ -10,22 +10,68 @@ const { WorkflowKit } = require("./index.js");
 const UNDER_WAY = ["ready", "running", "retrying", "suspended", "parked"];
 
 /**
+ * Resolves to the answer, or to undefined after the expected error.
+ * @type {(client: Client, path: string, expected?: Function) => Promise<any>}
+ */
+const find = (client, path, expected = NotFound) => client.request("GET", path).catch((error) => {
+  if (!(error instanceof expected)) throw error;
+});
+
+/**
  * @param {Client} client
  * @param {string} type
  */
-async function* historiesOf(client, type) {
-  /** @type {(path: string) => Promise<any>} A job may be gone, or have no history yet. */
-  const find = (path) => client.request("GET", path).catch((error) => {
-    if (!(error instanceof NotFound)) throw error;
-  });
+async function* runningSteps(client, type) {
   const jobs = client.search(
     { state: ["queued", "running", "waiting", "paused", "parked"], step: type });
   for await (const { id } of jobs) {
-    const job = await find(`/v1/jobs/${id}`);
+    const job = await find(client, `/v1/jobs/${id}`);
     for (const step of job && job.pin !== "exact" ? job.steps : []) {
-      if (step.type !== type || !UNDER_WAY.includes(step.state)) continue;
-      const history = await find(`/v1/jobs/${id}/history?step=${step.id}`);
-      if (history) yield history;
+      const isUnderWay = step.phase === "execute" && UNDER_WAY.includes(step.state);
+      if (step.type === type && isUnderWay) yield [id, step.id];
+    }
+  }
+}
+
+/**
+ * Resolves to the types that only the pools which are most like this code serve.
+ * @param {Client} client Its token may be limited to some tenants, and then sees no pool.
+ * @param {Registry} worker
+ */
+async function replacedTypes(client, worker) {
+  /** @type {{ workers: number, step_types: string[] }[]} */
+  const listed = (await find(client, "/v1/workers", NotAllowed))?.pools ?? [];
+  const pools = listed.filter((pool) => pool.workers > 0).map((pool) => pool.step_types);
+  const shared = pools.map((types) => types.filter((type) => Registry.entry(worker, type)).length);
+  const others = pools.filter((_, index) => shared[index] < Math.max(1, ...shared)).flat();
+  return pools.flat().filter((type) => !others.includes(type));
+}
+
+/**
+ * Yields the job, the type and the problem of each running function.
+ * @param {Client} client
+ * @param {Registry} worker
+ */
+async function* verdicts(client, worker) {
+  const [kit, replaced] = [new WorkflowKit(worker), await replacedTypes(client, worker)];
+  /** @type {{ type: string, workflow_function?: boolean }[]} */
+  const types = (await find(client, "/v1/step-types")).step_types;
+  const functions = types.filter((each) => each.workflow_function).map((each) => each.type);
+  for (const [type, { step }] of Registry.entries(worker)) if (step.workflow) functions.push(type);
+  for (const type of new Set(functions)) {
+    for await (const [job, step] of runningSteps(client, type)) {
+      if (Registry.entry(worker, type)?.step.workflow) {
+        const history = await find(client, `/v1/jobs/${job}/history?step=${step}`);
+        if (!history) continue;
+        yield [job, type, await kit.replay(history).catch((error) => (
+          error instanceof WorkflowChanged
+            ? `would park: ${error.message}` : `would have a bug: ${error}`))];
+      } else if (replaced.includes(type)) {
+        yield [job, type, "would wait for a worker: this code lacks the function; keep it"];
+      } else {
+        console.error(`not checked: ${type} has running jobs, and is not in this code`);
+        break;
+      }
     }
   }
 }
@@ -36,17 +82,12 @@ async function* historiesOf(client, type) {
  * @param {ConstructorParameters<typeof Client>[0]} options
  */
 async function replayRunningJobs(worker, options) {
-  const [kit, client] = [new WorkflowKit(worker), new Client(options)];
   let [replayed, stopped] = [0, 0];
-  for (const [type, { step }] of Registry.entries(worker)) {
-    for await (const history of step.workflow ? historiesOf(client, type) : []) {
-      replayed += 1;
-      await kit.replay(history).catch((error) => {
-        stopped += 1;
-        console.log(history.job, type, error instanceof WorkflowChanged
-          ? `would park: ${error.message}` : `would have a bug: ${error}`);
-      });
-    }
+  for await (const [job, type, problem] of verdicts(new Client(options), worker)) {
+    replayed += 1;
+    if (!problem) continue;
+    stopped += 1;
+    console.log(job, type, problem);
   }
   console.error(`${stopped} of ${replayed} running functions would stop`);
   await new Promise((resolve) => process.stdout.write("", resolve));

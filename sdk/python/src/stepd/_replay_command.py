@@ -29,17 +29,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(options: Mapping[str, Any]) -> None:
     """Exits with 1 if a job would stop. It runs no step and changes no job."""
     module, _, name = options["target"].partition(":")
-    steps = _load(module, name or "worker")._steps.values()
+    steps = _load(module, name or "worker")._steps
     replayed = stopped = 0
     try:
         with Client(options["server"], token_file=options["token_file"],
                     ca_file=options["ca_file"], tenant=options["tenant"]) as client:
-            for function in (each for each in steps if isinstance(each, Workflow)):
-                for history in _histories(client, function._type):
-                    replayed += 1
-                    if problem := _problem(function, history):
-                        stopped += 1
-                        print(history["job"], function._type, problem, flush=True)
+            for job, step_type, problem in _verdicts(client, steps):
+                replayed += 1
+                if problem:
+                    stopped += 1
+                    print(job, step_type, problem, flush=True)
     except errors.Error as error:
         sys.exit(f"stepd: {error}")
     print(f"{stopped} of {replayed} running functions would stop", file=sys.stderr)
@@ -47,14 +46,43 @@ def run(options: Mapping[str, Any]) -> None:
         sys.exit(1)
 
 
-def _histories(client: Client, step_type: str) -> Iterator[Json]:
+def _verdicts(client: Client, steps: Mapping[str, object]) -> Iterator[tuple[str, str, str | None]]:
+    """Yields the job, the type and the problem of each running function."""
+    replaced = _replaced_types(client, set(steps))
+    types = client.request("GET", "/v1/step-types")["step_types"]
+    own = {name for name, step in steps.items() if isinstance(step, Workflow)}
+    for name in sorted(own | {each["type"] for each in types if each.get("workflow_function")}):
+        for job, step in _running_steps(client, name):
+            if isinstance(function := steps.get(name), Workflow):
+                if history := _found(client, f"/v1/jobs/{job}/history?step={step}"):
+                    yield job, name, _problem(function, history)
+            elif name in replaced:
+                yield job, name, "would wait for a worker: this code lacks the function; keep it"
+            else:
+                print(f"not checked: {name} has running jobs, and is not in this code",
+                      file=sys.stderr)
+                break
+
+
+def _replaced_types(client: Client, own: set[str]) -> set[str]:
+    """Returns the types that only the pools which are most like this code serve."""
+    try:
+        pools = [set(each["step_types"]) for each in client.request("GET", "/v1/workers")["pools"]
+                 if each["workers"]]
+    except errors.NotAllowed:  # The token is limited to some tenants.
+        return set()
+    most = max([1, *(len(pool & own) for pool in pools)])
+    others = [pool for pool in pools if len(pool & own) < most]
+    return {name for pool in pools for name in pool}.difference(*others)
+
+
+def _running_steps(client: Client, step_type: str) -> Iterator[tuple[str, str]]:
     for summary in client.search(state=_RUNNING, step=step_type):
-        path = f"/v1/jobs/{summary['id']}"
-        job = _found(client, path)
+        job = _found(client, f"/v1/jobs/{summary['id']}")
         for step in job["steps"] if job and job["pin"] != "exact" else ():
-            if step["type"] == step_type and step["state"] in _UNDER_WAY:
-                if history := _found(client, f"{path}/history?step={step['id']}"):
-                    yield history
+            is_under_way = step["phase"] == "execute" and step["state"] in _UNDER_WAY
+            if step["type"] == step_type and is_under_way:
+                yield summary["id"], step["id"]
 
 
 def _found(client: Client, path: str) -> Json | None:
