@@ -101,7 +101,7 @@ def _(daemon: Daemon) -> None:
     wait_for("the script runs", runs.exists)
 
     daemon.signal(signal.SIGTERM)
-    wait_for("stepd is not ready", lambda: daemon.ask("GET", "/readyz")[0] == 503)
+    wait_for("stepd is not ready", lambda: daemon.ask("GET", "/v1/health/ready")[0] == 503)
     gate.write_text("")
 
     require(daemon.exit_code() == 0, daemon.last_words())
