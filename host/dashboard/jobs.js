@@ -1,6 +1,6 @@
 // The list of jobs, with the reason why each waits or has failed, and verbs for many of them.
 
-import { ofTenant, readChosen, showsAllTenants } from "./access.js";
+import { address, ofTenant, readChosen, showsAllTenants } from "./access.js";
 import { make } from "./dom.js";
 import {
   apiFilter, countText, jobFilterForm, jobFilterIn, matchesOf, stateChips,
@@ -80,6 +80,13 @@ function toolbar({ jobs: rows, count }, filter, ticks) {
       () => askAboutMany("jobs", verb, apiFilter(filter), ticks))));
 }
 
+/** An error code alone does not find the jobs that are still retrying, so this links to them. */
+function noJobsNote({ next }, filter) {
+  const href = address("/jobs", { ...filter, state: [], attention: null, retrying: true });
+  return emptyNote([say(next ? "list.nothing_yet" : "list.nothing"),
+    filter.error && !filter.retrying && [" ", make("a", { href }, say("retrying.search"))]]);
+}
+
 /** The counts of the chips. @param {import("./tables.js").Filter} filter */
 function readCount(filter) {
   return readChosen("/v1/jobs:count",
@@ -106,7 +113,7 @@ export function jobs(page) {
     load: () => ticks.hold(load),
     draw: (given) => make("section", { id: "jobs" }, make("h1", {}, say("nav.jobs")),
       jobFilterForm(filter, page.go), stateChips(filter, given.count),
-      given.jobs.length === 0 ? emptyNote(say(given.next ? "list.nothing_yet" : "list.nothing"))
+      given.jobs.length === 0 ? noJobsNote(given, filter)
         : [toolbar(given, filter, ticks), jobsTable(given.jobs, filter, ticks)],
       pageLinks("/jobs", filter, query, further(given)),
       query.has("tag") && allTenantsLink("/jobs", filter)),

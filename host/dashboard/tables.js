@@ -150,7 +150,7 @@ export function pageLinks(path, filter, query, { cursor, next, text = say("list.
       make("a", { id: "older", href: address(path, { ...filter, [cursor]: next }) }, text));
 }
 
-/** @param {string} text */
+/** @param {string | unknown[]} text */
 export function emptyNote(text) {
   return make("p", { class: "empty" }, text);
 }

@@ -225,7 +225,7 @@ function bulkWords(kind, verb, n) {
   return { title: `${say(`${prefix}verb.${verb}`)}: ${say(`${kind}.n`, { n })}`,
     does: `${say("many.each")} ${say(`${prefix}does.${verb}`)}`,
     fields: { delete: [], discard: [], replay: ["latest", "reason"],
-      rerun_failed: ["repeat_cleanups", "reason"] }[verb] ?? ["reason"] };
+      rerun_failed: ["reason", "repeat_cleanups"] }[verb] ?? ["reason"] };
 }
 
 /**
@@ -237,6 +237,7 @@ function countedWords(kind, verb, { matched, left_out: leftOut = {} }, filter) {
   const words = bulkWords(kind, verb, matched);
   const notes = ["bodies", "already_rerun"].filter((why) => leftOut[why] > 0)
     .map((why) => say(`many.${why}`, { n: leftOut[why] }));
+  if (matched === 0) return { ...words, does: [...notes, say("many.nothing")].join(" ") };
   const expected = say(filter.retrying ? "many.at_most" : "many.expected", { n: matched });
   return { ...words, does: [...notes, expected, words.does].join(" ") };
 }

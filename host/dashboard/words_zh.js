@@ -231,6 +231,7 @@ export default {
 
   "filter.prefix": "名称或键的前缀", "filter.all": "全部", "filter.more": "更多筛选条件",
   "filter.remove": "移除此筛选条件", "filter.child": "子任务", "filter.with_children": "包含",
+  "retrying.search": "查找因该错误正在重试的任务",
   "retrying.title": "正在重试", "retrying.about": "按步骤最近一次错误分组的任务",
   "need.webhook": "Webhook {name} 拒绝了最近一次投递：{why}", "column.tags": "标签",
   "many.at_most": "如果届时符合条件的数量超过 {n}，则不执行任何操作。",
@@ -251,6 +252,7 @@ export default {
   "field.accept_arguments": "接受已更改的参数，并保留已记录的结果",
   "field.even_if_rerun": "包含已经重新运行过的任务",
   "list.rerun": "重新运行：{state}", "list.rerun_removed": "重新运行：已删除",
+  "many.nothing": "无需执行任何操作。",
   "many.expected": "如果符合条件的数量不再是 {n}，则不执行任何操作。",
   "column.why": "错误或等待原因", "column.error": "错误", "column.step_type": "步骤类型",
   "column.jobs": "任务", "column.newest": "最新任务", "column.call": "调用", "column.phase": "阶段",

@@ -49,6 +49,9 @@ def _(daemon: Daemon) -> None:
         page.click("#retrying a", "3 jobs")
         page.wait_for_rows("#jobs", 3)
         require_in([jobs[-1], "shop=berlin", "reserve[0] http_503"], page.text("#jobs .row"))
+        page.visit("/jobs?error=http_503")
+        page.click("#jobs .empty a")
+        page.wait_for_rows("#jobs", 3)
 
         partner.status = 200
         page.click("#jobs button", "Retry")
