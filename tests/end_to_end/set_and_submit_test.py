@@ -105,7 +105,7 @@ def _(daemon):
     require(answer_of(first) == {"name": "a/ü", "value": 2 ** 63 + 1}, "another value came")
     require(next_values(stream) == values, "the stream has other values")
     for bad, says in (({"big": "x" * 65535}, ('flow.set("big")', "64 KiB", "reference")),
-                      ({name: "x" * 60000 for name in "abcde"}, ("256 KiB", "flow.submit")),
+                      ({name: "x" * 60000 for name in "abcde"}, ("256 KiB", "flow.unset")),
                       ({"": 1}, "1 to 200 bytes"), ({"a\n": 1}, "control"), ([1], "an object"),
                       ({"lost": 1}, "needs a digest")):
         call = require_bug(daemon, flow, call, says, values=bad, start=[operation("")])
