@@ -421,7 +421,7 @@ def _(daemon):
     through_asgi(steps, question | {"phase": "compensate", "args": {"day": "2030-01-02", "old": 1}})
     require(undone == [("slow", datetime.date(2030, 1, 2))], undone)
 
-    def unfit(file: Path):
+    def unfit(file: memoryview):
         pass
 
     require_error("parameter file", lambda: steps.step("shop.unfit")(unfit))

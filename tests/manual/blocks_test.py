@@ -327,6 +327,10 @@ def _(daemon):
         r"\bSTEP\b": lambda: parked_step(daemon),
         r"\bHASH\b": lambda: head,
         r"(?<=token revoke )ID": lambda: daemon.get("/v1/tokens")["tokens"][-1]["id"],
+        r"ID(?= --failed)": lambda: wait_for_state(
+            daemon, submit(daemon, {"steps": [{"id": "it", "fail": {"code": "no"}}]}),
+            "failed")["id"],
+        r"rerun --failed(?= --)": lambda: "rerun --failed --yes",
         r"\bID\b": lambda: submit(daemon, ("wait.event", {"key": "never"})),
     }
     for block in of("sh"):

@@ -4,7 +4,7 @@ import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from case import require, wait_for
+from case import require, wait_for, wait_for_state
 
 
 class Event:
@@ -59,7 +59,8 @@ class Event:
         require(not faults, faults)
         log = self.daemon.log.read_text("utf-8").splitlines()
         notices = [line for line in log if "job has a notice" in line]
-        require(not notices, f"{type(self).__name__} gave notices: {notices}")
+        require(not notices or any(type(self) in run.doubts_after for run in runs),
+                f"{type(self).__name__} gave notices: {notices}")
 
 
 class Nothing(Event):
@@ -118,7 +119,7 @@ class Resume(Event):
         return 403
 
     def follow(self, run):
-        require(run.end_of(run.job) in ("failed", "compensated"), "the job did not fail")
+        wait_for_state(self.daemon, run.job, "failed", "compensated")
         run.history.append("RESUME")
         resumed = self.daemon.stepctl("-q", "job", "rerun", run.job, "--failed", "--yes")
         run.failed_job, run.job = run.job, run.send_events(resumed.stdout.strip())

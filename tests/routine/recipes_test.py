@@ -420,31 +420,37 @@ class Command(Run):
 
     WRAPPER = """run = ["sh", "-c", '''
         curl -sf -X POST --noproxy "*" "$(cat url)" || exit 75; exec "$@"''', "sh", """
-    # The recipes run one command at a time. A cancel kills curl while the partner works on its
-    # request, so the next job rightly waits 30 s and there is a notice (C8).
-    skips = (Hang, Cancel)
+    skips = (Hang,)  # The recipes run one command at a time.
+    doubts_after = (Cancel,)  # A cancel kills curl while the partner works on its request (C8).
 
     def start(self):
         (self.recipe.place / "url").write_text(self.url, "utf-8")
-        return self.trigger()
+        return self.trigger("first")
 
     def act(self, _request):
         return 200, {}
 
-    def check(self, _state):
+    def take_lines(self):
         lines = []
         for file in self.recipe.place.glob(self.files):
             lines += file.read_text("utf-8").splitlines()
             file.unlink()
-        require(len(lines) == 1, f"it wrote {lines}")
+        return lines
+
+    def check(self, state):
+        lines = self.take_lines()
+        require(len(lines) == 1 or (not lines and state == "cancelled"), f"it wrote {lines}")
+        if state == "cancelled":
+            require(self.end_of(self.trigger("next")) == "succeeded", "the next job has failed")
+            require(len(self.take_lines()) == 1, "the next job did not run once and alone")
 
 
 class Build(Command):
     files = "builds.log"
 
-    def trigger(self):
+    def trigger(self, name):
         url = self.daemon.get("/v1/webhooks/github")["url"]
-        self.recipe.shell(f'sh send.sh {url} {self.name} "$(cat github.secret)"')
+        self.recipe.shell(f'sh send.sh {url} {self.name}-{name} "$(cat github.secret)"')
         return self.daemon.get("/v1/jobs?tag=workflow%3Dbuild")["jobs"][0]["id"]
 
 
@@ -463,7 +469,7 @@ def _(daemon):
 class Report(Command):
     files = "reports/*"
 
-    def trigger(self):
+    def trigger(self, _name):
         return self.daemon.stepctl("-q", "schedule", "run", "nightly").stdout.strip()
 
 

@@ -79,8 +79,8 @@ int score(stepd::Context& call, const stepd::Nothing& /*args*/) {
 STEPD_PLUGIN("reviews", "1.0.0", plugin) {
   using namespace reviews;
   plugin.on_init<Settings>(load_model);
-  plugin.step<machine>("reviews.machine");
+  plugin.step<machine>("reviews.machine").read_only();
   plugin.saga<Fetch>("reviews.fetch");
-  plugin.step<score>("reviews.score");
+  plugin.step<score>("reviews.score").read_only();
   plugin.step<discard>("reviews.discard");
 }
