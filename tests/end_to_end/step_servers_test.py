@@ -17,7 +17,6 @@ import sqlite3
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from case import (
