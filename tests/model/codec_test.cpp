@@ -164,7 +164,7 @@ TEST_CASE("the refusal of a record tells what is known of it") {
   };
   CHECK(refusal("\x63\x01") ==
         "a recorded journal row of 2 bytes cannot be read at byte 1: it is of format 99, and this "
-        "stepd knows formats 1 to 17 (the record is damaged, or a newer stepd wrote it)");
+        "stepd knows formats 1 to 18 (the record is damaged, or a newer stepd wrote it)");
   CHECK(refusal("\x01\x01\x7f").find("an alternative this stepd does not know") !=
         std::string::npos);
   CHECK(refusal("\x01\x81\x00\x00"sv).find("longer than it needs") != std::string::npos);
