@@ -353,9 +353,11 @@ def threads_of(daemon):
       plugins=("dtm",), config='workers = 2\nstop_grace = "1s"\n' + CONFIG)
 def _(daemon):
     def hang(path, request, context):
-        context.add_callback(cancelled.set)
+        ended = threading.Event()
+        context.add_callback(ended.set)
         called.set()
-        cancelled.wait(100)
+        ended.wait(100)
+        cancelled.set()
         return b""
 
     def submit(number):
