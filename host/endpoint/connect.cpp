@@ -10,7 +10,7 @@ namespace {
 
 namespace net = Poco::Net;
 
-const Poco::Timespan connect_time(5, 0);
+constexpr long connect_seconds = 5;
 
 net::StreamSocket secured(net::StreamSocket socket, const Address& address,
                           const std::string& ca_file) {
@@ -20,7 +20,7 @@ net::StreamSocket secured(net::StreamSocket socket, const Address& address,
     const net::Context::Ptr context(new net::Context(net::Context::TLS_CLIENT_USE, ca_file,
                                                      net::Context::VERIFY_STRICT, chain_max,
                                                      ca_file.empty()));
-    socket.setReceiveTimeout(connect_time);
+    socket.setReceiveTimeout(Poco::Timespan(connect_seconds, 0));
     auto secure = net::SecureStreamSocket::attach(socket, address.host, context);
     secure.verifyPeerCertificate(address.host);
     return secure;
@@ -39,7 +39,8 @@ net::StreamSocket connect(const Address& address, const std::string& ca_file) {
     if (address.kind == Address::Kind::unix_socket) {
       socket.connect(net::SocketAddress(net::SocketAddress::UNIX_LOCAL, address.path));
     } else {
-      socket.connect(net::SocketAddress(address.host, address.port), connect_time);
+      socket.connect(net::SocketAddress(address.host, address.port),
+                     Poco::Timespan(connect_seconds, 0));
       socket.setNoDelay(true);
     }
     return address.has_tls ? secured(socket, address, ca_file) : socket;

@@ -231,8 +231,8 @@ class Deriving {
     if (std::ranges::none_of(job_.steps, is_left)) {
       return refuse("undoes job " + to_text(undone) + " and has nothing left to undo", see());
     }
-    made_.definition.origin = old_.origin;
-    made_.definition.origin->kept.clear();
+    Origin& origin = made_.definition.origin.emplace(old_.origin.value_or(Origin{}));
+    origin.kept.clear();
     made_.derivation.kind = Origin::Kind::undo;
     made_.derivation.relies_on = {undone};
     made_.derivation.goes_on = true;
@@ -245,7 +245,7 @@ class Deriving {
       }
       take_over(step, old.effect);
       if (!std::holds_alternative<Compensated>(old.condition)) continue;
-      made_.definition.origin->kept.push_back({step, source_of(job_, step)});
+      origin.kept.push_back({step, source_of(job_, step)});
     }
     return turned_back();
   }

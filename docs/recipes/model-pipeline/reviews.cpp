@@ -50,14 +50,15 @@ void discard(stepd::Context& call, const stepd::Nothing& /*args*/) {
 
 struct Fetch : stepd::SagaStep<Source> {
   void execute(stepd::Context& call, const Source& source) {
-    const std::string file = local_file(call);
-    std::array<const char*, 9> words{"curl", "-fsSm60",    "--proto", "=http,https",
-                                     "-o",   file.c_str(), "--url",   source.url.c_str()};
+    std::array<std::string, 8> words{"curl", "-fsSm60",        "--proto", "=http,https",
+                                     "-o",   local_file(call), "--url",   source.url};
+    std::array<char*, 9> argv{};
+    for (std::size_t at = 0; at < words.size(); ++at) argv.at(at) = words.at(at).data();
     pid_t curl = 0;
     int status = -1;
-    if (posix_spawnp(&curl, "curl", nullptr, nullptr, const_cast<char**>(words.data()), environ) ==
-        0)
+    if (posix_spawnp(&curl, "curl", nullptr, nullptr, argv.data(), environ) == 0) {
       waitpid(curl, &status, 0);
+    }
     if (status != 0) throw stepd::Retry{"not_fetched", "curl could not fetch " + source.url};
   }
   void compensate(stepd::Context& call, const Source& /*source*/,

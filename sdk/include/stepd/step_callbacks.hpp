@@ -185,7 +185,7 @@ STEPD_INLINE void report(stepd_context& call, const ErrorReport& error) noexcept
                              : text_of_value(*error.details);
     set_error(details.empty() ? stepd_str{nullptr, 0} : borrowed(details));
   } catch (const CallOver&) {
-    // Only a rehearsal's host throws; it has stopped listening.
+    return;  // Only a rehearsal's host throws; it has stopped listening.
   } catch (const std::exception&) {
     set_error({nullptr, 0});
   }
