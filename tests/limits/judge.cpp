@@ -325,12 +325,14 @@ void Judge::check_breaker(const Name& name, CallId call) {
   ++seen["trial calls"];
   // Another tenant waits neither for the pause nor for the trial of the only one that fails (Q17).
   const auto is_bystander = [&](CallId id) { return gauge.is_bystander(calls_.at(id).tenant); };
-  const bool is_spared = (std::exchange(gauge.has_had_bystander, false) || is_bystander(call)) &&
-                         !(gauge.trial && is_bystander(*gauge.trial));
+  const bool is_spared =
+      (gauge.bystander_in || is_bystander(call)) && !(gauge.trial && is_bystander(*gauge.trial));
   if (!is_spared && (gauge.trial || clock_.elapsed() < gauge.paused_from + level.breaker_pause)) {
     throw Breach("Q5: the open breaker of " + name_text(name) + " admits a call too many");
   }
   gauge.trial = call;
+  // A bystander that still waits has its own trial, which the next waiter gets if it leaves.
+  if (gauge.bystander_in != commit_) gauge.bystander_in.reset();
 }
 
 void Judge::note_endings(const Name& name, const std::vector<Ending>& endings) {
@@ -349,7 +351,7 @@ void Judge::note_endings(const Name& name, const std::vector<Ending>& endings) {
   if (may_have_closed) {
     gauge.failures_least = 0;
     gauge.failed_tenants.clear();
-    gauge.has_had_bystander = false;
+    gauge.bystander_in.reset();
     gauge.trial.reset();
   }
   const bool was_closed = gauge.failures_most < threshold;

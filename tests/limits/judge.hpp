@@ -111,7 +111,8 @@ class Judge {
     engine::SteadyPoint granted_at{};  // when it was last seen with an unused grant
     engine::SteadyPoint asked_at{};    // when it was last seen with a new request
     engine::SteadyPoint held_at{};     // when it was last seen with any holder
-    bool has_had_bystander = false;    // One has waited since the last trial began (Q17).
+    // This is the last commit in which a bystander waited, since the last trial began (Q17).
+    std::optional<std::uint64_t> bystander_in{};
 
     [[nodiscard]] bool is_bystander(const std::string& tenant) const {
       return failed_tenants.size() == 1 && !failed_tenants.contains(tenant);

@@ -65,7 +65,7 @@ void Judge::check_counts(storage::Reader& reader) {
 void Judge::note_waiter(const Job& job, const Permit& permit) {
   for (const Name& name : {Name{permit.owner}, Name{permit.owner, permit.key}}) {
     Gauge& gauge = gauge_of(name);
-    if (gauge.is_bystander(job.state.definition->tenant)) gauge.has_had_bystander = true;
+    if (gauge.is_bystander(job.state.definition->tenant)) gauge.bystander_in = commit_;
   }
 }
 

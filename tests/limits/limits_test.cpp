@@ -271,6 +271,11 @@ TEST_CASE("Q2 Q4 Q5 S1: random stories keep every limit and lose no job or firin
 
 TEST_CASE("Q2 Q4 Q5 S1: random stories hold on SQLite too") { check_stories(12, true); }
 
+TEST_CASE("Q17: a waiter that leaves just after another tenant's trial began passes on its own") {
+  Tally seen;
+  CHECK(breach_in(1432289822, false, seen).empty());
+}
+
 TEST_CASE("Q2 Q3 Q4 Q5 Q6 Q7 K1 S1: the random stories find every planted bug") {
   for (const PlantedBug bug : {PlantedBug::exceeds_concurrency, PlantedBug::loses_release,
                                PlantedBug::grants_newest_first, PlantedBug::forgets_admission_time,
