@@ -131,11 +131,13 @@ def check_transactions(daemon, jobs):
            "steps": [{"id": "greet", "step": "demo.greet",
                       "args": {"name": {"$ref": "/steps/transaction/output/who"}}}]}
     key = json.loads(daemon.ask("POST", "/v1/jobs", json.dumps(job))[1])["execute_key"]
+    # Once the folder is 100 days old, check-backs run. They must not see the table without the
+    # row, or decide before the submit has brought the output.
+    daemon.stepctl("job", "committed", jobs["prepared"], "--output", '{"who":"ann"}')
     with sqlite3.connect(daemon.place / "shop.db", timeout=60) as shop:
-        shop.executescript(daemon.stepctl("database", "table", "shop").stdout)
+        shop.executescript("BEGIN;" + daemon.stepctl("database", "table", "shop").stdout)
         shop.execute("INSERT INTO stepd_once VALUES (?, '', 'done', NULL, ?, 0, 0)",
                      (key, jobs["prepared"]))
-    daemon.stepctl("job", "committed", jobs["prepared"], "--output", '{"who":"ann"}')
     greeted = wait_for_state(daemon, jobs["prepared"], "succeeded")
     require("ann" in greeted["output"]["text"], f"it greeted {greeted['output']}")
 
