@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <boost/json.hpp>
 #include <cstdio>
 #include <fstream>
 #include <iterator>
@@ -72,7 +73,8 @@ double seconds_to_start(const Plan& plan, const MeasuredDaemon::Place& place) {
   const MeasuredDaemon daemon(place);
   const double seconds = seconds_since(begin);
   SocketClient client(daemon.socket());
-  const std::size_t loaded = count_of(client, "plugins");
+  const boost::json::value status = boost::json::parse(client.ask("GET", "/v1/status").body);
+  const auto loaded = status.at("plugins").to_number<std::size_t>();
   if (loaded != plan.copies) {
     throw std::runtime_error("of " + std::to_string(plan.copies) + " plugins " +
                              std::to_string(loaded) + " are loaded");

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <boost/json.hpp>
 #include <future>
 #include <stdexcept>
 #include <thread>
@@ -103,10 +104,9 @@ double submit_all(const std::filesystem::path& socket, const Submits& submits) {
 }
 
 std::size_t count_of(SocketClient& client, std::string_view state) {
-  const std::string body = client.ask("GET", "/v1/status").body;
-  const std::string name = "\"" + std::string(state) + "\":";
-  const std::size_t at = body.find(name);
-  return at == std::string::npos ? 0 : std::stoull(body.substr(at + name.size()));
+  const boost::json::value status = boost::json::parse(client.ask("GET", "/v1/status").body);
+  const boost::json::value* count = status.at("jobs").as_object().if_contains(state);
+  return count == nullptr ? 0 : count->to_number<std::size_t>();
 }
 
 void wait_until(SocketClient& client, std::string_view state, std::size_t jobs) {
