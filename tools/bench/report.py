@@ -161,7 +161,7 @@ def main() -> None:
     if asked.scale <= 0 or asked.rounds < 1:
         parser.error("--scale and --rounds must be above 0")
     cluster.require_built(asked.build, "bin/stepctl", "bin/stepd-bench", "bin/stepd-bench-claims",
-                          "plugins/http.so", "plugins/remote.so", "plugins/sqlite.so")
+                          *(f"plugins/{name}.so" for name in ("http", "remote", "sqlite", "wait")))
     read_pages(asked.pages)
     with (cluster.folder_with_plugins(asked.build, "demo") as folder,
           cluster.private_server() as url):
