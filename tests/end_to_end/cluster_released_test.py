@@ -111,6 +111,14 @@ def _(daemon):
                                    released_sdks=True)
 
 
+@case("H2: functions that release 1.2.0 began on PostgreSQL end with their keys",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    with Cluster(daemon) as cluster:
+        functions.require_same_end(daemon, "26200009", functions.LANGUAGES, cluster.server,
+                                   released_sdks=True)
+
+
 @case("A11: loops and catches and rollbacks that 16cae557 began on PostgreSQL end with their keys",
       flows.PLUGINS, flows.CONFIG)
 def _(daemon):

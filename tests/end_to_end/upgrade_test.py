@@ -158,6 +158,17 @@ def _(daemon):
     functions.require_same_end(daemon, "55901eba", ["python", "node"], released_sdks=False)
 
 
+@case("H2: functions that release 1.2.0 began end with their keys", functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "26200009", functions.LANGUAGES, released_sdks=True)
+
+
+@case("H2: Python and Node functions of release 1.2.0 end with their keys on today's SDKs",
+      functions.PLUGINS, flows.CONFIG)
+def _(daemon):
+    functions.require_same_end(daemon, "26200009", ["python", "node"], released_sdks=False)
+
+
 def rebuild_under_a_waiting_job(daemon, file):
     """Leaves the daemon stopped, and other bytes of the same version in the file."""
     daemon.start()
