@@ -2,6 +2,6 @@
 
 #include "plugins/brokers/steps.hpp"
 
-STEPD_PLUGIN("nats", "0.1.4", plugin) {
+STEPD_PLUGIN("nats", "0.1.5", plugin) {
   brokers::describe(plugin, std::make_shared<brokers::Brokers>(brokers::nats));
 }
