@@ -194,6 +194,7 @@ struct StepState {
   bool attention = false;
   bool lacks_secret = false;  // its last call did not begin for want of one (X34)
   bool was_hung_up = false;   // An orderly stop has left its last request unanswered (A12).
+  bool had_only_502 = false;  // Each request that counts as running has got a 502 (C8).
   std::uint32_t crashes_in_row = 0;
   std::uint32_t lost_in_row = 0;
   TimePoint ready_since{};    // when it last became ready; what was due then may have come later

@@ -125,6 +125,7 @@ class Fold {
     step.resuming = entry.resuming;
     step.crashes_in_row = entry.crashes_in_row;
     step.lost_in_row = entry.lost_in_row;
+    if (entry.unanswered) step.had_only_502 = had_only_502(step, *entry.unanswered, job_.last_at);
     step.unanswered = entry.unanswered;
     if (is_any_of<Abandoned>(step.condition) &&
         (is_any_of<Suspended>(entry.to) || recalls_race(entry))) {

@@ -87,14 +87,27 @@ bool holds_own_permit(const JobState& job) {
          (admission->schedule && admission->schedule->overlap != Overlap::allow);
 }
 
+/// Returns how long a `finally` or the next job of a queue waits for the step's own request. A 502
+/// whose retry has succeeded mostly means that the service has restarted, so a long timeout of the
+/// step does not lengthen that wait. The argument `timeout` does.
+Due due_for_followers(const JobState& job, StepIndex step, Due due) {
+  constexpr Duration wait = std::chrono::seconds(30);
+  const StepState& state = job.steps[step];
+  const bool is_shortened = state.had_only_502 && state.effect == Effect::done && due.span > wait &&
+                            job.definition->steps[step].type == "http.request" &&
+                            due.span == job.definition->steps[step].timeout &&
+                            text::child(args_of(job, step).view(), "timeout").empty();
+  return is_shortened ? Due{.at = due.at - due.span + wait, .span = wait} : due;
+}
+
 std::vector<RunningRequest> running_requests(const JobState& job) {
   std::vector<RunningRequest> requests;
   for (StepIndex step = 0; step < job.steps.size(); ++step) {
     const StepState& state = job.steps[step];
     Due due = state.children.requests_due ? *state.children.requests_due : Due{};
     const std::optional<Unanswered>& own = state.unanswered;
-    if (own && !own->is_waited_out && state.effect != Effect::none && own->due.at > due.at) {
-      due = own->due;
+    if (own && !own->is_waited_out && state.effect != Effect::none) {
+      due = std::ranges::max(due, due_for_followers(job, step, own->due), {}, &Due::at);
     }
     if (due.at > job.last_at) requests.push_back({.step = step, .due = due});
   }
@@ -256,6 +269,12 @@ void note_unanswered(StepMoved& entry, const JobState& job, const Outcome& outco
   if (delays_next || takes_part_in_undo(job, entry.step) || is_before_finally(*job.definition)) {
     expect_request_until(entry, {now + timeout, timeout});
   }
+}
+
+bool had_only_502(const StepState& step, const Unanswered& next, TimePoint now) {
+  if (step.unanswered && step.unanswered->due == next.due) return step.had_only_502;
+  return step.last_error.code == "http_502" &&
+         (step.had_only_502 || !step.unanswered || step.unanswered->due.at <= now);
 }
 
 bool suspend_if_unanswered(StepMoved& entry) {

@@ -52,6 +52,9 @@ bool suspend_if_unanswered(StepMoved& entry);
 /// service may still work on a request.
 void wait_before_finally(Entries& entries, const JobState& job, TimePoint now);
 
+/// Returns `StepState::had_only_502` after an entry that records `next`.
+[[nodiscard]] bool had_only_502(const StepState& step, const Unanswered& next, TimePoint now);
+
 /// A step that has ended, and when its unanswered requests and those of its children are over.
 struct RunningRequest {
   StepIndex step = 0;

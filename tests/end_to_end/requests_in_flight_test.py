@@ -2,11 +2,14 @@
 """Requests across an orderly stop, under a step's timeout, and when they are in doubt."""
 
 import json
+import math
 import os
 import shutil
 import signal
 import socket
 import sys
+import time
+from datetime import datetime
 from typing import Any
 
 from case import SETTLED, case, main, require, require_in, step, wait_for, wait_for_state
@@ -14,7 +17,7 @@ from connector_jobs import (
     BROKERS, DATABASES, ONCE, PATIENT, UNDONE, Json, booking, connectors_at, doubts, rest_api, run,
 )
 from daemon import Daemon
-from held_calls import Service, call, reason, start_with_service
+from held_calls import Service, apply, call, reason, start_with_service
 from recorder import Recorder
 
 PLUGINS = ("demo", "http", "program", "remote")
@@ -197,6 +200,45 @@ def _(daemon: Daemon) -> None:
             outcomes(daemon, job))
     for each in refused:
         require(wait_for_state(daemon, each, "failed")["error"]["code"] == "http_409", each)
+
+
+@case("C8: after a 502 and a successful retry a long timeout delays only the undo",
+      ("demo", "http"))
+def _(daemon: Daemon) -> None:
+    def request(*statuses: int, **more: Any) -> Json:
+        server = Recorder()
+        server.script = [(status, {}, b"") for status in statuses]
+        return post(server.url, retry=FAST) | {"timeout": "10m"} | more
+
+    def minutes_of_wait(job: str) -> int:
+        until = datetime.fromisoformat(reason(daemon, job, "request_in_doubt")["until"])
+        return math.ceil((until.timestamp() - time.time()) / 60)
+
+    daemon.start()
+    apply(daemon, {"kind": "queue", "name": "serial", "concurrency": 1})
+    cleanup = {"finally": {"step": "demo.noop"}}
+    with_argument = request(502)
+    with_argument["args"]["timeout"] = "10m"
+
+    short = [run(daemon, request(502, 503, 502), **cleanup),
+             run(daemon, request(502, for_each=[1]), **cleanup),
+             run(daemon, request(502), queue="serial")]
+    require([minutes_of_wait(job) for job in short] == [1, 1, 1], short)
+    following = run(daemon, request(), queue="serial")
+    long = [run(daemon, each, **cleanup) for each in (
+        request(504), request(504, 502), request(502, 504), request(502, retry=ONCE),
+        with_argument)]
+    long.append(run(daemon, request(502, compensate={"step": "demo.noop"}),
+                    step("no", "demo.refuse")))
+    for job in long:
+        reason(daemon, job, "request_in_doubt")
+    daemon.stop()
+    daemon.start()
+
+    for job in *short, following:
+        wait_for_state(daemon, job, "succeeded")
+    for job in long:
+        require(minutes_of_wait(job) > 5, f"{job} does not wait for its timeout")
 
 
 @case("C8: a finally whose if is false neither waits nor warns", PLUGINS, PATIENT)
