@@ -319,7 +319,7 @@ Heard send(const stepd::Context& context, const Sent& sent) {
     return Heard{.body = {}, .words = subject_of(sent.url) + ": " + why, .denied = denied};
   };
   try {
-    auto [head, body, is_cut, is_encoded] = follow_redirects(context, sent);
+    auto [head, body, is_cut, is_encoded, unreadable] = follow_redirects(context, sent);
     // The part that was not read may say FAILURE.
     if (head.status == 200 && (is_cut || head.cut)) {
       return silent(head.cut ? "the response's headers are too large: send at most 256 KiB"

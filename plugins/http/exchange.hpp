@@ -46,9 +46,10 @@ struct Bounds {
   // Of all but looking up the host's name: the resolver has its own time, see resolv.conf(5).
   std::chrono::milliseconds timeout{};
   std::size_t body_bytes_max = 0;
-  int stop_fd = -1;              // once readable, the exchange ends at the next wait; -1: none
-  bool is_each = false;          // the timeout: of connecting, of sending and of the answer each
-  Download* download = nullptr;  // It takes the body of a 2xx response, up to its own limit.
+  int stop_fd = -1;                 // once readable, the exchange ends at the next wait; -1: none
+  bool is_each = false;             // the timeout: of connecting, of sending and of the answer each
+  Download* download = nullptr;     // It takes the body of a 2xx response, up to its own limit.
+  bool accepts_unreadable = false;  // A malformed response is returned, instead of being a failure.
 };
 
 /// What an exchange needs of its surroundings.
@@ -73,8 +74,9 @@ inline constexpr std::size_t head_bytes_max = std::size_t{256} * 1024;
 struct Incoming {
   Head head;
   std::string body;
-  bool body_cut = false;    // it was longer than its limit; of a cut head it is not read
-  bool is_encoded = false;  // The body is as it came, although it is declared as compressed.
+  bool body_cut = false;     // it was longer than its limit; of a cut head it is not read
+  bool is_encoded = false;   // The body is as it came, although it is declared as compressed.
+  std::string unreadable{};  // This says why the body, and perhaps some headers, are missing.
 };
 
 /// No answer, or half of one. Whether the server acted on a request that was sent is not known.

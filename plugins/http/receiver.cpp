@@ -17,9 +17,16 @@ namespace {
   return head;
 }
 
-[[noreturn]] void throw_undecodable(const std::string& coding) {
-  throw ExchangeFailed{ExchangeFailed::Cause::broken_answer,
-                       "the response cannot be decompressed as " + coding};
+/// libcurl stops with these codes at a header line that it does not accept, such as one without a
+/// colon. It has no option to skip that line.
+[[nodiscard]] bool rejects_header(CURLcode code) {
+  return code == CURLE_WEIRD_SERVER_REPLY || code == CURLE_BAD_FUNCTION_ARGUMENT ||
+         code == CURLE_BAD_CONTENT_ENCODING;
+}
+
+[[nodiscard]] bool has_known_framing(const Head& head) {
+  const auto framing = Poco::toLower(header_value(head.headers, "transfer-encoding"));
+  return framing.empty() || framing == "chunked" || framing == "identity";
 }
 
 }  // namespace
@@ -34,7 +41,7 @@ bool Receiver::take_header(std::string_view line) {
   } else if (line.find_first_not_of("\r\n") == std::string_view::npos) {
     stage_ = head.status < 200 ? Stage::status : Stage::before_body;
   } else if (line.starts_with(' ') || line.starts_with('\t')) {
-    head.headers[last_name_] += " " + Poco::trim(std::string{line});
+    if (!last_name_.empty()) head.headers[last_name_] += " " + Poco::trim(std::string{line});
   } else if (const auto colon = line.find(':'); colon != std::string_view::npos) {
     last_name_ = Poco::toLower(std::string{line.substr(0, colon)});
     auto& value = head.headers[last_name_];
@@ -47,8 +54,6 @@ bool Receiver::take_header(std::string_view line) {
 void Receiver::begin_body(std::string_view start) {
   stage_ = Stage::body;
   const Head& head = incoming_.head;
-  const auto framing = Poco::toLower(header_value(head.headers, "transfer-encoding"));
-  if (!framing.empty() && framing != "chunked" && framing != "identity") throw_undecodable(framing);
   const auto coding = Poco::toLower(header_value(head.headers, "content-encoding"));
   const auto names = [&coding](const char* each) { return coding.find(each) != std::string::npos; };
   const bool is_unsupported = names("br") || names("zstd") || names("compress");
@@ -62,7 +67,10 @@ void Receiver::begin_body(std::string_view start) {
 
 bool Receiver::take_body(std::string_view bytes) {
   if (bytes.empty()) return true;
-  if (stage_ == Stage::before_body) begin_body(bytes);
+  if (stage_ == Stage::before_body) {
+    if (!has_known_framing(incoming_.head)) return false;
+    begin_body(bytes);
+  }
   if (!inflater_) return store(bytes);
   return inflater_->write(bytes, [this](std::string_view plain) { return store(plain); });
 }
@@ -78,6 +86,11 @@ bool Receiver::store(std::string_view bytes) {
   return !incoming_.body_cut;
 }
 
+Incoming Receiver::unreadable(std::string why) {
+  if (!bounds_.accepts_unreadable) throw ExchangeFailed{ExchangeFailed::Cause::broken_answer, why};
+  return {.head = std::move(incoming_.head), .body = {}, .unreadable = std::move(why)};
+}
+
 std::optional<Incoming> Receiver::finish(CURLcode code) {
   if (incoming_.head.status < 200) return std::nullopt;
   constexpr int too_large = 100;  // libcurl 8.6 has added CURLE_TOO_LARGE for a long line.
@@ -86,9 +99,15 @@ std::optional<Incoming> Receiver::finish(CURLcode code) {
     incoming_.head.cut = true;
   }
   if (incoming_.head.cut || incoming_.body_cut) return std::move(incoming_);
+  if (stage_ == Stage::headers && rejects_header(code)) {
+    return unreadable("the response has a malformed header line");
+  }
+  if (code == CURLE_WRITE_ERROR && !has_known_framing(incoming_.head)) {
+    return unreadable("the response has an unsupported Transfer-Encoding");
+  }
   if (inflater_ && !inflater_->is_complete() && (code == CURLE_OK || code == CURLE_WRITE_ERROR)) {
-    if (is_success()) throw_undecodable(header_value(incoming_.head.headers, "content-encoding"));
-    return Incoming{.head = std::move(incoming_.head), .body = {}};
+    if (!is_success()) return Incoming{.head = std::move(incoming_.head), .body = {}};
+    return unreadable("the response cannot be decompressed as its Content-Encoding says");
   }
   if (code != CURLE_OK || stage_ == Stage::headers) return std::nullopt;
   return std::move(incoming_);

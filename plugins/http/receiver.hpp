@@ -17,16 +17,17 @@ class Receiver final {
  public:
   explicit Receiver(const Bounds& bounds) : bounds_{bounds} {}
 
-  /// These two return false to end the transfer. They throw ExchangeFailed or FileError.
+  /// These two return false to end the transfer. They throw FileError.
   [[nodiscard]] bool take_header(std::string_view line);
   [[nodiscard]] bool take_body(std::string_view bytes);
 
   /// Returns nothing if the transfer that ended with `code` has left no usable response. Throws
-  /// ExchangeFailed if a success cannot be decompressed.
+  /// ExchangeFailed if the response is malformed, unless the bounds accept that.
   [[nodiscard]] std::optional<Incoming> finish(CURLcode code);
 
  private:
   [[nodiscard]] bool is_success() const { return incoming_.head.status / 100 == 2; }
+  [[nodiscard]] Incoming unreadable(std::string why);
   void begin_body(std::string_view start);
   [[nodiscard]] bool store(std::string_view bytes);
 

@@ -168,6 +168,19 @@ void judge_options(const RequestArguments& arguments) {
          (status / 100 == 2 && !is_listed(status, arguments.retry_statuses));
 }
 
+/// A read is repeated for its body. A write has had its effect, so it succeeds without the body,
+/// unless it had to download that.
+void judge_unreadable(stepd::Context& context, const Incoming& incoming, const std::string& request,
+                      const RequestArguments& arguments) {
+  const auto message = status_message(incoming.head, request) + ", but " + incoming.unreadable +
+                       ", so its body is missing: correct the service";
+  if (arguments.method == Method::GET || arguments.method == Method::HEAD) {
+    throw stepd::Retry{"broken_answer", message, details_of(incoming)};
+  }
+  if (arguments.download) throw stepd::Failed{"broken_answer", message, details_of(incoming)};
+  context.info(message);
+}
+
 void add_trace(Outgoing& outgoing, const stepd::Context& context) {
   const auto facts = context.facts();
   if (facts.traceparent().empty() || has(outgoing.headers, "traceparent")) return;
@@ -184,7 +197,8 @@ void add_trace(Outgoing& outgoing, const stepd::Context& context) {
       .timeout = arguments.timeout.value_or(context.facts().request_timeout(client.timeout())),
       .body_bytes_max = client.body_bytes_max(),
       .stop_fd = context.stop_fd(),
-      .download = download};
+      .download = download,
+      .accepts_unreadable = true};
   const auto request = shown(outgoing);
   AuthorizedSend authorize;
   if (connection != nullptr) {
@@ -199,6 +213,7 @@ void add_trace(Outgoing& outgoing, const stepd::Context& context) {
     const Incoming incoming = chain.send(client, bounds);
     const int status = incoming.head.status;
     if (is_accepted(status, arguments)) {
+      if (!incoming.unreadable.empty()) judge_unreadable(context, incoming, request, arguments);
       if (download == nullptr || status / 100 != 2) return output_of(context, incoming, request);
       return output_of(context, incoming, request, *download, arguments.download.value_or(""));
     }

@@ -61,7 +61,7 @@ struct SavedFile {
 };
 BOOST_DESCRIBE_STRUCT(SavedFile, (), (path, bytes))
 
-/// One of the last four is there, unless the response has no body. If the body had to be changed to
+/// One of the last five is there, unless the response has no body. If the body had to be changed to
 /// become `json` or `body`, the next field has the original as well.
 struct Response {
   int status = 0;
@@ -70,8 +70,9 @@ struct Response {
   std::optional<std::string> body;
   std::optional<std::string> body_base64;  // the body is not UTF-8
   std::optional<SavedFile> file;
+  std::optional<std::string> unreadable;  // This says why the body is missing.
 };
-BOOST_DESCRIBE_STRUCT(Response, (), (status, headers, json, body, body_base64, file))
+BOOST_DESCRIBE_STRUCT(Response, (), (status, headers, json, body, body_base64, file, unreadable))
 
 class NamedConnection;
 /// The plugin's description fills this, and shares it with the object of each call.

@@ -112,6 +112,7 @@ constexpr std::size_t error_json_depth_max = 32;
   for (const auto& [name, value] : incoming.head.headers) {
     response.headers[name] = header_text(value);
   }
+  if (!incoming.unreadable.empty()) response.unreadable = incoming.unreadable;
   if (response.json || incoming.body.empty()) return response;
   if (is_utf8(incoming.body)) {
     response.body = incoming.body;

@@ -52,8 +52,9 @@ namespace {
   const http::Bounds bounds{.timeout = context.facts().request_timeout(timeout),
                             .body_bytes_max = Answer::body_bytes_max,
                             .stop_fd = context.stop_fd(),
-                            .is_each = true};
-  auto [head, body, body_cut, is_encoded] = http::exchange(
+                            .is_each = true,
+                            .accepts_unreadable = message.method != "GET"};
+  auto [head, body, body_cut, is_encoded, unreadable] = http::exchange(
       outgoing, bounds, {.tls = {}, .proxies = http::proxy_variables(), .egress = egress});
   return {head.status, is_printable(head.reason) ? head.reason : "", std::move(body),
           head.cut || body_cut};

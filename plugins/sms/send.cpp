@@ -92,6 +92,10 @@ constexpr auto gateway_errors = std::to_array<GatewayError>({
                             true};
   } catch (const stepd::Retry& retry) {
     // A gateway's GET has an effect, too.
+    if (const auto* status = retry.details.if_contains("status");
+        status != nullptr && retry.code == "broken_answer") {
+      return {.status = status->to_number<int>(), .unreadable = retry.message};
+    }
     constexpr std::array lost{"timed_out", "broken_answer", "http_502", "http_504"};
     if (retry.no_effect || std::ranges::find(lost, retry.code) == lost.end()) throw;
     throw stepd::EffectUnknown{retry.code, retry.message + "; the message may have been taken"};
@@ -146,6 +150,9 @@ Receipt Send::execute(stepd::Context& context, const Text& text) {
   const auto request = request_of(gateway, message_of(text, gateway, context.idempotency_key()));
   const auto response = asked(context, gateways.client(), request);
   Receipt receipt{response.status, response.json, response_text(response)};
+  if (response.unreadable && !gateway.accepted.empty()) {
+    throw stepd::Failed{"broken_answer", *response.unreadable + "; the message may have been sent"};
+  }
   judge(receipt, gateway);
   return receipt;
 }

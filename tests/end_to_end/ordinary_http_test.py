@@ -59,6 +59,41 @@ def _(daemon: Daemon) -> None:
     wait_for("a connection is reused", dies_when_reused)
 
 
+@case("a write is not repeated because its 2xx response is malformed", ("http", "sms"))
+def _(daemon: Daemon) -> None:
+    def answer(line: bytes, status: int = 200, length: int = 2) -> None:
+        server.requests.clear()
+        server.script = [
+            b"HTTP/1.0 %d X\r\n%b\r\nContent-Length: %d\r\n\r\nok" % (status, line, length)]
+
+    server = Recorder()
+    folder = start_with_files(daemon, f"""[plugin.sms.gateways.main]
+        url = "{server.url}"
+        query = {{to = "{{{{to}}}}", text = "{{{{text}}}}"}}""")
+    post, broken = {"method": "POST", "url": server.url}, b"X-Text: one\ntwo"
+
+    for line in (broken, b"HTTP/1.0 200 OK", b" X-Frame-Options: deny", b"X-Text: one\r\n two",
+                 b"Content-Encoding: deflate", b"Transfer-Encoding: gzip", b"Content-Length: x"):
+        answer(line)
+        output = output_of(daemon, HTTP, post)
+        require(len(server.requests) == 1, f"{line!r} has caused a repeat")
+        # Versions of libcurl differ in the lines that they accept.
+        require((output.get("body") == "ok") != bool(output.get("unreadable")), output)
+    answer(broken)
+    output_of(daemon, "sms.send", {"to": "+491701234567", "text": "a"})
+    require(len(server.requests) == 1, "the text message was repeated")
+    answer(broken, 404)
+    failure(daemon, post, "http_404")
+    answer(broken)
+    failure(daemon, post | {"download": "a"}, "broken_answer")
+    require(not (folder / "a").exists(), "the missing body was saved")
+
+    # A read is useless without its body, and the key recovers a response that was cut off.
+    for args, line, length in ({"url": server.url}, broken, 2), (post, b"X-Text: one", 9):
+        answer(line, length=length)
+        require(output_of(daemon, HTTP, args)["json"] and len(server.requests) == 2, args)
+
+
 @case("a remote step waits for a busy Unix socket and is not resent on it", ("remote",))
 def _(daemon: Daemon) -> None:
     path = str(daemon.place / "s")

@@ -13,8 +13,9 @@ Request = collections.namedtuple("Request", "time client_port path fields body m
 class Recorder:
     """Answers each request with `status`, and with the header fields that it came with.
 
-    The entries of `script` are used first, one for each request: (status, fields, body), or None to
-    close the connection without an answer. `tls` is an ssl.SSLContext.
+    The entries of `script` are used first, one for each request: (status, fields, body), the bytes
+    of a whole response, or None to close the connection without an answer.
+    `tls` is an ssl.SSLContext.
     """
 
     def __init__(self, keep_alive=False, tls=None):
@@ -33,7 +34,8 @@ class Recorder:
                                                  self.path, self.headers, body, self.command))
                 echo = recorder.status, {}, json.dumps(dict(self.headers)).encode()
                 answer = recorder.script.pop(0) if recorder.script else echo
-                if answer is None:
+                if answer is None or isinstance(answer, bytes):
+                    self.wfile.write(answer or b"")
                     self.close_connection = True
                     return
                 status, fields, text = answer
