@@ -1,13 +1,17 @@
 """What applications from other job queues expect of the process that runs their steps."""
 
+import json
 import os
 import signal
 import sys
 import time
 
 sys.dont_write_bytecode = True
+from applications import TREE  # noqa: E402
 from supervised import Supervised, in_each_language  # noqa: E402
-from case import case, main, require, require_in, submit, wait_for, wait_for_state  # noqa: E402
+from case import (  # noqa: E402
+    Skip, case, main, require, require_in, submit, wait_for, wait_for_state,
+)
 from daemon import Daemon  # noqa: E402
 
 PREFORK = """
@@ -31,6 +35,54 @@ def hang() -> None:
         threading.Event().wait()
     finally:
         print("unlocked")
+"""
+PER_CONTEXT = """
+import contextvars, sqlite3, stepd
+current = contextvars.ContextVar("connection", default=None)
+contextvars.ContextVar("region").set("eu")
+def db():
+    if current.get() is None:
+        current.set(sqlite3.connect(":memory:", check_same_thread=False))
+    return current.get()
+imported = db()
+worker = stepd.Worker(isolate_context=__name__ == "__main__")
+@worker.step("app.plain")
+def plain() -> bool:
+    return db() is imported
+@worker.step("app.later")
+async def later() -> bool:
+    return plain()
+worker.run()
+"""
+SENTRY = """
+import json, pathlib, sentry_sdk, stepd
+class Saved(sentry_sdk.Transport):
+    def capture_envelope(self, envelope):
+        if "step" in (event := envelope.get_event() or {}).get("tags", {}):
+            pathlib.Path("event").write_text(json.dumps([event.get("user"), event["tags"]]))
+sentry_sdk.init(transport=Saved)
+sentry_sdk.set_tag("region", "eu")
+worker = stepd.Worker(retry={"attempts_max": 1})
+@worker.step("app.greet")
+def greet() -> None:
+    sentry_sdk.set_user({"id": "ann"})
+    sentry_sdk.get_current_scope().set_tag("plan", "gold")
+@worker.step("app.bill")
+def bill() -> None:
+    raise KeyError("price")
+"""
+# The step ignores its stop, and only watches the application's flag.
+FLAGGED = """
+import { appendFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Worker } from "stepd/worker";
+let isLeaving = false;
+process.on("SIGTERM", async () => { appendFileSync("notes", "module handled 0\\n"); %s });
+export const worker = new Worker({ %s }).step("test.act", async ({ name }) => {
+  appendFileSync("notes", `${name} began 1\\n`);
+  while (!isLeaving) await sleep(20);
+});
+if (process.argv[1].endsWith("app.mjs")) await worker.run();
 """
 EMBEDDED = {
     "python3": """
@@ -83,6 +135,30 @@ def _(test: Supervised) -> None:
     test.finish("long")
     require(test.worker.wait(60) == 0, "the worker has failed")
     require(test.notes("module", "closed") == [process], "the handler has not run once")
+
+
+@case("U7: a Node step that ends on its application's SIGTERM flag sees that flag", ())
+def _(daemon: Daemon) -> None:
+    def stop_under_call(name: str, handler: str, options: str) -> None:
+        test.write("notes", "")
+        test.write("app.mjs", FLAGGED % (handler, options))
+        test.start()
+        test.hold(name)
+        test.stop()
+        require(test.notes("module", "handled") == [0], "the handler has not run once")
+
+    daemon.start()
+    with Supervised(daemon, "node") as test:
+        for program in "node", "node node_modules/stepd/bin/stepd-node.js worker":
+            test.command = f"{program} app.mjs"
+            for options in "graceMs: 100", "graceMs: 600_000, delaysHandlers: false":
+                stop_under_call("flag", "isLeaving = true;", options)
+                test.ends("flag", "succeeded", "succeeded")
+
+        stop_under_call("exit", "process.exit(0);", "graceMs: 100")
+        ends = wait_for("the call has ended", lambda: [
+            each for each in daemon.journal(test.jobs["exit"]) if each["type"] == "call_ended"])
+        require(ends[-1]["outcome"] == "interrupted", ends)
 
 
 @case("U7: errors and timeouts name their call, and a forwarded signal keeps the grace period", ())
@@ -142,6 +218,42 @@ def _(daemon: Daemon) -> None:
                 is_main = bool(flags) and kind == "plain"
                 require(job["output"] == ["imported", "2.67", is_main], job)
             test.stop()
+
+
+@case("Python steps share the import's objects unless their context is isolated", ())
+def _(daemon: Daemon) -> None:
+    daemon.start()
+    with Supervised(daemon, "python") as test:
+        test.write("app.py", PER_CONTEXT)
+        test.command = "python3"
+        for arguments, shares in (("app.py", False),
+                                  ("-m stepd worker app --isolate-context", False),
+                                  ("-m stepd worker app", True)):
+            test.start(arguments)
+            for kind in "plain", "later":
+                job = wait_for_state(daemon, submit(daemon, (f"app.{kind}", {})), "succeeded")
+                require(job["output"] is shares, job)
+            test.stop()
+            require(("isolate_context=True: connection\n" in test.served()) == shares, arguments)
+
+
+@case("the guide's hook reports to Sentry with the import's tags and no other job's user", ())
+def _(daemon: Daemon) -> None:
+    hooks = (TREE / "docs/guides/workers.md").read_text("utf-8").split("```python\n")[1]
+    with Supervised(daemon, "python") as test:
+        if test.shell("python3 -c 'from sentry_sdk import new_scope' || echo missing"):
+            raise Skip("it needs sentry-sdk 2, which tests/clients/newest_runtimes has")
+        daemon.start()
+        test.write("app.py", SENTRY + hooks.split("```")[0])
+        test.command = "python3 -m stepd worker app"
+        test.start()
+
+        wait_for_state(daemon, submit(daemon, ("app.greet", {})), "succeeded")
+        job = wait_for_state(daemon, submit(daemon, ("app.bill", {})), "failed")["id"]
+
+        event = json.loads((test.folder / "event").read_text("utf-8"))
+        require(event == [None, {"region": "eu", "job": job, "step": "app.bill"}], event)
+        require("isolate_context" not in test.served(), test.served())
 
 
 @case("a CommonJS module exports a promise of its worker, or a function that returns one", ())

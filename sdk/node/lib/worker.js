@@ -14,7 +14,9 @@ const { encode, endpointOf } = require("./transport.js");
 const { AFTER_CALLS, CHANNEL, openThread } = require("./worker/channel.js");
 const { launchWithin } = require("./worker/lifespan.js");
 const { Runner } = require("./worker/runner.js");
-const { emitForApplication, onSignals, runHandlers } = require("./worker/signals.js");
+const {
+  emitForApplication, onSignals, runHandlers, scheduleHandlers,
+} = require("./worker/signals.js");
 const { StepFailed, StepInDoubt } = require("./workflow/errors.js");
 const { Workflow } = require("./workflow/handles.js");
 const { digestOf } = require("./workflow/operations.js");
@@ -27,7 +29,7 @@ const { digestOf } = require("./workflow/operations.js");
 /** @typedef {[string, import("./registry.js").Entry][]} Entries */
 
 const OPTIONS = ["server", "token", "tokenFile", "caFile", "concurrency", "name", "build",
-  "graceMs", "stopLimitMs", "exits", "workflowCache", "labels"];
+  "graceMs", "stopLimitMs", "exits", "workflowCache", "labels", "delaysHandlers"];
 const WORKFLOW_FIELDS = ["execute", "title", "description", "argsSchema", "outputSchema",
   "timeoutMs"];
 const DAY_MS = 86_400_000;
@@ -70,7 +72,7 @@ function settingsOf(options, entries, pid) {
   const {
     concurrency = 8, name = `${os.hostname()}:${pid}`,
     build = process.env.STEPD_BUILD ?? "", graceMs = 20_000, stopLimitMs = 60_000, exits = true,
-    workflowCache = 10_000, labels = [],
+    workflowCache = 10_000, labels = [], delaysHandlers = true,
   } = options;
   const steps = entries.map(([type, { step }]) => [type, {
     ...described(step),
@@ -83,6 +85,7 @@ function settingsOf(options, entries, pid) {
       turn_slots: entries.some(([, { step }]) => step.workflow) ? concurrency : 0 },
     steps: encode(Object.fromEntries(steps)),
     graceMs,
+    delaysHandlers,
     exits,
     workflowCache,
     wsPath: findWs(),
@@ -113,7 +116,7 @@ function launch(settings, entries, open) {
 
 class Worker extends Registry {
   #options;
-  /** @type {ReturnType<typeof launch> & { exits: boolean } | undefined} */
+  /** @type {ReturnType<typeof launch> & { settings: Settings } | undefined} */
   #launched;
   #isRunning = false;
   /** @type {Lifespan[]} */
@@ -178,7 +181,7 @@ class Worker extends Registry {
     /** @type {OpenChannel | undefined} */
     const supervised = Reflect.get(overrides, CHANNEL);
     const settings = settingsOf(options, entries, supervised ? process.ppid : process.pid);
-    this.#launched = { exits: settings.exits,
+    this.#launched = { settings,
       ...launchWithin(this.#lifespans, () => launch(settings, entries, supervised ?? openThread)) };
     this.#isRunning = true;
     const stopped = () => (this.#isRunning = false);
@@ -209,13 +212,13 @@ class Worker extends Registry {
     const stopListening = CHANNEL in Object(overrides) ? undefined
       : onSignals((graceMs, signal) => {
         received ??= signal;
-        this.#launched?.post({ type: "leave", graceMs });
+        this.#leaveOn(received, graceMs);
       });
     try {
       const ended = this.start(overrides).ended();
       const status = await ended.then(() => 0, () => 1);
       await Reflect.get(overrides, AFTER_CALLS)?.();
-      if (this.#launched?.exits) {
+      if (this.#launched?.settings.exits) {
         if (received) await runHandlers(received);
         process.exit(status); // The application's pools and timers would keep the process alive.
       }
@@ -224,6 +227,19 @@ class Worker extends Registry {
       stopListening?.();
       if (received) emitForApplication(received);
     }
+  }
+
+  /**
+   * @param {NodeJS.Signals} signal
+   * @param {number} [graceMs]
+   */
+  #leaveOn(signal, graceMs) {
+    const launched = this.#launched;
+    if (!launched) return;
+    const { settings } = launched;
+    launched.post({ type: "leave", graceMs });
+    scheduleHandlers(signal, { ...settings, graceMs: graceMs ?? settings.graceMs },
+      () => this.#isRunning && this.#launched === launched);
   }
 
   /** @param {string} remedy */

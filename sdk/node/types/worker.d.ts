@@ -35,6 +35,11 @@ export interface WorkerOptions extends Omit<ClientOptions, "tenant" | "timeout">
    * `stepd-node worker` still kills a step process at the stop limit and after the grace period.
    */
   exits?: boolean;
+  /**
+   * By default, the application's handlers of SIGTERM and SIGINT run after the last call, or after
+   * the grace period. With `false` they run at once, for steps that watch a flag which they set.
+   */
+  delaysHandlers?: boolean;
   /** How many blocked workflow functions stay in memory. Others replay. Default: 10,000. */
   workflowCache?: number;
 }

@@ -19,6 +19,8 @@ const CHARGED = ["cancelled", "retry", "effect_unknown"];
 function outcomeOf(call, { killed, feeder }, exit) {
   const isAlone = feeder.calls.size === 1;
   if (!killed) {
+    // After the grace period, the application's handler of SIGTERM may end the process.
+    if (call.stopReason === "interrupted") return "interrupted";
     if (exit.signal === "SIGKILL" && !isAlone) return "suspect"; // One may have used up the memory.
     if (exit.signal && FROM_OUTSIDE.includes(exit.signal)) return "lost";
     return isAlone ? "crashed" : "suspect";

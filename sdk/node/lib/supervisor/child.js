@@ -7,7 +7,7 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const { StepdError } = require("../errors.js");
 const { Cells } = require("../worker/cells.js");
 const { AFTER_CALLS, CHANNEL, startThread } = require("../worker/channel.js");
-const { onSignals, runHandlers } = require("../worker/signals.js");
+const { onSignals, runHandlers, scheduleHandlers } = require("../worker/signals.js");
 const { killGroup } = require("../worker/groups.js");
 const { PIPES, RELAYED_SIGNALS, ROLE, lineOf, readPipe } = require("./pipes.js");
 const { Programs } = require("./programs.js");
@@ -40,6 +40,7 @@ class Child {
   /** @type {net.Socket | undefined} */
   #pipe;
   #hasRunCall = false;
+  #isDismissed = false;
   #memoryMax;
 
   /** @param {number} memoryMax */
@@ -64,7 +65,7 @@ class Child {
       write(lineOf({ type: "ready", settings, signals }));
     });
     const programs = new Programs((call, result) => write(lineOf({ type: "hold", call, result })));
-    return { cells: this.#cells, post: this.#post, programs, ended: this.#listen(receive),
+    return { cells: this.#cells, post: this.#post, programs, ended: this.#listen(settings, receive),
       excuse: (call, milliseconds) => write(lineOf({ type: "excuse", call, milliseconds })) };
   };
 
@@ -74,21 +75,26 @@ class Child {
   };
 
   /**
+   * @param {import("../worker/link.js").Settings} settings
    * @param {(message: import("./pipes.js").ToRunner) => void} receive
    * @returns {Promise<void>}
    */
-  #listen(receive) {
+  #listen(settings, receive) {
     /** @type {string[]} */
     const lines = [];
     const pipe = this.#pipe = new net.Socket({ fd: PIPES.toMain });
     return new Promise((resolve, reject) => readPipe(pipe, {
       line: (line) => lines.push(line),
       message: (/** @type {import("./pipes.js").ToMain} */ message) => {
+        this.#isDismissed ||= message.type === "exit";
         if (message.type === "calls") receive({ ...message, lines: lines.splice(0) });
         else if (message.type === "lease") {
           this.#cells.startsUntil = Math.max(this.#cells.startsUntil, message.startsUntil);
-        } else if (message.type === "signal") this.#signal = message.signal;
-        else if (message.type !== "exit") receive(message);
+        } else if (message.type === "signal") {
+          this.#signal = message.signal;
+          const graceMs = message.graceMs ?? settings.graceMs;
+          scheduleHandlers(message.signal, { ...settings, graceMs }, () => !this.#isDismissed);
+        } else if (message.type !== "exit") receive(message);
         else if (!message.failure) resolve();
         else reject(new StepdError(message.failure.message, message.failure.code));
       },

@@ -9,7 +9,8 @@
  * @property {number | null} killAt It is null if calls may outlast the lease.
  */
 /**
- * @typedef {ToRunner | { type: "lease" } & Lease | { type: "signal", signal: NodeJS.Signals }
+ * @typedef {ToRunner | { type: "lease" } & Lease
+ *   | { type: "signal", signal: NodeJS.Signals, graceMs?: number }
  *   | { type: "exit", failure?: import("../worker/link.js").Failure }} ToMain
  */
 /**

@@ -69,7 +69,7 @@ class Supervisor {
     process.stderr.on("error", () => {}); // A closed log must not cost the session.
     /** @type {Parameters<typeof onSignals>[0]} */
     const leave = (graceMs, signal) => {
-      for (const child of this.#children) child.tellMain({ type: "signal", signal });
+      for (const child of this.#children) child.tellMain({ type: "signal", signal, graceMs });
       this.#leave(0, graceMs);
     };
     onSignals(leave);

@@ -17,6 +17,7 @@ const { Session } = require("./session.js");
  *   keeps_calls?: boolean }} hello
  * @property {string} steps The description, as JSON.
  * @property {number} graceMs
+ * @property {boolean} delaysHandlers
  * @property {boolean} exits
  * @property {number} workflowCache
  * @property {string} wsPath

@@ -44,6 +44,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     for flag, attribute, kind, placeholder, text in _OPTIONS:
         group.add_argument(flag, dest=attribute, type=kind, metavar=placeholder, help=text,
                            action="append" if attribute == "labels" else "store")
+    group.add_argument("--isolate-context", action="store_true",
+                       help="begin each call without the context variables of the import")
 
 
 def run(options: Mapping[str, Any], *, has_application: bool = False,
@@ -87,6 +89,8 @@ def _configured(worker: Worker, options: Mapping[str, Any]) -> Worker:
         worker.grace = min(worker.grace, 1)
     if options["token_file"]:
         worker.token = None
+    if options["isolate_context"]:
+        worker.isolate_context = True
     for _, attribute, *_ in _OPTIONS:
         if options[attribute] is not None:
             setattr(worker, attribute, options[attribute])

@@ -13,6 +13,7 @@ from ._steps_registry import Registry
 from ._transport import Json, Transport
 from ._worker_cache import FunctionCache
 from ._worker_connection import Connection
+from ._worker_context import StepContexts
 from ._worker_lifespan import Lifespan, enter_lifespans
 from ._worker_link import now
 from ._worker_slots import Slots
@@ -28,7 +29,7 @@ class EmbeddedConnection(Connection):
 
     def __init__(self, registry: Registry, settings: Transport, hello: Json,
                  step_loop: asyncio.AbstractEventLoop | None, *, grace: float, exits: bool,
-                 workflow_cache: int, lifespans: list[Lifespan]) -> None:
+                 workflow_cache: int, lifespans: list[Lifespan], contexts: StepContexts) -> None:
         super().__init__(settings, hello, new_background_loop())
         self._grace = grace
         self._exits = exits
@@ -39,8 +40,8 @@ class EmbeddedConnection(Connection):
         self._functions = FunctionCache(workflow_cache)
         step_loop = step_loop or start_step_loop(self._loop, self.ended)
         self._slots = Slots(
-            registry, hello, self._link, step_loop,
-            self._functions, may_begin=lambda _: now() < self._link.leased_until)
+            registry, hello, self._link, step_loop, self._functions, contexts=contexts,
+            may_begin=lambda _: now() < self._link.leased_until)
         threading.Thread(target=self._run, args=(lifespans, step_loop), name="stepd-connection",
                          daemon=True).start()
 

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import contextvars
-import decimal
 import logging
 import queue
 import threading
@@ -16,6 +15,7 @@ from ._steps_registry import Registry
 from ._transport import Json
 from ._worker_cache import FunctionCache
 from ._worker_call import INTERRUPTED, NOT_STARTED, WorkerCall
+from ._worker_context import StepContexts
 from ._worker_link import Link, now, post
 from ._worker_rollback import ANSWER_WAIT_SECONDS_MAX
 from ._worker_timeouts import TIMEOUTS, TimeoutRaiser
@@ -49,14 +49,13 @@ class Slots:
     threads that it has started have ended. A failed call lasts until its programs have, if a
     compensation or cleanup may follow.
 
-    Each step gets a copy of the constructor's context variables. With `uses_main_thread`, plain
-    steps run in `serve_main_thread`.
+    With `uses_main_thread`, plain steps run in `serve_main_thread`.
     """
 
     def __init__(self, registry: Registry, hello: Json, link: Link,
                  loop: asyncio.AbstractEventLoop, functions: FunctionCache, *,
-                 may_begin: Callable[[WorkerCall], bool], uses_main_thread: bool = False,
-                 raiser: TimeoutRaiser | None = None) -> None:
+                 contexts: StepContexts, may_begin: Callable[[WorkerCall], bool],
+                 uses_main_thread: bool = False, raiser: TimeoutRaiser | None = None) -> None:
         self._functions = functions
         self._registry = registry
         self._count: int = hello["slots"] + hello["turn_slots"]
@@ -67,9 +66,7 @@ class Slots:
         self._answer_wait: float = min(hello["stop_limit_ms"] / 2000, ANSWER_WAIT_SECONDS_MAX)
         self._may_begin = may_begin
         self._raiser = raiser
-        self._context = contextvars.copy_context()
-        self._decimal_context = next(
-            (each for each in self._context.items() if type(each[1]) is decimal.Context), None)
+        self._new_context = contexts.new
         self._link = link
         self._loop = loop
         #: While it is set, no call begins.
@@ -240,13 +237,6 @@ class Slots:
             self._link.wake_soon()
         else:
             self._link.wake()
-
-    def _new_context(self) -> contextvars.Context:
-        context = self._context.copy()
-        if self._decimal_context:  # Steps change it in place, as in `getcontext().prec = 6`.
-            variable, value = self._decimal_context
-            context.run(variable.set, value.copy())
-        return context
 
     def _run(self, call: WorkerCall) -> bytes:
         # A workflow function must compute the same in every process that replays it.

@@ -31,6 +31,7 @@ from ._steps_hooks import Hooks
 from ._steps_registry import Registry, Step, require_retry_fields
 from ._transport import Json, Transport
 from ._worker_background import install_tracking
+from ._worker_context import StepContexts
 from ._worker_embedded import EmbeddedConnection
 from ._worker_lifespan import Lifespan
 from ._worker_link import encode
@@ -80,6 +81,9 @@ class Worker(Registry):
     It keeps up to `workflow_cache` blocked workflow functions in memory, and replays the others.
 
     With `forward_logging`, what a step writes to Python's `logging` also goes to its job's log.
+
+    Calls inherit the context variables of the import, and so share the objects in them. With
+    `isolate_context`, each call begins without any.
     """
 
     _serves_workflows = True
@@ -90,7 +94,7 @@ class Worker(Registry):
                  ca_file: str | None = None, exits: bool = True,
                  workflow_cache: int = 1000, forward_logging: bool = True,
                  timeout: float | None = None, retry: Mapping[str, float] | None = None,
-                 labels: Sequence[str] = ()) -> None:
+                 labels: Sequence[str] = (), isolate_context: bool = False) -> None:
         super().__init__()
         require_retry_fields("Worker", retry)
         self._timeout, self._retry = timeout, dict(retry or {})
@@ -101,6 +105,7 @@ class Worker(Registry):
         self.name, self.build, self.labels = name, build, labels
         self.grace, self.stop_limit, self.exits = grace, stop_limit, exits
         self.workflow_cache = workflow_cache
+        self.isolate_context = isolate_context
         self._forwards_logging = forward_logging
         self._connection: _Running | None = None
         self._check_options()
@@ -266,7 +271,8 @@ class Worker(Registry):
         new_framing(settings)  # The caller learns here that `websockets` is missing.
         self._connection = EmbeddedConnection(
             self, settings, hello, callers_loop, grace=self.grace, exits=self.exits,
-            workflow_cache=self.workflow_cache, lifespans=self._lifespans)
+            workflow_cache=self.workflow_cache, lifespans=self._lifespans,
+            contexts=StepContexts(is_isolated=self.isolate_context))
         return self._connection
 
 

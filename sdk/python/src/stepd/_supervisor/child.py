@@ -23,6 +23,7 @@ from .._process_table import handles_signal, resident_bytes
 from .._transport import Json
 from .._worker_cache import FunctionCache
 from .._worker_call import RESULT, WorkerCall
+from .._worker_context import StepContexts
 from .._worker_lifespan import enter_lifespans
 from .._worker_link import LIMITS, LOG_BYTES_PER_PING, Link, encode, now, post
 from .._worker_slots import Slots
@@ -94,6 +95,7 @@ class StepRunner:
                 raise errors.Error("--raise-at-timeout can interrupt only the main thread: use "
                                    "--concurrency 1, without gevent or eventlet")
             self._slots = Slots(worker, hello, self._link, self._step_loop, self._functions,
+                                contexts=StepContexts(is_isolated=worker.isolate_context),
                                 may_begin=self._may_begin, uses_main_thread=self._lends_main_thread,
                                 raiser=TimeoutRaiser() if options.raise_at_timeout else None)
         except RuntimeError as error:
