@@ -32,7 +32,9 @@ function(stepd_provide_json)
   add_library(stepd_plugin_json STATIC EXCLUDE_FROM_ALL ${STEPD_CMAKE_DIR}/json.cpp)
   target_link_libraries(stepd_plugin_json PUBLIC Boost::headers)
   stepd_require_cxx_20(stepd_plugin_json)
+  # With link-time optimisation, the link of each plugin would compile this library again.
   set_target_properties(stepd_plugin_json PROPERTIES
+    INTERPROCEDURAL_OPTIMIZATION OFF
     CXX_VISIBILITY_PRESET hidden
     VISIBILITY_INLINES_HIDDEN ON
     POSITION_INDEPENDENT_CODE ON)
