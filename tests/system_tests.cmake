@@ -50,6 +50,10 @@ foreach(setup sqlite postgres two_hosts)
 endforeach()
 stepd_add_system_test(install/portable ${CMAKE_CURRENT_SOURCE_DIR}/install/portable_test.py
   LABELS release)
+stepd_add_system_test(install/getting_started
+  ${CMAKE_CURRENT_SOURCE_DIR}/install/getting_started_test.py LABELS release)
+# Both run `cmake --install`, which writes to the build folder.
+set_tests_properties(install/portable install/getting_started PROPERTIES RESOURCE_LOCK install)
 stepd_add_system_test(long/install/bare_system
   ${CMAKE_CURRENT_SOURCE_DIR}/install/bare_system_test.py
   LABELS long release images PROPERTIES TIMEOUT 7200)

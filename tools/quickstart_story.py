@@ -187,6 +187,7 @@ def tell_what_next(daemon, place):
     say(f"  {stepctl} step show bank.transfer_out")
     say(f"  {stepctl} job submit {place / 'accounts.json'}   # the same key: the same job")
     say(f"  everything lies in {place}; remove it when you are done")
+    say("  docs/start.md continues with your first workflow, on this build")
 
 
 def tell(build, place):
