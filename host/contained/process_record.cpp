@@ -58,6 +58,19 @@ std::string this_boot() {
 
 }  // namespace
 
+void end_recorded_processes(const fs::path& file) {
+  std::ifstream before(file);
+  std::string boot;
+  if (!std::getline(before, boot) || without_blanks(boot) != this_boot()) return;
+  std::vector<OneProcess> processes;
+  for (OneProcess process; before >> process.number >> process.began;) {
+    if (process.number > 0) processes.push_back(process);  // A damaged line must not match all.
+  }
+  // One that takes long to end must not leave the others running.
+  for (const OneProcess& process : processes) static_cast<void>(kill_with_offspring(process));
+  for (const OneProcess& process : processes) end(process);
+}
+
 ProcessRecord::ProcessRecord(const fs::path& file)
     : name_(file.string()),
       file_(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600)),
@@ -65,14 +78,7 @@ ProcessRecord::ProcessRecord(const fs::path& file)
   if (!file_.is_open()) {
     throw std::system_error(errno, std::generic_category(), "cannot open " + name_);
   }
-  std::ifstream before(file);
-  std::string boot;
-  if (std::getline(before, boot) && without_blanks(boot) == this_boot()) {
-    OneProcess process;
-    while (before >> process.number >> process.began) {
-      if (process.number > 0) end(process);  // what is damaged must not stand for everybody
-    }
-  }
+  end_recorded_processes(file);
   std::string whole = line_of(this_boot());
   while (whole.size() < (1 + lines_at_first) * line_bytes) whole += line_of({});
   require_written(0, whole);

@@ -10,6 +10,10 @@
 
 namespace stepd::contained {
 
+/// Kills the processes in the file of a ProcessRecord, with all that they have started. Throws
+/// std::system_error if one does not end.
+void end_recorded_processes(const std::filesystem::path& file);
+
 /// The processes of plugins that this host has started, kept in a file, so that the host after this
 /// one can end what this one could not: nothing of an old call runs beside a new one (A8). It is
 /// written in place, each process on a line of its own, which takes no room that it has not had

@@ -15,6 +15,9 @@ namespace stepd::daemon {
 /// Returns null without TLS.
 [[nodiscard]] std::unique_ptr<http::Certificate> certificate_of(const Config& config,
                                                                 access::Audit& audit);
+[[nodiscard]] inline std::filesystem::path process_record_of(const Config& config) {
+  return config.state_dir / "processes";
+}
 [[nodiscard]] contained::ProcessSettings process_settings(const Config& config, std::uint64_t files,
                                                           const SharedSecrets& secrets);
 [[nodiscard]] plugin::RegistrySettings registry_settings(const Config& config,

@@ -5,8 +5,8 @@ import shutil
 import sys
 from pathlib import Path
 
-from case import (Daemon, case, main, require, require_in, step, submit, wait_for,
-                  wait_for_state)
+from case import (Daemon, case, children_of, lives, main, require, require_in, step, submit,
+                  wait_for, wait_for_state)
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "workers"))
 from harness import PLUGIN, Scenario, Worker, offers  # noqa: E402
@@ -60,6 +60,24 @@ def _(daemon: Daemon) -> None:
         test.ends(second, "succeeded", "crashed", "succeeded")
         require_in(["signal 6", "backtrace", "directed"], str(test.ended_calls(second)[0]))
         wait_for("the old build has left", lambda: len(daemon.get("/v1/workers")["workers"]) == 1)
+
+
+@case("U14: a killed worker leaves no program running", ())
+def _(daemon: Daemon) -> None:
+    def programs(process: int) -> list[int]:
+        if Path(f"/proc/{process}/comm").read_bytes() == b"sleep\n":
+            return [process]
+        return [each for child in children_of(process) for each in programs(child)]
+
+    daemon.start()
+    with Scenario(daemon) as test:
+        worker = test.worker()
+        test.begin()[1].send("run_program")
+        program, = wait_for("the program runs", lambda: programs(worker.process.pid))
+
+        worker.kill()
+
+        wait_for("the program has ended", lambda: not lives(program))
 
 
 @case("U13 U14: a function on a worker sends its operations to labels", ())

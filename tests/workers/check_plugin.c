@@ -96,6 +96,7 @@ static void act(stepd_context* context, stepd_str verb, const char* command) {
     host->checkpoint_save(context, field(command, "checkpoint"));
   if (equals(verb, "log"))
     host->log(context, STEPD_LOG_WARNING, string(command, "message"), str(""));
+  if (equals(verb, "run_program") && system("setsid sleep 600") != 0) abort();
   if (equals(verb, "block")) read_to_end(string(command, "pipe"));
   if (equals(verb, "publish")) {
     const stepd_message message = {.struct_size = sizeof message,

@@ -16,7 +16,9 @@
 #include "host/daemon/end_watch.hpp"
 #include "host/daemon/exit_codes.hpp"
 #include "host/daemon/log.hpp"
+#include "host/daemon/settings.hpp"
 #include "host/daemon/token_file.hpp"
+#include "host/daemon/worker/program_watcher.hpp"
 #include "host/daemon/worker/served_plugins.hpp"
 #include "host/model/worker_label.hpp"
 #include "host/text/span.hpp"
@@ -136,6 +138,7 @@ ServedPlugins load_unless_ended(const Config& config, const WorkerOptions& optio
 /// this one.
 int serve_plugins(const Config& config, const WorkerOptions& options) try {
   const storage::sqlite::FolderLock lock(config.state_dir);
+  const plugin::FileDescriptor watched = start_program_watcher(process_record_of(config));
   std::filesystem::create_directories(config.state_dir / "plugins");
   export_egress_rules(config, TokenFreeListeners(config));
   EndWatch ends;
